@@ -7,7 +7,7 @@ import { assert } from '../base/assert.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { AbortReason, Call, CallOutcome } from '../rpc/responder.ts'
 import { decodeBody, encodeBody } from '../wire/body.ts'
-import { RELAY_VERB, RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
+import { RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
 import { CLIENT_HEADER, decodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../wire/headers.ts'
 import { MAX_TEXT_BYTES } from '../wire/limits.ts'
 import type { Body } from '../wire/messages.ts'
@@ -239,16 +239,11 @@ export class Handlers {
     return this.#handlers.delete(verb)
   }
 
-  /**
-   * Runs the handler of a call now, or in the next slice when handlers have already run for long enough.
-   * Built-in verbs do not wait for a slice, so that a busy node still reports its state. One-way messages do
-   * not wait either, so that they keep their order.
-   */
+  /** Runs the handler of a call now, or in the next slice when handlers have already run for long enough. */
   call(call: Call): void {
-    if (call.message.kind === 'send' || isQuick(call.message.verb)) {
-      this.#settings.driver.core.inbound.responder.begin(call)
-      this.#begin(call)
-    } else if (!this.#isRunning) this.#runSlice(this.#settings.driver.handingOnSince)
+    const { driver } = this.#settings
+    if (call.isUrgent) this.#begin(call)
+    else if (!this.#isRunning && driver.core.inbound.responder.hasNext) this.#runSlice(driver.handingOnSince)
   }
 
   /**
@@ -361,11 +356,6 @@ export class Handlers {
   abort({ ticket }: Call, reason: AbortReason): void {
     if (ticket instanceof Context) ticket.abort(reason)
   }
-}
-
-/** Whether a verb has a built-in handler that runs no handler of the user. */
-function isQuick(verb: string): boolean {
-  return verb.startsWith(RESERVED_PREFIX) && verb !== RELAY_VERB
 }
 
 /**

@@ -5,9 +5,10 @@
  * again, or learns that the reply is forgotten. A message that is refused before anything ran may come again,
  * and then run. A one-way message gets a receipt when it is accepted, and nothing when its handler has ended.
  *
- * The handler of a one-way message begins at once, so these messages keep their order. Each request waits in
- * the line of its caller until its handler begins. The callers take turns. When too many replies wait for a
- * caller to read them, it is left out until there is room again.
+ * The handler of a one-way message begins at once, so these messages keep their order. So does a handler of
+ * zmqnet itself, so that a busy node still reports its state. Every other request waits in the line of its
+ * caller until its handler begins. The callers take turns. When too many replies wait for a caller to read
+ * them, it is left out until there is room again.
  */
 
 import type { Deadlines, Timed, Timers } from '../base/deadlines.ts'
@@ -15,7 +16,7 @@ import type { ConnectionId } from '../base/ids.ts'
 import { Quota, type QuotaLimits } from '../base/quota.ts'
 import { SequenceMap } from '../base/sequence-map.ts'
 import { SequenceSet } from '../base/sequence-set.ts'
-import { VERB_OF_WORD } from '../wire/built-in-verbs.ts'
+import { RELAY_VERB, RESERVED_PREFIX, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
 import { MAX_ACK_RANGES } from '../wire/limits.ts'
 import type { Body, Reject, RejectReason, Request, Send } from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
@@ -40,23 +41,22 @@ export class Call implements Timed {
   ticket: unknown = undefined
   readonly caller: RemoteCaller
   readonly message: Request | Send
+  readonly sequence: number
+  readonly sizeBytes: number
+  /** Nobody waits longer for its answer. */
+  readonly deadlineAt: number
+  /** Its handler begins at once. It is never in a line, so `next` does not give it. */
+  readonly isUrgent: boolean
 
   constructor(caller: RemoteCaller, message: Request | Send) {
+    const { kind, verb, body, headers } = message
     this.caller = caller
     this.message = message
-  }
-
-  get sequence(): number {
-    return this.message.sequence
-  }
-
-  get sizeBytes(): number {
-    return this.message.body.bytes.length + (this.message.headers?.length ?? 0)
-  }
-
-  /** Nobody waits longer for its answer. */
-  get deadlineAt(): number {
-    return this.message.kind === 'request' ? this.message.deadlineAt : Number.POSITIVE_INFINITY
+    this.sequence = message.sequence
+    this.sizeBytes = body.bytes.length + (headers?.length ?? 0)
+    this.deadlineAt = kind === 'request' ? message.deadlineAt : Number.POSITIVE_INFINITY
+    // The relay runs a handler of the user.
+    this.isUrgent = kind === 'send' || (verb.startsWith(RESERVED_PREFIX) && verb !== RELAY_VERB)
   }
 }
 
@@ -93,7 +93,7 @@ export class RemoteCaller {
 export type AbortReason = 'cancelled' | 'expired' | 'closing'
 
 export type ResponderEvent =
-  /** The handler of a one-way message must begin now. Of a request: it waits, and `next` may give it. */
+  /** The handler of an urgent call must begin now. Any other call waits, and `next` may give it. */
   | { readonly kind: 'call'; readonly call: Call }
   /** Nobody waits for this call any more: its signal aborts. */
   | { readonly kind: 'call-aborted'; readonly call: Call; readonly reason: AbortReason }
@@ -138,10 +138,9 @@ export class Responder {
     caller.pending.set(call.sequence, call)
     caller.quota.add(call.sizeBytes)
     this.#pendingCount += 1
-    if (message.kind === 'send') {
-      this.#confirm(caller, call.sequence)
-    } else {
-      if (call.deadlineAt !== Number.POSITIVE_INFINITY) this.#deadlines.set(call, call.deadlineAt)
+    if (message.kind === 'send') this.#confirm(caller, call.sequence)
+    if (call.deadlineAt !== Number.POSITIVE_INFINITY) this.#deadlines.set(call, call.deadlineAt)
+    if (!call.isUrgent) {
       call.waitsSince = now
       caller.line.push(call)
       this.#giveTurn(caller)
@@ -188,13 +187,6 @@ export class Responder {
     return undefined
   }
 
-  /** The handler of a call begins now, before its turn. */
-  begin(call: Call): void {
-    const { line } = call.caller
-    if (call.waitsSince !== undefined) line.splice(line.indexOf(call), 1)
-    call.waitsSince = undefined
-  }
-
   /** Whether `next` may give a call. */
   get hasNext(): boolean {
     return this.#turns.length > 0
@@ -213,7 +205,8 @@ export class Responder {
     caller.pending.take(sequence)
     caller.quota.remove(call.sizeBytes)
     this.#deadlines.remove(call)
-    this.begin(call)
+    if (call.waitsSince !== undefined) caller.line.splice(caller.line.indexOf(call), 1)
+    call.waitsSince = undefined
     this.#pendingCount -= 1
     if (call.message.kind === 'send') return
     const answer: Answer =

@@ -46,3 +46,15 @@ test('V2: a client calls only verbs that its node allows', async (t) => {
   const error = await errorOf(t, client.call('fail'))
   t.like(error, { code: 'NOT_ALLOWED', outcome: 'rejected' })
 })
+
+test('R4: a call that a node makes for a client runs once, also in one frame with a direct call', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const runs: string[] = []
+  sim.node('alpha').handle('look', () => runs.push('look'))
+  sim.node('bravo').handle('pay', () => runs.push('pay'))
+  const client = await sim.client('alpha')
+  await sim.run(2000)
+  await sim.settle(Promise.all([client.call('look', undefined, { to: 'alpha' }), client.call('pay')]))
+  await sim.run(1000)
+  t.deepEqual(runs, ['look', 'pay'])
+})
