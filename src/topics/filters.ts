@@ -6,6 +6,8 @@
  * does not depend on the number of filters.
  */
 
+import { isWellFormed } from '../wire/body-check.ts'
+
 /** Longer topics and filters are refused. */
 export const MAX_TOPIC_LENGTH = 1024
 /** The answers for this many topics are remembered. They are found again when the filters change. */
@@ -21,6 +23,7 @@ export function topicFault(topic: unknown): string | undefined {
 export function filterFault(filter: unknown): string | undefined {
   if (typeof filter !== 'string') return `it is ${typeof filter}, not a text`
   if (filter.length > MAX_TOPIC_LENGTH) return `it has more than ${MAX_TOPIC_LENGTH} characters`
+  if (!isWellFormed(filter)) return 'it has a lone surrogate (half a character)'
   if (filter.startsWith('$')) return 'names that begin with $ are reserved'
   const levels = filter.split('/')
   if (levels.includes('')) return 'it has an empty level'

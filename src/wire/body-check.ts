@@ -87,7 +87,7 @@ function isPlain(value: object): boolean {
  * Whether `text` can be written as UTF-8. Node has this method from version 20 on, the types of TypeScript
  * from ES2024 on.
  */
-function isWellFormed(text: string): boolean {
+export function isWellFormed(text: string): boolean {
   return (text as unknown as { isWellFormed(): boolean }).isWellFormed()
 }
 

@@ -2,6 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
+import { simulate } from '../../src/sim/index.ts'
 import { Filters, filterFault, topicFault } from '../../src/topics/filters.ts'
 
 test('a topic has levels that are not empty, and no wildcards', (t) => {
@@ -90,4 +91,19 @@ test('with 10,000 filters, topics with the same audience share one list', (t) =>
   )
   t.deepEqual(tree.match('other'), [everybody])
   t.is(tree.match('other/1'), tree.match('other/2'))
+})
+
+test('a topic with half a character is refused, and other messages of the turn arrive', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const values: unknown[] = []
+  void sim.node('bravo').subscribe('#', (value) => values.push(value))
+  await sim.run(1000)
+  const cut = 'room/\u{1f600}'.slice(0, -1)
+  const refused = { code: 'INVALID_ARGUMENT', message: /half a character/ }
+  const wrong = [sim.node('alpha').publish(cut, 1), sim.node('bravo').subscribe(cut)]
+  const checks = wrong.map((each) => t.throwsAsync(each, refused))
+  await sim.node('alpha').publish('room/a', 2)
+  await sim.run(1000)
+  await Promise.all(checks)
+  t.deepEqual(values, [2])
 })
