@@ -96,9 +96,9 @@ export class Reader {
     return first === 0 ? { reason: why } : { first, last, reason: why }
   }
 
-  /** Forgets what waits. */
+  /** Forgets what waits. From now on, it takes nothing and lacks nothing. */
   close(): void {
-    for (const message of this.#waiting.values()) this.#drop(message)
+    this.#skipTo(Number.POSITIVE_INFINITY)
   }
 
   #skipTo(seq: number): void {

@@ -272,6 +272,7 @@ export class Subscriber {
     let hasChanged = false
     for (const [index, feed] of feeds.entries()) {
       const { reader } = feed
+      if (hasMoved(feed, index)) continue
       reader.lacksSince ??= now
       if (!isSure && now - reader.lacksSince < PATIENCE_MS) continue
       hasChanged = true

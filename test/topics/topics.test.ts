@@ -2,6 +2,7 @@
 
 import test from 'ava'
 import { connect, type Gap, type Received } from '../../src/index.ts'
+import { simulate } from '../../src/sim/index.ts'
 import { errorOf, HANGS_MS, peersOf, startMesh, startNode } from '../support/mesh.ts'
 
 /** Collects values until there are as many as wanted. */
@@ -280,4 +281,17 @@ test('the messages that were evicted are reported as a gap, to the subscription 
   const expected = [...Array.from({ length: first - 1 }, (_, index) => index + 1), count - 1, count]
   t.deepEqual(seen.values, expected)
   t.like(events.values[0], { kind: 'topic:gap', filter: 'x', from: 'alpha', first, last, reason: 'slow' })
+})
+
+test('a subscription that has ended gets nothing more, not even what it was fetching', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const ending = new AbortController()
+  const late: unknown[] = []
+  const note = (what: unknown): unknown => late.push(what)
+  void sim.node('bravo').subscribe('x', () => ending.abort(), { history: 5 })
+  void sim.node('bravo').subscribe('x', note, { history: 5, signal: ending.signal, onGap: note })
+  for (const value of [1, 2, 3]) void sim.node('alpha').publish('x', value)
+  await sim.run(30_000)
+  t.true(ending.signal.aborted)
+  t.deepEqual(late, [])
 })
