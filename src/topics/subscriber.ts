@@ -352,14 +352,15 @@ export class Subscriber {
     if (!source.isGoneReported && !source.hasEnded) this.#reportAll(source, 'publisher-gone')
     source.isGoneReported = true
     if (!hasSuccessor || lacking.size > 0) return
+    // A slow handler may still have messages to read.
+    if (feedsOf(source).some(({ reader }) => reader.next <= reader.last)) return
     close(source, () => true)
     source.endedAt = now
   }
 
   /** Reports to all subscriptions that got something from this publisher that they may lack more. */
   #reportAll(source: Source, reason: GapReason): void {
-    const feeds = [...source.streams.values()].flatMap((stream) => stream.feeds)
-    for (const subscription of new Set(feeds.map((feed) => feed.subscription)))
+    for (const subscription of new Set(feedsOf(source).map((feed) => feed.subscription)))
       subscription.gap({ from: source.publisher, incarnation: source.incarnation, reason })
   }
 
@@ -410,6 +411,10 @@ export class Subscriber {
     this.#followPublisher(source)
     return source
   }
+}
+
+function feedsOf({ streams }: Source): Feed[] {
+  return [...streams.values()].flatMap(({ feeds }) => feeds)
 }
 
 /** Whether the publisher has been gone for so long that it will not come back. */

@@ -308,3 +308,19 @@ test('T4: a subscriber that stands still is behind, delays nobody, and gets ever
   await sim.run(10_000)
   t.deepEqual(seen.bravo, seen.charlie)
 })
+
+test('a slow handler gets all that has arrived, long after the publisher has restarted', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const values: number[] = []
+  void sim.node('bravo').subscribe('x', (value) => {
+    values.push(value)
+    return sim.sleep(1000)
+  })
+  await sim.run(1000)
+  const published = Array.from({ length: 30 }, (_, index) => index)
+  for (const value of published) void sim.node('alpha').publish('x', value)
+  await sim.stop('alpha')
+  await sim.restart('alpha')
+  await sim.run(40_000)
+  t.deepEqual(values, published)
+})
