@@ -7,7 +7,7 @@
  * it, so that work that was interrupted is done again. It prints one line for each thing that it does, and
  * nothing when there is nothing to do.
  *
- * Usage: node scripts/setup.js [--install | --build]     (without an option: both)
+ * Usage: node scripts/setup.js [--install]     (with the option, it does not build)
  */
 
 import { spawnSync } from 'node:child_process'
@@ -180,7 +180,7 @@ function say(text) {
 
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {
   const [only] = process.argv.slice(2)
-  const done = (only === '--build' || install()) && (only === '--install' || build())
+  const done = install() && (only === '--install' || build())
   if (!done) {
     process.exitCode = 1
     // `npm test` stops here, and its last line says how many passed and failed, whatever happens.
