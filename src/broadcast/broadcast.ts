@@ -31,19 +31,14 @@ export interface Missing {
 export class Broadcast {
   readonly acked: Acked[] = []
   readonly missing: Missing[] = []
-  /** Whether any request has left whose outcome is known. The owner sets it. */
-  wasSent = false
   readonly startedAt: number
   readonly expected: number
-  /** Belongs to the owner. */
-  readonly ticket: unknown
   readonly #needed: number
   /** The peers without an outcome. Each peer is counted once. */
   readonly #open: Set<string>
 
-  constructor(startedAt: number, peers: Iterable<string>, until: StopRule, ticket: unknown) {
+  constructor(startedAt: number, peers: Iterable<string>, until: StopRule) {
     this.startedAt = startedAt
-    this.ticket = ticket
     this.#open = new Set(peers)
     this.expected = this.#open.size
     const majority = Math.floor((this.expected + 1) / 2)

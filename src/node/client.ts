@@ -115,7 +115,6 @@ class MeshClient implements RunningClient {
           if (event.kind === 'link-opened') this.#reached()
           this.#reporter.reportCore(event)
         },
-        settle: (outcome) => this.#operations.settle(outcome),
         onFault: (text) => this.#reporter.warn(text),
         onAllFailed: (reason) => {
           if (reason !== 'refused' || this.#isRefusing) return

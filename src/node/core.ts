@@ -1,18 +1,16 @@
 /**
  * The protocol of one node or client as pure code, so that a simulator can replay a whole mesh. It connects
  * the outbound side (outbound.ts: what this node starts), the inbound side (inbound.ts: what others start),
- * the failure detector and the broadcasts. The rules are in the state machines, not here.
+ * the failure detector and the membership. The rules are in the state machines, not here.
  *
  * A message arrives on a link, which this node dialed, or on a session, which another party dialed. The
  * answer goes back on the same connection.
  */
 
-import { unreachable } from '../base/assert.ts'
 import { Timers } from '../base/deadlines.ts'
 import type { ConnectionId, Incarnation } from '../base/ids.ts'
 import type { PublicKey } from '../base/keys.ts'
 import type { Random } from '../base/random.ts'
-import { Broadcast, type Missing, type StopRule } from '../broadcast/broadcast.ts'
 import type { Listed, MembershipEvent, MembershipSettings } from '../membership/membership.ts'
 import { type BreakCause, Detector, type DetectorEvent, type Life } from '../peers/detector.ts'
 import type { Identity } from '../peers/identity.ts'
@@ -21,13 +19,12 @@ import { OwnHealth } from '../peers/own-health.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LivenessEvent } from '../peers/slow-peers.ts'
 import { suspicionTimes } from '../peers/suspicion.ts'
-import type { Failure, OperationOutcome, Order } from '../rpc/caller.ts'
 import type { Statement } from '../security/certificate.ts'
 import type { Credentials } from '../security/credentials.ts'
 import { DEFAULT_PACE, type Pace } from '../transfer/outgoing.ts'
 import { type TransferEvent, Transfers } from '../transfer/transfers.ts'
-import type { Body, Heartbeat, Message } from '../wire/messages.ts'
-import type { SettlingOut, UnsentCause } from '../wire/out.ts'
+import type { Heartbeat, Message } from '../wire/messages.ts'
+import type { Out, UnsentCause } from '../wire/out.ts'
 import { Inbound, type InboundEvent, type InboundSettings } from './inbound.ts'
 import { LOOPBACK, Loopback } from './loopback.ts'
 import { Mesh, type Net, type SeedFailed } from './mesh.ts'
@@ -44,20 +41,6 @@ export type CoreEvent =
   | { readonly kind: 'revocations-changed' }
   /** A message of this node to itself. The driver gives it to the loopback. */
   | { readonly kind: 'own-message'; readonly message: Message }
-
-/** How an operation ended. */
-export type Outcome =
-  | OperationOutcome
-  | { readonly kind: 'broadcast-done'; readonly broadcast: Broadcast; readonly now: number }
-
-/** A broadcast: the request that each peer gets, and when it is over. */
-export interface BroadcastOrder {
-  readonly request: Omit<Order, 'ticket' | 'kind' | 'idempotent'>
-  /** The names of the peers that are asked. Default: all that have not left. */
-  readonly to?: readonly string[] | undefined
-  readonly until: StopRule
-  readonly ticket: unknown
-}
 
 /** All methods take `now` in integer milliseconds of one monotonic clock. */
 export class Core {
@@ -77,13 +60,13 @@ export class Core {
   readonly #meshTimers = new Timers()
   readonly #health = new OwnHealth()
   readonly #settings: CoreSettings
-  readonly #out: SettlingOut<CoreEvent, Outcome> & { readonly net: Net }
+  readonly #out: Out<CoreEvent> & { readonly net: Net }
 
   constructor(
     now: number,
     settings: CoreSettings,
     random: Random,
-    out: SettlingOut<CoreEvent, Outcome> & { readonly net: Net },
+    out: Out<CoreEvent> & { readonly net: Net },
   ) {
     const { pace = DEFAULT_PACE, membership, target } = settings
     const self: Identity = { ...settings.self, greeting: membership && (() => this.#greeting()) }
@@ -100,11 +83,7 @@ export class Core {
     }
     const times = suspicionTimes(settings.tickMs)
     this.detector = new Detector(this.#timers, times, (event) => this.#onDetector(event), this.#health)
-    this.outbound = new Outbound(this.#timers, this.#outboundSettings(random), {
-      send,
-      emit: (event) => this.#onOutbound(event),
-      settle: (outcome) => this.#settle(outcome),
-    })
+    this.outbound = new Outbound(this.#timers, this.#outboundSettings(random), { send, emit: out.emit })
     this.inbound = new Inbound(this.#timers, this.#inboundSettings(), {
       send,
       emit: (event) => this.#onInbound(event),
@@ -262,36 +241,6 @@ export class Core {
     if (messages.some((message) => message.kind === 'goodbye')) this.detector.left(now, member)
   }
 
-  /** Asks the peers in `to`, or all that have not left. */
-  broadcast(now: number, order: BroadcastOrder): Broadcast {
-    const { to, until, ticket, request } = order
-    const peers = [...this.peers.values()].filter(
-      ({ name, life }) => to?.includes(name) ?? life.state !== 'left',
-    )
-    const names = peers.map(({ name }) => name)
-    const broadcast = new Broadcast(now, names, until, ticket)
-    const { caller } = this.outbound
-    const each = {
-      ...request,
-      kind: 'broadcast',
-      idempotent: false,
-      whenDown: 'fail',
-      ticket: broadcast,
-    } as const
-    for (const { operations } of peers) caller.start(now, operations, each)
-    if (peers.length === 0) this.#out.settle({ kind: 'broadcast-done', broadcast, now })
-    return broadcast
-  }
-
-  /** Cancels a broadcast and its requests. Returns whether any of them was sent. */
-  cancelBroadcast(now: number, broadcast: Broadcast): boolean {
-    for (const { operations } of this.peers.values()) {
-      const requests = operations.pending.all().filter(({ ticket }) => ticket === broadcast)
-      for (const request of requests) this.outbound.caller.cancel(now, request)
-    }
-    return broadcast.wasSent
-  }
-
   /** Ends the connections to parties whose certificates have expired or were revoked. */
   recheck(now: number): void {
     const { credentials } = this.#settings
@@ -421,26 +370,6 @@ export class Core {
     this.#out.emit(event)
   }
 
-  #onOutbound(event: OutboundEvent): void {
-    if (event.kind !== 'progress' || !(event.operation.ticket instanceof Broadcast)) this.#out.emit(event)
-  }
-
-  /** Passes an outcome to the broadcast that the request belongs to, or to the owner of this core. */
-  #settle(outcome: OperationOutcome): void {
-    const { now, operation } = outcome
-    const { peer, ticket: broadcast } = operation
-    if (!(broadcast instanceof Broadcast)) {
-      this.#out.settle(outcome)
-      return
-    }
-    if (operation.sentCount > 0) broadcast.wasSent = true
-    const isOver =
-      outcome.kind === 'done'
-        ? broadcast.ack(now, peer, outcome.body as Body)
-        : broadcast.miss({ peer, ...missingBecause(outcome.failure) })
-    if (isOver) this.#out.settle({ kind: 'broadcast-done', broadcast, now })
-  }
-
   #onDetector(event: DetectorEvent): void {
     this.#out.emit(event)
     if (event.kind === 'peer-state') {
@@ -466,28 +395,4 @@ export interface CoreSettings {
   readonly hasVerb: (verb: string) => boolean
   /** Proves who this party is, and judges the others, in secure mode. */
   readonly credentials?: Credentials | undefined
-}
-
-/** Why a peer is missing in the result of a broadcast: the reason, and a text for people. */
-export function missingBecause(failure: Failure): Omit<Missing, 'peer'> {
-  switch (failure.kind) {
-    case 'not-sent':
-      return { reason: 'not-sent', text: 'It could not be reached in time' }
-    case 'full':
-      return { reason: 'not-sent', text: 'Too much waits for it already' }
-    case 'timeout':
-      return { reason: 'timeout', text: 'It did not answer in time' }
-    case 'down':
-      return { reason: 'dead', text: failure.absence.text }
-    case 'restarted':
-      return { reason: 'dead', text: 'It restarted before it answered' }
-    case 'aborted':
-      return { reason: 'not-awaited', text: 'The caller aborted' }
-    case 'closed':
-      return { reason: 'not-awaited', text: 'The node closed' }
-    case 'rejected':
-      return { reason: 'refused', text: failure.reject.text }
-    default:
-      return unreachable(failure)
-  }
 }

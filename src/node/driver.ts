@@ -17,7 +17,7 @@ import type { Message } from '../wire/messages.ts'
 import type { UnsentCause } from '../wire/out.ts'
 import type { Counters } from './api.ts'
 import type { Connected } from './built-in-verbs.ts'
-import { Core, type CoreEvent, type CoreSettings, type Outcome } from './core.ts'
+import { Core, type CoreEvent, type CoreSettings } from './core.ts'
 import type { Security } from './invite.ts'
 import type { Net } from './mesh.ts'
 import { SendQueues } from './send-queues.ts'
@@ -91,7 +91,6 @@ export class Driver implements TransportListener {
       net: this.#net(),
       send: (connection, message) => this.#sendQueues.push(connection, message),
       emit: (event) => this.#events.push(event),
-      settle: this.#owner.settle,
     })
     this.schedule(this.#check, this.now + CHECK_MS)
   }
@@ -456,8 +455,6 @@ export type DriverSettings = Omit<CoreSettings, 'credentials'>
 /** The callbacks of a driver. */
 export interface DriverOwner {
   onEvent(event: CoreEvent): void
-  /** An operation ended. It must not call the driver. */
-  settle(outcome: Outcome): void
   /**
    * A fault of the transport that is not an event of the protocol: a sentence for the log. `isSearch`: it
    * happened while this node dialed an address to find out who is there.

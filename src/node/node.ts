@@ -157,7 +157,6 @@ class MeshNode implements RunningNode {
       world,
       {
         onEvent: (event) => this.#onEvent(event),
-        settle: (outcome) => this.#operations.settle(outcome),
         onFault: (text, isSearch) => this.#onFault(text, isSearch === true),
         onStranger: (connection) => {
           const text = 'not-proven: it has no invitation to this mesh'

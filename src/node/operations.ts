@@ -3,15 +3,14 @@
  * to the core, and settles the promise with the outcome.
  */
 
-import { unreachable } from '../base/assert.ts'
 import type { Broadcast } from '../broadcast/broadcast.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { Peer } from '../peers/peer.ts'
-import type { Failure, Operation, Order, WhenDown } from '../rpc/caller.ts'
+import type { Failure, Operation, OperationOutcome, Order, WhenDown } from '../rpc/caller.ts'
 import { decodeBody, encodeBody } from '../wire/body.ts'
 import { RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
+import { NO_BODY } from '../wire/frequent-messages.ts'
 import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../wire/headers.ts'
-import type { Body } from '../wire/messages.ts'
 import type {
   BodyValue,
   BroadcastOptions,
@@ -21,10 +20,10 @@ import type {
   Receipt,
   SendOptions,
 } from './api.ts'
-import type { CoreEvent, Outcome } from './core.ts'
+import { startBroadcast } from './broadcasts.ts'
+import type { CoreEvent } from './core.ts'
 import type { Driver } from './driver.ts'
 import { errorOf } from './failures.ts'
-import type { Loopback } from './loopback.ts'
 import {
   BROADCAST_EFFORT,
   checkOptions,
@@ -60,37 +59,14 @@ export type Observer = <T>(
   start: (headers: MessageHeaders) => Promise<T>,
 ) => Promise<T>
 
-/** The promise of one broadcast. */
-interface BroadcastTicket {
-  resolve(value: BroadcastResult): void
-}
-
-/** Resolves a promise with a value or a rejection. */
-type Settle = (result: unknown) => void
-
-let newResolve: Settle | undefined
-
-function keepResolve(resolve: (value: never) => void): void {
-  newResolve = resolve as Settle
-}
-
-/**
- * Creates a promise and its resolve function. A closure for each request would cost as much as the promise
- * itself.
- */
-function withResolve<T>(): { promise: Promise<T>; resolve: Settle } {
-  const promise = new Promise<T>(keepResolve)
-  const resolve = newResolve as Settle
-  // Otherwise the promise would stay in memory until the next one is created.
-  newResolve = undefined
-  return { promise, resolve }
-}
+/** May replace the error of a failed request by a more precise one. */
+type Explain = (error: ZmqnetError) => ZmqnetError
 
 /** The operations of one node or client. */
 export class Operations {
   readonly #driver: Driver
   readonly #self: string
-  readonly #explain: (error: ZmqnetError) => ZmqnetError
+  readonly #explain: Explain
   #idCount = 0
   /** Makes the calls that name no peer. A feature above the node sets it. */
   callAnyone:
@@ -100,8 +76,7 @@ export class Operations {
   /** Makes the error of every new operation, while the node cannot have any. */
   #refusal: ((action: string) => ZmqnetError) | undefined
 
-  /** `explain` may replace the error of a failed request by a more precise one. */
-  constructor(driver: Driver, self: string, explain = (error: ZmqnetError): ZmqnetError => error) {
+  constructor(driver: Driver, self: string, explain: Explain = (error) => error) {
     this.#driver = driver
     this.#self = self
     this.#explain = explain
@@ -144,7 +119,7 @@ export class Operations {
       if (this.#refusal !== undefined) return Promise.reject(this.#refusal(`call "${verb}"`))
       return this.callAnyone(verb, body, options)
     }
-    return this.#start(new Action('call', verb, peer), body, options)
+    return this.#start(new Ticket('request', verb, peer), body, options)
   }
 
   /** Gives an id to a call that may run twice. It is in the headers, so all attempts have the same one. */
@@ -172,33 +147,32 @@ export class Operations {
         this.send(peer, verb, value, { ...options, headers, isInner: true }),
       )
     }
-    return this.#start(new Action('send', verb, peer), value, options)
+    return this.#start(new Ticket('send', verb, peer), value, options)
   }
 
-  #start<T>(action: Action, value: BodyValue, options: (CallOptions | SendOptions) & InHandler): Promise<T> {
-    const { promise, resolve } = withResolve<T>()
-    try {
-      const to = recipientOf(action, action.peer)
-      const body = this.#check(action, to, action.verb, value)
-      checkOptions(action, options)
+  #start(ticket: Ticket, value: BodyValue, options: CallOptions & InHandler): Promise<BodyValue> {
+    return new Promise((resolve) => {
       const { now, core } = this.#driver
-      const signals = signalsOf(action, to, options)
-      const ticket = new Ticket(action, body, now, options, resolve)
-      const { operations } = this.#loopbackFor(to) ?? this.#peer(action, to)
+      const { peer } = ticket
+      if (this.#refusal !== undefined) throw this.#refusal(`${ticket}`)
+      if (typeof peer !== 'string')
+        throw invalid(`Cannot ${ticket}: name the peer with the option "to", such as { to: "bravo" }`)
+      const { operations } = (peer === this.#self && core.loopback) || this.#peer(ticket, peer)
+      ticket.fill(now, value, options, Math.min(core.self.maxBodyBytes, operations.maxBodyBytes))
+      ticket.resolve = resolve
+      ticket.explain = this.#explain
+      const signals = signalsOf(ticket, peer, options)
       const operation = core.outbound.caller.start(now, operations, ticket)
-      if (signals.length > 0 && operation.phase !== 'settled') this.#cancelOn(signals, ticket, operation)
+      if (signals.length > 0 && operation.phase !== 'settled') this.#cancelOn(signals, ticket, [operation])
       this.#driver.afterCommand()
-      return promise
-    } catch (error) {
-      return Promise.reject(error)
-    }
+    })
   }
 
-  /** This is a separate function, so that a call without a signal creates no closure. */
-  #cancelOn(signals: readonly AbortSignal[], ticket: Ticket, operation: Operation): void {
+  #cancelOn(signals: readonly AbortSignal[], ticket: Ticket, operations: readonly Operation[]): void {
     ticket.unlisten = listenTo(signals, (reason) => {
-      ticket.abortReason = reason
-      this.#driver.core.outbound.caller.cancel(this.#driver.now, operation)
+      const { now, core } = this.#driver
+      ticket.aborted = { reason, wasSent: operations.some(({ sentCount }) => sentCount > 0) }
+      for (const operation of operations) core.outbound.caller.cancel(now, operation)
       this.#driver.afterCommand()
     })
   }
@@ -215,120 +189,36 @@ export class Operations {
       )
     }
     return new Promise((resolve) => {
-      const action = new Action('broadcast', verb, undefined)
-      const body = this.#check(action, undefined, verb, value)
-      checkOptions(action, options)
+      const { now, core } = this.#driver
+      const ticket = new Ticket('broadcast', verb, undefined)
+      if (this.#refusal !== undefined) throw this.#refusal(`${ticket}`)
+      ticket.fill(now, value, options, core.self.maxBodyBytes)
       const { until = 'all', to } = options
       if (to !== undefined) this.#checkRecipients(verb, to)
-      if (until !== 'all' && until !== 'majority' && !(Number.isInteger(until) && until >= 1)) {
+      if (until !== 'all' && until !== 'majority' && !(Number.isInteger(until) && until >= 1))
         throw invalid(
-          `Cannot ${action}: "until" is all, majority or a number from 1 on, not ${String(until)}`,
+          `Cannot ${ticket}: "until" is all, majority or a number from 1 on, not ${String(until)}`,
         )
+      const signals = signalsOf(ticket, undefined, options)
+      const onOver = (at: number, result: Broadcast): void => {
+        const { aborted } = ticket
+        ticket.unlisten?.()
+        if (aborted === undefined) resolve(resultOf(result, at - now))
+        else resolve(rejection(() => abortedError(ticket, undefined, aborted)))
       }
-      const signals = signalsOf(action, undefined, options)
-      const { now } = this.#driver
-      const times = timesOf(now, options, BROADCAST_EFFORT)
-      let abort: (() => ZmqnetError) | undefined
-      let unlisten = (): void => {}
-      const ticket: BroadcastTicket = {
-        resolve: (result) => {
-          unlisten()
-          resolve(abort === undefined ? result : rejection(abort))
-        },
-      }
-      const headers = headersOf(action, options.headers)
-      const request = { verb, headers, body, ...times }
-      const broadcast = this.#driver.core.broadcast(now, { request, to, until, ticket })
-      if (!broadcast.isOver) {
-        unlisten = listenTo(signals, (reason) => {
-          let wasSent = false
-          // The error is made later, when it is known what was sent.
-          abort = () => abortedError(action, undefined, { wasSent, reason })
-          wasSent = this.#driver.core.cancelBroadcast(this.#driver.now, broadcast)
-          this.#driver.afterCommand()
-        })
-      }
+      const { broadcast, requests } = startBroadcast(now, core, { request: ticket, to, until, onOver })
+      if (signals.length > 0 && !broadcast.isOver) this.#cancelOn(signals, ticket, requests)
       this.#driver.afterCommand()
     })
-  }
-
-  /** Settles the promise of an operation. */
-  settle(outcome: Outcome): void {
-    switch (outcome.kind) {
-      case 'done':
-        this.#done(outcome.now, outcome.operation, outcome.body)
-        return
-      case 'failed':
-        this.#failed(outcome.now, outcome.operation, outcome.failure)
-        return
-      case 'broadcast-done': {
-        const { broadcast, now } = outcome
-        const ticket = broadcast.ticket as BroadcastTicket
-        ticket.resolve(resultOf(broadcast, now - broadcast.startedAt))
-        return
-      }
-      default:
-        unreachable(outcome)
-    }
-  }
-
-  #done(now: number, operation: Operation, body: Body | undefined): void {
-    const { peer, startedAt } = operation
-    const ticket = operation.ticket as Ticket
-    ticket.unlisten?.()
-    if (body === undefined) {
-      ticket.resolve({ peer, outcome: 'delivered', ms: now - startedAt })
-      return
-    }
-    const decoded = decodeBody(body)
-    if (decoded.ok) {
-      ticket.resolve(decoded.value)
-      return
-    }
-    const message = `Cannot read the reply of "${peer}" to "${ticket.verb}": ${decoded.error}`
-    const fate = { code: 'REJECTED', outcome: 'handled', safeToRetry: false } as const
-    ticket.fail(() => new ZmqnetError({ ...fate, peer, message }))
-  }
-
-  #failed(now: number, operation: Operation, failure: Failure): void {
-    const { peer, attempt: attempts, startedAt, order, mayHaveRunBefore } = operation
-    const ticket = operation.ticket as Ticket
-    ticket.unlisten?.()
-    const { action, abortReason, body } = ticket
-    const bodyBytes = body.bytes.length
-    const ms = now - startedAt
-    const { idempotent: isIdempotent } = order
-    const attempted = { action, peer, attempts, bodyBytes, ms, isIdempotent, mayHaveRunBefore, abortReason }
-    ticket.fail(() => this.#explain(errorOf(attempted, failure)))
-  }
-
-  /** Throws when the arguments are wrong. Returns the encoded body. */
-  #check(action: Action, peer: string | undefined, verb: string, value: BodyValue): Body {
-    if (this.#refusal !== undefined) throw this.#refusal(`${action}`)
-    let limitBytes = this.#driver.core.self.maxBodyBytes
-    if (peer !== undefined && this.#loopbackFor(peer) === undefined)
-      limitBytes = Math.min(limitBytes, this.#peer(action, peer).link.maxBodyBytes)
-    checkVerb(action, verb)
-    const body = encode(action, value)
-    if (body.bytes.length > limitBytes) {
-      const message = `Cannot ${action}: the body has ${body.bytes.length} bytes, the limit is ${limitBytes}`
-      throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
-    }
-    return body
   }
 
   #checkRecipients(verb: string, to: readonly string[]): void {
     if (!Array.isArray(to))
       throw invalid(`Cannot broadcast "${verb}": "to" is an array of names, not ${String(to)}`)
-    for (const name of to) this.#peer(new Action('broadcast', verb, name), name)
+    for (const name of to) this.#peer(`broadcast "${verb}" to "${name}"`, name)
   }
 
-  /** How a node calls itself. */
-  #loopbackFor(name: string): Loopback | undefined {
-    return name === this.#self ? this.#driver.core.loopback : undefined
-  }
-
-  #peer(action: Action, name: string): Peer {
+  #peer(action: Named, name: string): Peer {
     const { peers } = this.#driver.core
     const peer = peers.get(name)
     if (peer !== undefined) return peer
@@ -348,8 +238,9 @@ export function closedError(action: string, name: string): ZmqnetError {
 /** Tells the caller how far a body has come. A listener that throws harms nobody. */
 export function reportProgress(event: Extract<CoreEvent, { kind: 'progress' }>): void {
   const { direction, bytes, totalBytes } = event
+  const { order } = event.operation
   try {
-    ;(event.operation.ticket as Ticket).onProgress?.({ direction, bytes, totalBytes })
+    if (order instanceof Ticket) order.onProgress?.({ direction, bytes, totalBytes })
   } catch {
     // The operation has its own outcome.
   }
@@ -362,30 +253,6 @@ function resultOf(result: Broadcast, ms: number): BroadcastResult {
     return { peer, reply: decoded.ok ? decoded.value : undefined, ms: ackMs }
   })
   return { ok: result.isMet, expected: result.expected, acked, missing: result.missing, ms }
-}
-
-/** The peer that the caller named. Throws INVALID_ARGUMENT when there is none. */
-function recipientOf(action: Action, to: string | undefined): string {
-  if (typeof to === 'string') return to
-  throw invalid(`Cannot ${action}: name the peer with the option "to", such as { to: "bravo" }`)
-}
-
-function encode(action: Action, value: BodyValue): Body {
-  try {
-    return encodeBody(value)
-  } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
-    throw invalid(`Cannot ${action}: ${why}`, cause)
-  }
-}
-
-function headersOf(action: Action, headers: MessageHeaders | undefined): Uint8Array | undefined {
-  if (headers === undefined) return undefined
-  try {
-    return encodeHeaders(headers)
-  } catch (cause) {
-    throw invalid(`Cannot ${action}: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
-  }
 }
 
 /** The signals that a call listens to. Throws ABORTED when one of them has aborted. */
@@ -401,85 +268,107 @@ export function signalsOf(
   return signals
 }
 
-function abortedError(
-  action: Named,
-  peer: string | undefined,
-  { wasSent, reason }: { readonly wasSent: boolean; readonly reason: unknown },
-): ZmqnetError {
+interface Aborted {
+  readonly wasSent: boolean
+  /** The reason of the signal. */
+  readonly reason: unknown
+}
+
+function abortedError(action: Named, peer: string | undefined, { wasSent, reason }: Aborted): ZmqnetError {
   const where = peer === undefined ? {} : { peer }
   const fate = wasSent ? ({ outcome: 'unknown', safeToRetry: false } as const) : {}
-  const message = `Cannot ${action}: the caller aborted it ${wasSent ? 'when it was on its way' : 'before it was sent'}`
+  const when = wasSent ? 'when it was on its way' : 'before it was sent'
+  const message = `Cannot ${action}: the caller aborted it ${when}`
   return new ZmqnetError({ code: 'ABORTED', message, ...where, ...fate, cause: reason })
 }
 
-// The order for the core and the promise of the caller in one object, because a node may make hundreds of
-// thousands of them in a second.
-
-/** The name of an operation in an error. The text is made only when there is an error. */
-export class Action {
-  readonly what: 'call' | 'send' | 'broadcast'
+/** One operation of the user: the order for the core, and the promise that gets its outcome. */
+class Ticket implements Order {
+  readonly kind: Order['kind']
   readonly verb: string
   readonly peer: string | undefined
+  headers: Uint8Array | undefined
+  body = NO_BODY
+  timeoutMs = 0
+  retries = 0
+  deadlineAt = 0
+  idempotent = false
+  whenDown: WhenDown | undefined
+  onProgress: ((progress: Progress) => void) | undefined
+  resolve!: (result: BodyValue) => void
+  explain!: Explain
+  /** Removes the listener from the signal, if there is one. */
+  unlisten: (() => void) | undefined
+  aborted: Aborted | undefined
 
-  constructor(what: 'call' | 'send' | 'broadcast', verb: string, peer: string | undefined) {
-    this.what = what
+  constructor(kind: Order['kind'], verb: string, peer: string | undefined) {
+    this.kind = kind
     this.verb = verb
     this.peer = peer
   }
 
+  /** Its name in an error. */
   toString(): string {
-    const peer = this.peer === undefined ? '' : ` ${this.what === 'call' ? 'on' : 'to'} "${this.peer}"`
-    return `${this.what} "${this.verb}"${peer}`
+    const [action, word] = this.kind === 'request' ? ['call', 'on'] : [this.kind, 'to']
+    return `${action} "${this.verb}"${this.peer === undefined ? '' : ` ${word} "${this.peer}"`}`
   }
-}
 
-/** One request or one-way message. */
-export class Ticket implements Order {
-  readonly kind: 'request' | 'send'
-  readonly verb: string
-  readonly headers: Uint8Array | undefined
-  readonly body: Body
-  readonly timeoutMs: number
-  readonly retries: number
-  readonly deadlineAt: number
-  readonly idempotent: boolean
-  readonly whenDown: WhenDown | undefined
-  readonly action: Action
-  /** Removes the listener from the signal, if there is one. */
-  unlisten: (() => void) | undefined
-  /** The reason of the signal, if it has aborted. */
-  abortReason: unknown
-  readonly onProgress: ((progress: Progress) => void) | undefined
-  readonly resolve: Settle
-
-  /** Throws INVALID_ARGUMENT. */
-  constructor(action: Action, body: Body, now: number, options: CallOptions | SendOptions, resolve: Settle) {
-    const isSend = action.what === 'send'
-    const times = isSend
-      ? timesOf(now, { timeout: options.timeout ?? DEFAULT_SEND_TIMEOUT_MS, retries: 0 }, REQUEST_EFFORT)
-      : timesOf(now, options, REQUEST_EFFORT)
-    this.kind = isSend ? 'send' : 'request'
-    this.action = action
-    this.verb = action.verb
-    this.headers = headersOf(action, options.headers)
-    this.body = body
+  /** Checks and encodes the arguments of the user. Throws INVALID_ARGUMENT or TOO_LARGE. */
+  fill(now: number, value: BodyValue, options: CallOptions, limitBytes: number): void {
+    checkVerb(this, this.verb)
+    checkOptions(this, options)
+    try {
+      this.body = encodeBody(value)
+      if (options.headers !== undefined) this.headers = encodeHeaders(options.headers)
+    } catch (cause) {
+      throw invalid(`Cannot ${this}: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
+    }
+    if (this.body.bytes.length > limitBytes) {
+      const message = `Cannot ${this}: the body has ${this.body.bytes.length} bytes, the limit is ${limitBytes}`
+      throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+    }
+    const given =
+      this.kind === 'send' ? { timeout: options.timeout ?? DEFAULT_SEND_TIMEOUT_MS, retries: 0 } : options
+    const times = timesOf(now, given, this.kind === 'broadcast' ? BROADCAST_EFFORT : REQUEST_EFFORT)
     this.timeoutMs = times.timeoutMs
     this.retries = times.retries
     this.deadlineAt = times.deadlineAt
-    this.idempotent = 'idempotent' in options && options.idempotent === true
+    this.idempotent = options.idempotent === true
     this.whenDown = options.whenDown
-    this.unlisten = undefined
-    this.abortReason = undefined
     this.onProgress = options.onProgress
-    this.resolve = resolve
   }
 
-  get ticket(): this {
-    return this
+  settle(outcome: OperationOutcome): void {
+    const { operation, now } = outcome
+    const ms = now - operation.startedAt
+    this.unlisten?.()
+    if (outcome.kind === 'failed') this.#failed(operation, outcome.failure, ms)
+    else if (outcome.body === undefined) this.resolve({ peer: this.peer, outcome: 'delivered', ms })
+    else {
+      const decoded = decodeBody(outcome.body)
+      if (decoded.ok) this.resolve(decoded.value)
+      else this.#unreadable(operation.to.peer, decoded.error)
+    }
   }
 
-  fail(makeError: () => ZmqnetError): void {
-    this.resolve(rejection(makeError))
+  #failed({ to, attempt, mayHaveRunBefore }: Operation, failure: Failure, ms: number): void {
+    const attempted = {
+      action: this,
+      peer: to.peer,
+      attempts: attempt,
+      bodyBytes: this.body.bytes.length,
+      ms,
+      isIdempotent: this.idempotent,
+      mayHaveRunBefore,
+      abortReason: this.aborted?.reason,
+    }
+    this.resolve(rejection(() => this.explain(errorOf(attempted, failure))))
+  }
+
+  #unreadable(peer: string, why: string): void {
+    const message = `Cannot read the reply of "${peer}" to "${this.verb}": ${why}`
+    const details = { code: 'REJECTED', outcome: 'handled', safeToRetry: false, peer, message } as const
+    this.resolve(rejection(() => new ZmqnetError(details)))
   }
 }
 

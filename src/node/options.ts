@@ -77,24 +77,19 @@ export function checkVerb(action: Named, verb: string): void {
   throw invalid(`Cannot ${action}: a verb is a string of 1 to ${MAX_VERB_BYTES} bytes`)
 }
 
-const LISTENERS = ['onProgress', 'onGap'] as const
-
 /** Checks that the options are an object with a valid signal. Throws INVALID_ARGUMENT. */
 export function checkOptions(action: Named, options: object): void {
   if (typeof options !== 'object' || options === null) {
     throw invalid(`Cannot ${action}: the options are an object, not ${String(options)}`)
   }
-  if (options === NO_OPTIONS) return
-  for (const name of LISTENERS) {
-    const listener = (options as Readonly<Record<string, unknown>>)[name]
-    if (listener !== undefined && typeof listener !== 'function')
-      throw invalid(`Cannot ${action}: "${name}" is a function, not ${typeof listener}`)
-  }
-  const whenDown = 'whenDown' in options ? options.whenDown : undefined
+  const { onProgress, onGap, whenDown, signal } = options as Readonly<Record<string, unknown>>
+  if (onProgress !== undefined && typeof onProgress !== 'function')
+    throw invalid(`Cannot ${action}: "onProgress" is a function, not ${typeof onProgress}`)
+  if (onGap !== undefined && typeof onGap !== 'function')
+    throw invalid(`Cannot ${action}: "onGap" is a function, not ${typeof onGap}`)
   if (whenDown !== undefined && whenDown !== 'wait' && whenDown !== 'fail') {
     throw invalid(`Cannot ${action}: "whenDown" is wait or fail, not ${String(whenDown)}`)
   }
-  const signal = 'signal' in options ? options.signal : undefined
   if (signal === undefined || signal instanceof AbortSignal) return
   throw invalid(`Cannot ${action}: "signal" is an AbortSignal, not ${typeof signal}`)
 }

@@ -18,9 +18,7 @@ import {
   Caller,
   type CallerEvent,
   DEFAULT_PEER_BYTES,
-  type Failure,
   type Operation,
-  type OperationOutcome,
   peerQuota,
   RECORD_BYTES,
   RETURN_MS,
@@ -29,7 +27,7 @@ import type { Credentials } from '../security/credentials.ts'
 import type { TransferEvent, Transfers } from '../transfer/transfers.ts'
 import { LARGE_BODIES_PER_PEER, TRANSFER_BODY_BYTES } from '../wire/limits.ts'
 import type { BodyMessage, Heartbeat, Hello, Message, Refuse, TransferMessage } from '../wire/messages.ts'
-import type { SettlingOut, UnsentCause } from '../wire/out.ts'
+import type { Out, UnsentCause } from '../wire/out.ts'
 
 /** What the outbound side reports. */
 export type OutboundEvent =
@@ -51,7 +49,6 @@ export type OutboundEvent =
 /** Up to this number of peers, heartbeats have their shortest interval. */
 const TICK_MEMBERS = 64
 
-/** `keys`: the accepted keys have changed. */
 type ResetCause = 'lifeless' | 'mute' | 'peer-is-back'
 
 /** The parts that an outbound side needs. */
@@ -90,13 +87,13 @@ export class Outbound {
   readonly peers = new Map<string, Peer>()
   readonly #byConnection = new Map<ConnectionId, Peer>()
   readonly #settings: OutboundSettings
-  readonly #out: SettlingOut<OutboundEvent, OperationOutcome>
+  readonly #out: Out<OutboundEvent>
   readonly #returns: Deadlines<Peer>
   /** When a peer is added again, its operations must not get numbers that it had before. */
   #firstSequence = 1
   #isDraining = false
 
-  constructor(timers: Timers, settings: OutboundSettings, out: SettlingOut<OutboundEvent, OperationOutcome>) {
+  constructor(timers: Timers, settings: OutboundSettings, out: Out<OutboundEvent>) {
     const { send } = out
     this.#settings = settings
     this.#out = out
@@ -114,7 +111,7 @@ export class Outbound {
     this.caller = new Caller(timers, settings.random, lifelessMs, {
       send,
       emit: (event) => this.#onCaller(event),
-      settle: (outcome) => this.#settle(outcome),
+      withdraw: settings.transfers.outgoing.withdraw.bind(settings.transfers.outgoing),
     })
     this.heartbeats = new Heartbeats(timers, { ...settings, tickMs: () => this.tickMs }, { send })
   }
@@ -408,22 +405,6 @@ export class Outbound {
       this.#out.emit({ kind: 'reset-link', link: peer.link, why: 'lifeless' })
   }
 
-  /** An operation has ended, so the rest of its body need not be sent. */
-  #settle(outcome: OperationOutcome): void {
-    if (this.#settings.transfers.outgoing.isEmpty) this.#out.settle(outcome)
-    else this.#out.settle(this.#withdraw(outcome))
-  }
-
-  /** Returns the corrected outcome: a body that was not sent completely has certainly not arrived. */
-  #withdraw(outcome: OperationOutcome): OperationOutcome {
-    const { to, sequence, sentCount, order } = outcome.operation
-    const kind = order.kind === 'send' ? 'send' : 'request'
-    const unsentCount = this.#settings.transfers.outgoing.withdraw(to.connection, kind, sequence)
-    const isUnsent = unsentCount > 0 && unsentCount >= sentCount
-    if (outcome.kind === 'done' || !isUnsent) return outcome
-    return { ...outcome, failure: asUnsent(outcome.failure) }
-  }
-
   /**
    * Whether the next heartbeat must ask for a reply: when an answer is pending, or when the peer would
    * otherwise become suspect. Silence for 2.5 ticks is suspicious, and a reply may take a quarter of a tick.
@@ -443,21 +424,4 @@ export class Outbound {
  */
 function isFromPeer({ reason }: Refuse): boolean {
   return !['closing', 'version', 'network', 'wrong-node'].includes(reason)
-}
-
-// Corrects the failure of an operation whose body was sent in chunks, when no complete copy of it has left.
-// Then no handler can have run, but only the transfers know this.
-
-export function asUnsent(failure: Failure): Failure {
-  switch (failure.kind) {
-    case 'timeout':
-    case 'restarted':
-      return { kind: 'not-sent' }
-    case 'down':
-    case 'aborted':
-    case 'closed':
-      return { ...failure, sent: false }
-    default:
-      return failure
-  }
 }

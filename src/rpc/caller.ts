@@ -17,7 +17,7 @@ import { SequenceMap } from '../base/sequence-map.ts'
 import { mayHave, type SequenceReport } from '../base/sequence-set.ts'
 import { MAX_ENVELOPES_PER_FRAME } from '../wire/limits.ts'
 import type { Ack, Body, Reject, RejectReason, Reply, Request, RequestKind, Send } from '../wire/messages.ts'
-import type { SettlingOut, UnsentCause } from '../wire/out.ts'
+import type { Out, UnsentCause } from '../wire/out.ts'
 
 /**
  * The default limit of the bytes that wait for one peer. docs/decisions/017-memory-per-peer.md has the
@@ -79,8 +79,8 @@ export interface Order {
   readonly idempotent: boolean
   /** Default: wait. */
   readonly whenDown?: WhenDown | undefined
-  /** Belongs to the owner. The outcome contains it. */
-  readonly ticket: unknown
+  /** Called exactly once for each operation. It must not call the caller again. */
+  settle(outcome: OperationOutcome): void
 }
 
 /** Why there is no answer. The owner turns it into an error. `sent`: the peer may have handled it. */
@@ -121,10 +121,15 @@ export type CallerEvent =
   | { readonly kind: 'link-lifeless'; readonly peer: string; readonly now: number }
   | { readonly kind: 'request-retried'; readonly peer: string }
 
+export interface CallerOut extends Out<CallerEvent> {
+  /** The rest of a large body need not be sent. Returns how many copies of it have not left completely. */
+  withdraw(connection: ConnectionId, kind: 'request' | 'send', sequence: number): number
+}
+
 /** `waiting`: for the link. `sent`: handed to the link. `pausing`: between two attempts. */
 type Phase = 'waiting' | 'sent' | 'pausing' | 'settled'
 
-/** One pending operation. The owner uses only `ticket` and `peer`. */
+/** One pending operation. */
 export class Operation implements Timed {
   dueAt = 0
   dueIndex = -1
@@ -142,24 +147,14 @@ export class Operation implements Timed {
   readonly to: PeerOperations
   readonly startedAt: number
   readonly order: Order
+  /** Its size in the quota of the peer. */
+  readonly sizeBytes: number
 
   constructor(to: PeerOperations, startedAt: number, order: Order) {
     this.to = to
     this.startedAt = startedAt
     this.order = order
-  }
-
-  get ticket(): unknown {
-    return this.order.ticket
-  }
-
-  get peer(): string {
-    return this.to.peer
-  }
-
-  /** Its size in the quota of the peer. */
-  get sizeBytes(): number {
-    return this.order.body.bytes.length + (this.order.headers?.length ?? 0) + RECORD_BYTES
+    this.sizeBytes = order.body.bytes.length + (order.headers?.length ?? 0) + RECORD_BYTES
   }
 }
 
@@ -199,19 +194,14 @@ export class PeerOperations {
 export class Caller {
   readonly #random: Random
   readonly #lifelessMs: number
-  readonly #out: SettlingOut<CallerEvent, OperationOutcome>
+  readonly #out: CallerOut
   readonly #deadlines: Deadlines<Operation>
 
   /**
    * `lifelessMs`: a shorter silence on a link proves nothing, because a healthy peer may send nothing between
    * two heartbeats. Without this limit, a short timeout would reset a healthy link and everything on it.
    */
-  constructor(
-    timers: Timers,
-    random: Random,
-    lifelessMs: number,
-    out: SettlingOut<CallerEvent, OperationOutcome>,
-  ) {
+  constructor(timers: Timers, random: Random, lifelessMs: number, out: CallerOut) {
     this.#deadlines = timers.add((now, operation) => this.#due(now, operation))
     this.#random = random
     this.#lifelessMs = lifelessMs
@@ -502,9 +492,30 @@ export class Caller {
     assert(operation.phase !== 'settled', 'an operation settles once')
     operation.phase = 'settled'
     this.#deadlines.remove(operation)
-    const { pending, quota } = operation.to
-    if (pending.take(operation.sequence) !== undefined) quota.remove(operation.sizeBytes)
-    this.#out.settle(outcome)
+    const { to, sequence, sentCount, order } = operation
+    if (to.pending.take(sequence) !== undefined) to.quota.remove(operation.sizeBytes)
+    const unsentCount = this.#out.withdraw(
+      to.connection,
+      order.kind === 'send' ? 'send' : 'request',
+      sequence,
+    )
+    const isUnsent = outcome.kind === 'failed' && unsentCount > 0 && unsentCount >= sentCount
+    order.settle(isUnsent ? { ...outcome, failure: asUnsent(outcome.failure) } : outcome)
+  }
+}
+
+/** The failure of an operation of whose large body no complete copy has left. No handler can have run. */
+export function asUnsent(failure: Failure): Failure {
+  switch (failure.kind) {
+    case 'timeout':
+    case 'restarted':
+      return { kind: 'not-sent' }
+    case 'down':
+    case 'aborted':
+    case 'closed':
+      return { ...failure, sent: false }
+    default:
+      return failure
   }
 }
 

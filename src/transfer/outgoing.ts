@@ -89,11 +89,6 @@ export class OutgoingTransfers {
     this.#maxReplyBytes = LARGE_BODIES_PER_PEER * maxBodyBytes
   }
 
-  /** Whether there is no transfer that could be withdrawn. */
-  get isEmpty(): boolean {
-    return this.#byKey.size === 0
-  }
-
   /** Transfers that are not over. */
   get count(): number {
     return this.#byKey.size + this.#lost.size
@@ -189,6 +184,7 @@ export class OutgoingTransfers {
 
   /** The owner no longer waits for the message. Returns how many of its copies certainly did not arrive. */
   withdraw(connection: ConnectionId, kind: BodyMessage['kind'], sequence: number): number {
+    if (this.#byKey.size === 0) return 0
     const leaving = this.#byKey.get(keyOf(connection, kind, sequence))
     if (leaving === undefined) return 0
     if (leaving.state === 'open') this.#out.send(connection, { kind: 'withdraw', transfer: leaving.transfer })

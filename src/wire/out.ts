@@ -17,14 +17,5 @@ export interface Out<Event> {
   emit(event: Event): void
 }
 
-/**
- * The effects of a state machine that also settles operations. Only the owner of an operation gets its
- * outcome.
- */
-export interface SettlingOut<Event, Outcome> extends Out<Event> {
-  /** Called exactly once for each operation. It must not call the machine again. */
-  settle(outcome: Outcome): void
-}
-
 /** Why a message was not sent: it expired, or its connection closed. */
 export type UnsentCause = 'expired' | 'down'

@@ -5,7 +5,7 @@
 import test from 'ava'
 import type { Broadcast } from '../../src/broadcast/broadcast.ts'
 import { encodeCard } from '../../src/membership/card.ts'
-import type { BroadcastOrder } from '../../src/node/core.ts'
+import { type BroadcastOrder, startBroadcast } from '../../src/node/broadcasts.ts'
 import { CoreMesh, type Member } from '../support/core-mesh.ts'
 import { card, hello, incarnation, NO_BODY, order, request, send } from '../support/samples.ts'
 
@@ -35,9 +35,10 @@ function others(name: string): string[] {
   return NAMES.filter((each) => each !== name)
 }
 
-function startBroadcast(mesh: CoreMesh, from: Member, changes: Partial<BroadcastOrder> = {}): Broadcast {
+function askAll(mesh: CoreMesh, from: Member, changes: Partial<BroadcastOrder> = {}): Broadcast {
   const request = { verb: 'greet', body: NO_BODY, timeoutMs: 2000, retries: 0, deadlineAt: mesh.now + 2000 }
-  const broadcast = from.core.broadcast(mesh.now, { request, until: 'all', ticket: undefined, ...changes })
+  const onOver = (): unknown => from.events.push({ kind: 'broadcast-done' })
+  const { broadcast } = startBroadcast(mesh.now, from.core, { request, until: 'all', onOver, ...changes })
   mesh.settle()
   return broadcast
 }
@@ -215,7 +216,7 @@ test('L10: after a stall, the end of a link that is read before anything else ki
 
 test('C1: a broadcast asks every other member, and is over when all have acked', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
-  const broadcast = startBroadcast(mesh, alpha)
+  const broadcast = askAll(mesh, alpha)
   t.deepEqual(bravo.events.filter((event) => event.kind === 'call').length, 1)
   answer(mesh, bravo)
   t.deepEqual(result(broadcast), ['goes on'])
@@ -226,7 +227,7 @@ test('C1: a broadcast asks every other member, and is over when all have acked',
 
 test('C1: the handler learns that it is one request of a broadcast', (t) => {
   const { mesh, alpha, bravo } = trio()
-  startBroadcast(mesh, alpha)
+  askAll(mesh, alpha)
   t.like(bravo.take('call')[0]?.call.message, { requestKind: 'broadcast' })
 })
 
@@ -234,7 +235,7 @@ test('a dead peer costs nothing but its line', (t) => {
   const { mesh, alpha, charlie } = trio()
   mesh.pass(100)
   mesh.kill('bravo')
-  const broadcast = startBroadcast(mesh, alpha)
+  const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
   t.deepEqual(result(broadcast), ['charlie acked', 'bravo dead'])
 })
@@ -242,7 +243,7 @@ test('a dead peer costs nothing but its line', (t) => {
 test('a peer that dies meanwhile is missing in that moment', (t) => {
   const { mesh, alpha, charlie } = trio()
   mesh.pass(100)
-  const broadcast = startBroadcast(mesh, alpha)
+  const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
   mesh.kill('bravo')
   t.deepEqual(result(broadcast), ['charlie acked', 'bravo dead'])
@@ -250,7 +251,7 @@ test('a peer that dies meanwhile is missing in that moment', (t) => {
 
 test('a peer that restarts before anybody missed it is missing as dead', (t) => {
   const { mesh, alpha, charlie } = trio()
-  const broadcast = startBroadcast(mesh, alpha)
+  const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
   mesh.cut('alpha', 'bravo')
   mesh.cut('bravo', 'alpha')
@@ -261,7 +262,7 @@ test('a peer that restarts before anybody missed it is missing as dead', (t) => 
 
 test('a peer that leaves meanwhile may still answer, until its connection ends', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
-  const broadcast = startBroadcast(mesh, alpha)
+  const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
   bravo.core.drain()
   mesh.settle()
@@ -272,7 +273,7 @@ test('a peer that leaves meanwhile may still answer, until its connection ends',
 
 test('a peer that has left is missing at once when this node throws the link to it away', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
-  const broadcast = startBroadcast(mesh, alpha)
+  const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
   bravo.core.drain()
   mesh.settle()
@@ -285,7 +286,7 @@ test('C1: a peer that has left is not expected', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
   bravo.core.drain()
   mesh.settle()
-  const broadcast = startBroadcast(mesh, alpha)
+  const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
   t.deepEqual(result(broadcast), ['charlie acked'])
   t.is(broadcast.expected, 1)
@@ -296,18 +297,18 @@ test('who does not answer in time, refuses, or cannot be reached is missing with
   mesh.cut('alpha', 'bravo')
   mesh.cut('bravo', 'alpha')
   const request = { verb: 'greet', body: NO_BODY, timeoutMs: 200, retries: 0, deadlineAt: mesh.now + 200 }
-  const quick = startBroadcast(mesh, alpha, { request })
+  const quick = askAll(mesh, alpha, { request })
   mesh.pass(200)
   t.deepEqual(result(quick).sort(), ['bravo not-sent', 'charlie timeout'])
   charlie.core.inbound.responder.drain()
-  const refused = startBroadcast(mesh, alpha, { request: { ...request, deadlineAt: mesh.now + 200 } })
+  const refused = askAll(mesh, alpha, { request: { ...request, deadlineAt: mesh.now + 200 } })
   mesh.pass(200)
   t.deepEqual(result(refused), ['charlie refused', 'bravo not-sent'])
 })
 
 test('a stop rule that is met early leaves the others to themselves', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
-  const broadcast = startBroadcast(mesh, alpha, { until: 1 })
+  const broadcast = askAll(mesh, alpha, { until: 1 })
   answer(mesh, charlie)
   t.deepEqual(result(broadcast), ['charlie acked', 'bravo not-awaited'])
   answer(mesh, bravo)
@@ -318,8 +319,8 @@ test('a stop rule that is met early leaves the others to themselves', (t) => {
 
 test('two nodes that broadcast at the same time do not wait for each other', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
-  const first = startBroadcast(mesh, alpha)
-  const second = startBroadcast(mesh, bravo)
+  const first = askAll(mesh, alpha)
+  const second = askAll(mesh, bravo)
   answer(mesh, charlie, alpha, bravo)
   t.deepEqual([result(first).length, result(second).length], [2, 2])
   t.true(first.isMet && second.isMet)
@@ -377,7 +378,7 @@ test('at the end everything that waits settles, and what runs is aborted', (t) =
   const wanted = order({ kind: 'send', verb: 'note', deadlineAt })
   bravo.core.outbound.caller.start(mesh.now, bravo.peer('charlie').operations, wanted)
   mesh.forge('charlie', 'bravo', send(1))
-  const broadcast = startBroadcast(mesh, bravo)
+  const broadcast = askAll(mesh, bravo)
   bravo.core.inbound.responder.next(mesh.now)
   bravo.core.close(mesh.now)
   t.deepEqual(

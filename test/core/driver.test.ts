@@ -55,7 +55,6 @@ class Scene {
           this.told.push(kind)
           this.onEvent(kind)
         },
-        settle: ({ kind }) => this.told.push(kind),
         onFault: (text) => this.faults.push(text),
       },
     )

@@ -6,7 +6,7 @@
 import test from 'ava'
 import type { Fullness } from '../../src/base/quota.ts'
 import type { ErrorCode, Outcome } from '../../src/errors.ts'
-import { missingBecause } from '../../src/node/core.ts'
+import { missingBecause } from '../../src/node/broadcasts.ts'
 import { errorOf } from '../../src/node/failures.ts'
 import type { Failure } from '../../src/rpc/caller.ts'
 import { REJECT_REASONS, type RejectReason } from '../../src/wire/messages.ts'

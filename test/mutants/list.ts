@@ -153,13 +153,13 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a broadcast waits for who dies meanwhile',
-    file: 'src/node/core.ts',
+    file: 'src/node/broadcasts.ts',
     find: "whenDown: 'fail'",
     replace: "whenDown: 'wait'",
   },
   {
     name: 'the result of a broadcast forgets a restart',
-    file: 'src/node/core.ts',
+    file: 'src/node/broadcasts.ts',
     find: ': broadcast.miss(',
     replace: ": outcome.failure.kind !== 'restarted' && broadcast.miss(",
   },

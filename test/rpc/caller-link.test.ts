@@ -14,7 +14,7 @@ import {
 } from '../../src/rpc/caller.ts'
 import type { Request } from '../../src/wire/messages.ts'
 import { type ByName, byName, callee } from '../support/by-name.ts'
-import { Recorder } from '../support/recorder.ts'
+import { Recorder, withOutcomes } from '../support/recorder.ts'
 import { incarnation, order, reply } from '../support/samples.ts'
 import { timed, type Wakeable } from '../support/timed.ts'
 
@@ -30,7 +30,7 @@ function closed(): { caller: NamedCaller; out: Recorder<CallerEvent | OperationO
   const out = new Recorder<CallerEvent | OperationOutcome>()
   const longest: Random = { next: () => 1, below: (bound) => bound - 1 }
   const caller = byName(
-    timed((timers) => new Caller(timers, longest, LIFELESS_MS, out)),
+    timed((timers) => withOutcomes(new Caller(timers, longest, LIFELESS_MS, out), out)),
     { bravo: callee('bravo') },
   )
   return { caller, out }

@@ -13,7 +13,7 @@ import {
   RECORD_BYTES,
 } from '../../src/rpc/caller.ts'
 import { type ByName, byName, callee, roomForPeer } from '../support/by-name.ts'
-import { Recorder } from '../support/recorder.ts'
+import { Recorder, withOutcomes } from '../support/recorder.ts'
 import { bodyOf, connection, incarnation, order, reject, reply } from '../support/samples.ts'
 import { timed, type Wakeable } from '../support/timed.ts'
 
@@ -30,7 +30,7 @@ function open(callees: Readonly<Record<string, PeerOperations>> = { bravo: calle
   const out = new Recorder<CallerEvent | OperationOutcome>()
   const longest: Random = { next: () => 1, below: (bound) => bound - 1 }
   const caller = byName(
-    timed((timers) => new Caller(timers, longest, LIFELESS_MS, out)),
+    timed((timers) => withOutcomes(new Caller(timers, longest, LIFELESS_MS, out), out)),
     callees,
   )
   caller.linkOpened(0, 'bravo', SESSION)
@@ -197,11 +197,11 @@ test('every answer earns a retry, also one that nobody waits for', (t) => {
 
 test('R18: a reply settles the request and nothing is asked again', (t) => {
   const { caller, out } = open()
-  const ticket = { mine: true }
-  caller.start(0, 'bravo', order({ ticket }))
+  const outcomes: OperationOutcome[] = []
+  caller.start(0, 'bravo', order({ settle: (outcome) => outcomes.push(outcome) }))
   t.true(caller.receive(7, 'bravo', reply(1, bodyOf(3))))
   const [done] = out.toldOf('done')
-  t.is(done?.operation.ticket, ticket)
+  t.deepEqual(outcomes, [done])
   t.is(done?.now, 7)
   t.is(done?.body?.bytes.length, 3)
   t.is(caller.deadline, Number.POSITIVE_INFINITY)

@@ -20,7 +20,7 @@ import { type Call, RemoteCaller, Responder, type ResponderEvent } from '../../s
 import { DEFAULT_MAX_BODY_BYTES } from '../../src/wire/limits.ts'
 import type { Message } from '../../src/wire/messages.ts'
 import { type ByName, byName, callee } from '../support/by-name.ts'
-import { Recorder } from '../support/recorder.ts'
+import { Recorder, withOutcomes } from '../support/recorder.ts'
 import { connection, incarnation, NO_BODY, order } from '../support/samples.ts'
 import { timed, type Wakeable } from '../support/timed.ts'
 
@@ -117,7 +117,7 @@ class Story {
 
   constructor(seed: number) {
     this.#caller = byName(
-      timed((timers) => new Caller(timers, seededRandom(seed), 1250, this.#out)),
+      timed((timers) => withOutcomes(new Caller(timers, seededRandom(seed), 1250, this.#out), this.#out)),
       { bravo: callee('bravo') },
     )
     this.#callee = this.#start(incarnation(this.#nextIncarnation), 1)
@@ -320,7 +320,7 @@ test('whatever is asked during a total outage of answers, at most 1.09 times as 
     fc.property(orders, fc.nat(), (offered, seed) => {
       const out = new Recorder<CallerEvent | OperationOutcome>()
       const caller = byName(
-        timed((timers) => new Caller(timers, seededRandom(seed), 1250, out)),
+        timed((timers) => withOutcomes(new Caller(timers, seededRandom(seed), 1250, out), out)),
         { bravo: callee('bravo') },
       )
       caller.linkOpened(0, 'bravo', { incarnation: incarnation(1), window: 1 })

@@ -5,7 +5,7 @@ import { seededRandom } from '../../src/base/random.ts'
 import { Caller, type OperationOutcome } from '../../src/rpc/caller.ts'
 import type { Ack } from '../../src/wire/messages.ts'
 import { byName, callee } from '../support/by-name.ts'
-import { Recorder } from '../support/recorder.ts'
+import { Recorder, withOutcomes } from '../support/recorder.ts'
 import { incarnation, order, reject, request, send } from '../support/samples.ts'
 import { timed } from '../support/timed.ts'
 import { Scene } from './responder-scene.ts'
@@ -15,7 +15,7 @@ const SESSION = { incarnation: incarnation(1), window: 1 }
 function open(count: number) {
   const out = new Recorder<OperationOutcome>()
   const caller = byName(
-    timed((timers) => new Caller(timers, seededRandom(1), 1250, out as never)),
+    timed((timers) => withOutcomes(new Caller(timers, seededRandom(1), 1250, out as never), out)),
     { bravo: callee('bravo') },
   )
   caller.linkOpened(0, 'bravo', SESSION)

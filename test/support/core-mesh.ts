@@ -8,12 +8,16 @@
 import type { ConnectionId } from '../../src/base/ids.ts'
 import type { PublicKey } from '../../src/base/keys.ts'
 import { seededRandom } from '../../src/base/random.ts'
-import { Core, type CoreEvent, type Outcome } from '../../src/node/core.ts'
+import { Core, type CoreEvent } from '../../src/node/core.ts'
 import type { Net } from '../../src/node/mesh.ts'
 import type { Peer } from '../../src/peers/peer.ts'
+import type { OperationOutcome } from '../../src/rpc/caller.ts'
 import type { Credentials } from '../../src/security/credentials.ts'
 import type { Message, Role } from '../../src/wire/messages.ts'
+import { withOutcomes } from './recorder.ts'
 import { card, connection, incarnation } from './samples.ts'
+
+type Outcome = OperationOutcome | { readonly kind: 'broadcast-done' }
 
 /** One process of the mesh. */
 export class Member {
@@ -134,10 +138,14 @@ export class CoreMesh {
           return true
         },
         emit: (event) => events.push(event),
-        settle: (outcome) => events.push(outcome),
         net: this.#net(name),
       },
     )
+    withOutcomes(core.outbound.caller, {
+      emit: (outcome) => {
+        if (outcome.operation.order.kind !== 'broadcast') events.push(outcome)
+      },
+    })
     this.#nextIncarnation += 1
     const member = new Member(name, core, events, credentials?.own.curveKey)
     this.#members.set(name, member)

@@ -6,6 +6,7 @@
  */
 
 import type { ConnectionId } from '../../src/base/ids.ts'
+import type { Caller, OperationOutcome } from '../../src/rpc/caller.ts'
 import type { Message } from '../../src/wire/messages.ts'
 import type { Out } from '../../src/wire/out.ts'
 
@@ -27,8 +28,8 @@ export class Recorder<Event extends { readonly kind: string }> implements Out<Ev
     this.#told.push(event)
   }
 
-  /** The outcomes of operations are written down among the events. */
-  readonly settle = this.emit
+  /** No body is sent in chunks here. */
+  readonly withdraw = (): number => 0
 
   /** What was sent since the last call, with its connection. */
   sentTo(): { to: ConnectionId; message: Message }[] {
@@ -63,4 +64,17 @@ export class Recorder<Event extends { readonly kind: string }> implements Out<Ev
   toldOf<K extends Event['kind']>(kind: K): Extract<Event, { kind: K }>[] {
     return this.told().filter((event): event is Extract<Event, { kind: K }> => event.kind === kind)
   }
+}
+
+/** Writes down the outcome of each operation of this caller among the events. */
+export function withOutcomes(caller: Caller, out: Pick<Out<OperationOutcome>, 'emit'>): Caller {
+  const start = caller.start.bind(caller)
+  caller.start = (now, to, order) => {
+    const settle = (outcome: OperationOutcome): void => {
+      out.emit(outcome)
+      order.settle(outcome)
+    }
+    return start(now, to, { ...order, settle })
+  }
+  return caller
 }

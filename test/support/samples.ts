@@ -125,7 +125,7 @@ export function order(changes: Partial<Order> = {}): Order {
     retries: 3,
     deadlineAt: 10_000,
     idempotent: false,
-    ticket: undefined,
+    settle: () => {},
     ...changes,
   }
 }

@@ -314,7 +314,7 @@ test('a slow handler gets all that has arrived, long after the publisher has res
   const values: number[] = []
   void sim.node('bravo').subscribe('x', (value) => {
     values.push(value)
-    return sim.sleep(1000)
+    return new Promise<void>((resolve) => sim.after(1000, resolve))
   })
   await sim.run(1000)
   const published = Array.from({ length: 30 }, (_, index) => index)

@@ -73,7 +73,6 @@ function nodeThat(send: (message: Message) => void): Core {
         return true
       },
       emit: nothing,
-      settle: nothing,
       net: { dial: () => connection(2), redirect: nothing, skip: nothing, hangUp: nothing },
     },
   )
