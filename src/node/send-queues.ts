@@ -9,22 +9,12 @@
 import type { Clock } from '../base/clock.ts'
 import type { ConnectionId } from '../base/ids.ts'
 import type { Waiting } from '../peers/slow-peers.ts'
-import { SendQueue, type SendQueueTraits } from '../transport/send-queue.ts'
 import type { SendResult, Transport } from '../transport/transport.ts'
-import { isLarge, pack, sizeOf } from '../wire/batch.ts'
-import { FRAME_HEADER_BYTES, FRAME_TARGET_BYTES } from '../wire/limits.ts'
+import { pack } from '../wire/batch.ts'
+import { FRAME_TARGET_BYTES } from '../wire/limits.ts'
 import type { Message } from '../wire/messages.ts'
 import type { UnsentCause } from '../wire/out.ts'
-
-/**
- * The limits for replies, and for control, that wait on one connection. Requests, one-way messages and chunks
- * have limits at their senders. The number of items limits the overhead of many tiny messages.
- */
-export const QUEUE_LIMITS = {
-  maxBytes: 7.5 * 1024 * 1024,
-  maxItems: 65_536,
-  frameBytes: FRAME_TARGET_BYTES - FRAME_HEADER_BYTES,
-}
+import { isAsking, QUEUE_LIMITS, SendQueue } from '../wire/send-queue.ts'
 
 /**
  * An inbound peer that does not read is tried again, because no event reports when it reads. At first we
@@ -65,7 +55,7 @@ export interface SendQueuesOwner {
 /** The send queue of one connection. */
 interface Queue {
   readonly connection: ConnectionId
-  readonly waiting: SendQueue<Message>
+  readonly waiting: SendQueue
   readonly done: (result: SendResult) => void
   isDirty: boolean
   isSending: boolean
@@ -79,7 +69,7 @@ interface Queue {
   retryAt: number
   /** How often in a row the peer had no free space. */
   fullCount: number
-  /** Since when the current messages wait for the peer; Infinity when there are none. */
+  /** When the current send began. */
   since: number
   /** A reply was refused because the queue was full, and the owner has not got `roomAgain` yet. */
   hasRefused: boolean
@@ -125,8 +115,8 @@ export class SendQueues {
 
   /** The queues whose next frame waits for the peer. */
   *waiting(): Iterable<Waiting> {
-    for (const { connection, since, waiting } of this.#queues.values()) {
-      if (since !== Number.POSITIVE_INFINITY) yield { connection, since, queuedBytes: waiting.bytes }
+    for (const { connection, isSending, since, waiting } of this.#queues.values()) {
+      if (isSending) yield { connection, since, queuedBytes: waiting.bytes }
     }
   }
 
@@ -145,7 +135,7 @@ export class SendQueues {
    * keeps it until `roomAgain`, and any other message is lost.
    */
   push(connection: ConnectionId, message: Message): boolean {
-    const queue = this.#queue(connection)
+    const queue = this.#queues.get(connection) ?? this.#add(connection)
     if (!queue.waiting.push(message)) {
       if (message.kind === 'reply' || message.kind === 'reject') queue.hasRefused = true
       else this.messagesDropped += 1
@@ -168,6 +158,7 @@ export class SendQueues {
   flush(): void {
     this.hasPortion = false
     const dirty = this.#dirty
+    if (dirty.length === 0) return
     this.#dirty = []
     for (const queue of dirty) {
       queue.isDirty = false
@@ -176,21 +167,13 @@ export class SendQueues {
     }
   }
 
-  /** Returns expired messages of blocked queues before the deadline of their owner. */
-  expire(now: number): void {
-    for (const queue of this.#queues.values()) {
-      if (queue.waiting.size === 0) continue
-      const expired = queue.waiting.expire(now)
-      if (expired.length === 0) continue
-      this.#giveBack(queue.connection, expired, 'expired')
-      this.#reportRoom(queue)
-    }
-  }
-
+  /** Gives back the expired messages of blocked queues, and tries again what is due. */
   wake(now: number): void {
-    this.expire(now)
-    if (this.#stuckCount === 0) return
-    for (const queue of this.#queues.values()) if (queue.retryAt <= now) this.#retry(queue)
+    for (const queue of this.#queues.values()) {
+      if (queue.waiting.expiresAt <= now)
+        this.#giveBack(queue.connection, queue.waiting.expire(now), 'expired')
+      if (queue.retryAt <= now) this.#retry(queue)
+    }
   }
 
   /** The connection is down or not needed any more. All its waiting messages go back to the owner. */
@@ -202,7 +185,7 @@ export class SendQueues {
     // reported here.
     if (queue.retryAt !== Number.POSITIVE_INFINITY) {
       this.#unstick(queue)
-      this.#endSend(queue)
+      queue.isSending = false
       unsent.unshift(...queue.inFlight)
       queue.inFlight = []
     }
@@ -212,13 +195,11 @@ export class SendQueues {
     this.#giveBack(connection, unsent, 'down')
   }
 
-  #queue(connection: ConnectionId): Queue {
-    const found = this.#queues.get(connection)
-    if (found !== undefined) return found
+  #add(connection: ConnectionId): Queue {
     if (this.#queues.size >= MAX_QUEUES) this.#forgetIdle()
     const queue: Queue = {
       connection,
-      waiting: new SendQueue(MESSAGE_TRAITS, QUEUE_LIMITS),
+      waiting: new SendQueue(),
       done: (result) => this.#done(queue, result),
       isDirty: false,
       isSending: false,
@@ -226,7 +207,7 @@ export class SendQueues {
       frames: [],
       retryAt: Number.POSITIVE_INFINITY,
       fullCount: 0,
-      since: Number.POSITIVE_INFINITY,
+      since: 0,
       hasRefused: false,
       unanswered: 0,
     }
@@ -274,9 +255,11 @@ export class SendQueues {
   #send(queue: Queue): void {
     while (!queue.isSending && queue.waiting.size > 0) {
       const now = this.#clock.now()
-      const { items, expired } = queue.waiting.take(now)
-      if (expired.length > 0) this.#giveBack(queue.connection, expired, 'expired')
-      if (items.length === 0) continue
+      if (queue.waiting.expiresAt <= now) {
+        this.#giveBack(queue.connection, queue.waiting.expire(now), 'expired')
+        continue
+      }
+      const items = queue.waiting.take()
       queue.isSending = true
       queue.since = now
       // Heartbeats are sent first and mostly need no reply. If they were counted, the number would grow while
@@ -305,7 +288,7 @@ export class SendQueues {
       return
     }
     queue.fullCount = 0
-    this.#endSend(queue)
+    queue.isSending = false
     queue.inFlight = []
     queue.frames = []
     if (result === 'sent') {
@@ -324,55 +307,9 @@ export class SendQueues {
     this.clear(connection)
   }
 
-  #endSend(queue: Queue): void {
-    queue.isSending = false
-    queue.since = Number.POSITIVE_INFINITY
-  }
-
   #giveBack(connection: ConnectionId, messages: readonly Message[], cause: UnsentCause): void {
     if (messages.length === 0) return
     if (cause === 'expired') this.messagesDropped += messages.length
     this.#owner.unsent(connection, messages, cause)
   }
-}
-
-function isAsking(message: Message | undefined): boolean {
-  return message?.kind === 'request' || message?.kind === 'send'
-}
-
-// What a queue needs to know about a message: its lane, its size, its deadline, and whether it is sent alone
-// (clause B8). The queue (transport/send-queue.ts) is generic and knows nothing about messages.
-// There is no state here.
-
-const CONTROL_LANE = 0
-const RPC_LANE = 1
-const BULK_LANE = 2
-
-export const MESSAGE_TRAITS: SendQueueTraits<Message> = {
-  laneOf: (message) => {
-    switch (message.kind) {
-      case 'request':
-      case 'reply':
-      case 'reject':
-      case 'send':
-      // A Cancel must not overtake its request.
-      case 'cancel':
-      // Neither may overtake the Offer or the Reject that it belongs to.
-      case 'decline':
-      case 'withdraw':
-        return RPC_LANE
-      case 'chunk':
-        return BULK_LANE
-      // A repeated Offer asks for the state of the chunks that were sent before it.
-      case 'offer':
-        return message.isRepeat ? BULK_LANE : RPC_LANE
-      default:
-        return CONTROL_LANE
-    }
-  },
-  bytesOf: sizeOf,
-  expiresAtOf: (message) =>
-    message.kind === 'request' || message.kind === 'send' ? message.expiresAt : Number.POSITIVE_INFINITY,
-  isLarge,
-  isLimited: (message) => !isAsking(message) && message.kind !== 'chunk',
 }

@@ -16,7 +16,7 @@ function carrying(sent: readonly SentFrames[], from: string, kind: Message['kind
 }
 
 /**
- * Beyond what bytes ask for: one frame for each portion of 512, and one for the first (node/send queues.ts).
+ * Beyond what bytes ask for: one frame for each portion of 512, and one for the first (node/send-queues.ts).
  */
 const PORTIONS = 1000 / 512 + 1
 
