@@ -216,11 +216,6 @@ export class Core {
     if (peer !== undefined) this.outbound.unsent(now, peer, message, cause)
   }
 
-  /** Call this at the end of each turn: it starts to send the large bodies of this turn. */
-  endTurn(now: number): void {
-    this.transfers.begin(now)
-  }
-
   /** Receives messages that arrived together on one connection. */
   receive(now: number, connection: ConnectionId, messages: readonly Message[]): void {
     const peer = this.outbound.peerAt(connection)

@@ -46,14 +46,14 @@ export class Driver implements TransportListener {
     (connection) => this.core.peerAt(connection),
     (event) => this.#events.push(event),
   )
-  readonly #counts = new EventCounts()
+  readonly #counts = { received: 0, framesReceived: 0, violations: 0, impostors: 0, retries: 0, resets: 0 }
   /** Proves who this party is, in secure mode. */
   readonly credentials: Credentials | undefined
   readonly #check = new Task(() => {
     this.schedule(this.#check, this.now + CHECK_MS)
     this.core.recheck(this.now)
     this.#slowPeers.check(this.now, this.#sendQueues.waiting())
-    this.#afterCore()
+    this.afterCommand()
   })
   #core: Core | undefined
   readonly #events: CoreEvent[] = []
@@ -67,8 +67,6 @@ export class Driver implements TransportListener {
   #isClosed = false
   #alarmAt = Number.POSITIVE_INFINITY
   #handingOnSince = 0
-  #received = 0
-  #framesReceived = 0
 
   /** `security` is set in secure mode. */
   constructor(world: World, owner: DriverOwner, security?: Security | undefined) {
@@ -112,20 +110,20 @@ export class Driver implements TransportListener {
   /** The peers file names these members now. */
   setListed(listed: readonly Listed[]): void {
     this.core.mesh?.membership.setListed(this.now, listed)
-    this.#afterCore()
+    this.afterCommand()
   }
 
   /** Somebody may answer at this address. */
   learn(address: string, source: SeedSource): void {
     if (this.#isDeaf) return
     this.core.mesh?.membership.learn(this.now, address, source)
-    this.#afterCore()
+    this.afterCommand()
   }
 
   /** Learns a revocation. Returns the parties with this name that are still connected. */
   revoke(name: string, statement: Uint8Array): readonly Connected[] {
     this.core.learn(this.now, [statement])
-    this.#afterCore()
+    this.afterCommand()
     return this.core.inbound.sessions.connected(name)
   }
 
@@ -141,11 +139,9 @@ export class Driver implements TransportListener {
   get counters(): Omit<Counters, 'handled' | 'published'> {
     return {
       sent: this.#sendQueues.messagesSent,
-      received: this.#received,
       dropped: this.#sendQueues.messagesDropped,
       framesSent: this.#sendQueues.framesSent,
-      framesReceived: this.#framesReceived,
-      ...this.#counts.counters,
+      ...this.#counts,
     }
   }
 
@@ -171,7 +167,7 @@ export class Driver implements TransportListener {
       this.#isTurnOpen = true
       try {
         task()
-        this.#settleTurn()
+        this.#endTurn()
       } finally {
         this.#isTurnOpen = wasTurnOpen
       }
@@ -180,7 +176,9 @@ export class Driver implements TransportListener {
 
   /** Call this after each command to the core: it passes on the events and sends the messages. */
   afterCommand(): void {
-    this.#afterCore()
+    this.#handOn()
+    if (this.#sendQueues.hasPortion) this.#flush()
+    this.#openTurn()
   }
 
   /** Runs `task` at `dueAt`, or changes its time. Infinity cancels it. */
@@ -193,21 +191,21 @@ export class Driver implements TransportListener {
   up(connection: ConnectionId, serverKey?: PublicKey): void {
     if (this.#isDeaf) return
     this.core.linkUp(this.now, connection, serverKey)
-    this.#afterCore()
+    this.afterCommand()
   }
 
   down(connection: ConnectionId, cause: DownCause, reason: DownReason): void {
     if (this.#isDeaf) return
     this.core.linkDown(this.now, connection, cause, reason)
     this.#sendQueues.clear(connection)
-    this.#afterCore()
+    this.afterCommand()
   }
 
   allFailed(connection: ConnectionId, reason: DownReason): void {
     if (this.#isDeaf) return
     this.core.allFailed(this.now, connection)
     this.#owner.onAllFailed?.(reason)
-    this.#afterCore()
+    this.afterCommand()
   }
 
   receive(connection: ConnectionId, frames: readonly Uint8Array[]): void {
@@ -219,7 +217,7 @@ export class Driver implements TransportListener {
     try {
       this.#receive(connection, frames)
       // Requests that arrived in one frame are answered in one frame, immediately.
-      this.#settleTurn()
+      this.#endTurn()
     } finally {
       this.#isTurnOpen = wasTurnOpen
     }
@@ -228,8 +226,8 @@ export class Driver implements TransportListener {
   #receive(connection: ConnectionId, frames: readonly Uint8Array[]): void {
     const { now } = this
     const decoded = decodeFrames(frames, now)
-    this.#framesReceived += 1
-    this.#received += decoded.messages.length
+    this.#counts.framesReceived += 1
+    this.#counts.received += decoded.messages.length
     if (decoded.messages.length > 0) this.core.receive(now, connection, decoded.messages)
     if (decoded.malformed !== undefined) this.#violation(connection, decoded.malformed)
     if (decoded.unknown > 0) this.#violation(connection, `${decoded.unknown} envelopes of an unknown kind`)
@@ -257,7 +255,7 @@ export class Driver implements TransportListener {
     this.#handOn()
     this.#sendQueues.flush()
     this.core.hangUp()
-    this.#afterCore()
+    this.afterCommand()
   }
 
   /**
@@ -266,7 +264,7 @@ export class Driver implements TransportListener {
    */
   async shutDown(drainMs: number): Promise<number> {
     this.core.drain()
-    this.#afterCore()
+    this.afterCommand()
     const dueAt = this.now + Math.max(0, drainMs)
     await this.#whenIdle(dueAt)
     this.#askForReceipts()
@@ -280,7 +278,7 @@ export class Driver implements TransportListener {
   #askForReceipts(): void {
     this.core.inbound.askForReceipts(this.now)
     this.schedule(new Task(() => this.#askForReceipts()), this.now + ASK_AGAIN_MS)
-    this.#afterCore()
+    this.afterCommand()
   }
 
   /** Resolves when nothing is pending, or at `dueAt`. */
@@ -318,7 +316,7 @@ export class Driver implements TransportListener {
     if (this.#isClosed) return
     const { now } = this
     for (const message of messages) this.core.unsent(now, connection, message, cause)
-    this.#afterCore()
+    this.afterCommand()
   }
 
   #gone(connection: ConnectionId): void {
@@ -326,25 +324,19 @@ export class Driver implements TransportListener {
     if (!this.core.isLink(connection)) this.core.connectionGone(this.now, connection)
     // `down` reports what this means for the peer. A send also ends so when this node has reset the link.
     else this.core.linkDown(this.now, connection, 'reset')
-    this.#afterCore()
+    this.afterCommand()
   }
 
   #roomAgain(connection: ConnectionId): void {
     if (this.#isClosed) return
     this.core.inbound.roomAgain(this.now, connection)
-    this.#afterCore()
-  }
-
-  #afterCore(): void {
-    this.#handOn()
-    if (this.#sendQueues.hasPortion) this.#flush()
-    this.#openTurn()
+    this.afterCommand()
   }
 
   /** Passes on the events of the core. A listener may call the core again; the new events come last. */
   #handOn(): void {
     if (this.#isHandingOn) return
-    for (const act of this.#later.splice(0)) act()
+    while (this.#later.length > 0) this.#later.shift()?.()
     if (this.#events.length === 0) return
     this.#isHandingOn = true
     this.#handingOnSince = this.now
@@ -372,9 +364,20 @@ export class Driver implements TransportListener {
   }
 
   #execute(event: CoreEvent): void {
-    this.#counts.note(event)
     switch (event.kind) {
+      case 'violation':
+        this.#counts.violations += 1
+        break
+      case 'impostor':
+      case 'link-distrusted':
+        this.#counts.impostors += 1
+        break
+      case 'request-retried':
+        this.#counts.retries += 1
+        break
       case 'reset-link': {
+        // The other reason does not mean that the link had failed.
+        if (event.why !== 'peer-is-back') this.#counts.resets += 1
         const { connection } = event.link
         this.core.linkDown(this.now, connection, 'reset')
         this.transport.reset(connection)
@@ -402,27 +405,21 @@ export class Driver implements TransportListener {
   #openTurn(): void {
     if (this.#isTurnOpen || this.#isClosed) return
     this.#isTurnOpen = true
-    this.#world.clock.defer(() => this.#endTurn())
-  }
-
-  #endTurn(): void {
-    this.#isTurnOpen = false
-    if (!this.#isClosed) this.#settleTurn()
+    this.#world.clock.defer(() => {
+      this.#isTurnOpen = false
+      if (!this.#isClosed) this.#endTurn()
+    })
   }
 
   #flush(): void {
-    this.#core?.endTurn(this.now)
+    this.#core?.transfers.outgoing.begin(this.now)
     this.#handOn()
     this.#sendQueues.flush()
   }
 
-  #settleTurn(): void {
+  #endTurn(): void {
     this.#flush()
     if (this.#onIdle !== undefined && this.isIdle) this.#onIdle()
-    this.#setAlarm()
-  }
-
-  #setAlarm(): void {
     const dueAt = Math.min(
       this.#core?.deadline ?? Number.POSITIVE_INFINITY,
       this.#sendQueues.deadline,
@@ -445,7 +442,7 @@ export class Driver implements TransportListener {
     const { now } = this
     this.#sendQueues.wake(now)
     this.#core?.wake(now)
-    this.#afterCore()
+    this.afterCommand()
     this.#tasks.takeDue(now, (task) => task.run())
   }
 }
@@ -464,41 +461,4 @@ export interface DriverOwner {
   onAllFailed?(reason: DownReason): void
   /** An unknown peer was refused before it could send anything. */
   onStranger?(address: string): void
-}
-
-/** The counters in the status of a node that are derived from events of the core. */
-export class EventCounts {
-  #violations = 0
-  #impostors = 0
-  #retries = 0
-  #resets = 0
-
-  get counters(): Pick<Counters, 'violations' | 'impostors' | 'retries' | 'resets'> {
-    return {
-      violations: this.#violations,
-      impostors: this.#impostors,
-      retries: this.#retries,
-      resets: this.#resets,
-    }
-  }
-
-  note(event: CoreEvent): void {
-    switch (event.kind) {
-      case 'reset-link':
-        // The other reason does not mean that the link had failed.
-        if (event.why !== 'peer-is-back') this.#resets += 1
-        break
-      case 'violation':
-        this.#violations += 1
-        break
-      case 'impostor':
-      case 'link-distrusted':
-        this.#impostors += 1
-        break
-      case 'request-retried':
-        this.#retries += 1
-        break
-      default:
-    }
-  }
 }

@@ -273,15 +273,7 @@ export class Handlers {
     const kind = message.kind === 'send' ? 'send' : message.requestKind === 'request' ? 'call' : 'broadcast'
     const context = new Context(this.#settings, call, message.verb, kind)
     call.ticket = context
-    this.#run(call, context)
-  }
-
-  /**
-   * Creates no closures for a handler that returns at once, because there are hundreds of thousands of calls
-   * a second.
-   */
-  #run(call: Call, context: Context): void {
-    const { verb, body } = call.message
+    const { verb, body } = message
     const handler = this.get(verb)
     if (handler === undefined) {
       this.#refuse(call, context, 'unknown-verb', `No handler for "${verb}"`)
@@ -315,7 +307,7 @@ export class Handlers {
 
   #end(call: Call, outcome: CallOutcome): void {
     const { driver } = this.#settings
-    ;(call.ticket as Context).core.inbound.finish(call, outcome)
+    ;(call.ticket as Context).core.inbound.responder.finish(call, outcome)
     driver.afterCommand()
   }
 

@@ -10,13 +10,7 @@ import { Quota } from '../base/quota.ts'
 import { type CallerMemory, Callers, callerLimits, replyLimits } from '../peers/callers.ts'
 import { bodyLimitOf, type Identity, type Refusal, welcomeOf } from '../peers/identity.ts'
 import { type Session, type SessionEvent, Sessions } from '../peers/sessions.ts'
-import {
-  type Call,
-  type CallOutcome,
-  RemoteCaller,
-  Responder,
-  type ResponderEvent,
-} from '../rpc/responder.ts'
+import { RemoteCaller, Responder, type ResponderEvent } from '../rpc/responder.ts'
 import { rulesOf } from '../security/allow.ts'
 import type { Credentials } from '../security/credentials.ts'
 import type { TransferEvent, Transfers } from '../transfer/transfers.ts'
@@ -161,11 +155,6 @@ export class Inbound {
   roomAgain(now: number, connection: ConnectionId): void {
     const caller = this.#served.get(connection)?.caller.memory
     if (caller?.connection === connection) this.responder.roomAgain(now, caller)
-  }
-
-  /** The handler of a message has ended. */
-  finish(call: Call, outcome: CallOutcome): void {
-    this.responder.finish(call, outcome)
   }
 
   /** Refuses new work. Members get the GOODBYE on their own links, clients get it here. */

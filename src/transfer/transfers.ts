@@ -39,7 +39,7 @@ export class Transfers {
   }
 
   /**
-   * Sends a message: whole, or as a transfer that starts with the next `begin`. Returns whether it was
+   * Sends a message: whole, or as a transfer that starts with `outgoing.begin`. Returns whether it was
    * accepted. It is a property and not a method, because it is passed on as a function, and each message of a
    * node goes through it.
    */
@@ -49,11 +49,6 @@ export class Transfers {
     return hasBody && message.body.bytes.length >= this.#fromBytes
       ? this.outgoing.add(connection, message)
       : this.#out.send(connection, message)
-  }
-
-  /** Runs at the end of a turn. It starts the new transfers. */
-  begin(now: number): void {
-    this.outgoing.begin(now)
   }
 
   /**

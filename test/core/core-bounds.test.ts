@@ -40,7 +40,7 @@ test('O5: of one sender, 16,384 one-way messages are handled at a time, and the 
   mesh.forge('c1', 'bravo', send(1))
   t.is(bravo.take('call').length, 1, 'another sender has its own')
   for (const { call } of arrivals.slice(0, 1))
-    bravo.core.inbound.finish(call, { kind: 'done', body: NO_BODY })
+    bravo.core.inbound.responder.finish(call, { kind: 'done', body: NO_BODY })
   mesh.forge('c0', 'bravo', send(16_385))
   t.is(bravo.take('call').length, 1, 'a number that was refused was not seen')
   t.is(bravo.core.inbound.runningCount, 16_385)
@@ -63,8 +63,8 @@ test('K2: two bodies under one number, and credit for what was not sent, are vio
   mesh.forge('c0', 'bravo', request(3))
   const [call] = bravo.take('call')
   if (call === undefined) return t.fail('not called')
-  bravo.core.inbound.finish(call.call, { kind: 'done', body: bodyOf(2 * 1024 * 1024) })
-  bravo.core.endTurn(mesh.now)
+  bravo.core.inbound.responder.finish(call.call, { kind: 'done', body: bodyOf(2 * 1024 * 1024) })
+  bravo.core.transfers.outgoing.begin(mesh.now)
   const credit = { kind: 'credit', transfer: 1, limitBytes: LIMIT, goBack: false } as const
   mesh.forge('c0', 'bravo', { ...credit, receivedBytes: LIMIT })
   t.like(bravo.take('violation'), [{ text: 'It confirmed bytes that were not sent' }])
@@ -75,7 +75,8 @@ test('the replies kept for all callers have a bound, and callers that left give 
   const body = bodyOf(500_000)
   const ask = (name: string): void => {
     mesh.forge(name, 'bravo', ...Array.from({ length: 8 }, (_, index) => request(index + 1)))
-    for (const { call } of bravo.take('call')) bravo.core.inbound.finish(call, { kind: 'done', body })
+    for (const { call } of bravo.take('call'))
+      bravo.core.inbound.responder.finish(call, { kind: 'done', body })
     mesh.settle()
   }
   const again = (name: string): string[] => {

@@ -387,7 +387,7 @@ test('at the end everything that waits settles, and what runs is aborted', (t) =
   )
   const aborted = bravo.take('call-aborted').map(({ call }) => call)
   t.deepEqual(aborted.map(({ message }) => message.kind).sort(), ['request', 'send'])
-  for (const call of aborted) bravo.core.inbound.finish(call, { kind: 'done', body: NO_BODY })
+  for (const call of aborted) bravo.core.inbound.responder.finish(call, { kind: 'done', body: NO_BODY })
   t.deepEqual(result(broadcast), ['alpha not-awaited', 'charlie not-awaited'])
   answer(mesh, bravo)
   t.is(bravo.core.pendingCount, 0)

@@ -41,7 +41,7 @@ test('K3: a retry of a large request that runs does not send its body again', (t
   t.true(scene.alpha.sent.some(({ message }) => message.kind === 'offer' && message.head.kind === 'request'))
   t.is(chunksOf(scene.alpha) - before, 0)
   t.deepEqual(scene.bravo.take('call'), [])
-  scene.bravo.core.inbound.finish(call, { kind: 'done', body: LARGE })
+  scene.bravo.core.inbound.responder.finish(call, { kind: 'done', body: LARGE })
   scene.mesh.settle()
   t.is(scene.alpha.take('done').length, 1)
   t.is(scene.alpha.core.transfers.count + scene.bravo.core.transfers.count, 0)
@@ -52,7 +52,7 @@ test('K7: a large answer is not kept once its caller has all of it', (t) => {
   ask(scene)
   const call = onlyCall(scene.bravo)
   const { replies } = call.caller
-  scene.bravo.core.inbound.finish(call, { kind: 'done', body: LARGE })
+  scene.bravo.core.inbound.responder.finish(call, { kind: 'done', body: LARGE })
   t.is(replies.count, 1)
   scene.mesh.settle()
   t.is(replies.count, 0)
@@ -65,7 +65,7 @@ test('K17: a large answer that its connection took along is sent again on the ne
   ask(scene)
   const call = onlyCall(scene.bravo)
   scene.mesh.isLost = (_from, _to, message) => message.kind === 'chunk' || message.kind === 'offer'
-  scene.bravo.core.inbound.finish(call, { kind: 'done', body: LARGE })
+  scene.bravo.core.inbound.responder.finish(call, { kind: 'done', body: LARGE })
   scene.mesh.settle()
   scene.mesh.cut('alpha', 'bravo')
   scene.mesh.isLost = () => false

@@ -225,7 +225,7 @@ export class CoreMesh {
           this.#reset(member, event.link.peer)
         }
       }
-      for (const member of this.#members.values()) member.core.endTurn(this.now)
+      for (const member of this.#members.values()) member.core.transfers.outgoing.begin(this.now)
       const parcels = this.#parcels
       if (parcels.length === 0) return
       this.#parcels = []

@@ -52,7 +52,7 @@ class Run {
 
   play(messages: readonly BodyMessage[]): void {
     for (const message of messages) this.left.transfers.send(LINE, message)
-    this.left.transfers.begin(0)
+    this.left.transfers.outgoing.begin(0)
     for (let step = 0; step < 100_000; step += 1) {
       this.#post()
       const next = this.#next()
@@ -62,7 +62,7 @@ class Run {
       this.#deliver()
       for (const end of [this.left, this.right]) {
         if (end.transfers.deadline <= this.now) end.transfers.wake(this.now)
-        end.transfers.begin(this.now)
+        end.transfers.outgoing.begin(this.now)
       }
     }
     throw new Error('Too many steps')

@@ -53,13 +53,13 @@ export class End {
       })
       if (whole !== undefined) this.arrived.push(whole)
     }
-    this.transfers.begin(now)
+    this.transfers.outgoing.begin(now)
   }
 
   /** Hands over a message and begins. */
   send(now: number, message: BodyMessage, to = LINE): void {
     this.transfers.send(to, message)
-    this.transfers.begin(now)
+    this.transfers.outgoing.begin(now)
   }
 
   take(): Message[] {

@@ -39,7 +39,7 @@ test('a node answers the client of docs/protocol.md with the bytes that the page
   t.is(asked && hexOf(asked), request)
   const call = node.inbound.responder.next(0)
   if (call === undefined) return t.fail('no handler runs')
-  node.inbound.finish(call, { kind: 'done', body: encodeBody('hello, me') })
+  node.inbound.responder.finish(call, { kind: 'done', body: encodeBody('hello, me') })
   t.deepEqual(sent.splice(0), [reply])
 
   const last = receive(goodbye)
