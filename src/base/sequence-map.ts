@@ -34,7 +34,7 @@ export class SequenceMap<T extends NonNullable<unknown>> {
     if (this.#inRow === 0) this.#moveTo(key)
     const row = this.#row
     const index = key - this.#start
-    if (index < 0 || this.#isSparse(index) || this.#others.has(key)) {
+    if (index < 0 || this.#isSparse(index) || (this.#others.size > 0 && this.#others.has(key))) {
       this.#others.set(key, value)
       return
     }
@@ -56,7 +56,8 @@ export class SequenceMap<T extends NonNullable<unknown>> {
 
   /** The first value of `all` that passes the test. */
   first(test?: (value: T) => boolean): T | undefined {
-    for (const value of this.#others.values()) if (test?.(value) !== false) return value
+    if (this.#others.size > 0)
+      for (const value of this.#others.values()) if (test?.(value) !== false) return value
     for (let index = this.#head; index < this.#row.length; index += 1) {
       const value = this.#row[index]
       if (value !== undefined && test?.(value) !== false) return value

@@ -114,8 +114,9 @@ export class Replies {
 
   raiseFloor(floor: number): void {
     if (floor <= this.#floor) return
-    // Mostly it rises by a few numbers only.
-    if (floor - this.#floor < 100) for (let each = this.#floor; each < floor; each += 1) this.take(each)
+    // The caller may name any number, so the shorter way is taken.
+    if (floor - this.#floor <= this.#sent.size)
+      for (let each = this.#floor; each < floor; each += 1) this.take(each)
     else for (const { answer } of this.#sent.all()) if (answer.sequence < floor) this.take(answer.sequence)
     this.#floor = floor
   }
