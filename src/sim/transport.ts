@@ -169,12 +169,17 @@ export class SimTransport implements Transport, Acceptor {
       `a message has one or two frames, not ${frames.length}`,
     )
     this.#sending.add(connection)
-    const packet = packetOf(frames)
     const end = (result: SendResult): void => {
       this.#sending.delete(connection)
       if (result !== 'sent') this.#note(connection, `send failed: ${result}`)
       done(result)
     }
+    // The sender tries this again and again, so nothing is copied for it.
+    if (this.#isFull(connection, frames)) {
+      this.process.turn(() => end('full'))
+      return
+    }
+    const packet = packetOf(frames)
     const where = this.describe(connection)
     const what = describeLater(packet.frames)
     this.#network.note(this.process, () => `send ${where} ${what()}`)
@@ -230,11 +235,14 @@ export class SimTransport implements Transport, Acceptor {
     this.#inbound.delete(inbound.id)
   }
 
+  #isFull(connection: ConnectionId, frames: readonly Uint8Array[]): boolean {
+    const inFlightBytes = this.#inbound.get(connection)?.connection?.toDialer.inFlightBytes ?? 0
+    return inFlightBytes > 0 && inFlightBytes + bytesOf(frames) > this.#network.queueBytes
+  }
+
   #answer(connection: ConnectionId, packet: Packet): SendResult {
     const stream = this.#inbound.get(connection)?.connection?.toDialer
     if (stream === undefined) return 'gone'
-    if (stream.inFlightBytes > 0 && stream.inFlightBytes + packet.sizeBytes > this.#network.queueBytes)
-      return 'full'
     stream.send(packet)
     return 'sent'
   }
@@ -260,9 +268,11 @@ export class SimTransport implements Transport, Acceptor {
 
 /** Copies a message, because processes must not share memory. */
 function packetOf(frames: readonly Uint8Array[]): Packet {
-  let sizeBytes = 0
-  for (const frame of frames) sizeBytes += frame.length
-  return { frames: frames.map(copyOf), sizeBytes, originals: frames }
+  return { frames: frames.map(copyOf), sizeBytes: bytesOf(frames), originals: frames }
+}
+
+function bytesOf(frames: readonly Uint8Array[]): number {
+  return frames.reduce((sum, frame) => sum + frame.length, 0)
 }
 
 function assertUnchanged(packet: Packet): void {

@@ -43,7 +43,7 @@ export async function drill(simulation: Simulation): Promise<string[]> {
   await drills.blink()
   await drills.stop()
   // Once for all, because the trace is long and made into text when it is read.
-  const { trace } = simulation
+  const trace = simulation.trace.filter((line) => line.includes(' event '))
   return [...drills.faults, ...drills.faultsInEvents(trace), ...brokenProtocol(trace)]
 }
 
