@@ -43,6 +43,15 @@ export class Reader {
     this.#room = room
   }
 
+  /** Whether this message is the next one, and none waits. Then it counts as handed out. */
+  pass({ seq }: Message): boolean {
+    if (seq !== this.next || this.#waiting.size > 0) return false
+    this.last = Math.max(this.last, seq)
+    this.next += 1
+    this.lacksSince = undefined
+    return true
+  }
+
   add(message: Message): void {
     const { seq } = message
     this.last = Math.max(this.last, seq)

@@ -129,10 +129,8 @@ export class Subscriber {
     const { now } = this.#node
     for (const message of messages) {
       const { topic, seq } = message
-      for (const feed of this.#feeds(source, topic, seq === 1 ? 1 : 0)) {
-        feed.reader.add(message)
-        feed.subscription.wake(feed, now)
-      }
+      for (const feed of this.#feeds(source, topic, seq === 1 ? 1 : 0))
+        feed.subscription.receive(feed, message, now)
     }
     completeIfWhole(source)
   }

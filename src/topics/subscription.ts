@@ -58,6 +58,8 @@ export class Subscription {
   /** The feeds that may have messages. */
   readonly #ready = new Set<Feed>()
   #isBusy = false
+  /** When the handler last returned. */
+  #handedAt = 0
 
   /** `onEmpty` is called for a feed when all that has arrived was handed out. */
   constructor(
@@ -73,10 +75,19 @@ export class Subscription {
     this.#onEmpty = onEmpty
   }
 
-  /**
-   * Hands out what has arrived in this feed, now or after what the handler does. Messages that arrived
-   * together have the same `now`, so that their handlers share one slice.
-   */
+  /** Messages that arrived together have the same `now`, so that their handlers share one slice. */
+  receive(feed: Feed, message: Message, now: number): void {
+    if (this.#isBusy || !feed.reader.pass(message)) {
+      feed.reader.add(message)
+      this.wake(feed, now)
+      return
+    }
+    this.#isBusy = true
+    if (feed.reader.last > message.seq) this.#ready.add(feed)
+    if (this.#hand(feed, message, now)) this.#run(now)
+  }
+
+  /** Hands out what has arrived in this feed, now or after what the handler does. */
   wake(feed: Feed, now = this.#node.now): void {
     this.#ready.add(feed)
     if (!this.#isBusy) this.#run(now)
@@ -84,23 +95,19 @@ export class Subscription {
 
   gap(gap: Gap): void {
     this.#node.report({ kind: 'topic:gap', filter: this.settings.filter, ...gap })
-    this.#guard(gap.from, () => this.settings.onGap(gap))
+    new Promise((resolve) => resolve(this.settings.onGap(gap))).catch((error) =>
+      this.#failed(gap.from, error),
+    )
   }
 
   #run(since = this.#node.now): void {
     this.#isBusy = true
-    let now = since
     for (const feed of this.#ready) {
       for (let message = feed.reader.take(); message !== undefined; message = feed.reader.take()) {
-        const result = this.#hand(message, feed, now)
-        const isPending = result instanceof Promise
-        now = this.#node.now
-        if (!isPending && now - since < SLICE_MS) continue
+        if (this.#hand(feed, message, since)) continue
         // The other streams come first now.
         this.#ready.delete(feed)
         this.#ready.add(feed)
-        if (isPending) void result.then(() => this.#run())
-        else this.#node.inNextTurn(() => this.#run())
         return
       }
       this.#ready.delete(feed)
@@ -109,25 +116,31 @@ export class Subscription {
     this.#isBusy = false
   }
 
-  #hand(message: Message, feed: Feed, now: number): unknown {
-    const { topic, seq, expiresAt } = message
-    if (expiresAt > now) return this.#guard(feed.from, () => this.settings.onMessage(message, feed, now))
+  /**
+   * Runs the handler in the slice that began at `since`. Returns whether the next message may follow at once.
+   * Otherwise, the subscription continues later by itself.
+   */
+  #hand(feed: Feed, message: Message, since: number): boolean {
     const { from, incarnation } = feed
-    this.gap({ from, incarnation, topic, first: seq, last: seq, reason: 'expired' })
-    return undefined
+    const { topic, seq, expiresAt } = message
+    const now = Math.max(since, this.#handedAt)
+    let result: unknown
+    try {
+      if (expiresAt > now) result = this.settings.onMessage(message, feed, now)
+      else this.gap({ from, incarnation, topic, first: seq, last: seq, reason: 'expired' })
+    } catch (error) {
+      this.#failed(from, error)
+    }
+    this.#handedAt = this.#node.now
+    if (result instanceof Promise)
+      void result.catch((error) => this.#failed(from, error)).then(() => this.#run())
+    else if (this.#handedAt - since >= SLICE_MS) this.#node.inNextTurn(() => this.#run())
+    else return true
+    return false
   }
 
-  /** Runs the user's code. Its errors are reported, and the next message comes all the same. */
-  #guard(from: string, run: () => unknown): unknown {
-    const failed = (error: unknown): void => {
-      this.#node.handlerFailed({ verb: this.settings.filter, from, kind: 'message' }, error)
-    }
-    try {
-      const result = run()
-      return result instanceof Promise ? result.catch(failed) : undefined
-    } catch (error) {
-      failed(error)
-      return undefined
-    }
+  /** Errors of the user's code are reported, and the next message comes all the same. */
+  #failed(from: string, error: unknown): void {
+    this.#node.handlerFailed({ verb: this.settings.filter, from, kind: 'message' }, error)
   }
 }
