@@ -9,11 +9,10 @@
 
 import type { CallOptions, PeerView } from '../node/api.ts'
 import type { RunningNode } from '../node/node.ts'
-import { encodeBody } from '../wire/body.ts'
 import type { Body } from '../wire/messages.ts'
 import { Filters, filterFault } from './filters.ts'
 import { type GapReason, Log, Store } from './log.ts'
-import { isCount, type Message, packMessages, sizeOf } from './message.ts'
+import { HEAD_BYTES, isCount, type Message, packMessages, sizeOf } from './message.ts'
 import { trim } from './trim.ts'
 
 /** The verbs between nodes. Only the first one is for messages that are sent without a request. */
@@ -30,8 +29,6 @@ export const EFFORT = { timeout: 700, retries: 3, idempotent: true, whenDown: 'f
  */
 const BATCH_BYTES = 128 * 1024
 const BATCH_MESSAGES = 400
-/** What a message takes on the wire beside its topic and its body, about. */
-const HEAD_BYTES = 10
 /** A program that publishes more in one turn waits for the fastest subscriber. */
 const MAX_TURN_BYTES = 256 * 1024
 /** A peer with more unconfirmed bytes is slow: it gets no messages until it has confirmed some. */
@@ -187,7 +184,9 @@ export class Publisher {
 
   /** The peers with a matching filter that are behind. */
   behind({ listeners }: Batch): readonly string[] {
-    return listeners.filter(({ owed }) => owed.has(this.own)).map(({ name }) => name)
+    const names: string[] = []
+    for (const { name, owed } of listeners) if (owed.size > 0 && owed.has(this.own)) names.push(name)
+    return names
   }
 
   /** Keeps a message of another publisher. */
@@ -350,14 +349,14 @@ export class Publisher {
         messages.push(message)
       }
     }
-    return { now, clock, answers, messages: packMessages(messages, now) }
+    return { now, clock, answers, messages: packMessages(origin?.incarnation ?? 0, messages, now) }
   }
 
   #send({ listeners, messages, sent }: Batch): void {
     if (listeners.length > 0) {
       const { incarnation, now } = this.#node
       // Encoded once, whatever the number of subscribers.
-      const { bytes } = encodeBody([incarnation, packMessages(messages, now)])
+      const bytes = packMessages(incarnation, messages, now)
       const since = messages[0]?.at ?? now
       for (const listener of listeners) sent.set(listener.name, this.#push(listener, bytes, since))
     }

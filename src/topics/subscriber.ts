@@ -326,7 +326,7 @@ export class Subscriber {
       reader.last = Math.max(reader.last, answer[1])
       reasons.set(feed, answer[2])
     }
-    this.receive(publisher, incarnation, unpackMessages(reply.messages, this.#node.now))
+    this.receive(publisher, incarnation, unpackMessages(reply.messages, this.#node.now).messages)
     for (const feed of feeds) feed.subscription.wake(feed)
     return reasons
   }

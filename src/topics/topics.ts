@@ -197,10 +197,8 @@ export class Topics {
   #answer(): void {
     const node = this.#node
     node.handleReserved(MESSAGES, (bytes, { from }) => {
-      const decoded = decodeBody({ type: 'msgpack', bytes })
-      const [incarnation, messages] = decoded.ok && Array.isArray(decoded.value) ? decoded.value : []
-      if (isCount(incarnation))
-        this.#subscriber.receive(from, incarnation, unpackMessages(messages, node.now))
+      const { incarnation, messages } = unpackMessages(bytes, node.now)
+      if (messages.length > 0) this.#subscriber.receive(from, incarnation, messages)
     })
     node.handleReserved(HEADS, (body, { signal }) => this.#subscriber.learn(body, signal))
     node.handleReserved(FETCH, (body, { from }) => this.#publisher.read(body, from))

@@ -23,7 +23,7 @@ import type { Writer } from './writer.ts'
 /** The body of a message without one. */
 export const NO_BODY: Body = { type: 'none', bytes: NO_BYTES }
 
-const bodyType = oneOf(['none', 'msgpack', 'raw'] as const)
+export const bodyType = oneOf(['none', 'msgpack', 'raw'] as const)
 const requestKind = oneOf<RequestKind>(['request', 'broadcast'])
 
 export const request: Codec<Request> = {
@@ -107,7 +107,7 @@ function writeVerb(writer: Writer, verb: string): void {
 }
 
 function readVerb(reader: Reader): string {
-  const verb = reader.verb()
+  const verb = reader.knownText(MAX_VERB_BYTES)
   if (verb === '') reader.fail('has no verb')
   return verb
 }

@@ -6,13 +6,11 @@
  * One reader serves a whole ZeroMQ message, so there is no allocation for each envelope.
  */
 
-import { MAX_VERB_BYTES } from './limits.ts'
-
 /** No bytes: an empty body, or no headers. */
 export const NO_BYTES: Buffer = Buffer.alloc(0)
 
-/** Verbs that were read before. Each has the place of its hash, and a new verb replaces the old one there. */
-const knownVerbs: string[] = new Array<string>(256).fill('')
+/** Verbs and topics that were read before. Each has the place of its hash, until a new one replaces it. */
+const knownTexts: string[] = new Array<string>(256).fill('')
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
@@ -84,13 +82,13 @@ export class Reader {
   }
 
   /** A string that was probably read before. Comparing it is several times faster than decoding it. */
-  verb(): string {
+  knownText(maxBytes: number): string {
     const { buffer, position } = this
-    const length = this.length(MAX_VERB_BYTES)
+    const length = this.length(maxBytes)
     const start = this.position
     let hash = length
     for (let at = start; at < start + length; at += 1) hash = (hash * 31 + (buffer[at] as number)) & 0xff
-    const known = knownVerbs[hash] as string
+    const known = knownTexts[hash] as string
     let same = 0
     while (same < length && known.charCodeAt(same) === buffer[start + same]) same += 1
     if (same === length && known.length === length) {
@@ -98,10 +96,10 @@ export class Reader {
       return known
     }
     this.position = position
-    const verb = this.text(MAX_VERB_BYTES)
+    const text = this.text(maxBytes)
     // Only ASCII can be compared byte by byte. There each character is one byte.
-    if (verb.length === length) knownVerbs[hash] = verb
-    return verb
+    if (text.length === length) knownTexts[hash] = text
+    return text
   }
 }
 

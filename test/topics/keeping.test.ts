@@ -8,7 +8,7 @@ import type { About, Gap, Node } from '../../src/index.ts'
 import type { RunningNode } from '../../src/node/node.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { Log, Store } from '../../src/topics/log.ts'
-import { unpackMessages } from '../../src/topics/message.ts'
+import { packMessages, unpackMessages } from '../../src/topics/message.ts'
 import { MAX_TOPICS } from '../../src/topics/publisher.ts'
 import { Reader } from '../../src/topics/reader.ts'
 import { Subscription } from '../../src/topics/subscription.ts'
@@ -194,20 +194,27 @@ test('a node forgets topics when there are too many, and one that was forgotten 
   t.true((abouts[2]?.seq ?? 0) > 2)
 })
 
-test('messages that are wrong are left out, and a publisher with false numbers harms nobody', async (t) => {
+test('T8: messages arrive as they were sent, and bytes that are cut or changed never throw', (t) => {
+  const body = { type: 'msgpack', bytes: Buffer.from([7]) } as const
+  const messages = [
+    { topic: 'a/b', seq: 1, at: 40, expiresAt: Number.POSITIVE_INFINITY, body, headers: undefined },
+    { topic: '\u6e29\u5ea6', seq: 2 ** 40, at: 100, expiresAt: 900, body, headers: Buffer.from([1, 2]) },
+  ]
+  const packed = packMessages(5, messages, 100)
+  const firstEnd = packMessages(5, messages.slice(0, 1), 100).length
+  t.deepEqual(unpackMessages(packed, 100), { incarnation: 5, messages })
+  for (let index = 0; index < packed.length; index += 1) {
+    const whole = messages.slice(0, index < firstEnd ? 0 : 1)
+    t.deepEqual(unpackMessages(packed.subarray(0, index), 100).messages, whole)
+    const changed = Buffer.from(packed).fill(0x1f, index, index + 1)
+    t.notThrows(() => packMessages(5, unpackMessages(changed, 100).messages, 200))
+  }
+  for (const wrong of [undefined, 7, ['x'], packMessages(5, [message(0)], 0)])
+    t.deepEqual(unpackMessages(wrong, 0).messages, [])
+})
+
+test('a publisher with false numbers harms nobody', async (t) => {
   const bytes = Buffer.from('x')
-  t.is(unpackMessages(['x', 1, 0, 0, 1, bytes, 0], 0).length, 1)
-  for (const fields of [
-    undefined,
-    7,
-    ['x'],
-    ['x', -1, 0, 0, 1, bytes, 0],
-    ['x', 1.5, 0, 0, 1, bytes, 0],
-    [7, 1, 0, 0, 1, bytes, 0],
-    ['x', 1, 0, 0, 9, bytes, 0],
-    ['x', 1, 0, 0, 1, 'text', 0],
-  ])
-    t.deepEqual(unpackMessages(fields, 0), [])
   await using sim = await simulate({ nodes: ['liar', 'alpha', 'bravo'], seed: 1 })
   const { values, gaps } = listen(sim.node('bravo'), 'x')
   await sim.run(2000)

@@ -36,7 +36,7 @@ test('B12: a string comes back, also as a verb, and also a second time', (t) => 
   for (let round = 0; round < 2; round += 1) {
     for (const verb of verbs) {
       const reader = readerOf(verb, verb, 'next')
-      t.deepEqual([reader.verb(), reader.text(255), reader.text(255)], [verb, verb, 'next'])
+      t.deepEqual([reader.knownText(255), reader.text(255), reader.text(255)], [verb, verb, 'next'])
       t.is(reader.fault, '')
     }
   }
@@ -45,23 +45,23 @@ test('B12: a string comes back, also as a verb, and also a second time', (t) => 
 test('B12: more verbs than the reader remembers are all read correctly', (t) => {
   const verbs = Array.from({ length: 3_000 }, (_, index) => `verb-${index}`)
   for (let round = 0; round < 2; round += 1) {
-    for (const verb of verbs) t.is(readerOf(verb).verb(), verb)
+    for (const verb of verbs) t.is(readerOf(verb).knownText(255), verb)
   }
 })
 
 test('the reader keeps its first fault, and then returns zeros and empty strings', (t) => {
   const reader = new Reader(Buffer.from([0, 9, 0x61]), 0)
-  t.is(reader.verb(), '')
+  t.is(reader.knownText(255), '')
   t.is(reader.number(), 0)
   t.is(reader.text(0), '')
   t.is(reader.fault, 'it ends too early')
 })
 
 test('the reader never looks beyond its end, although the buffer has more bytes', (t) => {
-  for (const read of ['byte', 'number', 'verb'] as const) {
+  for (const read of ['byte', 'number', 'knownText'] as const) {
     const reader = new Reader(Buffer.alloc(20), 0)
-    reader.end = read === 'number' ? 7 : read === 'verb' ? 1 : 0
-    reader[read]()
+    reader.end = read === 'number' ? 7 : read === 'knownText' ? 1 : 0
+    reader[read](255)
     t.is(reader.fault, 'it ends too early', read)
   }
 })
