@@ -31,7 +31,7 @@ const WARM_UP_FACTOR = 3
  * An idle node is watched for this many times `--ms` in each lap, after a pause in which the links settle.
  */
 const IDLE_FACTOR = 5
-const SETTLE_MS = 3000
+const SETTLE_MS_PER_PEER = 400
 
 const pause = (ms) => new Promise((done) => setTimeout(done, ms))
 const say = (text) => process.stderr.write(`${text}\n`)
@@ -60,9 +60,10 @@ async function runScenarios(results, sides, scenarios, { laps, ms, isOfBuilds })
   const teams = await startAll(able, servers)
   const failed = new Set()
   for (let lap = 0; lap <= laps; lap += 1) {
-    for (const scenario of scenarios) {
-      say(`${lap === 0 ? 'warm-up' : `lap ${lap} of ${laps}`}: ${scenario.title}`)
-      for (const side of inTurn([...teams.keys()], lap)) {
+    for (const given of scenarios) {
+      say(`${lap === 0 ? 'warm-up' : `lap ${lap} of ${laps}`}: ${given.title}`)
+      const { scenario, taking } = await withLoad(given, teams, ms)
+      for (const side of inTurn(taking, lap)) {
         const key = `${scenario.title}: ${side.name}`
         if (failed.has(key)) continue
         try {
@@ -82,6 +83,17 @@ async function runScenarios(results, sides, scenarios, { laps, ms, isOfBuilds })
   await endAll(teams)
 }
 
+/** Finds the load of a scenario with `halfOf`. The raw socket is left out, because it is far slower. */
+async function withLoad(scenario, teams, ms) {
+  const { halfOf, everyMs } = scenario
+  if (halfOf === undefined) return { scenario, taking: [...teams.keys()] }
+  const taking = [...teams.keys()].filter(({ file }) => file !== 'raw')
+  const rates = []
+  for (const side of taking) rates.push((await teams.get(side).measure(halfOf, ms))?.perSecond ?? Infinity)
+  const batch = Math.ceil((Math.min(...rates) / 2) * (everyMs / 1000))
+  return { scenario: { ...scenario, batch }, taking }
+}
+
 const cost = (unit) => ({ unit, lessIsBetter: true })
 
 function addTo(results, { title, kind, inFlight, everyMs }, side, { perSecond, p50Ms, p99Ms }) {
@@ -91,24 +103,21 @@ function addTo(results, { title, kind, inFlight, everyMs }, side, { perSecond, p
   results.add(`${title}, p99`, side, p99Ms, cost('ms'))
 }
 
-/** Only builds of zmqnet, and all at the same time: they need little, and so they meet the same noise. */
+/** Only builds of zmqnet, one after the other: two large meshes would overload a small machine. */
 async function runIdle(results, sides, title, peers, { laps, ms }) {
   say(title)
-  const meshes = sides.filter(({ build }) => build !== undefined)
-  const teams = await startAll(meshes, peers, { idle: true })
-  await pause(SETTLE_MS)
-  for (let lap = 0; lap < laps; lap += 1) {
-    const before = new Map()
-    for (const [side, team] of teams) before.set(side, await team.usage())
-    await pause(ms * IDLE_FACTOR)
-    for (const [side, team] of teams) {
+  for (const side of sides.filter(({ build }) => build !== undefined)) {
+    const team = (await startAll([side], peers, { idle: true })).get(side)
+    if (team === undefined) continue
+    await pause(SETTLE_MS_PER_PEER * peers)
+    for (let lap = 0; lap < laps; lap += 1) {
+      const first = await team.usage()
+      await pause(ms * IDLE_FACTOR)
       const { cpuMs, atMs } = await team.usage()
-      const first = before.get(side)
-      const percent = ((cpuMs - first.cpuMs) / (atMs - first.atMs)) * 100
-      results.add(title, side, percent, cost('%'))
+      results.add(title, side, ((cpuMs - first.cpuMs) / (atMs - first.atMs)) * 100, cost('%'))
     }
+    await team.end()
   }
-  await endAll(teams)
 }
 
 function wholeNumber(name, text) {

@@ -13,12 +13,16 @@
  */
 
 /**
- * @typedef {object} Scenario @property {string} title @property {'request' | 'service' | 'jobs' | 'numbered'
- * | 'client' | 'one-way' | 'broadcast' | 'publish'} kind @property {number} bytes Size of the body. @property
- * {number} inFlight Operations that are under way at the same time. @property {number} servers Scenarios with
- * the same number of servers share their processes. @property {number} [batch] Messages in one operation.
- * @property {number} [everyMs] Only the times are measured, at this pace. @property {number} [leastMs] The
- * figure means nothing when it is taken for a shorter time.
+ * @typedef {object} Scenario
+ * @property {string} title
+ * @property {string} kind One of those above.
+ * @property {number} bytes Size of the body.
+ * @property {number} inFlight Operations that are under way at the same time.
+ * @property {number} servers Scenarios with the same number of servers share their processes.
+ * @property {number} [batch] Messages in one operation.
+ * @property {number} [everyMs] Only the times are measured, at this pace.
+ * @property {Scenario} [halfOf] The load is half of what the slowest side reaches in this scenario.
+ * @property {number} [leastMs] The figure means nothing when it is taken for a shorter time.
  */
 
 const KIB = 1024
@@ -49,9 +53,11 @@ const publish = (size, bytes, servers) => {
 }
 
 /** How long it takes until all subscribers have the messages, when the system is not at its limit. */
-const paced = (servers, batch) => {
-  const title = `publish ${batch} x 64 B to ${servers} every 10 ms`
-  return { title, kind: 'publish', bytes: 64, inFlight: 1, servers, batch, everyMs: 10 }
+const paced = (servers) => {
+  const halfOf = publish('64 B', 64, servers)
+  const title = `publish 64 B to ${servers} at half load`
+  // A p99 needs some hundreds of times.
+  return { ...halfOf, title, inFlight: 1, everyMs: 10, halfOf, leastMs: 3000 }
 }
 
 /** @type {readonly Scenario[]} */
@@ -68,7 +74,7 @@ export const SCENARIOS = [
   { title: 'one-way 64 B', kind: 'one-way', bytes: 64, inFlight: 2, servers: 1, batch: BATCH },
   publish('64 B', 64, 1),
   publish('4 KiB', 4 * KIB, 1),
-  paced(1, 200),
+  paced(1),
   {
     title: 'jobs at 4 fast servers and a slow one',
     kind: 'jobs',
@@ -84,7 +90,7 @@ export const SCENARIOS = [
   broadcast(15, 100),
   publish('64 B', 64, 15),
   publish('4 KiB', 4 * KIB, 15),
-  paced(15, 10),
+  paced(15),
 ]
 
 /** For how many peers the CPU time of an idle node is measured. */

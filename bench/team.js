@@ -11,6 +11,8 @@ const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
 /** Many processes start at the same time, on few cores. */
 const START_MS = 60_000
 const PATIENCE_MS = 20_000
+/** One process cannot hold the 4,032 links between 64 nodes. */
+const IDLE_PER_PROCESS = 8
 
 const running = new Set()
 process.on('exit', () => {
@@ -83,16 +85,16 @@ export class Team {
 
   /**
    * Each server has a process of its own and knows all others, as in a real mesh. With `idle`, one process
-   * has all of them, and they know only the client: what is measured then is the client.
+   * has several of them: what is measured then is the client.
    */
   static async start(side, serverCount, { idle = false } = {}) {
     const places = { client: await freeAddress(), servers: [] }
     for (let index = 0; index < serverCount; index += 1) {
       places.servers.push({ name: `server-${index + 1}`, address: await freeAddress() })
     }
-    const groups = idle
-      ? [places.servers.map((server) => ({ places: { ...places, servers: [server] }, index: 0 }))]
-      : places.servers.map((_, index) => [{ places, index }])
+    const servers = places.servers.map((_, index) => ({ places, index }))
+    const size = idle ? IDLE_PER_PROCESS : 1
+    const groups = Array.from({ length: Math.ceil(serverCount / size) }, () => servers.splice(0, size))
     const team = new Team()
     team.#client = new Worker()
     team.#servers = groups.map(() => new Worker())
