@@ -45,7 +45,7 @@ import { drainOf, invalid, milliseconds, NO_OPTIONS } from './options.ts'
 import { followPeersFile } from './peers-watch.ts'
 import { Readiness } from './readiness.ts'
 import { Reporter } from './reporter.ts'
-import { HANDLES, introducedViews, peerViews, seedViews, statusLine } from './views.ts'
+import { HANDLES, introducedViews, peerView, peerViews, seedViews, statusLine } from './views.ts'
 import type { NodeSettings, World } from './world.ts'
 
 /** The version of zmqnet that a node reports to the others; the same as in package.json. */
@@ -86,6 +86,8 @@ export interface RunningNode extends Node {
   /** The node's monotonic clock, in whole milliseconds. */
   readonly now: number
   readonly random: Random
+  /** One entry of `peers()`, without the cost of all others. */
+  peer(name: string): PeerView | undefined
   /** Sets who makes the calls that name no peer. */
   onCallAnyone(call: NonNullable<Operations['callAnyone']>): void
   /** Runs a function around each call, broadcast and one-way message of the user. */
@@ -565,6 +567,10 @@ class MeshNode implements RunningNode {
 
   peers(): readonly PeerView[] {
     return peerViews(this.#driver.core, this.#driver.now)
+  }
+
+  peer(name: string): PeerView | undefined {
+    return peerView(this.#driver.core, this.#driver.now, name)
   }
 
   status(): NodeStatus {

@@ -13,34 +13,39 @@ export const HANDLES = 'handles'
 
 /** The views of all other members at `now`. */
 export function peerViews(core: Core, now: number): PeerView[] {
-  const views: PeerView[] = []
-  for (const { name, addresses, card } of core.mesh?.membership.members.values() ?? []) {
-    const peer = core.peers.get(name)
-    if (peer === undefined) continue
-    const { link, life, outages } = peer
-    views.push({
-      name,
-      address: addressOf(addresses[0] ?? ''),
-      addresses: addresses.map(addressOf),
-      handles: verbsOf(card?.announced),
-      announced: card?.announced ?? {},
-      labels: card?.labels ?? {},
-      version: card?.version,
-      state: life.state,
-      busy: life.busy,
-      hung: life.isHung,
-      link: link.state,
-      problem: link.problem && { text: link.problem.text, agoMs: now - link.problem.at },
-      rttMs: core.outbound.heartbeats.rttMs(link.connection),
-      incarnation: life.incarnation,
-      lastSeenMs: life.heardAt === undefined ? undefined : now - life.heardAt,
-      outages: outages.summary(now),
-      openMs: outages.openMs(now),
-      encrypted: core.isSecure && link.state === 'open',
-      proven: link.isProven,
-    })
+  const names = [...(core.mesh?.membership.members.keys() ?? [])]
+  return names.map((name) => peerView(core, now, name)).filter((view) => view !== undefined)
+}
+
+/** Undefined when no other member has this name. */
+export function peerView(core: Core, now: number, name: string): PeerView | undefined {
+  const member = core.mesh?.membership.members.get(name)
+  const peer = core.peers.get(name)
+  if (member === undefined || peer === undefined) return undefined
+  const { card } = member
+  const { link, life, outages } = peer
+  const addresses = member.addresses.map(addressOf)
+  return {
+    name,
+    address: addresses[0] ?? '',
+    addresses,
+    handles: verbsOf(card?.announced),
+    announced: card?.announced ?? {},
+    labels: card?.labels ?? {},
+    version: card?.version,
+    state: life.state,
+    busy: life.busy,
+    hung: life.isHung,
+    link: link.state,
+    problem: link.problem && { text: link.problem.text, agoMs: now - link.problem.at },
+    rttMs: core.outbound.heartbeats.rttMs(link.connection),
+    incarnation: life.incarnation,
+    lastSeenMs: life.heardAt === undefined ? undefined : now - life.heardAt,
+    outages: outages.summary(now),
+    openMs: outages.openMs(now),
+    encrypted: core.isSecure && link.state === 'open',
+    proven: link.isProven,
   }
-  return views
 }
 
 export function introducedViews({ mesh }: Core): IntroducedView[] {

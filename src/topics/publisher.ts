@@ -108,7 +108,7 @@ export class Publisher {
   readonly #origins = new Map<string, Origin>()
   readonly #listeners = new Map<string, Listener>()
   readonly #filters = new Filters<Listener>()
-  #peers: ReadonlyMap<string, PeerView> = new Map()
+  readonly #peers: ReadonlyMap<string, PeerView>
   #batches = new Map<readonly Listener[], Batch>()
   readonly #onSent: (() => void)[] = []
   /** What was published since the end of the last turn. */
@@ -119,8 +119,13 @@ export class Publisher {
   #forgottenAt = Number.NEGATIVE_INFINITY
 
   /** `deliver` gets each message of this node, for its own subscriptions. */
-  constructor(node: RunningNode, deliver: (messages: readonly Message[]) => void) {
+  constructor(
+    node: RunningNode,
+    peers: ReadonlyMap<string, PeerView>,
+    deliver: (messages: readonly Message[]) => void,
+  ) {
     this.#node = node
+    this.#peers = peers
     this.#deliver = deliver
     this.#own = this.#origin(node.name, node.incarnation)
   }
@@ -243,20 +248,26 @@ export class Publisher {
     return [...this.#origins.values()].filter((origin) => origin === this.own || origin.isGone)
   }
 
-  /** Follows the peers, and tries again what has failed. Called every second, and when a peer changes. */
-  refresh(peers: ReadonlyMap<string, PeerView>): void {
-    this.#peers = peers
+  /** Forgets the messages that have expired. */
+  expire(): void {
     this.#store.expire(this.#node.now)
+  }
+
+  /** Follows these peers, and tries again what has failed. Called every second, and when a peer changes. */
+  refresh(names: readonly string[]): void {
     for (const origin of this.#origins.values()) {
-      const peer = peers.get(origin.publisher)
+      const peer = this.#peers.get(origin.publisher)
       const wasGone = origin.isGone
       origin.isGone =
         origin !== this.own && !(peer?.state === 'alive' && peer.incarnation === origin.incarnation)
       if (!origin.isGone || wasGone) continue
-      for (const listener of this.#listeners.values()) listener.owe(origin, Number.NEGATIVE_INFINITY)
+      for (const listener of this.#listeners.values()) {
+        listener.owe(origin, Number.NEGATIVE_INFINITY)
+        this.#tell(listener.name)
+      }
     }
-    for (const { name } of this.#listeners.values()) {
-      const incarnation = peers.get(name)?.incarnation
+    for (const name of names) {
+      const incarnation = this.#peers.get(name)?.incarnation
       if (incarnation !== undefined) this.forget(name, incarnation)
       this.#tell(name)
     }

@@ -58,13 +58,13 @@ interface Source {
   endedAt: number
 }
 
-/** For a peer whose clock is not known yet. It says what its clock is, and the next request succeeds. */
-const NO_CLOCK = { aheadMs: 0, clock: 0 }
-
 /** What a peer knows of this node. */
-interface Greeting {
+interface Greeting extends PeerClock {
   revision: number
   pending: Promise<void> | undefined
+}
+
+interface PeerClock {
   /**
    * The clock of the peer minus ours, or up to a round trip less. So a subscription may get messages that are
    * a little older than itself, but never lacks one that is not.
@@ -82,12 +82,13 @@ export class Subscriber {
   readonly #sources = new Map<string, Source>()
   readonly #greetings = new Map<string, Greeting>()
   readonly #room: Room = { bytes: 0, maxBytes: MAX_WAITING_BYTES }
-  #peers: ReadonlyMap<string, PeerView> = new Map()
+  readonly #peers: ReadonlyMap<string, PeerView>
   /** Grows with each change of the subscriptions. */
   #revision = 0
 
-  constructor(node: RunningNode, publisher: Publisher) {
+  constructor(node: RunningNode, peers: ReadonlyMap<string, PeerView>, publisher: Publisher) {
     this.#node = node
+    this.#peers = peers
     this.#publisher = publisher
   }
 
@@ -160,14 +161,18 @@ export class Subscriber {
     })
   }
 
-  /** Follows the peers, and tries again what has failed. Called every second, and when a peer changes. */
-  refresh(peers: ReadonlyMap<string, PeerView>): void {
-    this.#peers = peers
+  /** Follows these peers, and tries again what has failed. Called every second, and when a peer changes. */
+  refresh(names: readonly string[]): void {
     for (const source of this.#sources.values()) {
       this.#followPublisher(source)
       void this.#catchUp(source)
     }
-    if (this.#revision > 0) void this.announce()
+    for (const name of names) {
+      const { revision = 0, pending } = this.#greetings.get(name) ?? {}
+      if (revision === this.#revision || pending !== undefined) continue
+      const peer = this.#peers.get(name)
+      if (peer?.link === 'open' && isAwake(peer)) void this.#greet(name)
+    }
   }
 
   /** A peer may have forgotten what this node wants. */
@@ -186,7 +191,7 @@ export class Subscriber {
   async announce(): Promise<void> {
     // Many changes in one turn are sent together.
     await undefined
-    const awake = [...this.#peers.values()].filter(({ state, hung }) => state === 'alive' && !hung)
+    const awake = [...this.#peers.values()].filter(isAwake)
     await Promise.all(awake.map(({ name }) => this.#greet(name)))
   }
 
@@ -210,17 +215,16 @@ export class Subscriber {
     try {
       const reply = await this.#node.call(FILTERS, this.wishes, { to: peer, ...EFFORT })
       this.#compareClocks(greeting, reply)
-      for (const source of this.#sources.values()) void this.#catchUp(source)
     } catch {
       // It is told again a second later.
       greeting.revision = -1
     }
   }
 
-  #compareClocks(greeting: Greeting | undefined, { now, clock }: { now: unknown; clock: unknown }): void {
-    if (greeting === undefined || !isCount(now) || !isCount(clock)) return
-    greeting.aheadMs = now - this.#node.now
-    greeting.clock = clock
+  #compareClocks(known: PeerClock, { now, clock }: { now: unknown; clock: unknown }): void {
+    if (!isCount(now) || !isCount(clock)) return
+    known.aheadMs = now - this.#node.now
+    known.clock = clock
   }
 
   /** Notes how far a stream is. A subscription that is new to it begins at `next`; 0 if that is not known. */
@@ -300,12 +304,14 @@ export class Subscriber {
    */
   async #ask(
     provider: string,
-    { publisher, incarnation }: Source,
+    source: Source,
     feeds: readonly Feed[],
+    learned?: PeerClock,
   ): Promise<ReadonlyMap<Feed, GapReason> | undefined> {
+    const { publisher, incarnation } = source
     const isSelf = provider === this.#node.name
-    const greeting = this.#greetings.get(provider)
-    const { aheadMs, clock } = isSelf ? { aheadMs: 0, clock: this.#node.incarnation } : (greeting ?? NO_CLOCK)
+    const known = learned ?? this.#greetings.get(provider) ?? { aheadMs: 0, clock: 0 }
+    const { aheadMs, clock } = isSelf ? { aheadMs: 0, clock: this.#node.incarnation } : known
     const wishes = feeds.map(({ reader, subscription }) => {
       const { from, to } = reader.want ?? { from: 1, to: 0 }
       return [reader.topic, from, to, subscription.since + aheadMs, subscription.settings.history]
@@ -314,9 +320,11 @@ export class Subscriber {
     const reply = isSelf
       ? this.#publisher.read(body, provider)
       : await this.#node.call(FETCH, body, { to: provider, ...EFFORT }).catch(() => undefined)
-    if (reply === undefined) return undefined
-    this.#compareClocks(greeting, reply)
-    if (!Array.isArray(reply.answers)) return undefined
+    if (reply === undefined || reply === null) return undefined
+    this.#compareClocks(known, reply)
+    // When we did not know the clock of the peer, it has only said what its clock is.
+    if (!Array.isArray(reply.answers))
+      return learned === undefined ? this.#ask(provider, source, feeds, known) : undefined
     const reasons = new Map<Feed, GapReason>()
     for (const [index, feed] of feeds.entries()) {
       const { reader } = feed
@@ -409,6 +417,10 @@ export class Subscriber {
     this.#followPublisher(source)
     return source
   }
+}
+
+export function isAwake({ state, hung }: PeerView): boolean {
+  return state === 'alive' && !hung
 }
 
 function feedsOf({ streams }: Source): Feed[] {

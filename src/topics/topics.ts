@@ -19,7 +19,7 @@ import { Filters, filterFault, topicFault } from './filters.ts'
 import { isCount, type Message, unpackMessages } from './message.ts'
 import { type Batch, EFFORT, HEADS, MESSAGES, Publisher } from './publisher.ts'
 import { ReceivedMessages } from './received-messages.ts'
-import { FETCH, FILTERS, Subscriber } from './subscriber.ts'
+import { FETCH, FILTERS, isAwake, Subscriber } from './subscriber.ts'
 import type { Subscription, SubscriptionSettings } from './subscription.ts'
 
 const DEFAULT_KEEP = 100
@@ -41,15 +41,17 @@ export class Topics {
   readonly #schemas = new Filters<{ readonly name: string; readonly schema: StandardSchema }>()
   /** What ends with the node. */
   readonly #open = new Set<ReceivedMessages>()
+  /** The peers as of their last events, or the last second. Publisher and subscriber read it. */
+  readonly #peers = new Map<string, PeerView>()
   #hasBegun = false
   #isClosed = false
 
   constructor(node: RunningNode) {
     this.#node = node
-    this.#publisher = new Publisher(node, (messages) =>
+    this.#publisher = new Publisher(node, this.#peers, (messages) =>
       this.#subscriber.receive(node.name, node.incarnation, messages),
     )
-    this.#subscriber = new Subscriber(node, this.#publisher)
+    this.#subscriber = new Subscriber(node, this.#peers, this.#publisher)
     this.#answer()
   }
 
@@ -137,10 +139,8 @@ export class Topics {
 
   /** Asks the members for their filters that have not sent them yet. Takes at most `ms`. */
   async meet(ms: number): Promise<void> {
-    const isUnknown = ({ name, state, hung }: PeerView): boolean =>
-      state === 'alive' && !hung && !this.#publisher.knows(name)
     const options = { ...EFFORT, deadline: Math.max(1, ms) }
-    const asked = this.#node.peers().filter(isUnknown)
+    const asked = this.#node.peers().filter((peer) => isAwake(peer) && !this.#publisher.knows(peer.name))
     await Promise.all(
       asked.map(async ({ name }) => {
         const wishes = await this.#node.call(WISHES, undefined, { ...options, to: name }).catch(() => [])
@@ -169,7 +169,7 @@ export class Topics {
 
   #listen(peer: string, wishes: readonly unknown[]): void {
     this.#begin()
-    this.#refresh()
+    this.#follow(peer)
     this.#publisher.listen(peer, wishes)
   }
 
@@ -216,26 +216,41 @@ export class Topics {
     this.#hasBegun = true
     const node = this.#node
     for (const kind of ['peer:alive', 'peer:dead', 'peer:restarted', 'peer:left'] as const)
-      node.on(kind, () => this.#refresh())
+      node.on(kind, ({ peer }) => this.#follow(peer))
     node.on('member:forgotten', ({ member }) => {
       this.#publisher.forget(member)
       this.#subscriber.greetAgain(member)
+      this.#follow(member)
     })
     node.on('link:up', ({ peer }) => {
       this.#subscriber.greetAgain(peer)
-      this.#refresh()
+      this.#follow(peer)
     })
     node.every(REFRESH_MS, () => {
-      this.#refresh()
+      this.#publisher.expire()
+      this.#readPeers()
+      this.#refresh([...this.#peers.keys()])
       this.#clients.refresh(node.now)
     })
-    this.#refresh()
+    this.#readPeers()
   }
 
-  #refresh(): void {
-    const peers = new Map(this.#node.peers().map((peer) => [peer.name, peer]))
-    this.#publisher.refresh(peers)
-    this.#subscriber.refresh(peers)
+  #readPeers(): void {
+    this.#peers.clear()
+    for (const peer of this.#node.peers()) this.#peers.set(peer.name, peer)
+  }
+
+  /** Only this peer is looked at. Otherwise, the work of joining would grow with the square of the members. */
+  #follow(name: string): void {
+    const peer = this.#node.peer(name)
+    if (peer === undefined) this.#peers.delete(name)
+    else this.#peers.set(name, peer)
+    this.#refresh([name])
+  }
+
+  #refresh(names: readonly string[]): void {
+    this.#publisher.refresh(names)
+    this.#subscriber.refresh(names)
   }
 }
 

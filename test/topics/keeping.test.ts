@@ -4,8 +4,9 @@
  */
 
 import test from 'ava'
+import { withFeatures } from '../../src/features.ts'
 import type { About, Gap, Node } from '../../src/index.ts'
-import type { RunningNode } from '../../src/node/node.ts'
+import { type RunningNode, startNode } from '../../src/node/node.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { Log, Store } from '../../src/topics/log.ts'
 import { packMessages, unpackMessages } from '../../src/topics/message.ts'
@@ -330,4 +331,26 @@ test('a slow handler gets all that has arrived, long after the publisher has res
   await sim.restart('alpha')
   await sim.run(40_000)
   t.deepEqual(values, published)
+})
+
+test('T1: a subscriber that joins reads the list of all peers once, and not for each peer', async (t) => {
+  const nodes = Array.from({ length: 8 }, (_, index) => `node-${index}`)
+  let lists = 0
+  const start: typeof startNode = async (settings, world) => {
+    const node = await startNode(settings, world)
+    const peers = node.peers.bind(node)
+    // The status line reads the list, too.
+    const status = node.status()
+    node.status = () => status
+    node.peers = () => {
+      lists += 1
+      return peers()
+    }
+    void withFeatures(node).subscribe('x', () => {})
+    return node
+  }
+  await using sim = await simulate({ nodes, seed: 1, startNode: start })
+  await sim.run(900)
+  t.is(lists, nodes.length)
+  t.is((await sim.settle(sim.node('node-0').publish('x', 1, { until: 'all' }))).acked.length, 7)
 })
