@@ -214,8 +214,8 @@ export class Warnings {
     this.#write = write
   }
 
-  /** Two warnings are the same when they have the same cause. */
-  warn(now: number, text: string, cause = text): void {
+  /** Two warnings are the same when they have the same cause. The stack of an error does not count. */
+  warn(now: number, text: string, cause = text.split('\n', 1).join()): void {
     if (now >= this.#endsAt) {
       this.end()
       this.#causes.clear()

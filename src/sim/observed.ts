@@ -37,7 +37,8 @@ export function notingLogger(note: Note, onError: (message: string) => void): Lo
   return {
     debug: () => {},
     info: (message) => note(`log info: ${message}`),
-    warn: (message) => note(`log warn: ${message}`),
+    // The stack of an error is left out: it depends on the machine and on the real event loop.
+    warn: (message) => note(`log warn: ${message.split('\n', 1)[0]}`),
     error: (message) => {
       note(`log error: ${message}`)
       onError(message)

@@ -29,7 +29,8 @@ test('equal seeds give equal traces over production nodes, in one process', asyn
   t.not(other.simulation.traceHash(), first.simulation.traceHash())
 })
 
-test('runs side by side do not disturb each other', async (t) => {
+// Serial, so that the first run is really alone.
+test.serial('runs side by side do not disturb each other', async (t) => {
   const alone = await runScenario('lossy', 21)
   const together = await Promise.all([
     runScenario('lossy', 21),
