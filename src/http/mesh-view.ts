@@ -13,6 +13,8 @@ const EVERY_MS = 2000
 const EVERY_MS_PER_MEMBER = 40
 /** Each viewer adds this much, so 1000 of them cause 100 requests a second. */
 const EVERY_MS_PER_VIEWER = 10
+/** Each request counts as a viewer. Without a limit, one program that asks all the time would freeze the view. */
+const MAX_VIEWERS = 1000
 /** How long a member may take to answer. */
 const ANSWER_MS = 1000
 /** So many members are asked at the same time. */
@@ -63,9 +65,8 @@ export class MeshView {
   }
 
   /** The current view, as JSON. Everybody who asks within `everyMs` gets the same one. */
-  json(): Promise<Buffer> {
-    this.#viewers += 1
-    const now = performance.now()
+  json(now = performance.now()): Promise<Buffer> {
+    this.#viewers = Math.min(this.#viewers + 1, MAX_VIEWERS)
     if (this.#json !== undefined && now - this.#madeAt < this.#everyMs) return this.#json
     if (now - this.#madeAt > PAUSE_MS) {
       this.#points = []

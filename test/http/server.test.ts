@@ -3,7 +3,9 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
+import { setInterval } from 'node:timers/promises'
 import test from 'ava'
+import { MeshView } from '../../src/http/mesh-view.ts'
 import { serveHttp } from '../../src/http/server.ts'
 import { errorOf, HANGS_MS, startMesh, startNode, until } from '../support/mesh.ts'
 import { startCutMesh } from './cut-mesh.ts'
@@ -87,7 +89,7 @@ test('the view of the mesh says who does not see whom, and forgets it when the m
   const { url } = await serveHttp(alpha)
   const settled = async (wanted: readonly string[], event?: string): Promise<void> => {
     const giveUpAt = performance.now() + HANGS_MS
-    for (;;) {
+    for await (const _ of setInterval(100)) {
       const { problems, events } = await meshOf(url)
       const pairs = problems.map(({ from, to }) => `${from} ${to}`).sort()
       const isShown = event === undefined || events.some(({ text }) => text.startsWith(event))
@@ -134,6 +136,12 @@ test('a thousand viewers cause one question to each member', async (t) => {
   }
   t.true(bravo.status().counters.received - before < 300)
   t.is(await bravo.call('zmqnet.echo', 'still there', { to: 'alpha' }), 'still there')
+})
+
+test('a program that asks all the time does not freeze the view for the others', async (t) => {
+  const view = new MeshView(await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' }))
+  const views = new Set(Array.from({ length: 60_000 }, (_, now) => view.json(now)))
+  t.is((await Promise.all(views)).length, 7, 'at 0 s, at 2 s, and then every 10 s')
 })
 
 test('clients that never read or write keep nobody out', async (t) => {
