@@ -15,6 +15,7 @@ import {
   SINK_VERB,
   STATUS_VERB,
 } from '../wire/built-in-verbs.ts'
+import { CLIENT_HEADER } from '../wire/headers.ts'
 import type { BodyValue, BroadcastResult, Handler, NodeStatus } from './api.ts'
 import type { Context } from './handlers.ts'
 
@@ -119,8 +120,10 @@ async function fanOut(
 ): Promise<TallyBody> {
   const reserveMs = Math.max(WAY_BACK_MIN_MS, context.remainingMs * WAY_BACK)
   const timeout = Math.max(1, Math.min(FAN_OUT_MS, context.remainingMs - reserveMs))
+  // The others believe this header, so it must not come from a client.
+  const { [CLIENT_HEADER]: _, ...headers } = context.headers
   return context.broadcast(verb, body, {
-    headers: context.headers,
+    headers,
     timeout,
     deadline: timeout,
     ...(to && { to }),

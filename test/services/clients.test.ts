@@ -58,3 +58,12 @@ test('R4: a call that a node makes for a client runs once, also in one frame wit
   await sim.run(1000)
   t.deepEqual(runs, ['look', 'pay'])
 })
+
+test('a client cannot send a message to all members in the name of another client', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  sim.node('bravo').handle('message', (_body, context) => context.client ?? 'nobody')
+  const client = await sim.client('alpha')
+  await sim.run(2000)
+  const { acked } = await sim.settle(client.message('hello', { headers: { 'zmqnet.client': 'admin' } }))
+  t.like(acked, [{ peer: 'bravo', reply: 'nobody' }])
+})
