@@ -4,6 +4,7 @@
  * cannot be replaced.
  */
 
+import { showBody } from '../wire/body.ts'
 import {
   CAST_VERB,
   ECHO_VERB,
@@ -132,7 +133,7 @@ async function fanOut(
 
 /** A body for a log line: one short line. */
 function shorten(body: BodyValue): string {
-  const text = typeof body === 'string' ? body : (JSON.stringify(body) ?? 'nothing')
+  const text = typeof body === 'string' ? body : showBody(body)
   // A body may have many MiB, so only its beginning is processed.
   const line = text.slice(0, 1000).replaceAll(/\s+/g, ' ')
   return line.length <= 200 ? line : `${line.slice(0, 200)}…`

@@ -5,7 +5,7 @@
  */
 
 import { decodeFrames } from '../wire/batch.ts'
-import { decodeBody } from '../wire/body.ts'
+import { decodeBody, showBody } from '../wire/body.ts'
 import type { Body, Message } from '../wire/messages.ts'
 
 /** The longest part of a body that is shown. */
@@ -80,6 +80,6 @@ function describeBody(body: Body): string {
   if (body.type === 'raw') return `${body.bytes.length} raw bytes`
   if (body.bytes.length > MAX_READ_BYTES) return `${body.bytes.length} bytes`
   const decoded = decodeBody(body)
-  const text = decoded.ok ? String(JSON.stringify(decoded.value)) : 'unreadable'
+  const text = decoded.ok ? showBody(decoded.value) : 'unreadable'
   return text.length <= MAX_BODY_CHARACTERS ? text : `${text.slice(0, MAX_BODY_CHARACTERS)}...`
 }

@@ -86,3 +86,8 @@ function decodeMsgpack(bytes: Buffer): DecodedBody {
     }
   }
 }
+
+/** A decoded body as JSON for people. `JSON.stringify` alone throws for 64-bit integers. */
+export function showBody(value: unknown): string {
+  return JSON.stringify(value, (_key, item) => (typeof item === 'bigint' ? `${item}` : item)) ?? 'nothing'
+}

@@ -49,3 +49,11 @@ test('a node that closed does not count as one that refuses its clients', async 
   const client = await sim.client('alpha')
   t.like(await sim.settle(errorOf(t, client.call('x'))), { code: 'NOT_SENT', problem: 'refused' })
 })
+
+test('a message with a 64-bit integer is logged and traced', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
+  const client = await sim.client('alpha')
+  await sim.run(1000)
+  t.true((await sim.settle(client.message({ id: 2n ** 60n }))).ok)
+  t.true(sim.trace.some((line) => line.endsWith('message from alpha: {"id":"1152921504606846976"}')))
+})
