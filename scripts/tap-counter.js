@@ -1,7 +1,7 @@
 /**
  * Counts the results in a TAP stream and passes on what is worth reading: the failures with their details,
- * nothing of what passed. It does not check the plan: a stream that breaks off is told by the exit code of
- * whoever wrote it.
+ * and the tests that cannot run on this machine. It does not check the plan: when a stream breaks off, the
+ * exit code of its writer says so.
  */
 
 /** Fed with pieces of text, it keeps `passed` and `failed` up to date. */
@@ -9,6 +9,7 @@ export class TapCounter {
   passed = 0
   failed = 0
   #rest = ''
+  #title = ''
   #inFailure = false
   #write
 
@@ -29,7 +30,14 @@ export class TapCounter {
   }
 
   #line(line) {
-    const result = /^(not )?ok \d+/.exec(line)
+    const result = /^(not )?ok \d+(?: - )?(.*)/.exec(line)
+    this.#title = result?.[2] ?? this.#title
+    // A test finds out only while it runs that the machine lacks something. Then it logs this line.
+    const obstacle = /^#\s+skipped: (.*)/.exec(line)
+    if (obstacle !== null) {
+      this.passed -= 1
+      this.#write(`test: skipped "${this.#title}": ${obstacle[1]}\n`)
+    }
     if (result !== null) this.#inFailure = this.#count(line, result[1] !== undefined)
     else if (/^(\d+\.\.\d+|# |Bail out!)/.test(line)) this.#inFailure = false
     if (this.#inFailure) this.#write(`${line}\n`)

@@ -4,6 +4,7 @@
  */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { pathsUnder } from './source-file.ts'
 
@@ -117,4 +118,12 @@ test('the lock file fetches from the public registry or says nothing of where', 
     hosts.filter((host) => host !== `https://${'regis'}try.npmjs.org`),
     [],
   )
+})
+
+test('the gate names a test that cannot run on this machine, and does not count it as passed', async (t) => {
+  const { TapCounter } = await import(pathToFileURL('scripts/tap-counter.js').href)
+  const lines: string[] = []
+  const counter = new TapCounter((line: string) => lines.push(line))
+  counter.push('ok 1 - the page\n#   skipped: no browser\nok 2 - a call\n#   took 3 ms\n')
+  t.deepEqual([counter.passed, lines], [1, ['test: skipped "the page": no browser\n']])
 })
