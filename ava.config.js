@@ -7,10 +7,11 @@ export default {
   sortTestFiles: (one, other) => Number(isLong(other)) - Number(isLong(one)) || one.localeCompare(other),
   files: ['dist/test/**/*.test.js'],
   workerThreads: false,
-  timeout: '2m',
+  // A test with thousands of seeds reports nothing for a long time.
+  timeout: process.env.ZMQNET_SEEDS === undefined ? '2m' : '4h',
   nodeArguments: ['--enable-source-maps'],
 }
 
 function isLong(path) {
-  return /[\\/](one-process|seeds\.test)\.js$/.test(path)
+  return /[\\/](one-process|simulations)\.js$/.test(path)
 }

@@ -8,8 +8,9 @@
  */
 
 import { spawn, spawnSync } from 'node:child_process'
-import { join } from 'node:path'
-import { build, ROOT } from './setup.js'
+import { availableParallelism } from 'node:os'
+import { join, relative } from 'node:path'
+import { build, filesUnder, ROOT } from './setup.js'
 import { TapCounter } from './tap-counter.js'
 
 const STDERR_KEPT = 64 * 1024
@@ -32,7 +33,9 @@ const SHARED = [
   'services',
   'transfer',
   'wire',
-]
+].map((folder) => `${folder}/`)
+/** These share another process (test/simulations.ts). They use no real time. */
+const SIMULATIONS = ['sim/', 'topics/filters.', 'topics/keeping.', 'topics/promise.', 'yjs/promise.']
 
 const paths = process.argv.slice(2)
 const whole = paths.length === 0
@@ -98,7 +101,12 @@ function showProgress(counter) {
 }
 
 function testEnvironment() {
-  const env = { ...process.env, NODE_ENV: 'test', ZMQNET_ONE_PROCESS: SHARED.join() }
+  const env = {
+    ...process.env,
+    NODE_ENV: 'test',
+    ZMQNET_ONE_PROCESS: SHARED.join(),
+    ZMQNET_SIMULATIONS: SIMULATIONS.join(),
+  }
   // Node.js reads these certificates at every start, which costs each of our processes a tenth of a second.
   delete env.NODE_EXTRA_CA_CERTS
   // The environment of the user must not decide what a test sees.
@@ -108,7 +116,13 @@ function testEnvironment() {
 
 /** What ava is to run for the whole gate. */
 function everything() {
-  return ['dist/test/one-process.js', 'dist/test/*.test.js', `dist/test/!(${SHARED.join('|')})/**/*.test.js`]
+  const folder = join(ROOT, 'dist', 'test')
+  const isShared = (path) => [...SHARED, ...SIMULATIONS].some((start) => path.startsWith(join(folder, start)))
+  const alone = filesUnder(folder).filter((path) => path.endsWith('.test.js') && !isShared(path))
+  // The simulations need no core of their own.
+  const concurrency = `--concurrency=${availableParallelism() + 1}`
+  const shared = ['dist/test/simulations.js', 'dist/test/one-process.js']
+  return [concurrency, ...shared, ...alone.map((path) => relative(ROOT, path))]
 }
 
 /** From a path among the sources to what ava is to run: "test/wire" or "test/wire/codec.test.ts". */

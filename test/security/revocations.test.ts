@@ -34,8 +34,10 @@ test('J6: revocations that arrive in any order, repeated and old, leave the same
   const all = ['a', 'a1', 'a1x', 'b', 'a*', 'a1*', '*'].flatMap((name) =>
     [1, 2, 3, 4].map((before) => revoke(name, before)),
   )
+  // All signatures here are valid, and checking them thousands of times would only take time.
+  const trusting = { ...issuer, verify: () => true }
   const after = (statements: readonly Statement[]): string => {
-    const revocations = new Revocations(issuer)
+    const revocations = new Revocations(trusting)
     for (const statement of statements) revocations.learn(statement)
     return Buffer.concat(revocations.statements).toString('hex')
   }
@@ -45,7 +47,7 @@ test('J6: revocations that arrive in any order, repeated and old, leave the same
         .map((statement) => ({ statement, at: order.next().value }))
         .sort((one, other) => one.at - other.at)
       // Some of them come by way of another member, which has dropped what the others include.
-      const half = new Revocations(issuer)
+      const half = new Revocations(trusting)
       for (const { statement } of shuffled.slice(0, some.length)) half.learn(statement)
       const rest = shuffled.slice(some.length).map(({ statement }) => statement)
       return after(some) === after([...rest, ...half.statements])

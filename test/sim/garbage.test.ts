@@ -40,11 +40,14 @@ async function crashedAmidst(): Promise<WeakRef<object>> {
   return new WeakRef(sim)
 }
 
-test('nothing holds a simulation that is closed, whoever was at work when a node crashed', async (t) => {
-  const sim = await crashedAmidst()
-  for (let count = 0; count < COLLECTIONS && sim.deref() !== undefined; count += 1) {
-    await nextTurn()
-    collect()
-  }
-  t.is(sim.deref(), undefined)
-})
+test.serial(
+  'nothing holds a simulation that is closed, whoever was at work when a node crashed',
+  async (t) => {
+    const sim = await crashedAmidst()
+    for (let count = 0; count < COLLECTIONS && sim.deref() !== undefined; count += 1) {
+      await nextTurn()
+      collect()
+    }
+    t.is(sim.deref(), undefined)
+  },
+)

@@ -98,7 +98,8 @@ test('M5: the process that started first keeps its name, also when only it knows
   }
 })
 
-test('a node that has lost its name dials nobody until it asks again', async (t) => {
+// Serial, because it changes a class.
+test.serial('a node that has lost its name dials nobody until it asks again', async (t) => {
   const drivers = new Set<Driver>()
   const begin = Driver.prototype.begin
   t.teardown(() => {

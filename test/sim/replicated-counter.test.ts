@@ -2,6 +2,7 @@
  * The application of the examples: seeds find the planted bug in the one counter, and nothing in the other.
  */
 
+import { createRequire } from 'node:module'
 import test from 'ava'
 import type { Node } from '../../src/node/api.ts'
 import { CALM } from '../../src/sim/conditions.ts'
@@ -14,8 +15,7 @@ interface Counter {
 }
 type CounterClass = new (node: Node) => Counter
 
-const url = new URL('../../../examples/replicated-counter.js', import.meta.url).href
-const counters = (await import(url)) as {
+const counters = createRequire(import.meta.url)('../../../examples/replicated-counter.js') as {
   readonly Counter: CounterClass
   readonly HastyCounter: CounterClass
 }

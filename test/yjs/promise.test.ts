@@ -8,8 +8,6 @@ import { forEachSeed } from '../../src/sim/index.ts'
 import { broadcasted, play, type Scenario, type Share } from './promise.ts'
 
 const SEEDS = Number(process.env.ZMQNET_SEEDS ?? 5)
-/** How long a seed takes at most on a machine with much else to do. */
-const SEED_MS = 60_000
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'a lossy network': {},
@@ -29,7 +27,6 @@ async function failures(scenario: Scenario, share?: Share, count = SEEDS): Promi
 
 for (const [title, scenario] of Object.entries(SCENARIOS)) {
   test(`all documents are equal and confirmed changes are there after ${title}`, async (t) => {
-    t.timeout(SEEDS * SEED_MS)
     t.deepEqual(await failures(scenario), [])
   })
 }
