@@ -15,6 +15,7 @@ test('B47: headers come back as they were', (t) => {
     fc.property(fc.dictionary(name, text, { maxKeys: 10, noNullPrototype: true }), (headers) => {
       t.deepEqual({ ...decodeHeaders(encodeHeaders(headers) ?? new Uint8Array(0)) }, headers)
     }),
+    { seed: 47 },
   )
 })
 
@@ -37,5 +38,6 @@ test('B47: what is not a map of strings is left out', (t) => {
     fc.property(fc.uint8Array({ maxLength: 50 }), (bytes) => {
       t.true(Object.isFrozen(decodeHeaders(bytes)))
     }),
+    { seed: 47 },
   )
 })
