@@ -151,7 +151,8 @@ export class Operations {
   }
 
   #start(ticket: Ticket, value: BodyValue, options: CallOptions & InHandler): Promise<BodyValue> {
-    return new Promise((resolve) => {
+    const promise = promiseOf(ticket)
+    try {
       const { now, core } = this.#driver
       const { peer } = ticket
       if (this.#refusal !== undefined) throw this.#refusal(`${ticket}`)
@@ -159,13 +160,15 @@ export class Operations {
         throw invalid(`Cannot ${ticket}: name the peer with the option "to", such as { to: "bravo" }`)
       const { operations } = (peer === this.#self && core.loopback) || this.#peer(ticket, peer)
       ticket.fill(now, value, options, Math.min(core.self.maxBodyBytes, operations.maxBodyBytes))
-      ticket.resolve = resolve
       ticket.explain = this.#explain
       const signals = signalsOf(ticket, peer, options)
       const operation = core.outbound.caller.start(now, operations, ticket)
       if (signals.length > 0 && operation.phase !== 'settled') this.#cancelOn(signals, ticket, [operation])
       this.#driver.afterCommand()
-    })
+      return promise
+    } catch (error) {
+      return Promise.reject(error)
+    }
   }
 
   #cancelOn(signals: readonly AbortSignal[], ticket: Ticket, operations: readonly Operation[]): void {
@@ -370,6 +373,19 @@ class Ticket implements Order {
     const details = { code: 'REJECTED', outcome: 'handled', safeToRetry: false, peer, message } as const
     this.resolve(rejection(() => new ZmqnetError(details)))
   }
+}
+
+let promising: Ticket | undefined
+
+/** Makes the promise of a ticket. With a closure for each one, many requests take a tenth more CPU time. */
+function promiseOf(ticket: Ticket): Promise<BodyValue> {
+  promising = ticket
+  return new Promise(keepResolve)
+}
+
+function keepResolve(resolve: Ticket['resolve']): void {
+  if (promising !== undefined) promising.resolve = resolve
+  promising = undefined
 }
 
 // Lets many operations share one listener on an AbortSignal. With a listener for each operation, Node.js 20
