@@ -79,6 +79,7 @@ export class Driver implements TransportListener {
       unsent: (connection, messages, cause) => this.#unsent(connection, messages, cause),
       gone: (connection) => this.#gone(connection),
       roomAgain: (connection) => this.#roomAgain(connection),
+      pendingCount: (connection) => this.core.outbound.peerAt(connection)?.operations.pending.size ?? 0,
       flushLater: () => this.#openTurn(),
     })
   }
@@ -211,7 +212,6 @@ export class Driver implements TransportListener {
   receive(connection: ConnectionId, frames: readonly Uint8Array[]): void {
     if (this.#isDeaf) return
     // The turn ends in this method, so nothing in between must schedule its end.
-    this.#sendQueues.heard(connection)
     const wasTurnOpen = this.#isTurnOpen
     this.#isTurnOpen = true
     try {

@@ -33,7 +33,7 @@ const MAX_QUEUES = 8192
 
 /**
  * After this many messages, a portion is sent before the end of the turn, so that the other side starts to
- * work earlier. When it owes us no replies, it is idle, and a small portion pays: with 100 requests in
+ * work earlier. When it owes us few replies, it is soon idle, and a small portion pays: with 100 requests in
  * flight, throughput was 1.4 times as high. Otherwise a larger portion is better, because each frame costs as
  * much as fifty messages, including its reply.
  */
@@ -48,6 +48,8 @@ export interface SendQueuesOwner {
   gone(connection: ConnectionId): void
   /** A reply was refused because the queue was full. Now there is free space. */
   roomAgain(connection: ConnectionId): void
+  /** The operations on this connection that have no answer yet, the queued ones included. */
+  pendingCount(connection: ConnectionId): number
   /** Call `flush` at the end of this turn, or ask for the new deadline. */
   flushLater(): void
 }
@@ -73,11 +75,6 @@ interface Queue {
   since: number
   /** A reply was refused because the queue was full, and the owner has not got `roomAgain` yet. */
   hasRefused: boolean
-  /**
-   * The number of sent frames that need a reply, minus the number of received frames. At 0, the other side
-   * probably has no work from us.
-   */
-  unanswered: number
 }
 
 /** All queues of one node. */
@@ -143,15 +140,10 @@ export class SendQueues {
     }
     this.#mark(queue)
     const { size } = queue.waiting
-    const isFirst = size === FIRST_PORTION && queue.unanswered === 0 && isAsking(message)
+    const isFirst =
+      size === FIRST_PORTION && isAsking(message) && this.#owner.pendingCount(connection) < 2 * size
     if (isFirst || size === PORTION) this.hasPortion = true
     return true
-  }
-
-  /** A frame arrived on the connection. We assume that it contains the replies. */
-  heard(connection: ConnectionId): void {
-    const queue = this.#queues.get(connection)
-    if (queue !== undefined && queue.unanswered > 0) queue.unanswered -= 1
   }
 
   /** Sends what can be sent. */
@@ -190,7 +182,6 @@ export class SendQueues {
       queue.inFlight = []
     }
     queue.hasRefused = false
-    queue.unanswered = 0
     if (!queue.isSending) this.#queues.delete(connection)
     this.#giveBack(connection, unsent, 'down')
   }
@@ -209,7 +200,6 @@ export class SendQueues {
       fullCount: 0,
       since: 0,
       hasRefused: false,
-      unanswered: 0,
     }
     this.#queues.set(connection, queue)
     return queue
@@ -262,9 +252,6 @@ export class SendQueues {
       const items = queue.waiting.take()
       queue.isSending = true
       queue.since = now
-      // Heartbeats are sent first and mostly need no reply. If they were counted, the number would grow while
-      // there are no requests.
-      if (isAsking(items.at(-1))) queue.unanswered += 1
       queue.inFlight = items
       queue.frames = pack(now, items)
       this.#transport.send(queue.connection, queue.frames, queue.done)

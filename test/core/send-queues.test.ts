@@ -39,6 +39,7 @@ class Wire {
       roomAgain: () => {
         this.roomCount += 1
       },
+      pendingCount: () => 0,
       flushLater: () => {
         this.laterCount += 1
       },

@@ -240,3 +240,20 @@ test('a large body is not copied on its way out: its frame is the buffer of the 
     [true],
   )
 })
+
+test('the first 48 requests also leave early after one frame has answered many', async (t) => {
+  const mesh = new CountedMesh()
+  const [alpha, bravo] = await mesh.start('alpha', 'bravo')
+  if (alpha === undefined || bravo === undefined) return t.fail('not started')
+  const waiting: ((reply: unknown) => void)[] = []
+  bravo.handle('wait', () => new Promise((resolve) => waiting.push(resolve)))
+  for (let count = 0; count < 10; count += 1) {
+    void alpha.call('wait', count, { to: 'bravo' })
+    await mesh.settle()
+  }
+  for (const resolve of waiting) resolve('done')
+  await mesh.settle()
+  mesh.takeSent()
+  for (let count = 0; count < 100; count += 1) void alpha.call('wait', count, { to: 'bravo' })
+  t.is(carrying(mesh.takeSent(), 'alpha', 'request')[0]?.messages.length, 48)
+})
