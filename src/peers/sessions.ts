@@ -21,7 +21,7 @@
 import type { Deadlines, Timed, Timers } from '../base/deadlines.ts'
 import type { ConnectionId, Incarnation } from '../base/ids.ts'
 import { type Certificate, covers } from '../security/certificate.ts'
-import type { Credentials, Proof } from '../security/credentials.ts'
+import type { Credentials, Proof, Verdict } from '../security/credentials.ts'
 import type { Hello, RefuseReason, Role } from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
 import { type Identity, judgeHello, type Refusal } from './identity.ts'
@@ -47,6 +47,8 @@ const CLAIM_MS = 1000
 const REPEATED_MS = 400
 /** The number of the heartbeats that ask whether the owner of a claimed name still runs. */
 const CLAIM_HEARTBEAT = 2
+/** How long a wrong proof counts for all greetings on its connection, at most. */
+const WRONG_PROOF_MS = 1000
 
 /** A session without any message for this time is removed; its owner says Hello again if it comes back. */
 export const SESSION_IDLE_MS = 30_000
@@ -165,6 +167,9 @@ export class Sessions {
   readonly #byConnection = new Map<ConnectionId, Session>()
   readonly #byParty = new Map<string, Session>()
   readonly #claims = new Map<ConnectionId, Claim>()
+  /** Each entry took the check of a signature, so there are a few thousand at most. */
+  readonly #wrongProofs = new Map<ConnectionId, Verdict>()
+  #wrongProofsEndAt = 0
   #clientCount = 0
   readonly #claimDeadlines: Deadlines<Claim>
   readonly #idle: Deadlines<Session>
@@ -247,7 +252,7 @@ export class Sessions {
 
   /** A Hello arrived. `proof` is required in secure mode. */
   hello(now: number, connection: ConnectionId, hello: Hello, proof?: Proof): void {
-    const verdict = this.#credentials?.judgeCaller(connection, hello.role, hello.name, proof)
+    const verdict = this.#judge(now, connection, hello, proof)
     if (verdict?.ok !== false) {
       this.#greet(now, connection, { hello, certificate: verdict?.certificate })
       return
@@ -255,6 +260,18 @@ export class Sessions {
     const { reason, text } = verdict
     this.#out.send(connection, { kind: 'refuse', reason, text })
     this.#out.emit({ kind: 'impostor', connection, party: hello.name, text: `${reason}: ${text}` })
+  }
+
+  /** Signatures take long to check. So one connection must not be able to keep this node busy with them. */
+  #judge(now: number, connection: ConnectionId, { role, name }: Hello, proof?: Proof): Verdict | undefined {
+    if (now >= this.#wrongProofsEndAt) {
+      this.#wrongProofs.clear()
+      this.#wrongProofsEndAt = now + WRONG_PROOF_MS
+    }
+    const verdict =
+      this.#wrongProofs.get(connection) ?? this.#credentials?.judgeCaller(connection, role, name, proof)
+    if (proof !== undefined && verdict?.ok === false) this.#wrongProofs.set(connection, verdict)
+    return verdict
   }
 
   #greet(now: number, connection: ConnectionId, greeting: Greeting): void {

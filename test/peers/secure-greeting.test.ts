@@ -122,3 +122,22 @@ test('J6: a revocation ends the session and the link', (t) => {
     ['link-closed', 'link-distrusted'],
   )
 })
+
+test('J5: a connection that sends wrong greetings all the time costs one check of signatures a second', (t) => {
+  const { out, links, link } = dialed(bravo)
+  links.challenge(1, link, challengeOf(bravo))
+  const [said] = out.sentOf('signed-hello')
+  const { sessions, out: answers } = served('bravo', bravo)
+  let checks = 0
+  const wrong = said && {
+    ...said,
+    get signature() {
+      checks += 1
+      return new Uint8Array(64)
+    },
+  }
+  for (let now = 0; now < 3000; now += 10) sessions.hello(now, LINE, contentOf(said), wrong)
+  t.deepEqual([answers.sentOf('refuse').length, checks], [300, 3])
+  sessions.hello(3000, LINE, contentOf(said), said)
+  t.is(sessions.get(LINE)?.name, 'alpha')
+})
