@@ -1,6 +1,7 @@
 /**
  * The pages in docs/ are held against the sources: their code agrees with the types, their programs print
- * what the comments say, and the reference is current. The README and the examples have tests of their own.
+ * what the comments say, their fragments work in a small mesh, and the reference is current. The README and
+ * the examples have tests of their own.
  */
 
 import { execFile } from 'node:child_process'
@@ -10,7 +11,13 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { format, promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
+import { transformSync } from 'esbuild'
+import * as Y from 'yjs'
+import { serveHttp } from '../src/http/server.ts'
+import { createNode, type Node, type NodeOptions } from '../src/index.ts'
+import { ZmqnetProvider } from '../src/yjs/provider.ts'
 import { cleanEnvironment } from './support/environment.ts'
+import { HANGS_MS } from './support/mesh.ts'
 
 /** What was compiled together with this test. */
 const ENTRIES = {
@@ -107,6 +114,111 @@ for (const { name, code } of programs) {
       lines.map((all) => withoutTimes(format(...all))),
       expected.map(withoutTimes),
     )
+  })
+}
+
+/**
+ * The other code, by a text that is in it: an expression that is evaluated after it, and its value. `printed`
+ * resolves with the first line of `console.log`.
+ */
+const FRAGMENTS: readonly (readonly [text: string, after: string, expected: unknown])[] = [
+  ['discover: true', 'node.status().network', 'home'],
+  ["'SIGTERM'", 'signals.SIGTERM().then(() => node.ready()).catch(({ code }) => code)', 'CLOSED'],
+  ['const { url }', "fetch(url + '/readyz').then(({ status }) => status)", 200],
+  ['shrink(image)', '[small, other].join()', 'im,im'],
+  ['new Worker(', "work({ id: 'job-1', data: 3 })", [9, 'job-1']],
+  ['activityInfo()', 'square(3)', [9, 'run-1 activity-1']],
+  ['await web.ready()', "web.call('resize', image).then(String)", 'image'],
+  ['const typed', 'greeting', 'hello you'],
+  ['z.object(', "node.call('greet', {}, { to: 'alpha' }).catch(({ outcome }) => outcome)", 'rejected'],
+  [
+    'node.use(',
+    "worker.call('look').then(() => printed).then((line) => line.split(':')[0])",
+    'look for bravo',
+  ],
+  ["'price-feed'", "worker.subscribe('price', console.log).then(() => printed).then(Number.parseInt)", 7],
+  ["getMap('limits')", "copy.getMap('limits').get('perMinute')", 600],
+  ["'site/+/temperature'", 'printed', 'site/kitchen/temperature 21.5'],
+  ["subscribe('site/#')", 'printed', 'site/door open'],
+  ["name: 'kitchen'", "node.publish('site/a/temperature', 1).then(({ seq }) => seq)", 1],
+]
+
+/** In place of BullMQ, Temporal and zod, which are not installed here. The first two also need a server. */
+const OTHER_PACKAGES = {
+  Worker: class {},
+  activityInfo: () => ({ workflowExecution: { runId: 'run-1' }, activityId: 'activity-1' }),
+  z: {
+    string: () => 'string',
+    object: ({ name }: { name: string }) => {
+      const validate = (value: { name?: unknown }) =>
+        typeof value.name === name ? { value } : { issues: [{ message: 'no name' }] }
+      return { '~standard': { version: 1, vendor: 'test', validate } }
+    },
+  },
+}
+
+/** What a fragment imports or expects: a mesh of alpha and bravo, on loopback and on free ports. */
+async function sceneOf(t: ExecutionContext, code: string) {
+  const seeds: string[] = []
+  const start = async (options: NodeOptions): Promise<Node> => {
+    const node = await createNode({
+      network: 'farm',
+      ...options,
+      discover: false,
+      bind: '127.0.0.1:0',
+      seeds: [...seeds],
+    })
+    t.teardown(() => node.close({ drain: 0 }))
+    return node
+  }
+  const worker = await createNode({
+    name: 'bravo',
+    network: 'farm',
+    bind: '127.0.0.1:0',
+    seeds: ['127.0.0.1:9'],
+  })
+  t.teardown(() => worker.close({ drain: 0 }))
+  worker.handle('resize', (image) => image)
+  worker.handle('greet', ({ name }) => `hello ${name}`)
+  worker.handle('square', (number, { id }) => [number ** 2, id])
+  worker.every(50, () => worker.publish('site/door', 'open'))
+  const copy = new ZmqnetProvider(worker, 'settings', new Y.Doc()).doc
+  seeds.push(worker.address)
+  const node = await start({ name: 'alpha', labels: { zone: 'a' }, needs: ['resize'] })
+  node.handle('look', () => {})
+  await node.ready(HANGS_MS)
+  const console = { log: (..._: unknown[]) => {} }
+  const printed = new Promise((resolve) => {
+    console.log = (...all) => resolve(format(...all))
+  })
+  // A loop over a subscription ends with its node.
+  if (code.startsWith('for await')) void printed.then(() => node.close())
+  const signals: Record<string, unknown> = {}
+  return {
+    ...{ node, worker, copy, console, printed, signals, Y, ZmqnetProvider, ...OTHER_PACKAGES },
+    createNode: start,
+    serveHttp: (served: Node) => serveHttp(served, { port: 0 }),
+    process: { once: (name: string, listener: unknown) => Object.assign(signals, { [name]: listener }) },
+    image: Buffer.from('image'),
+    shrink: (image: Buffer) => image.subarray(0, 2),
+    readPrices: () => [7],
+  }
+}
+
+/** Pages show some files of examples/, which have tests of their own. */
+const isExample = (code: string): boolean =>
+  readdirSync('examples').some(
+    (name) => name.endsWith('.mjs') && readFileSync(join('examples', name), 'utf8') === code,
+  )
+
+for (const { name, code } of blocks.filter((block) => !programs.includes(block) && !isExample(block.code))) {
+  test(`${name} works in a mesh`, async (t) => {
+    const [, after, expected] =
+      FRAGMENTS.find(([text]) => code.includes(text)) ?? t.fail('Add it to FRAGMENTS')
+    const scene = await sceneOf(t, code)
+    const script = transformSync(code.replace(/^import .*|^export /gm, ''), { loader: 'ts' }).code
+    const run = new Function(...Object.keys(scene), `return (async () => { ${script}; return ${after} })()`)
+    t.deepEqual(await run(...Object.values(scene)), expected)
   })
 }
 
