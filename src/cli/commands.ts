@@ -48,7 +48,8 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       '$0 -p mesh.json serve -n alpha -u 10s': 'Run alpha of mesh.json for ten seconds',
     },
     notes:
-      'Prints one line when it listens, and logs to stderr; with --json, one line for each event of the mesh. ' +
+      'Prints one line when it listens, and logs to stderr; ' +
+      'with --json, one line for each event of the mesh. ' +
       'Ctrl-C or SIGTERM drains and exits with 0; a second one exits at once.',
   },
   send: {

@@ -225,7 +225,8 @@ function isReached({ state, link }: PeerView): boolean {
 function measured({ status, clockMs = 0, rttMs = 0, isLargeLost, address }: Answer): Finding[] {
   if (status === undefined) return []
   const { name } = status
-  const clock = `the clock of ${name} differs from the clock here by ${Math.round(Math.abs(clockMs) / 1000)} s`
+  const seconds = Math.round(Math.abs(clockMs) / 1000)
+  const clock = `the clock of ${name} differs from the clock here by ${seconds} s`
   const large = `small messages reach ${name} at ${address}, and large ones do not`
   return [
     ...(Math.abs(clockMs) > CLOCK_MS + rttMs / 2 ? [finding('clocks', name, clock)] : []),
@@ -241,6 +242,8 @@ function multicastOf({ name, network, lan }: NodeStatus, found: readonly LanNode
   const isHeard = found.some((node) => node.name === name && node.network === network)
   // Such a node searches on its own machine only.
   if (isHeard || lan.addresses.every((address) => address.startsWith('127.'))) return []
-  const text = `${name} searches the local network, and this machine does not hear it there: multicast is blocked, or a router is between them`
+  const text =
+    `${name} searches the local network, and this machine does not hear it there: ` +
+    'multicast is blocked, or a router is between them'
   return [finding('multicast', name, text)]
 }

@@ -19,12 +19,14 @@ export const options = {
     ...TEXT,
     alias: 'n',
     describe:
-      'Its name; worker-* gets a unique ending. Default: the node of the file whose host is this machine, else the host name with a unique ending',
+      'Its name; worker-* gets a unique ending. Default: ' +
+      'the node of the file whose host is this machine, else the host name with a unique ending',
   },
   seed: {
     ...TEXTS,
     describe:
-      'The address of any member, to join its mesh; may be repeated. A host name stands for all its addresses',
+      'The address of any member, to join its mesh; ' +
+      'may be repeated. A host name stands for all its addresses',
   },
   uptime: { ...DURATION, alias: 'u', describe: 'Stop by itself after this time' },
   bind: {

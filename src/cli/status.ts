@@ -104,7 +104,8 @@ function linesOfNode(status: NodeStatus): string[] {
       problem === undefined
         ? []
         : [
-            `${styleText('yellow', peer)} cannot be reached: ${problem.text}, ${formatDuration(problem.agoMs)} ago`,
+            `${styleText('yellow', peer)} cannot be reached: ` +
+              `${problem.text}, ${formatDuration(problem.agoMs)} ago`,
           ],
     ),
     ...introduced,

@@ -13,7 +13,9 @@ const EVERY_MS = 2000
 const EVERY_MS_PER_MEMBER = 40
 /** Each viewer adds this much, so 1000 of them cause 100 requests a second. */
 const EVERY_MS_PER_VIEWER = 10
-/** Each request counts as a viewer. Without a limit, one program that asks all the time would freeze the view. */
+/**
+ * Each request counts as a viewer. Without a limit, one program that asks all the time would freeze the view.
+ */
 const MAX_VIEWERS = 1000
 /** How long a member may take to answer. */
 const ANSWER_MS = 1000

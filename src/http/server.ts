@@ -74,7 +74,8 @@ class Answers {
       'cache-control': 'no-store',
       'x-content-type-options': 'nosniff',
       'content-security-policy':
-        "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; connect-src 'self'; frame-ancestors 'none'",
+        "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; " +
+        "img-src data:; connect-src 'self'; frame-ancestors 'none'",
       // A viewer keeps no connection between two requests, so there is room for all.
       connection: 'close',
     })

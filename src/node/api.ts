@@ -356,8 +356,8 @@ export type NodeEvent =
   | { readonly kind: 'peers:invalid'; readonly text: string }
   /**
    * The handler of `verb` threw `error` for a message of `from`, or returned a value that cannot be sent. A
-   * handler that stops because its signal aborted has not failed. With the kind `task`, it is the task of this
-   * name that failed.
+   * handler that stops because its signal aborted has not failed. With the kind `task`, it is the task of
+   * this name that failed.
    */
   | {
       readonly kind: 'handler:failed'
@@ -380,7 +380,9 @@ export type NodeEvent =
       readonly last?: number
       readonly reason: 'expired' | 'evicted' | 'slow' | 'publisher-gone' | 'interrupted'
     }
-  /** No member handles a verb that this node needs, or fits the `where` of a task. The text has the reason. */
+  /**
+   * No member handles a verb that this node needs, or fits the `where` of a task. The text has the reason.
+   */
   | { readonly kind: 'service:missing'; readonly verb: string; readonly text: string }
   /** What was reported as missing is there again. */
   | { readonly kind: 'service:available'; readonly verb: string }
@@ -607,8 +609,8 @@ export interface ConnectOptions {
 /** The options of `close`. */
 export interface CloseOptions {
   /**
-   * How many milliseconds running handlers and pending requests may still take. Subscribers have up to half of
-   * it, at most a second, to get what this node has published. Default 1000.
+   * How many milliseconds running handlers and pending requests may still take. Subscribers have up to half
+   * of it, at most a second, to get what this node has published. Default 1000.
    */
   readonly drain?: number
 }

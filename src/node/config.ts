@@ -52,7 +52,9 @@ const LOCAL_SEEDS = Array.from({ length: 16 }, (_, index) => `tcp://127.0.0.1:${
 /** The names of all options. */
 const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite'
 const CLIENT_OPTIONS = `${SHARED_OPTIONS} timeout`
-const NODE_OPTIONS = `${SHARED_OPTIONS} name network discover advertise labels needs forget bind tick statusEvery insecure watch`
+const NODE_OPTIONS =
+  `${SHARED_OPTIONS} name network discover advertise ` +
+  'labels needs forget bind tick statusEvery insecure watch'
 const NODE_EXAMPLE = 'options such as { name: "alpha", network: "home" }'
 const CLIENT_EXAMPLE = 'the name of a node in the peers file, or options such as { seeds: ["10.0.0.7:7001"] }'
 
@@ -61,7 +63,8 @@ const LETS_IN = 'lets in everybody who reaches it'
 const OUT_OF_REACH =
   'is on another machine, and this node listens only on this one, so that nobody there could reach it'
 const HOW_TO_OPEN =
-  'make the mesh secure (zmqnet keys authority, zmqnet keys invite), or allow it with insecure: true (serve --insecure)'
+  'make the mesh secure (zmqnet keys authority, zmqnet keys invite), ' +
+  'or allow it with insecure: true (serve --insecure)'
 
 /**
  * Reads the members of the mesh. `source` is a path, or the list itself. Default: the path in PEERS_PATH,
@@ -262,7 +265,8 @@ function checkDiscover(
   report: Report,
 ): void {
   const nameless =
-    'needs the name of the network, so that unrelated meshes never unite: network: "home" (serve --network home)'
+    'needs the name of the network, so that unrelated meshes never unite: ' +
+    'network: "home" (serve --network home)'
   const { bind, network, isProtected } = mesh
   if (discover !== true) return
   if (network === undefined && !isProtected) report('discover', nameless)
@@ -354,7 +358,8 @@ function readText(path: string, origin: string, title: string): string {
     const code = (cause as NodeJS.ErrnoException).code ?? String(cause)
     const wanted =
       origin === ' (the default)'
-        ? '; name one with the option peers (-p PATH) or PEERS_PATH=PATH, or give an address: seeds: ["host:port"] (--seed HOST:PORT)'
+        ? '; name one with the option peers (-p PATH) or PEERS_PATH=PATH, ' +
+          'or give an address: seeds: ["host:port"] (--seed HOST:PORT)'
         : ''
     const place = resolve(path) === path ? '' : `; looked in ${process.cwd()}`
     if (code === 'ENOENT') throw configError(`${capital(title)} does not exist${place}${wanted}`, cause)

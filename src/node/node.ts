@@ -227,12 +227,15 @@ class MeshNode implements RunningNode {
     this.#begin()
     if (this.#settings.discover === true) this.#lan = await this.#joinLan(bound, own)
     this.#reporter.info(
-      `${name} listens on ${splitKey(this.#address).endpoint} in network ${network}, ${this.#driver.core.peers.size} peers`,
+      `${name} listens on ${splitKey(this.#address).endpoint} in network ${network}, ` +
+        `${this.#driver.core.peers.size} peers`,
     )
     this.#greetLog(own)
     this.#followPeersFile()
     if (this.#settings.isOpen === true) {
-      const text = `${name} listens on ${this.#address} without an invitation: whoever reaches it can read everything and speak for anybody`
+      const text =
+        `${name} listens on ${this.#address} without an invitation: ` +
+        'whoever reaches it can read everything and speak for anybody'
       this.#reporter.warn(text)
     }
     this.#driver.schedule(this.#statusTask, this.#driver.now + Math.min(STATUS_DELAY_MS, statusEveryMs))
@@ -294,7 +297,8 @@ class MeshNode implements RunningNode {
   #lostName(by: string, { text, holder = '' }: Refuse): void {
     if (this.#closing !== undefined || this.#isAsking) return
     const where = holder === '' ? '' : ` at ${addressOf(holder)}`
-    const message = `the name "${this.name}" of this node at ${this.address} belongs to another process${where}`
+    const { name, address } = this
+    const message = `the name "${name}" of this node at ${address} belongs to another process${where}`
     if (this.#nameTaken === undefined)
       this.report({
         kind: 'name:taken',

@@ -326,8 +326,9 @@ class Ticket implements Order {
     } catch (cause) {
       throw invalid(`Cannot ${this}: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
     }
-    if (this.body.bytes.length > limitBytes) {
-      const message = `Cannot ${this}: the body has ${this.body.bytes.length} bytes, the limit is ${limitBytes}`
+    const { length } = this.body.bytes
+    if (length > limitBytes) {
+      const message = `Cannot ${this}: the body has ${length} bytes, the limit is ${limitBytes}`
       throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
     }
     const given =

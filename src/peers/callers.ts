@@ -120,13 +120,12 @@ function keyOf({ role, name, incarnation }: Hello): string {
   return `${role}/${name}/${incarnation}`
 }
 
-// Limits the memory that a node uses for its callers. Each caller has the same limits in four places: for
-// requests that are pending here, for one-way messages that are pending here, for replies that wait to be
-// sent, and for replies that are kept.
+// Limits the memory that a node uses for its callers. Each caller has the same limits in three places: for
+// messages that are pending here, for replies that wait to be sent, and for replies that are kept.
 
-/** Messages or replies of one caller, in each of the four places. */
+/** Messages or replies of one caller, in each of the three places. */
 export const MAX_ITEMS_PER_CALLER = 16_384
-/** Bytes of their bodies: the same as the limit for pending requests of one caller (rpc/caller.ts). */
+/** Bytes of their bodies. */
 export const MAX_BYTES_PER_CALLER = 8 * 1024 * 1024
 /**
  * Bytes of all replies that a node holds for all callers; large replies have a separate limit of at least the

@@ -103,8 +103,8 @@ export class Credentials {
     if (issued <= this.revocations.voidUntil(name))
       return { reason: 'revoked', text: `the certificate of "${name}" was revoked; ${help}` }
     if (now < until) return undefined
-    const text = `the certificate of "${name}" expired at ${iso(until)}, and the time here is ${iso(now)}; ${help}`
-    return { reason: 'expired', text }
+    const text = `the certificate of "${name}" expired at ${iso(until)}, and the time here is ${iso(now)}`
+    return { reason: 'expired', text: `${text}; ${help}` }
   }
 
   #judge(role: Role, name: string, statement: Statement): Verdict {

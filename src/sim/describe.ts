@@ -40,7 +40,10 @@ export function describeFrames(frames: readonly Uint8Array[]): string {
 export function describeMessage(message: Message): string {
   switch (message.kind) {
     case 'hello':
-      return `hello from ${message.role} ${message.name}/${message.incarnation} to ${message.expects || 'anyone'}`
+      return (
+        `hello from ${message.role} ${message.name}/${message.incarnation} ` +
+        `to ${message.expects || 'anyone'}`
+      )
     case 'welcome':
       return `welcome from ${message.name}/${message.incarnation}, window ${message.window}`
     case 'refuse':
@@ -68,11 +71,15 @@ export function describeMessage(message: Message): string {
     case 'send':
       return `send ${message.sequence} ${message.verb} ${describeBody(message.body)}`
     case 'ack':
-      return `ack ${message.ranges.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(' ')}`
+      return `ack ${message.ranges.map(describeRange).join(' ')}`
     default:
       // For a kind from a later version of the protocol, its name is shown.
       return (message as { readonly kind: string }).kind
   }
+}
+
+function describeRange({ first, last }: { readonly first: number; readonly last: number }): string {
+  return first === last ? `${first}` : `${first}-${last}`
 }
 
 function describeBody(body: Body): string {

@@ -3,8 +3,9 @@
  * may end as soon as it has published.
  *
  * A client asks again and again for what has arrived. Each request says which items it has, so the reply can
- * be lost without harm, and says what it subscribes to, so a node that has restarted can go on. The items have
- * numbers. When the number of a client is not the one that its node expects, the client has missed something.
+ * be lost without harm, and says what it subscribes to, so a node that has restarted can go on. The items
+ * have numbers. When the number of a client is not the one that its node expects, the client has missed
+ * something.
  */
 
 import type { ZmqnetError } from '../errors.ts'
@@ -30,8 +31,8 @@ const IDLE_MS = 60_000
 const AGAIN_MS = 1000
 const MAX_DESKS = 4096
 /**
- * When the items of a subscription have this size, the next message waits for the client. One reply has all of
- * them, so this is far below the largest reply.
+ * When the items of a subscription have this size, the next message waits for the client. One reply has all
+ * of them, so this is far below the largest reply.
  */
 const MAX_BYTES = 512 * 1024
 /** Each item counts as its body and this, so there are at most 1024 messages. */

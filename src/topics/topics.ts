@@ -240,7 +240,9 @@ export class Topics {
     for (const peer of this.#node.peers()) this.#peers.set(peer.name, peer)
   }
 
-  /** Only this peer is looked at. Otherwise, the work of joining would grow with the square of the members. */
+  /**
+   * Only this peer is looked at. Otherwise, the work of joining would grow with the square of the members.
+   */
   #follow(name: string): void {
     const peer = this.#node.peer(name)
     if (peer === undefined) this.#peers.delete(name)

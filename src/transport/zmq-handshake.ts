@@ -19,6 +19,7 @@ export function handshakeFault({ type, error }: MonitorEvent, isSecure: boolean)
   const text = describeError(error)
   if (code !== 'EPIPE' && code !== 'ECONNRESET') return text
   return isSecure
-    ? `it closed the connection: it has another key than the one that was dialed, is not secure, or was busy; ${text}`
+    ? 'it closed the connection: it has another key than the one that was dialed, ' +
+        `is not secure, or was busy; ${text}`
     : `it closed the connection: it accepts only peers with an invitation, or is no ZeroMQ peer; ${text}`
 }

@@ -15,7 +15,7 @@ type Check = (source: SourceFile) => readonly Violation[]
 
 /** The rules for everything that is written in TypeScript. */
 export function checkShape(sources: readonly SourceFile[]): readonly Violation[] {
-  const checks: readonly Check[] = [header, fileName, constructs, functionSizes]
+  const checks: readonly Check[] = [header, fileName, constructs, functionSizes, lineWidths]
   return sources.flatMap((source) => checks.flatMap((check) => check(source)))
 }
 
@@ -69,6 +69,16 @@ function constructs(source: SourceFile): readonly Violation[] {
     ...matches(source, /(?<![\w$.])enum\s+[A-Z]\w*\s*\{/g, 'A union of texts instead of an enum'),
     ...matches(source, /(?<![\w$.])namespace\s+\w+\s*\{/g, 'A module instead of a namespace'),
   ]
+}
+
+/** The formatter does not break comments and strings. The live page is one string of HTML. */
+function lineWidths(source: SourceFile): readonly Violation[] {
+  if (!source.path.startsWith('src/') || source.path === 'src/http/page.ts') return []
+  return source.text
+    .split('\n')
+    .flatMap(({ length }, index) =>
+      length > MAX_COLUMNS ? [violation(source, index + 1, `The line has ${length} columns`)] : [],
+    )
 }
 
 /** The first line of a declared function, or of a method, as the formatter indents it. */
