@@ -41,6 +41,11 @@ export const revokeOptions = {
 /** How long the invitation with which this command greets a member is valid. */
 const OWN_INVITATION_MS = 60_000
 
+const ONLY_SEED = `Attention: all other invitations lead only to the old key of this node.
+Before you stop it, note the address of another member (KEY@HOST:PORT in zmqnet status --json).
+Start it with this address as --seed. Then invite the other nodes and the clients again.
+`
+
 function readTime(text: string): number {
   const time = Date.parse(text)
   if (/^\d{4}-/.test(text) && !Number.isNaN(time)) return time
@@ -70,6 +75,7 @@ export async function invite(context: Context<typeof inviteOptions>): Promise<nu
   if (until !== undefined && until <= io.wallNowMs())
     throw new UsageError('The time of --until is over: the invitation would not be valid')
   const authority = await readAuthority(io, path)
+  const { seeds } = authority
   const { line, issued } = authority.invite(name, {
     address,
     client: client === true,
@@ -77,6 +83,7 @@ export async function invite(context: Context<typeof inviteOptions>): Promise<nu
     until,
   })
   await io.replaceFile(path, authority.toFile())
+  if (seeds.length === 1 && !authority.seeds.includes(seeds[0] as string)) io.stderr.write(ONLY_SEED)
   const before = new Date(issued - 1).toISOString()
   if (values.json) out.json({ name, invitation: line, before })
   else {
@@ -99,14 +106,18 @@ export async function revoke(context: Context<typeof revokeOptions>): Promise<nu
   await io.replaceFile(values.authority, authority.toFile())
   const { wasMember, ...result } = await tell(context, authority, { name, statement })
   const stillIn = result.connected.filter(({ issued }) => issued <= before)
-  const isOut = stillIn.length === 0 && result.missing.length === 0
+  // A node with a new key may have lost its mesh, which then still accepts the old key.
+  const isAlone = result.told.every((member) => member === name)
+  const isOut = stillIn.length === 0 && result.missing.length === 0 && !isAlone
   if (values.json) out.json({ name, isOut, wasMember, ...result })
   else {
     if (!wasMember) {
       const text = `No member has the name ${name} now. Check its spelling, unless it is a client or was off`
       out.lines(styleText('yellow', text))
     }
-    if (stillIn.length === 0) out.lines(`${name} is out: ${result.told.join(', ')} will not admit it`)
+    const who = values.before === undefined ? name : `The earlier invitation of ${name}`
+    if (isAlone) out.lines(`Only ${name} itself knows it. If there are other members, name one with --seed`)
+    else if (stillIn.length === 0) out.lines(`${who} is out: ${result.told.join(', ')} will not admit it`)
     const reports = stillIn.map(({ name: party, invitation }) => {
       const advice = `revoke that: zmqnet keys revoke '${invitation}'`
       return styleText('red', `${party} is still in: its invitation is for "${invitation}"; ${advice}`)

@@ -137,6 +137,7 @@ test('revoke with --before leaves the newer invitation in', async (t) => {
   const before = new Date(NOW - 1).toISOString()
   const { exitCode, out } = await revoke(['charlie', '--before', before], { connected })
   t.is(exitCode, 0, out)
+  t.regex(out, /^The earlier invitation of charlie is out/)
 })
 
 test('revoke says when members do not know it yet', async (t) => {
@@ -147,4 +148,23 @@ test('revoke says when members do not know it yet', async (t) => {
   const none = await revoke(['bravo'])
   t.is(none.exitCode, 3)
   t.regex(none.err, /^bravo is revoked in zmqnet\.authority, but no member knows it yet: Cannot reach/)
+})
+
+test('revoke does not report success when only the revoked node has heard of it', async (t) => {
+  const { exitCode, out } = await revoke(['alpha'], { told: ['alpha'] })
+  t.is(exitCode, 4)
+  t.regex(out, /^Only alpha itself knows it/)
+})
+
+test('invite warns when it replaces the only key to which invitations lead', async (t) => {
+  const single = Authority.create('plant')
+  single.invite('alpha', { address: '10.0.0.1:7001' })
+  const warns = async (name: string, plant: Authority): Promise<boolean> => {
+    const { err } = await runFake(['keys', 'invite', name], { files: { [PATH]: plant.toFile() } })
+    return err.includes('lead only to the old key')
+  }
+  t.deepEqual(
+    [await warns('alpha', single), await warns('bravo', single), await warns('alpha', authority())],
+    [true, false, false],
+  )
 })
