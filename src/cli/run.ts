@@ -30,7 +30,7 @@ async function parse(io: Io): Promise<() => Promise<number>> {
     command = start
   })
   try {
-    await parser.parseAsync(withHelp(io.argv), {}, (_error, _values, output) => {
+    await parser.parseAsync(withHelp(withDashes(io.argv)), {}, (_error, _values, output) => {
       printed = output
     })
   } catch (error) {
@@ -58,4 +58,21 @@ function withHelp(argv: readonly string[]): string[] {
   const end = argv.includes('--') ? argv.indexOf('--') : argv.length
   const before = argv.slice(0, end).map((word) => (word === '--help' ? '-h' : word))
   return [...(before[0] === 'help' ? [...before.slice(1), '-h'] : before), ...argv.slice(end)]
+}
+
+/**
+ * yargs takes each word with a dash for an option. But one of 64 keys begins with a dash, and so does a
+ * negative number as the last word.
+ */
+function withDashes(argv: readonly string[]): string[] {
+  const words: string[] = []
+  for (const [index, word] of argv.entries()) {
+    const before = words.at(-1) ?? ''
+    const isValue = index === argv.length - 1 && /^-[\d.]+$/.test(word) && !before.startsWith('-')
+    if (words.includes('--')) words.push(word)
+    else if (before === '--seed' && /^-[\w-]+@/.test(word)) words.push(`${words.pop()}=${word}`)
+    else if (isValue) words.push('--', word)
+    else words.push(word)
+  }
+  return words
 }

@@ -168,3 +168,8 @@ test('invite warns when it replaces the only key to which invitations lead', asy
     [true, false, false],
   )
 })
+
+test('a seed may have a key that begins with a dash', async (t) => {
+  const { exitCode, asked } = await revoke(['bravo', '--seed', `-${'A'.repeat(42)}@10.0.0.9:7001`], {})
+  t.deepEqual([exitCode, asked], [0, ['10.0.0.9:7001']])
+})

@@ -100,3 +100,16 @@ test('missing and wrong arguments are errors of usage', async (t) => {
     t.regex(err, message)
   }
 })
+
+test('publish takes a negative number', async (t) => {
+  const values: unknown[] = []
+  const publish = async (_topic: string, value: unknown) => ({
+    seq: values.push(value),
+    ok: true,
+    acked: [],
+    behind: [],
+  })
+  const library = libraryOf({ ping: async () => 1, publish } as never)
+  const { exitCode } = await runFake(['publish', '-n', 'alpha', 'site/temperature', '-5.5'], { library })
+  t.deepEqual([exitCode, values], [0, [-5.5]])
+})
