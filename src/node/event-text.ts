@@ -48,7 +48,8 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
   'link:reset': ({ peer, text }) => ['warn', `link to ${peer} is reset: ${text}`, peer],
   'hello:refused': ({ name, connection, reason, text }) => [
     // Nodes of other networks come by when they search this machine, and a closing node refuses everybody.
-    reason === 'network' || reason === 'closing' ? 'debug' : 'warn',
+    // Members dial the port of a node that has left, which is often ours now. They report it if it matters.
+    reason === 'network' || reason === 'closing' || reason === 'wrong-node' ? 'debug' : 'warn',
     `${connection}: "${name}" was refused (${reason}: ${text})`,
     // Who wants a name that is taken asks again on new connections. Other parties may use many names.
     reason === 'name-taken' ? name : connection,

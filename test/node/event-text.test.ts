@@ -40,3 +40,9 @@ test('a failed handler has the stack of its error, on lines of its own', (t) => 
   const [task] = lineOf({ ...failed, messageKind: 'task', error })[1].split('\n')
   t.is(task, 'the task "greet" failed: Error: no')
 })
+
+test('a greeting for the earlier owner of our port is no warning', (t) => {
+  const refused = { kind: 'hello:refused', name: 'worker-1', connection: 'inbound 1', text: '' } as const
+  t.is(lineOf({ ...refused, reason: 'wrong-node' })[0], 'debug')
+  t.is(lineOf({ ...refused, reason: 'version' })[0], 'warn')
+})
