@@ -36,6 +36,6 @@ export async function run(context: Context<typeof options>): Promise<number> {
     return { reply, node: client.node, ms: io.nowMs() - startedAt }
   })
   if (values.json) out.json({ ok: true, node, verb, reply, ms })
-  else if (reply !== undefined) out.lines(typeof reply === 'string' ? reply : stringify(reply, 2))
+  else if (reply !== undefined) out.data(typeof reply === 'string' ? reply : stringify(reply, 2))
   return EXIT.done
 }

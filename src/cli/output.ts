@@ -57,8 +57,10 @@ export function stringify(value: unknown, indent?: number): string {
 
 /** Where a command writes its results. */
 export interface Output {
-  /** Writes lines for people. */
+  /** Writes lines for people, without the keys of addresses. */
   lines(...lines: readonly string[]): void
+  /** Writes a line with data of the user, unchanged. */
+  data(line: string): void
   /** Writes one JSON object on one line. */
   json(value: unknown): void
 }
@@ -67,6 +69,7 @@ export interface Output {
 export function createOutput({ stdout }: Io): Output {
   return {
     lines: (...lines) => stdout.write(`${lines.join('\n')}\n`.replace(KEY, '')),
+    data: (line) => stdout.write(`${line}\n`),
     json: (value) => stdout.write(`${stringify(value)}\n`),
   }
 }

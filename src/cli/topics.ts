@@ -57,7 +57,7 @@ export async function subscribe(context: Context<typeof subscribeOptions>): Prom
       const { topic, value, from, ageMs } = message
       const text = typeof value === 'string' ? value : stringify(value)
       if (values.json) out.json({ event: 'message', ...message })
-      else out.lines(`${topic} ${text}  ${styleText('dim', `(${from}, ${formatDuration(ageMs)} ago)`)}`)
+      else out.data(`${topic} ${text}  ${styleText('dim', `(${from}, ${formatDuration(ageMs)} ago)`)}`)
       left -= 1
       if (left <= 0) break
     }

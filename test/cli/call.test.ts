@@ -99,3 +99,8 @@ test('an unreachable node exits with 3', async (t) => {
   t.is(exitCode, 3)
   t.is(err, 'Cannot reach "bravo": nobody answers\n')
 })
+
+test('a reply that looks like an address with a key is printed unchanged', async (t) => {
+  const reply = 'bounces-550e8400-e29b-41d4-a716-446655440000@example.com'
+  t.is((await call(['who'], reply)).out, `${reply}\n`)
+})
