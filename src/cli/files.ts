@@ -6,10 +6,31 @@
 import { randomBytes } from 'node:crypto'
 import { chmod, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { configFault } from './faults.ts'
 
-export async function readText(path: string): Promise<string> {
-  return await readFile(path, 'utf8').catch((error: unknown) => fail('read', path, error))
+/** How long a command waits for others that change the same file. */
+const LOCK_MS = 10_000
+
+/** Reads a file and replaces it, one command at a time. `change` gets undefined when there is no such file. */
+export async function updateFile(path: string, change: (text: string | undefined) => string): Promise<void> {
+  const lock = `${path}.lock`
+  const giveUpAt = performance.now() + LOCK_MS
+  const isTaken = (error: NodeJS.ErrnoException): boolean =>
+    error.code === 'EEXIST' || fail('written', path, error)
+  while (await writeFile(lock, '', { flag: 'wx' }).catch(isTaken)) {
+    if (performance.now() > giveUpAt)
+      throw configFault(`${path} is in use; if no other command runs, remove ${lock}`)
+    await pause(20)
+  }
+  try {
+    const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) =>
+      error.code === 'ENOENT' ? undefined : fail('read', path, error),
+    )
+    await replaceFile(path, change(text))
+  } finally {
+    await rm(lock, { force: true })
+  }
 }
 
 /** Whether all users of this machine can read the file. On Windows, the mode does not say this. */

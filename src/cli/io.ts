@@ -42,14 +42,12 @@ export interface Io {
   sleep(durationMs: number): Promise<void>
   /** Reads standard input to its end. Rejects when the command is interrupted. */
   readInput(): Promise<string>
-  /** Reads the text of a file; rejects when that fails. */
-  readFile(path: string): Promise<string>
   /** Whether all users of this machine can read the file. */
   isPublic(path: string): Promise<boolean>
   /**
-   * Replaces a file atomically and keeps its mode. Only the owner can read a new one. Rejects when that
-   * fails.
+   * Reads a file and replaces it as a whole. `change` gets undefined when there is none. Only the owner can
+   * read a new one.
    */
-  replaceFile(path: string, text: string): Promise<void>
+  updateFile(path: string, change: (text: string | undefined) => string): Promise<void>
   readonly library: Library
 }

@@ -55,12 +55,10 @@ function readTime(text: string): number {
 /** Writes the file of a new authority. */
 export async function makeAuthority({ io, out, values }: Context<typeof authorityOptions>): Promise<number> {
   const { network, authority: path } = values
-  const isThere = await io.readFile(path).then(
-    () => true,
-    () => false,
-  )
-  if (isThere) throw configFault(`${path} is there already: a mesh has one authority`)
-  await io.replaceFile(path, Authority.create(network).toFile())
+  await io.updateFile(path, (text) => {
+    if (text !== undefined) throw configFault(`${path} is there already: a mesh has one authority`)
+    return Authority.create(network).toFile()
+  })
   if (values.json) out.json({ network, authority: path })
   else out.lines(`${path} can invite everybody to ${network}: keep it secret, and not on the nodes`)
   return EXIT.done
@@ -74,16 +72,18 @@ export async function invite(context: Context<typeof inviteOptions>): Promise<nu
   if (allow !== undefined && !client) throw new UsageError('--allow is for clients: members trust each other')
   if (until !== undefined && until <= io.wallNowMs())
     throw new UsageError('The time of --until is over: the invitation would not be valid')
-  const authority = await readAuthority(io, path)
-  const { seeds } = authority
-  const { line, issued } = authority.invite(name, {
+  const invitee = {
     address,
     client: client === true,
     allow: allow?.split(',').map((verb) => verb.trim()),
     until,
+  }
+  const { line, issued } = await withAuthority(io, path, (authority) => {
+    const { seeds } = authority
+    const invitation = authority.invite(name, invitee)
+    if (seeds.length === 1 && !authority.seeds.includes(seeds[0] as string)) io.stderr.write(ONLY_SEED)
+    return invitation
   })
-  await io.replaceFile(path, authority.toFile())
-  if (seeds.length === 1 && !authority.seeds.includes(seeds[0] as string)) io.stderr.write(ONLY_SEED)
   const before = new Date(issued - 1).toISOString()
   if (values.json) out.json({ name, invitation: line, before })
   else {
@@ -99,11 +99,11 @@ export async function invite(context: Context<typeof inviteOptions>): Promise<nu
 export async function revoke(context: Context<typeof revokeOptions>): Promise<number> {
   const { io, out, values, words } = context
   const name = words[0] ?? ''
-  const authority = await readAuthority(io, values.authority)
   const before = values.before ?? io.wallNowMs()
-  const statement = authority.revoke(name, before)
   // First the file: from now on, each new invitation contains the revocation.
-  await io.replaceFile(values.authority, authority.toFile())
+  const { authority, statement } = await withAuthority(io, values.authority, (authority) => {
+    return { authority, statement: authority.revoke(name, before) }
+  })
   const { wasMember, ...result } = await tell(context, authority, { name, statement })
   const stillIn = result.connected.filter(({ issued }) => issued <= before)
   // A node with a new key may have lost its mesh, which then still accepts the old key.
@@ -171,9 +171,17 @@ function isFor(pattern: string, name: string): boolean {
   return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
 }
 
-async function readAuthority(io: Io, path: string): Promise<Authority> {
-  const text = await io.readFile(path).catch(() => {
-    throw configFault(`There is no ${path}: make it with zmqnet keys authority, or name it with --authority`)
+/** Reads the authority, lets `act` change it, and writes it again. */
+async function withAuthority<T>(io: Io, path: string, act: (authority: Authority) => T): Promise<T> {
+  let result: T | undefined
+  await io.updateFile(path, (text) => {
+    if (text === undefined)
+      throw configFault(
+        `There is no ${path}: make it with zmqnet keys authority, or name it with --authority`,
+      )
+    const authority = Authority.parse(text)
+    result = act(authority)
+    return authority.toFile()
   })
-  return Authority.parse(text)
+  return result as T
 }

@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { browse, connect, createNode, loadPeers } from '../index.ts'
 import { exitCodeOfInterrupt } from './exit-code.ts'
-import { isPublic, readText, replaceFile } from './files.ts'
+import { isPublic, updateFile } from './files.ts'
 import type { Io } from './io.ts'
 
 /** Creates the environment. Call it once: it handles signals and the errors of stdout. */
@@ -45,9 +45,8 @@ export function createProcessIo(): Io {
     wallNowMs: () => Date.now(),
     sleep: (durationMs) => sleep(durationMs, undefined, { signal: interrupt.signal }).catch(() => {}),
     readInput: () => text(addAbortSignal(interrupt.signal, process.stdin)),
-    readFile: readText,
     isPublic,
-    replaceFile,
+    updateFile,
     library: {
       createNode,
       connect: (node, options) => {

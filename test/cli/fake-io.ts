@@ -59,18 +59,10 @@ function createSink(isTTY: boolean): Sink & { text: string } {
 }
 
 /** Files that exist in memory only. */
-function fakeFiles(files: Map<string, string>): Pick<Io, 'readFile' | 'isPublic' | 'replaceFile'> {
-  const write = async (path: string, text: string): Promise<void> => {
-    files.set(path, text)
-  }
+function fakeFiles(files: Map<string, string>): Pick<Io, 'isPublic' | 'updateFile'> {
   return {
-    replaceFile: write,
     isPublic: async (path) => path.startsWith('public/'),
-    async readFile(path) {
-      const text = files.get(path)
-      if (text === undefined) throw new Error(`ENOENT: ${path}`)
-      return text
-    },
+    updateFile: async (path, change) => void files.set(path, change(files.get(path))),
   }
 }
 

@@ -5,7 +5,7 @@
 import { chmod, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'ava'
-import { isPublic, readText, replaceFile } from '../../src/cli/files.ts'
+import { isPublic, replaceFile, updateFile } from '../../src/cli/files.ts'
 import { makeFolder } from './processes.ts'
 
 test('a file keeps its mode when it is replaced, and nothing is left beside it', async (t) => {
@@ -15,7 +15,7 @@ test('a file keeps its mode when it is replaced, and nothing is left beside it',
   await chmod(path, 0o640)
   const { ino } = await stat(path)
   await replaceFile(path, 'new')
-  t.is(await readText(path), 'new')
+  t.is(await readFile(path, 'utf8'), 'new')
   const after = await stat(path)
   t.is(after.mode & 0o777, 0o640)
   t.not(after.ino, ino, 'who has the old one open still reads the old text')
@@ -44,10 +44,28 @@ test('behind a symbolic link the file is replaced, and the link stays', async (t
 test('a file that is not there is made, and a folder that is not there is a fault that names the path', async (t) => {
   const folder = await makeFolder(t)
   await replaceFile(join(folder, 'plant.authority'), 'text')
-  t.is(await readText(join(folder, 'plant.authority')), 'text')
+  t.is(await readFile(join(folder, 'plant.authority'), 'utf8'), 'text')
   t.is((await stat(join(folder, 'plant.authority'))).mode & 0o777, 0o600, 'only its owner can read it')
   const path = join(folder, 'none', 'plant.authority')
   const message = `${path} cannot be written: there is no such file or folder`
   await t.throwsAsync(replaceFile(path, 'text'), { message, code: 'CONFIG' })
-  await t.throwsAsync(readText(path), { code: 'CONFIG' })
+  await t.throwsAsync(updateFile(path, String), { message, code: 'CONFIG' })
+})
+
+// Serial, because other tests block this process for longer than a command waits for the lock.
+test.serial('changes of one file at the same time are all kept', async (t) => {
+  const folder = await makeFolder(t)
+  const path = join(folder, 'plant.authority')
+  await Promise.all([...'abcdef'].map((letter) => updateFile(path, (text = '') => text + letter)))
+  t.is([...(await readFile(path, 'utf8'))].sort().join(''), 'abcdef')
+  t.deepEqual(await readdir(folder), ['plant.authority'])
+})
+
+test('a file that cannot be read is not taken for a missing one', async (t) => {
+  const path = join(await makeFolder(t), 'plant.authority')
+  await symlink(path, path)
+  await t.throwsAsync(
+    updateFile(path, () => 'new'),
+    { message: /cannot be read: ELOOP/ },
+  )
 })
