@@ -229,7 +229,10 @@ class LanSockets {
   async send(packetFor: (way: Way) => Uint8Array): Promise<void> {
     const sends = [...this.#sockets].map(([key, { way, socket }]) => {
       return new Promise<void>((resolve) => {
+        // When the socket cannot be bound, it closes, and `send` never calls back.
+        socket.once('close', resolve)
         socket.send(packetFor(way), PORT, GROUP[way.family], (error) => {
+          socket.off('close', resolve)
           if (error === null) this.#problems.delete(key)
           // For a second or two, the system checks that nobody else has a new IPv6 address. Later packets
           // leave.
@@ -248,6 +251,8 @@ class LanSockets {
   #open(key: string, way: Way): void {
     const isIpv6 = way.family === 'IPv6'
     const socket = createSocket({ type: isIpv6 ? 'udp6' : 'udp4', reuseAddr: true, ipv6Only: isIpv6 })
+    // Each pending send has a listener.
+    socket.setMaxListeners(0)
     this.#sockets.set(key, { way, socket })
     socket.on('error', (error) => {
       this.#drop(key)
@@ -296,7 +301,7 @@ function isJoined(socket: Socket, way: Way): boolean {
     return false
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    // EBADF and ERR_SOCKET_DGRAM_NOT_RUNNING: it is not bound yet.
+    // EBADF: it is not bound yet.
     return code === 'EADDRINUSE' || code === 'EBADF'
   }
 }

@@ -39,7 +39,7 @@ function sourceFor(seed: string): Promise<string | undefined> {
     }
     const timer = setTimeout(() => end(undefined), LOOKUP_MS)
     socket.once('error', () => end(undefined))
-    socket.connect(port, host, () => end(socket.address().address))
+    socket.connect(port, host, (error?: Error) => end(error ? undefined : socket.address().address))
   })
 }
 

@@ -2,6 +2,8 @@
  * Nodes that find each other in a local network: on the loopback interface, and between hosts of their own.
  */
 
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { Authority, type Node, type NodeOptions, type NodeStatus } from '../../src/index.ts'
 import { errorOf, startNode, until } from '../support/mesh.ts'
@@ -126,3 +128,43 @@ test('hosts find each other by IPv6 alone, and after their interface was replace
   const { peers } = await alpha.status()
   t.deepEqual(peers[0]?.addresses, ['10.78.0.9:7000'], 'the card of bravo follows its interfaces')
 })
+
+/** Runs a program on a host of its own, without a name server. Gives what it prints. */
+async function printedOnHost(t: ExecutionContext, program: string) {
+  const lan = Namespaces.open(['alpha'], 'lan')
+  t.teardown(() => lan.end())
+  const code = `import * as zmqnet from '${new URL('../../src/index.js', import.meta.url)}'\n${program}`
+  const [command = '', ...args] = [
+    ...lan.prefixOf('alpha'),
+    process.execPath,
+    '--input-type=module',
+    '-e',
+    code,
+  ]
+  const { stdout } = await promisify(execFile)(command, args, { timeout: MINUTE_MS })
+  return stdout.trim().replace(lan.addressOf('alpha'), 'HOST')
+}
+
+for (const [title, program, expected] of [
+  [
+    'D5: a node whose seed has no address yet tells the address of its own machine',
+    `const node = await zmqnet.createNode({ insecure: true, bind: '*:7000', seeds: ['later.invalid:1'] })
+    console.log(node.members()[0].addresses[0])
+    await node.close()`,
+    'HOST:7000',
+  ],
+  [
+    'D3: a search ends when another program has the port for itself',
+    `const socket = (await import('node:dgram')).createSocket('udp4').unref()
+    await new Promise((resolve) => socket.bind(5353, resolve))
+    console.log(await zmqnet.browse(100))`,
+    '[]',
+  ],
+] as const) {
+  test(title, async (t) => {
+    const obstacle = Namespaces.obstacle()
+    if (obstacle === undefined) return void t.is(await printedOnHost(t, program), expected)
+    t.log(`skipped: ${obstacle}`)
+    t.pass()
+  })
+}
