@@ -72,6 +72,9 @@ export const options = {
   'log-json': { ...FLAG, describe: 'Log JSON lines' },
 } as const
 
+/** Longer timers overflow in Node.js and fire at once. */
+const MAX_TIMER_MS = 2 ** 31 - 1
+
 type ServeContext = Context<typeof options>
 
 /**
@@ -96,8 +99,10 @@ export async function run(context: ServeContext): Promise<number> {
   const node = await io.library.createNode({ ...given({ name, peers, labels, needs, ...where }), log })
   name = node.name
   if (values['keep-for'] !== undefined) node.keepFor(values['keep-for'])
+  const ended = untilEnd(context)
   try {
-    await app?.(node)
+    // The function of the user may never return.
+    await Promise.race([app?.(node), ended])
   } catch (error) {
     await node.close({ drain: 0 })
     throw blameApp(error)
@@ -112,14 +117,19 @@ export async function run(context: ServeContext): Promise<number> {
     else log.info(`The live page of the mesh is at ${url}`)
   }
   const events = values.json ? printEvents(node, out) : undefined
-  if (values.uptime !== undefined) await io.sleep(values.uptime)
-  else if (!io.interrupt.aborted) await once(io.interrupt, 'abort')
+  await ended
   const cause = io.interrupt.aborted ? io.interrupt.reason : 'uptime is over'
   log.info(`Stopping: ${cause}`)
   await node.close({ drain: values.drain })
   await events
   if (values.json) out.json({ event: 'closed', node: name, cause })
   return EXIT.done
+}
+
+async function untilEnd({ io, values: { uptime } }: ServeContext): Promise<void> {
+  if (uptime === undefined && !io.interrupt.aborted) await once(io.interrupt, 'abort')
+  for (let leftMs = uptime ?? 0; leftMs > 0; leftMs -= MAX_TIMER_MS)
+    await io.sleep(Math.min(leftMs, MAX_TIMER_MS))
 }
 
 /** Reads "host:port", or a port of this machine. */

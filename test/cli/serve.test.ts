@@ -3,7 +3,9 @@
  */
 
 import { once } from 'node:events'
+import { writeFile } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
+import { join } from 'node:path'
 import test from 'ava'
 import { run } from '../../src/cli/run.ts'
 import { ZmqnetError } from '../../src/errors.ts'
@@ -18,6 +20,7 @@ import {
   jsonOf,
   runFake,
 } from './fake-io.ts'
+import { makeFolder } from './processes.ts'
 
 async function serve(
   argv: readonly string[],
@@ -246,3 +249,14 @@ for (const [name, argv, fileLevel, level, isShown] of levels) {
     t.is(err.includes('bravo is alive'), isShown)
   })
 }
+
+test('an uptime may be longer than the longest timer of Node.js', async (t) => {
+  const { io } = await serve(['-n', 'alpha', '-u', '30d'])
+  t.deepEqual(io.sleeps, [2 ** 31 - 1, 30 * 86_400_000 - (2 ** 31 - 1)])
+})
+
+test('a node stops although the function of its module never returns', async (t) => {
+  const path = join(await makeFolder(t), 'app.mjs')
+  await writeFile(path, 'export default () => new Promise(() => {})')
+  t.like(await serve(['-n', 'alpha', '-u', '1s', '--load', path]), { exitCode: 0, closed: [{ drain: 1000 }] })
+})
