@@ -242,6 +242,8 @@ function isPathTaken(endpoint: string): Promise<boolean> {
 function fileAt(endpoint: string): string | undefined {
   const path = socketPathOf(endpoint)
   const file = path === undefined ? undefined : statSync(path, { bigint: true, throwIfNoEntry: false })
+  // libzmq would delete it.
+  if (file?.isSocket() === false) throw new Error('a file is there that is not a socket; choose another path')
   // A new file may have the number of a deleted one.
   return file && `${file.ino} ${file.ctimeNs}`
 }

@@ -3,6 +3,8 @@
  * ends.
  */
 
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import test from 'ava'
 import { createNode, type NodeEvent, ZmqnetError } from '../../src/index.ts'
 import {
@@ -22,6 +24,7 @@ import {
   until,
   within,
 } from '../support/mesh.ts'
+import { folderFor } from '../support/secure-mesh.ts'
 
 /** With such ticks, silence makes nobody dead before a test is over. */
 const PATIENT_TICK_MS = 20_000
@@ -410,4 +413,14 @@ test('a seed that is not there or belongs to another network is in the log, once
   t.is(greenLog.matching(/^warn seed/).length, 2)
   t.deepEqual(blueLog.matching(/^warn/), [])
   t.is(green.status().seeds.length, 2)
+})
+
+test('a node does not delete a file that is at its ipc path', async (t) => {
+  const path = join(folderFor(t), 'data.txt')
+  writeFileSync(path, 'data')
+  await t.throwsAsync(startNode(t, { name: 'alpha', bind: `ipc://${path}` }), {
+    code: 'CONFIG',
+    message: /not a socket/,
+  })
+  t.is(readFileSync(path, 'utf8'), 'data')
 })
