@@ -35,7 +35,11 @@ export function validate(
   value: unknown,
 ): { readonly value: unknown; readonly fault?: undefined } | { readonly fault: string } {
   const result = schema['~standard'].validate(value)
-  if (result instanceof Promise) return { fault: 'the schema is asynchronous, and must not be' }
+  if (result instanceof Promise) {
+    // Otherwise its error would end the process.
+    result.catch(() => {})
+    return { fault: 'the schema is asynchronous, and must not be' }
+  }
   const [issue] = result.issues ?? []
   if (issue === undefined) return { value: result.value }
   const path = (issue.path ?? []).map((key) => String(typeof key === 'object' ? key.key : key)).join('.')

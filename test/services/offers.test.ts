@@ -105,3 +105,10 @@ test('the options of a handler are checked', async (t) => {
   t.throws(() => alpha.use(5 as never), { message: /A middleware is a function, not number/ })
   await sim.close()
 })
+
+test('an asynchronous schema that fails does not end the process', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const body = { '~standard': { validate: () => Promise.reject(new Error('no database')) } }
+  sim.node('alpha').handle('add', () => 1, { body })
+  await t.throwsAsync(sim.settle(sim.node('alpha').call('add', 1)), { message: /asynchronous/ })
+})
