@@ -44,6 +44,8 @@ export class Simulation implements AsyncDisposable {
   readonly #authority: Authority | undefined
   readonly #securities = new Map<string, Security>()
   #clients = 0
+  /** The calls of `settle` that began together, after so many events. One run serves all of them. */
+  #together = { runs: -1, open: 0 }
 
   /** Makes the members; `start` starts them. Use `simulate`, which does both. */
   constructor(options: SimOptions) {
@@ -174,13 +176,16 @@ export class Simulation implements AsyncDisposable {
 
   /** Runs until the promise settles, and returns its value. */
   async settle<T>(promise: Promise<T>, maxMs = 60_000): Promise<T> {
-    let settled = false
+    const { runs } = this.#scheduler
+    if (!this.#turns.busy || this.#together.runs !== runs) this.#together = { runs, open: 0 }
+    const together = this.#together
+    together.open += 1
     const settle = (): void => {
-      settled = true
+      together.open -= 1
     }
     promise.then(settle, settle)
     // When called during a run, for instance in a handler, that run settles the promise.
-    if (!this.#turns.busy && !(await this.#go(this.now + maxMs, () => settled))) {
+    if (!this.#turns.busy && !(await this.#go(this.now + maxMs, () => together.open === 0))) {
       throw new Error(`A promise did not settle within ${maxMs} ms of virtual time (${this.#where()})`)
     }
     return await promise

@@ -210,3 +210,11 @@ test('idle nodes cost no turn of the real event loop', async (t) => {
   t.true(events > 1000)
   t.true(turns < events / 100, `${events} events took ${turns} turns`)
 })
+
+test('several nodes can stop and restart at the same time', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: NODES })
+  await sim.run(1000)
+  await Promise.all(NODES.map((name) => sim.stop(name)))
+  await Promise.all(NODES.map((name) => sim.restart(name)))
+  t.true(NODES.every((name) => sim.isUp(name)))
+})
