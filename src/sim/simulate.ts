@@ -169,7 +169,7 @@ export class Simulation implements AsyncDisposable {
   }
 
   /** Runs until the condition is true. After `maxMs`, it rejects with the seed and the time. */
-  async runUntil(condition: () => boolean, maxMs: number): Promise<void> {
+  async runUntil(condition: () => boolean, maxMs = 60_000): Promise<void> {
     if (await this.#go(this.now + maxMs, condition)) return
     throw new Error(`Not reached within ${maxMs} ms of virtual time (${this.#where()}): ${condition}`)
   }
@@ -254,6 +254,7 @@ export class Simulation implements AsyncDisposable {
 
   /** Changes the behavior of the network, everywhere or in one direction. */
   setFaults(faults: Partial<LinkFaults>, direction: Direction = {}): void {
+    for (const name of [direction.from, direction.to]) if (name !== undefined) this.#member(name)
     this.#note(`faults ${JSON.stringify(faults)} ${JSON.stringify(direction)}`)
     this.#network.conditions.set(faults, direction)
     this.#network.injections.add('faults')

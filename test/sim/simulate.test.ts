@@ -218,3 +218,12 @@ test('several nodes can stop and restart at the same time', async (t) => {
   await Promise.all(NODES.map((name) => sim.restart(name)))
   t.true(NODES.every((name) => sim.isUp(name)))
 })
+
+test('a fault for a node that does not exist is an error, and so is a condition that never holds', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: NODES })
+  t.throws(() => sim.setFaults({ loss: 1 }, { from: 'alfa' }), { message: /no node "alfa"/ })
+  await t.throwsAsync(
+    sim.runUntil(() => false),
+    { message: /Not reached within 60000 ms/ },
+  )
+})
