@@ -31,16 +31,11 @@ export function mayHave({ from, ranges }: SequenceReport, sequence: number): boo
 export class SequenceSet {
   #high = 0
   /**
-   * Up to this number, a number may count as seen only because its hole was closed. `ranges` leaves these
+   * Up to this number, a number may count as seen only because its hole was closed. `report` leaves these
    * out.
    */
   #uncertain = 0
   readonly #holes = new Set<number>()
-
-  /** The largest number that was added; 0 before the first. */
-  get high(): number {
-    return this.#high
-  }
 
   get holes(): number {
     return this.#holes.size

@@ -12,7 +12,7 @@ import { configFault } from './faults.ts'
 /** How long a command waits for others that change the same file. */
 const LOCK_MS = 10_000
 
-/** Reads a file and replaces it, one command at a time. `change` gets undefined when there is no such file. */
+/** Reads a file and replaces it, one command at a time. `change` gets undefined when there is none. */
 export async function updateFile(path: string, change: (text: string | undefined) => string): Promise<void> {
   const lock = `${path}.lock`
   const giveUpAt = performance.now() + LOCK_MS

@@ -5,10 +5,9 @@
 
 import type { Incarnation } from '../base/ids.ts'
 import { decodeBody, encodeBody } from '../wire/body.ts'
+import { MAX_CARD_BYTES } from '../wire/limits.ts'
 import { isName, NAME_RULE } from '../wire/names.ts'
 
-/** The largest card. A list part of 64 KiB then holds at least three. A usual card has 150 bytes. */
-export const MAX_CARD_BYTES = 16 * 1024
 /** A machine with several networks needs a few; each one is a dial that may fail. */
 export const MAX_ADDRESSES = 16
 /** A host name of 253 characters, a port, a scheme and a public key. */

@@ -1,6 +1,6 @@
 /**
  * The public API in types: what a node and a client can do, their results and their events. The classes
- * behind these interfaces are not exported, so users need to read only this file.
+ * behind these interfaces are not exported. Services and topics have an api.ts of their own.
  */
 
 import type { Outcome } from '../errors.ts'
@@ -683,8 +683,8 @@ export interface Node extends AsyncDisposable {
    */
   forget(name: string): Promise<void>
   /**
-   * Resolves when every peer is alive and every link is open, except for revoked peers. Rejects with TIMEOUT
-   * after `timeout` ms (default 10000).
+   * Resolves when the peers of the peers file are alive, and the members that the seeds know were met or
+   * tried. Rejects with TIMEOUT after `timeout` ms (default 10000).
    */
   ready(timeout?: number): Promise<void>
   /**
@@ -723,8 +723,7 @@ export interface Client extends AsyncDisposable {
   close(options?: CloseOptions): Promise<void>
 }
 
-// The types of the peers list in programs: the members, the settings that all share, and in secure mode the
-// public keys and permissions.
+// The types of the peers list in programs: the members, and the settings that all share.
 
 /**
  * A peer, as in the peers file or in a program. Others dial its `address`; else `ipaddr` or `ip_address` with

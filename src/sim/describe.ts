@@ -28,7 +28,7 @@ export function describeLater(frames: readonly Uint8Array[]): () => string {
 }
 
 /** Describes all envelopes in the frames of one message. */
-export function describeFrames(frames: readonly Uint8Array[]): string {
+function describeFrames(frames: readonly Uint8Array[]): string {
   const { messages, unknown, malformed } = decodeFrames(frames, 0)
   const parts = messages.map(describeMessage)
   if (unknown > 0) parts.push(`${unknown} unknown`)
@@ -37,7 +37,7 @@ export function describeFrames(frames: readonly Uint8Array[]): string {
 }
 
 /** Describes one envelope. */
-export function describeMessage(message: Message): string {
+function describeMessage(message: Message): string {
   switch (message.kind) {
     case 'hello':
       return (
@@ -73,8 +73,7 @@ export function describeMessage(message: Message): string {
     case 'ack':
       return `ack ${message.ranges.map(describeRange).join(' ')}`
     default:
-      // For a kind from a later version of the protocol, its name is shown.
-      return (message as { readonly kind: string }).kind
+      return message.kind
   }
 }
 

@@ -28,17 +28,12 @@ export type InjectionKind = (typeof INJECTION_KINDS)[number]
 /** How often each kind happened. */
 export type InjectionCounts = { readonly [kind in InjectionKind]: number }
 
-/** The counts of one or several simulations. */
+/** The counts of one simulation. */
 export class Injections {
   readonly #counts = new Map<InjectionKind, number>()
 
   add(kind: InjectionKind, by = 1): void {
     this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + by)
-  }
-
-  /** Adds all counts of another simulation. */
-  addAll(counts: Partial<InjectionCounts>): void {
-    for (const kind of INJECTION_KINDS) this.add(kind, counts[kind] ?? 0)
   }
 
   /** All kinds, including those with a count of 0. */

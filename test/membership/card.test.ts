@@ -2,15 +2,9 @@
 
 import test from 'ava'
 import type { Incarnation } from '../../src/base/ids.ts'
-import {
-  type Card,
-  decodeCard,
-  encodeCard,
-  hashOf,
-  MAX_CARD_BYTES,
-  replaceInHash,
-} from '../../src/membership/card.ts'
+import { type Card, decodeCard, encodeCard, hashOf, replaceInHash } from '../../src/membership/card.ts'
 import { encodeBody } from '../../src/wire/body.ts'
+import { MAX_CARD_BYTES } from '../../src/wire/limits.ts'
 
 const card: Card = {
   name: 'worker-7f3a',
