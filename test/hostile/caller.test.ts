@@ -138,8 +138,8 @@ for (const [title, changes, reason, pattern] of badHellos) {
     // What is wrong with its configuration is no violation of the protocol.
     await violations(0)
     t.is(events.count('hello:refused'), 2)
-    // Meshes with different networks meet on one machine all the time.
-    t.is(log.matching(pattern).length, reason === 'network' ? 0 : 1)
+    // Meshes with different networks meet on one machine all the time, and ports change their owners.
+    t.is(log.matching(pattern).length, reason === 'network' || reason === 'wrong-node' ? 0 : 1)
     // Suspect at first, and dead when nothing has been heard of it for long; but never alive.
     t.not(node.peers()[0]?.state, 'alive')
   })
