@@ -50,7 +50,8 @@ test('the module of --load exports a function, or the error says so', async (t) 
   })
 })
 
-test('an error of the module of --load is shown as such, with its stack', async (t) => {
+// Serial, because a process has one such module.
+test.serial('an error of the module of --load is shown as such, with its stack', async (t) => {
   const folder = temporaryFolder(t)
   const library = { createNode: async () => createFakeNode({}) }
   for (const [name, before] of Object.entries({ inside: 'export default () => {', outside: '{' })) {
