@@ -180,7 +180,7 @@ test('the example of a client runs against a mesh and prints the tally', async (
 
 test('the example of an application in the simulator passes, and finds the bug in the hasty one', async (t) => {
   const lines = await run(tmpdir(), 'examples/replicated-counter.test.js')
-  t.true(lines.includes('# pass 1') && lines.includes('# fail 0'), lines.join('\n'))
+  t.regex(lines.join('\n'), /^. pass 1\n. fail 0$/m)
   process.env.COUNTER = 'hasty'
   t.teardown(() => {
     delete process.env.COUNTER
@@ -195,7 +195,7 @@ test('the example of an application in the simulator passes, and finds the bug i
 
 test('the example of the farm in the simulator passes', async (t) => {
   const lines = await run(tmpdir(), 'examples/farm.test.js')
-  t.true(lines.includes('# pass 1') && lines.includes('# fail 0'), lines.join('\n'))
+  t.regex(lines.join('\n'), /^. pass 1\n. fail 0$/m)
 })
 
 test('each example has a test here and a line in its README', (t) => {
