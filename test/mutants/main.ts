@@ -49,8 +49,13 @@ function passes(folder: string, args: readonly string[]): boolean {
 /** Who notices what is wrong with the code in this folder. */
 function noticedBy(folder: string, file: string): 'seeds' | 'tests' | undefined {
   if (!passes(folder, ['dist/test/sim/main.js', '--seeds', `${SEEDS}`])) return 'seeds'
-  const tests = `dist/test/${file.split('/')[1]}/**/*.test.js`
-  return passes(folder, ['node_modules/ava/entrypoints/cli.mjs', tests]) ? undefined : 'tests'
+  const part = file.split('/')[1]
+  // The pure code of src/node has its tests in test/core.
+  const parts = part === 'node' ? ['core', 'node'] : [part]
+  const isUnnoticed = parts.every((each) =>
+    passes(folder, ['node_modules/ava/entrypoints/cli.mjs', `dist/test/${each}/**/*.test.js`]),
+  )
+  return isUnnoticed ? undefined : 'tests'
 }
 
 const wanted = MUTANTS.filter(({ name }) => name.includes(process.argv[2] ?? ''))
