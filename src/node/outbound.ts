@@ -423,5 +423,5 @@ export class Outbound {
  * Whether the refusal comes from the peer itself, and not from another node at its address (protocol.md, S8).
  */
 function isFromPeer({ reason }: Refuse): boolean {
-  return !['closing', 'version', 'network', 'wrong-node'].includes(reason)
+  return !['closing', 'version', 'network', 'itself', 'wrong-node'].includes(reason)
 }

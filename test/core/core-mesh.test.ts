@@ -115,31 +115,33 @@ test('L7: a node that is killed is dead to the others in the moment that its add
   t.is(alpha.peer('charlie').life.state, 'alive')
 })
 
-test('L4: who refuses this node at the address of a peer does not make that peer alive', (t) => {
-  const { mesh, alpha, bravo } = trio()
-  mesh.cut('bravo', 'alpha')
-  mesh.cut('alpha', 'bravo')
-  mesh.isLost = (from, to) => from === 'alpha' && to === 'bravo'
-  mesh.connect('alpha', 'bravo')
-  mesh.pass(100)
-  const refuse = { kind: 'refuse', reason: 'wrong-node', text: 'This is "zulu"', holder: '' } as const
-  for (let second = 0; second < 100; second += 1) {
-    mesh.forgeAnswer('bravo', 'alpha', refuse)
-    mesh.pass(1000)
-  }
-  t.deepEqual(states(alpha, 'bravo'), ['suspect', 'dead'])
-  mesh.isLost = () => false
-  mesh.pass(31_000)
-  t.deepEqual(states(alpha, 'bravo'), ['alive'])
-  alpha.take('peer-busy')
-  mesh.pass(60_000)
-  t.deepEqual([states(alpha, 'bravo'), alpha.take('peer-busy')], [[], []])
-  t.is(bravo.peer('alpha').life.state, 'alive')
-  mesh.isLost = (from) => from === 'bravo'
-  mesh.pass(10_000)
-  t.deepEqual(states(alpha, 'bravo'), [], 'the link that is open again stands for it')
-  t.is(alpha.take('peer-busy').length, 1)
-})
+for (const reason of ['wrong-node', 'itself', 'network', 'version', 'closing'] as const) {
+  test(`L4: the refusal "${reason}" at the address of a peer does not make that peer alive`, (t) => {
+    const { mesh, alpha, bravo } = trio()
+    mesh.cut('bravo', 'alpha')
+    mesh.cut('alpha', 'bravo')
+    mesh.isLost = (from, to) => from === 'alpha' && to === 'bravo'
+    mesh.connect('alpha', 'bravo')
+    mesh.pass(100)
+    const refuse = { kind: 'refuse', reason, text: 'Another party is here', holder: '' } as const
+    for (let second = 0; second < 100; second += 1) {
+      mesh.forgeAnswer('bravo', 'alpha', refuse)
+      mesh.pass(1000)
+    }
+    t.deepEqual(states(alpha, 'bravo'), ['suspect', 'dead'])
+    mesh.isLost = () => false
+    mesh.pass(31_000)
+    t.deepEqual(states(alpha, 'bravo'), ['alive'])
+    alpha.take('peer-busy')
+    mesh.pass(60_000)
+    t.deepEqual([states(alpha, 'bravo'), alpha.take('peer-busy')], [[], []])
+    t.is(bravo.peer('alpha').life.state, 'alive')
+    mesh.isLost = (from) => from === 'bravo'
+    mesh.pass(10_000)
+    t.deepEqual(states(alpha, 'bravo'), [], 'the link that is open again stands for it')
+    t.is(alpha.take('peer-busy').length, 1)
+  })
+}
 
 test('L8: a node that comes back is alive again, as another run', (t) => {
   const { mesh, alpha } = trio()
