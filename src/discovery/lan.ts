@@ -15,7 +15,8 @@ export interface LanView {
   readonly self: Announcement
   /** Whether this node knows no other live member. */
   readonly isAlone: boolean
-  isLive(name: string): boolean
+  /** The incarnation of the live member with this name, if there is one. */
+  liveIncarnation(name: string): number | undefined
 }
 
 export interface LanOut {
@@ -103,7 +104,8 @@ export class LanSearch {
   #heard(now: number, other: Announcement): Announcement | undefined {
     const { self } = this.#view
     if (other.network !== self.network || other.incarnation === self.incarnation) return undefined
-    const isOfSameMesh = other.hash === self.hash || this.#view.isLive(other.name)
+    const isOfSameMesh =
+      other.hash === self.hash || this.#view.liveIncarnation(other.name) === other.incarnation
     // Whoever asked, has an answer now.
     if (isOfSameMesh && !this.#isForTool) this.#wait(now)
     return isOfSameMesh ? undefined : other

@@ -172,8 +172,9 @@ class OwnView implements LanView {
     return this.#membership?.isAlone !== false
   }
 
-  isLive(name: string): boolean {
-    return this.#membership?.isLive(name) === true
+  liveIncarnation(name: string): number | undefined {
+    const membership = this.#membership
+    return membership?.isLive(name) ? membership.members.get(name)?.card?.incarnation : undefined
   }
 
   get #membership(): Membership | undefined {

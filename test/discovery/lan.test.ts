@@ -46,7 +46,8 @@ class Machine {
       get isAlone(): boolean {
         return members().length === 1
       },
-      isLive: (other: string) => other !== name && members().some((member) => member.self.name === other),
+      liveIncarnation: (other: string) =>
+        members().find((member) => member !== this && member.self.name === other)?.self.incarnation,
     }
     this.search = new LanSearch(lan.now, view, lan.random, {
       ask: () => lan.send(this, 'ask', { kind: 'question', networkLabel: network }),
@@ -139,6 +140,18 @@ test('D3: a node that starts finds one that has waited for long, within a fifth 
   const bravo = lan.add('bravo')
   lan.pass(200)
   t.deepEqual(bravo.found, ['alpha'])
+})
+
+test('D3: a restarted node gets an answer while its earlier process still counts as live', (t) => {
+  const lan = new Lan()
+  settled(lan, 2)
+  const [first, second] = lan.machines as [Machine, Machine]
+  const restarted = { ...second.self, incarnation: 99, hash: 99 }
+  first.search.received(lan.now, { kind: 'question', networkLabel: 'home' })
+  // It hears its own question, and may be the first to answer it.
+  t.is(first.search.received(lan.now, { kind: 'announcement', announcement: restarted }), restarted)
+  lan.pass(1000)
+  t.like(lan.packets(), [{ by: 'mesh-1', kind: 'announce' }])
 })
 
 test('D3: of a hundred members, few answer a question', (t) => {
