@@ -335,11 +335,11 @@ class MeshNode implements RunningNode {
 
   /** Where peers reach this node (D5). A socket that listens on all interfaces does not say it. */
   async #addressesOf(bound: string, listed: LoadedPeer | undefined): Promise<readonly string[]> {
-    const { advertise, seeds = [], isOnOneMachine } = this.#settings
+    const { advertise, seeds = [], discover = false, isOnOneMachine } = this.#settings
     const own = listed && [listed.address]
     // The usual ports of this machine do not say where other machines reach it.
     const known = isOnOneMachine === true ? [] : seeds
-    const addresses = advertise ?? own ?? (await this.#world.addressesOf?.(bound, known)) ?? [bound]
+    const addresses = advertise ?? own ?? (await this.#world.addressesOf?.(bound, known, discover)) ?? [bound]
     return addresses.map((address) => this.#keyed(address))
   }
 

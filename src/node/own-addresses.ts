@@ -11,7 +11,12 @@ import { MAX_ADDRESSES } from '../membership/card.ts'
 /** A name server that needs longer does not delay the start of a node. */
 const LOOKUP_MS = 1000
 
-export async function ownAddresses(bound: string, seeds: readonly string[]): Promise<readonly string[]> {
+/** `withLinkLocal`: nodes that meet in a local network may have no other addresses in common. */
+export async function ownAddresses(
+  bound: string,
+  seeds: readonly string[],
+  withLinkLocal: boolean,
+): Promise<readonly string[]> {
   const port = /^tcp:\/\/(?:\*|0\.0\.0\.0|\[::\]):(\d+)$/.exec(bound)?.[1]
   if (port === undefined) return [bound]
   for (const seed of seeds) {
@@ -19,9 +24,11 @@ export async function ownAddresses(bound: string, seeds: readonly string[]): Pro
     if (host !== undefined) return [endpointOf(host, port)]
   }
   const all = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
-  // A link-local IPv6 address needs the name of an interface, which differs on each machine.
-  const reachable = all.filter(({ address, internal }) => !internal && !address.startsWith('fe80:'))
-  const hosts = reachable.length === 0 ? ['127.0.0.1'] : reachable.map(({ address }) => address)
+  const outside = all.filter(({ internal }) => !internal).map(({ address }) => address)
+  const routed = outside.filter((address) => !address.startsWith('fe80:'))
+  const hosts = routed.length === 0 ? ['127.0.0.1'] : routed
+  // These come last, because peers must try them on each of their interfaces.
+  if (withLinkLocal) hosts.push(...outside.filter((address) => address.startsWith('fe80:')))
   return hosts.slice(0, MAX_ADDRESSES).map((host) => endpointOf(host, port))
 }
 
@@ -44,5 +51,6 @@ function sourceFor(seed: string): Promise<string | undefined> {
 }
 
 function endpointOf(host: string, port: string): string {
-  return host.includes(':') ? `tcp://[${host}]:${port}` : `tcp://${host}:${port}`
+  // The name of an interface means nothing on another machine.
+  return host.includes(':') ? `tcp://[${host.replace(/%.*/, '')}]:${port}` : `tcp://${host}:${port}`
 }

@@ -20,7 +20,9 @@ export interface World {
    * The addresses of a node that listens on `bound`. Only needed when that means all interfaces. Default: the
    * same address.
    */
-  readonly addressesOf?: ((bound: string, seeds: readonly string[]) => Promise<readonly string[]>) | undefined
+  readonly addressesOf?:
+    | ((bound: string, seeds: readonly string[], withLinkLocal: boolean) => Promise<readonly string[]>)
+    | undefined
   /** Searches the local network. The simulator has none. */
   readonly joinLan?: ((parts: LanParts) => Promise<LanConnection>) | undefined
   /**

@@ -6,7 +6,7 @@
 
 import { splitKey } from '../base/keys.ts'
 import type { NameLookup } from './name-lookup.ts'
-import { hostOf, withHost } from './zmq-endpoint.ts'
+import { hostOf, onEachInterface, withHost } from './zmq-endpoint.ts'
 import { PatientTimer } from './zmq-timer.ts'
 
 /** After this time, a link does not wait for a lookup if it knows an address that worked. */
@@ -18,7 +18,7 @@ export class DialAddresses {
   #endpoints: readonly string[]
   /** The endpoints that were not tried in this round. */
   #round: string[] = []
-  /** The addresses of the present endpoint that were not tried, if it has a host name. */
+  /** The addresses of the present endpoint that were not tried. */
   #untried: string[] = []
   #endpoint: string
   /** The last address with a successful connection. */
@@ -64,8 +64,10 @@ export class DialAddresses {
     this.#endpoint = this.#round.shift() ?? ''
     const { endpoint } = splitKey(this.#endpoint)
     const host = hostOf(endpoint)
-    if (host === undefined) queueMicrotask(() => use(endpoint))
-    else this.#lookUp(endpoint, host, use)
+    if (host === undefined) {
+      this.#untried = [...onEachInterface(endpoint)]
+      this.next(use)
+    } else this.#lookUp(endpoint, host, use)
   }
 
   /** Begins a round with the addresses that are not connected now. */

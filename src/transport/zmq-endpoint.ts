@@ -5,6 +5,7 @@
  */
 
 import { isIP } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import { splitKey } from '../base/keys.ts'
 
 const TCP_ENDPOINT = /^tcp:\/\/(.+):(\d{1,5})$/
@@ -29,6 +30,15 @@ export function hostOf(endpoint: string): string | undefined {
 export function withHost(endpoint: string, address: string): string {
   const port = TCP_ENDPOINT.exec(endpoint)?.[2]
   return address.includes(':') ? `tcp://[${address}]:${port}` : `tcp://${address}:${port}`
+}
+
+/** A link-local IPv6 address that names no interface may be behind any of them: one endpoint for each. */
+export function onEachInterface(endpoint: string): readonly string[] {
+  if (!/\[fe80:[^%]*\]/.test(endpoint)) return [endpoint]
+  const endpoints = Object.entries(networkInterfaces())
+    .filter(([, infos = []]) => infos.some(({ address }) => address.startsWith('fe80:')))
+    .map(([name]) => endpoint.replace(']', `%${name}]`))
+  return endpoints.length > 0 ? endpoints : [endpoint]
 }
 
 /** The endpoints of a range of ports, such as "tcp://127.0.0.1:3264-3279"; else the endpoint itself. */

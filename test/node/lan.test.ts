@@ -114,6 +114,13 @@ test('hosts find each other by IPv6 alone, and after their interface was replace
   lan.configure('bravo', `addr del ${lan.addressOf('bravo')}/24 dev eth0`)
   const bravo = await start('bravo')
   await until(() => alive(alpha) === 'bravo' && alive(bravo) === 'alpha', 'they meet by IPv6', MINUTE_MS)
+  for (const [node, peer] of [
+    [alpha, 'bravo'],
+    [bravo, 'alpha'],
+  ] as const) {
+    await until(() => node.events.some(({ kind }) => kind === 'link:up'), `a link to ${peer}`, MINUTE_MS)
+    t.like(await node.order({ kind: 'request', verb: 'who', body: undefined, peer }), { name: peer })
+  }
 
   await bravo.kill()
   lan.configure('bravo', 'link del eth0')
@@ -126,7 +133,7 @@ test('hosts find each other by IPv6 alone, and after their interface was replace
   await until(() => alive(other) === 'alpha', 'bravo finds alpha when its interface is back', MINUTE_MS)
   await until(() => alive(alpha) === 'bravo', 'alpha hears bravo', MINUTE_MS)
   const { peers } = await alpha.status()
-  t.deepEqual(peers[0]?.addresses, ['10.78.0.9:7000'], 'the card of bravo follows its interfaces')
+  t.is(peers[0]?.address, '10.78.0.9:7000', 'the card of bravo follows its interfaces')
 })
 
 /** Runs a program on a host of its own, without a name server. Gives what it prints. */
