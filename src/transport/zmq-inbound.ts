@@ -15,6 +15,8 @@ import type { SendResult } from './transport.ts'
 export class Inbound {
   readonly connection: ConnectionId
   readonly routingId: Buffer
+  /** How many messages had arrived on all connections with its last one. */
+  heard = 0
   /** The callback of the pending send, if there is one. */
   done: ((result: SendResult) => void) | undefined
   readonly onSent: () => void
@@ -66,10 +68,10 @@ export interface InboundSettings {
 export class InboundTable {
   readonly #settings: InboundSettings
   readonly #byRoutingId = new Map<string, Inbound>()
-  /** The one that was silent for the longest time comes first. */
   readonly #byConnection = new Map<ConnectionId, Inbound>()
   /** Released connections, the oldest first. They are found only by their routing ids. */
   readonly #released = new Set<Inbound>()
+  #heard = 0
 
   constructor(settings: InboundSettings) {
     this.#settings = settings
@@ -85,8 +87,10 @@ export class InboundTable {
     const isNew = known === undefined || this.#released.delete(known)
     if (isNew && this.size >= this.#settings.limit) this.#forgetOldest()
     const inbound = known ?? this.#create(routingId)
-    this.#byConnection.delete(inbound.connection)
-    this.#byConnection.set(inbound.connection, inbound)
+    if (isNew) this.#byConnection.set(inbound.connection, inbound)
+    // Moving the entry to the end of the map would take longer, the larger the map is.
+    this.#heard += 1
+    inbound.heard = this.#heard
     return inbound
   }
 
@@ -128,9 +132,10 @@ export class InboundTable {
 
   #forgetOldest(): void {
     const { limit, isMember } = this.#settings
-    const others = [...this.#byConnection.keys()].filter((connection) => !isMember(connection))
+    const others = [...this.#byConnection.values()].filter(({ connection }) => !isMember(connection))
+    others.sort((left, right) => left.heard - right.heard)
     const count = Math.max(1, Math.floor(limit * FORGOTTEN_PART))
-    for (const connection of others.slice(0, count)) this.forget(connection)
+    for (const inbound of others.slice(0, count)) this.#remove(inbound)
   }
 }
 

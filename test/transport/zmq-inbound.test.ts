@@ -128,3 +128,20 @@ test('a member that is silent is not forgotten, however many others come', (t) =
   t.is(inbounds.size, 16)
   t.is(inbounds.hear(automatic(1)).connection, member)
 })
+
+test('a message costs about the same, however many connections there were', (t) => {
+  const msWith = (count: number): number => {
+    const inbounds = table(16_384)
+    for (let number = 0; number < count; number += 1) inbounds.hear(automatic(number))
+    const id = automatic(0)
+    // Most laps are too short to be interrupted, so the median also holds on a busy machine.
+    const laps = Array.from({ length: 101 }, () => {
+      const startedAt = performance.now()
+      for (let message = 0; message < 100; message += 1) inbounds.hear(id)
+      return performance.now() - startedAt
+    })
+    return laps.sort((left, right) => left - right)[50] as number
+  }
+  const [few, many] = [msWith(1), msWith(10_000)]
+  t.true(many < 20 * few, `${many} ms against ${few} ms`)
+})
