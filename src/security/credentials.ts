@@ -51,11 +51,16 @@ export type Verdict =
   | { readonly ok: true; readonly certificate: Certificate }
   | ({ readonly ok: false } & Doubt)
 
+/** More than the members of the largest mesh have. */
+const MAX_CHECKED = 1024
+
 export class Credentials {
   /** Our own certificate. */
   readonly own: Certificate
   readonly revocations: Revocations
   readonly #identity: Identity
+  /** The certificates with a valid signature, by their bytes. Each greeting shows its certificate again. */
+  readonly #checked = new Map<string, Certificate>()
 
   /** Throws when the certificate is not for this mesh. */
   constructor(identity: Identity) {
@@ -108,8 +113,11 @@ export class Credentials {
   }
 
   #judge(role: Role, name: string, statement: Statement): Verdict {
-    const certificate = readCertificate(statement, this.#identity.issuer)
+    const bytes = Buffer.from(statement).toString('latin1')
+    const certificate = this.#checked.get(bytes) ?? readCertificate(statement, this.#identity.issuer)
     if (certificate === undefined) return refused('its certificate is of another authority or network')
+    if (this.#checked.size >= MAX_CHECKED) this.#checked.clear()
+    this.#checked.set(bytes, certificate)
     const why = this.whyVoid(certificate)
     if (why !== undefined) return { ok: false, ...why }
     if (certificate.role !== role)

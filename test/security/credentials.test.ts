@@ -7,6 +7,7 @@
 import test from 'ava'
 import type { ConnectionId } from '../../src/base/ids.ts'
 import { Authority } from '../../src/node/authority.ts'
+import { verifySignature } from '../../src/node/keys.ts'
 import type { Credentials, Proof, Verdict } from '../../src/security/credentials.ts'
 import type { Role } from '../../src/wire/messages.ts'
 import { credentialsOf, invited } from '../support/credentials.ts'
@@ -165,4 +166,24 @@ test('J2: a certificate ends at its time, by the clock of the one that judges', 
   )
   t.regex(at(until), expected)
   t.regex(at(until + 10 * DAY_MS), expected)
+})
+
+test('J5: the signature of a certificate is checked once, and its end with each greeting', (t) => {
+  let checks = 0
+  let now = Date.now()
+  const callee = credentialsOf(
+    plant.invite('callee').line,
+    () => now,
+    (...args) => {
+      checks += 1
+      return verifySignature(...args)
+    },
+  )
+  const guest = invited(plant, 'guest', { until: now + DAY_MS })
+  t.is(judge(guest, callee), 'admitted')
+  checks = 0
+  t.is(judge(guest, callee), 'admitted')
+  t.is(checks, 1, 'only the signature of the greeting')
+  now += 2 * DAY_MS
+  t.regex(judge(guest, callee), /expired/)
 })

@@ -10,7 +10,11 @@ import { Credentials } from '../../src/security/credentials.ts'
 import { readInvitation } from '../../src/security/invitation.ts'
 
 /** The credentials that a line gives. `now` is the wall clock. */
-export function credentialsOf(line: string, now: () => number = Date.now): Credentials {
+export function credentialsOf(
+  line: string,
+  now: () => number = Date.now,
+  verify = verifySignature,
+): Credentials {
   const result = readInvitation(line, verifySignature)
   if (!result.ok) throw new Error(result.message)
   const { authority, certificate, secret } = result.invitation
@@ -21,7 +25,7 @@ export function credentialsOf(line: string, now: () => number = Date.now): Crede
     verifySignature,
   ) as Certificate
   return new Credentials({
-    issuer: { authority, network, verify: verifySignature },
+    issuer: { authority, network, verify },
     statement: certificate,
     sign: signerOf(derive(secret, 'sign')).sign,
     nonceFor: nonceMaker(Buffer.from(curvePairOf(derive(secret, 'curve')).publicKey)),
