@@ -1,11 +1,11 @@
 /**
  * What a secure mesh costs: its rate beside a plain one, and the p99 of requests while somebody with the gate
- * key sends 300 greetings a second that are refused. Run it after `npm run build`.
+ * key sends 300 greetings a second that are refused. Run it after `npm run build`. It needs `taskset` (Linux)
+ * and two cores.
  */
 
-import { fork } from 'node:child_process'
+import { execFileSync, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { constants, setPriority } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { Authority, createNode } from '../dist/library/index.js'
 import { readInvite } from '../dist/src/node/invite.js'
@@ -32,13 +32,16 @@ async function start(order) {
 async function serve(options) {
   const node = await createNode({ ...LOCAL, ...options })
   node.handle('echo', (body) => body)
+  let refused = 0
+  node.on('security:refused', () => {
+    refused += 1
+  })
+  process.on('message', () => process.send(refused))
   return node.address
 }
 
 /** Each greeting has a valid certificate and the signature for another connection. That costs the most. */
 function attack({ invite, address, isRedialing }) {
-  // A real attacker has a machine of its own.
-  setPriority(constants.priority.PRIORITY_LOW)
   const security = readInvite('node', { invite }, {})
   const world = realWorld()
   const self = { name: 'attacker', role: 'node', incarnation: 1, network: 'bench', maxBodyBytes: 2 ** 20 }
@@ -46,9 +49,9 @@ function attack({ invite, address, isRedialing }) {
   const frames = pack(0, [{ kind: 'signed-hello', ...proof }])
   const nothing = () => {}
   const greet = (connection) => transport.send(connection, frames, nothing)
-  const receive = (connection) => isRedialing && transport.hangUp(connection)
+  const end = (connection) => isRedialing && transport.hangUp(connection)
   const transport = world.transport(
-    { up: greet, receive, down: nothing, fault: nothing },
+    { up: greet, receive: end, down: end, fault: nothing },
     security.transportKeys(),
   )
   const dial = () => transport.dial([address.replace('@', '@tcp://')])
@@ -65,14 +68,40 @@ function attack({ invite, address, isRedialing }) {
 }
 
 async function startMesh(secret) {
-  const { address } = await start({ serve: { name: 'attacked', ...secret } })
-  await start({ serve: { name: 'other', seeds: [address], ...secret } })
+  const { address, child } = await start({ serve: { name: 'attacked', ...secret } })
+  const other = await start({ serve: { name: 'other', seeds: [address], ...secret } })
   const node = await createNode({ ...LOCAL, name: 'bench', seeds: [address], ...secret })
   await node.ready()
   const load = (to, inFlight) => measure(() => node.call('echo', BODY, { to }), { inFlight }, LAP_MS)
-  const refused = async () =>
-    (await node.call('zmqnet.status', undefined, { to: 'attacked' })).counters.impostors
-  return { address, load, refused }
+  return { address, load, attacked: child, other: other.child }
+}
+
+/** How many greetings and handshakes a node has refused. */
+async function refusedBy(child) {
+  child.send('count')
+  const [count] = await once(child, 'message', { signal: AbortSignal.timeout(20_000) })
+  return count
+}
+
+function pin(core, ...processes) {
+  for (const { pid } of processes) execFileSync('taskset', ['--all-tasks', '-pc', `${core}`, `${pid}`])
+}
+
+/**
+ * A real attacker has a machine of its own. So the two ends of the requests get one core, and everybody else
+ * gets the other one.
+ */
+async function p99Of(mesh, to, { order, victim }) {
+  const attacker = order && (await start({ attack: order })).child
+  pin(1, mesh.attacked, mesh.other, ...(order ? [attacker, victim] : []))
+  pin(0, process, mesh[to])
+  if (order === undefined) return (await mesh.load(to, 1)).p99Ms
+  const before = await refusedBy(victim)
+  const { p99Ms } = await mesh.load(to, 1)
+  const count = (await refusedBy(victim)) - before
+  attacker.kill()
+  if (count < (GREETINGS_PER_SECOND * LAP_MS) / 1000) throw new Error(`Only ${count} attempts were refused`)
+  return p99Ms
 }
 
 async function main() {
@@ -83,31 +112,28 @@ async function main() {
   for (let lap = 0; lap < LAPS; lap += 1)
     for (const side of [secure, plain])
       rates.add('request 64 B, 100 in flight', side, (await side.load('attacked', 100)).perSecond)
+  const outsider = await start({ serve: { name: 'outsider', peers: { peers: [] }, invite } })
+  const order = { invite, address: secure.address, isRedialing: true }
+  const victim = secure.attacked
   const sides = [
     { name: 'no attack' },
-    { name: 'one connection', isRedialing: false },
-    { name: 'new connections', isRedialing: true },
+    { name: 'one connection', victim, order: { ...order, isRedialing: false } },
+    { name: 'new connections', victim, order },
+    // Without the gate key, there is a CURVE handshake and no greeting.
+    {
+      name: 'handshakes alone',
+      victim,
+      order: { ...order, invite: Authority.create('bench').invite('*').line },
+    },
+    // An attack on a node outside the mesh must change nothing. Otherwise the machine is too small.
+    { name: 'control', victim: outsider.child, order: { ...order, address: outsider.address } },
   ]
   const times = new Results(sides)
-  for (let lap = 0; lap < LAPS; lap += 1) {
-    for (const side of sides) {
-      const { isRedialing } = side
-      const attacker =
-        side === sides[0]
-          ? undefined
-          : await start({ attack: { invite, address: secure.address, isRedialing } })
-      const before = await secure.refused()
-      for (const to of ['other', 'attacked'])
-        times.add(`p99 of requests to the ${to} node`, side, (await secure.load(to, 1)).p99Ms, {
-          unit: 'ms',
-          lessIsBetter: true,
-        })
-      const count = (await secure.refused()) - before
-      if (attacker !== undefined && count < (GREETINGS_PER_SECOND * 2 * LAP_MS) / 1000)
-        throw new Error(`Only ${count} greetings were refused`)
-      attacker?.child.kill()
-    }
-  }
+  const format = { unit: 'ms', lessIsBetter: true }
+  for (let lap = 0; lap < LAPS; lap += 1)
+    for (const to of ['other', 'attacked'])
+      for (const side of sides)
+        times.add(`p99 of requests to the ${to} node`, side, await p99Of(secure, to, side), format)
   process.stdout.write(`${rates}\n\n${times}\n`, () => process.exit())
 }
 
