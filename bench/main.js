@@ -32,6 +32,8 @@ const WARM_UP_FACTOR = 3
  */
 const IDLE_FACTOR = 5
 const SETTLE_MS_PER_PEER = 400
+/** Two larger meshes would overload a small machine, so they run one after the other. */
+const MAX_PEERS_TOGETHER = 16
 
 const pause = (ms) => new Promise((done) => setTimeout(done, ms))
 const say = (text) => process.stderr.write(`${text}\n`)
@@ -103,20 +105,21 @@ function addTo(results, { title, kind, inFlight, everyMs }, side, { perSecond, p
   results.add(`${title}, p99`, side, p99Ms, cost('ms'))
 }
 
-/** Only builds of zmqnet, one after the other: two large meshes would overload a small machine. */
+/** Only builds of zmqnet. They run at the same time, so that other work on the machine affects all alike. */
 async function runIdle(results, sides, title, peers, { laps, ms }) {
   say(title)
-  for (const side of sides.filter(({ build }) => build !== undefined)) {
-    const team = (await startAll([side], peers, { idle: true })).get(side)
-    if (team === undefined) continue
+  const builds = sides.filter(({ build }) => build !== undefined)
+  for (const group of peers <= MAX_PEERS_TOGETHER ? [builds] : builds.map((side) => [side])) {
+    const teams = await startAll(group, peers, { idle: true })
     await pause(SETTLE_MS_PER_PEER * peers)
-    for (let lap = 0; lap < laps; lap += 1) {
+    const measure = async ([side, team]) => {
       const first = await team.usage()
       await pause(ms * IDLE_FACTOR)
       const { cpuMs, atMs } = await team.usage()
       results.add(title, side, ((cpuMs - first.cpuMs) / (atMs - first.atMs)) * 100, cost('%'))
     }
-    await team.end()
+    for (let lap = 0; lap < laps; lap += 1) await Promise.all([...teams].map(measure))
+    await endAll(teams)
   }
 }
 

@@ -88,7 +88,7 @@ export class Team {
    * has several of them: what is measured then is the client.
    */
   static async start(side, serverCount, { idle = false } = {}) {
-    const places = { client: await freeAddress(), servers: [] }
+    const places = { client: await freeAddress(), servers: [], idle }
     for (let index = 0; index < serverCount; index += 1) {
       places.servers.push({ name: `server-${index + 1}`, address: await freeAddress() })
     }

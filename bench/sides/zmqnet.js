@@ -21,7 +21,8 @@ export async function startServer(places, index, build) {
   node.handle('echo', (body) => body)
   node.handle('sink', () => {})
   node.handle('job', (job) => work(index, job))
-  await node.subscribe?.('topic', () => {})
+  // Older builds have no topics, and idle nodes of two builds must do the same.
+  if (!places.idle) await node.subscribe?.('topic', () => {})
 }
 
 export async function startClient(places, build) {
