@@ -7,7 +7,7 @@
 import type { Deadlines, Timed, Timers } from '../base/deadlines.ts'
 import type { ConnectionId } from '../base/ids.ts'
 import type { Random } from '../base/random.ts'
-import type { HeartbeatReply } from '../wire/messages.ts'
+import type { Heartbeat, HeartbeatReply } from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
 
 /** One of this many heartbeats always asks for a reply. */
@@ -32,6 +32,8 @@ export interface HeartbeatSettings {
   readonly hash: () => number
 }
 
+type Flags = Pick<Heartbeat, 'wantsReply' | 'hearsNothing'>
+
 /** The heartbeats on one open link. */
 class OpenLink {
   number = 0
@@ -39,6 +41,8 @@ class OpenLink {
   askedNumber = 0
   askedAt = 0
   isAnswered = true
+  /** What the last heartbeat reported. */
+  hearsNothing = false
   rttMs: number | undefined
   readonly connection: ConnectionId
   readonly owner: HeartbeatLink
@@ -83,11 +87,14 @@ export class Heartbeats {
   /** Sends an extra heartbeat on an open link. It asks for a reply, and reports whether the peer is heard. */
   ask(now: number, connection: ConnectionId): void {
     const link = this.#links.get(connection)
-    if (link !== undefined) this.#send(now, link, 0, true)
+    if (link !== undefined)
+      this.#send(now, link, 0, { wantsReply: true, hearsNothing: link.owner.hearsNothing(now) })
   }
 
   replied(now: number, connection: ConnectionId, reply: HeartbeatReply): void {
     const link = this.#links.get(connection)
+    // Until the report is taken back, one failed probe makes this node dead for the peer.
+    if (link?.hearsNothing === true) this.#send(now, link, 0, { wantsReply: false, hearsNothing: false })
     if (link === undefined || link.askedNumber !== reply.number) return
     link.rttMs = now - link.askedAt
     link.isAnswered = true
@@ -118,13 +125,13 @@ export class Heartbeats {
       link.askedAt = now
       link.isAnswered = false
     }
-    this.#send(now, link, link.number, wantsReply)
+    this.#send(now, link, link.number, { wantsReply, hearsNothing: link.owner.hearsNothing(now) })
   }
 
-  #send(now: number, { connection, owner }: OpenLink, number: number, wantsReply: boolean): void {
-    const hearsNothing = owner.hearsNothing(now)
+  #send(now: number, link: OpenLink, number: number, { wantsReply, hearsNothing }: Flags): void {
+    link.hearsNothing = hearsNothing
     const { loopDelayMs, tickMs, hash } = this.#settings
-    this.#out.send(connection, {
+    this.#out.send(link.connection, {
       kind: 'heartbeat',
       number,
       wantsReply,

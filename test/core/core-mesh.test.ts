@@ -106,6 +106,22 @@ test('L2: a peer that is met on one link only, and answers after 100 ms, is neve
   t.deepEqual(alpha.take('peer-busy'), [])
 })
 
+test('L2: a peer that hears this node only on its own link is not dead when our probe fails', (t) => {
+  const { mesh, alpha, bravo } = trio()
+  mesh.isLost = (from, to) => from === 'bravo' && to === 'alpha'
+  const hasReported = (): boolean =>
+    alpha.sent.some(
+      ({ to, message }) => to === 'bravo' && message.kind === 'heartbeat' && message.hearsNothing,
+    )
+  for (let ms = 0; ms < 2000 && !hasReported(); ms += 1) mesh.pass(1)
+  t.true(hasReported())
+  // The reply arrives on the link of alpha, so its report is no longer true.
+  mesh.forgeAnswer('bravo', 'alpha', { kind: 'heartbeat-reply', number: 0, loopDelayMs: 0 })
+  bravo.core.linkDown(mesh.now, bravo.peer('alpha').connection, 'unreachable')
+  mesh.settle()
+  t.deepEqual(states(bravo, 'alpha'), [])
+})
+
 test('L7: a node that is killed is dead to the others in the moment that its address refuses', (t) => {
   const { mesh, alpha, charlie } = trio()
   mesh.pass(100)

@@ -150,6 +150,8 @@ test('L20: every beat tells whether the peer is quiet, and a question is one mor
       [1, true, false],
       [0, true, true],
       [2, false, true],
+      // The reply has ended the silence.
+      [0, false, false],
     ],
   )
 })
