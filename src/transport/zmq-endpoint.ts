@@ -33,12 +33,17 @@ export function withHost(endpoint: string, address: string): string {
 }
 
 /** A link-local IPv6 address that names no interface may be behind any of them: one endpoint for each. */
-export function onEachInterface(endpoint: string): readonly string[] {
+export function onEachInterface(endpoint: string, interfaces = networkInterfaces): readonly string[] {
   if (!/\[fe80:[^%]*\]/.test(endpoint)) return [endpoint]
-  const endpoints = Object.entries(networkInterfaces())
-    .filter(([, infos = []]) => infos.some(({ address }) => address.startsWith('fe80:')))
-    .map(([name]) => endpoint.replace(']', `%${name}]`))
-  return endpoints.length > 0 ? endpoints : [endpoint]
+  try {
+    const endpoints = Object.entries(interfaces())
+      .filter(([, infos = []]) => infos.some(({ address }) => address.startsWith('fe80:')))
+      .map(([name]) => endpoint.replace(']', `%${name}]`))
+    return endpoints.length > 0 ? endpoints : [endpoint]
+  } catch {
+    // No file descriptor is free. The dial fails too, and reports it.
+    return [endpoint]
+  }
 }
 
 /** The endpoints of a range of ports, such as "tcp://127.0.0.1:3264-3279"; else the endpoint itself. */

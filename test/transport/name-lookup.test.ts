@@ -3,6 +3,7 @@
 import test from 'ava'
 import { DialAddresses } from '../../src/transport/dial-addresses.ts'
 import { type LookupResult, NameLookup } from '../../src/transport/name-lookup.ts'
+import { onEachInterface } from '../../src/transport/zmq-endpoint.ts'
 import { linked } from './fake-link.ts'
 
 /** A name server that answers when the test says so. */
@@ -147,4 +148,16 @@ test('a name without an address is silent, and says why', async (t) => {
   await recorder.until(() => server.asked.length === 2)
   await server.answer(Object.assign(new Error('getaddrinfo EAI_AGAIN bravo'), { code: 'EAI_AGAIN' }))
   t.is(recorder.reasons.at(-1), 'slow lookup', 'the name server did not answer')
+})
+
+test('D5: a link-local address is dialed on each interface, or as it is when they cannot be read', (t) => {
+  const endpoint = 'tcp://[fe80::9]:7000'
+  const common = { netmask: '', mac: '', internal: false, cidr: null, family: 'IPv6', scopeid: 1 } as const
+  const at = (address: string) => [{ ...common, address }]
+  const three = () => ({ lo: at('::1'), eth0: at('fe80::1'), eth1: at('fe80::2') })
+  t.deepEqual(onEachInterface(endpoint, three), ['tcp://[fe80::9%eth0]:7000', 'tcp://[fe80::9%eth1]:7000'])
+  const fail = (): never => {
+    throw new Error('EMFILE')
+  }
+  t.deepEqual(onEachInterface(endpoint, fail), [endpoint])
 })
