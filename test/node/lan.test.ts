@@ -129,11 +129,17 @@ test('hosts find each other by IPv6 alone, and after their interface was replace
   t.deepEqual(without?.addresses, ['127.0.0.1'])
   const space = lan.prefixOf('bravo').at(-1)
   lan.configure('router', `link add p9 type veth peer name eth0 netns ${space}`, 'link set p9 master br0 up')
+  // The system would choose a random link-local address.
+  lan.configure('bravo', 'link set eth0 addrgenmode none', 'addr add fe80::9/64 dev eth0 nodad')
   lan.configure('bravo', 'addr add 10.78.0.9/24 dev eth0', 'link set eth0 up')
   await until(() => alive(other) === 'alpha', 'bravo finds alpha when its interface is back', MINUTE_MS)
   await until(() => alive(alpha) === 'bravo', 'alpha hears bravo', MINUTE_MS)
   const { peers } = await alpha.status()
-  t.is(peers[0]?.address, '10.78.0.9:7000', 'the card of bravo follows its interfaces')
+  t.deepEqual(
+    peers[0]?.addresses,
+    ['10.78.0.9:7000', '[fe80::9]:7000'],
+    'the card of bravo follows its interfaces',
+  )
 })
 
 /** Runs a program on a host of its own, without a name server. Gives what it prints. */
