@@ -1,18 +1,16 @@
 /**
  * Bundles what tsc compiled, because Node.js takes a third to a half of a millisecond to find and load each
- * of a hundred small modules. The command, dist/src/cli/main.js with all that it imports, becomes
- * dist/command/zmqnet.cjs, beside the licences of what was taken in. The library becomes dist/library/, with
- * a copy of its types.
+ * of a hundred small modules. The command becomes dist/command/zmqnet.cjs. The library becomes dist/library/,
+ * with a copy of its types.
  *
- * zeromq stays outside, for its add-on, and so does winston, because few need it. The tests run what tsc
- * compiled, but for those that start the command.
+ * Only our own code is bundled: npm installs all other packages, so that users can audit and update them.
  */
 
-import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
-import { filesUnder, ROOT } from './setup.js'
+import { ROOT } from './setup.js'
 
 const FOLDER = join(ROOT, 'dist', 'command')
 const LIBRARY = join(ROOT, 'dist', 'library')
@@ -20,8 +18,10 @@ const COMMON = {
   absWorkingDir: ROOT,
   bundle: true,
   platform: 'node',
-  // The other variant of jsonc-parser cannot be bundled.
-  mainFields: ['module', 'main'],
+  packages: 'external',
+  // With `require`, msgpackr/pack loads a native decoder, and shares its extensions with the user's program.
+  // This entry is the plain JavaScript that `import` gives to our tests.
+  alias: { 'msgpackr/pack': 'msgpackr/index-no-eval' },
   target: 'node20.19',
   charset: 'ascii',
   legalComments: 'none',
@@ -30,38 +30,33 @@ const COMMON = {
 
 rmSync(FOLDER, { recursive: true, force: true })
 mkdirSync(FOLDER, { recursive: true })
-writeFileSync(join(FOLDER, 'LICENSES.txt'), licences(await bundleCommand()))
-const inLibrary = await bundleLibrary()
-writeFileSync(join(LIBRARY, 'LICENSES.txt'), licences(inLibrary))
+await bundleCommand()
+await bundleLibrary()
 await bundleAdapters()
 
-/** The command is one file, too. Gives the paths of the files that were taken in. */
+/** The command is one file, too. */
 async function bundleCommand() {
-  const { metafile } = await build({
+  await build({
     ...COMMON,
     entryPoints: ['dist/src/cli/main.js'],
     outfile: join(FOLDER, 'zmqnet.cjs'),
     format: 'cjs',
-    external: ['zeromq', 'winston'],
-    metafile: true,
-    // yargs looks for translations beside itself, and does without them.
     define: { 'import.meta.url': 'originalUrl' },
     banner: {
-      js: `const originalUrl = require('node:url').pathToFileURL(__dirname + '/yargs/lib/main.js').href`,
+      js: `const originalUrl = require('node:url').pathToFileURL(__filename).href`,
     },
   })
-  return Object.keys(metafile.inputs)
 }
 
 /**
  * The library is one CommonJS file, so that `import` and `require` give the same classes. Beside it, a file
  * for each entry names its exports one by one, because that is how Node.js finds out what can be imported by
- * name. Gives the paths of the files that were taken in.
+ * name.
  */
 async function bundleLibrary() {
   const entries = { index: 'dist/src/index.js', sim: 'dist/src/sim/index.js' }
   rmSync(LIBRARY, { recursive: true, force: true })
-  const { metafile } = await build({
+  await build({
     ...COMMON,
     stdin: {
       contents: Object.entries(entries)
@@ -71,8 +66,6 @@ async function bundleLibrary() {
     },
     outfile: join(LIBRARY, 'zmqnet.js'),
     format: 'cjs',
-    external: ['zeromq', 'winston', '@opentelemetry/api'],
-    metafile: true,
     // Jest does not know `import()` in CommonJS.
     supported: { 'dynamic-import': false },
   })
@@ -90,7 +83,6 @@ async function bundleLibrary() {
     filter: (path) =>
       path !== join(source, 'cli') && (statSync(path).isDirectory() || path.endsWith('.d.ts')),
   })
-  return Object.keys(metafile.inputs)
 }
 
 /**
@@ -101,7 +93,6 @@ async function bundleLibrary() {
 async function bundleAdapters() {
   const options = {
     ...COMMON,
-    packages: 'external',
     plugins: [{ name: 'errors', setup: shareErrors }],
   }
   const yjs = { ...options, entryPoints: ['dist/src/yjs/provider.js'] }
@@ -124,19 +115,4 @@ async function bundleAdapters() {
 /** There is one class ZmqnetError: that of the library. */
 function shareErrors({ onResolve }) {
   onResolve({ filter: /\/errors\.js$/ }, () => ({ path: './index.js', external: true }))
-}
-
-/** The licence of each package of which a file was taken in. */
-function licences(paths) {
-  const packages = new Set(
-    paths.flatMap((path) => /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []),
-  )
-  const texts = [...packages].sort().map((name) => {
-    const folder = join(ROOT, 'node_modules', name)
-    const path = filesUnder(folder).find((file) => /^licen[cs]e/i.test(file.slice(folder.length + 1)))
-    if (path === undefined)
-      throw new Error(`The package ${name} has no licence, so that nobody may bundle it`)
-    return `This folder contains parts of ${name}, under this licence:\n\n${readFileSync(path, 'utf8').trim()}\n`
-  })
-  return texts.join('\n\n')
 }

@@ -5,6 +5,7 @@
 
 import { execFile } from 'node:child_process'
 import {
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -125,6 +126,22 @@ test('the main entry loads no package that is optional', (t) => {
   t.notRegex(readFileSync('dist/library/zmqnet.js', 'utf8'), /require\("(yjs|y-protocols|socket\.io)/)
 })
 
+test('the bundles hold only our own code, and load only packages that package.json declares', (t) => {
+  const { dependencies, peerDependencies } = readJson('package.json') as Manifest
+  const text = ['dist/command', 'dist/library']
+    .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
+    .filter((path) => path.endsWith('js'))
+    .map((path) => readFileSync(path, 'utf8'))
+    .join('\n')
+  const found = (pattern: RegExp) => new Set([...text.matchAll(pattern)].map(([, name]) => name))
+  // esbuild writes the path of each file above its code.
+  t.deepEqual(found(/^\/\/ ([^/\s]+)\/\S+$/gm), new Set(['dist']))
+  t.deepEqual(
+    [...found(/\brequire\("(?!node:|\.)((?:@[^/]+\/)?[^/"]+)/g)].sort(),
+    Object.keys({ ...dependencies, ...peerDependencies }).sort(),
+  )
+})
+
 test('the library has no import(), which Jest does not know in CommonJS', (t) => {
   t.notRegex(readFileSync('dist/library/zmqnet.js', 'utf8'), /\bimport\(/)
 })
@@ -154,10 +171,12 @@ test('publint has nothing to say about the package', async (t) => {
 })
 
 interface Manifest {
+  readonly dependencies: object
+  readonly peerDependencies: object
   readonly files: readonly string[]
 }
 interface LockFile {
-  readonly packages: Readonly<Record<string, { readonly dev?: boolean; readonly devOptional?: boolean }>>
+  readonly packages: Readonly<Record<string, { readonly dev?: boolean }>>
 }
 
 function readJson(path: string): unknown {
@@ -172,12 +191,11 @@ function sizeOf(path: string): number {
 
 test('the README says how many packages an installation brings, and how much space they take', (t) => {
   const [, packages, megabytes] =
-    /brings (\d+) packages\. Together they take (\d+) MB/.exec(readFileSync('README.md', 'utf8')) ?? []
+    /brings about (\d+) packages\. Together they take (\d+) MB/.exec(readFileSync('README.md', 'utf8')) ?? []
   const locked = Object.entries((readJson('package-lock.json') as LockFile).packages)
-  const brought = locked.flatMap(([path, { dev, devOptional }]) =>
-    path === '' || dev || devOptional ? [] : [path],
-  )
-  t.is(Number(packages), brought.length)
+  const brought = locked.flatMap(([path, { dev }]) => (path === '' || dev || !existsSync(path) ? [] : [path]))
+  // The number depends on the system, and on which versions npm can share.
+  t.true(Math.abs(brought.length - Number(packages)) < brought.length / 10, `it brings ${brought.length}`)
   const { files } = readJson('package.json') as Manifest
   const size = [...files, ...brought].reduce((sum, path) => sum + sizeOf(path), 0) / 1e6
   t.true(Math.abs(size - Number(megabytes)) < size / 10, `it takes ${size.toFixed(1)} MB`)

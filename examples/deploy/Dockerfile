@@ -1,8 +1,8 @@
-# Build it in a folder with worker.mjs, package.json and package-lock.json (npm install zmqnet prom-client).
+# Build it in a folder with worker.mjs, after npm install ./zmqnet-VERSION.tgz there (see the README).
 # Not tested: this file was written without a Docker daemon. What it starts, worker.mjs, is tested.
 FROM node:22-slim
 WORKDIR /app
-COPY package.json package-lock.json ./
+COPY package.json package-lock.json zmqnet-*.tgz ./
 RUN npm ci --omit=dev
 COPY worker.mjs ./
 USER node

@@ -1,7 +1,7 @@
 /**
- * The metrics of a node for Prometheus. This file is loaded with the first request for them, because it needs
- * the optional package prom-client. Metrics of the program itself, in the default registry of that package,
- * are included.
+ * The metrics of a node for Prometheus. This file is loaded with the first request for them, because
+ * prom-client is slow to load. Metrics of the program itself, in the default registry of that package, are
+ * included.
  */
 
 import * as client from 'prom-client'

@@ -120,17 +120,13 @@ class Answers {
   }
 
   async #measure(): Promise<Answer> {
+    this.#metrics ??= import('./metrics.ts').then(({ createMetrics }) => createMetrics(this.#node))
     try {
-      this.#metrics ??= import('./metrics.ts').then(({ createMetrics }) => createMetrics(this.#node))
       const measure = await this.#metrics
       return { type: 'text/plain; version=0.0.4; charset=utf-8', body: await measure() }
     } catch (error) {
       this.#metrics = undefined
-      const isMissing = /ERR_MODULE_NOT_FOUND|MODULE_NOT_FOUND/.test(
-        String((error as { code?: string }).code),
-      )
-      if (!isMissing) throw error
-      return { status: 501, body: 'Metrics need the package prom-client: npm install prom-client\n' }
+      throw error
     }
   }
 }

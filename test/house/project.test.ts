@@ -111,13 +111,8 @@ test('the search for folders of a machine finds what it is to find', (t) => {
   t.regex(`https://${'regis'}try.example.com/x`, REGISTRIES)
 })
 
-test('the lock file fetches from the public registry or says nothing of where', (t) => {
-  const lock = readFileSync('package-lock.json', 'utf8')
-  const hosts = [...lock.matchAll(/"resolved": "([a-z+]+:\/\/[^/"]+)/g)].map((match) => match[1])
-  t.deepEqual(
-    hosts.filter((host) => host !== `https://${'regis'}try.npmjs.org`),
-    [],
-  )
+test('the lock file records no download addresses', (t) => {
+  t.false(readFileSync('package-lock.json', 'utf8').includes('"resolved":'))
 })
 
 test('the gate names a test that cannot run on this machine, and does not count it as passed', async (t) => {

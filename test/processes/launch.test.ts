@@ -55,7 +55,7 @@ test('a command that is not built says so and exits with 1', async (t) => {
   t.is(err, 'zmqnet is not built yet: run "npm start" or "npm run build" in its folder first\n')
 })
 
-test('send loads the program and zeromq, and nothing else', async (t) => {
+test('send loads no package that only other commands need, and no add-on but zeromq', async (t) => {
   const folder = await makeFolder(t)
   const [peers, spy] = [join(folder, 'peers.json'), join(folder, 'spy.cjs')]
   // Port 1 is nobody's: the command is ready to send, and tells that nobody is there.
@@ -69,18 +69,8 @@ test('send loads the program and zeromq, and nothing else', async (t) => {
   const { code, out, err } = await node(t, '--require', spy, programPath, ...argv)
   t.is(code, 3, err)
   const paths = (JSON.parse(out) as string[]).map((path) => path.replaceAll('\\', '/'))
-  const own = paths.filter((path) => !/\/node_modules\/(zeromq|cmake-ts)\//.test(path))
-  const expected = [/\/spy\.cjs$/, /\/bin\/zmqnet\.js$/, /\/dist\/command\/zmqnet\.cjs$/, /\/package\.json$/]
-  t.true(paths.some((path) => path.endsWith('/addon.node')))
-  t.deepEqual(
-    own.filter((path) => !expected.some((one) => one.test(path))),
-    [],
-  )
-})
-
-test('the licences of all that was bundled are beside it', async (t) => {
-  const text = await readFile(join(TOP, 'dist', 'command', 'LICENSES.txt'), 'utf8')
-  for (const name of ['msgpackr', 'yargs', 'yargs-parser', 'cliui']) {
-    t.true(text.includes(`This folder contains parts of ${name}, under this licence:`), name)
-  }
+  const packagesOf = (files: string[]) => files.map((path) => /.*\/node_modules\/([^/]+)/.exec(path)?.[1])
+  t.deepEqual(packagesOf(paths.filter((path) => path.endsWith('.node'))), ['zeromq'])
+  for (const name of ['winston', 'prom-client', 'dns-packet', '@opentelemetry'])
+    t.false(packagesOf(paths).includes(name), name)
 })
