@@ -7,7 +7,9 @@
  * it, so that work that was interrupted is done again. It prints one line for each thing that it does, and
  * nothing when there is nothing to do.
  *
- * Usage: node scripts/setup.js [--install]     (with the option, it does not build)
+ * Usage: node scripts/setup.js              installs and builds
+ *        node scripts/setup.js --install    only installs
+ *        node scripts/setup.js --prepare    only builds, after npm has installed
  */
 
 import { spawnSync } from 'node:child_process'
@@ -30,6 +32,7 @@ export const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const INSTALL_STAMP = join(ROOT, 'node_modules', '.zmqnet-installed')
 const BUILD_STAMP = join(ROOT, 'dist', '.zmqnet-built')
 const BUILD_INFO = join(ROOT, 'dist', '.tsbuildinfo')
+const COMPILER = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
 const BUNDLER = join(ROOT, 'scripts', 'bundle.js')
 /** What bin/zmqnet.js starts, and what `import 'zmqnet'` finds. */
 const BUNDLES = [
@@ -83,9 +86,8 @@ export function build() {
   // missing.
   if (!complete) rmSync(BUILD_INFO, { force: true })
   removeOrphans(sources)
-  const tsc = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
   const pretty = process.stdout.isTTY ? ['--pretty'] : []
-  const result = spawnSync(process.execPath, [tsc, '--project', ROOT, ...pretty], {
+  const result = spawnSync(process.execPath, [COMPILER, '--project', ROOT, ...pretty], {
     cwd: ROOT,
     stdio: 'inherit',
   })
@@ -102,6 +104,20 @@ export function build() {
   return true
 }
 
+/**
+ * npm runs this after each install in a checkout, also in the one that it makes of a git URL. It must not
+ * install, because that would run it again.
+ */
+function prepare() {
+  // Our own install builds afterwards, where the messages of the compiler can be seen.
+  if (process.env.ZMQNET_INSTALLING !== undefined) return true
+  if (existsSync(COMPILER)) return build()
+  // `npm ci --omit=dev` keeps an earlier build.
+  if (BUNDLES.every((path) => existsSync(path))) return true
+  say('Cannot build without the development packages: run "npm run build" or "npm pack" in a clone')
+  return false
+}
+
 /** Names what node_modules has to hold, and for which machine: it has binaries. */
 function installHash() {
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
@@ -114,7 +130,7 @@ function installHash() {
 
 function buildHash(sources) {
   const hash = createHash('sha256')
-  hash.update(readStamp(INSTALL_STAMP) ?? '')
+  hash.update(installHash())
   for (const path of [...BUILD_FILES, ...sources]) {
     const bytes = readFileSync(path)
     hash.update(`${relative(ROOT, path)} ${bytes.length}\n`)
@@ -156,7 +172,8 @@ export function filesUnder(folder) {
 /** Runs the npm that runs us, or else the one on the path; keeps its chatter for the case that it fails. */
 function runNpm(args) {
   const own = process.env.npm_execpath
-  const options = { cwd: ROOT, encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 }
+  const env = { ...process.env, ZMQNET_INSTALLING: '1' }
+  const options = { cwd: ROOT, env, encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 }
   if (own?.endsWith('npm-cli.js')) return spawnSync(process.execPath, [own, ...args], options)
   return spawnSync('npm', args, { ...options, shell: process.platform === 'win32' })
 }
@@ -180,7 +197,7 @@ function say(text) {
 
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {
   const [only] = process.argv.slice(2)
-  const done = install() && (only === '--install' || build())
+  const done = only === '--prepare' ? prepare() : install() && (only === '--install' || build())
   if (!done) {
     process.exitCode = 1
     // `npm test` stops here, and its last line says how many passed and failed, whatever happens.

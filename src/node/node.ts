@@ -49,7 +49,7 @@ import { HANDLES, introducedViews, peerView, peerViews, seedViews, statusLine } 
 import type { NodeSettings, World } from './world.ts'
 
 /** The version of zmqnet that a node reports to the others; the same as in package.json. */
-export const VERSION = '0.2.0'
+export const VERSION = '0.3.0'
 
 export const DEFAULT_READY_MS = 10_000
 /** What `ready` does, for errors. */
