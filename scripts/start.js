@@ -35,6 +35,8 @@ if (options.some((option) => option !== '--once' && option !== '--secure')) {
 } else {
   try {
     const once = options.includes('--once')
+    if (!once && !process.stdout.isTTY)
+      say('This keeps running until it is stopped. To end after the demonstration: npm start -- --once')
     process.exitCode = options.includes('--secure') ? await startSecure(once) : await main(GIVEN_PATH, once)
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import test, { type ExecutionContext } from 'ava'
+import { startProgram } from '../cli/processes.ts'
 import { freePorts } from '../support/mesh.ts'
 
 const NAMES = ['alpha', 'bravo', 'charlie']
@@ -138,6 +139,18 @@ test.serial('npm start shows a message, a node that joins by a seed, and one tha
   t.regex(out, /serve -n newcomer --seed 127\.0\.0\.1:\d+\n/)
   t.regex(out, /newcomer passed it on to 3 of 3 peers/)
   t.regex(out, /newcomer has left, and nobody expects it any more\n$/)
+  t.notRegex(out, /keeps running/)
+})
+
+test.serial('without a terminal, npm start says first that it keeps running, and names --once', async (t) => {
+  const env = { PEERS_PATH: await peersFile(t) }
+  const run = startProgram(t, process.execPath, ['scripts/start.js'], { env, cwd: '.' })
+  await run
+    .until((out) => out.includes('Ctrl-C stops it'), 'end of the demonstration')
+    .finally(() => run.kill('SIGTERM'))
+  const { code, out } = await run.ended()
+  t.is(code, 0)
+  t.regex(out, /^This keeps running .* npm start -- --once\n/)
 })
 
 test.serial(
