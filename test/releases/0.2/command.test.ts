@@ -1,0 +1,154 @@
+/**
+ * Scripts written against the command of release 0.2 keep working, and its files open. Both versions do the
+ * same, and today's must show all that 0.2 shows. `doctor` is not run, because it searches the local network.
+ */
+
+import test, { type ExecutionContext } from 'ava'
+import { freePorts, HANGS_MS, local, peersOf } from '../../support/mesh.ts'
+import { hasEvent, loadRelease, Project, today, type Version } from '../../support/release.ts'
+
+const withRelease = loadRelease('ea8e56d')
+
+const COMMANDS = [
+  ...'serve send call services subscribe publish ping status doctor forget bench'.split(' '),
+  ...['keys authority', 'keys invite', 'keys revoke'],
+]
+const JSON_LINES = [
+  'send -n alpha text',
+  'call -n alpha greet 1',
+  'services',
+  'publish -n alpha site/door open',
+  'subscribe -n alpha site/door --history 1 -c 1',
+  'ping -n alpha -c 1',
+  'ping',
+  'bench -n alpha -d 50ms -c 1',
+  'status -n alpha',
+  'status',
+  'keys authority --network plant',
+  'keys invite alpha',
+]
+const ROUTES = ['/', '/livez', '/readyz', '/readyz?peers=9', '/metrics', '/mesh.json']
+
+/** The path of each value with its type, such as ".acked[].peer: string". */
+function keysOf(value: unknown, path: string): string[] {
+  if (Array.isArray(value)) return [`${path}[]`, ...value.flatMap((item) => keysOf(item, `${path}[]`))]
+  if (typeof value !== 'object' || value === null) return [`${path}: ${typeof value}`]
+  return Object.entries(value).flatMap(([key, item]) => keysOf(item, `${path}.${key}`))
+}
+
+function keysIn(lines: string, title: string): string[] {
+  return lines
+    .trim()
+    .split('\n')
+    .flatMap((line) => keysOf(JSON.parse(line), `${title} `))
+}
+
+function assertKept(t: ExecutionContext, before: readonly string[], now: readonly string[]): void {
+  t.true(before.length > 0)
+  t.deepEqual(
+    before.filter((each) => !now.includes(each)),
+    [],
+  )
+}
+
+test.serial('each command has the flags of 0.2', withRelease, async (t, release) => {
+  const project = new Project(t)
+  for (const name of COMMANDS) {
+    const flagsOf = async ({ command }: Version): Promise<string[]> => {
+      const help = await project.run([command, ...name.split(' '), '--help'])
+      const flags = [...help.matchAll(/^ +(-\w, )?(--[\w-]+)/gm)]
+      return flags.flatMap(([, short = '', long]) => [`${name} ${long}`, `${name} ${short}${long}`])
+    }
+    assertKept(t, ...(await Promise.all([flagsOf(release), flagsOf(today)])))
+  }
+  t.regex(await project.run([today.command, 'completion']), /zmqnet/)
+})
+
+/** The status and type of each route, and the names of the metrics. */
+async function routesAt(address: string): Promise<string[]> {
+  const shown = []
+  for (const route of ROUTES) {
+    const answer = await fetch(`http://${address}${route}`)
+    shown.push(`${route} ${answer.status} ${answer.headers.get('content-type')}`)
+    shown.push(...((await answer.text()).match(/^# TYPE zmqnet_.*/gm) ?? []))
+  }
+  return shown
+}
+
+/** What scripts see of two nodes, of which one is killed. */
+async function outputOf(t: ExecutionContext, { command }: Version): Promise<string[]> {
+  const project = new Project(t)
+  const peers = await peersOf(['alpha'])
+  project.write('peers.json', peers)
+  project.write('app.mjs', "export default (node) => node.handle('greet', () => 'hello')")
+  const http = local((await freePorts(1))[0])
+  const args = (line: string): string[] => [command, ...line.split(' '), '--json']
+  const alpha = project.start(args(`serve -n alpha --load app.mjs --label zone=a --http ${http}`))
+  await alpha.until(hasEvent('listening'), 'start')
+  const bravo = project.start(args(`serve -n bravo --bind ${local(0)} --seed ${peers.peers[0]?.address}`))
+  for (const node of [alpha, bravo])
+    for (const event of ['link:up', 'peer:alive']) await node.until(hasEvent(event), event)
+  const shown = await routesAt(http)
+  for (const line of JSON_LINES) shown.push(...keysIn(await project.run(args(line)), line))
+  await bravo.end()
+  await alpha.until(hasEvent('peer:dead'), 'death')
+  for (const line of ['send -n alpha again', 'call -n alpha nothing', 'forget bravo']) {
+    const { code, out } = await project.start(args(line)).ended()
+    shown.push(...keysIn(out, `${line}, exit code ${code}`))
+  }
+  for (const event of ['listening', 'member:joined', 'link:up', 'peer:alive', 'peer:dead'])
+    shown.push(
+      ...keysIn(alpha.out.split('\n').find((line) => line.includes(`"event":"${event}"`)) ?? '', event),
+    )
+  return shown
+}
+
+test.serial(
+  'the JSON keys, exit codes, routes and metrics of 0.2 are there',
+  withRelease,
+  async (t, release) => {
+    const [before, now] = await Promise.all([outputOf(t, release), outputOf(t, today)])
+    // Whether a round trip has been measured yet depends on the moment. The test of the types holds this key.
+    assertKept(
+      t,
+      before.filter((key) => !key.includes('.rttMs')),
+      now,
+    )
+  },
+)
+
+test.serial(
+  'the authority, the invitations and the revocations of 0.2 open',
+  withRelease,
+  async (t, release) => {
+    const project = new Project(t)
+    const keys = ({ command }: Version, line: string) => project.run([command, 'keys', ...line.split(' ')])
+    const serve = async ({ command }: Version, address: string) => {
+      const node = project.start([command, 'serve', '--invite', 'alpha.invite', '--bind', address, '--json'])
+      await node.until(hasEvent('listening'), 'start')
+      return node
+    }
+    const greet = async (line: string): Promise<void> => {
+      const client = await today.library.connect({ invite: line.trim(), timeout: HANGS_MS })
+      await client.close()
+    }
+    const address = local((await freePorts(1))[0])
+    await keys(release, 'authority --network plant')
+    project.write('alpha.invite', await keys(release, `invite alpha --address ${address}`))
+    const kept = await keys(release, 'invite kept --client')
+    const gone = await keys(release, 'invite gone --client')
+    const earlier = await serve(release, address)
+    const report = await keys(release, 'revoke gone --json')
+    earlier.kill('SIGTERM')
+    await earlier.ended()
+
+    // All three invitations are older than the revocation, so the node can know it only from its own file.
+    const alpha = await serve(today, address)
+    const refused = await today.library.connect({ invite: gone.trim() })
+    t.teardown(() => refused.close({ drain: 0 }))
+    await alpha.until((out) => /"security:refused".*revoked/.test(out), 'refusal')
+    await greet(kept)
+    await greet(await keys(today, 'invite later --client'))
+    assertKept(t, keysIn(report, 'revoke'), keysIn(await keys(today, 'revoke kept --json'), 'revoke'))
+  },
+)
