@@ -62,15 +62,20 @@ function codeBlocks(path: string, language: string): string[] {
   )
 }
 
-const [app = '', worker = '', jobs = ''] = codeBlocks('README.md', 'js')
+const [app = ''] = codeBlocks('README.md', 'js')
+const [worker = '', jobs = ''] = codeBlocks('docs/services.md', 'js')
 
-test('the README begins with the installation and the programs of the examples', (t) => {
-  const [before = ''] = readFileSync('README.md', 'utf8').split('```js')
-  t.regex(before, /^ {4}npm install zmqnet$/m)
-  t.true(before.trim().split('\n').length <= 7)
+test('the first screen of the README says how to run, test and install', (t) => {
+  const screen = readFileSync('README.md', 'utf8').split('\n').slice(0, 25).join('\n')
+  const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
+  for (const text of ['npm start', 'npm test', 'serve -n', 'send -n', 'npm install git+', `${version}.tgz`])
+    t.true(screen.includes(text), text)
+})
+
+test('the README and docs/services.md show the programs of the examples', (t) => {
   const files = ['app', 'worker', 'jobs'].map((name) => readFileSync(`examples/${name}.mjs`, 'utf8'))
   t.deepEqual([app, worker, jobs], files)
-  t.is(codeBlocks('README.md', 'js').length, 3)
+  t.is(codeBlocks('README.md', 'js').length, 1)
   t.true(readFileSync('README.md', 'utf8').split(/\s+/).length <= 1500)
 })
 
@@ -84,7 +89,7 @@ test('the first program prints what its comments say', async (t) => {
   t.deepEqual(await run(folder, path), expected)
 })
 
-test('the farm of the README does every job while workers are added and killed', async (t) => {
+test('the farm of docs/services.md does every job while workers are added and killed', async (t) => {
   const folder = folderWith(t, await peersOf([]))
   const start = (name: string, code: string) => {
     const path = join(folder, name)
