@@ -53,6 +53,8 @@ export interface SimOptions {
    * encrypted. All clients then have the name "client".
    */
   readonly secure?: boolean
+  /** @deprecated It has no effect: all links are alike. */
+  readonly machines?: Readonly<Record<string, readonly string[]>>
   /** Called for each node after its start and after each restart. It sets the handlers. */
   readonly setup?: (node: Node, name: string) => void
   /** The function that starts a node, which then has no topics. Default: the real node. */
@@ -71,6 +73,7 @@ const KNOWN: readonly string[] = [
   'pace',
   'queueBytes',
   'secure',
+  'machines',
   'setup',
   'startNode',
 ] satisfies (keyof SimOptions)[]

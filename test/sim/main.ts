@@ -7,7 +7,7 @@ import { fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { describeVerdict, runScenario, SCENARIOS, type ScenarioName } from './scenarios.ts'
+import { describeVerdict, runScenario, SCENARIOS, type ScenarioName } from '../../src/sim/scenarios.ts'
 
 const NAMES = Object.keys(SCENARIOS) as ScenarioName[]
 const HELP = `Usage: npm run simulate -- [OPTIONS]

@@ -4,8 +4,8 @@ import test from 'ava'
 import type { Node } from '../../src/node/api.ts'
 import { startNode } from '../../src/node/node.ts'
 import type { NodeSettings, World } from '../../src/node/world.ts'
+import { runScenario } from '../../src/sim/scenarios.ts'
 import { startNaiveNode } from './naive-node.ts'
-import { runScenario } from './scenarios.ts'
 
 test('a node that runs retries and duplicates again is convicted', async (t) => {
   const verdict = await runScenario('lossy', 1, { startNode: startNaiveNode })

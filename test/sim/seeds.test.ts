@@ -3,7 +3,7 @@
  */
 
 import test from 'ava'
-import { describeVerdict, runScenario, SCENARIOS, type ScenarioName } from './scenarios.ts'
+import { describeVerdict, runScenario, SCENARIOS, type ScenarioName } from '../../src/sim/scenarios.ts'
 
 const SEEDS = [0, 1, 2, 3, 4]
 

@@ -8,8 +8,8 @@
  * a user does.
  */
 
-import type { Handler, Node } from '../../src/node/api.ts'
-import type { Simulation } from '../../src/sim/simulate.ts'
+import type { Handler, Node } from '../node/api.ts'
+import type { Simulation } from './simulate.ts'
 
 const VERB = 'drill'
 /**

@@ -46,7 +46,8 @@ export function linksAreFifo(history: History): string[] {
       before = here
       if (latest !== undefined && latest.index > here.index && isComparable(history, latest, here)) {
         faults.push(
-          `${way}: ${here.asked.id} was taken at ${here.run.atMs} ms, before ${latest.asked.id}, which was sent first`,
+          `${way}: ${here.asked.id} was taken at ${here.run.atMs} ms, before ` +
+            `${latest.asked.id}, which was sent first`,
         )
       }
       if (asked.isLarge !== true && (latest === undefined || here.index > latest.index)) latest = here

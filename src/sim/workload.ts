@@ -3,12 +3,12 @@
  * asked, run and answered is written down for the checkers. The id of each operation travels in its body.
  */
 
-import type { Random } from '../../src/base/random.ts'
-import { ZmqnetError } from '../../src/errors.ts'
-import type { BodyValue, BroadcastResult, HandlerContext, Node } from '../../src/node/api.ts'
-import { randomFor } from '../../src/sim/seeds.ts'
-import type { Simulation } from '../../src/sim/simulate.ts'
+import type { Random } from '../base/random.ts'
+import { ZmqnetError } from '../errors.ts'
+import type { BodyValue, BroadcastResult, HandlerContext, Node } from '../node/api.ts'
 import type { Asked, History, HistoryEntry, OperationKind, Settlement } from './history.ts'
+import { randomFor } from './seeds.ts'
+import type { Simulation } from './simulate.ts'
 
 /** The verb that the workload handles and asks for. */
 const VERB = 'work'

@@ -4,7 +4,7 @@
  * inside.
  */
 
-import type { Remains } from '../../src/sim/chronicle.ts'
+import type { Remains } from './chronicle.ts'
 import { latestMs } from './due-times.ts'
 import type { Asked, History } from './history.ts'
 

@@ -3,15 +3,15 @@
  * peace, and judgement. The gate runs each with a few seeds, `npm run simulate` with thousands.
  */
 
-import type { Random } from '../../src/base/random.ts'
-import { CALM, type LinkFaults } from '../../src/sim/conditions.ts'
-import { type FaultKind, planFaults, unleash } from '../../src/sim/faults.ts'
-import { DEFAULT_QUEUE_BYTES } from '../../src/sim/network.ts'
-import type { SimOptions } from '../../src/sim/options.ts'
-import { randomFor } from '../../src/sim/seeds.ts'
-import { Simulation } from '../../src/sim/simulate.ts'
+import type { Random } from '../base/random.ts'
 import { allEndWell, judge } from './checkers.ts'
+import { CALM, type LinkFaults } from './conditions.ts'
 import { drill } from './drills.ts'
+import { type FaultKind, planFaults, unleash } from './faults.ts'
+import { DEFAULT_QUEUE_BYTES } from './network.ts'
+import type { SimOptions } from './options.ts'
+import { randomFor } from './seeds.ts'
+import { Simulation } from './simulate.ts'
 import { Workload, type WorkloadOptions } from './workload.ts'
 
 /** How an ordeal goes. Times are virtual milliseconds. */
@@ -34,6 +34,8 @@ export interface Scenario {
   readonly secure?: boolean
   /** Nothing goes wrong, so that every operation must come to a good end. Default: not so. */
   readonly isPeaceful?: boolean
+  /** @deprecated It has no effect. */
+  readonly machines?: SimOptions['machines']
 }
 
 const THREE = ['alpha', 'bravo', 'charlie'] as const
@@ -151,6 +153,15 @@ export const SCENARIOS = {
     fireMs: 30_000,
     faultKinds: TROUBLES,
     workload: { everyMs: 400 },
+    healMs: 15_000,
+  },
+  /** As `trouble`, with five nodes and more loss. */
+  neighbours: {
+    nodes: [...THREE, 'delta', 'echo'],
+    network: { ...CALM, loss: 0.05, duplicate: 0.05, reorder: 0.02 },
+    fireMs: 30_000,
+    faultKinds: TROUBLES,
+    workload: {},
     healMs: 15_000,
   },
   /** As `trouble`, in secure mode: each connection is proven while messages are lost. */

@@ -92,7 +92,9 @@ export function talliesAddUp(history: History): string[] {
     if (settlement.kind !== 'tally') continue
     const { acked, missing, expected } = settlement
     const names = [...acked, ...missing].map(({ peer }) => peer)
-    const what = `${nameOf(asked)} with acked [${acked.map(({ peer }) => peer)}] and missing [${missing.map(({ peer }) => peer)}]`
+    const what =
+      `${nameOf(asked)} with acked [${acked.map(({ peer }) => peer)}] and ` +
+      `missing [${missing.map(({ peer }) => peer)}]`
     if (new Set(names).size !== names.length) faults.push(`${what} names a peer twice`)
     if (names.length !== expected) faults.push(`${what} expected ${expected}`)
     for (const name of names)
@@ -245,5 +247,8 @@ function groupById<T extends { readonly id: string }>(items: readonly T[]): Map<
 }
 
 function nameOf(asked: Asked): string {
-  return `${asked.operation} ${asked.id} (${asked.caller} to ${asked.callees.join('+')}, asked at ${asked.atMs} ms)`
+  return (
+    `${asked.operation} ${asked.id} (${asked.caller} to ${asked.callees.join('+')}, ` +
+    `asked at ${asked.atMs} ms)`
+  )
 }

@@ -3,9 +3,9 @@
  * judge. It is written down outside of the nodes, so that a node that fools itself does not fool the judge.
  */
 
-import type { ErrorCode, Outcome } from '../../src/errors.ts'
-import type { PeerState } from '../../src/node/api.ts'
-import type { Disorder, Incident, Remains } from '../../src/sim/chronicle.ts'
+import type { ErrorCode, Outcome } from '../errors.ts'
+import type { PeerState } from '../node/api.ts'
+import type { Disorder, Incident, Remains } from './chronicle.ts'
 
 /** What an operation was. */
 export type OperationKind = 'request' | 'send' | 'broadcast'
