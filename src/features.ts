@@ -3,6 +3,7 @@
  * Features are built on the public API of the node, which knows none of them.
  */
 
+import { type FormerClient, type FormerNode, withFormerClient, withFormerNode } from './compat/methods.ts'
 import type {
   BodyValue,
   CallOptions,
@@ -30,13 +31,15 @@ import { SERVICES_VERB } from './wire/built-in-verbs.ts'
 
 /** A member of the mesh. A contract gives the types of its verbs and topics. */
 export interface Node<Contract = AnyTopics>
-  extends Omit<PlainNode, keyof ServicesOfNode>,
+  extends Omit<PlainNode, keyof ServicesOfNode | keyof FormerNode>,
+    FormerNode,
     ServicesOfNode<Contract>,
     TopicsOfNode<Contract> {}
 
 /** Talks to one node without being a member of the mesh. */
 export interface Client<Contract = AnyTopics>
-  extends Omit<PlainClient, keyof ServicesOfClient>,
+  extends Omit<PlainClient, keyof ServicesOfClient | keyof FormerClient>,
+    FormerClient,
     ServicesOfClient<Contract>,
     TopicsOfClient<Contract> {
   /** The verbs that members of the mesh handle or need, sorted. */
@@ -55,7 +58,7 @@ export function withFeatures<Contract = AnyTopics>(
     services.close()
     return topics.close(ms)
   })
-  return Object.assign(node, {
+  return Object.assign(withFormerNode(node), {
     ...methods,
     ...methodsOf(topics),
     ready: async (timeout = DEFAULT_READY_MS): Promise<void> => {
@@ -72,7 +75,7 @@ export function withFeatures<Contract = AnyTopics>(
 export function withClientFeatures(client: RunningClient): Client {
   const topics = new ClientTopics(client)
   const close = client.close.bind(client)
-  return Object.assign(client, {
+  return Object.assign(withFormerClient(client), {
     call: callThrough(client),
     services: (options?: CallOptions): Promise<readonly ServiceView[]> =>
       client.call(SERVICES_VERB, undefined, options),

@@ -2,8 +2,9 @@
  * The public API of zmqnet.
  */
 
+import { type ConnectOptions, currentOptions, type NodeOptions } from './compat/options.ts'
 import { type Client, type Node, withClientFeatures, withFeatures } from './features.ts'
-import type { ConnectOptions, LanNode, NodeOptions } from './node/api.ts'
+import type { LanNode } from './node/api.ts'
 import { startClient } from './node/client.ts'
 import { resolveClientSettings, resolveNodeSettings } from './node/config.ts'
 import { chooseLog } from './node/default-log.ts'
@@ -21,7 +22,7 @@ import { loadTraces } from './traces/load.ts'
  * all errors. ADDRESS_IN_USE: another process listens at the address of the node.
  */
 export async function createNode<Contract = AnyTopics>(options: NodeOptions): Promise<Node<Contract>> {
-  const settings = resolveNodeSettings(options)
+  const settings = resolveNodeSettings(currentOptions(options))
   const log = await chooseLog(options.log, settings.logLevel)
   // Before the start, because a node that has started gets calls at once.
   const traces = await loadTraces()
@@ -55,7 +56,7 @@ export async function connect<Contract = AnyTopics>(
 ): Promise<Client<Contract>>
 export async function connect(first: string | ConnectOptions, second: ConnectOptions = {}): Promise<Client> {
   const [name, options] = typeof first === 'string' ? [first, second] : [undefined, first]
-  const settings = resolveClientSettings(name, options)
+  const settings = resolveClientSettings(name, currentOptions(options))
   const log = await chooseLog(options.log, settings.logLevel)
   const traces = await loadTraces()
   const plain = await startClient({ ...settings, log }, realWorld())
@@ -73,6 +74,19 @@ export async function browse(waitMs = 2500): Promise<readonly LanNode[]> {
   return browseLan(waitMs)
 }
 
+export {
+  type ClientConfig,
+  type FormerKey,
+  type KeyFile,
+  type KeyPair,
+  keyPathFor,
+  newKeyPair,
+  type RuleConfig,
+  readKeyFile,
+  writeKeyFile,
+} from './compat/keys.ts'
+export type { RequestOptions } from './compat/methods.ts'
+export type { ConnectOptions, NodeOptions } from './compat/options.ts'
 export { formatDuration, parseDuration } from './discovery/duration.ts'
 export { type ErrorCode, type ErrorDetails, type Outcome, ZmqnetError } from './errors.ts'
 export type { Client, Node } from './features.ts'
@@ -82,7 +96,6 @@ export type {
   BroadcastResult,
   CallOptions,
   CloseOptions,
-  ConnectOptions,
   Counters,
   EventOf,
   EventView,
@@ -99,7 +112,6 @@ export type {
   MessageResult,
   MissingReason,
   NodeEvent,
-  NodeOptions,
   NodeStatus,
   PeerConfig,
   PeerState,

@@ -5,18 +5,26 @@
  * different machines.
  */
 
+import { writeFile } from 'node:fs/promises'
 import { createHistogram } from 'node:perf_hooks'
 import { type Client, formatDuration, type MessageResult } from '../index.ts'
 import { withNode } from './dial.ts'
 import { EXIT } from './exit-code.ts'
-import { codeAndMessageOf } from './faults.ts'
+import { codeAndMessageOf, configFault } from './faults.ts'
 import type { Io } from './io.ts'
-import { COUNT, type Context, DURATION, invite, name, seed, timeout } from './options.ts'
-import { layOut } from './output.ts'
+import { COUNT, type Context, DURATION, invite, name, seed, TEXT, timeout } from './options.ts'
+import { layOut, stringify } from './output.ts'
 
 export const options = {
   name: { ...name, describe: 'The node to load. Default: any' },
   seed,
+  mode: {
+    ...TEXT,
+    choices: ['echo', 'oneway', 'broadcast', 'all'],
+    default: 'all',
+    describe: 'What to measure',
+  },
+  output: { ...TEXT, alias: 'o', describe: 'Write the results as JSON to this file, too' },
   duration: { ...DURATION, alias: 'd', default: '10s', describe: 'How long, for each mode' },
   concurrency: { ...COUNT, alias: 'c', default: '100', describe: 'How many operations are in flight' },
   size: { ...COUNT, default: '100', describe: 'The size of each body, in bytes' },
@@ -37,19 +45,31 @@ export async function run(context: Context<typeof options>): Promise<number> {
   const { io, out, values } = context
   const { duration: durationMs, concurrency, size: sizeBytes } = values
   const results: ({ readonly mode: string } & Awaited<ReturnType<typeof measure>>)[] = []
-  const node = await withNode(context, async (client, call) => {
+  const warmUpMs = Math.min(WARM_UP_MS, durationMs / 10)
+  const { node, transport } = await withNode(context, async (client, call) => {
     // When the node cannot be reached, the command fails once, instead of reporting thousands of failed
     // operations.
     await client.ping(call)
+    const reached = { node: client.node, transport: client.transport }
     for (const [mode, operation] of Object.entries(operationsOf(client, sizeBytes, values.timeout))) {
       if (io.interrupt.aborted) break
+      if (values.mode !== 'all' && values.mode !== mode) continue
       io.stderr.write(`${mode}: ${formatDuration(durationMs)}\n`)
-      await measure(io, operation, concurrency, Math.min(WARM_UP_MS, durationMs / 10))
+      await measure(io, operation, concurrency, warmUpMs)
       results.push({ mode, ...(await measure(io, operation, concurrency, durationMs)) })
     }
-    return client.node
+    return reached
   })
-  if (values.json) out.json({ node, durationMs, concurrency, sizeBytes, results })
+  const load = { node, durationMs, concurrency, sizeBytes }
+  const report = {
+    ...load,
+    results,
+    settings: { ...load, mode: values.mode, warmUpMs, timeoutMs: values.timeout },
+    versions: { zmqnet: io.version, node: process.version, platform: `${process.platform} ${process.arch}` },
+    transport,
+    interrupted: io.interrupt.aborted,
+  }
+  if (values.json) out.json(report)
   else {
     const rows = results.map(({ mode, count, errors, perSecond, latency }) => [
       ...[mode, Math.round(perSecond).toLocaleString('en'), count.toLocaleString('en')],
@@ -61,8 +81,16 @@ export async function run(context: Context<typeof options>): Promise<number> {
     const titles = ['MODE', 'PER SECOND', 'COUNT', 'MEAN', 'P50', 'P90', 'P99', 'P99.9', 'MAX', 'ERRORS']
     out.lines(`${node}: ${concurrency} in flight, bodies of ${sizeBytes} bytes`, ...layOut([titles, ...rows]))
   }
+  // After the output, so that a wrong path does not lose the results.
+  if (values.output !== undefined) await save(values.output, report)
   if (results.every(({ errors }) => Object.keys(errors).length === 0)) return EXIT.done
   return results.every(({ count }) => count === 0) ? EXIT.unreachable : EXIT.partial
+}
+
+async function save(path: string, report: object): Promise<void> {
+  await writeFile(path, `${stringify(report, 2)}\n`).catch(({ code }: NodeJS.ErrnoException) => {
+    throw configFault(`${path} cannot be written (${code}): name another file with --output`)
+  })
 }
 
 function operationsOf(

@@ -13,9 +13,11 @@ import { UsageError } from './faults.ts'
 import * as forget from './forget.ts'
 import type { Io } from './io.ts'
 import * as keys from './keys.ts'
+import * as migrate from './migrate.ts'
 import { type Context, FLAG, globalOptions, type OptionTable } from './options.ts'
 import { createOutput } from './output.ts'
 import * as ping from './ping.ts'
+import * as request from './request.ts'
 import * as send from './send.ts'
 import * as serve from './serve.ts'
 import * as services from './services.ts'
@@ -35,6 +37,8 @@ interface Command {
   /** Command lines with what they do. */
   readonly examples: Readonly<Record<string, string>>
   readonly notes?: string
+  /** The list of commands does not show it. */
+  readonly isDeprecated?: boolean
 }
 
 export const COMMANDS: Readonly<Record<string, Command>> = {
@@ -73,6 +77,13 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       '$0 call -n bravo zmqnet.echo hello': 'Every node answers zmqnet.echo',
     },
     notes: INPUT,
+  },
+  request: {
+    ...request,
+    does: 'Deprecated: use "zmqnet call"',
+    words: 'VERB [BODY]',
+    examples: { '$0 request -n bravo zmqnet.echo hello': 'The same as with call' },
+    isDeprecated: true,
   },
   services: {
     ...services,
@@ -165,6 +176,13 @@ const KEYS: Readonly<Record<string, Command>> = {
     words: 'NAME',
     examples: { '$0 keys revoke bravo': 'All invitations that bravo has had until now' },
   },
+  migrate: {
+    ...migrate,
+    does: 'Turn a peers file with the keys of 0.1 into invitations',
+    words: '[FILE]',
+    examples: { '$0 keys migrate peers.json': 'Write the folder "migrated" beside it' },
+    notes: 'The file stays as it is. Lists each rule that it cannot carry over, and then exits with 4.',
+  },
 }
 
 /** Passes on a command with its arguments. `depth` words of the command line are its name. */
@@ -197,7 +215,9 @@ function add(parser: Argv, commands: Readonly<Record<string, Command>>, found: F
       for (const [line, meaning] of Object.entries(examples)) own.example(line, meaning)
       return own.epilogue(notes === undefined ? EXIT_CODES : `${notes}\n${EXIT_CODES}`)
     }
-    parser.command(name, does, build, (values) => found(command, values, path.length))
+    const handle = (values: unknown): void => found(command, values, path.length)
+    if (command.isDeprecated) parser.command(name, false, build, handle)
+    else parser.command(name, does, build, handle)
   }
   return parser
 }
@@ -232,7 +252,7 @@ export function createParser(io: Io, start: (run: () => Promise<number>) => void
     .command('keys', 'Invite nodes and clients to a secure mesh, and revoke them', (parser) =>
       add(parser, KEYS, found, 'keys')
         .example('$0 keys invite alpha > alpha.invite', 'Invite the node alpha')
-        .demandCommand(2, 'The command keys needs an action: authority, invite or revoke'),
+        .demandCommand(2, 'The command keys needs an action: authority, invite, revoke or migrate'),
     )
     .completion('completion', 'Print a script for your shell: zmqnet completion >> ~/.bashrc', complete)
     .demandCommand(1, 'Missing command')

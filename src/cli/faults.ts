@@ -67,7 +67,8 @@ export function reportFault(error: unknown, io: Io, command?: string): number {
   if (code === 'ABORTED' && exitCode === EXIT.done) return exitCode
   if (asksFor('--json', io)) io.stdout.write(`${JSON.stringify({ error: { code, message } })}\n`)
   else io.stderr.write(`${message}\n${hint === undefined ? '' : `${hint}\n`}`)
-  const shown = error instanceof AppError ? error.cause : asksFor('--debug', io) && error
+  const isDebug = asksFor('--debug', io) || (io.env.ZMQNET_DEBUG ?? '') !== ''
+  const shown = error instanceof AppError ? error.cause : isDebug && error
   if (shown instanceof Error) io.stderr.write(`${stackOf(shown)}\n`)
   return exitCode
 }

@@ -32,7 +32,9 @@ type PingContext = Context<typeof options>
 type Fault = ReturnType<typeof codeAndMessageOf>
 
 /** The result of one ping. */
-type Pong = { readonly seq: number; readonly ms: number } | { readonly seq: number; readonly error: Fault }
+type Pong =
+  | { readonly seq: number; readonly ms: number; readonly transport: Client['transport'] }
+  | { readonly seq: number; readonly error: Fault }
 
 /** Pings one node or all. Returns 0 when all pings had a reply, 3 when none had, else 4. */
 export async function run(context: PingContext): Promise<number> {
@@ -58,7 +60,7 @@ async function* pings(context: PingContext, client: Client, count: number): Asyn
       if (seq === 1) await client.ping(call)
       sentMs = io.nowMs()
       await client.call('zmqnet.echo', body, call)
-      pong = { seq, ms: io.nowMs() - sentMs }
+      pong = { seq, ms: io.nowMs() - sentMs, transport: client.transport }
     } catch (error) {
       if (io.interrupt.aborted) return
       pong = { seq, error: codeAndMessageOf(error, io) }
@@ -78,11 +80,13 @@ async function measure(
   const times: number[] = []
   let sent = 0
   let node = target.name ?? target.address
+  let transport: Client['transport']
   let error: Fault | undefined
   await withClient(context, target, async (client) => {
     for await (const pong of pings(context, client, count)) {
       sent += 1
       node = client.node
+      transport = client.transport ?? transport
       if ('ms' in pong) times.push(pong.ms)
       else error = pong.error
       show(pong, node)
@@ -96,7 +100,7 @@ async function measure(
   // The standard deviation; ping(8) calls it mdev.
   const mdevMs = Math.sqrt(avgOf(times.map((ms) => (ms - avgMs) ** 2)))
   const summary = { node, sent, answered, lossPercent, minMs: times[0], avgMs, maxMs: times.at(-1), mdevMs }
-  return { summary, error }
+  return { summary: { ...summary, transport }, error }
 }
 
 async function pingOne(context: PingContext, target: Target): Promise<number> {

@@ -3,6 +3,7 @@
  * test decides what to do with the code.
  */
 
+import { chooseShell, currentArguments } from '../compat/command-line.ts'
 import { COMMANDS, createParser } from './commands.ts'
 import { EXIT } from './exit-code.ts'
 import { reportFault, UsageError } from './faults.ts'
@@ -26,11 +27,13 @@ export async function run(io: Io): Promise<number> {
 async function parse(io: Io): Promise<() => Promise<number>> {
   let command: (() => Promise<number>) | undefined
   let printed = ''
+  const argv = currentArguments(io.argv, io.env)
+  chooseShell(argv)
   const parser = createParser(io, (start) => {
     command = start
   })
   try {
-    await parser.parseAsync(withHelp(withDashes(io.argv)), {}, (_error, _values, output) => {
+    await parser.parseAsync(withHelp(withDashes(argv)), {}, (_error, _values, output) => {
       printed = output
     })
   } catch (error) {

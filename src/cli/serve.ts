@@ -29,6 +29,10 @@ export const options = {
       'may be repeated. A host name stands for all its addresses',
   },
   uptime: { ...DURATION, alias: 'u', describe: 'Stop by itself after this time' },
+  tick: {
+    ...DURATION,
+    describe: 'The shortest time between two heartbeats. Default: as in the file, else 500ms',
+  },
   bind: {
     ...TEXT,
     describe: 'Where to listen. Default: its address in the file, else the first free port from 3264 on',
@@ -67,6 +71,8 @@ export const options = {
   'log-level': {
     ...TEXT,
     choices: LEVELS,
+    // Also the numbers of the peers file.
+    coerce: (text: string) => (/^[0-3]$/.test(text) ? LEVELS[Number(text)] : text) as (typeof LEVELS)[number],
     describe: 'How much to log. Default: as in the file, else info',
   },
   'log-json': { ...FLAG, describe: 'Log JSON lines' },
@@ -93,10 +99,10 @@ export async function run(context: ServeContext): Promise<number> {
   const invitation = values.invite ?? io.env.ZMQNET_INVITE ?? ''
   if (await io.isPublic(invitation))
     log.warn(`All users of this machine can read the invitation: chmod 600 ${invitation}`)
-  const { label: labels, need: needs, seed: seeds, invite } = values
+  const { label: labels, need: needs, seed: seeds, invite, tick } = values
   const { bind, advertise, network, insecure, discover } = values
   const where = { bind, advertise, network, seeds, discover, invite, insecure }
-  const node = await io.library.createNode({ ...given({ name, peers, labels, needs, ...where }), log })
+  const node = await io.library.createNode({ ...given({ name, peers, labels, needs, tick, ...where }), log })
   name = node.name
   if (values['keep-for'] !== undefined) node.keepFor(values['keep-for'])
   const ended = untilEnd(context)
@@ -107,8 +113,9 @@ export async function run(context: ServeContext): Promise<number> {
     await node.close({ drain: 0 })
     throw blameApp(error)
   }
-  const { address, incarnation } = node
-  if (values.json) out.json({ event: 'listening', node: name, address, incarnation, pid: process.pid })
+  const { address, endpoint, incarnation } = node
+  if (values.json)
+    out.json({ event: 'listening', node: name, address, endpoint, incarnation, pid: process.pid })
   // On a terminal, the log says the same.
   else if (!io.stdout.isTTY) out.lines(`${name} listens on ${address}`)
   if (server !== undefined) {

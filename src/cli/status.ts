@@ -5,12 +5,13 @@
  */
 
 import { styleText } from 'node:util'
+import { oneWaysOf } from '../compat/one-way.ts'
 import { type Before, countsOf, problemsOf, rateOf } from '../http/mesh-view.ts'
 import { formatDuration, type NodeStatus, type PeerView } from '../index.ts'
 import { findAll, findTarget, type Target, withClient } from './dial.ts'
 import { EXIT, exitCodeOfAnswers } from './exit-code.ts'
 import { codeAndMessageOf } from './faults.ts'
-import { type Context, callOf, FLAG, invite, name, seed, timeout } from './options.ts'
+import { type Context, callOf, DURATION, FLAG, invite, name, seed, timeout } from './options.ts'
 import { layOut, plural } from './output.ts'
 
 export const options = {
@@ -23,7 +24,8 @@ export const options = {
   all: { ...FLAG, alias: 'a', describe: "With --seed, too, show every node's view of every other" },
   timeout,
   invite,
-  watch: { ...FLAG, alias: 'w', describe: 'Ask every 2 s, until Ctrl-C' },
+  watch: { ...FLAG, alias: 'w', describe: 'Ask again and again, until Ctrl-C' },
+  interval: { ...DURATION, alias: 'i', default: '2s', describe: 'The time between two views of --watch' },
 } as const
 
 type StatusContext = Context<typeof options>
@@ -43,7 +45,6 @@ interface Answer {
   readonly error?: ReturnType<typeof codeAndMessageOf>
 }
 
-const WATCH_EVERY_MS = 2000
 const MAX_EVENTS = 10
 /** Clears the terminal. */
 const CLEAR = '\u001b[H\u001b[J'
@@ -66,7 +67,7 @@ export async function run(context: StatusContext): Promise<number> {
     if (values.json) out.json(view.json)
     else out.lines(...view.lines)
     if (!values.watch) return view.exitCode
-    await io.sleep(WATCH_EVERY_MS)
+    await io.sleep(values.interval)
     if (io.interrupt.aborted) return EXIT.done
   }
 }
@@ -183,6 +184,7 @@ async function viewAll(context: StatusContext, before: Map<string, Before>): Pro
     json: {
       ok: isWhole,
       nodes: answers.map((answer) => ({ ...answer, reachable: answer.status !== undefined })),
+      oneWay: oneWaysOf(statuses),
     },
   }
 }

@@ -58,6 +58,8 @@ export interface HandlerContext {
   readonly signal: AbortSignal
   /** Like the method of the node, but the deadline and the signal of this message also limit the new call. */
   call(verb: string, body?: BodyValue, options?: CallOptions & Partial<Recipient>): Promise<BodyValue>
+  /** @deprecated Use `call(verb, body, { to: peer })`. */
+  request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue>
   /** Like the method of the node, but the deadline and the signal of this message also limit the new one. */
   send(verb: string, body: BodyValue, options: SendOptions & Recipient): Promise<Receipt>
   /**
@@ -258,6 +260,8 @@ export interface PeerView {
   readonly encrypted: boolean
   /** Whether it has proven its name on our link. Always false in plain mode. */
   readonly proven: boolean
+  /** @deprecated `address` says it. Undefined while the link is not open. */
+  readonly transport?: 'tcp' | 'ipc' | undefined
 }
 
 /** Counters since the start of the node. */
@@ -323,7 +327,8 @@ export type NodeEvent =
       readonly queuedBytes: number
     }
   | { readonly kind: 'peer:restarted'; readonly peer: string; readonly incarnation: number }
-  | { readonly kind: 'link:up'; readonly peer: string }
+  /** `transport` is deprecated: the address of the peer says it. */
+  | { readonly kind: 'link:up'; readonly peer: string; readonly transport?: 'tcp' | 'ipc' }
   /**
    * `closed`, `silent` (the process or the network does not respond), `reset` by this node, `restarted` or
    * `forgotten` by the peer.
@@ -484,6 +489,8 @@ export interface NodeStatus {
   /** The number of large bodies that are being sent or received. */
   readonly transfers: number
   readonly counters: Counters
+  /** @deprecated Use `address`. */
+  readonly endpoint?: string
 }
 
 /** The options of a node. */
@@ -700,6 +707,10 @@ export interface Node extends AsyncDisposable {
 export interface MessageResult extends BroadcastResult {
   /** The node that received the message and broadcast it. */
   readonly node: string
+  /** How many attempts the client needed to reach the node. Always 1 with a node of 0.2. */
+  readonly attempts?: number
+  /** @deprecated The name of the client and the number of its message. Only the client knows it. */
+  readonly id?: string
 }
 
 /** Talks to one node without being a member of the mesh. */
@@ -754,6 +765,8 @@ export interface PeersConfig extends Omit<LoadedPeers, 'peers' | 'logLevel'> {
   /** `tickMs` as a duration with a unit, such as "500ms". */
   readonly tick?: string
   readonly log_level?: LogLevel
+  /** @deprecated It has no effect. */
+  readonly sameHost?: boolean
 }
 
 /** 0 or "error", 1 or "warn", 2 or "info", 3 or "debug". */

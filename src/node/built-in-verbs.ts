@@ -110,7 +110,7 @@ async function relay(settings: BuiltInSettings, body: BodyValue, context: Contex
     // The result covers the other nodes only, so the client does not get this error.
     own.failed(error)
   }
-  return result
+  return Object.assign(await result, { attempts: context.attempt })
 }
 
 async function fanOut(

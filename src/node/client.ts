@@ -63,6 +63,8 @@ const REFUSED_MS = 300
 export interface RunningClient extends Client {
   /** Tells clients apart that have the same name. */
   readonly incarnation: Incarnation
+  /** The addresses of the node; undefined while the link is not open. */
+  readonly openAddress: string | undefined
   /** Runs a task again and again, as `every` of a node does. Gives a function that ends this. */
   every(ms: number, run: () => void): () => void
   /** Reports an error of which the user would not learn otherwise. */
@@ -150,6 +152,10 @@ class MeshClient implements RunningClient {
 
   get node(): string {
     return this.#link?.name ?? this.#peer
+  }
+
+  get openAddress(): string | undefined {
+    return this.#link?.state === 'open' ? this.#address : undefined
   }
 
   /** Resolves when the node is connected for the first time. */

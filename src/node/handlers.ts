@@ -137,6 +137,10 @@ export class Context implements HandlerContext {
     })
   }
 
+  request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
+    return this.call(verb, body, { ...options, to: String(peer) })
+  }
+
   send(verb: string, body: BodyValue, options: SendOptions & Partial<Recipient> = {}): Promise<Receipt> {
     const { to, timeout = DEFAULT_SEND_TIMEOUT_MS } = options
     return this.#settings.operations.send(to, verb, body, {

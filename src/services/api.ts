@@ -101,6 +101,9 @@ export interface ServicesOfClient<Contract = AnyContract> {
   ): Promise<ReplyOf<Contract, Verb>>
 }
 
+/** Any text without a contract. With one, a loose signature would hide wrong bodies. */
+type Untyped<Contract> = string extends VerbOf<Contract> ? string : never
+
 /** What only nodes can do with services. */
 export interface ServicesOfNode<Contract = AnyContract> extends ServicesOfClient<Contract> {
   /**
@@ -126,6 +129,8 @@ export interface ServicesOfNode<Contract = AnyContract> extends ServicesOfClient
     body: BodyOf<Contract, Verb>,
     options: SendOptions & Recipient,
   ): Promise<Receipt>
+  /** @deprecated The form that begins with the peer: name it in `to` instead. */
+  send(peer: Untyped<Contract>, verb: string, body?: BodyValue, options?: SendOptions): Promise<Receipt>
   /**
    * Sends a request to all other members, or to those in `to`. Never rejects because a peer is missing: the
    * result lists it.

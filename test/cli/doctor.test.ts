@@ -10,7 +10,7 @@ const [alpha, bravo] = [nodeStatus('alpha', [peerView('bravo')]), nodeStatus('br
 const HANGING = '127.0.0.1:3264'
 
 /** A library in which these nodes answer at "NAME:1", and no other. Other ports of this machine refuse. */
-function mesh(...nodes: readonly NodeStatus[]) {
+function mesh(...nodes: readonly Required<NodeStatus>[]) {
   const asked: string[] = []
   return {
     asked,
@@ -95,7 +95,7 @@ test('two networks on one machine are no problem', async (t) => {
   const refused = [{ name: 'two', connection: 'inbound 1', text: 'network: This is network "aa"', agoMs: 9 }]
   const one = { ...nodeStatus('one', []), address: '127.0.0.1:3264', refused }
   const two = { ...nodeStatus('two', []), address: '127.0.0.1:3265' }
-  const findings = async (argv: readonly string[], other: NodeStatus) => {
+  const findings = async (argv: readonly string[], other: Required<NodeStatus>) => {
     const library = { ...mesh(one, other), loadPeers }
     return jsonOf((await runFake(['doctor', '--json', ...argv], { library })).out).findings as object[]
   }

@@ -131,6 +131,8 @@ export function createFakeClient(node: string, parts: Partial<Client>): Client {
   const client: Client = {
     node,
     name: 'client-1',
+    transport: 'tcp',
+    request: refuse,
     call: refuse,
     services: refuse,
     send: refuse,
@@ -182,8 +184,10 @@ export function jsonLinesOf(text: string): Record<string, unknown>[] {
 }
 
 /** The tally of a message to bravo. */
-export function messageResult(parts: Partial<MessageResult> = {}): MessageResult {
+export function messageResult(parts: Partial<MessageResult> = {}): Required<MessageResult> {
   return {
+    id: 'client-1/1',
+    attempts: 1,
     ok: true,
     expected: 2,
     acked: [
@@ -224,12 +228,13 @@ export function peerView(name: string, parts: Partial<PeerView> = {}): PeerView 
 }
 
 /** What a node says of itself. */
-export function nodeStatus(name: string, peers: readonly PeerView[]): NodeStatus {
+export function nodeStatus(name: string, peers: readonly PeerView[]): Required<NodeStatus> {
   return {
     name,
     network: 'zmqnet',
     address: `${name}:1`,
     incarnation: 5,
+    endpoint: `tcp://${name}:1`,
     uptimeMs: 200_000,
     peers,
     introduced: [],
@@ -264,6 +269,8 @@ export function createFakeNode(parts: Partial<Node>): Node {
     name: 'alpha',
     address: '127.0.0.1:3001',
     incarnation: 5,
+    endpoint: 'tcp://127.0.0.1:3001',
+    request: refuse,
     handle: () => {},
     use: () => {},
     run: () => () => {},

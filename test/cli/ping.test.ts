@@ -112,7 +112,7 @@ test('an interrupt before the first answer exits with 3', async (t) => {
 test('the JSON is one object per ping and a summary', async (t) => {
   const { out } = await ping(['-n', 'bravo', '-c', '2', '--json'], { bravo: [1.5, undefined] })
   t.deepEqual(jsonLinesOf(out), [
-    { node: 'bravo', seq: 1, ms: 1.5 },
+    { node: 'bravo', seq: 1, ms: 1.5, transport: 'tcp' },
     { node: 'bravo', seq: 2, error: { code: 'NOT_SENT', message: 'Cannot reach "bravo": nobody answers' } },
     {
       summary: {
@@ -120,6 +120,7 @@ test('the JSON is one object per ping and a summary', async (t) => {
         sent: 2,
         answered: 1,
         lossPercent: 50,
+        transport: 'tcp',
         minMs: 1.5,
         avgMs: 1.5,
         maxMs: 1.5,

@@ -80,6 +80,8 @@ test('the JSON has exactly the keys of the contract', async (t) => {
     ok: true,
     node: 'bravo',
     ms: 13.1,
+    id: 'client-1/1',
+    attempts: 1,
     acked: [
       { peer: 'alpha', ms: 1.25 },
       { peer: 'charlie', ms: 12.5 },

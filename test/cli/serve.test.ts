@@ -110,7 +110,14 @@ test('a signal that comes while the node starts stops it as soon as it has start
 test('with --json there is a line for listening, for each event and for the end', async (t) => {
   const { out } = await serve(['-n', 'alpha', '-u', '1s', '--json'])
   t.deepEqual(jsonLinesOf(out), [
-    { event: 'listening', node: 'alpha', address: '127.0.0.1:3001', incarnation: 5, pid: process.pid },
+    {
+      event: 'listening',
+      endpoint: 'tcp://127.0.0.1:3001',
+      node: 'alpha',
+      address: '127.0.0.1:3001',
+      incarnation: 5,
+      pid: process.pid,
+    },
     { event: 'peer:left', peer: 'bravo' },
     { event: 'closed', node: 'alpha', cause: 'uptime is over' },
   ])

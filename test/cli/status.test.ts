@@ -17,7 +17,7 @@ import {
 } from './fake-io.ts'
 
 /** A library whose nodes answer with these; the others do not answer. */
-function nodes(statuses: readonly NodeStatus[]): Partial<Library> {
+function nodes(statuses: readonly Required<NodeStatus>[]): Partial<Library> {
   return {
     connect: async (node = 'alpha') =>
       createFakeClient(node, {

@@ -26,7 +26,9 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   traces: ['node', 'types:features.ts', 'types:topics', 'errors.ts'],
   http: ['node', 'types:features.ts', 'errors.ts'],
   services: ['wire', 'node', 'errors.ts'],
-  'features.ts': ['wire', 'node', 'services', 'topics'],
+  // The spellings of earlier releases, on top of today's API.
+  compat: ['base', 'wire', 'discovery', 'node', 'errors.ts'],
+  'features.ts': ['wire', 'compat', 'node', 'services', 'topics'],
   sim: [
     'base',
     'wire',
@@ -46,9 +48,10 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'services',
     'topics',
     'traces',
+    'compat',
     'errors.ts',
   ],
-  cli: ['index.ts', 'sim', 'http', 'errors.ts'],
+  cli: ['index.ts', 'sim', 'http', 'compat', 'errors.ts'],
 }
 
 /** Who may import which package. */

@@ -1,0 +1,75 @@
+/**
+ * The names of the key scheme of release 0.1. Invitations have replaced it. The functions are still exported,
+ * so that a program that imports them loads, and one that needs a key file learns what to do.
+ */
+
+import { dirname, join } from 'node:path'
+import type { ZmqnetError } from '../errors.ts'
+import { configError } from '../node/config-error.ts'
+
+/** @deprecated Use an invitation. */
+export interface KeyPair {
+  readonly publicKey: string
+  readonly secretKey: string
+}
+
+/** @deprecated Use an invitation. */
+export interface KeyFile {
+  readonly name: string
+  readonly role: 'node' | 'client'
+  readonly own: readonly (KeyPair & { readonly until?: number | undefined })[]
+}
+
+/** @deprecated An earlier invitation is valid until it is revoked. */
+export interface FormerKey {
+  readonly key: string
+  readonly until: number
+}
+
+/** @deprecated Use `Invitee`. */
+export interface ClientConfig {
+  readonly name: string
+  readonly publicKey?: string
+  readonly formerKey?: FormerKey
+  readonly allow?: readonly string[]
+  readonly revoked?: boolean
+}
+
+/** @deprecated Use `allow` of `Invitee`. */
+export interface RuleConfig {
+  readonly from: readonly string[]
+  readonly allow: readonly string[]
+}
+
+/** The error for everything that needs a key file. */
+export function keysAreGone(what: string): ZmqnetError {
+  return configError(
+    `Cannot use ${what}: invitations have replaced key files. Convert the peers file with ` +
+      '"zmqnet keys migrate", and set ZMQNET_INVITE; "zmqnet keys invite" adds others (docs/upgrading.md)',
+  )
+}
+
+/** @deprecated Throws CONFIG. Use `invite` of `Authority`. */
+export function newKeyPair(): KeyPair {
+  throw keysAreGone('newKeyPair')
+}
+
+/** @deprecated Throws CONFIG. Use the option `invite`. */
+export function readKeyFile(_path: string): KeyFile {
+  throw keysAreGone('readKeyFile')
+}
+
+/** @deprecated Throws CONFIG. Write the line of an invitation to a file. */
+export function writeKeyFile(_path: string, _file: KeyFile, _options: { readonly force: boolean }): void {
+  throw keysAreGone('writeKeyFile')
+}
+
+/** @deprecated Where 0.1 kept the key of `name`. Nothing reads this file. */
+export function keyPathFor(
+  name: string,
+  peersPath: string | undefined,
+  option: string | undefined,
+  env: Readonly<Record<string, string | undefined>>,
+): string {
+  return option ?? (env.ZMQNET_KEY || join(dirname(peersPath ?? ''), 'keys', `${name}.key`))
+}

@@ -1,0 +1,104 @@
+/**
+ * Turns a peers file with the keys of release 0.1 into an authority, invitations and a new peers file. It
+ * only makes the texts; `zmqnet keys migrate` reads and writes the files.
+ */
+
+import { type Fields, isFields } from '../discovery/fields.ts'
+import { jsonFault } from '../discovery/json-fault.ts'
+import { parsePeersFile } from '../discovery/peers-file.ts'
+import { Authority } from '../node/authority.ts'
+import { DEFAULT_NETWORK } from '../node/config.ts'
+import { configError, describeFaults } from '../node/config-error.ts'
+import { VERB_OF_WORD } from '../wire/built-in-verbs.ts'
+import { isName, NAME_RULE } from '../wire/names.ts'
+import { type Party, partiesOf } from './parties.ts'
+
+export interface Migration {
+  /** The text of each new file, by its path in the new folder. */
+  readonly files: ReadonlyMap<string, string>
+  /** The revoked parties. They get no invitation. */
+  readonly revoked: readonly string[]
+  /** One sentence for each rule that invitations cannot express. */
+  readonly notCarriedOver: readonly string[]
+}
+
+/** What a client of 0.1 could use when no rule named it. */
+const FORMER_CLIENT_ALLOW: readonly string[] = ['message', 'status']
+const KEY_FIELDS: readonly string[] = ['public_key', 'publicKey', 'former_key', 'formerKey', 'revoked']
+
+/** Throws CONFIG when the file is wrong or has no keys. */
+export function migrate(text: string): Migration {
+  const file = parse(text.replace(/^\uFEFF/, ''))
+  const list = file.replicas === undefined ? 'peers' : 'replicas'
+  const [allMembers, allClients] = [partiesOf(file, list), partiesOf(file, 'clients')]
+  const parties = [...allMembers, ...allClients]
+  if (!parties.some(({ entry }) => KEY_FIELDS.some((field) => field in entry)))
+    throw configError('it has no keys, so it needs no migration')
+  const members = allMembers.filter(({ isRevoked }) => !isRevoked)
+  const clients = allClients.filter(({ isRevoked }) => !isRevoked)
+  const settings = without(file, ['clients', 'groups', 'rules', 'same_host'])
+  const entries = members.map(({ entry }) => without(entry, [...KEY_FIELDS, 'allow']))
+  const parsed = parsePeersFile({ ...settings, [list]: entries })
+  if (!parsed.ok) throw configError(describeFaults('the members that are not revoked', parsed.faults))
+
+  const authority = Authority.create(parsed.config.network ?? DEFAULT_NETWORK)
+  const files = new Map<string, string>()
+  const keyed = parsed.config.peers.map(({ name, address }, index) => {
+    files.set(`nodes/${name}.invite`, `${authority.invite(name, { address }).line}\n`)
+    // With its key, because an invitation has only the keys of the nodes that were invited before it.
+    return { ...entries[index], address: authority.seeds.at(-1) }
+  })
+  for (const { name: written, allow = FORMER_CLIENT_ALLOW } of clients) {
+    const name = written.toLowerCase()
+    const path = `clients/${name}.invite`
+    if (!isName(name) || files.has(path))
+      throw configError(
+        `rename the client ${JSON.stringify(written)}: a name is unique, and has ${NAME_RULE}`,
+      )
+    files.set(path, `${authority.invite(name, { client: true, allow }).line}\n`)
+  }
+  files.set('zmqnet.authority', authority.toFile())
+  files.set('peers.json', `${JSON.stringify({ ...settings, [list]: keyed }, null, 2)}\n`)
+  return {
+    files,
+    revoked: parties.filter(({ isRevoked }) => isRevoked).map(({ name }) => name),
+    notCarriedOver: [
+      ...members.flatMap(lostOfMember),
+      ...clients.flatMap(lostOfClient),
+      ...[...members, ...clients].flatMap(lostKey),
+    ],
+  }
+}
+
+function lostOfMember({ name, allow }: Party): readonly string[] {
+  if (allow === undefined || allow.includes('*')) return []
+  const cure = 'check context.from in the handlers, or invite it as a client'
+  return [`${name} could use only ${JSON.stringify(allow)}, but members may use all verbs: ${cure}`]
+}
+
+/** Some words were ordinary verbs in 0.1, and now also allow a command. */
+function lostOfClient({ name, allow = [] }: Party): readonly string[] {
+  return allow
+    .filter((word) => Object.hasOwn(VERB_OF_WORD, word) && !FORMER_CLIENT_ALLOW.includes(word))
+    .map((word) => `${name} could use the verb "${word}", which now also allows "zmqnet ${word}"`)
+}
+
+function lostKey({ name, entry }: Party): readonly string[] {
+  if ((entry.former_key ?? entry.formerKey) === undefined) return []
+  return [`${name} had a former key: whoever still uses it needs the new invitation, too`]
+}
+
+function parse(text: string): Fields {
+  let json: unknown
+  try {
+    json = JSON.parse(text)
+  } catch (cause) {
+    throw configError(`it is not JSON: ${jsonFault(text) ?? cause}`, cause)
+  }
+  if (isFields(json)) return json
+  throw configError('expected an object with a list "replicas" or "peers"')
+}
+
+function without(fields: Fields, names: readonly string[]): Fields {
+  return Object.fromEntries(Object.entries(fields).filter(([name]) => !names.includes(name)))
+}

@@ -1,0 +1,40 @@
+/**
+ * Turns the options of release 0.1 into today's, so that a node or client never sees a former name.
+ */
+
+import { isFields } from '../discovery/fields.ts'
+import type { ConnectOptions as ClientOptions, NodeOptions as MemberOptions } from '../node/api.ts'
+import { LOWEST_MAX_BODY_BYTES } from '../wire/limits.ts'
+import { type KeyPair, keysAreGone } from './keys.ts'
+
+interface FormerOptions {
+  /** @deprecated It has no effect. For ipc, give the node an address such as "ipc:///run/alpha". */
+  readonly sameHost?: boolean
+  /** @deprecated Use `invite`. It is ignored with an invitation, and an error without one. */
+  readonly key?: string | KeyPair
+}
+
+/** The options of a node. */
+export interface NodeOptions extends MemberOptions, FormerOptions {}
+
+/** The options of a client. */
+export interface ConnectOptions extends ClientOptions, FormerOptions {}
+
+const FORMER_LOWEST_MAX_BODY_BYTES = 1024
+
+/** Throws CONFIG for a key without an invitation: a secure mesh must never become plain. */
+export function currentOptions<O extends NodeOptions | ConnectOptions>(given: O): O {
+  // Whoever reads the options reports this.
+  if (!isFields(given)) return given
+  const { key, invite, maxBody = 0 }: NodeOptions = given
+  if (key !== undefined && (invite ?? process.env.ZMQNET_INVITE) === undefined)
+    throw keysAreGone('the option "key"')
+  const isLow =
+    Number.isInteger(maxBody) && maxBody >= FORMER_LOWEST_MAX_BODY_BYTES && maxBody < LOWEST_MAX_BODY_BYTES
+  if (!isLow && !('key' in given) && !('sameHost' in given)) return given
+  const { key: _key, sameHost: _sameHost, ...options } = given as O
+  if (!isLow) return options as O
+  const text = `zmqnet raises maxBody from ${maxBody} to ${LOWEST_MAX_BODY_BYTES}, its lowest value`
+  process.emitWarning(`${text}; check smaller limits in the handler`, 'DeprecationWarning')
+  return { ...options, maxBody: LOWEST_MAX_BODY_BYTES } as O
+}
