@@ -22,7 +22,7 @@ export type ErrorCode =
   | 'UNKNOWN_VERB' // the peer has no handler for the verb
   | 'NO_PROVIDER' // no live member handles the verb
   | 'INVALID_BODY' // the body does not match the schema of the handler, or cannot be read
-  | 'HANDLER_FAILED' // the handler threw; `remote` has its code
+  | 'HANDLER_FAILED' // the handler threw; `remote` says what
   | 'OVERLOADED' // the peer has reached its limit of running handlers
   | 'EXPIRED' // the deadline passed before the peer started the handler
   | 'FORGOTTEN' // the peer received this request before and no longer has its reply
@@ -34,6 +34,17 @@ export type ErrorCode =
   | 'REFUSED' // the peer refused this node's Hello
   | 'NAME_TAKEN' // another running process has the name of this node
   | 'CLOSED' // the node is closing or closed
+
+/** What a handler threw, as its caller gets it. The stack and all other fields stay at the handler's node. */
+export interface RemoteError {
+  readonly message: string
+  readonly code?: string | number
+  /** Its `status` or `statusCode`. A number is preferred. */
+  readonly status?: number | string
+  /** Its `data`, which travels like a body, with at most 32 KiB. */
+  // biome-ignore lint/suspicious/noExplicitAny: data of the user's own shape, like a body
+  readonly data?: any
+}
 
 /** The arguments of `ZmqnetError`. */
 export interface ErrorDetails {
@@ -50,6 +61,8 @@ export interface ErrorDetails {
   readonly problem?: string
   /** The code of the error that a remote handler threw. */
   readonly remoteCode?: string
+  /** What a remote handler threw. */
+  readonly remote?: RemoteError
   readonly cause?: unknown
 }
 
@@ -69,7 +82,9 @@ export class ZmqnetError extends Error {
    * "revoked: the certificate of..."
    */
   readonly problem: string | undefined
-  /** The code of the error that a remote handler threw, if it had one. */
+  /** With HANDLER_FAILED: the message, code, status and data of what the handler threw. */
+  readonly remote: RemoteError | undefined
+  /** The code of the error that a remote handler threw, as a string, if it had one. */
   readonly remoteCode: string | undefined
 
   constructor(details: ErrorDetails) {
@@ -79,6 +94,7 @@ export class ZmqnetError extends Error {
     this.safeToRetry = details.safeToRetry ?? (this.outcome === 'not-sent' || this.outcome === 'rejected')
     this.peer = details.peer
     this.problem = details.problem
+    this.remote = details.remote
     this.remoteCode = details.remoteCode
   }
 }

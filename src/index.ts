@@ -88,7 +88,7 @@ export {
 export type { RequestOptions } from './compat/methods.ts'
 export type { ConnectOptions, NodeOptions } from './compat/options.ts'
 export { formatDuration, parseDuration } from './discovery/duration.ts'
-export { type ErrorCode, type ErrorDetails, type Outcome, ZmqnetError } from './errors.ts'
+export { type ErrorCode, type ErrorDetails, type Outcome, type RemoteError, ZmqnetError } from './errors.ts'
 export type { Client, Node } from './features.ts'
 export type {
   BodyValue,

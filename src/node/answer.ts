@@ -15,8 +15,8 @@ export async function answer<Result>(work: () => Promise<Result>): Promise<Answe
     return { result: await work() }
   } catch (error) {
     if (!(error instanceof ZmqnetError)) throw error
-    const { code, message, outcome, safeToRetry, peer, remoteCode } = error
-    const where = { ...(peer && { peer }), ...(remoteCode && { remoteCode }) }
+    const { code, message, outcome, safeToRetry, peer, remoteCode, remote } = error
+    const where = { ...(peer && { peer }), ...(remoteCode && { remoteCode }), ...(remote && { remote }) }
     return { error: { code, message, outcome, safeToRetry, ...where } }
   }
 }

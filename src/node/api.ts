@@ -19,6 +19,7 @@ export type ProblemReason = DownReason | RefuseReason
 /**
  * A body: any value that msgpack supports. Uint8Array and Buffer are sent as they are; undefined is an empty
  * body. A bigint has at most 64 bits, and arrives as a number when its absolute value is at most 2^53.
+ * Instances of classes and objects with `toJSON` travel as in JSON. A Map or a Set is an error.
  */
 // biome-ignore lint/suspicious/noExplicitAny: a body is data of the user's own shape, on both sides
 export type BodyValue = any

@@ -8,6 +8,7 @@ import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../errors.ts'
 import { type Failure, RECORD_BYTES } from '../rpc/caller.ts'
 import { TRANSFER_BODY_BYTES } from '../wire/limits.ts'
 import type { Reject, RejectReason } from '../wire/messages.ts'
+import { unpackError } from './remote-error.ts'
 
 /** The operation that failed: "request" or "send", the verb and the peer, and its duration. */
 export interface Attempted {
@@ -97,12 +98,12 @@ function detailsOfReject({ isIdempotent, mayHaveRunBefore }: Attempted, reject: 
   const { reason, text, code: remoteCode } = reject
   const code = CODES[reason]
   if (reason === 'handler-failed') {
-    const remote = remoteCode === '' ? {} : { remoteCode }
     return {
       code,
       outcome: 'handled',
       safeToRetry: isIdempotent,
-      ...remote,
+      remote: unpackError(reject),
+      ...(remoteCode !== '' && { remoteCode }),
       why: `its handler failed: ${text}`,
     }
   }

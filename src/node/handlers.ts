@@ -33,6 +33,7 @@ import {
   invalid,
   REQUEST_EFFORT,
 } from './options.ts'
+import { packError } from './remote-error.ts'
 
 /**
  * How long handlers run before the event loop reads new messages, in milliseconds. Until messages are read,
@@ -318,7 +319,7 @@ export class Handlers {
   /** No handler runs. The sender of a one-way message does not learn it, so this node reports it. */
   #refuse(call: Call, context: Context, reason: Failed['reason'], text: string): void {
     if (call.message.kind === 'send') context.failed(withoutStack(text))
-    this.#end(call, failed(reason, text))
+    this.#end(call, { kind: 'failed', reason, code: '', text: text.slice(0, MAX_TEXT_BYTES) })
   }
 
   #returned(call: Call, context: Context, value: BodyValue): void {
@@ -345,7 +346,7 @@ export class Handlers {
       return
     }
     context.failed(error)
-    this.#end(call, thrown(error))
+    this.#end(call, { kind: 'failed', reason: 'handler-failed', ...packError(error) })
   }
 
   /** The core reports that nobody waits for a call any more, or that the node closes. */
@@ -366,21 +367,6 @@ function withoutStack(text: string): Error {
   const error = new Error(text)
   error.stack = `${error}`
   return error
-}
-
-/** The caller gets the message and the code of the error, never the stack. A handler may throw any value. */
-function thrown(error: unknown): Failed {
-  try {
-    if (!(error instanceof Error)) return failed('handler-failed', String(error))
-    const code = 'code' in error && typeof error.code === 'string' ? error.code : ''
-    return failed('handler-failed', String(error.message === '' ? error.name : error.message), code)
-  } catch {
-    return failed('handler-failed', 'It threw a value that cannot be converted to text')
-  }
-}
-
-function failed(reason: Failed['reason'], text: string, code = ''): Failed {
-  return { kind: 'failed', reason, code: code.slice(0, 64), text: text.slice(0, MAX_TEXT_BYTES) }
 }
 
 function isThenable(value: unknown): value is PromiseLike<BodyValue> {

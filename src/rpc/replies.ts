@@ -140,5 +140,7 @@ export class Replies {
 }
 
 export function bytesOf(answer: Answer): number {
-  return answer.kind === 'reply' ? answer.body.bytes.length : answer.text.length
+  return answer.kind === 'reply'
+    ? answer.body.bytes.length
+    : answer.text.length + (answer.details?.length ?? 0)
 }

@@ -101,7 +101,7 @@ export type ResponderEvent =
 /** How a handler ended. */
 export type CallOutcome =
   | { readonly kind: 'done'; readonly body: Body }
-  | { readonly kind: 'failed'; readonly reason: RejectReason; readonly code: string; readonly text: string }
+  | ({ readonly kind: 'failed' } & Omit<Reject, 'kind' | 'sequence'>)
 
 /** The parts that a responder needs. */
 export interface ResponderSettings {
@@ -212,7 +212,7 @@ export class Responder {
     const answer: Answer =
       outcome.kind === 'done'
         ? { kind: 'reply', sequence, body: outcome.body }
-        : reject(sequence, outcome.reason, outcome.text, outcome.code)
+        : { ...outcome, kind: 'reject', sequence }
     this.#reply(caller, { answer, deadlineAt })
   }
 
@@ -347,6 +347,6 @@ export class Responder {
   }
 }
 
-function reject(sequence: number, reason: RejectReason, text: string, code = ''): Reject {
-  return { kind: 'reject', sequence, reason, code, text }
+function reject(sequence: number, reason: RejectReason, text: string): Reject {
+  return { kind: 'reject', sequence, reason, code: '', text }
 }

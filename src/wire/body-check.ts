@@ -1,13 +1,14 @@
 /**
- * Checks whether a user's value can be sent as a body and arrives unchanged. Some values would be changed
- * without an error: a Map would arrive as an object, a class instance would lose its methods, undefined would
- * become null. Each of them is an error at the sender, with its path, because the sender can correct it.
+ * Turns a user's value into data that msgpack carries. Plain data stays as it is, and is not copied. An
+ * instance of a class, or an object with `toJSON`, becomes what JSON makes of it. A value that would lose its
+ * content, such as a Map, is an error at the sender, with its path, because the sender can correct it.
  *
  * docs/protocol.md has the table of the values that can be sent (clause B53).
  */
 
 import { unpack } from 'msgpackr/pack'
 import { MAX_BODY_DEPTH, MAX_BODY_VALUES } from './limits.ts'
+import { asBuffer } from './reader.ts'
 
 /** Longer paths to a fault are cut in the message. */
 const MAX_PATH_CHARACTERS = 100
@@ -16,55 +17,106 @@ const MAX_PATH_CHARACTERS = 100
  * The class Date, which msgpackr uses for timestamps. It comes from msgpackr, because the name is forbidden
  * in pure folders: with it, code could read the clock.
  */
-const DateClass = unpack(Uint8Array.of(0xd6, 0xff, 0, 0, 0, 0)).constructor as new () => { getTime(): number }
+const DateClass = unpack(Uint8Array.of(0xd6, 0xff, 0, 0, 0, 0)).constructor as new (
+  ms: number,
+) => { getTime(): number }
+
+type Fields = Record<string, unknown>
 
 /** Checks one body. */
 export class BodyCheck {
   #values = 0
   /** The keys and indexes from the outermost value to the current one. */
   readonly #path: (string | number)[] = []
+  /** Inside a converted object, the rules of JSON apply to functions, symbols and holes. */
+  #isLikeJson = false
 
-  /** Throws a TypeError when `value` cannot be sent. `depth` is the number of containers around it. */
-  check(value: unknown, depth = 0): void {
+  /**
+   * The data of `value`. Throws a TypeError when it cannot be sent. `depth` is the number of containers
+   * around it.
+   */
+  check(value: unknown, depth = 0): unknown {
     this.#values += 1
     if (this.#values > MAX_BODY_VALUES) this.#fail(depth, `more than ${MAX_BODY_VALUES} values`)
     if (typeof value === 'string') {
       if (!isWellFormed(value)) this.#fail(depth, 'a string with a lone surrogate (half a character)')
     } else if (typeof value === 'object') {
-      if (value !== null) this.#checkObject(value, depth)
+      if (value !== null) return this.#checkObject(value, depth)
     } else if (typeof value === 'bigint') {
       if (value < -(2n ** 63n) || value >= 2n ** 64n) this.#fail(depth, 'a bigint of more than 64 bits')
     } else if (typeof value !== 'number' && typeof value !== 'boolean') {
+      if (this.#isLikeJson) return undefined
       const isHole = value === undefined
       this.#fail(depth, isHole ? 'undefined in an array (it would arrive as null)' : `a ${typeof value}`)
     }
+    return value
   }
 
-  #checkObject(value: object, depth: number): void {
-    const isArray = Array.isArray(value)
-    if (!isArray && !isPlain(value)) {
-      const fault = faultOfInstance(value)
-      if (fault !== undefined) this.#fail(depth, fault)
-      return
+  #checkObject(value: object, depth: number): unknown {
+    if (Array.isArray(value)) return this.#checkArray(value, depth)
+    if (isPlain(value) && !hasToJson(value)) return this.#checkFields(value as Fields, depth)
+    const wasLikeJson = this.#isLikeJson
+    this.#isLikeJson = true
+    const data = this.#convert(value, depth, hasToJson(value))
+    this.#isLikeJson = wasLikeJson
+    return data
+  }
+
+  #convert(value: object, depth: number, usesToJson: boolean): unknown {
+    if (value instanceof Uint8Array) return value
+    // Unlike instanceof, the tag also knows the objects of another realm, as in Jest.
+    const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
+    if (tag === 'Uint8Array') return asBuffer(value as Uint8Array)
+    if (tag === 'Date') {
+      const ms = (value as InstanceType<typeof DateClass>).getTime()
+      if (Number.isNaN(ms)) this.#fail(depth, 'an invalid Date')
+      return value instanceof DateClass ? value : new DateClass(ms)
     }
-    if (depth === MAX_BODY_DEPTH)
-      this.#fail(depth, `a value nested deeper than ${MAX_BODY_DEPTH} levels, or one that contains itself`)
-    if (isArray) {
-      for (let index = 0; index < value.length; index += 1) {
-        this.#path[depth] = index
-        this.check(value[index], depth + 1)
-      }
-      return
+    if (usesToJson) {
+      const json = (value as { toJSON(key: string): unknown }).toJSON(String(this.#path[depth - 1] ?? ''))
+      const isObject = typeof json === 'object' && json !== null && !Array.isArray(json)
+      return isObject ? this.#convert(json, depth, false) : this.check(json, depth)
     }
-    for (const key of Object.keys(value)) {
-      const item = (value as Readonly<Record<string, unknown>>)[key]
+    if (tag === 'String' || tag === 'Number' || tag === 'Boolean') return this.check(value.valueOf(), depth)
+    const fault = isPlain(value) ? undefined : faultOfInstance(value, tag)
+    if (fault !== undefined) this.#fail(depth, fault)
+    return this.#checkFields({ ...value }, depth)
+  }
+
+  #checkArray(items: unknown[], depth: number): unknown[] {
+    this.#checkDepth(depth)
+    let data = items
+    for (let index = 0; index < items.length; index += 1) {
+      this.#path[depth] = index
+      const item = this.check(items[index], depth + 1) ?? null
+      if (item === items[index]) continue
+      if (data === items) data = [...items]
+      data[index] = item
+    }
+    return data
+  }
+
+  #checkFields(fields: Fields, depth: number): Fields {
+    this.#checkDepth(depth)
+    let data = fields
+    for (const key of Object.keys(fields)) {
+      const given = fields[key]
       // As in JSON, a property that is undefined is left out. The receiver reads undefined there as well.
-      if (item === undefined) continue
+      if (given === undefined) continue
       this.#path[depth] = key
       if (key === '__proto__') this.#fail(depth + 1, 'a key that msgpackr would rename for safety')
       if (!isWellFormed(key)) this.#fail(depth + 1, 'a key with a lone surrogate (half a character)')
-      this.check(item, depth + 1)
+      const item = this.check(given, depth + 1)
+      if (item === given) continue
+      if (data === fields) data = { ...fields }
+      data[key] = item
     }
+    return data
+  }
+
+  #checkDepth(depth: number): void {
+    if (depth === MAX_BODY_DEPTH)
+      this.#fail(depth, `a value nested deeper than ${MAX_BODY_DEPTH} levels, or one that contains itself`)
   }
 
   #fail(depth: number, fault: string): never {
@@ -91,12 +143,30 @@ export function isWellFormed(text: string): boolean {
   return (text as unknown as { isWellFormed(): boolean }).isWellFormed()
 }
 
-function faultOfInstance(value: object): string | undefined {
-  if (value instanceof DateClass) return Number.isNaN(value.getTime()) ? 'an invalid Date' : undefined
-  if (value instanceof Uint8Array) return undefined
-  if (value instanceof Map) return 'a Map (make an object of it with Object.fromEntries)'
-  if (value instanceof Set) return 'a Set (spread it into an array)'
-  if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) return 'a typed array other than Uint8Array'
-  if ('then' in value) return 'a promise (await it first)'
-  return `an instance of ${value.constructor?.name || 'a class'} (use plain data)`
+function hasToJson(value: object): boolean {
+  return typeof (value as Fields).toJSON === 'function'
+}
+
+/** Names an object whose content is not in its own fields. */
+function faultOfInstance(value: object, tag: string): string | undefined {
+  if (tag === 'Map' || value instanceof Map) return 'a Map (make an object of it with Object.fromEntries)'
+  if (tag === 'Set' || value instanceof Set) return 'a Set (spread it into an array)'
+  if (tag === 'ArrayBuffer' || ArrayBuffer.isView(value)) return 'a typed array other than Uint8Array'
+  const { then, pipe } = value as Fields
+  if (typeof then === 'function') return 'a promise (await it first)'
+  if (typeof pipe === 'function') return 'a stream (read it into a Buffer first)'
+  const isError = tag === 'Error' || value instanceof Error
+  const isEmptied = Object.keys(value).length === 0 && (tag !== 'Object' || hasPrivateState(value))
+  if (!isError && !isEmptied) return undefined
+  return `an instance of ${value.constructor?.name || tag} (use plain data, or give it a method toJSON)`
+}
+
+/** Private fields show only in the source of a class, or by their getters. */
+function hasPrivateState(value: object): boolean {
+  for (let level = value; !isPlain(level); ) {
+    level = Object.getPrototypeOf(level)
+    const hasGetter = Object.values(Object.getOwnPropertyDescriptors(level)).some(({ get }) => get)
+    if (hasGetter || /[\s.;{]#[a-z_$]/i.test(String(level.constructor))) return true
+  }
+  return false
 }

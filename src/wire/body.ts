@@ -13,7 +13,7 @@ import { Packr } from 'msgpackr/pack'
 import { BodyCheck } from './body-check.ts'
 import { NO_BODY } from './frequent-messages.ts'
 import type { Body } from './messages.ts'
-import { faultOfMsgpack } from './msgpack.ts'
+import { decodeInParts, scanMsgpack } from './msgpack.ts'
 import { asBuffer } from './reader.ts'
 
 /** The result of decoding a body. */
@@ -47,14 +47,15 @@ const packr = new Packr(options as object)
 
 /**
  * Encodes a user's value. A Uint8Array is not copied, so it must not change until the message is sent. Throws
- * a TypeError with the path when the value cannot be sent: a function, a symbol, a class instance, a Map, a
- * cycle, more than 32 levels or more than 4 million values.
+ * a TypeError with the path when the value cannot be sent: a function, a symbol, a Map, a cycle, more than
+ * 32 levels or more than 4 million values.
  */
 export function encodeBody(value: unknown): Body {
   if (value === undefined) return NO_BODY
   if (value instanceof Uint8Array) return { type: 'raw', bytes: value }
-  new BodyCheck().check(value)
-  const bytes = packr.pack(value)
+  const data = new BodyCheck().check(value)
+  if (data === undefined) return NO_BODY
+  const bytes = packr.pack(data)
   if (bytes.buffer.byteLength > MAX_BUFFER_BYTES) packr.useBuffer(Buffer.allocUnsafeSlow(NEW_BUFFER_BYTES))
   return { type: 'msgpack', bytes }
 }
@@ -74,10 +75,11 @@ export function decodeBody(body: Body): DecodedBody {
 }
 
 function decodeMsgpack(bytes: Buffer): DecodedBody {
-  const fault = faultOfMsgpack(bytes)
+  const { fault, hasMarkedText } = scanMsgpack(bytes)
   if (fault !== undefined) return { ok: false, error: fault }
   try {
-    return { ok: true, value: packr.unpack(bytes) }
+    const value = hasMarkedText ? decodeInParts(bytes, (part) => packr.unpack(part)) : packr.unpack(bytes)
+    return { ok: true, value }
   } catch (error) {
     // The check above should find every fault. If it missed one, bytes of a peer still must not throw.
     return {

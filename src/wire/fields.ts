@@ -105,6 +105,15 @@ export function optional<T>(codec: Codec<T>): Codec<T | undefined> {
   }
 }
 
+/** Like `optional`, for the last field: when it is missing, the message ends before it (B16). */
+export function trailing<T>(codec: Codec<T>): Codec<T | undefined> {
+  const { read, write } = optional(codec)
+  return {
+    write: (writer, value) => value === undefined || write(writer, value),
+    read: (reader) => (reader.buffer[reader.position] === 1 ? read(reader) : undefined),
+  }
+}
+
 /** A value that is `absent` when it is undefined, or when the message ends before it. */
 export function orElse<T>(codec: Codec<T>, absent: T): Codec<T | undefined, T> {
   return {

@@ -144,3 +144,6 @@ export const MAX_BODY_VALUES = 4_000_000
 
 /** A Hello with its card, as a field of another message. */
 export const MAX_HELLO_BYTES: number = MAX_CARD_BYTES + 1024
+
+/** The code, status and data of an error that a handler threw. With its REJECT, it fits into one frame. */
+export const MAX_DETAILS_BYTES = 32 * 1024

@@ -24,11 +24,13 @@ import {
   ranges,
   record,
   text,
+  trailing,
 } from './fields.ts'
 import { ack, head, part, reply, request, send } from './frequent-messages.ts'
 import {
   MAX_CARD_BYTES,
   MAX_CODE_BYTES,
+  MAX_DETAILS_BYTES,
   MAX_HELLO_BYTES,
   MAX_LIST_CARDS,
   MAX_REVOCATIONS,
@@ -251,6 +253,8 @@ export interface Reject {
   readonly code: string
   /** The message of that error, or another text for people. */
   readonly text: string
+  /** More about that error, as a msgpack map. */
+  readonly details?: Uint8Array | undefined
 }
 
 /** The caller no longer waits for the reply. It aborts the handler's signal. */
@@ -454,6 +458,7 @@ export const KINDS: { readonly [M in Message as M['kind']]: Kind<M> } = {
       reason: oneOf(REJECT_REASONS, 'forgotten'),
       code: text(MAX_CODE_BYTES),
       text: text(MAX_TEXT_BYTES),
+      details: trailing(bytes(MAX_DETAILS_BYTES)),
     },
   },
   cancel: { number: 0x13, fields: { sequence: number } },

@@ -19,17 +19,30 @@ const SIZES = [
   1, 2, 4, 8, 1, 2, 4, 8, 16, -1, -2, -4, -2, -4, -2, -4,
 ]
 
-/** What is wrong with `bytes` as the msgpack of one value, as a sentence; undefined when nothing is. */
-export function faultOfMsgpack(bytes: Buffer): string | undefined {
+export interface Scanned {
+  /** What is wrong with the bytes as the msgpack of one value, as a sentence; undefined when nothing is. */
+  readonly fault: string | undefined
+  /** Whether a long text begins with U+FEFF. msgpackr takes this for a byte order mark, and drops it. */
+  readonly hasMarkedText: boolean
+}
+
+export function scanMsgpack(bytes: Buffer): Scanned {
   const scan = new Scan(bytes)
   scan.value(0)
-  if (scan.fault !== undefined || scan.position === bytes.length) return scan.fault
-  return `The body has ${bytes.length - scan.position} bytes after its value`
+  if (scan.position < bytes.length)
+    scan.fault ??= `The body has ${bytes.length - scan.position} bytes after its value`
+  return scan
+}
+
+/** Decodes valid bytes that have a marked text. `unpack` gets each value that cannot contain a text. */
+export function decodeInParts(bytes: Buffer, unpack: (part: Buffer) => unknown): unknown {
+  return new Scan(bytes).decode(unpack)
 }
 
 class Scan {
   position = 0
   fault: string | undefined
+  hasMarkedText = false
   readonly #bytes: Buffer
   #values = 1
 
@@ -47,10 +60,37 @@ class Scan {
       if (first < 0xa0 || first >= 0xdc) this.#items(size, depth, first < 0x90 || first >= 0xde)
       else {
         if (isExtension(first)) this.#extension(size)
+        else if (first >= 0xd9 && this.#isAtMark()) this.hasMarkedText = true
         this.position += size
       }
     }
     if (this.position > this.#bytes.length) this.fault ??= 'The body ends inside a value'
+  }
+
+  decode(unpack: (part: Buffer) => unknown): unknown {
+    const start = this.position
+    const first = this.#bytes[start] as number
+    this.position += 1
+    if (first < 0x80 || first >= 0xe0) return this.#bytes.readInt8(start)
+    const length = this.#sizeOf(first)
+    if (first < 0x90 || first >= 0xde)
+      return Object.fromEntries(
+        Array.from({ length }, () => [safeKey(this.decode(unpack)), this.decode(unpack)]),
+      )
+    if (first < 0xa0 || first >= 0xdc) return Array.from({ length }, () => this.decode(unpack))
+    this.position += length + (isExtension(first) ? 1 : 0)
+    if (first < 0xc0 || first >= 0xd9)
+      return this.#bytes.toString('utf8', this.position - length, this.position)
+    return unpack(this.#bytes.subarray(start, this.position))
+  }
+
+  #isAtMark(): boolean {
+    const { position } = this
+    return (
+      this.#bytes[position] === 0xef &&
+      this.#bytes[position + 1] === 0xbb &&
+      this.#bytes[position + 2] === 0xbf
+    )
   }
 
   /** The number of bytes, items or entries that follow. */
@@ -83,6 +123,11 @@ class Scan {
     if (!isTimestamp) this.fault ??= 'The body has an extension other than a timestamp'
     this.position += 1
   }
+}
+
+/** Renames the same key as msgpackr (B58). */
+function safeKey(key: unknown): unknown {
+  return key === '__proto__' ? '__proto_' : key
 }
 
 function isExtension(first: number): boolean {

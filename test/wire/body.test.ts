@@ -135,10 +135,6 @@ test('B53: an object may have more than 65,535 keys', (t) => {
   t.deepEqual(roundTrip(value), value)
 })
 
-class Point {
-  readonly x = 1
-}
-
 test('B53: what cannot come back as it was is an error that names its place', (t) => {
   const table: readonly (readonly [unknown, string])[] = [
     [() => 1, 'a function'],
@@ -148,7 +144,6 @@ test('B53: what cannot come back as it was is an error that names its place', (t
     [new Array(1), 'undefined in an array (it would arrive as null) at [0]'],
     [{ m: new Map() }, 'a Map (make an object of it with Object.fromEntries) at m'],
     [new Set([1]), 'a Set (spread it into an array)'],
-    [new Point(), 'an instance of Point (use plain data)'],
     [new Error('x'), 'an instance of Error (use plain data)'],
     [/x/, 'an instance of RegExp (use plain data)'],
     [new URL('http://example.org'), 'an instance of URL (use plain data)'],

@@ -47,7 +47,12 @@ test('B42: a code and a text that are too long arrive cut', (t) => {
     code: 'C'.repeat(100),
     text: 'ü'.repeat(100_000),
   }
-  t.deepEqual(again(reject, 0, 0), { ...reject, code: 'C'.repeat(64), text: 'ü'.repeat(512) })
+  t.deepEqual(again(reject, 0, 0), {
+    ...reject,
+    code: 'C'.repeat(64),
+    details: undefined,
+    text: 'ü'.repeat(512),
+  })
 })
 
 test('what is local stays local: an attempt has no end on the wire', (t) => {

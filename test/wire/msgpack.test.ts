@@ -6,7 +6,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { unpack } from 'msgpackr/unpack'
 import { encodeBody } from '../../src/wire/body.ts'
-import { faultOfMsgpack } from '../../src/wire/msgpack.ts'
+import { scanMsgpack } from '../../src/wire/msgpack.ts'
 import { bytesOf } from './vectors.ts'
 
 const CUT = 'The body ends inside a value'
@@ -55,6 +55,8 @@ for (const [clause, hex, fault] of refused) {
     t.is(faultOfMsgpack(bytesOf(hex)), fault)
   })
 }
+
+const faultOfMsgpack = (bytes: Buffer) => scanMsgpack(bytes).fault
 
 test('B54: what other encoders write is accepted, also in forms that ours does not choose', (t) => {
   const accepted = [

@@ -1,0 +1,67 @@
+/**
+ * How the error of a handler travels to its caller: the message, `code`, `status` or `statusCode`, and `data`.
+ * Other fields stay here, because libraries put queries, requests and passwords into them.
+ */
+
+import type { RemoteError } from '../errors.ts'
+import { decodeBody, encodeBody } from '../wire/body.ts'
+import { truncate } from '../wire/fields.ts'
+import { MAX_CODE_BYTES, MAX_DETAILS_BYTES, MAX_TEXT_BYTES } from '../wire/limits.ts'
+import type { Reject } from '../wire/messages.ts'
+
+type Packed = Pick<Reject, 'code' | 'text' | 'details'>
+
+/** Never throws, although a handler may throw any value. */
+export function packError(thrown: unknown): Packed {
+  try {
+    const { code, status, statusCode, data } = Object(thrown) as Readonly<Record<string, unknown>>
+    const statuses = [status, statusCode].map(scalarOf)
+    const small = {
+      code: typeof code === 'number' ? code : undefined,
+      status: statuses.find((each) => typeof each === 'number') ?? statuses[0] ?? statuses[1],
+    }
+    const packed = { code: String(scalarOf(code) ?? ''), text: truncate(messageOf(thrown), MAX_TEXT_BYTES) }
+    try {
+      return { ...packed, details: packDetails({ ...small, data }) }
+    } catch (error) {
+      const text = `${truncate(packed.text, MAX_TEXT_BYTES / 2)} (its data is left out: ${messageOf(error)})`
+      return { ...packed, text, details: packDetails(small) }
+    }
+  } catch {
+    return { code: '', text: 'It threw a value that cannot be converted to text' }
+  }
+}
+
+/** A node of 0.2 sends no details. */
+export function unpackError({ code, text, details }: Packed): RemoteError {
+  const decoded = details && decodeBody({ type: 'msgpack', bytes: details })
+  const fields = Object(decoded?.ok ? decoded.value : undefined) as Readonly<Record<string, unknown>>
+  const status = scalarOf(fields.status)
+  return {
+    message: text,
+    ...(code !== '' && { code: scalarOf(fields.code) ?? code }),
+    ...(status !== undefined && { status }),
+    ...(fields.data !== undefined && { data: fields.data }),
+  }
+}
+
+/** The message of any thrown value. Validation libraries give a list of messages. */
+export function messageOf(thrown: unknown): string {
+  const { message } = Object(thrown) as { readonly message?: unknown }
+  if (Array.isArray(message)) return message.join('; ')
+  if (message !== undefined && message !== '') return String(message)
+  const text = String(thrown)
+  return text === '[object Object]' ? 'It threw an object without a message' : text
+}
+
+function packDetails(details: object): Uint8Array | undefined {
+  if (Object.values(details).every((value) => value === undefined)) return undefined
+  const { bytes } = encodeBody(details)
+  if (bytes.length <= MAX_DETAILS_BYTES) return bytes
+  throw new RangeError(`It has ${bytes.length} bytes, the limit is ${MAX_DETAILS_BYTES}`)
+}
+
+function scalarOf(value: unknown): string | number | undefined {
+  if (typeof value === 'string') return truncate(value, MAX_CODE_BYTES)
+  return typeof value === 'number' ? value : undefined
+}
