@@ -12,6 +12,7 @@ import type {
   Node as PlainNode,
 } from './node/api.ts'
 import type { RunningClient } from './node/client.ts'
+import { KnownNames } from './node/mistakes.ts'
 import { DEFAULT_READY_MS, type RunningNode } from './node/node.ts'
 import { signalsOf } from './node/operations.ts'
 import { checkOptions, drainOf, NO_OPTIONS } from './node/options.ts'
@@ -88,6 +89,9 @@ export function withClientFeatures(client: RunningClient): Client {
   })
 }
 
+const SUBSCRIBE_OPTIONS = new KnownNames('subscribe()', 'history self onGap signal')
+const PUBLISH_OPTIONS = new KnownNames('publish()', 'headers keep expiry until')
+
 function methodsOf(topics: Pick<Topics, 'subscribe' | 'publish'>) {
   return {
     subscribe: async (
@@ -98,10 +102,13 @@ function methodsOf(topics: Pick<Topics, 'subscribe' | 'publish'>) {
       const [onMessage, options] = typeof second === 'function' ? [second, third] : [undefined, second]
       const action = `subscribe to "${String(filter)}"`
       checkOptions(action, options)
+      SUBSCRIBE_OPTIONS.checkKeys(options)
       signalsOf(action, undefined, options)
       return topics.subscribe(filter, onMessage, options)
     },
-    publish: (topic: string, value: BodyValue, options: PublishOptions = NO_OPTIONS) =>
-      topics.publish(topic, value, options),
+    publish: (topic: string, value: BodyValue, options: PublishOptions = NO_OPTIONS) => {
+      PUBLISH_OPTIONS.checkKeys(options)
+      return topics.publish(topic, value, options)
+    },
   }
 }

@@ -7,8 +7,7 @@ import { withNode } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { UsageError } from './faults.ts'
 import { readBody } from './input.ts'
-import { type Context, DURATION, FLAG, given, invite, name, retries, seed, timeout } from './options.ts'
-import { stringify } from './output.ts'
+import { type Context, DURATION, FLAG, given, invite, name, raw, retries, seed, timeout } from './options.ts'
 
 export const options = {
   name: { ...name, describe: 'The node that does the work. Default: any that handles the verb' },
@@ -17,6 +16,7 @@ export const options = {
   retries,
   wait: { ...DURATION, describe: 'How long to wait while no node handles the verb. Default: 1s' },
   invite,
+  raw,
   idempotent: {
     ...FLAG,
     describe: 'Allow a second run when it is unknown whether the first one happened',
@@ -36,6 +36,6 @@ export async function run(context: Context<typeof options>): Promise<number> {
     return { reply, node: client.node, ms: io.nowMs() - startedAt }
   })
   if (values.json) out.json({ ok: true, node, verb, reply, ms })
-  else if (reply !== undefined) out.data(typeof reply === 'string' ? reply : stringify(reply, 2))
+  else if (reply !== undefined) out.value(reply, { raw: values.raw, indent: 2 })
   return EXIT.done
 }

@@ -2,7 +2,7 @@
  * Finds the node that a command talks to, and connects a client to it. The client is always closed, even when
  * the command fails or is interrupted, because an open socket would keep the process alive.
  *
- * A command knows the mesh from its peers file, its invitation or `--seed`; else it asks the first node of
+ * A command knows the mesh from its peers file, its invitation or `--seed`; else it asks any node of
  * this machine. Any member knows all others, so a node that is not in the file, or not at the seed, is found
  * by asking one that is.
  */
@@ -12,8 +12,9 @@ import type { CallOptions, Client, ConnectOptions, LoadedPeers } from '../index.
 import { UsageError } from './faults.ts'
 import { type Context, callOf, given, type invite, type seed, type timeout } from './options.ts'
 
-/** Where the first node on a machine listens when nobody gives it an address. */
-const FIRST_NODE = '127.0.0.1:3264'
+/** The ports where nodes on one machine look for each other (D4). */
+export const LOCAL_PORTS = Array.from({ length: 16 }, (_, index) => `127.0.0.1:${3264 + index}`)
+const THIS_MACHINE = '127.0.0.1:3264-3279'
 
 /** A node to talk to. Its name may be unknown until it replies. */
 export interface Target {
@@ -44,15 +45,20 @@ export function peersIfAny(context: Context<Record<never, never>>): LoadedPeers 
 
 /** The members in the peers file, and the addresses of others. */
 export function findMesh(context: DialContext) {
-  const { seed: seeds } = context.values
-  const file = seeds === undefined ? peersIfAny(context) : undefined
+  const { seed: seeds, network, peers = context.io.env.PEERS_PATH } = context.values
+  const found = seeds === undefined ? peersIfAny(context) : undefined
+  // The file of another mesh may be in the working directory by chance.
+  const isOther = !peers && found?.path && network !== undefined && network !== (found.network ?? 'zmqnet')
+  const file = isOther ? undefined : found
   return { file, members: file?.peers ?? [], seeds: seeds ?? file?.seeds ?? [] }
 }
 
 /** Whoever answers first. */
 function anyOf({ file, members, seeds }: ReturnType<typeof findMesh>): Target {
   const addresses = [...members.map(({ address }) => address), ...seeds]
-  return targetAt(addresses.length > 0 ? addresses : [FIRST_NODE], file)
+  return addresses.length > 0
+    ? targetAt(addresses, file)
+    : { ...targetAt(LOCAL_PORTS, file), address: THIS_MACHINE }
 }
 
 /** The node at these addresses. */
@@ -76,8 +82,21 @@ export async function findTarget(context: DialContext): Promise<Target> {
     throw new ZmqnetError({ code: 'NOT_SENT', message })
   }
   if (found !== undefined) return targetAt([found.address], mesh.file, name)
+  if (anyone.address === THIS_MACHINE) {
+    // It may belong to another mesh on this machine.
+    const local = { ...anyone, name }
+    const ping = withClient(context, local, (client) => client.ping({ ...callOf(context), retries: 0 }))
+    if (
+      await ping.then(
+        () => true,
+        () => false,
+      )
+    )
+      return local
+  }
   const known = [status, ...status.peers].map((member) => member.name).join(', ')
-  const hint = context.values.seed === undefined ? '; to ask another mesh, use --seed HOST:PORT' : ''
+  const hint =
+    context.values.seed === undefined ? '; to ask another mesh, use --seed HOST:PORT or --network' : ''
   const asked = `network ${status.network} at ${anyone.address}`
   throw new UsageError(`Unknown node "${name}": the members of ${asked} are ${known}${hint}`)
 }
@@ -118,7 +137,10 @@ export async function withClient<R>(
   { name, options }: Target,
   work: (client: Client) => Promise<R>,
 ): Promise<R> {
-  const client = await io.library.connect(name, { ...options, ...given({ invite: values.invite }) })
+  const client = await io.library.connect(name, {
+    ...options,
+    ...given({ invite: values.invite, network: values.network }),
+  })
   try {
     return await work(client)
   } finally {

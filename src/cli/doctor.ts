@@ -8,12 +8,12 @@ import { styleText } from 'node:util'
 import { ZmqnetError } from '../errors.ts'
 import type { LanNode } from '../index.ts'
 import { type Answer, diagnose } from './diagnosis.ts'
-import { findMesh, type Target, targetAt, withClient } from './dial.ts'
+import { findMesh, LOCAL_PORTS, type Target, targetAt, withClient } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { codeAndMessageOf } from './faults.ts'
 import type { Io } from './io.ts'
 import { type Context, callOf, invite, seed, timeout } from './options.ts'
-import { layOut, plural } from './output.ts'
+import { layOut, plural, shown } from './output.ts'
 
 export const options = { seed, timeout, invite } as const
 
@@ -26,8 +26,6 @@ interface Place extends Target {
   readonly source: Source
 }
 
-/** The ports where nodes on one machine look for each other (D4). */
-const LOCAL_PORTS = Array.from({ length: 16 }, (_, index) => `127.0.0.1:${3264 + index}`)
 /** Much more than one packet. */
 const LARGE_BYTES = 32 * 1024
 /** Nodes are asked in rounds: the first nodes name the others. */
@@ -42,7 +40,7 @@ export async function run(context: DoctorContext): Promise<number> {
   const given = placesOf(context)
   const local = LOCAL_PORTS.map(placeOnThisMachine)
   const first = await askAll(context, given.length > 0 ? given : local)
-  const lan = await browsing
+  const lan = shown(context, await browsing).filter(({ network }) => network === (values.network ?? network))
   // Who asks for a mesh does not want to know of others.
   const networks = new Set(first.map(({ status }) => status?.network))
   const others = lan.filter(({ name, network }) => {
@@ -142,7 +140,7 @@ async function examine(context: DoctorContext, given: Place): Promise<PlacedAnsw
     return await withClient(context, place, async (client) => {
       await client.ping(call)
       const sentMs = io.wallNowMs()
-      const status = await client.status(call)
+      const status = shown(context, await client.status(call))
       const rttMs = io.wallNowMs() - sentMs
       const clockMs = status.timeMs - sentMs - rttMs / 2
       const hasLarge = await client.call('zmqnet.echo', Buffer.alloc(LARGE_BYTES), call).then(

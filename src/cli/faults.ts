@@ -4,9 +4,11 @@
  * the library have their own codes; this file adds the ones that only the command line has.
  */
 
+import { printable, printableLines, printableStack } from '../base/text.ts'
 import { ZmqnetError } from '../errors.ts'
 import { EXIT, exitCodeOf, exitCodeOfInterrupt } from './exit-code.ts'
 import type { Io } from './io.ts'
+import { stringify } from './output.ts'
 
 /** The command line is wrong. */
 export class UsageError extends Error {
@@ -65,8 +67,10 @@ export function reportFault(error: unknown, io: Io, command?: string): number {
   const { code, message, exitCode, hint } = judge(error, io, command)
   // The reader of the output has closed the pipe, as `zmqnet ... | head` does. This is not an error.
   if (code === 'ABORTED' && exitCode === EXIT.done) return exitCode
-  if (asksFor('--json', io)) io.stdout.write(`${JSON.stringify({ error: { code, message } })}\n`)
-  else io.stderr.write(`${message}\n${hint === undefined ? '' : `${hint}\n`}`)
+  const remote = error instanceof ZmqnetError ? error.remote : undefined
+  if (asksFor('--json', io))
+    io.stdout.write(`${printable(stringify({ error: { code, message, ...(remote && { remote }) } }))}\n`)
+  else io.stderr.write(`${printableLines(message)}\n${hint === undefined ? '' : `${hint}\n`}`)
   const isDebug = asksFor('--debug', io) || (io.env.ZMQNET_DEBUG ?? '') !== ''
   const shown = error instanceof AppError ? error.cause : isDebug && error
   if (shown instanceof Error) io.stderr.write(`${stackOf(shown)}\n`)
@@ -74,7 +78,7 @@ export function reportFault(error: unknown, io: Io, command?: string): number {
 }
 
 function stackOf(error: Error): string {
-  const own = error.stack ?? error.message
+  const own = printableStack(error)
   return error.cause instanceof Error ? `${own}\ncaused by ${stackOf(error.cause)}` : own
 }
 
@@ -92,7 +96,9 @@ export function codeAndMessageOf(
   io: Io,
 ): { readonly code: string; readonly message: string } {
   if (error instanceof ZmqnetError) {
-    const { code, message, problem } = error
+    const { code, problem } = error
+    // The faults of a file have a line each. Other messages may contain what a peer has sent.
+    const message = code === 'CONFIG' || asksFor('--json', io) ? error.message : printable(error.message)
     return { code, message: problem === 'no handshake' ? `${message}; ${handshakeHint(io)}` : message }
   }
   return { code: 'UNEXPECTED', message: error instanceof Error ? error.message : String(error) }

@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { chmod, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { decodeSettings } from '../base/text.ts'
 import { configFault } from './faults.ts'
 
 /** How long a command waits for others that change the same file. */
@@ -24,7 +25,7 @@ export async function updateFile(path: string, change: (text: string | undefined
     await pause(20)
   }
   try {
-    const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) =>
+    const text = await readFile(path).then(decodeSettings, (error: NodeJS.ErrnoException) =>
       error.code === 'ENOENT' ? undefined : fail('read', path, error),
     )
     await replaceFile(path, change(text))

@@ -2,6 +2,8 @@
  * Reads texts and values, for commands that accept "-" for standard input.
  */
 
+import { readJson } from '../base/json.ts'
+import { printable } from '../base/text.ts'
 import type { BodyValue } from '../index.ts'
 import type { Io } from './io.ts'
 
@@ -10,16 +12,25 @@ export async function readInputText(io: Io): Promise<string> {
   return (await io.readInput()).replace(/\r?\n$/, '')
 }
 
-/**
- * The value of an argument. It is parsed as JSON; any other text is taken as it is, so a text like "{a" is
- * not an error.
- */
+/** The value of an argument. */
 export async function readBody(io: Io, written: string | undefined): Promise<BodyValue> {
   const text = written === '-' ? await readInputText(io) : written
-  if (text === undefined) return undefined
-  try {
-    return JSON.parse(text)
-  } catch {
+  return text === undefined ? undefined : bodyOf(text, (warning) => io.stderr.write(`Warning: ${warning}\n`))
+}
+
+/** An object or a list, also in the quotes that cmd.exe leaves. "[error] disk full" is neither. */
+const LIKE_JSON = /^\s*['‘]?(\{|\[\s*["'{[]|\[.*\]['’]?\s*$)/s
+
+/** JSON is parsed. Any other text is taken as it is, with a warning when it was probably meant as JSON. */
+export function bodyOf(text: string, warn: (warning: string) => void): BodyValue {
+  const json = readJson(text, 'strict')
+  if (!json.ok) {
+    if (LIKE_JSON.test(text))
+      warn(`the body is sent as text, because it is not JSON: ${printable(json.fault)}`)
     return text
   }
+  const [rounded] = json.rounded
+  if (rounded !== undefined)
+    warn(`${rounded} has more than 64 bits and is rounded; put it into double quotes`)
+  return json.value
 }

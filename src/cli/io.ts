@@ -7,7 +7,7 @@ import type { Client, ConnectOptions, LanNode, LoadedPeers, Node, NodeOptions } 
 
 /** An output stream for text. */
 export interface Sink {
-  write(text: string): unknown
+  write(text: string | Uint8Array): unknown
   readonly isTTY?: boolean
 }
 

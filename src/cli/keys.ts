@@ -4,6 +4,7 @@
  */
 
 import { styleText } from 'node:util'
+import { foldName } from '../base/text.ts'
 import { ZmqnetError } from '../errors.ts'
 import { Authority, type Client, type RevokeResult } from '../index.ts'
 import { targetAt, withClient } from './dial.ts'
@@ -68,7 +69,7 @@ export async function makeAuthority({ io, out, values }: Context<typeof authorit
 export async function invite(context: Context<typeof inviteOptions>): Promise<number> {
   const { io, out, values, words } = context
   const { address, client, allow, until, authority: path } = values
-  const name = words[0] ?? ''
+  const name = foldName(words[0] ?? '')
   if (allow !== undefined && !client) throw new UsageError('--allow is for clients: members trust each other')
   if (until !== undefined && until <= io.wallNowMs())
     throw new UsageError('The time of --until is over: the invitation would not be valid')
@@ -98,7 +99,7 @@ export async function invite(context: Context<typeof inviteOptions>): Promise<nu
 /** Revokes invitations, tells the mesh, and checks who is still in. */
 export async function revoke(context: Context<typeof revokeOptions>): Promise<number> {
   const { io, out, values, words } = context
-  const name = words[0] ?? ''
+  const name = foldName(words[0] ?? '')
   const before = values.before ?? io.wallNowMs()
   // First the file: from now on, each new invitation contains the revocation.
   const { authority, statement } = await withAuthority(io, values.authority, (authority) => {

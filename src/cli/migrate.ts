@@ -5,6 +5,7 @@
 
 import { mkdir, readFile, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { decodeSettings, unquoted } from '../base/text.ts'
 import { migrate } from '../compat/migration.ts'
 import { EXIT } from './exit-code.ts'
 import { configFault } from './faults.ts'
@@ -17,9 +18,10 @@ export const options = {
 
 /** Returns 0, or 4 when a rule is not carried over. */
 export async function run({ io, out, values, words }: Context<typeof options>): Promise<number> {
-  const path = words[0] ?? values.peers ?? (io.env.PEERS_PATH || 'peers.json')
+  const path = words[0] ?? values.peers ?? unquoted(io.env.PEERS_PATH || 'peers.json')
   const folder = values.dir ?? join(dirname(path), 'migrated')
-  const { files, revoked, notCarriedOver } = await readFile(path, 'utf8')
+  const { files, revoked, notCarriedOver } = await readFile(path)
+    .then(decodeSettings)
     .then(migrate)
     .catch(({ code, message }: NodeJS.ErrnoException) => {
       const why = code === 'ENOENT' ? 'it does not exist; name the peers file with -p PATH' : message

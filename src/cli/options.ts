@@ -4,6 +4,7 @@
  */
 
 import type { InferredOptionTypes, Options } from 'yargs'
+import { foldName } from '../base/text.ts'
 import { type CallOptions, type LoadedPeers, parseDuration } from '../index.ts'
 import type { Io } from './io.ts'
 import type { Output } from './output.ts'
@@ -29,14 +30,20 @@ export const globalOptions = {
     alias: 'p',
     describe: 'The peers file. Default: the path in PEERS_PATH, else ./peers.json',
   },
+  network: { ...TEXT, coerce: foldName<string>, describe: 'The name of the mesh, where there are several' },
   json: { ...FLAG, describe: 'Print JSON with stable keys, one object per line' },
   debug: { ...FLAG, describe: 'Print the stack of an error, too' },
 } as const
 
-export const name = { ...TEXT, alias: 'n', describe: 'The node to talk to. Default: any' } as const
+export const name = {
+  ...TEXT,
+  alias: 'n',
+  coerce: foldName<string>,
+  describe: 'The node to talk to. Default: any',
+} as const
 export const seed = {
   ...TEXTS,
-  describe: 'The address of any member; may be repeated. Default: as in the peers file, else 127.0.0.1:3264',
+  describe: 'The address of any member; may be repeated. Default: as in the peers file, else this machine',
 } as const
 export const timeout = {
   ...DURATION,
@@ -48,6 +55,10 @@ export const retries = { ...COUNT, alias: 'r', default: '3', describe: 'Attempts
 export const invite = {
   ...TEXT,
   describe: 'The invitation to a secure mesh: the path of its file. Default: ZMQNET_INVITE',
+} as const
+export const raw = {
+  ...FLAG,
+  describe: 'Print values as they are, also control characters and bytes',
 } as const
 
 interface CallContext {

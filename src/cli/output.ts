@@ -4,6 +4,7 @@
  */
 
 import { stripVTControlCharacters } from 'node:util'
+import { printable, printableLines } from '../base/text.ts'
 import type { Io } from './io.ts'
 
 /** A number or a duration, such as "1,204", "2m30s" or "72ms ago". */
@@ -55,12 +56,37 @@ export function stringify(value: unknown, indent?: number): string {
   return JSON.stringify(value, toJson, indent)
 }
 
+/** What nodes say about themselves, with every text escaped for a line of output. JSON keeps the texts. */
+export function shown<T>(
+  { values }: { readonly values: { readonly json?: boolean | undefined } },
+  data: T,
+): T {
+  return values.json ? data : (escaped(data) as T)
+}
+
+function escaped(data: unknown): unknown {
+  if (typeof data === 'string') return printable(data)
+  if (Array.isArray(data)) return data.map(escaped)
+  if (data === null || typeof data !== 'object' || data instanceof Uint8Array) return data
+  return Object.fromEntries(Object.entries(data).map(([key, value]) => [printable(key), escaped(value)]))
+}
+
+/** How a value of the user is written. */
+interface ValueStyle {
+  /** Keeps control characters on a terminal, and writes bytes as they are. */
+  readonly raw?: boolean | undefined
+  readonly indent?: number
+  /** Our own text on the same line. */
+  readonly before?: string
+  readonly after?: string
+}
+
 /** Where a command writes its results. */
 export interface Output {
   /** Writes lines for people, without the keys of addresses. */
   lines(...lines: readonly string[]): void
-  /** Writes a line with data of the user, unchanged. */
-  data(line: string): void
+  /** Writes a value of the user: a text as it is, else JSON. A terminal gets no control characters. */
+  value(value: unknown, style: ValueStyle): void
   /** Writes one JSON object on one line. */
   json(value: unknown): void
 }
@@ -69,7 +95,16 @@ export interface Output {
 export function createOutput({ stdout }: Io): Output {
   return {
     lines: (...lines) => stdout.write(`${lines.join('\n')}\n`.replace(KEY, '')),
-    data: (line) => stdout.write(`${line}\n`),
-    json: (value) => stdout.write(`${stringify(value)}\n`),
+    value(value, { raw, indent, before = '', after = '' }) {
+      if (raw && value instanceof Uint8Array) {
+        // Bytes alone get no newline, so that they can go into a file.
+        for (const part of [before, value, after && `${after}\n`]) stdout.write(part)
+        return
+      }
+      const [text, safe] =
+        typeof value === 'string' ? [value, printable] : [stringify(value, indent), printableLines]
+      stdout.write(`${before}${stdout.isTTY && !raw ? safe(text) : text}${after}\n`)
+    },
+    json: (value) => stdout.write(`${stdout.isTTY ? printable(stringify(value)) : stringify(value)}\n`),
   }
 }

@@ -7,8 +7,9 @@
 import { setMaxListeners } from 'node:events'
 import { createRequire } from 'node:module'
 import { addAbortSignal } from 'node:stream'
-import { text } from 'node:stream/consumers'
+import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { decodeText } from '../base/text.ts'
 import { browse, connect, createNode, loadPeers } from '../index.ts'
 import { exitCodeOfInterrupt } from './exit-code.ts'
 import { isPublic, updateFile } from './files.ts'
@@ -44,7 +45,7 @@ export function createProcessIo(): Io {
     nowMs: () => performance.now(),
     wallNowMs: () => Date.now(),
     sleep: (durationMs) => sleep(durationMs, undefined, { signal: interrupt.signal }).catch(() => {}),
-    readInput: () => text(addAbortSignal(interrupt.signal, process.stdin)),
+    readInput: () => buffer(addAbortSignal(interrupt.signal, process.stdin)).then(decodeText),
     isPublic,
     updateFile,
     library: {

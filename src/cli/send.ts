@@ -10,7 +10,7 @@ import { EXIT } from './exit-code.ts'
 import { UsageError } from './faults.ts'
 import { readInputText } from './input.ts'
 import { type Context, DURATION, FLAG, invite, name, retries, seed, timeout } from './options.ts'
-import { layOut, plural } from './output.ts'
+import { layOut, plural, shown } from './output.ts'
 
 export const options = {
   name,
@@ -45,7 +45,7 @@ export async function run(context: Context<typeof options>): Promise<number> {
     const acked = result.acked.map((one) => ({ peer: one.peer, ms: one.ms }))
     const missing = result.missing.map(({ peer, reason }) => ({ peer, reason }))
     out.json({ ok, node, id, attempts, ms, acked, missing })
-  } else out.lines(...linesOf(result))
+  } else out.lines(...linesOf(shown(context, result)))
   return ok ? EXIT.done : EXIT.partial
 }
 

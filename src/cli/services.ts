@@ -7,7 +7,7 @@ import { styleText } from 'node:util'
 import { withNode } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { type Context, invite, name, seed, timeout } from './options.ts'
-import { layOut } from './output.ts'
+import { layOut, shown } from './output.ts'
 
 export const options = { name, seed, timeout, invite } as const
 
@@ -16,7 +16,7 @@ export async function run(context: Context<typeof options>): Promise<number> {
   const { out, values } = context
   const services = await withNode(context, (client, call) => client.services(call))
   const isWhole = services.every(({ missing }) => missing === undefined)
-  const rows = services.map(({ verb, providers, neededBy, missing }) => {
+  const rows = shown(context, services).map(({ verb, providers, neededBy, missing }) => {
     const offer = missing === undefined ? providers.join(', ') : styleText('red', `missing: ${missing}`)
     return [verb, offer, neededBy.join(', ')]
   })

@@ -12,7 +12,7 @@ import { findAll, findTarget, type Target, withClient } from './dial.ts'
 import { EXIT, exitCodeOfAnswers } from './exit-code.ts'
 import { codeAndMessageOf } from './faults.ts'
 import { type Context, callOf, DURATION, FLAG, invite, name, seed, timeout } from './options.ts'
-import { layOut, plural } from './output.ts'
+import { layOut, plural, shown } from './output.ts'
 
 export const options = {
   name: {
@@ -74,7 +74,7 @@ export async function run(context: StatusContext): Promise<number> {
 
 async function viewOne(context: StatusContext, target: Target): Promise<View> {
   const status = await withClient(context, target, (client) => client.status(callOf(context)))
-  return { exitCode: EXIT.done, lines: linesOfNode(status), json: status }
+  return { exitCode: EXIT.done, lines: linesOfNode(shown(context, status)), json: status }
 }
 
 function linesOfNode(status: NodeStatus): string[] {
@@ -156,7 +156,7 @@ async function viewAll(context: StatusContext, before: Map<string, Before>): Pro
     nodes.map(async (target): Promise<Answer> => {
       const { name = '', address } = target
       return await withClient(context, target, (client) => client.status(callOf(context))).then(
-        (status) => ({ name, address, status }),
+        (status) => shown(context, { name, address, status }),
         (error: unknown) => ({ name, address, error: codeAndMessageOf(error, context.io) }),
       )
     }),

@@ -4,12 +4,13 @@
  */
 
 import { styleText } from 'node:util'
+import { printable } from '../base/text.ts'
 import { formatDuration, type Gap, type PublishOptions } from '../index.ts'
 import { withNode } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { readBody } from './input.ts'
-import { COUNT, type Context, DURATION, given, invite, name, seed, TEXT, timeout } from './options.ts'
-import { plural, stringify } from './output.ts'
+import { COUNT, type Context, DURATION, given, invite, name, raw, seed, TEXT, timeout } from './options.ts'
+import { plural } from './output.ts'
 
 export const subscribeOptions = {
   name,
@@ -18,6 +19,7 @@ export const subscribeOptions = {
   count: { ...COUNT, alias: 'c', describe: 'Stop after this many messages. Default: only at Ctrl-C' },
   timeout,
   invite,
+  raw,
 } as const
 
 export const publishOptions = {
@@ -46,7 +48,7 @@ export async function subscribe(context: Context<typeof subscribeOptions>): Prom
   const [filter = ''] = words
   const onGap = (gap: Gap): void => {
     if (values.json) out.json({ event: 'gap', ...gap })
-    else io.stderr.write(`${describeGap(gap)}\n`)
+    else io.stderr.write(`${printable(describeGap(gap))}\n`)
   }
   return await withNode(context, async (client, call) => {
     // A node that is not there would keep the command waiting forever.
@@ -55,9 +57,9 @@ export async function subscribe(context: Context<typeof subscribeOptions>): Prom
     let left = values.count ?? Number.POSITIVE_INFINITY
     for await (const message of await client.subscribe(filter, { history, onGap, signal: io.interrupt })) {
       const { topic, value, from, ageMs } = message
-      const text = typeof value === 'string' ? value : stringify(value)
+      const after = `  ${styleText('dim', `(${printable(from)}, ${formatDuration(ageMs)} ago)`)}`
       if (values.json) out.json({ event: 'message', ...message })
-      else out.data(`${topic} ${text}  ${styleText('dim', `(${from}, ${formatDuration(ageMs)} ago)`)}`)
+      else out.value(value, { raw: values.raw, before: `${printable(topic)} `, after })
       left -= 1
       if (left <= 0) break
     }
@@ -85,7 +87,7 @@ export async function publish(context: Context<typeof publishOptions>): Promise<
     else {
       const confirmed = until === undefined ? '' : `; ${plural(acked.length, 'node')} confirmed it`
       const late = behind.length === 0 ? '' : `; behind: ${behind.join(', ')}`
-      out.lines(`${client.node} published it as message ${seq} on ${topic}${confirmed}${late}`)
+      out.lines(`${client.node} published it as message ${seq} on ${printable(topic)}${confirmed}${late}`)
     }
     return ok ? EXIT.done : EXIT.partial
   })

@@ -3,8 +3,8 @@
  * only makes the texts; `zmqnet keys migrate` reads and writes the files.
  */
 
+import { readJson } from '../base/json.ts'
 import { type Fields, isFields } from '../discovery/fields.ts'
-import { jsonFault } from '../discovery/json-fault.ts'
 import { parsePeersFile } from '../discovery/peers-file.ts'
 import { Authority } from '../node/authority.ts'
 import { DEFAULT_NETWORK } from '../node/config.ts'
@@ -28,7 +28,7 @@ const KEY_FIELDS: readonly string[] = ['public_key', 'publicKey', 'former_key', 
 
 /** Throws CONFIG when the file is wrong or has no keys. */
 export function migrate(text: string): Migration {
-  const file = parse(text.replace(/^\uFEFF/, ''))
+  const file = parse(text.trimStart())
   const list = file.replicas === undefined ? 'peers' : 'replicas'
   const [allMembers, allClients] = [partiesOf(file, list), partiesOf(file, 'clients')]
   const parties = [...allMembers, ...allClients]
@@ -58,7 +58,7 @@ export function migrate(text: string): Migration {
     files.set(path, `${authority.invite(name, { client: true, allow }).line}\n`)
   }
   files.set('zmqnet.authority', authority.toFile())
-  files.set('peers.json', `${JSON.stringify({ ...settings, [list]: keyed }, null, 2)}\n`)
+  files.set('peers.json', `${JSON.stringify({ ...settings, [list]: keyed }, withIds, 2)}\n`)
   return {
     files,
     revoked: parties.filter(({ isRevoked }) => isRevoked).map(({ name }) => name),
@@ -89,14 +89,15 @@ function lostKey({ name, entry }: Party): readonly string[] {
 }
 
 function parse(text: string): Fields {
-  let json: unknown
-  try {
-    json = JSON.parse(text)
-  } catch (cause) {
-    throw configError(`it is not JSON: ${jsonFault(text) ?? cause}`, cause)
-  }
-  if (isFields(json)) return json
+  const json = readJson(text, 'lenient')
+  if (!json.ok) throw configError(`it is not JSON: ${json.fault}`)
+  if (isFields(json.value)) return json.value
   throw configError('expected an object with a list "replicas" or "peers"')
+}
+
+/** An id of 64 bits keeps its digits as a text. */
+function withIds(_key: string, value: unknown): unknown {
+  return typeof value === 'bigint' ? String(value) : value
 }
 
 function without(fields: Fields, names: readonly string[]): Fields {

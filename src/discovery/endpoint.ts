@@ -58,8 +58,10 @@ export function parseBindAddress(text: unknown): AddressResult {
     return isIpv6(bracketed) ? tcp(bracketed, port) : refuse(text, 'expected an IPv6 address in the brackets')
   }
   if (plain === '' || plain === '*') return tcp('*', port)
-  const fault = hostFault(plain)
-  return fault === undefined ? tcp(plain as string, port) : refuse(text, fault)
+  // With its final dot, a name would not be found in the hosts file.
+  const host = plain?.replace(/([a-z].*)\.$/i, '$1')
+  const fault = hostFault(host)
+  return fault === undefined ? tcp(host as string, port) : refuse(text, fault)
 }
 
 /** Reads an address whose host and port are separate. An IPv6 address may come with or without brackets. */
@@ -120,7 +122,7 @@ function isWildcard(host: string): boolean {
   return host === '*' || host === '0.0.0.0' || /^[0:]+$/.test(host)
 }
 
-function isHostName(host: string): boolean {
+export function isHostName(host: string): boolean {
   return host !== '*' && host.toLowerCase() !== 'localhost' && !isIpv4(host) && !isIpv6(host)
 }
 
@@ -159,4 +161,13 @@ function isIpv6(text: string): boolean {
   if (!plain.every((group) => /^[0-9a-f]{1,4}$/i.test(group))) return false
   const count = plain.length + (isIpv4(last) ? 2 : 0)
   return sides.length === 2 ? count <= 7 : count === 8
+}
+
+/** Several endpoints for people. More than three ports in a row are a range: "127.0.0.1:3264-3279". */
+export function describeEndpoints(endpoints: readonly string[]): string {
+  const addresses = endpoints.map((each) => addressOf(splitKey(each).endpoint))
+  const [, host, port] = /^(.*):(\d+)$/.exec(addresses[0] ?? '') ?? []
+  const isRange =
+    addresses.length > 3 && addresses.every((each, index) => each === `${host}:${Number(port) + index}`)
+  return isRange ? `${addresses[0]}-${Number(port) + addresses.length - 1}` : addresses.join(', ')
 }

@@ -3,9 +3,10 @@
  * all parts of the peers file share. peers-file.ts knows what the parts mean.
  */
 
+import { misspelt } from '../base/spelling.ts'
+import { foldName } from '../base/text.ts'
 import { isName, NAME_RULE } from '../wire/names.ts'
 import { found } from './found.ts'
-import { misspelt } from './spelling.ts'
 
 /** One fault: its path ("replicas[2].port", or "" for the whole file), and what was expected and found. */
 export interface Fault {
@@ -41,7 +42,7 @@ export function reportMisspelt(
 /** Reads the name of a node or a network. Returns undefined when it is absent or wrong. */
 export function readOneName(value: unknown, path: string, report: Report): string | undefined {
   if (value === undefined) return undefined
-  if (typeof value === 'string' && isName(value)) return value
+  if (typeof value === 'string' && isName(foldName(value))) return foldName(value)
   report(path, `expected ${NAME_RULE}, ${found(value)}`)
   return undefined
 }

@@ -10,9 +10,17 @@
  * file reads parsed values only; src/node/config.ts reads the disk.
  */
 
+import { foldName } from '../base/text.ts'
 import { NAME_RULE } from '../wire/names.ts'
 import { readDuration } from './duration.ts'
-import { type AddressResult, dialEndpoint, joinHostAndPort, parseAddress } from './endpoint.ts'
+import {
+  type AddressResult,
+  addressOf,
+  dialEndpoint,
+  isHostName,
+  joinHostAndPort,
+  parseAddress,
+} from './endpoint.ts'
 import {
   claim,
   type Fault,
@@ -52,7 +60,7 @@ export interface PeersFile {
 }
 
 export type PeersFileResult =
-  | { readonly ok: true; readonly config: PeersFile }
+  | { readonly ok: true; readonly config: PeersFile; readonly warnings?: readonly Fault[] }
   | { readonly ok: false; readonly faults: readonly Fault[] }
 
 /**
@@ -128,7 +136,8 @@ function read(
   const network = readNetwork(json, report)
   const { tickMs, logLevel } = readSettings(json, report)
   const seeds = readSeeds(json.seeds, 'seeds', report)
-  const peers = readPeers(json, { names: new Map(), addresses: new Map() }, report)
+  const warnings: Fault[] = []
+  const peers = readPeers(json, { names: new Map(), addresses: new Map(), warnings }, report)
   if (faults.length > 0) return { ok: false, faults }
   const config = {
     peers,
@@ -137,7 +146,7 @@ function read(
     ...(tickMs === undefined ? {} : { tickMs }),
     ...(logLevel === undefined ? {} : { logLevel }),
   }
-  return { ok: true, config }
+  return { ok: true, config, ...(warnings.length > 0 && { warnings }) }
 }
 
 /** Reads addresses that may lead to any member. Returns their endpoints. */
@@ -178,7 +187,8 @@ function isTick(value: unknown): value is number {
 
 function readLogLevel(value: unknown, path: string, report: Report): number | undefined {
   if (value === undefined) return undefined
-  const level = typeof value === 'string' ? LOG_LEVELS.indexOf(value as (typeof LOG_LEVELS)[number]) : value
+  const named = (LOG_LEVELS as readonly unknown[]).indexOf(foldName(value))
+  const level = named < 0 ? numberIn(value) : named
   if (typeof level === 'number' && LOG_LEVELS[level] !== undefined) return level
   report(path, `expected 0 to 3, or one of ${LOG_LEVELS.join(', ')}, ${found(value)}`)
   return undefined
@@ -215,6 +225,8 @@ function readPeers(fields: Fields, owners: Places, report: Report): readonly Pee
 interface Places {
   readonly names: Map<string, string>
   readonly addresses: Map<string, string>
+  /** Entries that contradict themselves. */
+  readonly warnings: Fault[]
 }
 
 /** Earlier versions had keys here. Without them, the mesh would silently become plain. */
@@ -230,13 +242,30 @@ function readPeer(fields: Fields, path: string, owners: Places, report: Report):
   const name = readOneName(fields.name, `${path}.name`, report)
   if (fields.name === undefined) report(`${path}.name`, `expected ${NAME_RULE}, found nothing`)
   if (name !== undefined) claim(owners.names, name, path, `${path}.name`, report)
-  const host = readText(fields, 'host', path, report)
+  const host = readText(fields, 'host', path, report)?.replace(/\.$/, '')
   const pid = readPid(fields.pid, path, report)
   const dial = readDial(fields, path, report)
   if (dial !== undefined) claim(owners.addresses, dial.endpoint, path, dial.path, report)
   if (name === undefined || dial === undefined) return []
+  for (const field of contradicting(fields, dial.endpoint)) {
+    const message = `${fields[field]} is ignored, because the address is ${addressOf(dial.endpoint)}`
+    owners.warnings.push({ path: `${path}.${field}`, message: `${message}; correct one of them` })
+  }
   const entry = { name, address: dial.endpoint }
   return [{ ...entry, ...(host === undefined ? {} : { host }), ...(pid === undefined ? {} : { pid }) }]
+}
+
+/** The fields that name another place than the endpoint. A host name may stand for any IP address. */
+function contradicting(fields: Fields, endpoint: string): readonly string[] {
+  const used = parseAddress(endpoint)
+  if (!used.ok || used.address.kind !== 'tcp') return []
+  const { host, port } = used.address
+  const hosts = ['ipaddr', 'ip_address'].filter((field) => {
+    if (!fields[field] || isHostName(host)) return false
+    const other = joinHostAndPort(String(fields[field]).trim(), port)
+    return !other.ok || !endpoint.endsWith(dialEndpoint(other.address))
+  })
+  return Number(fields.port ?? port) === port ? hosts : [...hosts, 'port']
 }
 
 /**
@@ -294,24 +323,31 @@ function finish(
 function readText(fields: Fields, name: string, path: string, report: Report): string | undefined {
   const value = fields[name]
   if (value === undefined || value === '') return undefined
-  if (typeof value === 'string') return value
+  if (typeof value === 'string') return value.trim()
   report(`${path}.${name}`, `expected a text, ${found(value)}`)
   return undefined
 }
 
 function readPort(fields: Fields, path: string, report: Report): number | undefined {
-  const { port } = fields
+  const port = numberIn(fields.port)
   if (port === undefined) return undefined
   if (typeof port === 'number' && Number.isInteger(port) && port >= 1 && port <= 65535) return port
-  report(`${path}.port`, `expected a port from 1 to 65535, ${found(port)}`)
+  report(`${path}.port`, `expected a port from 1 to 65535, ${found(fields.port)}`)
   return undefined
 }
 
 function readPid(value: unknown, path: string, report: Report): number | string | undefined {
-  if (value === undefined || typeof value === 'string') return value
+  if (value === undefined || value === null) return undefined
+  if (typeof value === 'string') return value
   if (typeof value === 'number' && Number.isSafeInteger(value)) return value
+  if (typeof value === 'bigint') return String(value)
   report(`${path}.pid`, `expected a whole number or a text, ${found(value)}`)
   return undefined
+}
+
+/** Templates and converters put numbers into quotes. */
+function numberIn(value: unknown): unknown {
+  return typeof value === 'string' && /^\s*\d+\s*$/.test(value) ? Number(value) : value
 }
 
 function isTextOrAbsent(value: unknown): boolean {

@@ -595,6 +595,8 @@ export interface ConnectOptions {
    * tried in turn, and a host name stands for all its addresses.
    */
   readonly seeds?: readonly string[]
+  /** Only a node of this network is accepted. Default: as in the peers list; with `seeds`, any. */
+  readonly network?: string
   /** Milliseconds to wait for the connection. Default 0: `connect` does not wait, but calls do. */
   readonly timeout?: number
   readonly log?: boolean | Logger

@@ -3,6 +3,7 @@
  * in one file, which does not belong on the nodes: whoever has it can invite anybody.
  */
 
+import { foldName } from '../base/text.ts'
 import { addressOf, dialEndpoint, parseAddress } from '../discovery/endpoint.ts'
 import { type Certificate, covers, type Sign, state } from '../security/certificate.ts'
 import { writeInvitation } from '../security/invitation.ts'
@@ -78,7 +79,8 @@ export class Authority {
   }
 
   /** A new authority. Throws a ZmqnetError of code CONFIG when the name of the network is not valid. */
-  static create(network: string): Authority {
+  static create(name: string): Authority {
+    const network = foldName(name)
     if (!isName(network)) throw configError(`"${network}" cannot name a network: a name has ${NAME_RULE}`)
     return new Authority({ network, secret: newSecret(), seeds: [], revocations: [] }, REAL)
   }
@@ -106,11 +108,11 @@ export class Authority {
   }
 
   /**
-   * Invites a node or client. `name` may end in `*`: then several nodes can share the invitation, and each
+   * Invites a node or client. Its name may end in `*`: then several nodes can share the invitation, and each
    * needs a name that begins so. Returns the line, and when it was issued.
    */
-  invite(name: string, options: Invitee = {}): { readonly line: string; readonly issued: number } {
-    checkPattern(name)
+  invite(invited: string, options: Invitee = {}): { readonly line: string; readonly issued: number } {
+    const name = patternOf(invited)
     const { client = false, until } = options
     const allow = client ? (options.allow ?? DEFAULT_CLIENT_ALLOW) : undefined
     const secret = this.#source.secret(name)
@@ -144,11 +146,11 @@ export class Authority {
   }
 
   /**
-   * Makes the invitations for `name` void that were issued up to `before`, in milliseconds since 1970.
+   * Makes the invitations for a name void that were issued up to `before`, in milliseconds since 1970.
    * Returns the statement for the members.
    */
-  revoke(name: string, before: number = this.#source.now()): Uint8Array {
-    checkPattern(name)
+  revoke(revoked: string, before: number = this.#source.now()): Uint8Array {
+    const name = patternOf(revoked)
     const content = { network: this.network, name, before }
     const statement = state('zmqnet revocation 1', content, this.#signing.sign)
     this.#revocations.learn(statement)
@@ -176,7 +178,8 @@ function read(text: string): string {
   throw configError(`The address of the node: ${result.message}`)
 }
 
-function checkPattern(name: string): void {
-  if (name === '*' || isName(name.replace(/\*$/, ''))) return
+function patternOf(given: string): string {
+  const name = foldName(given)
+  if (name === '*' || isName(name.replace(/\*$/, ''))) return name
   throw configError(`"${name}" cannot be invited: a name has ${NAME_RULE}, and may end in "*"`)
 }

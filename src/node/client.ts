@@ -5,8 +5,7 @@
 
 import { Task } from '../base/deadlines.ts'
 import { type Incarnation, newIncarnation } from '../base/ids.ts'
-import { splitKey } from '../base/keys.ts'
-import { addressOf } from '../discovery/endpoint.ts'
+import { addressOf, describeEndpoints } from '../discovery/endpoint.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { Listed } from '../membership/membership.ts'
 import type { Link } from '../peers/links.ts'
@@ -100,7 +99,7 @@ class MeshClient implements RunningClient {
     const { target, network, tickMs, log, maxBodyBytes, maxPeerBytes, pace } = settings
     this.#world = world
     this.#peer = target.name
-    this.#address = target.addresses.map((each) => addressOf(splitKey(each).endpoint)).join(', ')
+    this.#address = describeEndpoints(target.addresses)
     // With 64 random bits, two clients never get the same name.
     const bits = [world.random.below(2 ** 32), world.random.below(2 ** 32)]
     const ending = bits.map((part) => part.toString(16).padStart(8, '0')).join('')

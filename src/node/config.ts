@@ -7,14 +7,22 @@
  * files.
  */
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import { splitKey } from '../base/keys.ts'
-import { addressOf, bindEndpoint, isLocal, parseAddress, parseBindAddress } from '../discovery/endpoint.ts'
+import { readJson } from '../base/json.ts'
+import { misspelt } from '../base/spelling.ts'
+import { decodeSettings, foldName, unquoted } from '../base/text.ts'
+import {
+  addressOf,
+  bindEndpoint,
+  describeEndpoints,
+  isLocal,
+  parseAddress,
+  parseBindAddress,
+} from '../discovery/endpoint.ts'
 import { isFields, type Report, readList, readOneName } from '../discovery/fields.ts'
 import { found } from '../discovery/found.ts'
-import { jsonFault } from '../discovery/json-fault.ts'
 import {
   type Fault,
   type PeersFileResult,
@@ -23,7 +31,6 @@ import {
   readSeeds,
   readTickMs,
 } from '../discovery/peers-file.ts'
-import { misspelt } from '../discovery/spelling.ts'
 import { DEFAULT_FORGET_MS, type Listed } from '../membership/membership.ts'
 import { DEFAULT_PEER_BYTES, HIGHEST_PEER_BYTES, LOWEST_PEER_BYTES } from '../rpc/caller.ts'
 import { covers } from '../security/certificate.ts'
@@ -33,6 +40,7 @@ import type { ConnectOptions, LoadedPeer, LoadedPeers, NodeOptions, PeersConfig 
 import type { ClientSettings } from './client.ts'
 import { capital, configError, describeFaults, MAX_FAULTS_SHOWN } from './config-error.ts'
 import { readInvite, seedsOfInvite } from './invite.ts'
+import { KnownNames, warnOnce } from './mistakes.ts'
 import type { NodeSettings } from './world.ts'
 
 /** The environment variables that are used: PEERS_PATH and ZMQNET_INVITE. */
@@ -50,11 +58,12 @@ const LAST_PORT = FIRST_PORT + 1023
 const LOCAL_SEEDS = Array.from({ length: 16 }, (_, index) => `tcp://127.0.0.1:${FIRST_PORT + index}`)
 
 /** The names of all options. */
-const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite'
-const CLIENT_OPTIONS = `${SHARED_OPTIONS} timeout`
-const NODE_OPTIONS =
-  `${SHARED_OPTIONS} name network discover advertise ` +
-  'labels needs forget bind tick statusEvery insecure watch'
+const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network'
+const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout`)
+const NODE_OPTIONS = new KnownNames(
+  'createNode()',
+  `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch`,
+)
 const NODE_EXAMPLE = 'options such as { name: "alpha", network: "home" }'
 const CLIENT_EXAMPLE = 'the name of a node in the peers file, or options such as { seeds: ["10.0.0.7:7001"] }'
 
@@ -77,7 +86,8 @@ export function loadPeers(source?: string | PeersConfig, env: Environment = proc
     return withPath(accept('the peers option', parsePeersObject(source)), source.path)
   if (source === undefined && (env.PEERS_PATH ?? '') === '' && env.ZMQNET_INVITE !== undefined)
     return { peers: [], seeds: seedsOfInvite(env.ZMQNET_INVITE) }
-  const { path, origin } = whichFile(source, env)
+  const { path: written, origin } = whichFile(source, env)
+  const path = existsSync(written) ? written : unquoted(written)
   const title = `the peers file ${JSON.stringify(path)}${origin}`
   return withPath(accept(title, parsePeersFile(parseJson(readText(path, origin, title), title))), path)
 }
@@ -103,7 +113,7 @@ export function resolveNodeSettings(
   const report = (path: string, message: string) => faults.push({ path, message })
   const security = readInvite('node', { ...options, network: options.network ?? config.network }, env)
   const invited = security?.certificate.name
-  const wanted = options.name ?? (invited === '*' ? undefined : invited)
+  const wanted = foldName(options.name) ?? (invited === '*' ? undefined : invited)
   const { name, pattern } = chooseName(wanted, config, hostName, report)
   if (invited !== undefined && !covers(invited, name))
     report('name', `the invitation is for "${invited}", not for "${name}"`)
@@ -218,17 +228,18 @@ export function resolveClientSettings(
   const report: Report = (path, message) => faults.push({ path, message })
   const seeds = readSeeds(given, 'seeds', report)
   if (given?.length === 0) report('seeds', 'expected at least one address, found none')
+  const network = readOneName(options.network, 'network', report)
   const limits = readShared(options, report)
   const { timeout: timeoutMs = 0 } = options
   if (!(timeoutMs >= 0)) report('timeout', `expected milliseconds, ${found(timeoutMs)}`)
   if (faults.length > 0) throw configError(describeFaults('the client options', faults))
   // With a seed, the peers list may be that of another mesh, which is in the working directory by chance.
-  const known = options.seeds === undefined ? config.network : undefined
+  const known = network ?? (options.seeds === undefined ? config.network : undefined)
   const security = readInvite('client', { invite, network: known }, env)
   // A client that has the address of a node does not need the name of the network.
   const unnamed = options.seeds === undefined ? DEFAULT_NETWORK : ''
   return {
-    target: seeds === undefined ? findPeer(config, name) : targetAt(seeds, name),
+    target: seeds === undefined ? findPeer(config, foldName(name)) : targetAt(seeds, foldName(name)),
     network: security?.certificate.network ?? known ?? unnamed,
     tickMs: config.tickMs ?? DEFAULT_TICK_MS,
     ...limits,
@@ -239,23 +250,15 @@ export function resolveClientSettings(
   }
 }
 
-/** Refuses options that do not exist. This comes first, because a misspelt one causes other faults. */
-function checkOptions(title: string, options: unknown, names: string, example: string): void {
+/** Warns of options that do not exist. This comes first, because a misspelt one causes other faults. */
+function checkOptions(title: string, options: unknown, names: KnownNames, example: string): void {
   if (!isFields(options)) throw configError(`Fault in ${title}: expected ${example}, ${found(options)}`)
-  const known = names.split(' ')
-  const unknown = Object.keys(options).filter((name) => !known.includes(name))
-  if (unknown.length === 0) return
-  const faults = unknown.map((path) => {
-    const meant = misspelt(path, known)
-    const hint = meant === undefined ? `the options are ${known.join(', ')}` : `did you mean "${meant}"?`
-    return { path, message: `unknown option; ${hint}` }
-  })
-  throw configError(describeFaults(title, faults))
+  names.checkKeys(options)
 }
 
 /** Without a name, errors show the addresses. */
 function targetAt(addresses: readonly string[], name: string | undefined): Listed {
-  return { name: name ?? addresses.map((each) => addressOf(splitKey(each).endpoint)).join(', '), addresses }
+  return { name: name ?? describeEndpoints(addresses), addresses }
 }
 
 /** Reports why a node cannot search the local network. */
@@ -353,7 +356,7 @@ function whichFile(source: string | undefined, env: Environment): { path: string
 
 function readText(path: string, origin: string, title: string): string {
   try {
-    return readFileSync(path, 'utf8')
+    return decodeSettings(readFileSync(path))
   } catch (cause) {
     const code = (cause as NodeJS.ErrnoException).code ?? String(cause)
     const wanted =
@@ -370,14 +373,10 @@ function readText(path: string, origin: string, title: string): string {
 }
 
 function parseJson(text: string, title: string): unknown {
-  // Some editors write a byte order mark first, which is not JSON.
-  const clean = text.startsWith('\uFEFF') ? text.slice(1) : text
-  if (clean.trim() === '') throw configError(`${capital(title)} is empty`)
-  try {
-    return JSON.parse(clean)
-  } catch (cause) {
-    throw configError(`${capital(title)} is not JSON: ${jsonFault(clean) ?? cause}`, cause)
-  }
+  if (text.trim() === '') throw configError(`${capital(title)} is empty`)
+  const json = readJson(text, 'lenient')
+  if (json.ok) return json.value
+  throw configError(`${capital(title)} is not JSON: ${json.fault}`)
 }
 
 function withPath(config: LoadedPeers, path: unknown): LoadedPeers {
@@ -386,5 +385,6 @@ function withPath(config: LoadedPeers, path: unknown): LoadedPeers {
 
 function accept(title: string, result: PeersFileResult): LoadedPeers {
   if (!result.ok) throw configError(describeFaults(title, result.faults))
+  for (const { path, message } of result.warnings ?? []) warnOnce(`In ${title}, ${path}: ${message}`)
   return result.config
 }

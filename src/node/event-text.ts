@@ -3,8 +3,11 @@
  * both show it.
  */
 
+import { printable, printableStack } from '../base/text.ts'
 import { formatDuration } from '../discovery/duration.ts'
 import type { EventOf, Logger, NodeEvent } from './api.ts'
+import { KnownNames } from './mistakes.ts'
+import { messageOf } from './remote-error.ts'
 
 /**
  * The last part is set when others can cause such events at any rate. Then warnings with the same cause are
@@ -60,12 +63,15 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
     return ['warn', `${connection}: refused${who}: ${text}`, `${party}`]
   },
   'peers:applied': () => ['info', 'the peers file was read again, and is now in effect'],
-  'peers:invalid': ({ text }) => ['error', `the peers file changed, but cannot be used: ${text}`],
-  'handler:failed': ({ verb, from, messageKind, error }) => [
+  'peers:invalid': ({ text }) => [
+    'error',
+    `the peers file changed, but cannot be used: ${text.replaceAll('\n ', '')}`,
+  ],
+  'handler:failed': ({ verb, from, messageKind }) => [
     'warn',
     messageKind === 'task'
-      ? `the task "${verb}" failed: ${traceOf(error)}`
-      : `the handler of "${verb}" failed on a ${messageKind} from ${from}: ${traceOf(error)}`,
+      ? `the task "${verb}" failed`
+      : `the handler of "${verb}" failed on a ${messageKind} from ${from}`,
   ],
   'topic:gap': ({ topic, filter, from, reason }) => [
     'warn',
@@ -77,9 +83,13 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
   'events:lost': ({ count }) => ['warn', `${count} events are not shown`],
 }
 
+export const EVENT_NAMES = new KnownNames('on()', Object.keys(LINES).join(' '), { noun: 'event' })
+
+/** The text is one printable line. Only the stack of an error adds more. */
 export function lineOf(event: NodeEvent): Line {
   // TypeScript does not see that the function fits the event.
-  return (LINES[event.kind] as (event: NodeEvent) => Line)(event)
+  const [level, text, ...cause] = (LINES[event.kind] as (event: NodeEvent) => Line)(event)
+  return [level, printable(text) + ('error' in event ? `: ${traceOf(event.error)}` : ''), ...cause]
 }
 
 /** The longest stack in the log. It is limited because the message of an error may contain a whole body. */
@@ -94,7 +104,7 @@ export function traceOf(error: unknown): string {
   try {
     let cause = error
     do {
-      traces.push(String(cause instanceof Error ? (cause.stack ?? cause) : cause))
+      traces.push(cause instanceof Error ? printableStack(cause) : printable(messageOf(cause)))
       cause = cause instanceof Error ? cause.cause : undefined
     } while (cause !== undefined && traces.length <= MAX_CAUSES)
   } catch {

@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { decodeSettings, foldName, unquoted } from '../base/text.ts'
 import { addressOf } from '../discovery/endpoint.ts'
 import { type Certificate, type Issuer, readStatement, type Statement } from '../security/certificate.ts'
 import { Credentials } from '../security/credentials.ts'
@@ -109,7 +110,7 @@ export function readInvite(
     throw configError(`${origin} makes this mesh secure, but "insecure" is set: remove one of them`)
   const { invitation, path } = read(given, origin)
   const security = new Security(invitation, path === undefined ? store : fileStore(path))
-  const why = mismatchOf(security.certificate, role, network)
+  const why = mismatchOf(security.certificate, role, foldName(network))
   if (why !== undefined) throw configError(`The invitation in ${path ?? origin} is for ${why}`)
   return security
 }
@@ -122,7 +123,7 @@ export function seedsOfInvite(invite: string): readonly string[] {
 function read(given: unknown, origin: string): { readonly invitation: Invitation; readonly path?: string } {
   if (typeof given !== 'string') throw configError(`${origin} is not a text`)
   if (given.trim() === '') throw configError(`${origin} is empty: give a path or the line of an invitation`)
-  const path = isInvitation(given) ? undefined : given
+  const path = isInvitation(given) ? undefined : existsSync(given) ? given : unquoted(given)
   const result = readInvitation(path === undefined ? given : textOf(path, origin), verifySignature)
   if (!result.ok) throw configError(`The invitation in ${path ?? origin} ${result.message}`)
   return { invitation: result.invitation, ...(path !== undefined && { path }) }
@@ -138,7 +139,7 @@ function mismatchOf(certificate: Certificate, role: Role, network: string | unde
 
 function textOf(path: string, origin: string): string {
   try {
-    return readFileSync(path, 'utf8')
+    return decodeSettings(readFileSync(path))
   } catch (cause) {
     // A damaged line must not appear in a message.
     if (/[\w-]{64}/.test(path)) throw configError(`${origin} is neither an invitation nor the path of a file`)
@@ -153,7 +154,7 @@ function fileStore(invitePath: string): RevocationStore {
   const path = `${invitePath}.revoked`
   return {
     load() {
-      const text = existsSync(path) ? readFileSync(path, 'utf8') : ''
+      const text = existsSync(path) ? decodeSettings(readFileSync(path)) : ''
       return text.split('\n').map((line) => Buffer.from(line, 'base64url'))
     },
     save(statements) {

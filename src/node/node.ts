@@ -7,9 +7,10 @@ import { Task } from '../base/deadlines.ts'
 import { type Incarnation, newIncarnation } from '../base/ids.ts'
 import { splitKey } from '../base/keys.ts'
 import type { Random } from '../base/random.ts'
+import { misspelt } from '../base/spelling.ts'
+import { foldName } from '../base/text.ts'
 import { formatDuration } from '../discovery/duration.ts'
 import { addressOf, parseAddress } from '../discovery/endpoint.ts'
-import { misspelt } from '../discovery/spelling.ts'
 import { ZmqnetError } from '../errors.ts'
 import { type Card, encodeCard } from '../membership/card.ts'
 import { DEFAULT_FORGET_MS, type Listed } from '../membership/membership.ts'
@@ -598,7 +599,8 @@ class MeshNode implements RunningNode {
     }
   }
 
-  async forget(name: string): Promise<void> {
+  async forget(given: string): Promise<void> {
+    const name = foldName(given)
     const own = this.#forgetHere(name)
     if (typeof own === 'string') throw invalid(`Cannot forget a member: ${own}`)
     const { acked, missing } = await this.broadcast(FORGET_VERB, name)

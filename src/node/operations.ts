@@ -3,6 +3,7 @@
  * to the core, and settles the promise with the outcome.
  */
 
+import { foldName } from '../base/text.ts'
 import type { Broadcast } from '../broadcast/broadcast.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -26,6 +27,8 @@ import type { Driver } from './driver.ts'
 import { errorOf } from './failures.ts'
 import {
   BROADCAST_EFFORT,
+  BROADCAST_OPTIONS,
+  CALL_OPTIONS,
   checkOptions,
   checkVerb,
   DEFAULT_SEND_TIMEOUT_MS,
@@ -33,6 +36,7 @@ import {
   type Named,
   NO_OPTIONS,
   REQUEST_EFFORT,
+  SEND_OPTIONS,
   timesOf,
 } from './options.ts'
 
@@ -114,6 +118,7 @@ export class Operations {
         this.call(peer, verb, body, { ...given, headers, isInner: true }),
       )
     }
+    CALL_OPTIONS.checkKeys(given)
     const options = this.#identified(given)
     if (peer === undefined && this.callAnyone !== undefined) {
       if (this.#refusal !== undefined) return Promise.reject(this.#refusal(`call "${verb}"`))
@@ -147,6 +152,7 @@ export class Operations {
         this.send(peer, verb, value, { ...options, headers, isInner: true }),
       )
     }
+    SEND_OPTIONS.checkKeys(options)
     return this.#start(new Ticket('send', verb, peer), value, options)
   }
 
@@ -158,7 +164,8 @@ export class Operations {
       if (this.#refusal !== undefined) throw this.#refusal(`${ticket}`)
       if (typeof peer !== 'string')
         throw invalid(`Cannot ${ticket}: name the peer with the option "to", such as { to: "bravo" }`)
-      const { operations } = (peer === this.#self && core.loopback) || this.#peer(ticket, peer)
+      const { operations } =
+        core.peers.get(peer) || (foldName(peer) === this.#self && core.loopback) || this.#peer(ticket, peer)
       ticket.fill(now, value, options, Math.min(core.self.maxBodyBytes, operations.maxBodyBytes))
       ticket.explain = this.#explain
       const signals = signalsOf(ticket, peer, options)
@@ -191,6 +198,7 @@ export class Operations {
         this.broadcast(verb, value, { ...options, headers, isInner: true }),
       )
     }
+    BROADCAST_OPTIONS.checkKeys(options)
     return new Promise((resolve) => {
       const { now, core } = this.#driver
       const ticket = new Ticket('broadcast', verb, undefined)
@@ -209,7 +217,12 @@ export class Operations {
         if (aborted === undefined) resolve(resultOf(result, at - now))
         else resolve(rejection(() => abortedError(ticket, undefined, aborted)))
       }
-      const { broadcast, requests } = startBroadcast(now, core, { request: ticket, to, until, onOver })
+      const { broadcast, requests } = startBroadcast(now, core, {
+        request: ticket,
+        to: to?.map(foldName),
+        until,
+        onOver,
+      })
       if (signals.length > 0 && !broadcast.isOver) this.#cancelOn(signals, ticket, requests)
       this.#driver.afterCommand()
     })
@@ -223,7 +236,7 @@ export class Operations {
 
   #peer(action: Named, name: string): Peer {
     const { peers } = this.#driver.core
-    const peer = peers.get(name)
+    const peer = peers.get(foldName(name))
     if (peer !== undefined) return peer
     const names = [...peers.keys()].slice(0, 20).join(', ')
     let why = `there is no such peer; the peers are ${names}`

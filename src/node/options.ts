@@ -6,10 +6,25 @@
 import { ZmqnetError } from '../errors.ts'
 import { MAX_VERB_BYTES } from '../wire/limits.ts'
 import type { CloseOptions } from './api.ts'
+import { KnownNames } from './mistakes.ts'
 
 /** A longer duration is probably a mistake. The limit is one week. */
 const MAX_MS = 7 * 24 * 3600 * 1000
 const MAX_COUNT = 1000
+
+const INNER = { inner: 'handlerSignal isInner' }
+export const CALL_OPTIONS = new KnownNames(
+  'call()',
+  'to headers timeout retries deadline signal idempotent id wait whenDown onProgress',
+  INNER,
+)
+export const SEND_OPTIONS = new KnownNames('send()', 'to headers timeout whenDown signal onProgress', INNER)
+export const BROADCAST_OPTIONS = new KnownNames(
+  'broadcast()',
+  'to headers timeout retries until deadline signal',
+  INNER,
+)
+const CLOSE_OPTIONS = new KnownNames('close()', 'drain')
 
 /** A duration in whole milliseconds, at least 1. Throws INVALID_ARGUMENT. */
 export function milliseconds(name: string, value: number): number {
@@ -27,7 +42,9 @@ export function count(name: string, value: number): number {
 const DEFAULT_DRAIN_MS = 1000
 
 /** The milliseconds of `drain`. Throws INVALID_ARGUMENT. */
-export function drainOf({ drain = DEFAULT_DRAIN_MS }: CloseOptions): number {
+export function drainOf(options: CloseOptions): number {
+  CLOSE_OPTIONS.checkKeys(options)
+  const { drain = DEFAULT_DRAIN_MS } = options
   return drain === 0 ? 0 : milliseconds('drain', drain)
 }
 
@@ -92,14 +109,6 @@ export function checkOptions(action: Named, options: object): void {
   }
   if (signal === undefined || signal instanceof AbortSignal) return
   throw invalid(`Cannot ${action}: "signal" is an AbortSignal, not ${typeof signal}`)
-}
-
-/** Like `checkOptions`, and refuses options that do not exist. This is too slow for calls. */
-export function checkAllOptions(action: string, options: object, known: readonly string[]): void {
-  checkOptions(action, options)
-  const unknown = Object.keys(options).find((name) => !known.includes(name))
-  if (unknown !== undefined)
-    throw invalid(`Cannot ${action}: there is no option "${unknown}", only ${known.join(' and ')}`)
 }
 
 /** The error for wrong arguments. */

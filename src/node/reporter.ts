@@ -3,9 +3,10 @@
  */
 
 import type { ConnectionId } from '../base/ids.ts'
+import { printable } from '../base/text.ts'
 import type { EventOf, EventView, ListenedKind, Logger, NodeEvent, RefusedView } from './api.ts'
 import type { CoreEvent } from './core.ts'
-import { lineOf, traceOf } from './event-text.ts'
+import { EVENT_NAMES, lineOf, traceOf } from './event-text.ts'
 import { invalid } from './options.ts'
 
 /** Refused parties that the status shows. */
@@ -45,21 +46,21 @@ export class Reporter {
   }
 
   debug(text: string): void {
-    this.#settings.log?.debug(text)
+    this.#settings.log?.debug(printable(text))
   }
 
   info(text: string): void {
-    this.#settings.log?.info(text)
+    this.#settings.log?.info(printable(text))
   }
 
   /** Logs a warning that may be frequent. */
   warn(text: string, cause?: string): void {
-    this.#warnings.warn(this.#settings.now(), text, cause)
+    this.#warnings.warn(this.#settings.now(), printable(text), cause)
   }
 
   /** Code of the user threw an error, and only this report exists. */
   failed(what: string, error: unknown): void {
-    this.#failures.warn(this.#settings.now(), `${what}: ${traceOf(error)}`)
+    this.#failures.warn(this.#settings.now(), `${printable(what)}: ${traceOf(error)}`)
   }
 
   /** Emits an event and logs it. */
@@ -288,6 +289,7 @@ export class EventStream {
   on<K extends ListenedKind>(kind: K, call: (event: EventOf<K>) => void): () => void {
     if (typeof call !== 'function')
       throw invalid(`Cannot listen to "${kind}": the listener is not a function`)
+    EVENT_NAMES.check(String(kind))
     const listener = { kind, call }
     if (!this.#isEnded) this.#listeners.add(listener)
     return () => {

@@ -4,6 +4,7 @@
  */
 
 import type { PublicKey } from '../base/keys.ts'
+import { unquoted } from '../base/text.ts'
 import { readStatement, type Sign, type Statement, state, type Verify } from './certificate.ts'
 
 /** Whoever has an invitation has the identity in it: `gate` and `secret` must not appear anywhere. */
@@ -29,7 +30,7 @@ const LABEL = 'zmqnet invitation 1'
 
 /** Whether a text is an invitation, perhaps a damaged one, and not the path of a file. */
 export function isInvitation(text: string): boolean {
-  return text.trimStart().startsWith('zmqnet-invite-')
+  return lineIn(text).startsWith('zmqnet-invite-')
 }
 
 export function writeInvitation(invitation: Invitation, sign: Sign): string {
@@ -38,9 +39,18 @@ export function writeInvitation(invitation: Invitation, sign: Sign): string {
   return PREFIX + toText(state(LABEL, content, sign))
 }
 
-/** Reads an invitation. White space does not matter, because mail programs break long lines. */
+/** White space does not matter, because mail programs break long lines. Nor do comments and quotes. */
+function lineIn(text: string): string {
+  return unquoted(
+    text
+      .replace(/(^|\s)(#|\/\/).*/g, '')
+      .replace(/\s+/g, '')
+      .replace(/,$/, ''),
+  )
+}
+
 export function readInvitation(text: string, verify: Verify): InvitationResult {
-  const line = text.replace(/\s+/g, '')
+  const line = lineIn(text)
   if (line === '') return refuse('is empty')
   if (!isInvitation(line)) return refuse('is not a line that "zmqnet keys invite" printed')
   if (!line.startsWith(PREFIX) && line.length > PREFIX.length)

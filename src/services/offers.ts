@@ -5,8 +5,9 @@
 
 import type { Handler, HandlerContext } from '../node/api.ts'
 import { Refusal } from '../node/handlers.ts'
+import { KnownNames } from '../node/mistakes.ts'
 import type { RunningNode } from '../node/node.ts'
-import { checkAllOptions, count, invalid } from '../node/options.ts'
+import { checkOptions, count, invalid } from '../node/options.ts'
 import { checkSchema, validate } from '../node/schema.ts'
 import type { HandleOptions, Middleware } from './api.ts'
 
@@ -14,6 +15,7 @@ import type { HandleOptions, Middleware } from './api.ts'
 export const FREE = 'zmqnet.free'
 /** The callers that are told of a free place. The others try again after a second. */
 const MAX_REFUSED = 1024
+const OPTIONS = new KnownNames('handle()', 'concurrency body')
 
 export class Offers {
   readonly #node: RunningNode
@@ -35,7 +37,8 @@ export class Offers {
 
   /** The handler, with everything that happens before it. */
   wrap(verb: string, handler: Handler, options: HandleOptions): Handler {
-    checkAllOptions(`handle "${verb}"`, options, ['concurrency', 'body'])
+    checkOptions(`handle "${verb}"`, options)
+    OPTIONS.checkKeys(options)
     const { body: schema, concurrency } = options
     if (typeof handler !== 'function') throw invalid(`Cannot handle "${verb}": the handler is not a function`)
     let wrapped: Handler = (body, context) => {

@@ -5,8 +5,9 @@
 
 import { createHash } from 'node:crypto'
 import type { PeerView } from '../node/api.ts'
+import { KnownNames } from '../node/mistakes.ts'
 import type { RunningNode } from '../node/node.ts'
-import { checkAllOptions, count, invalid } from '../node/options.ts'
+import { checkOptions, count, invalid } from '../node/options.ts'
 import type { RunOptions, Task } from './api.ts'
 import { statedBy } from './members.ts'
 
@@ -20,6 +21,7 @@ const LATEST_MS = 10_000
 /** The pause after the first error of a task. It doubles with each further one. */
 const FIRST_PAUSE_MS = 1000
 const LONGEST_PAUSE_MS = 60_000
+const OPTIONS = new KnownNames('run()', 'copies where')
 
 /** A task that this node can run. */
 class OwnTask {
@@ -41,7 +43,8 @@ class OwnTask {
   pausesUntil = 0
 
   constructor(name: string, run: Task, options: RunOptions) {
-    checkAllOptions(`run "${name}"`, options, ['copies', 'where'])
+    checkOptions(`run "${name}"`, options)
+    OPTIONS.checkKeys(options)
     const { copies = 1, where = {} } = options
     if (typeof run !== 'function') throw invalid(`Cannot run "${name}": the task is not a function`)
     const isWrong = where === null || typeof where !== 'object'

@@ -263,7 +263,7 @@ for (const argv of usageFaults) {
   })
 }
 
-test('without a peers file, a command asks the first node of this machine', async (t) => {
+test('without a peers file, a command asks any node of this machine', async (t) => {
   const seen: unknown[] = []
   const cause = Object.assign(new Error('no such file'), { code: 'ENOENT' })
   const library = {
@@ -277,9 +277,12 @@ test('without a peers file, a command asks the first node of this machine', asyn
     },
   }
   t.is((await runFake(['send', 'x'], { library })).exitCode, 0)
-  t.deepEqual(seen, [['127.0.0.1:3264']])
+  t.deepEqual(seen, [Array.from({ length: 16 }, (_, index) => `127.0.0.1:${3264 + index}`)])
   const { err } = await runFake(['send', '-n', 'alpha', 'x'], { library })
-  t.regex(err, /network zmqnet at 127\.0\.0\.1:3264 are bravo; to ask another mesh, use --seed HOST:PORT\n/)
+  t.regex(
+    err,
+    /network zmqnet at 127\.0\.0\.1:3264-3279 are bravo; to ask another mesh, use --seed HOST:PORT or --network\n/,
+  )
   t.is((await runFake(['-p', 'a.json', 'send', 'x'], { library })).exitCode, 2)
   t.is((await runFake(['send', 'x'], { library, env: { PEERS_PATH: 'a.json' } })).exitCode, 2)
 })

@@ -136,8 +136,10 @@ const MISTAKES: readonly (readonly [string, unknown, readonly string[]])[] = [
   ],
   [
     'bad ports',
-    { peers: [0, 65536, -1, 1.5, '7001', null, true].map((port, i) => ({ name: `n${i}`, host: 'h', port })) },
-    ['0', '65536', '-1', '1.5', '"7001"', 'null', 'true'].map(
+    {
+      peers: [0, 65536, -1, 1.5, '70001', null, true].map((port, i) => ({ name: `n${i}`, host: 'h', port })),
+    },
+    ['0', '65536', '-1', '1.5', '"70001"', 'null', 'true'].map(
       (shown, i) => `peers[${i}].port: expected a port from 1 to 65535, found ${shown}`,
     ),
   ],

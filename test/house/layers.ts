@@ -51,14 +51,14 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'compat',
     'errors.ts',
   ],
-  cli: ['index.ts', 'sim', 'http', 'compat', 'errors.ts'],
+  cli: ['base', 'index.ts', 'sim', 'http', 'compat', 'errors.ts'],
 }
 
 /** Who may import which package. */
 const PACKAGES: Readonly<Record<string, RegExp>> = {
   zeromq: /^src\/transport\/zmq[^/]*\.ts$/,
   msgpackr: /^src\/wire\//,
-  'jsonc-parser': /^src\/discovery\/json-fault\.ts$/,
+  'jsonc-parser': /^src\/base\/json\.ts$/,
   'dns-packet': /^src\/discovery\/lan-packet\.ts$/,
   winston: /^src\/(node|cli)\//,
   yargs: /^src\/cli\//,

@@ -120,10 +120,10 @@ test('an empty file is called empty', (t) => {
 })
 
 test('a file that is not JSON is told with line and column', (t) => {
-  const path = fileWith(t, '{\n  "peers": [\n    {"name": "alpha",}\n  ]\n}\n')
+  const path = fileWith(t, '{\n  "peers": [\n    {"name": "alpha";}\n  ]\n}\n')
   t.is(
     complaint(t, () => loadPeers(path, {})),
-    `The peers file "${path}" is not JSON: line 3, column 22: expected property name, found "}"`,
+    `The peers file "${path}" is not JSON: line 3, column 21: expected a value, or a text in double quotes, found ";"`,
   )
 })
 
@@ -242,19 +242,6 @@ test('options of a wrong type are faults, not crashes', (t) => {
   t.regex(
     complaint(t, () => loadPeers(7 as unknown as string)),
     /^Fault in the peers option: /,
-  )
-})
-
-test('an option that does not exist is a fault, also when another one is missing because of it', (t) => {
-  t.is(
-    complaint(t, () => resolveNodeSettings({ nam: 'alpha', port: 7001 } as never, {})),
-    `2 faults in the node options:
-  nam: unknown option; did you mean "name"?
-  port: unknown option; the options are peers, seeds, log, maxBody, maxPerPeer, invite, name, network, discover, advertise, labels, needs, forget, bind, tick, statusEvery, insecure, watch`,
-  )
-  t.is(
-    complaint(t, () => resolveClientSettings(undefined, { seed: ['x:1'] } as never, { PEERS_PATH: '/none' })),
-    'Fault in the client options: seed: unknown option; did you mean "seeds"?',
   )
 })
 

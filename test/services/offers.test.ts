@@ -55,9 +55,6 @@ test('a handler with wrong options is refused', async (t) => {
   const { sim, alpha } = await pair(() => {})
   const handle = (options: unknown) => () => alpha.handle('greet', () => {}, options as never)
   t.throws(handle(null), { message: 'Cannot handle "greet": the options are an object, not null' })
-  t.throws(handle({ concurency: 1 }), {
-    message: 'Cannot handle "greet": there is no option "concurency", only concurrency and body',
-  })
   for (const body of [null, 5, {}]) t.throws(handle({ body }), { message: /the schema does not follow/ })
   await sim.close()
 })

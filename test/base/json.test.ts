@@ -1,7 +1,13 @@
 /** The place and the words for a text that is not JSON. */
 
 import test from 'ava'
-import { jsonFault } from '../../src/discovery/json-fault.ts'
+import fc from 'fast-check'
+import { readJson } from '../../src/base/json.ts'
+
+function jsonFault(text: string) {
+  const json = readJson(text, 'strict')
+  return json.ok ? undefined : json.fault
+}
 
 for (const [text, expected] of [
   ['{"a": 1,}', 'line 1, column 9: expected property name, found "}"'],
@@ -30,4 +36,14 @@ test('a text with one character changed has a fault when JSON.parse refuses it',
     }
   }
   t.true(refused > 300)
+})
+
+test('JSON with a comment, a trailing comma and an id of 64 bits keeps all its values', (t) => {
+  const property = fc.property(fc.json(), fc.bigInt(2n ** 53n, 2n ** 64n - 1n), (json, id) => {
+    fc.pre(!/\d{16}/.test(json))
+    const value = [JSON.parse(json), id]
+    t.deepEqual(readJson(`// ids\n[${json}, ${id},]`, 'lenient'), { ok: true, value, rounded: [] })
+  })
+  fc.assert(property, { seed: 1 })
+  t.is(jsonFault('['.repeat(100_000)), 'it is nested too deeply')
 })

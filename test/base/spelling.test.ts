@@ -4,7 +4,7 @@
  */
 
 import test from 'ava'
-import { misspelt } from '../../src/discovery/spelling.ts'
+import { misspelt } from '../../src/base/spelling.ts'
 
 const KNOWN = ['address', 'name', 'ip_address', 'port', 'log_level', 'bravo']
 

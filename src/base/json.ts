@@ -1,0 +1,56 @@
+/**
+ * Reads JSON that people wrote. Unlike JSON.parse, it does not round integers of 64 bits, and it says where
+ * and why a text is not JSON, in the same words on each version of Node.js.
+ */
+
+import { type Node, type ParseError, parseTree, printParseErrorCode } from 'jsonc-parser'
+
+export type JsonResult =
+  /** `rounded` has the integers that do not fit into 64 bits. */
+  | { readonly ok: true; readonly value: unknown; readonly rounded: readonly string[] }
+  | { readonly ok: false; readonly fault: string }
+
+/** `lenient` also accepts comments and trailing commas. Integers beyond 2^53 become bigints. */
+export function readJson(text: string, mode: 'strict' | 'lenient'): JsonResult {
+  try {
+    if (!/\d{16}/.test(text)) return { ok: true, value: JSON.parse(text), rounded: [] }
+  } catch {
+    // The slower parser accepts more, or finds the place.
+  }
+  try {
+    const errors: ParseError[] = []
+    const isStrict = mode === 'strict'
+    const tree = parseTree(text, errors, { disallowComments: isStrict, allowTrailingComma: !isStrict })
+    if (errors[0] !== undefined) return { ok: false, fault: describe(text, errors[0]) }
+    const rounded: string[] = []
+    return { ok: true, value: dataOf(tree as Node, text, rounded), rounded }
+  } catch (error) {
+    if (error instanceof RangeError) return { ok: false, fault: 'it is nested too deeply' }
+    throw error
+  }
+}
+
+function dataOf({ type, value, children, offset, length }: Node, text: string, rounded: string[]): unknown {
+  // The children of a property are its key and its value.
+  const items = children?.map((child) => dataOf(child, text, rounded))
+  if (items !== undefined) return type === 'object' ? Object.fromEntries(items as [string, unknown][]) : items
+  const written = text.slice(offset, offset + length)
+  if (Number.isSafeInteger(value) || !/^-?\d+$/.test(written)) return value
+  const exact = BigInt(written)
+  if (exact >= -(2n ** 63n) && exact < 2n ** 64n) return exact
+  rounded.push(written)
+  return value
+}
+
+function describe(text: string, { error, offset, length }: ParseError): string {
+  const before = text.slice(0, offset).split('\n')
+  // "PropertyNameExpected" becomes "expected property name".
+  const words = printParseErrorCode(error)
+    .replace(/\B[A-Z]/g, ' $&')
+    .toLowerCase()
+  const what = words.replace(/(.*) expected$/, 'expected $1')
+  const clear = what === 'invalid symbol' ? 'expected a value, or a text in double quotes' : what
+  const found =
+    length === 0 ? 'the end of the file' : JSON.stringify(text.slice(offset, offset + Math.min(length, 60)))
+  return `line ${before.length}, column ${(before.at(-1) ?? '').length + 1}: ${clear}, found ${found}`
+}

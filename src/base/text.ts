@@ -1,0 +1,49 @@
+/**
+ * Text on its way from and to people: the encodings of their files, the quotes of their shells, and the
+ * control characters that must not reach their terminals.
+ */
+
+/** Control characters, line separators, and the marks that reverse the direction of what follows. */
+const CONTROLS = /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu
+const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }
+
+/** One line, with its control characters escaped as in JSON. So a line of JSON keeps its value. */
+export function printable(text: string): string {
+  return text.replace(
+    CONTROLS,
+    (each) => SHORT[each] ?? `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+}
+
+/** Like `printable`, for a text whose line breaks are our own. */
+export function printableLines(text: string): string {
+  return text.split('\n').map(printable).join('\n')
+}
+
+/** The stack of an error, with its message on one line: a message may contain what others have sent. */
+export function printableStack(error: Error): string {
+  const message = String(error.message)
+  return printableLines(String(error.stack ?? error).replace(message, () => printable(message)))
+}
+
+/** Decodes UTF-8, or UTF-16 with a byte order mark, as Windows PowerShell writes it. Drops the mark. */
+export function decodeText(bytes: Uint8Array): string {
+  const mark = (bytes[0] ?? 0) * 256 + (bytes[1] ?? 0)
+  return new TextDecoder(mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8').decode(bytes)
+}
+
+/** A file of settings begins with ASCII, so a zero byte shows UTF-16 without the mark, too. */
+export function decodeSettings(bytes: Uint8Array): string {
+  if (bytes[0] !== 0 && bytes[1] !== 0) return decodeText(bytes)
+  return new TextDecoder(bytes[0] === 0 ? 'utf-16be' : 'utf-16le').decode(bytes)
+}
+
+/** Removes the quotes and spaces that cmd.exe and the env files of Docker leave around a value. */
+export function unquoted(text: string): string {
+  return text.trim().replace(/^(["'])(.*)\1$/s, '$2')
+}
+
+/** A name as the mesh spells it. Only ASCII is folded, so that no other letter turns into one of a name. */
+export function foldName<T>(name: T): T {
+  return typeof name === 'string' ? (name.replace(/[A-Z]/g, (letter) => letter.toLowerCase()) as T) : name
+}

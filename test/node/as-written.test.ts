@@ -1,0 +1,107 @@
+/**
+ * Files, names and options as people write them, and their texts in the log.
+ */
+
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import test from 'ava'
+import { Authority, connect, createNode, loadPeers } from '../../src/index.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'zmqnet-'))
+test.after.always(() => rmSync(folder, { recursive: true }))
+const warnings: string[] = []
+process.on('warning', ({ message }) => warnings.push(message))
+
+async function newWarnings() {
+  await nextTurn()
+  return warnings.splice(0)
+}
+
+/** The text in each encoding, with and without a byte order mark. */
+function* filesOf(text: string) {
+  for (const each of [text, `\ufeff${text}`]) {
+    for (const bytes of [each, Buffer.from(each, 'utf16le'), Buffer.from(each, 'utf16le').swap16()]) {
+      writeFileSync(join(folder, 'file'), bytes)
+      yield join(folder, 'file')
+    }
+  }
+}
+
+test.serial('a peers file gives the result of the clean one, however it was saved', (t) => {
+  const peer = '{ "name": "Alpha", "host": "a.example.", "port": "7001", "pid": 1234567890123456789, }'
+  const peers = [
+    { name: 'alpha', address: 'tcp://a.example:7001', host: 'a.example', pid: '1234567890123456789' },
+  ]
+  for (const path of filesOf(`// ours\r\n{ "network": "Plant", /* one */ "peers": [${peer},], }`))
+    t.deepEqual(loadPeers(undefined, { PEERS_PATH: `"${path}" ` }), { network: 'plant', peers, path })
+  const twins = ['alpha', 'Alpha'].map((name, index) => ({ name, address: `a:${index + 1}` }))
+  t.throws(() => loadPeers({ peers: twins }), { message: /"alpha", which peers\[0\] has already/ })
+})
+
+test.serial('an invitation opens, however it was saved', (t) => {
+  const authority = Authority.create('Plant')
+  const { line } = authority.invite('Alpha', { address: 'a.example.:7001' })
+  for (const path of filesOf(`# for alpha\r\n"${line}"\r\n`))
+    for (const ZMQNET_INVITE of [path, `'${path}'`, `"${line}"`])
+      t.deepEqual(loadPeers(undefined, { ZMQNET_INVITE }).seeds, authority.seeds)
+})
+
+test.serial('an address wins over a port or an IP address that contradicts it, with a warning', async (t) => {
+  const { peers } = loadPeers({
+    peers: [
+      { name: 'a', address: '127.0.0.1:1', ipaddr: '127.0.0.2', port: 2 },
+      { name: 'b', address: 'b.example:3', ipaddr: '127.0.0.2', port: 3 },
+      { name: 'c', address: 'localhost:4', ipaddr: '127.0.0.1' },
+    ],
+  })
+  t.is(peers[0]?.address, 'tcp://127.0.0.1:1')
+  const fields = (await newWarnings()).map((text) => /peers\[\d\]\.\w+/.exec(text)?.[0])
+  t.deepEqual(fields, ['peers[0].ipaddr', 'peers[0].port'])
+})
+
+test.serial('an unknown option or event causes one warning with the likely name, and no error', async (t) => {
+  const wrong = (options: unknown) => options as never
+  for (const _ of [1, 2]) {
+    await using node = await createNode(wrong({ name: 'Alpha', bind: '127.0.0.1:0', lables: {} }))
+    await using client = await connect('ALPHA', wrong({ seeds: [node.address], timeoutMs: 1 }))
+    node.handle('work', () => 1, wrong({ concurency: 1 }))
+    node.run('task', () => {}, wrong({ copys: 1, were: {} }))
+    node.on(wrong('peer:offline'), () => {})
+    t.is(await client.call('work', 1, wrong({ nodeID: 'x' })), 1)
+    await node.send('work', 1, wrong({ to: 'Alpha', header: {} }))
+    await node.broadcast('work', 1, wrong({ untill: 1 }))
+    await node.subscribe('a', wrong({ History: 1 }))
+    await client.publish('a', 1, wrong({ expires: 1 }))
+    await node.close(wrong({ drainMs: 1 }))
+  }
+  const meant = (await newWarnings()).map((text) => /(?:mean "|are )([^"]+)/.exec(text)?.[1]).join('|')
+  t.is(
+    meant,
+    'labels|timeout|concurrency|copies, where|where|peer:dead|to|headers|until|history|expiry|drain',
+  )
+})
+
+test.serial('a client with a network passes the nodes of other networks', async (t) => {
+  await using one = await createNode({ name: 'one', network: 'a', seeds: [], bind: '127.0.0.1:0' })
+  await using two = await createNode({ name: 'two', network: 'b', seeds: [], bind: '127.0.0.1:0' })
+  await using client = await connect({ seeds: [one.address, two.address], network: 'B' })
+  t.is((await client.status()).name, 'two')
+})
+
+test.serial('no control character of a message, a verb or an error reaches the log', async (t) => {
+  const text = 'x\u001b[2J\u009b\nforged'
+  const lines: string[] = []
+  const write = (line: string) => lines.push(...line.split('\n'))
+  const log = { debug: write, info: write, warn: write, error: write }
+  await using node = await createNode({ name: 'alpha', bind: '127.0.0.1:0', log })
+  node.handle(text, () => Promise.reject(new Error(text, { cause: { message: text } })))
+  await t.throwsAsync(node.call(text))
+  await node.call('message', text, { to: 'alpha' })
+  t.is(lines.join().split('x\\u001b[2J\\u009b').length - 1, 4)
+  t.deepEqual(
+    lines.filter((line) => /\p{Cc}|^forged/u.test(line)),
+    [],
+  )
+})
