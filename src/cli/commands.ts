@@ -2,7 +2,7 @@
  * The commands of zmqnet for yargs: names, options, help and shell completion. Each command is implemented in
  * a file of its own.
  *
- * Words are not declared as positional arguments, because yargs 18 loses a word "-" there.
+ * Words are not declared as positional arguments, because yargs loses a word "-" there.
  */
 
 import yargs, { type Argv, type FallbackCompletionFunction } from 'yargs'

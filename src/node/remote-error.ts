@@ -1,6 +1,6 @@
 /**
- * How the error of a handler travels to its caller: the message, `code`, `status` or `statusCode`, and `data`.
- * Other fields stay here, because libraries put queries, requests and passwords into them.
+ * How the error of a handler travels to its caller: the message, `code`, `status` or `statusCode`, and
+ * `data`. Other fields stay here, because libraries put queries, requests and passwords into them.
  */
 
 import type { RemoteError } from '../errors.ts'

@@ -90,7 +90,7 @@ test('an authority says what is wrong with a file, a name or an address', (t) =>
   t.throws(() => Authority.parse('{'), config(/^This is not the file of an authority/))
   t.throws(() => Authority.parse('{"network":"plant"}'), config(/^This is not the file of an authority/))
   t.throws(() => Authority.create('My Plant'), config(/cannot name a network/))
-  for (const name of ['', 'Alpha', 'a b', 'worker-**', '*-worker', 'worker-\u043e'])
+  for (const name of ['', 'Älpha', 'a b', 'worker-**', '*-worker', 'worker-\u043e'])
     t.throws(() => plant.invite(name), config(/cannot be invited: a name has/), name)
   t.throws(() => plant.invite('alpha', { address: '10.0.0.1' }), config(/^The address of the node: expected/))
 })
