@@ -52,8 +52,11 @@ export async function run(context: DoctorContext): Promise<number> {
   const answers = distinct(await askAll(context, found, first))
   // Only the refused node knows whether it was sent there, or looked at the ports of its machine.
   const refusals = answers.flatMap(({ status }) => status?.refused ?? [])
-  const isPassedBy = given.length > 0 && refusals.some(({ text }) => text.startsWith('network:'))
-  const neighbors = isPassedBy ? await askAll(context, local) : []
+  const isPassedBy =
+    (given.length > 0 || values.network !== undefined) &&
+    refusals.some(({ text }) => text.startsWith('network:'))
+  const anyNetwork = { ...context, values: { ...values, network: undefined } }
+  const neighbors = isPassedBy ? await askAll(anyNetwork, local) : []
   io.interrupt.throwIfAborted()
   const findings = diagnose({ answers, lan, neighbors })
   const reached = answers.filter(({ status }) => status !== undefined)

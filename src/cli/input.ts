@@ -29,6 +29,8 @@ export function bodyOf(text: string, warn: (warning: string) => void): BodyValue
       warn(`the body is sent as text, because it is not JSON: ${printable(json.fault)}`)
     return text
   }
+  // An id in hex, such as 12e345.
+  if (typeof json.value === 'number' && !Number.isFinite(json.value)) return text
   const [rounded] = json.rounded
   if (rounded !== undefined)
     warn(`${rounded} has more than 64 bits and is rounded; put it into double quotes`)

@@ -80,7 +80,10 @@ function lostOfMember({ name, allow }: Party): readonly string[] {
 function lostOfClient({ name, allow = [] }: Party): readonly string[] {
   return allow
     .filter((word) => Object.hasOwn(VERB_OF_WORD, word) && !FORMER_CLIENT_ALLOW.includes(word))
-    .map((word) => `${name} could use the verb "${word}", which now also allows "zmqnet ${word}"`)
+    .map(
+      (word) =>
+        `${name} gains a right: it could use the verb "${word}", which now also allows "zmqnet ${word}"`,
+    )
 }
 
 function lostKey({ name, entry }: Party): readonly string[] {

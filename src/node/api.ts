@@ -19,7 +19,9 @@ export type ProblemReason = DownReason | RefuseReason
 /**
  * A body: any value that msgpack supports. Uint8Array and Buffer are sent as they are; undefined is an empty
  * body. A bigint has at most 64 bits, and arrives as a number when its absolute value is at most 2^53.
- * Instances of classes and objects with `toJSON` travel as in JSON. A Map or a Set is an error.
+ * Instances of classes and objects with `toJSON` travel as in JSON, but dates, bytes and arrays always stay
+ * what they are. A Map, Set, Error, RegExp or other typed array is an error, and so is a function in plain
+ * data.
  */
 // biome-ignore lint/suspicious/noExplicitAny: a body is data of the user's own shape, on both sides
 export type BodyValue = any

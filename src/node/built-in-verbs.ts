@@ -131,10 +131,8 @@ async function fanOut(
   })
 }
 
-/** A body for a log line: one short line. */
+/** A body for a log line, which escapes its control characters. */
 function shorten(body: BodyValue): string {
   const text = typeof body === 'string' ? body : showBody(body)
-  // A body may have many MiB, so only its beginning is processed.
-  const line = text.slice(0, 1000).replaceAll(/\s+/g, ' ')
-  return line.length <= 200 ? line : `${line.slice(0, 200)}…`
+  return text.length <= 200 ? text : `${text.slice(0, 200)}…`
 }

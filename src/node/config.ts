@@ -385,6 +385,6 @@ function withPath(config: LoadedPeers, path: unknown): LoadedPeers {
 
 function accept(title: string, result: PeersFileResult): LoadedPeers {
   if (!result.ok) throw configError(describeFaults(title, result.faults))
-  for (const { path, message } of result.warnings ?? []) warnOnce(`In ${title}, ${path}: ${message}`)
+  for (const { path, message } of result.warnings ?? []) warnOnce(`In the peers list, ${path}: ${message}`)
   return result.config
 }

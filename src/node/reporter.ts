@@ -63,8 +63,8 @@ export class Reporter {
     this.#failures.warn(this.#settings.now(), `${printable(what)}: ${traceOf(error)}`)
   }
 
-  /** Emits an event and logs it. */
-  report(event: NodeEvent): void {
+  /** Emits an event and logs it. `isSearch`: a client passed by on its way to another node. */
+  report(event: NodeEvent, isSearch = false): void {
     const { log, now } = this.#settings
     const [level, text, cause] = lineOf(event)
     this.events.push(event)
@@ -76,7 +76,7 @@ export class Reporter {
     } else if (level === 'warn' && cause !== undefined) this.warn(text, `${event.kind} ${cause}`)
     else log?.[level](text)
     if (event.kind === 'security:refused') this.#noteRefusal(event.party, event.connection, event.text)
-    if (event.kind === 'hello:refused' && event.reason !== 'closing')
+    if (event.kind === 'hello:refused' && event.reason !== 'closing' && !isSearch)
       this.#noteRefusal(event.name, event.connection, `${event.reason}: ${event.text}`)
     if (IS_CHANGE.test(event.kind)) this.#settings.onChange()
   }
@@ -84,7 +84,8 @@ export class Reporter {
   /** Reports an event of the core, if it is news for users. */
   reportCore(event: CoreEvent): void {
     const news = this.#newsOf(event)
-    if (news !== undefined) this.report(news)
+    const isClient = event.kind === 'hello-refused' && event.hello.role === 'client'
+    if (news !== undefined) this.report(news, isClient && ['network', 'wrong-node'].includes(event.reason))
   }
 
   #newsOf(event: CoreEvent): NodeEvent | undefined {

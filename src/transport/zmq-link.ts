@@ -104,6 +104,7 @@ export class Link {
   /** Counts attempts, so that a late result of an earlier attempt is recognized. */
   #attempt = 0
   /** The reason with which this attempt was reported as silent, if it was. */
+  #isFirstRound = true
   #silentReason: DownReason | undefined
   /** The last fault of a dial. The same fault is not reported twice in a row. */
   #lastFault = ''
@@ -367,7 +368,9 @@ export class Link {
   #dialFailed(cause: 'refused' | 'silent', reason: DownReason): void {
     if (this.#state !== 'dialing') return
     this.#dropSocket(0)
-    this.#dialIn(this.#redial.afterFailure())
+    // The pauses spare addresses that have failed. In the first round, the next one has not.
+    if (this.#addresses.isRoundOver) this.#isFirstRound = false
+    this.#dialIn(this.#isFirstRound && cause === 'refused' ? 0 : this.#redial.afterFailure())
     if (cause === 'silent') this.#emitSilent(reason)
     else this.#emitDown(cause, reason)
     const { listener, connection } = this.#options

@@ -15,6 +15,7 @@ test('a body keeps its ids, and one that is almost JSON causes a warning', async
     ['100000000000000000001', 1e20, /is rounded/],
     ['{"id":7,}', '{"id":7,}', /sent as text.*column 9/],
     ["'{id:7}'", "'{id:7}'", /sent as text/],
+    ['12e345', '12e345', /^$/],
     ['[error] disk full', '[error] disk full', /^$/],
   ] as const) {
     const bodies: unknown[] = []

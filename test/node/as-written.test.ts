@@ -88,6 +88,7 @@ test.serial('a client with a network passes the nodes of other networks', async 
   await using two = await createNode({ name: 'two', network: 'b', seeds: [], bind: '127.0.0.1:0' })
   await using client = await connect({ seeds: [one.address, two.address], network: 'B' })
   t.is((await client.status()).name, 'two')
+  t.deepEqual(one.status().refused, [])
 })
 
 test.serial('no control character of a message, a verb or an error reaches the log', async (t) => {
@@ -99,9 +100,16 @@ test.serial('no control character of a message, a verb or an error reaches the l
   node.handle(text, () => Promise.reject(new Error(text, { cause: { message: text } })))
   await t.throwsAsync(node.call(text))
   await node.call('message', text, { to: 'alpha' })
-  t.is(lines.join().split('x\\u001b[2J\\u009b').length - 1, 4)
+  t.is(lines.join().split('x\\u001b[2J\\u009b\\nforged').length - 1, 4)
   t.deepEqual(
     lines.filter((line) => /\p{Cc}|^forged/u.test(line)),
     [],
   )
+})
+
+test.serial('a client finds its node behind many addresses where nobody listens', async (t) => {
+  await using node = await createNode({ name: 'last', bind: '127.0.0.1:0' })
+  const empty = Array.from({ length: 64 }, (_, index) => `ipc://${join(folder, `${index}`)}`)
+  await using client = await connect({ seeds: [...empty, node.address] })
+  t.is((await client.status()).name, 'last')
 })
