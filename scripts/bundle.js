@@ -95,14 +95,14 @@ async function bundleAdapters() {
     ...COMMON,
     plugins: [{ name: 'errors', setup: shareErrors }],
   }
-  const yjs = { ...options, entryPoints: ['dist/src/yjs/provider.js'] }
+  const yjs = { ...options, entryPoints: ['dist/src/integrations/yjs/provider.js'] }
   await build({ ...yjs, outfile: join(LIBRARY, 'yjs.js'), format: 'cjs' })
   await build({ ...yjs, outfile: join(LIBRARY, 'yjs.mjs'), format: 'esm' })
-  const types = join(LIBRARY, 'types', 'yjs', 'provider.d.')
+  const types = join(LIBRARY, 'types', 'integrations', 'yjs', 'provider.d.')
   copyFileSync(`${types}ts`, `${types}mts`)
-  const socketIo = { ...options, entryPoints: ['dist/src/socket.io/adapter.js'] }
+  const socketIo = { ...options, entryPoints: ['dist/src/integrations/socket.io/adapter.js'] }
   await build({ ...socketIo, outfile: join(LIBRARY, 'socket.io.js'), format: 'cjs' })
-  const http = { ...options, entryPoints: ['dist/src/http/server.js'] }
+  const http = { ...options, entryPoints: ['dist/src/integrations/http/server.js'] }
   // Jest does not know `import()` in CommonJS.
   await build({
     ...http,

@@ -4,7 +4,7 @@
  * is always `N passed, N failed`: the tests of ava, plus each other step that failed.
  *
  * Usage: npm test                      everything
- *        npm test -- test/wire ...     only the tests below these paths, without lint
+ *        npm test -- test/core/wire ...     only the tests below these paths, without lint
  */
 
 import { spawn, spawnSync } from 'node:child_process'
@@ -20,22 +20,20 @@ const STDERR_KEPT = 64 * 1024
  * each file a process of its own.
  */
 const SHARED = [
-  'base',
-  'broadcast',
-  'cli',
-  'core',
-  'discovery',
-  'house',
-  'membership',
-  'peers',
-  'rpc',
-  'security',
-  'services',
-  'transfer',
-  'wire',
-].map((folder) => `${folder}/`)
+  ...['base', 'cli', 'core', 'features/services', 'house', 'keys'].map((folder) => `${folder}/`),
+  ...['config/duration.', 'config/peers-file.', 'config/schema.', 'lan/packet.', 'lan/search.'],
+  ...'default-log driver event-stream failures options remote-error send-queues status-line warnings'
+    .split(' ')
+    .map((name) => `node/${name}.`),
+]
 /** These share another process (test/simulations.ts). They use no real time. */
-const SIMULATIONS = ['sim/', 'topics/filters.', 'topics/keeping.', 'topics/promise.', 'yjs/promise.']
+const SIMULATIONS = [
+  'sim/',
+  'features/topics/filters.',
+  'features/topics/keeping.',
+  'features/topics/promise.',
+  'integrations/yjs/promise.',
+]
 
 const paths = process.argv.slice(2)
 const whole = paths.length === 0
@@ -125,7 +123,7 @@ function everything() {
   return [concurrency, ...shared, ...alone.map((path) => relative(ROOT, path))]
 }
 
-/** From a path among the sources to what ava is to run: "test/wire" or "test/wire/codec.test.ts". */
+/** From a path among the sources to what ava is to run: "test/core/wire" or "test/core/wire/codec.test.ts". */
 function compiled(path) {
   const clean = path.replace(/^\.\//, '').replace(/\/$/, '')
   if (clean.endsWith('.ts')) return `dist/${clean.replace(/\.ts$/, '.js')}`

@@ -2,16 +2,16 @@
  * The public API of zmqnet.
  */
 
+import { type Client, type Node, withClientFeatures, withFeatures } from './assembly.ts'
 import { type ConnectOptions, currentOptions, type NodeOptions } from './compat/options.ts'
-import { type Client, type Node, withClientFeatures, withFeatures } from './features.ts'
+import { resolveClientSettings, resolveNodeSettings } from './config/config.ts'
+import type { AnyTopics } from './features/topics/api.ts'
+import { loadTraces } from './integrations/traces/load.ts'
 import type { LanNode } from './node/api.ts'
 import { startClient } from './node/client.ts'
-import { resolveClientSettings, resolveNodeSettings } from './node/config.ts'
 import { chooseLog } from './node/default-log.ts'
 import { startNode } from './node/node.ts'
 import { realWorld } from './node/real-world.ts'
-import type { AnyTopics } from './topics/api.ts'
-import { loadTraces } from './traces/load.ts'
 
 /**
  * Starts a node. It listens, dials every other peer of the list, and keeps these links open until it is
@@ -70,10 +70,11 @@ export async function connect(first: string | ConnectOptions, second: ConnectOpt
  * answered within `waitMs` milliseconds. Default 2500.
  */
 export async function browse(waitMs = 2500): Promise<readonly LanNode[]> {
-  const { browseLan } = await import('./node/lan.ts')
+  const { browseLan } = await import('./lan/sockets.ts')
   return browseLan(waitMs)
 }
 
+export type { Client, Node } from './assembly.ts'
 export {
   type ClientConfig,
   type FormerKey,
@@ -87,9 +88,33 @@ export {
 } from './compat/keys.ts'
 export type { RequestOptions } from './compat/methods.ts'
 export type { ConnectOptions, NodeOptions } from './compat/options.ts'
-export { formatDuration, parseDuration } from './discovery/duration.ts'
+export { loadPeers } from './config/config.ts'
+export { formatDuration, parseDuration } from './config/duration.ts'
 export { type ErrorCode, type ErrorDetails, type Outcome, type RemoteError, ZmqnetError } from './errors.ts'
-export type { Client, Node } from './features.ts'
+export type {
+  AnyContract,
+  BodyOf,
+  HandleOptions,
+  Middleware,
+  ReplyOf,
+  RunOptions,
+  ServiceView,
+  Task,
+  VerbOf,
+} from './features/services/api.ts'
+export type {
+  About,
+  AnyTopics,
+  Gap,
+  GapReason,
+  Published,
+  PublishOptions,
+  Received,
+  SubscribeOptions,
+  TopicSubscription,
+  ValueOf,
+} from './features/topics/api.ts'
+export { Authority, type Invitee } from './keys/authority.ts'
 export type {
   BodyValue,
   BroadcastOptions,
@@ -125,30 +150,5 @@ export type {
   SeedView,
   SendOptions,
 } from './node/api.ts'
-export { Authority, type Invitee } from './node/authority.ts'
 export type { RevokeResult } from './node/built-in-verbs.ts'
-export { loadPeers } from './node/config.ts'
 export type { StandardSchema } from './node/schema.ts'
-export type {
-  AnyContract,
-  BodyOf,
-  HandleOptions,
-  Middleware,
-  ReplyOf,
-  RunOptions,
-  ServiceView,
-  Task,
-  VerbOf,
-} from './services/api.ts'
-export type {
-  About,
-  AnyTopics,
-  Gap,
-  GapReason,
-  Published,
-  PublishOptions,
-  Received,
-  SubscribeOptions,
-  TopicSubscription,
-  ValueOf,
-} from './topics/api.ts'

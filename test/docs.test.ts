@@ -13,9 +13,9 @@ import { format, promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { transformSync } from 'esbuild'
 import * as Y from 'yjs'
-import { serveHttp } from '../src/http/server.ts'
 import { createNode, type Node, type NodeOptions } from '../src/index.ts'
-import { ZmqnetProvider } from '../src/yjs/provider.ts'
+import { serveHttp } from '../src/integrations/http/server.ts'
+import { ZmqnetProvider } from '../src/integrations/yjs/provider.ts'
 import { cleanEnvironment } from './support/environment.ts'
 import { HANGS_MS } from './support/mesh.ts'
 
@@ -23,9 +23,9 @@ import { HANGS_MS } from './support/mesh.ts'
 const ENTRIES = {
   zmqnet: '../src/index.js',
   'zmqnet/sim': '../src/sim/index.js',
-  'zmqnet/http': '../src/http/server.js',
-  'zmqnet/yjs': '../src/yjs/provider.js',
-  'zmqnet/socket.io': '../src/socket.io/adapter.js',
+  'zmqnet/http': '../src/integrations/http/server.js',
+  'zmqnet/yjs': '../src/integrations/yjs/provider.js',
+  'zmqnet/socket.io': '../src/integrations/socket.io/adapter.js',
 }
 
 /** What the pages use without saying where it comes from, and packages that are not installed here. */

@@ -29,8 +29,8 @@ const require = createRequire(import.meta.url)
 const COMPILED = {
   zmqnet: '../src/index.js',
   'zmqnet/sim': '../src/sim/index.js',
-  'zmqnet/socket.io': '../src/socket.io/adapter.js',
-  'zmqnet/http': '../src/http/server.js',
+  'zmqnet/socket.io': '../src/integrations/socket.io/adapter.js',
+  'zmqnet/http': '../src/integrations/http/server.js',
 }
 
 /** The list of the README, and an entry without an address of its own. */

@@ -127,7 +127,7 @@ test('the farm of docs/services.md does every job while workers are added and ki
 test('the documents show peers files that are valid', async (t) => {
   const files = ['README.md', 'docs/configuration.md'].flatMap((path) => codeBlocks(path, 'json'))
   t.is(files.length, 2)
-  const { parsePeersFile } = await import('../src/discovery/peers-file.ts')
+  const { parsePeersFile } = await import('../src/config/peers-file.ts')
   for (const file of files) {
     const result = parsePeersFile(JSON.parse(file))
     t.true(result.ok, JSON.stringify(result))

@@ -95,7 +95,8 @@ export async function run(context: ServeContext): Promise<number> {
   const log = createServeLog(io, () => name, level, values['log-json'] === true)
   const app = values.load === undefined ? undefined : await loadApp(values.load)
   // Before the node joins the mesh, because the port may be in use.
-  const server = values.http && (await (await import('../http/listen.ts')).listenHttp(values.http))
+  const server =
+    values.http && (await (await import('../integrations/http/listen.ts')).listenHttp(values.http))
   const invitation = values.invite ?? io.env.ZMQNET_INVITE ?? ''
   if (await io.isPublic(invitation))
     log.warn(`All users of this machine can read the invitation: chmod 600 ${invitation}`)
@@ -119,7 +120,7 @@ export async function run(context: ServeContext): Promise<number> {
   // On a terminal, the log says the same.
   else if (!io.stdout.isTTY) out.lines(`${name} listens on ${address}`)
   if (server !== undefined) {
-    const { url } = await (await import('../http/server.ts')).serveHttp(node, server)
+    const { url } = await (await import('../integrations/http/server.ts')).serveHttp(node, server)
     if (values.json) out.json({ event: 'http', url })
     else log.info(`The live page of the mesh is at ${url}`)
   }

@@ -6,8 +6,8 @@
 
 import { styleText } from 'node:util'
 import { oneWaysOf } from '../compat/one-way.ts'
-import { type Before, countsOf, problemsOf, rateOf } from '../http/mesh-view.ts'
 import { formatDuration, type NodeStatus, type PeerView } from '../index.ts'
+import { type Before, countsOf, problemsOf, rateOf } from '../integrations/http/mesh-view.ts'
 import { findAll, findTarget, type Target, withClient } from './dial.ts'
 import { EXIT, exitCodeOfAnswers } from './exit-code.ts'
 import { codeAndMessageOf } from './faults.ts'

@@ -4,8 +4,8 @@
  */
 
 import { dirname, join } from 'node:path'
+import { configError } from '../base/config-error.ts'
 import type { ZmqnetError } from '../errors.ts'
-import { configError } from '../node/config-error.ts'
 
 /** @deprecated Use an invitation. */
 export interface KeyPair {

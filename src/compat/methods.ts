@@ -4,6 +4,7 @@
  */
 
 import { splitKey } from '../base/keys.ts'
+import { isName } from '../core/wire/names.ts'
 import type {
   BodyValue,
   CallOptions,
@@ -17,7 +18,6 @@ import type {
 import type { RunningClient } from '../node/client.ts'
 import type { RunningNode } from '../node/node.ts'
 import { invalid } from '../node/options.ts'
-import { isName } from '../wire/names.ts'
 
 /** @deprecated Use `CallOptions`. */
 export type RequestOptions = CallOptions

@@ -3,14 +3,14 @@
  * only makes the texts; `zmqnet keys migrate` reads and writes the files.
  */
 
+import { configError, describeFaults } from '../base/config-error.ts'
 import { readJson } from '../base/json.ts'
-import { type Fields, isFields } from '../discovery/fields.ts'
-import { parsePeersFile } from '../discovery/peers-file.ts'
-import { Authority } from '../node/authority.ts'
-import { DEFAULT_NETWORK } from '../node/config.ts'
-import { configError, describeFaults } from '../node/config-error.ts'
-import { VERB_OF_WORD } from '../wire/built-in-verbs.ts'
-import { isName, NAME_RULE } from '../wire/names.ts'
+import { DEFAULT_NETWORK } from '../config/config.ts'
+import { type Fields, isFields } from '../config/fields.ts'
+import { parsePeersFile } from '../config/peers-file.ts'
+import { VERB_OF_WORD } from '../core/wire/built-in-verbs.ts'
+import { isName, NAME_RULE } from '../core/wire/names.ts'
+import { Authority } from '../keys/authority.ts'
 import { type Party, partiesOf } from './parties.ts'
 
 export interface Migration {

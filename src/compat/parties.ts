@@ -3,9 +3,9 @@
  * rule that is skipped could give somebody more rights. It does not check the keys: nothing uses them again.
  */
 
-import { type Fields, isFields } from '../discovery/fields.ts'
-import { found } from '../discovery/found.ts'
-import { configError } from '../node/config-error.ts'
+import { configError } from '../base/config-error.ts'
+import { found } from '../base/found.ts'
+import { type Fields, isFields } from '../config/fields.ts'
 import type { RuleConfig } from './keys.ts'
 
 /** A member or client. */

@@ -3,12 +3,12 @@
  * behind these interfaces are not exported. Services and topics have an api.ts of their own.
  */
 
+import type { MessageHeaders } from '../core/wire/headers.ts'
+import type { RefuseReason } from '../core/wire/messages.ts'
 import type { Outcome } from '../errors.ts'
 import type { DownReason } from '../transport/transport.ts'
-import type { MessageHeaders } from '../wire/headers.ts'
-import type { RefuseReason } from '../wire/messages.ts'
 
-export type { MessageHeaders } from '../wire/headers.ts'
+export type { MessageHeaders } from '../core/wire/headers.ts'
 
 /**
  * Why a node does not reach another, or refuses it. The text of each problem begins with it, also when a

@@ -4,7 +4,7 @@
  * cannot be replaced.
  */
 
-import { showBody } from '../wire/body.ts'
+import { showBody } from '../core/wire/body.ts'
 import {
   CAST_VERB,
   ECHO_VERB,
@@ -15,8 +15,8 @@ import {
   REVOKED_VERB,
   SINK_VERB,
   STATUS_VERB,
-} from '../wire/built-in-verbs.ts'
-import { CLIENT_HEADER } from '../wire/headers.ts'
+} from '../core/wire/built-in-verbs.ts'
+import { CLIENT_HEADER } from '../core/wire/headers.ts'
 import type { BodyValue, BroadcastResult, Handler, NodeStatus } from './api.ts'
 import type { Context } from './handlers.ts'
 

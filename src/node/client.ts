@@ -4,13 +4,14 @@
  */
 
 import { Task } from '../base/deadlines.ts'
+import { addressOf, describeEndpoints } from '../base/endpoint.ts'
 import { type Incarnation, newIncarnation } from '../base/ids.ts'
-import { addressOf, describeEndpoints } from '../discovery/endpoint.ts'
+import type { Listed } from '../core/membership/membership.ts'
+import type { Link } from '../core/peers/links.ts'
+import type { Pace } from '../core/transfer/outgoing.ts'
+import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../core/wire/built-in-verbs.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { Listed } from '../membership/membership.ts'
-import type { Link } from '../peers/links.ts'
-import type { Pace } from '../transfer/outgoing.ts'
-import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../wire/built-in-verbs.ts'
+import type { Security } from '../keys/invite.ts'
 import type {
   BodyValue,
   BroadcastResult,
@@ -24,7 +25,6 @@ import type {
   SendOptions,
 } from './api.ts'
 import { Driver } from './driver.ts'
-import type { Security } from './invite.ts'
 import { closedError, Operations, rejection, reportProgress } from './operations.ts'
 import { drainOf } from './options.ts'
 import { Reporter } from './reporter.ts'

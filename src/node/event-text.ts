@@ -4,9 +4,9 @@
  */
 
 import { printable, printableStack } from '../base/text.ts'
-import { formatDuration } from '../discovery/duration.ts'
+import { formatDuration } from '../config/duration.ts'
+import { KnownNames } from '../config/mistakes.ts'
 import type { EventOf, Logger, NodeEvent } from './api.ts'
-import { KnownNames } from './mistakes.ts'
 import { messageOf } from './remote-error.ts'
 
 /**

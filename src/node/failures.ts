@@ -4,10 +4,10 @@
 
 import { unreachable } from '../base/assert.ts'
 import type { Fullness } from '../base/quota.ts'
+import { type Failure, RECORD_BYTES } from '../core/rpc/caller.ts'
+import { TRANSFER_BODY_BYTES } from '../core/wire/limits.ts'
+import type { Reject, RejectReason } from '../core/wire/messages.ts'
 import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../errors.ts'
-import { type Failure, RECORD_BYTES } from '../rpc/caller.ts'
-import { TRANSFER_BODY_BYTES } from '../wire/limits.ts'
-import type { Reject, RejectReason } from '../wire/messages.ts'
 import { unpackError } from './remote-error.ts'
 
 /** The operation that failed: "request" or "send", the verb and the peer, and its duration. */

@@ -4,13 +4,20 @@
  */
 
 import { assert } from '../base/assert.ts'
+import type { Core } from '../core/core.ts'
+import type { AbortReason, Call, CallOutcome } from '../core/rpc/responder.ts'
+import { decodeBody, encodeBody } from '../core/wire/body.ts'
+import { RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
+import {
+  CLIENT_HEADER,
+  decodeHeaders,
+  ID_HEADER,
+  type MessageHeaders,
+  NO_HEADERS,
+} from '../core/wire/headers.ts'
+import { MAX_TEXT_BYTES } from '../core/wire/limits.ts'
+import type { Body } from '../core/wire/messages.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { AbortReason, Call, CallOutcome } from '../rpc/responder.ts'
-import { decodeBody, encodeBody } from '../wire/body.ts'
-import { RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
-import { CLIENT_HEADER, decodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../wire/headers.ts'
-import { MAX_TEXT_BYTES } from '../wire/limits.ts'
-import type { Body } from '../wire/messages.ts'
 import type {
   BodyValue,
   BroadcastOptions,
@@ -22,7 +29,6 @@ import type {
   Recipient,
   SendOptions,
 } from './api.ts'
-import type { Core } from './core.ts'
 import type { Driver } from './driver.ts'
 import type { Operations } from './operations.ts'
 import {

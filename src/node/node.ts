@@ -4,18 +4,22 @@
  */
 
 import { Task } from '../base/deadlines.ts'
+import { addressOf, parseAddress } from '../base/endpoint.ts'
 import { type Incarnation, newIncarnation } from '../base/ids.ts'
 import { splitKey } from '../base/keys.ts'
 import type { Random } from '../base/random.ts'
 import { misspelt } from '../base/spelling.ts'
 import { foldName } from '../base/text.ts'
-import { formatDuration } from '../discovery/duration.ts'
-import { addressOf, parseAddress } from '../discovery/endpoint.ts'
+import { loadPeers } from '../config/config.ts'
+import { formatDuration } from '../config/duration.ts'
+import { followPeersFile } from '../config/peers-watch.ts'
+import type { CoreEvent } from '../core/core.ts'
+import { type Card, encodeCard } from '../core/membership/card.ts'
+import { DEFAULT_FORGET_MS, type Listed } from '../core/membership/membership.ts'
+import { FORGET_VERB, MESSAGE_VERB } from '../core/wire/built-in-verbs.ts'
+import type { Refuse } from '../core/wire/messages.ts'
 import { ZmqnetError } from '../errors.ts'
-import { type Card, encodeCard } from '../membership/card.ts'
-import { DEFAULT_FORGET_MS, type Listed } from '../membership/membership.ts'
-import { FORGET_VERB, MESSAGE_VERB } from '../wire/built-in-verbs.ts'
-import type { Refuse } from '../wire/messages.ts'
+import type { LanConnection } from '../lan/sockets.ts'
 import type {
   BodyValue,
   BroadcastOptions,
@@ -36,14 +40,10 @@ import type {
   SendOptions,
 } from './api.ts'
 import { builtInVerbs } from './built-in-verbs.ts'
-import { loadPeers } from './config.ts'
-import type { CoreEvent } from './core.ts'
 import { Driver } from './driver.ts'
 import { Handlers } from './handlers.ts'
-import type { LanConnection } from './lan.ts'
 import { closedError, type Observer, Operations, reportProgress } from './operations.ts'
 import { drainOf, invalid, milliseconds, NO_OPTIONS } from './options.ts'
-import { followPeersFile } from './peers-watch.ts'
 import { Readiness } from './readiness.ts'
 import { Reporter } from './reporter.ts'
 import { HANDLES, introducedViews, peerView, peerViews, seedViews, statusLine } from './views.ts'

@@ -4,14 +4,16 @@
  */
 
 import { foldName } from '../base/text.ts'
-import type { Broadcast } from '../broadcast/broadcast.ts'
+import type { Broadcast } from '../core/broadcast.ts'
+import { startBroadcast } from '../core/broadcasts.ts'
+import type { CoreEvent } from '../core/core.ts'
+import type { Peer } from '../core/peers/peer.ts'
+import type { Failure, Operation, OperationOutcome, Order, WhenDown } from '../core/rpc/caller.ts'
+import { decodeBody, encodeBody } from '../core/wire/body.ts'
+import { RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
+import { NO_BODY } from '../core/wire/frequent-messages.ts'
+import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../core/wire/headers.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { Peer } from '../peers/peer.ts'
-import type { Failure, Operation, OperationOutcome, Order, WhenDown } from '../rpc/caller.ts'
-import { decodeBody, encodeBody } from '../wire/body.ts'
-import { RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
-import { NO_BODY } from '../wire/frequent-messages.ts'
-import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../wire/headers.ts'
 import type {
   BodyValue,
   BroadcastOptions,
@@ -21,8 +23,6 @@ import type {
   Receipt,
   SendOptions,
 } from './api.ts'
-import { startBroadcast } from './broadcasts.ts'
-import type { CoreEvent } from './core.ts'
 import type { Driver } from './driver.ts'
 import { errorOf } from './failures.ts'
 import {

@@ -3,10 +3,10 @@
  * what the types forbid, because some users write JavaScript.
  */
 
+import { KnownNames } from '../config/mistakes.ts'
+import { MAX_VERB_BYTES } from '../core/wire/limits.ts'
 import { ZmqnetError } from '../errors.ts'
-import { MAX_VERB_BYTES } from '../wire/limits.ts'
 import type { CloseOptions } from './api.ts'
-import { KnownNames } from './mistakes.ts'
 
 /** A longer duration is probably a mistake. The limit is one week. */
 const MAX_MS = 7 * 24 * 3600 * 1000

@@ -4,9 +4,9 @@
  */
 
 import { Task } from '../base/deadlines.ts'
-import { addressOf } from '../discovery/endpoint.ts'
+import { addressOf } from '../base/endpoint.ts'
+import type { Peer } from '../core/peers/peer.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { Peer } from '../peers/peer.ts'
 import type { Driver } from './driver.ts'
 import { rejection } from './operations.ts'
 

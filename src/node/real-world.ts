@@ -5,9 +5,9 @@
 
 import type { Clock } from '../base/clock.ts'
 import type { Random } from '../base/random.ts'
+import { ownAddresses } from '../config/own-addresses.ts'
+import { MAX_FRAME_BYTES } from '../core/wire/limits.ts'
 import { zmqTransport } from '../transport/zmq.ts'
-import { MAX_FRAME_BYTES } from '../wire/limits.ts'
-import { ownAddresses } from './own-addresses.ts'
 import type { World } from './world.ts'
 
 /** Longer timers overflow in Node.js and fire at once. */
@@ -21,7 +21,7 @@ export function realWorld(): World {
     transport: zmqTransport({ maxFrameBytes: MAX_FRAME_BYTES }),
     addressesOf: ownAddresses,
     // Few nodes search the local network, so its modules are loaded only when needed.
-    joinLan: async (parts) => (await import('./lan.ts')).joinLan(parts),
+    joinLan: async (parts) => (await import('../lan/sockets.ts')).joinLan(parts),
   }
 }
 

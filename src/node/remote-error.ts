@@ -3,11 +3,11 @@
  * `data`. Other fields stay here, because libraries put queries, requests and passwords into them.
  */
 
+import { decodeBody, encodeBody } from '../core/wire/body.ts'
+import { truncate } from '../core/wire/fields.ts'
+import { MAX_CODE_BYTES, MAX_DETAILS_BYTES, MAX_TEXT_BYTES } from '../core/wire/limits.ts'
+import type { Reject } from '../core/wire/messages.ts'
 import type { RemoteError } from '../errors.ts'
-import { decodeBody, encodeBody } from '../wire/body.ts'
-import { truncate } from '../wire/fields.ts'
-import { MAX_CODE_BYTES, MAX_DETAILS_BYTES, MAX_TEXT_BYTES } from '../wire/limits.ts'
-import type { Reject } from '../wire/messages.ts'
 
 type Packed = Pick<Reject, 'code' | 'text' | 'details'>
 

@@ -4,8 +4,8 @@
 
 import type { ConnectionId } from '../base/ids.ts'
 import { printable } from '../base/text.ts'
+import type { CoreEvent } from '../core/core.ts'
 import type { EventOf, EventView, ListenedKind, Logger, NodeEvent, RefusedView } from './api.ts'
-import type { CoreEvent } from './core.ts'
 import { EVENT_NAMES, lineOf, traceOf } from './event-text.ts'
 import { invalid } from './options.ts'
 

@@ -8,13 +8,13 @@
 
 import type { Clock } from '../base/clock.ts'
 import type { ConnectionId } from '../base/ids.ts'
-import type { Waiting } from '../peers/slow-peers.ts'
+import type { Waiting } from '../core/peers/slow-peers.ts'
+import { pack } from '../core/wire/batch.ts'
+import { FRAME_TARGET_BYTES } from '../core/wire/limits.ts'
+import type { Message } from '../core/wire/messages.ts'
+import type { UnsentCause } from '../core/wire/out.ts'
+import { isAsking, QUEUE_LIMITS, SendQueue } from '../core/wire/send-queue.ts'
 import type { SendResult, Transport } from '../transport/transport.ts'
-import { pack } from '../wire/batch.ts'
-import { FRAME_TARGET_BYTES } from '../wire/limits.ts'
-import type { Message } from '../wire/messages.ts'
-import type { UnsentCause } from '../wire/out.ts'
-import { isAsking, QUEUE_LIMITS, SendQueue } from '../wire/send-queue.ts'
 
 /**
  * An inbound peer that does not read is tried again, because no event reports when it reads. At first we

@@ -3,10 +3,10 @@
  * the log.
  */
 
-import { formatDuration } from '../discovery/duration.ts'
-import { addressOf } from '../discovery/endpoint.ts'
+import { addressOf } from '../base/endpoint.ts'
+import { formatDuration } from '../config/duration.ts'
+import type { Core } from '../core/core.ts'
 import type { IntroducedView, NodeStatus, PeerView, SeedView } from './api.ts'
-import type { Core } from './core.ts'
 
 /** The key of the verbs that a node handles, on its card. */
 export const HANDLES = 'handles'

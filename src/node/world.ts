@@ -5,11 +5,11 @@
 
 import type { Clock } from '../base/clock.ts'
 import type { Random } from '../base/random.ts'
-import type { Pace } from '../transfer/outgoing.ts'
+import type { Pace } from '../core/transfer/outgoing.ts'
+import type { Security } from '../keys/invite.ts'
+import type { LanConnection, LanParts } from '../lan/sockets.ts'
 import type { TransportFactory } from '../transport/transport.ts'
 import type { LoadedPeer, Logger } from './api.ts'
-import type { Security } from './invite.ts'
-import type { LanConnection, LanParts } from './lan.ts'
 
 /** The environment of a node. */
 export interface World {

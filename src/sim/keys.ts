@@ -3,8 +3,8 @@
  * equal bytes. They are not secret, because anybody who knows the seed can compute them.
  */
 
-import { Authority } from '../node/authority.ts'
-import { type RevocationStore, readInvite, type Security } from '../node/invite.ts'
+import { Authority } from '../keys/authority.ts'
+import { type RevocationStore, readInvite, type Security } from '../keys/invite.ts'
 import { randomFor } from './seeds.ts'
 
 /** The name of every simulated client in secure mode. */

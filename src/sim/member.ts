@@ -3,7 +3,7 @@
  * restarts. Each process gets its own clock, random numbers and transport.
  */
 
-import type { RevocationStore } from '../node/invite.ts'
+import type { RevocationStore } from '../keys/invite.ts'
 import type { World } from '../node/world.ts'
 import { type ClockSkew, SimClock } from './clock.ts'
 import type { Network } from './network.ts'

@@ -3,9 +3,9 @@
  * and for each event. The node does not notice this, and its timing does not change.
  */
 
-import type { Node } from '../features.ts'
+import type { Node } from '../assembly.ts'
+import type { HandleOptions } from '../features/services/api.ts'
 import type { BodyValue, Handler, HandlerContext, Logger } from '../node/api.ts'
-import type { HandleOptions } from '../services/api.ts'
 
 /** Adds a line to the trace, with the current time and the name of the node. */
 export type Note = (what: string) => void

@@ -3,11 +3,11 @@
  * Otherwise a test with a typing error might inject no faults and pass.
  */
 
+import type { Node } from '../assembly.ts'
+import { DEFAULT_MAX_BODY_BYTES } from '../core/wire/limits.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { Node } from '../features.ts'
 import type { Node as PlainNode } from '../node/api.ts'
 import type { NodeSettings, World } from '../node/world.ts'
-import { DEFAULT_MAX_BODY_BYTES } from '../wire/limits.ts'
 import { type ClockSkew, skewFaults } from './clock.ts'
 import { type LinkFaults, linkFaultsFaults } from './conditions.ts'
 

@@ -6,12 +6,12 @@
  * turns.ts have the time, network.ts the network, and member.ts the life of a process.
  */
 
+import { type Client, type Node, withClientFeatures, withFeatures } from '../assembly.ts'
 import { assert } from '../base/assert.ts'
-import { type Client, type Node, withClientFeatures, withFeatures } from '../features.ts'
+import type { Authority } from '../keys/authority.ts'
+import type { Security } from '../keys/invite.ts'
 import type { Logger } from '../node/api.ts'
-import type { Authority } from '../node/authority.ts'
 import { startClient } from '../node/client.ts'
-import type { Security } from '../node/invite.ts'
 import { startNode } from '../node/node.ts'
 import type { NodeSettings } from '../node/world.ts'
 import { Chronicle, type Disorder, type Incident, type Remains } from './chronicle.ts'

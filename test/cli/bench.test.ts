@@ -4,9 +4,9 @@
  */
 
 import test from 'ava'
+import type { Client } from '../../src/assembly.ts'
 import { run } from '../../src/cli/run.ts'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { Client } from '../../src/features.ts'
 import type { BodyValue } from '../../src/node/api.ts'
 import {
   createFakeClient,

@@ -4,10 +4,10 @@
  * tells them to.
  */
 
+import type { Client, Node } from '../../src/assembly.ts'
 import type { Io, Library, Sink } from '../../src/cli/io.ts'
 import { run } from '../../src/cli/run.ts'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { Client, Node } from '../../src/features.ts'
 import type { LoadedPeers, MessageResult, NodeStatus, PeerView } from '../../src/node/api.ts'
 
 /** Three nodes of a file, as the library gives them. */

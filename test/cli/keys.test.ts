@@ -6,7 +6,7 @@
 import test from 'ava'
 import type { RevokeResult } from '../../src/index.ts'
 import { Authority, type Client } from '../../src/index.ts'
-import { readInvite } from '../../src/node/invite.ts'
+import { readInvite } from '../../src/keys/invite.ts'
 import { createFakeClient, createFakeIo, jsonOf, nodeStatus, peerView, runFake } from './fake-io.ts'
 
 const PATH = 'zmqnet.authority'

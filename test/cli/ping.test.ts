@@ -3,9 +3,9 @@
  */
 
 import test from 'ava'
+import type { Client } from '../../src/assembly.ts'
 import type { Library } from '../../src/cli/io.ts'
 import { run } from '../../src/cli/run.ts'
-import type { Client } from '../../src/features.ts'
 import {
   createFakeClient,
   createFakeIo,

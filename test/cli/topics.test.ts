@@ -1,8 +1,8 @@
 /** `zmqnet subscribe` and `zmqnet publish`: what they print and ask for. */
 
 import test from 'ava'
+import { ReceivedMessages } from '../../src/features/topics/received-messages.ts'
 import type { Gap, PublishOptions, Received, SubscribeOptions } from '../../src/index.ts'
-import { ReceivedMessages } from '../../src/topics/received-messages.ts'
 import { type FakeSettings, jsonLinesOf, libraryOf, runFake } from './fake-io.ts'
 
 const MESSAGES: readonly Received[] = [

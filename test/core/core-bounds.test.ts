@@ -4,7 +4,7 @@
  */
 
 import test from 'ava'
-import { SESSION_IDLE_MS } from '../../src/peers/sessions.ts'
+import { SESSION_IDLE_MS } from '../../src/core/peers/sessions.ts'
 import { CoreMesh, type Member } from '../support/core-mesh.ts'
 import { bodyOf, NO_BODY, request, send } from '../support/samples.ts'
 

@@ -3,9 +3,9 @@
  */
 
 import test from 'ava'
-import type { Broadcast } from '../../src/broadcast/broadcast.ts'
-import { encodeCard } from '../../src/membership/card.ts'
-import { type BroadcastOrder, startBroadcast } from '../../src/node/broadcasts.ts'
+import type { Broadcast } from '../../src/core/broadcast.ts'
+import { type BroadcastOrder, startBroadcast } from '../../src/core/broadcasts.ts'
+import { encodeCard } from '../../src/core/membership/card.ts'
 import { CoreMesh, type Member } from '../support/core-mesh.ts'
 import { card, hello, incarnation, NO_BODY, order, request, send } from '../support/samples.ts'
 

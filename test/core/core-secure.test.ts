@@ -3,7 +3,7 @@
  */
 
 import test from 'ava'
-import { Authority } from '../../src/node/authority.ts'
+import { Authority } from '../../src/keys/authority.ts'
 import { CoreMesh } from '../support/core-mesh.ts'
 import { invited } from '../support/credentials.ts'
 

@@ -4,8 +4,8 @@
  */
 
 import test from 'ava'
-import type { Call } from '../../src/rpc/responder.ts'
-import type { Body } from '../../src/wire/messages.ts'
+import type { Call } from '../../src/core/rpc/responder.ts'
+import type { Body } from '../../src/core/wire/messages.ts'
 import { type Member, type Pair, startPair } from '../support/core-mesh.ts'
 import { bodyOf, order } from '../support/samples.ts'
 

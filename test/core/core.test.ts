@@ -5,8 +5,8 @@
 
 import test from 'ava'
 import type { Incarnation } from '../../src/base/ids.ts'
-import { CALLER_KEPT_MS } from '../../src/peers/callers.ts'
-import type { Operation } from '../../src/rpc/caller.ts'
+import { CALLER_KEPT_MS } from '../../src/core/peers/callers.ts'
+import type { Operation } from '../../src/core/rpc/caller.ts'
 import { CoreMesh, type Member, type Pair, startPair } from '../support/core-mesh.ts'
 import { bodyOf, hello, incarnation, order, reject, reply, request, send } from '../support/samples.ts'
 

@@ -6,8 +6,8 @@
 import test, { type ExecutionContext } from 'ava'
 import type { Incarnation } from '../../src/base/ids.ts'
 import { seededRandom } from '../../src/base/random.ts'
+import { type Message, REJECT_REASONS, type RejectReason } from '../../src/core/wire/messages.ts'
 import type { Node } from '../../src/index.ts'
-import { type Message, REJECT_REASONS, type RejectReason } from '../../src/wire/messages.ts'
 import { EventLog, errorOf, LogLines, peersOf, portOf, quiet, startNode, until } from '../support/mesh.ts'
 import { type FalseManners, FalsePeer, framesOf, welcome } from '../support/raw-socket.ts'
 

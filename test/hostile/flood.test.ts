@@ -6,7 +6,7 @@
 import test, { type ExecutionContext } from 'ava'
 import type { Incarnation } from '../../src/base/ids.ts'
 import { type Random, seededRandom } from '../../src/base/random.ts'
-import type { Message } from '../../src/wire/messages.ts'
+import type { Message } from '../../src/core/wire/messages.ts'
 import { EventLog, HANGS_MS, peersOf, startClient, startNode } from '../support/mesh.ts'
 import { NodeProcess } from '../support/node-processes.ts'
 import { framesOf, hello, RawDealer, request } from '../support/raw-socket.ts'

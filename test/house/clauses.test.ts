@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
+import { malformedVectors, vectors } from '../core/wire/vectors.ts'
 import { MUTANTS } from '../mutants/list.ts'
-import { malformedVectors, vectors } from '../wire/vectors.ts'
 import { pathsUnder } from './source-file.ts'
 
 const page = readFileSync('docs/protocol.md', 'utf8')

@@ -11,11 +11,19 @@ test('every import in src follows the layers', (t) => {
 })
 
 const PLANTED: readonly (readonly [string, string, string])[] = [
-  ['src/base/a.ts', "import { x } from '../wire/messages.ts'", 'base must not import wire/messages.ts'],
-  ['src/wire/a.ts', "import { readFileSync } from 'node:fs'", 'wire is pure and cannot import "node:fs"'],
-  ['src/rpc/a.ts', "import { x } from '../peers/heartbeats.ts'", 'rpc must not import peers/heartbeats.ts'],
+  ['src/base/a.ts', "import { x } from '../wire/messages.ts'", 'base must not import core/wire/messages.ts'],
   [
-    'src/rpc/a.ts',
+    'src/core/wire/a.ts',
+    "import { readFileSync } from 'node:fs'",
+    'wire is pure and cannot import "node:fs"',
+  ],
+  [
+    'src/core/rpc/a.ts',
+    "import { x } from '../peers/heartbeats.ts'",
+    'rpc must not import core/peers/heartbeats.ts',
+  ],
+  [
+    'src/core/rpc/a.ts',
     "import { ZmqnetError } from '../errors.ts'",
     'rpc must not import errors.ts but for its types',
   ],

@@ -10,7 +10,7 @@ import { linesOf, readSources, sourceFile } from './source-file.ts'
 test('no pure file in src uses time, chance or the world', (t) => {
   const sources = readSources('src')
   const pure = pureOnes(sources).map((source) => source.path)
-  t.true(pure.includes('src/node/core.ts') && !pure.includes('src/transport/zmq.ts'))
+  t.true(pure.includes('src/core/core.ts') && !pure.includes('src/transport/zmq.ts'))
   t.deepEqual(linesOf(checkPurity(sources)), [])
 })
 
@@ -22,8 +22,8 @@ test('planted impure code is found', (t) => {
     ['async function f() {}', 'asynchronous code: async'],
     ['const x = process.env.X', 'the world: process'],
   ] as const) {
-    const found = linesOf(checkPurity([sourceFile('src/rpc/a.ts', text)]))
-    t.true(found.includes(`src/rpc/a.ts:1: Pure code must not reach for ${what}`), text)
+    const found = linesOf(checkPurity([sourceFile('src/core/rpc/a.ts', text)]))
+    t.true(found.includes(`src/core/rpc/a.ts:1: Pure code must not reach for ${what}`), text)
   }
 })
 
@@ -34,13 +34,13 @@ test('what only looks impure passes', (t) => {
     'if (value instanceof Date) return new Date(value.getTime())',
     'this.#process()',
   ])
-    t.deepEqual(linesOf(checkPurity([sourceFile('src/wire/a.ts', text)])), [])
+    t.deepEqual(linesOf(checkPurity([sourceFile('src/core/wire/a.ts', text)])), [])
 })
 
 test('what core.ts imports from its own folder has to be pure, too', (t) => {
-  const core = sourceFile('src/node/core.ts', "import { x } from './outbound.ts'")
-  const outbound = sourceFile('src/node/outbound.ts', "import { hostname } from 'node:os'")
+  const core = sourceFile('src/core/core.ts', "import { x } from './outbound.ts'")
+  const outbound = sourceFile('src/core/outbound.ts', "import { hostname } from 'node:os'")
   t.deepEqual(linesOf(checkPurity([core, outbound])), [
-    'src/node/outbound.ts:1: Pure code must not import node:os',
+    'src/core/outbound.ts:1: Pure code must not import node:os',
   ])
 })

@@ -1,7 +1,7 @@
 /**
  * Purity: the protocol code is synchronous and takes time and chance as arguments, so that whole clusters can
  * be replayed from a seed. This program bans the names by which code reaches for the world. It covers the
- * pure rooms, node/core.ts, and whatever core.ts imports from its own room at run time.
+ * pure rooms, core/core.ts, and whatever core.ts imports from its own room at run time.
  *
  * A ban of names does not prove purity; it catches every way that was ever taken by accident.
  */
@@ -9,7 +9,7 @@
 import { PURE_ROOMS, roomOf } from './layers.ts'
 import { lineAt, type SourceFile, type Violation } from './source-file.ts'
 
-const CORE = 'src/node/core.ts'
+const CORE = 'src/core/core.ts'
 
 /** Not a part of a longer name, and not a property of something of our own. */
 const name = (words: string) => new RegExp(`(?<![\\w$#.])(?:${words})(?![\\w$])`, 'g')

@@ -18,7 +18,7 @@ function messagesOf(violations: readonly Violation[]): readonly string[] {
   return violations.map(({ message }) => message)
 }
 
-function shapeOf(text: string, path = 'src/rpc/a.ts'): readonly string[] {
+function shapeOf(text: string, path = 'src/core/rpc/a.ts'): readonly string[] {
   return messagesOf(checkShape([sourceFile(path, text)]))
 }
 
@@ -48,8 +48,8 @@ test('planted faults of shape are found', (t) => {
   for (const [text, message, path] of [
     ['const x = 1\n', 'The file does not start with a comment that says what it is'],
     ['/** One line. */\n', 'The header has 1 lines; wanted are 3 to 20'],
-    [HEADER, 'The name utils.ts says nothing; name the file after its idea', 'src/rpc/utils.ts'],
-    [HEADER, 'The name Caller.ts is not in lower case with hyphens', 'src/rpc/Caller.ts'],
+    [HEADER, 'The name utils.ts says nothing; name the file after its idea', 'src/core/rpc/utils.ts'],
+    [HEADER, 'The name Caller.ts is not in lower case with hyphens', 'src/core/rpc/Caller.ts'],
     [`${HEADER}export * from './a.ts'`, 'Public names are listed one by one; no export *: export *'],
     [`${HEADER}enum Color { red }`, 'A union of texts instead of an enum: enum Color {'],
     [long, 'The function has 61 lines, more than 60'],

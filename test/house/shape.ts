@@ -73,7 +73,7 @@ function constructs(source: SourceFile): readonly Violation[] {
 
 /** The formatter does not break comments and strings. The live page is one string of HTML. */
 function lineWidths(source: SourceFile): readonly Violation[] {
-  if (!source.path.startsWith('src/') || source.path === 'src/http/page.ts') return []
+  if (!source.path.startsWith('src/') || source.path === 'src/integrations/http/page.ts') return []
   return source.text
     .split('\n')
     .flatMap(({ length }, index) =>

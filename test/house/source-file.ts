@@ -14,7 +14,7 @@ import { join, posix } from 'node:path'
 export interface Import {
   /** As written: "./backoff.ts", "node:fs", "zeromq"; undefined for `import(expression)`. */
   readonly specifier: string | undefined
-  /** For a relative one, the path that it means: "src/rpc/backoff.ts". */
+  /** For a relative one, the path that it means: "src/core/rpc/backoff.ts". */
   readonly target: string | undefined
   /** Whether it vanishes when compiled. */
   readonly typeOnly: boolean
@@ -37,7 +37,7 @@ export interface Violation {
   readonly message: string
 }
 
-/** Violations as lines for a test's message: "src/rpc/caller.ts:12: Pure code ...". */
+/** Violations as lines for a test's message: "src/core/rpc/caller.ts:12: Pure code ...". */
 export function linesOf(violations: readonly Violation[]): readonly string[] {
   return violations.map(({ path, line, message }) => `${path}:${line}: ${message}`)
 }

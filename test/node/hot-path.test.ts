@@ -4,10 +4,10 @@
  */
 
 import test from 'ava'
+import { sizeOf } from '../../src/core/wire/batch.ts'
+import { EXTERNAL_BODY_BYTES, FRAME_HEADER_BYTES, FRAME_TARGET_BYTES } from '../../src/core/wire/limits.ts'
+import type { Message } from '../../src/core/wire/messages.ts'
 import { realWorld } from '../../src/node/real-world.ts'
-import { sizeOf } from '../../src/wire/batch.ts'
-import { EXTERNAL_BODY_BYTES, FRAME_HEADER_BYTES, FRAME_TARGET_BYTES } from '../../src/wire/limits.ts'
-import type { Message } from '../../src/wire/messages.ts'
 import { CountedMesh, type SentFrames } from '../support/counted-mesh.ts'
 
 /** Those that carry messages of a kind, from one node. */

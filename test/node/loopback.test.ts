@@ -1,8 +1,8 @@
 /** A node that calls itself: the same outcomes as at a peer. */
 
 import test from 'ava'
+import type { Message } from '../../src/core/wire/messages.ts'
 import { simulate } from '../../src/sim/index.ts'
-import type { Message } from '../../src/wire/messages.ts'
 import { startPair } from '../support/core-mesh.ts'
 import { bodyOf, order } from '../support/samples.ts'
 

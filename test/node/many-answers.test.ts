@@ -4,7 +4,7 @@
  */
 
 import test from 'ava'
-import { MAX_BYTES_PER_CALLER } from '../../src/peers/callers.ts'
+import { MAX_BYTES_PER_CALLER } from '../../src/core/peers/callers.ts'
 import { peersOf, signal, startMesh, startNode, until } from '../support/mesh.ts'
 import { framesOf, hello, RawDealer, request } from '../support/raw-socket.ts'
 

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { connect, createNode, type Node, type NodeOptions } from '../../src/index.ts'
-import { derive } from '../../src/node/keys.ts'
+import { derive } from '../../src/keys/keys.ts'
 import {
   EventLog,
   errorOf,

@@ -1,8 +1,8 @@
 /** Lets a test name a peer where a state machine wants what it keeps for that peer. */
 
 import type { Quota } from '../../src/base/quota.ts'
-import { DEFAULT_PEER_BYTES, PeerOperations, peerQuota } from '../../src/rpc/caller.ts'
-import { TRANSFER_BODY_BYTES } from '../../src/wire/limits.ts'
+import { DEFAULT_PEER_BYTES, PeerOperations, peerQuota } from '../../src/core/rpc/caller.ts'
+import { TRANSFER_BODY_BYTES } from '../../src/core/wire/limits.ts'
 import { connection } from './samples.ts'
 
 type Named<A extends readonly unknown[], S> = { [I in keyof A]: A[I] extends S ? string : A[I] }

@@ -6,12 +6,12 @@
 
 import type { Clock } from '../../src/base/clock.ts'
 import { seededRandom } from '../../src/base/random.ts'
+import { decodeFrames } from '../../src/core/wire/batch.ts'
+import type { Message } from '../../src/core/wire/messages.ts'
 import type { Node } from '../../src/node/api.ts'
 import { startNode } from '../../src/node/node.ts'
 import type { World } from '../../src/node/world.ts'
 import type { Transport, TransportListener } from '../../src/transport/transport.ts'
-import { decodeFrames } from '../../src/wire/batch.ts'
-import type { Message } from '../../src/wire/messages.ts'
 import { MemoryNetwork } from './memory-transport.ts'
 
 /** Whatever a test does is over after fewer turns. */

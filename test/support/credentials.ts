@@ -3,11 +3,11 @@
  * sockets.
  */
 
-import type { Authority, Invitee } from '../../src/node/authority.ts'
-import { curvePairOf, derive, nonceMaker, signerOf, verifySignature } from '../../src/node/keys.ts'
-import { type Certificate, readStatement } from '../../src/security/certificate.ts'
-import { Credentials } from '../../src/security/credentials.ts'
-import { readInvitation } from '../../src/security/invitation.ts'
+import { type Certificate, readStatement } from '../../src/core/security/certificate.ts'
+import { Credentials } from '../../src/core/security/credentials.ts'
+import { readInvitation } from '../../src/core/security/invitation.ts'
+import type { Authority, Invitee } from '../../src/keys/authority.ts'
+import { curvePairOf, derive, nonceMaker, signerOf, verifySignature } from '../../src/keys/keys.ts'
 
 /** The credentials that a line gives. `now` is the wall clock. */
 export function credentialsOf(

@@ -3,8 +3,8 @@
  * Its tick is 1000 ms, so that the times in the tests are those of the clauses.
  */
 
-import { Detector, type DetectorEvent, type Life } from '../../src/peers/detector.ts'
-import { suspicionTimes } from '../../src/peers/suspicion.ts'
+import { Detector, type DetectorEvent, type Life } from '../../src/core/peers/detector.ts'
+import { suspicionTimes } from '../../src/core/peers/suspicion.ts'
 import { type ByName, byName } from './by-name.ts'
 import { Recorder } from './recorder.ts'
 import { incarnation } from './samples.ts'

@@ -3,9 +3,9 @@
  * together; a test wants all of them, in their order.
  */
 
-import { isLarge, pack, sizeOf } from '../../src/wire/batch.ts'
-import { FRAME_HEADER_BYTES, FRAME_TARGET_BYTES } from '../../src/wire/limits.ts'
-import type { Message } from '../../src/wire/messages.ts'
+import { isLarge, pack, sizeOf } from '../../src/core/wire/batch.ts'
+import { FRAME_HEADER_BYTES, FRAME_TARGET_BYTES } from '../../src/core/wire/limits.ts'
+import type { Message } from '../../src/core/wire/messages.ts'
 
 /**
  * Packs any messages, in their order, into as few ZeroMQ messages as that takes. Each is an array of frames.

@@ -6,9 +6,9 @@
  */
 
 import type { ConnectionId } from '../../src/base/ids.ts'
-import type { Caller, OperationOutcome } from '../../src/rpc/caller.ts'
-import type { Message } from '../../src/wire/messages.ts'
-import type { Out } from '../../src/wire/out.ts'
+import type { Caller, OperationOutcome } from '../../src/core/rpc/caller.ts'
+import type { Message } from '../../src/core/wire/messages.ts'
+import type { Out } from '../../src/core/wire/out.ts'
 
 /** Records the effects of one machine. */
 export class Recorder<Event extends { readonly kind: string }> implements Out<Event> {

@@ -4,10 +4,10 @@
  */
 
 import type { ConnectionId, Incarnation } from '../../src/base/ids.ts'
-import { type Card, encodeCard } from '../../src/membership/card.ts'
-import type { Identity } from '../../src/peers/identity.ts'
-import type { Order } from '../../src/rpc/caller.ts'
-import type { Body, Hello, Reject, Reply, Request, Send, Welcome } from '../../src/wire/messages.ts'
+import { type Card, encodeCard } from '../../src/core/membership/card.ts'
+import type { Identity } from '../../src/core/peers/identity.ts'
+import type { Order } from '../../src/core/rpc/caller.ts'
+import type { Body, Hello, Reject, Reply, Request, Send, Welcome } from '../../src/core/wire/messages.ts'
 
 export const NO_BODY: Body = { type: 'none', bytes: new Uint8Array(0) }
 

@@ -1,8 +1,8 @@
 /** The sessions of alpha on their own, for tests: a Hello at a time, and what they sent and told. */
 
 import type { ConnectionId, Incarnation } from '../../src/base/ids.ts'
-import { type SessionEvent, Sessions } from '../../src/peers/sessions.ts'
-import type { Hello } from '../../src/wire/messages.ts'
+import { type SessionEvent, Sessions } from '../../src/core/peers/sessions.ts'
+import type { Hello } from '../../src/core/wire/messages.ts'
 import { Recorder } from './recorder.ts'
 import { ALPHA, connection, hello, incarnation } from './samples.ts'
 import { timed, type Wakeable } from './timed.ts'

@@ -1,6 +1,6 @@
 /** Keys for secure transports: everybody in a test has the same gate key, and each node a pair of its own. */
 
-import { curvePairOf, newSecret } from '../../src/node/keys.ts'
+import { curvePairOf, newSecret } from '../../src/keys/keys.ts'
 import type { TransportKeys } from '../../src/transport/transport.ts'
 
 const gate = curvePairOf(newSecret())

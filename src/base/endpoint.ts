@@ -1,0 +1,173 @@
+/**
+ * Reads addresses as people write them ("host:port", or a ZeroMQ endpoint). It gives the endpoint that peers
+ * dial and the endpoint that a node binds. These can differ: peers can dial a node by its host name, but a
+ * node can only bind an address of its own machine.
+ *
+ * Accepted forms: "10.0.0.7:7001", "alpha.example:7001", "[fd00::7]:7001", each also with "tcp://", and
+ * "ipc:///run/alpha". Host names are not resolved here; the transport resolves them each time it dials. In a
+ * secure mesh, an address that peers dial begins with the key of the node: "KEY@10.0.0.7:7001".
+ */
+
+import { found } from './found.ts'
+import { type PublicKey, splitKey } from './keys.ts'
+
+/** A parsed address. A host is an IPv4 address, an IPv6 address without brackets, a name, or "*". */
+export type Address =
+  | { readonly kind: 'tcp'; readonly host: string; readonly port: number; readonly key?: PublicKey }
+  | { readonly kind: 'ipc'; readonly path: string; readonly key?: PublicKey }
+
+export type AddressResult =
+  | { readonly ok: true; readonly address: Address }
+  | { readonly ok: false; readonly message: string }
+
+/** The longest path of a Unix socket on Linux, in bytes, without the final zero byte. */
+const MAX_IPC_PATH_BYTES = 107
+const EXPECTED = 'expected "host:port" or an endpoint such as "tcp://10.0.0.7:7001"'
+
+/** Reads an address that peers can dial: no wildcard, no port 0. */
+export function parseAddress(text: unknown): AddressResult {
+  const { key, endpoint } = typeof text === 'string' ? splitKey(text) : { endpoint: text }
+  const result = parseBindAddress(endpoint)
+  if (!result.ok) return result
+  const { address } = result
+  if (address.kind === 'tcp' && isWildcard(address.host))
+    return refuse(text, 'expected an address that peers can dial, not a wildcard')
+  if (address.kind === 'tcp' && address.port === 0) return refuse(text, 'expected a port from 1 to 65535')
+  return key === undefined ? result : { ok: true, address: { ...address, key } }
+}
+
+/**
+ * Reads an address to listen on. It may also be "*:7001", ":7001" or "0.0.0.0:7001" (all interfaces), and
+ * port 0 takes a free port.
+ */
+export function parseBindAddress(text: unknown): AddressResult {
+  if (typeof text !== 'string' || text === '') return refuse(text, EXPECTED)
+  const [, scheme, rest] = /^(?:([a-z]+):\/\/)?(.*)$/s.exec(text) ?? []
+  if (rest === undefined) return refuse(text, EXPECTED)
+  if (scheme === 'ipc') return parseIpc(text, rest)
+  if (scheme !== undefined && scheme !== 'tcp') {
+    return refuse(text, `expected "tcp://" or "ipc://", not "${scheme}://"`)
+  }
+  const parts = /^(?:\[([^\]]*)\]|([^:]*)):([^:]*)$/.exec(rest)
+  if (parts === null)
+    return refuse(text, looksLikeIpv6(rest) ? 'expected brackets around an IPv6 address' : EXPECTED)
+  const [, bracketed, plain, portText = ''] = parts
+  const port = /^\d{1,5}$/.test(portText) ? Number(portText) : Number.NaN
+  if (!(port <= 65535)) return refuse(text, 'expected a port from 1 to 65535')
+  if (bracketed !== undefined) {
+    return isIpv6(bracketed) ? tcp(bracketed, port) : refuse(text, 'expected an IPv6 address in the brackets')
+  }
+  if (plain === '' || plain === '*') return tcp('*', port)
+  // With its final dot, a name would not be found in the hosts file.
+  const host = plain?.replace(/([a-z].*)\.$/i, '$1')
+  const fault = hostFault(host)
+  return fault === undefined ? tcp(host as string, port) : refuse(text, fault)
+}
+
+/** Reads an address whose host and port are separate. An IPv6 address may come with or without brackets. */
+export function joinHostAndPort(host: string, port: number): AddressResult {
+  return parseAddress(isIpv6(host) ? `[${host}]:${port}` : `${host}:${port}`)
+}
+
+/** The endpoint that peers dial. "localhost" becomes 127.0.0.1, so that both sides use the same address. */
+export function dialEndpoint({ key, ...address }: Address): string {
+  return key === undefined ? endpointOf(address) : `${key}@${endpointOf(address)}`
+}
+
+function endpointOf(address: Address): string {
+  if (address.kind === 'ipc') return `ipc://${address.path}`
+  const { host, port } = address
+  if (host.toLowerCase() === 'localhost') return `tcp://127.0.0.1:${port}`
+  return isIpv6(host) ? `tcp://[${host.toLowerCase()}]:${port}` : `tcp://${host.toLowerCase()}:${port}`
+}
+
+/**
+ * The endpoint that a node binds so that its peers reach it at `address`. An IP address is bound as it is. A
+ * host name becomes all interfaces, because the machine itself may resolve it to another address.
+ */
+export function bindEndpoint(address: Address): string {
+  if (address.kind === 'tcp' && isHostName(address.host)) return `tcp://*:${address.port}`
+  return endpointOf(address)
+}
+
+/** The short form of an endpoint, for people: "host:port", or "ipc://" and a path. */
+export function addressOf(endpoint: string): string {
+  return endpoint.replace(/(^|@)tcp:\/\//, '$1')
+}
+
+/** Whether an endpoint, or a range of ports, can be reached from this machine only: loopback and ipc. */
+export function isLocal(endpoint: string): boolean {
+  return endpoint.startsWith('ipc://') || /^tcp:\/\/(?:127\.\d+\.\d+\.\d+|\[::1\]):[\d-]+$/.test(endpoint)
+}
+
+function parseIpc(text: string, path: string): AddressResult {
+  // Names that begin with "@" are not files, and cannot be probed.
+  if (path === '' || path === '*' || path.startsWith('@'))
+    return refuse(text, 'expected a path after "ipc://"')
+  if (new TextEncoder().encode(path).length > MAX_IPC_PATH_BYTES) {
+    return refuse(text, `expected an ipc path of at most ${MAX_IPC_PATH_BYTES} bytes`)
+  }
+  return { ok: true, address: { kind: 'ipc', path } }
+}
+
+function tcp(host: string, port: number): AddressResult {
+  return { ok: true, address: { kind: 'tcp', host, port } }
+}
+
+function refuse(value: unknown, expected: string): AddressResult {
+  return { ok: false, message: `${expected}, ${found(value)}` }
+}
+
+function isWildcard(host: string): boolean {
+  return host === '*' || host === '0.0.0.0' || /^[0:]+$/.test(host)
+}
+
+export function isHostName(host: string): boolean {
+  return host !== '*' && host.toLowerCase() !== 'localhost' && !isIpv4(host) && !isIpv6(host)
+}
+
+/** Says what is wrong with a host that is not an IPv6 address; undefined when it is valid. */
+function hostFault(host: string | undefined): string | undefined {
+  if (host === undefined) return EXPECTED
+  if (/^[\d.]+$/.test(host))
+    return isIpv4(host) ? undefined : 'expected an IPv4 address of four numbers up to 255'
+  const named =
+    host.length <= 253 && host.split('.').every((label) => /^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?$/i.test(label))
+  return named ? undefined : 'expected a host name or an IP address before the port'
+}
+
+function isIpv4(text: string): boolean {
+  const parts = text.split('.')
+  return parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255)
+}
+
+function looksLikeIpv6(text: string): boolean {
+  return /^[0-9a-f:.]*:[0-9a-f:.]*:[0-9a-f:.]*$/i.test(text)
+}
+
+/**
+ * An IPv6 address has eight groups, or fewer with one "::". The last two groups may be written as an IPv4
+ * address. A zone may follow.
+ */
+function isIpv6(text: string): boolean {
+  const [bare = '', zone] = text.split('%', 2)
+  if (zone !== undefined && !/^[\w.-]+$/.test(zone)) return false
+  if (!bare.includes(':')) return false
+  const sides = bare.split('::')
+  if (sides.length > 2) return false
+  const groups = sides.flatMap((side) => (side === '' ? [] : side.split(':')))
+  const last = groups.at(-1) ?? ''
+  const plain = isIpv4(last) ? groups.slice(0, -1) : groups
+  if (!plain.every((group) => /^[0-9a-f]{1,4}$/i.test(group))) return false
+  const count = plain.length + (isIpv4(last) ? 2 : 0)
+  return sides.length === 2 ? count <= 7 : count === 8
+}
+
+/** Several endpoints for people. More than three ports in a row are a range: "127.0.0.1:3264-3279". */
+export function describeEndpoints(endpoints: readonly string[]): string {
+  const addresses = endpoints.map((each) => addressOf(splitKey(each).endpoint))
+  const [, host, port] = /^(.*):(\d+)$/.exec(addresses[0] ?? '') ?? []
+  const isRange =
+    addresses.length > 3 && addresses.every((each, index) => each === `${host}:${Number(port) + index}`)
+  return isRange ? `${addresses[0]}-${Number(port) + addresses.length - 1}` : addresses.join(', ')
+}

@@ -1,0 +1,390 @@
+/**
+ * Reads the settings: the peers file on disk, the environment, and the options of a program. An option is
+ * preferred to PEERS_PATH, and PEERS_PATH to ./peers.json. All faults are reported together in one error of
+ * code CONFIG, each with its path.
+ *
+ * The rules of the peers file are in src/discovery/, which does not read the disk. This file does not watch
+ * files.
+ */
+
+import { existsSync, readFileSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { resolve } from 'node:path'
+import { capital, configError, describeFaults, MAX_FAULTS_SHOWN } from '../base/config-error.ts'
+import {
+  addressOf,
+  bindEndpoint,
+  describeEndpoints,
+  isLocal,
+  parseAddress,
+  parseBindAddress,
+} from '../base/endpoint.ts'
+import { found } from '../base/found.ts'
+import { readJson } from '../base/json.ts'
+import { misspelt } from '../base/spelling.ts'
+import { decodeSettings, foldName, unquoted } from '../base/text.ts'
+import { DEFAULT_FORGET_MS, type Listed } from '../core/membership/membership.ts'
+import { DEFAULT_PEER_BYTES, HIGHEST_PEER_BYTES, LOWEST_PEER_BYTES } from '../core/rpc/caller.ts'
+import { covers } from '../core/security/certificate.ts'
+import { DEFAULT_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES, LOWEST_MAX_BODY_BYTES } from '../core/wire/limits.ts'
+import { isName, NAME_RULE } from '../core/wire/names.ts'
+import { readInvite, seedsOfInvite } from '../keys/invite.ts'
+import type { ConnectOptions, LoadedPeer, LoadedPeers, NodeOptions, PeersConfig } from '../node/api.ts'
+import type { ClientSettings } from '../node/client.ts'
+import type { NodeSettings } from '../node/world.ts'
+import { isFields, type Report, readList, readOneName } from './fields.ts'
+import { KnownNames, warnOnce } from './mistakes.ts'
+import {
+  type Fault,
+  type PeersFileResult,
+  parsePeersFile,
+  parsePeersObject,
+  readSeeds,
+  readTickMs,
+} from './peers-file.ts'
+
+/** The environment variables that are used: PEERS_PATH and ZMQNET_INVITE. */
+export type Environment = Readonly<Record<string, string | undefined>>
+
+export const DEFAULT_PEERS_PATH = './peers.json'
+export const DEFAULT_NETWORK = 'zmqnet'
+export const DEFAULT_TICK_MS = 500
+export const DEFAULT_STATUS_EVERY_MS = 180_000
+
+/** Nodes without an address of their own take the first free port of these. */
+const FIRST_PORT = 3264
+const LAST_PORT = FIRST_PORT + 1023
+/** Where nodes on one machine look for each other when they know nothing but their network (D4). */
+const LOCAL_SEEDS = Array.from({ length: 16 }, (_, index) => `tcp://127.0.0.1:${FIRST_PORT + index}`)
+
+/** The names of all options. */
+const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network'
+const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout`)
+const NODE_OPTIONS = new KnownNames(
+  'createNode()',
+  `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch`,
+)
+const NODE_EXAMPLE = 'options such as { name: "alpha", network: "home" }'
+const CLIENT_EXAMPLE = 'the name of a node in the peers file, or options such as { seeds: ["10.0.0.7:7001"] }'
+
+/** Parts of faults about meshes without an invitation. */
+const LETS_IN = 'lets in everybody who reaches it'
+const OUT_OF_REACH =
+  'is on another machine, and this node listens only on this one, so that nobody there could reach it'
+const HOW_TO_OPEN =
+  'make the mesh secure (zmqnet keys authority, zmqnet keys invite), ' +
+  'or allow it with insecure: true (serve --insecure)'
+
+/**
+ * Reads the members of the mesh. `source` is a path, or the list itself. Default: the path in PEERS_PATH,
+ * else nobody but the seeds of the invitation in ZMQNET_INVITE, else ./peers.json. In the result, every
+ * address is a ZeroMQ endpoint and every setting is checked. Throws a ZmqnetError of code CONFIG that lists
+ * all faults.
+ */
+export function loadPeers(source?: string | PeersConfig, env: Environment = process.env): LoadedPeers {
+  if (source !== undefined && typeof source !== 'string')
+    return withPath(accept('the peers option', parsePeersObject(source)), source.path)
+  if (source === undefined && (env.PEERS_PATH ?? '') === '' && env.ZMQNET_INVITE !== undefined)
+    return { peers: [], seeds: seedsOfInvite(env.ZMQNET_INVITE) }
+  const { path: written, origin } = whichFile(source, env)
+  const path = existsSync(written) ? written : unquoted(written)
+  const title = `the peers file ${JSON.stringify(path)}${origin}`
+  return withPath(accept(title, parsePeersFile(parseJson(readText(path, origin, title), title))), path)
+}
+
+/** The peers list of a client with seeds: empty, unless an option or PEERS_PATH names it. */
+function loadPeersIfNamed(source: string | PeersConfig | undefined, env: Environment): LoadedPeers {
+  return source !== undefined || (env.PEERS_PATH ?? '') !== '' ? loadPeers(source, env) : { peers: [] }
+}
+
+/**
+ * The settings of a node, from its options, the environment and the defaults. `log` stays undefined, because
+ * the caller makes the logger. Throws a ZmqnetError of code CONFIG that lists all faults.
+ */
+export function resolveNodeSettings(
+  options: NodeOptions,
+  env: Environment = process.env,
+  hostName: string = hostname(),
+): NodeSettings {
+  checkOptions('the node options', options, NODE_OPTIONS, NODE_EXAMPLE)
+  const hasList = options.peers !== undefined || (env.PEERS_PATH ?? '') !== ''
+  const config = loadPeersIfNamed(options.peers, env)
+  const faults: Fault[] = []
+  const report = (path: string, message: string) => faults.push({ path, message })
+  const security = readInvite('node', { ...options, network: options.network ?? config.network }, env)
+  const invited = security?.certificate.name
+  const wanted = foldName(options.name) ?? (invited === '*' ? undefined : invited)
+  const { name, pattern } = chooseName(wanted, config, hostName, report)
+  if (invited !== undefined && !covers(invited, name))
+    report('name', `the invitation is for "${invited}", not for "${name}"`)
+  const network = readOneName(options.network, 'network', report) ?? config.network ?? DEFAULT_NETWORK
+  const address = config.peers.find((peer) => peer.name === name)?.address ?? security?.address
+  const isProtected = security !== undefined
+  const bind = chooseBind(options, address, isProtected, report)
+  const isOpen = !isProtected && bind !== '' && !isLocal(bind)
+  if (isOpen && options.insecure !== true)
+    report('bind', `listening on ${addressOf(bind)} without an invitation ${LETS_IN}; ${HOW_TO_OPEN}`)
+  const given = readSeeds(options.seeds ?? config.seeds ?? security?.seeds, 'seeds', report)
+  const distant = isLocal(bind) && !isProtected ? given?.find((seed) => !isLocal(seed)) : undefined
+  if (distant !== undefined) report('seeds', `${addressOf(distant)} ${OUT_OF_REACH}; ${HOW_TO_OPEN}`)
+  checkDiscover(options, { bind, network: options.network ?? config.network, isProtected }, report)
+  const isOnOneMachine = options.network !== undefined && !hasList && given === undefined
+  // An invitation for several nodes has the address of all of them.
+  const own = invited?.endsWith('*') === true ? undefined : security?.address
+  const advertise = readSeeds(toList(options.advertise ?? own), 'advertise', report)
+  const numbers = {
+    tickMs: readTickMs(options.tick, 'tick', report) ?? config.tickMs ?? DEFAULT_TICK_MS,
+    statusEveryMs: readSeconds(options.statusEvery ?? DEFAULT_STATUS_EVERY_MS, 'statusEvery', report),
+    forgetMs: readSeconds(options.forget ?? DEFAULT_FORGET_MS, 'forget', report),
+    ...readShared(options, report),
+  }
+  checkShown(options, report)
+  if (faults.length > 0) throw configError(describeFaults('the node options', faults))
+  return {
+    name,
+    pattern,
+    network: security?.certificate.network ?? network,
+    discover: options.discover === true,
+    peers: config.peers,
+    seeds: isOnOneMachine ? LOCAL_SEEDS : (given ?? []),
+    isOnOneMachine,
+    advertise,
+    labels: options.labels,
+    bind,
+    ...numbers,
+    isOpen,
+    security,
+    // The path is made absolute now, because the working directory may change.
+    peersPath: config.path && resolve(config.path),
+    watch: options.watch,
+    logLevel: config.logLevel,
+    log: undefined,
+  }
+}
+
+/**
+ * The name of a node. Without the option, it is the only peer of the list whose host is this machine, else
+ * the name of the machine with a unique ending. "worker-*" gets a unique ending, too.
+ */
+function chooseName(
+  option: string | undefined,
+  config: LoadedPeers,
+  hostName: string,
+  report: Report,
+): { readonly name: string; readonly pattern?: string } {
+  const own = option === undefined ? peersOnHost(config, hostName) : []
+  if (own.length === 1) return { name: (own[0] as LoadedPeer).name }
+  if (own.length > 1) {
+    const names = own.map((peer) => peer.name).join(', ')
+    report(
+      'name',
+      `expected one of ${names}: the peers list has ${own.length} nodes on this machine (${hostName})`,
+    )
+    return { name: '' }
+  }
+  const machine = labelOf(hostName).replace(/[^a-z0-9._-]/g, '-')
+  const pattern = option ?? `${machine === '' ? 'node' : machine}-*`
+  const isPattern = typeof pattern === 'string' && pattern.endsWith('*')
+  const name = isPattern ? pattern.slice(0, -1) + uniqueEnding() : pattern
+  if (typeof name !== 'string' || !isName(name)) report('name', `expected ${NAME_RULE}, ${found(option)}`)
+  return isPattern ? { name, pattern } : { name }
+}
+
+/** The peers whose `host` is this machine: by the whole name, else by its first part. */
+function peersOnHost({ peers }: LoadedPeers, hostName: string): readonly LoadedPeer[] {
+  const exact = peers.filter(({ host }) => host?.toLowerCase() === hostName.toLowerCase())
+  if (exact.length > 0) return exact
+  return peers.filter(({ host }) => host !== undefined && labelOf(host) === labelOf(hostName))
+}
+
+function labelOf(host: string): string {
+  return host.toLowerCase().split('.')[0] ?? ''
+}
+
+/** Two of a thousand nodes have the same ending once in 4,000 starts of the whole mesh. */
+function uniqueEnding(): string {
+  return Array.from({ length: 6 }, () => Math.floor(Math.random() * 36).toString(36)).join('')
+}
+
+function toList(value: string | readonly string[] | undefined): readonly string[] | undefined {
+  return typeof value === 'string' ? [value] : value
+}
+
+/**
+ * The settings of a client for the node called `name`, or for whoever answers first at the seeds. Throws a
+ * ZmqnetError of code CONFIG that lists all faults.
+ */
+export function resolveClientSettings(
+  name: string | undefined,
+  options: ConnectOptions,
+  env: Environment = process.env,
+): ClientSettings & Pick<NodeSettings, 'logLevel'> {
+  checkOptions('the client options', options, CLIENT_OPTIONS, CLIENT_EXAMPLE)
+  const { invite, peers } = options
+  const withInvite = invite === undefined ? env : { ...env, ZMQNET_INVITE: invite }
+  const config = options.seeds === undefined ? loadPeers(peers, withInvite) : loadPeersIfNamed(peers, env)
+  const given = options.seeds ?? (config.peers.length === 0 ? config.seeds : undefined)
+  const faults: Fault[] = []
+  const report: Report = (path, message) => faults.push({ path, message })
+  const seeds = readSeeds(given, 'seeds', report)
+  if (given?.length === 0) report('seeds', 'expected at least one address, found none')
+  const network = readOneName(options.network, 'network', report)
+  const limits = readShared(options, report)
+  const { timeout: timeoutMs = 0 } = options
+  if (!(timeoutMs >= 0)) report('timeout', `expected milliseconds, ${found(timeoutMs)}`)
+  if (faults.length > 0) throw configError(describeFaults('the client options', faults))
+  // With a seed, the peers list may be that of another mesh, which is in the working directory by chance.
+  const known = network ?? (options.seeds === undefined ? config.network : undefined)
+  const security = readInvite('client', { invite, network: known }, env)
+  // A client that has the address of a node does not need the name of the network.
+  const unnamed = options.seeds === undefined ? DEFAULT_NETWORK : ''
+  return {
+    target: seeds === undefined ? findPeer(config, foldName(name)) : targetAt(seeds, foldName(name)),
+    network: security?.certificate.network ?? known ?? unnamed,
+    tickMs: config.tickMs ?? DEFAULT_TICK_MS,
+    ...limits,
+    security,
+    timeoutMs,
+    logLevel: config.logLevel,
+    log: undefined,
+  }
+}
+
+/** Warns of options that do not exist. This comes first, because a misspelt one causes other faults. */
+function checkOptions(title: string, options: unknown, names: KnownNames, example: string): void {
+  if (!isFields(options)) throw configError(`Fault in ${title}: expected ${example}, ${found(options)}`)
+  names.checkKeys(options)
+}
+
+/** Without a name, errors show the addresses. */
+function targetAt(addresses: readonly string[], name: string | undefined): Listed {
+  return { name: name ?? describeEndpoints(addresses), addresses }
+}
+
+/** Reports why a node cannot search the local network. */
+function checkDiscover(
+  { discover, insecure }: NodeOptions,
+  mesh: { readonly bind: string; readonly network: string | undefined; readonly isProtected: boolean },
+  report: Report,
+): void {
+  const nameless =
+    'needs the name of the network, so that unrelated meshes never unite: ' +
+    'network: "home" (serve --network home)'
+  const { bind, network, isProtected } = mesh
+  if (discover !== true) return
+  if (network === undefined && !isProtected) report('discover', nameless)
+  else if (!isProtected && insecure !== true)
+    report('discover', `lets in everybody in the local network; ${HOW_TO_OPEN}`)
+  else if (/^ipc:|^tcp:\/\/\[(?!::\])/.test(bind))
+    report(
+      'discover',
+      `needs a node that listens on an IPv4 address or on all interfaces, not on ${addressOf(bind)}`,
+    )
+}
+
+/** Reports wrong labels, and needs that are not a list. */
+function checkShown({ labels = {}, needs }: NodeOptions, report: Report): void {
+  readList(needs, 'needs', Number.POSITIVE_INFINITY, report)
+  if (!isFields(labels)) {
+    report('labels', `expected texts by name, such as { zone: "a" }, ${found(labels)}`)
+    return
+  }
+  for (const [name, value] of Object.entries(labels))
+    if (typeof value !== 'string') report(`labels.${name}`, `expected a text, ${found(value)}`)
+}
+
+/** A time of at least a second, in milliseconds. */
+function readSeconds(value: number, path: string, report: Report): number {
+  if (!(value >= 1000)) report(path, `expected at least 1000 milliseconds, ${found(value)}`)
+  return value
+}
+
+/** Checks the log, and gives the limits in bytes. Nodes and clients share these options. */
+function readShared(
+  { log = false, maxBody = DEFAULT_MAX_BODY_BYTES, maxPerPeer = DEFAULT_PEER_BYTES }: ConnectOptions,
+  report: Report,
+): { readonly maxBodyBytes: number; readonly maxPeerBytes: number } {
+  const check = (path: string, bytes: number, lowest: number, highest: number): void => {
+    if (Number.isInteger(bytes) && bytes >= lowest && bytes <= highest) return
+    report(path, `expected a whole number of bytes from ${lowest} to ${highest}, ${found(bytes)}`)
+  }
+  if (typeof log !== 'boolean' && typeof log?.warn !== 'function')
+    report('log', `expected true, or a logger such as console, ${found(log)}`)
+  check('maxBody', maxBody, LOWEST_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES)
+  check('maxPerPeer', maxPerPeer, LOWEST_PEER_BYTES, HIGHEST_PEER_BYTES)
+  return { maxBodyBytes: maxBody, maxPeerBytes: maxPerPeer }
+}
+
+/**
+ * Where a node listens: `bind`, else its address in the peers list or the invitation, else the first free
+ * port from 3264 on. In plain mode, it is reachable only from this machine, unless `insecure` allows more.
+ */
+function chooseBind(
+  { bind, insecure }: NodeOptions,
+  address: string | undefined,
+  isProtected: boolean,
+  report: Report,
+): string {
+  if (bind === undefined && address === undefined) {
+    const host = isProtected || insecure === true ? '*' : '127.0.0.1'
+    return `tcp://${host}:${FIRST_PORT}-${LAST_PORT}`
+  }
+  const result = bind === undefined ? parseAddress(address) : parseBindAddress(bind)
+  if (result.ok) return bindEndpoint(result.address)
+  report('bind', result.message)
+  return ''
+}
+
+/** Throws a ZmqnetError of code CONFIG that lists the known names. */
+function findPeer({ peers }: LoadedPeers, name = ''): Listed {
+  const peer = peers.find((candidate) => candidate.name === name)
+  if (peer !== undefined) return { name, addresses: [peer.address] }
+  const names = peers.map((candidate) => candidate.name)
+  const meant = misspelt(name, names)
+  const hint = meant === undefined ? '' : `; did you mean "${meant}"?`
+  const listed = names.slice(0, MAX_FAULTS_SHOWN).join(', ')
+  const more = names.length > MAX_FAULTS_SHOWN ? `, and ${names.length - MAX_FAULTS_SHOWN} more` : ''
+  throw configError(`No peer is called ${JSON.stringify(name)}; the peers are ${listed}${more}${hint}`)
+}
+
+function whichFile(source: string | undefined, env: Environment): { path: string; origin: string } {
+  if (source !== undefined) return { path: source, origin: '' }
+  const fromEnv = env.PEERS_PATH
+  if (fromEnv !== undefined && fromEnv !== '') return { path: fromEnv, origin: ' (from PEERS_PATH)' }
+  return { path: DEFAULT_PEERS_PATH, origin: ' (the default)' }
+}
+
+function readText(path: string, origin: string, title: string): string {
+  try {
+    return decodeSettings(readFileSync(path))
+  } catch (cause) {
+    const code = (cause as NodeJS.ErrnoException).code ?? String(cause)
+    const wanted =
+      origin === ' (the default)'
+        ? '; name one with the option peers (-p PATH) or PEERS_PATH=PATH, ' +
+          'or give an address: seeds: ["host:port"] (--seed HOST:PORT)'
+        : ''
+    const place = resolve(path) === path ? '' : `; looked in ${process.cwd()}`
+    if (code === 'ENOENT') throw configError(`${capital(title)} does not exist${place}${wanted}`, cause)
+    if (code === 'EISDIR') throw configError(`${capital(title)} is a directory; name the file in it`, cause)
+    if (code === 'EACCES') throw configError(`${capital(title)} cannot be read: permission denied`, cause)
+    throw configError(`${capital(title)} cannot be read: ${code}`, cause)
+  }
+}
+
+function parseJson(text: string, title: string): unknown {
+  if (text.trim() === '') throw configError(`${capital(title)} is empty`)
+  const json = readJson(text, 'lenient')
+  if (json.ok) return json.value
+  throw configError(`${capital(title)} is not JSON: ${json.fault}`)
+}
+
+function withPath(config: LoadedPeers, path: unknown): LoadedPeers {
+  return typeof path === 'string' ? { ...config, path } : config
+}
+
+function accept(title: string, result: PeersFileResult): LoadedPeers {
+  if (!result.ok) throw configError(describeFaults(title, result.faults))
+  for (const { path, message } of result.warnings ?? []) warnOnce(`In the peers list, ${path}: ${message}`)
+  return result.config
+}

@@ -1,0 +1,78 @@
+/**
+ * Starts the requests of a broadcast, and adds the outcome of each one to its result.
+ */
+
+import { unreachable } from '../base/assert.ts'
+import { Broadcast, type Missing, type StopRule } from './broadcast.ts'
+import type { Core } from './core.ts'
+import type { Failure, Operation, Order } from './rpc/caller.ts'
+import type { Body } from './wire/messages.ts'
+
+/** A broadcast: the request that each peer gets, and when it is over. */
+export interface BroadcastOrder {
+  readonly request: Pick<Order, 'verb' | 'headers' | 'body' | 'timeoutMs' | 'retries' | 'deadlineAt'>
+  /** The names of the peers that are asked. Default: all that have not left. */
+  readonly to?: readonly string[] | undefined
+  readonly until: StopRule
+  /** Called exactly once, perhaps before the start has returned. */
+  readonly onOver: (now: number, broadcast: Broadcast) => void
+}
+
+/** To cancel the broadcast, cancel the requests that this returns. */
+export function startBroadcast(
+  now: number,
+  core: Core,
+  { request, to, until, onOver }: BroadcastOrder,
+): { broadcast: Broadcast; requests: readonly Operation[] } {
+  const peers = [...core.peers.values()].filter(
+    ({ name, life }) => to?.includes(name) ?? life.state !== 'left',
+  )
+  const names = peers.map(({ name }) => name)
+  const broadcast = new Broadcast(now, names, until)
+  const order: Order = {
+    kind: 'broadcast',
+    verb: request.verb,
+    headers: request.headers,
+    body: request.body,
+    timeoutMs: request.timeoutMs,
+    retries: request.retries,
+    deadlineAt: request.deadlineAt,
+    idempotent: false,
+    whenDown: 'fail',
+    settle(outcome) {
+      const { peer } = outcome.operation.to
+      const isOver =
+        outcome.kind === 'done'
+          ? broadcast.ack(outcome.now, peer, outcome.body as Body)
+          : broadcast.miss({ peer, ...missingBecause(outcome.failure) })
+      if (isOver) onOver(outcome.now, broadcast)
+    },
+  }
+  if (peers.length === 0) onOver(now, broadcast)
+  const { caller } = core.outbound
+  return { broadcast, requests: peers.map(({ operations }) => caller.start(now, operations, order)) }
+}
+
+/** Why a peer is missing in the result of a broadcast: the reason, and a text for people. */
+export function missingBecause(failure: Failure): Omit<Missing, 'peer'> {
+  switch (failure.kind) {
+    case 'not-sent':
+      return { reason: 'not-sent', text: 'It could not be reached in time' }
+    case 'full':
+      return { reason: 'not-sent', text: 'Too much waits for it already' }
+    case 'timeout':
+      return { reason: 'timeout', text: 'It did not answer in time' }
+    case 'down':
+      return { reason: 'dead', text: failure.absence.text }
+    case 'restarted':
+      return { reason: 'dead', text: 'It restarted before it answered' }
+    case 'aborted':
+      return { reason: 'not-awaited', text: 'The caller aborted' }
+    case 'closed':
+      return { reason: 'not-awaited', text: 'The node closed' }
+    case 'rejected':
+      return { reason: 'refused', text: failure.reject.text }
+    default:
+      return unreachable(failure)
+  }
+}

@@ -1,0 +1,393 @@
+/**
+ * The protocol of one node or client as pure code, so that a simulator can replay a whole mesh. It connects
+ * the outbound side (outbound.ts: what this node starts), the inbound side (inbound.ts: what others start),
+ * the failure detector and the membership. The rules are in the state machines, not here.
+ *
+ * A message arrives on a link, which this node dialed, or on a session, which another party dialed. The
+ * answer goes back on the same connection.
+ */
+
+import { Timers } from '../base/deadlines.ts'
+import type { ConnectionId, Incarnation } from '../base/ids.ts'
+import type { PublicKey } from '../base/keys.ts'
+import type { Random } from '../base/random.ts'
+import { Inbound, type InboundEvent, type InboundSettings } from './inbound.ts'
+import { LOOPBACK, Loopback } from './loopback.ts'
+import type { Listed, MembershipEvent, MembershipSettings } from './membership/membership.ts'
+import { Mesh, type Net, type SeedFailed } from './mesh.ts'
+import { Outbound, type OutboundEvent, type OutboundSettings } from './outbound.ts'
+import { type BreakCause, Detector, type DetectorEvent, type Life } from './peers/detector.ts'
+import type { Identity } from './peers/identity.ts'
+import { Link } from './peers/links.ts'
+import { OwnHealth } from './peers/own-health.ts'
+import type { Peer } from './peers/peer.ts'
+import type { LivenessEvent } from './peers/slow-peers.ts'
+import { suspicionTimes } from './peers/suspicion.ts'
+import type { Statement } from './security/certificate.ts'
+import type { Credentials } from './security/credentials.ts'
+import { DEFAULT_PACE, type Pace } from './transfer/outgoing.ts'
+import { type TransferEvent, Transfers } from './transfer/transfers.ts'
+import type { Heartbeat, Message } from './wire/messages.ts'
+import type { Out, UnsentCause } from './wire/out.ts'
+
+/** What a core reports. */
+export type CoreEvent =
+  | OutboundEvent
+  | InboundEvent
+  | LivenessEvent
+  | MembershipEvent
+  | SeedFailed
+  /** This node knows more revocations than before. */
+  | { readonly kind: 'revocations-changed' }
+  /** A message of this node to itself. The driver gives it to the loopback. */
+  | { readonly kind: 'own-message'; readonly message: Message }
+
+/** All methods take `now` in integer milliseconds of one monotonic clock. */
+export class Core {
+  readonly outbound: Outbound
+  readonly inbound: Inbound
+  readonly detector: Detector
+  readonly transfers: Transfers
+  /** Who is in the mesh; undefined for a client. */
+  readonly mesh: Mesh | undefined
+  /** For calls of this node to itself; undefined for a client. */
+  readonly loopback: Loopback | undefined
+  readonly #timers = new Timers()
+  /**
+   * The deadlines of the membership. They are separate, because it may want to be woken at once. Only a delay
+   * after the other ones shows that our event loop was blocked.
+   */
+  readonly #meshTimers = new Timers()
+  readonly #health = new OwnHealth()
+  readonly #settings: CoreSettings
+  readonly #out: Out<CoreEvent> & { readonly net: Net }
+
+  constructor(
+    now: number,
+    settings: CoreSettings,
+    random: Random,
+    out: Out<CoreEvent> & { readonly net: Net },
+  ) {
+    const { pace = DEFAULT_PACE, membership, target } = settings
+    const self: Identity = { ...settings.self, greeting: membership && (() => this.#greeting()) }
+    this.#settings = { ...settings, self }
+    this.#out = out
+    this.transfers = new Transfers(this.#timers, pace, self.maxBodyBytes, {
+      send: out.send,
+      emit: (event) => this.#onTransfer(event),
+    })
+    const send = (connection: ConnectionId, message: Message): boolean => {
+      if (connection !== LOOPBACK) return this.transfers.send(connection, message)
+      out.emit({ kind: 'own-message', message })
+      return true
+    }
+    const times = suspicionTimes(settings.tickMs)
+    this.detector = new Detector(this.#timers, times, (event) => this.#onDetector(event), this.#health)
+    this.outbound = new Outbound(this.#timers, this.#outboundSettings(random), { send, emit: out.emit })
+    this.inbound = new Inbound(this.#timers, this.#inboundSettings(), {
+      send,
+      emit: (event) => this.#onInbound(event),
+    })
+    if (target !== undefined) {
+      const { name, addresses } = target
+      this.outbound.addPeer(now, name, new Link(name, out.net.dial(addresses, name)))
+    }
+    const { outbound } = this
+    const removePeer = (at: number, peer: Peer): void => this.#removePeer(at, peer)
+    const learn = (at: number, statements: readonly Statement[]): boolean => this.learn(at, statements)
+    const parts = { outbound, random, net: out.net, removePeer, learn, emit: out.emit }
+    this.mesh = membership && new Mesh(this.#meshTimers, now, membership, parts)
+    const { credentials } = settings
+    if (credentials !== undefined) this.mesh?.membership.setRevocations(credentials.revocations.summary)
+    const { responder } = this.inbound
+    const ends = { caller: outbound.caller, quota: outbound.newQuota(), responder }
+    this.loopback = membership && new Loopback(self, { ...ends, remote: this.inbound.newCaller(self.name) })
+  }
+
+  #outboundSettings(random: Random): OutboundSettings {
+    return {
+      ...this.#settings,
+      random,
+      detector: this.detector,
+      transfers: this.transfers,
+      loopDelayMs: (now) => this.#health.delayMs(now),
+      answerHeartbeat: (now, connection, heartbeat) => this.#onHeartbeat(now, connection, heartbeat),
+      ownsName: (now, name, incarnation) => this.#ownsName(now, name, incarnation),
+      hash: () => this.mesh?.membership.hash ?? 0,
+      returnIsOver: (now, peer) => this.mesh?.returnIsOver(now, peer),
+      skip: (connection) => this.#out.net.skip(connection),
+      learn: (now, statements) => this.learn(now, statements),
+    }
+  }
+
+  #inboundSettings(): InboundSettings {
+    return {
+      ...this.#settings,
+      tickMs: () => this.outbound.tickMs,
+      transfers: this.transfers,
+      isMember: (name) => this.peers.has(name),
+      whyNot: (now, hello) => this.mesh?.whyNot(now, hello),
+      heardOfMembers: (now, name, message) => this.mesh?.heard(now, name, message),
+      addressOf: (name) => this.#addressOf(name),
+      linkedIncarnation: (name) => this.outbound.linkedIncarnation(name),
+      unlink: (now, name) => {
+        const link = this.peers.get(name)?.link
+        if (link?.session !== undefined) this.outbound.links.nameTaken(now, link)
+      },
+      answerHeartbeat: (now, connection, heartbeat) => this.#onHeartbeat(now, connection, heartbeat),
+    }
+  }
+
+  /** All other members, by name. */
+  get peers(): ReadonlyMap<string, Peer> {
+    return this.outbound.peers
+  }
+
+  get self(): Identity {
+    return this.#settings.self
+  }
+
+  /** Whether this node is in secure mode. */
+  get isSecure(): boolean {
+    return this.#settings.credentials !== undefined
+  }
+
+  /** The latest time at which `wake` must be called; Infinity when nothing waits. */
+  get deadline(): number {
+    return Math.min(this.#timers.next, this.#meshTimers.next)
+  }
+
+  /** How many operations are pending, here or at peers. */
+  get pendingCount(): number {
+    return this.outbound.caller.pendingCount + this.inbound.runningCount
+  }
+
+  /** Whether this node dialed the connection. */
+  isLink(connection: ConnectionId): boolean {
+    return this.outbound.peerAt(connection) !== undefined || this.mesh?.isContact(connection) === true
+  }
+
+  /** The name of the party at the other end of a connection, if it is known. */
+  peerAt(connection: ConnectionId): string | undefined {
+    return this.outbound.peerAt(connection)?.name ?? this.inbound.sessions.get(connection)?.name
+  }
+
+  /** The transport has connected this link, for the first time or again. */
+  linkUp(now: number, connection: ConnectionId, serverKey?: PublicKey): void {
+    const peer = this.outbound.peerAt(connection)
+    if (peer === undefined) {
+      this.mesh?.up(now, connection, serverKey)
+      return
+    }
+    this.detector.linkUp(now, peer.life)
+    this.outbound.links.up(now, peer.link, serverKey)
+  }
+
+  /** The transport has lost this link. `reset`: this node closed it, which says nothing about the peer. */
+  linkDown(now: number, connection: ConnectionId, cause: BreakCause | 'reset', reason?: string): void {
+    const peer = this.outbound.peerAt(connection)
+    if (peer === undefined) {
+      this.mesh?.down(now, connection, reason ?? cause)
+      return
+    }
+    this.outbound.links.down(now, peer.link, cause, reason)
+    this.inbound.sessions.unlinked(now, peer.name)
+    if (cause !== 'reset') {
+      this.detector.turned(now, this.#timers.next)
+      const hearsNothing = this.detector.linkDown(now, peer.life, cause, reason)
+      this.inbound.sessions.question(peer.name, hearsNothing)
+    }
+  }
+
+  /** No address of a dialed connection answered. */
+  allFailed(now: number, connection: ConnectionId): void {
+    this.mesh?.allFailed(now, connection)
+  }
+
+  /** An inbound connection has ended. */
+  connectionGone(now: number, connection: ConnectionId): void {
+    this.inbound.sessions.gone(now, connection)
+  }
+
+  /** A message was not sent. What a session did not get is sent again when its peer asks. */
+  unsent(now: number, connection: ConnectionId, message: Message, cause: UnsentCause): void {
+    if (message.kind === 'chunk' || message.kind === 'offer') this.transfers.unsent(connection, message)
+    const peer = this.outbound.peerAt(connection)
+    if (peer !== undefined) this.outbound.unsent(now, peer, message, cause)
+  }
+
+  /** Receives messages that arrived together on one connection. */
+  receive(now: number, connection: ConnectionId, messages: readonly Message[]): void {
+    const peer = this.outbound.peerAt(connection)
+    if (peer !== undefined) {
+      this.outbound.receive(now, peer, messages)
+      // Before the Welcome, only the address is known, not who is there.
+      if (peer.link.session !== undefined) this.detector.heard(now, peer.life)
+      return
+    }
+    if (this.mesh?.isContact(connection) === true) {
+      this.mesh.receive(now, connection, messages)
+      return
+    }
+    this.inbound.receive(now, connection, messages)
+    const member = this.#memberAt(connection)
+    if (member === undefined) return
+    this.detector.heard(now, member)
+    if (messages.some((message) => message.kind === 'goodbye')) this.detector.left(now, member)
+  }
+
+  /** Ends the connections to parties whose certificates have expired or were revoked. */
+  recheck(now: number): void {
+    const { credentials } = this.#settings
+    if (credentials === undefined) return
+    this.inbound.sessions.recheck(now, credentials)
+    for (const { link } of this.peers.values()) this.outbound.links.recheck(now, link, credentials)
+  }
+
+  /** Revocations arrived. Returns whether any of them is new. */
+  learn(now: number, statements: readonly Statement[]): boolean {
+    const { credentials } = this.#settings
+    if (credentials === undefined) return false
+    const news = statements.filter((statement) => credentials.revocations.learn(statement))
+    if (news.length === 0) return false
+    this.mesh?.membership.setRevocations(credentials.revocations.summary)
+    this.#out.emit({ kind: 'revocations-changed' })
+    this.recheck(now)
+    return true
+  }
+
+  /** Sends GOODBYE and refuses new work. Handlers that run can finish. */
+  drain(why?: string): void {
+    this.inbound.drain(why)
+    this.outbound.drain()
+  }
+
+  /** Ends all connections that this node dialed, after `close`. */
+  hangUp(): void {
+    for (const { connection } of this.peers.values()) this.#out.net.hangUp(connection)
+    this.mesh?.close()
+  }
+
+  /** Fails everything that is still pending. */
+  close(now: number): void {
+    this.inbound.close()
+    this.outbound.close(now)
+    this.loopback?.close(now)
+  }
+
+  wake(now: number): void {
+    this.detector.turned(now, this.#timers.next)
+    this.#timers.wake(now)
+    this.#meshTimers.wake(now)
+  }
+
+  /** Removes a member. Everything that waits for it fails. */
+  #removePeer(now: number, peer: Peer): void {
+    this.outbound.removePeer(now, peer)
+    this.inbound.sessions.remove(now, peer.name)
+    this.#out.net.hangUp(peer.connection)
+  }
+
+  #addressOf(name: string): string | undefined {
+    const membership = this.mesh?.membership
+    const addresses = name === this.#settings.self.name ? membership?.self.addresses : undefined
+    return (addresses ?? membership?.members.get(name)?.addresses)?.[0]
+  }
+
+  #greeting(): { readonly card: Uint8Array; readonly hash: number } {
+    const { selfBytes, hash } = (this.mesh as Mesh).membership
+    return { card: selfBytes, hash }
+  }
+
+  #onTransfer(event: TransferEvent): void {
+    if (event.kind === 'violation') {
+      this.#out.emit(event)
+      return
+    }
+    const peer = this.outbound.peerAt(event.connection)
+    if (peer !== undefined) this.outbound.transferred(peer, event)
+    else this.inbound.transferred(event)
+  }
+
+  /**
+   * A name belongs to the incarnation that started first, as long as its process answers (protocol.md, S11).
+   * So our link and the session of one name always belong to the same process.
+   */
+  #ownsName(now: number, name: string, incarnation: Incarnation): boolean {
+    const { sessions } = this.inbound
+    const session = sessions.ofNode(name)
+    if (session === undefined || session.hello.incarnation === incarnation) return true
+    if (session.hello.incarnation > incarnation) {
+      sessions.evict(now, session)
+      return true
+    }
+    // If the owner of the session has vanished, the session ends now and the link can open.
+    sessions.question(name, false)
+    return false
+  }
+
+  /** The member that has this session; undefined for clients and unknown parties. */
+  #memberAt(connection: ConnectionId): Life | undefined {
+    const name = this.inbound.memberAt(connection)
+    return name === undefined ? undefined : this.peers.get(name)?.life
+  }
+
+  #onHeartbeat(now: number, connection: ConnectionId, heartbeat: Heartbeat): void {
+    const member = this.#memberAt(connection)
+    if (member !== undefined) {
+      this.detector.beatsEvery(member, heartbeat.tickMs)
+      this.detector.load(now, member, heartbeat.loopDelayMs)
+      this.mesh?.membership.heardHash(now, member.name, heartbeat.hash)
+    }
+    const life = member ?? (heartbeat.hearsNothing ? this.outbound.peerAt(connection)?.life : undefined)
+    if (life !== undefined) this.detector.hears(now, life, !heartbeat.hearsNothing)
+    if (heartbeat.wantsReply)
+      this.#out.send(connection, {
+        kind: 'heartbeat-reply',
+        number: heartbeat.number,
+        loopDelayMs: this.#health.delayMs(now),
+      })
+  }
+
+  #onInbound(event: InboundEvent): void {
+    if (event.kind === 'session-closed' && event.session.role === 'node') {
+      const link = this.peers.get(event.session.name)?.link
+      if (link !== undefined) this.outbound.links.nameFree(event.now, link)
+    }
+    if (event.kind === 'session-opened' && event.session.role === 'node') {
+      // A node that greets is a member from now on.
+      this.mesh?.greeted(event.now, event.session.hello)
+      const life = this.peers.get(event.session.name)?.life
+      if (life !== undefined) this.detector.met(event.now, life, event.session.hello.incarnation)
+      // Its process runs, so the next dial need not wait for the backoff.
+      this.outbound.redial(event.session.name)
+    }
+    this.#out.emit(event)
+  }
+
+  #onDetector(event: DetectorEvent): void {
+    this.#out.emit(event)
+    if (event.kind === 'peer-state') {
+      this.outbound.peerState(event.now, event.peer, event.state, event.text)
+      this.mesh?.membership.stateChanged(event.now, event.peer, event.state)
+    }
+    if (event.kind === 'probe-peer' && event.why === 'quiet') this.outbound.question(event.now, event.peer)
+  }
+}
+
+export interface CoreSettings {
+  readonly self: Identity
+  /** What a node knows of the mesh at its start. */
+  readonly membership?: MembershipSettings | undefined
+  /** The only peer of a client. */
+  readonly target?: Listed | undefined
+  /** The shortest time between two heartbeats of a small mesh, in milliseconds. */
+  readonly tickMs: number
+  /** How large bodies are split into chunks. Default: DEFAULT_PACE. */
+  readonly pace?: Pace | undefined
+  /** The most data that waits for one peer, in bytes. Default: DEFAULT_PEER_BYTES. */
+  readonly maxPeerBytes?: number | undefined
+  readonly hasVerb: (verb: string) => boolean
+  /** Proves who this party is, and judges the others, in secure mode. */
+  readonly credentials?: Credentials | undefined
+}

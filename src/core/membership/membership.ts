@@ -1,0 +1,471 @@
+/**
+ * Who is in the mesh, as this node knows it: the members, and what it does to meet the others. README.md in
+ * this folder explains the rules M1 to M4, M6, M7 and M9, and their numbers.
+ *
+ * This machine opens no connections and judges nobody's health. Its owner dials the members, reports their
+ * states, and decides who keeps a name that two nodes use.
+ */
+
+import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
+import type { Random } from '../../base/random.ts'
+import { type Card, decodeCard, encodeCard, hashOf, hashOfText, replaceInHash } from './card.ts'
+import { type Asker, Exchanges, PeerHash } from './exchanges.ts'
+import { type Ignored, type Introduced, Introductions } from './introductions.ts'
+import { type Contact, type Dialer, type Known, Search, type Seed, type SeedSource } from './search.ts'
+
+export type { Contact, Ignored, Introduced, Seed, SeedSource }
+
+export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
+
+/** Another member of the mesh. */
+export interface Member {
+  readonly name: string
+  /** Undefined while this node knows the member only from its peers file. */
+  readonly card: Card | undefined
+  readonly state: MemberState
+  /** Whether the peers file of this node names it. Then it is never forgotten. */
+  readonly isListed: boolean
+  /** Where to dial it, in order of preference: the addresses in the peers file, then those on its card. */
+  readonly addresses: readonly string[]
+}
+
+/** A member in the peers file. */
+export interface Listed {
+  readonly name: string
+  readonly addresses: readonly string[]
+}
+
+export interface MembershipSettings {
+  /** This node's own card, with revision 1. */
+  readonly card: Card
+  /** Addresses that may lead to any member. A host name stands for all its addresses. */
+  readonly seeds: readonly string[]
+  readonly listed: readonly Listed[]
+  /**
+   * How long a dead member is still dialed, in milliseconds, after it was last heard or named in a list. With
+   * less than two minutes, a member that only this node cannot reach is forgotten between two lists, and is
+   * introduced by the next one.
+   */
+  readonly forgetMs: number
+}
+
+export type MembershipMessage =
+  /** The sender's own card, because it changed: see `encodeCard`. */
+  | { readonly kind: 'card'; readonly card: Uint8Array }
+  | { readonly kind: 'ask-list' }
+  | { readonly kind: 'list'; readonly cards: readonly Uint8Array[]; readonly isLast: boolean }
+
+export type MembershipEvent =
+  /** The owner now creates a peer and a link to it. Members that are listed from the start have no event. */
+  | { readonly kind: 'member-joined'; readonly now: number; readonly member: Member }
+  /** Its card or its addresses changed, or it has met this node for the first time. */
+  | { readonly kind: 'member-changed'; readonly now: number; readonly member: Member }
+  /** The owner removes the peer and its link. */
+  | { readonly kind: 'member-forgotten'; readonly now: number; readonly member: Member }
+
+export interface MembershipOut extends Dialer {
+  /**
+   * Sends a message to a member when the link to it is open, and else drops it: a later difference of the
+   * hashes repairs what is lost.
+   */
+  send(to: string, message: MembershipMessage): void
+  /**
+   * Opens a connection and greets. The answer is one call of `greeted` with this contact, `isSelf` or
+   * `unreachable`, within a few seconds. The owner retries nothing by itself. When one of several addresses
+   * leads to this node itself, the owner tries the others first.
+   */
+  dial(now: number, contact: Contact): void
+  /** Ends a dial that has no answer yet and is not needed any more. */
+  hangUp(contact: Contact): void
+  emit(event: MembershipEvent): void
+}
+
+/** How long a dead member is still expected back: longer than a restart or a repair of the network. */
+export const DEFAULT_FORGET_MS = 600_000
+/** The limit of members. A full mesh is right for up to 256 nodes; this one only bounds the memory. */
+export const MAX_MEMBERS = 4096
+/** The cards in one part of a list. The envelope and the lengths of the cards need the rest of 64 KiB. */
+const LIST_PART_BYTES = 60 * 1024
+/** The length of a card in a list. */
+const LENGTH_BYTES = 5
+
+class KnownMember implements Member, Timed {
+  /** When it is forgotten, if it is dead. */
+  dueAt = 0
+  dueIndex = -1
+  card: Card | undefined
+  state: MemberState = 'suspect'
+  /** The addresses in the peers file; undefined when it is not there. */
+  listed: readonly string[] | undefined
+  /** What it adds to the hash of this node now. */
+  part = 0
+  #bytes: Uint8Array | undefined
+  readonly name: string
+  readonly heard: PeerHash
+
+  constructor(name: string, listed?: readonly string[]) {
+    this.name = name
+    this.heard = new PeerHash(name)
+    this.listed = listed
+  }
+
+  get isListed(): boolean {
+    return this.listed !== undefined
+  }
+
+  get addresses(): readonly string[] {
+    if (this.listed === undefined) return this.card?.addresses ?? []
+    return [...new Set([...this.listed, ...(this.card?.addresses ?? [])])]
+  }
+
+  /** It runs, as far as this node knows, and has greeted this node. */
+  get isLive(): boolean {
+    return this.card !== undefined && (this.state === 'alive' || this.state === 'suspect')
+  }
+
+  /** Its card as it is sent in lists. */
+  get bytes(): Uint8Array | undefined {
+    if (this.card !== undefined) this.#bytes ??= encodeCard(this.card)
+    return this.#bytes
+  }
+
+  setCard(card: Card): void {
+    this.card = card
+    this.#bytes = undefined
+  }
+}
+
+export class Membership implements Known, Asker {
+  readonly ignored: Ignored = { malformed: 0, beyondLimit: 0 }
+  readonly #members = new Map<string, KnownMember>()
+  /** Dead members that will be forgotten. */
+  readonly #dead: Deadlines<KnownMember>
+  readonly #introductions: Introductions
+  readonly #search: Search
+  readonly #exchanges: Exchanges
+  readonly #forgetMs: number
+  readonly #random: Random
+  readonly #out: MembershipOut
+  #self: Card
+  #selfBytes: Uint8Array
+  #hash: number
+  /** What the revocations add to the hash. */
+  #revoked = 0
+  #liveCount = 0
+  /** Whether a member sent its whole list, or a hash that equals ours. */
+  #knowsList = false
+
+  constructor(timers: Timers, now: number, settings: MembershipSettings, random: Random, out: MembershipOut) {
+    this.#dead = timers.add((at, member) => this.#forget(at, member, true))
+    this.#self = settings.card
+    this.#selfBytes = encodeCard(settings.card)
+    this.#hash = hashOf(settings.card)
+    this.#forgetMs = settings.forgetMs
+    this.#random = random
+    this.#out = out
+    this.#introductions = new Introductions(timers, out, this.ignored)
+    this.#search = new Search(timers, now, settings.seeds, { known: this, random, out })
+    this.#exchanges = new Exchanges(timers, this)
+    for (const { name, addresses } of settings.listed) {
+      if (name !== this.#self.name) this.#members.set(name, new KnownMember(name, addresses))
+    }
+  }
+
+  /** All other members, by name. */
+  get members(): ReadonlyMap<string, Member> {
+    return this.#members
+  }
+
+  /**
+   * Nodes that a peer named and that have not greeted this node, by name. Show them, and count them nowhere.
+   */
+  get introduced(): ReadonlyMap<string, Introduced> {
+    return this.#introductions.all
+  }
+
+  get seeds(): readonly Seed[] {
+    return this.#search.seeds
+  }
+
+  get self(): Card {
+    return this.#self
+  }
+
+  /** The card of this node, encoded for greetings. */
+  get selfBytes(): Uint8Array {
+    return this.#selfBytes
+  }
+
+  /** M2: equal for two nodes that know the same members. From 0 to 2^48 - 1. */
+  get hash(): number {
+    return this.#hash
+  }
+
+  /**
+   * Whether a member has said who is in the mesh, and each of these nodes has greeted this one or failed to
+   * answer once. So a node that just started knows when it has joined.
+   */
+  get hasMetAll(): boolean {
+    return this.#knowsList && this.#introductions.areTried
+  }
+
+  get isAlone(): boolean {
+    return this.#liveCount === 0
+  }
+
+  isLive(name: string): boolean {
+    return this.#members.get(name)?.isLive === true
+  }
+
+  liveAddresses(): ReadonlySet<string> {
+    const live = [...this.#members.values()].filter((member) => member.isLive)
+    return new Set(live.flatMap((member) => member.addresses))
+  }
+
+  /**
+   * A node greeted this node or welcomed it, so it is a member from now on (M1). `contact` is the dial that
+   * led there, if any. The owner has decided before who keeps the name: the latest call wins.
+   */
+  greeted(now: number, card: Card, contact?: Contact): void {
+    if (contact !== undefined) {
+      this.#introductions.answered(contact)
+      this.#search.ended(contact, card.name, '')
+    }
+    if (card.name === this.#self.name) return
+    const known = this.#members.get(card.name)
+    if (known === undefined && this.#members.size >= MAX_MEMBERS) {
+      this.ignored.beyondLimit += 1
+      return
+    }
+    this.#introductions.remove(card.name)
+    this.#search.forget(card.name)
+    const member = known ?? new KnownMember(card.name)
+    this.#members.set(card.name, member)
+    const isNew = isOther(card, member.card)
+    if (isNew) member.setCard(card)
+    this.#setState(now, member, 'alive')
+    if (known === undefined) this.#out.emit({ kind: 'member-joined', now, member })
+    else if (isNew) this.#out.emit({ kind: 'member-changed', now, member })
+  }
+
+  /** A member sent its changed card. An old revision and a card of another incarnation are ignored. */
+  updated(now: number, card: Card): void {
+    const member = this.#members.get(card.name)
+    if (member?.card?.incarnation !== card.incarnation || member.card.revision >= card.revision) return
+    member.setCard(card)
+    this.#count(member)
+    this.#out.emit({ kind: 'member-changed', now, member })
+  }
+
+  /** A heartbeat or a greeting of a member carried the member's hash. */
+  heardHash(now: number, name: string, hash: number): void {
+    const member = this.#members.get(name)
+    if (member === undefined) return
+    this.#exchanges.heardHash(now, member.heard, hash)
+    if (hash === this.#hash) this.#knowsList = true
+  }
+
+  /**
+   * The revocations that this node knows, as texts. They count in the hash (M2), so that all members learn
+   * them.
+   */
+  setRevocations(texts: readonly string[]): void {
+    const revoked = texts.reduce((sum, text) => replaceInHash(sum, 0, hashOfText(text)), 0)
+    this.#hash = replaceInHash(this.#hash, this.#revoked, revoked)
+    this.#revoked = revoked
+  }
+
+  /** The failure detector changed the state of a member. */
+  stateChanged(now: number, name: string, state: MemberState): void {
+    const member = this.#members.get(name)
+    if (member !== undefined) this.#setState(now, member, state)
+  }
+
+  /** A member asks for the list of this node: its own card, and the members that it considers alive now. */
+  listAsked(_now: number, name: string): void {
+    let cards: Uint8Array[] = []
+    let sizeBytes = 0
+    const add = (card: Uint8Array): void => {
+      sizeBytes += card.length + LENGTH_BYTES
+      if (sizeBytes > LIST_PART_BYTES) {
+        this.#out.send(name, { kind: 'list', cards, isLast: false })
+        cards = []
+        sizeBytes = card.length + LENGTH_BYTES
+      }
+      cards.push(card)
+    }
+    add(this.#selfBytes)
+    for (const member of this.#members.values()) {
+      if (member.state === 'alive' && member.name !== name && member.bytes !== undefined) add(member.bytes)
+    }
+    this.#out.send(name, { kind: 'list', cards, isLast: true })
+  }
+
+  /** A part of the list of a member arrived. Malformed cards are ignored and counted. */
+  listed(now: number, name: string, cards: readonly Uint8Array[], isLast: boolean): void {
+    const sender = this.#members.get(name)
+    if (sender === undefined) return
+    let hasNews = false
+    for (const bytes of this.#shuffled(cards)) {
+      const card = decodeCard(bytes)
+      if (typeof card === 'string') this.ignored.malformed += 1
+      else if (card.name === name) this.updated(now, card)
+      else if (this.#named(now, card, name)) hasNews = true
+    }
+    this.#exchanges.listed(now, sender.heard, isLast, hasNews)
+    if (isLast) this.#knowsList = true
+  }
+
+  /** A member may answer at this address, as a source says that is heard while the node runs. */
+  learn(now: number, address: string, source: SeedSource): void {
+    this.#search.learn(now, address, source)
+  }
+
+  /** A dial failed. `reason` is text for people, such as "refused" or "no such host". */
+  unreachable(now: number, contact: Contact, reason: string): void {
+    this.#introductions.failed(now, contact, reason)
+    this.#search.ended(contact, '', reason)
+  }
+
+  /**
+   * A dial led to this node itself. For an introduced node, this is a fault that users should see: two
+   * machines have the same private address.
+   */
+  isSelf(now: number, contact: Contact): void {
+    this.#introductions.failed(now, contact, 'leads to this node itself')
+    this.#search.isSelf(now, contact, this.#self.name)
+  }
+
+  /**
+   * Changes the card of this node, and sends it to all members. Throws an Error that says what to change when
+   * the card would be too large or malformed; then the card stays as it is.
+   */
+  change(_now: number, change: Partial<Pick<Card, 'addresses' | 'labels' | 'announced'>>): void {
+    const card = { ...this.#self, ...change, revision: this.#self.revision + 1 }
+    this.#selfBytes = encodeCard(card)
+    this.#hash = replaceInHash(this.#hash, hashOf(this.#self), hashOf(card))
+    this.#self = card
+    for (const member of this.#members.values()) {
+      if (member.isLive) this.#out.send(member.name, { kind: 'card', card: this.#selfBytes })
+    }
+  }
+
+  /**
+   * The peers file changed: it names these members now. A member that it names no longer is forgotten at
+   * once, unless it runs.
+   */
+  setListed(now: number, listed: readonly Listed[]): void {
+    const names = new Set(listed.map(({ name }) => name))
+    for (const member of [...this.#members.values()]) {
+      if (!member.isListed || names.has(member.name)) continue
+      member.listed = undefined
+      if (member.isLive) this.#out.emit({ kind: 'member-changed', now, member })
+      else this.#forget(now, member, false)
+    }
+    for (const { name, addresses } of listed) {
+      if (name !== this.#self.name) this.#list(now, name, addresses)
+    }
+  }
+
+  /** Removes a member at once (`zmqnet forget NAME`). Returns the reason when it stays. */
+  forget(now: number, name: string): string | undefined {
+    this.#introductions.remove(name)
+    this.#search.forget(name)
+    const member = this.#members.get(name)
+    if (member === undefined) return undefined
+    if (member.isListed) return `"${name}" is in the peers file: remove it there`
+    if (member.isLive) return `"${name}" is ${member.state}: end its process first`
+    this.#forget(now, member, false)
+    return undefined
+  }
+
+  #list(now: number, name: string, addresses: readonly string[]): void {
+    const known = this.#members.get(name)
+    if (known === undefined) {
+      const member = new KnownMember(name, addresses)
+      this.#members.set(name, member)
+      this.#out.emit({ kind: 'member-joined', now, member })
+      return
+    }
+    const before = known.listed
+    known.listed = addresses
+    this.#dead.remove(known)
+    if (before?.join() !== addresses.join()) this.#out.emit({ kind: 'member-changed', now, member: known })
+  }
+
+  /** A list of `by` names a node secondhand. Returns whether that is news. */
+  #named(now: number, card: Card, by: string): boolean {
+    const member = this.#members.get(card.name)
+    const known = card.name === this.#self.name ? this.#self : member?.card
+    if (member?.state === 'dead' && !member.isListed) this.#dead.set(member, now + this.#forgetMs)
+    if (known?.incarnation === card.incarnation) {
+      // The message with the change was lost. Only the member itself may replace its card, so it is asked
+      // next.
+      if (member !== undefined && card.revision > known.revision) this.#exchanges.isBehind(member.heard)
+      return false
+    }
+    // Another incarnation at a known address is an old one, or one that the owner dials already.
+    const addresses = member?.addresses ?? known?.addresses ?? []
+    if (card.addresses.every((address) => addresses.includes(address))) return false
+    return this.#introductions.named(now, card, by)
+  }
+
+  #setState(now: number, member: KnownMember, state: MemberState): void {
+    const wasAlone = this.isAlone
+    const wasDead = member.state === 'dead'
+    member.state = state
+    this.#count(member)
+    if (state === 'dead') this.#exchanges.lost(now, member.heard)
+    if (state === 'left' && !member.isListed) this.#forget(now, member, true)
+    else if (state !== 'dead') this.#dead.remove(member)
+    else if (!wasDead && !member.isListed) this.#dead.set(member, now + this.#forgetMs)
+    if (this.isAlone && !wasAlone) this.#search.hurry(now)
+    if (!this.isAlone && wasAlone) this.#exchanges.metFirst(now)
+  }
+
+  #forget(now: number, member: KnownMember, isRemembered: boolean): void {
+    this.#members.delete(member.name)
+    this.#dead.remove(member)
+    this.#exchanges.lost(now, member.heard)
+    const { name, addresses, card } = member
+    if (isRemembered) this.#search.remember(now, name, addresses, card?.pattern ?? name)
+    this.#out.emit({ kind: 'member-forgotten', now, member })
+  }
+
+  /** Updates what a member adds to the hash, after its card or its state changed. */
+  #count(member: KnownMember): void {
+    const part = member.isLive && member.card !== undefined ? hashOf(member.card) : 0
+    if (part === member.part) return
+    this.#liveCount += Number(part !== 0) - Number(member.part !== 0)
+    this.#hash = replaceInHash(this.#hash, member.part, part)
+    member.part = part
+  }
+
+  ask(name: string): void {
+    this.#out.send(name, { kind: 'ask-list' })
+  }
+
+  anyone(): string | undefined {
+    const others = [...this.#members.values()].filter(
+      ({ state, heard }) => state === 'alive' && heard.hash !== this.#hash,
+    )
+    return others[this.#random.below(Math.max(others.length, 1))]?.name
+  }
+
+  /** In random order, so that nodes with the same list do not all dial the same node first. */
+  #shuffled<T>(items: readonly T[]): T[] {
+    const mixed = [...items]
+    for (let last = mixed.length - 1; last > 0; last -= 1) {
+      const other = this.#random.below(last + 1)
+      const item = mixed[last] as T
+      mixed[last] = mixed[other] as T
+      mixed[other] = item
+    }
+    return mixed
+  }
+}
+
+function isOther(card: Card, known: Card | undefined): boolean {
+  if (known?.incarnation !== card.incarnation) return true
+  return card.revision > known.revision
+}

@@ -1,0 +1,327 @@
+/**
+ * Connects the membership with the links and sessions. A node that greets becomes a peer, and a forgotten
+ * member is removed. The rules are in src/core/membership/. This file dials addresses whose owner is no peer
+ * yet, and turns such a connection into the link of the new peer. It is pure, like core.ts.
+ */
+
+import type { Deadlines, Timed, Timers } from '../base/deadlines.ts'
+import { addressOf } from '../base/endpoint.ts'
+import type { ConnectionId } from '../base/ids.ts'
+import { type PublicKey, splitKey } from '../base/keys.ts'
+import type { Random } from '../base/random.ts'
+import { type Card, decodeCard } from './membership/card.ts'
+import {
+  type Contact,
+  type Member,
+  Membership,
+  type MembershipEvent,
+  type MembershipMessage,
+  type MembershipSettings,
+} from './membership/membership.ts'
+import type { Outbound } from './outbound.ts'
+import type { Refusal } from './peers/identity.ts'
+import { isUnproven, Link, type LinkRefused, textOf } from './peers/links.ts'
+import type { Peer } from './peers/peer.ts'
+import type { AskList, Card as CardMessage, Hello, List, Message, Refuse, Welcome } from './wire/messages.ts'
+
+/**
+ * A contact without an answer is given up after this time. A distant node needs up to six round trips, and a
+ * name may have several addresses.
+ */
+const ANSWER_MS = 5000
+
+/** One dial of a contact. */
+class Dial implements Timed {
+  dueAt = 0
+  dueIndex = -1
+  /** Why the last address did not lead to a member. */
+  problem = 'no answer'
+  /** One of its addresses led to this node itself. */
+  isSelf = false
+  readonly contact: Contact
+  readonly link: Link
+
+  constructor(contact: Contact, link: Link) {
+    this.contact = contact
+    this.link = link
+  }
+}
+
+/** Opens and closes the connections that this node dials. Only `dial` acts before the core has returned. */
+export interface Net {
+  /** Dials the addresses in turn until `hangUp`. `name` is empty when anybody may answer. */
+  dial(addresses: readonly string[], name: string): ConnectionId
+  /** The next dial uses these addresses. */
+  redirect(connection: ConnectionId, addresses: readonly string[]): void
+  /** The party that answered is the wrong one: tries the next address. */
+  skip(connection: ConnectionId): void
+  hangUp(connection: ConnectionId): void
+}
+
+/** What the mesh needs from the core. */
+export interface MeshParts {
+  readonly outbound: Outbound
+  readonly random: Random
+  readonly net: Net
+  readonly removePeer: (now: number, peer: Peer) => void
+  /** Revocations arrived. */
+  readonly learn: (now: number, statements: readonly Uint8Array[]) => void
+  readonly emit: (event: MembershipEvent | LinkRefused | SeedFailed) => void
+}
+
+/** No member answers at a seed, for another reason than at the last dial. */
+export interface SeedFailed {
+  readonly kind: 'seed-failed'
+  readonly address: string
+  readonly problem: string
+}
+
+export class Mesh {
+  readonly membership: Membership
+  readonly #parts: MeshParts
+  readonly #dials = new Map<ConnectionId, Dial>()
+  readonly #deadlines: Deadlines<Dial>
+  /** The connection to a node that becomes a member at this moment. It becomes the link to it. */
+  #metOn: Link | undefined
+  #isClosed = false
+
+  constructor(timers: Timers, now: number, settings: MembershipSettings, parts: MeshParts) {
+    this.#parts = parts
+    this.#deadlines = timers.add((at, dial) => this.#failed(at, dial))
+    this.membership = new Membership(timers, now, settings, parts.random, {
+      send: (name, message) => this.#send(name, message),
+      dial: (at, contact) => this.#dial(at, contact),
+      hangUp: (contact) => this.#hangUp(contact),
+      emit: (event) => this.#onMembership(event),
+    })
+    for (const member of this.membership.members.values()) this.#join(now, member)
+  }
+
+  isMember(name: string): boolean {
+    return this.membership.members.has(name)
+  }
+
+  /** Whether this connection was dialed to find out who is there. */
+  isContact(connection: ConnectionId): boolean {
+    return this.#dials.has(connection)
+  }
+
+  /** Ends all dials, and makes no new ones. */
+  close(): void {
+    this.#isClosed = true
+    for (const dial of this.#dials.values()) {
+      this.#forget(dial)
+      this.#end(dial.link)
+    }
+  }
+
+  /** The connection to a contact is up. */
+  up(now: number, connection: ConnectionId, serverKey: PublicKey | undefined): void {
+    const link = this.#dials.get(connection)?.link
+    if (link !== undefined) this.#parts.outbound.links.up(now, link, serverKey)
+  }
+
+  /** The connection to a contact failed. The transport tries its other addresses. */
+  down(now: number, connection: ConnectionId, reason: string): void {
+    const dial = this.#dials.get(connection)
+    if (dial === undefined) return
+    dial.problem = reason
+    this.#parts.outbound.links.down(now, dial.link, 'closed')
+  }
+
+  /** No address of a contact led to a member. */
+  allFailed(now: number, connection: ConnectionId): void {
+    const dial = this.#dials.get(connection)
+    if (dial !== undefined) this.#failed(now, dial)
+  }
+
+  /** Messages from a contact. Only its greeting counts. */
+  receive(now: number, connection: ConnectionId, messages: readonly Message[]): void {
+    for (const message of messages) {
+      const dial = this.#dials.get(connection)
+      if (dial === undefined) return
+      if (message.kind === 'welcome') this.#welcome(now, dial, message)
+      else if (message.kind === 'refuse') this.#refused(now, dial, message)
+      else if (message.kind === 'revocations') this.#parts.learn(now, message.statements)
+      else if (message.kind === 'challenge') {
+        const why = this.#parts.outbound.links.challenge(now, dial.link, message)
+        if (why === undefined) continue
+        dial.problem = why
+        this.#parts.net.skip(connection)
+      }
+    }
+  }
+
+  /**
+   * Why a node cannot be a member: its card is malformed, or it has the name of this node. Then the process
+   * that started later must leave (M5). If that is this one, it dials the other one, and is refused there.
+   */
+  whyNot(now: number, hello: Hello): Refusal | undefined {
+    const { name, incarnation } = this.membership.self
+    if (hello.name === name && hello.incarnation > incarnation)
+      return { reason: 'name-taken', text: `"${name}" is this node's own name` }
+    const card = cardOf(hello)
+    if (typeof card === 'string') return { reason: 'malformed', text: card }
+    if (hello.name !== name) return undefined
+    for (const address of card.addresses) this.membership.learn(now, address, 'greeting')
+    return { reason: 'wrong-node', text: `Another process with the name "${name}" started here later` }
+  }
+
+  /** A node has opened a session, so it is a member (M1). */
+  greeted(now: number, hello: Hello): void {
+    const card = cardOf(hello)
+    if (typeof card === 'string') return
+    // Two nodes that hear of each other at the same time also dial each other at the same time.
+    const dial = [...this.#dials.values()].find(({ contact }) => contact.expects === card.name)
+    if (dial !== undefined && !this.#parts.outbound.peers.has(card.name)) {
+      this.#forget(dial)
+      this.#metOn = dial.link
+    }
+    this.membership.greeted(now, card)
+    if (this.#metOn !== undefined) this.#end(this.#metOn)
+    this.#metOn = undefined
+    this.membership.heardHash(now, hello.name, hello.hash)
+  }
+
+  /** A message about the members arrived from one of them. */
+  heard(now: number, name: string, message: CardMessage | AskList | List): void {
+    if (message.kind === 'ask-list') this.membership.listAsked(now, name)
+    else if (message.kind === 'list') this.membership.listed(now, name, message.cards, message.isLast)
+    else {
+      const card = decodeCard(message.card)
+      if (typeof card === 'object' && card.name === name) this.membership.updated(now, card)
+    }
+  }
+
+  /** A member that said goodbye is not expected back any more. */
+  returnIsOver(now: number, peer: Peer): void {
+    if (!this.isMember(peer.name)) this.#parts.removePeer(now, peer)
+  }
+
+  #welcome(now: number, dial: Dial, welcome: Welcome): void {
+    const { contact, link } = dial
+    const card = cardOf(welcome)
+    if (typeof card === 'string' || !isExpected(contact, welcome.name)) {
+      dial.problem =
+        typeof card === 'string' ? `malformed: ${card}` : `wrong-node: "${welcome.name}" answers there`
+      this.#parts.net.skip(link.connection)
+      return
+    }
+    this.#forget(dial)
+    const { peers, links } = this.#parts.outbound
+    const known = peers.get(card.name)
+    if (known === undefined) {
+      link.belongsTo(card.name)
+      this.#metOn = link
+    }
+    this.membership.greeted(now, card, contact)
+    this.membership.heardHash(now, card.name, welcome.hash)
+    const isLink = known === undefined && this.#metOn === undefined
+    this.#metOn = undefined
+    if (isLink) links.welcome(now, link, welcome)
+    else this.#end(link)
+    if (known === undefined || known.link.state === 'open') return
+    // The member runs, and is reached at this address.
+    const { members } = this.membership
+    const addresses = new Set([...contact.addresses, ...(members.get(card.name)?.addresses ?? [])])
+    this.#parts.net.redirect(known.connection, [...addresses])
+    this.#parts.outbound.redial(card.name)
+  }
+
+  #refused(now: number, dial: Dial, refuse: Refuse): void {
+    if (refuse.reason === 'itself') dial.isSelf = true
+    else dial.problem = textOf(refuse)
+    if (refuse.reason === 'name-taken' || isUnproven(refuse))
+      this.#parts.emit({ kind: 'link-refused', now, link: dial.link, refuse })
+    this.#parts.net.skip(dial.link.connection)
+  }
+
+  #dial(now: number, contact: Contact): void {
+    // A node that lost its name still hears of addresses, until it asks again with another core.
+    if (this.#isClosed) return
+    const { addresses, expects } = contact
+    const name = expects.endsWith('*') ? '' : expects
+    const link = new Link(
+      name === '' ? addressOf(splitKey(addresses[0] ?? '').endpoint) : name,
+      this.#parts.net.dial(addresses, name),
+    )
+    const dial = new Dial(contact, link)
+    this.#dials.set(link.connection, dial)
+    this.#deadlines.set(dial, now + ANSWER_MS)
+  }
+
+  #failed(now: number, dial: Dial): void {
+    this.#forget(dial)
+    this.#end(dial.link)
+    const { contact, problem, isSelf } = dial
+    if (isSelf) {
+      this.membership.isSelf(now, contact)
+      return
+    }
+    const [address = ''] = contact.addresses
+    const seed = this.membership.seeds.find((each) => each.address === address)
+    if (contact.kind === 'seed' && seed?.problem !== problem)
+      this.#parts.emit({ kind: 'seed-failed', address: addressOf(address), problem })
+    this.membership.unreachable(now, contact, problem)
+  }
+
+  #hangUp(contact: Contact): void {
+    for (const dial of this.#dials.values()) {
+      if (dial.contact !== contact) continue
+      this.#forget(dial)
+      this.#end(dial.link)
+    }
+  }
+
+  #end(link: Link): void {
+    this.#parts.outbound.links.forget(link)
+    this.#parts.net.hangUp(link.connection)
+  }
+
+  #forget(dial: Dial): void {
+    this.#dials.delete(dial.link.connection)
+    this.#deadlines.remove(dial)
+  }
+
+  #send(name: string, message: MembershipMessage): void {
+    this.#parts.outbound.send(name, message)
+  }
+
+  #onMembership(event: MembershipEvent): void {
+    const { now, member } = event
+    const peer = this.#parts.outbound.peers.get(member.name)
+    if (event.kind === 'member-joined') this.#join(now, member)
+    else if (event.kind === 'member-changed' && peer !== undefined)
+      this.#parts.net.redirect(peer.connection, member.addresses)
+    // A member that said goodbye may restart, and operations wait for that: see `returnIsOver`.
+    else if (peer !== undefined && !this.#parts.outbound.mayReturn(peer)) this.#parts.removePeer(now, peer)
+    this.#parts.emit(event)
+  }
+
+  #join(now: number, { name, addresses }: Member): void {
+    const { outbound, net } = this.#parts
+    const known = outbound.peers.get(name)
+    if (known !== undefined) {
+      net.redirect(known.connection, addresses)
+      return
+    }
+    const link = this.#metOn ?? new Link(name, net.dial(addresses, name))
+    if (this.#metOn !== undefined) net.redirect(link.connection, addresses)
+    this.#metOn = undefined
+    outbound.addPeer(now, name, link)
+  }
+}
+
+/** The card in a greeting, or what is wrong with it. */
+function cardOf({ card: bytes, name, incarnation }: Hello | Welcome): Card | string {
+  if (bytes === undefined) return 'The greeting has no card'
+  const card = decodeCard(bytes)
+  if (typeof card === 'string') return `The card is malformed: ${card}`
+  const isOwn = card.name === name && card.incarnation === incarnation
+  return isOwn ? card : `The card belongs to "${card.name}", not to "${name}"`
+}
+
+function isExpected({ expects }: Contact, name: string): boolean {
+  if (expects.endsWith('*')) return name.startsWith(expects.slice(0, -1))
+  return expects === '' || expects === name
+}

@@ -1,0 +1,427 @@
+/**
+ * The outbound side of the core: the links that this node dials, and the state machines that send requests
+ * and one-way messages on them. It only routes, and it is pure, like core.ts.
+ */
+
+import { assert, unreachable } from '../base/assert.ts'
+import type { Deadlines, Timers } from '../base/deadlines.ts'
+import type { ConnectionId, Incarnation } from '../base/ids.ts'
+import type { Quota } from '../base/quota.ts'
+import type { Random } from '../base/random.ts'
+import type { Detector, LifeState, ProbePeer } from './peers/detector.ts'
+import { Heartbeats } from './peers/heartbeats.ts'
+import type { Identity } from './peers/identity.ts'
+import { type Link, type LinkEvent, Links } from './peers/links.ts'
+import { Peer } from './peers/peer.ts'
+import { suspicionTimes } from './peers/suspicion.ts'
+import {
+  Caller,
+  type CallerEvent,
+  DEFAULT_PEER_BYTES,
+  type Operation,
+  peerQuota,
+  RECORD_BYTES,
+  RETURN_MS,
+} from './rpc/caller.ts'
+import type { Credentials } from './security/credentials.ts'
+import type { TransferEvent, Transfers } from './transfer/transfers.ts'
+import { LARGE_BODIES_PER_PEER, TRANSFER_BODY_BYTES } from './wire/limits.ts'
+import type { BodyMessage, Heartbeat, Hello, Message, Refuse, TransferMessage } from './wire/messages.ts'
+import type { Out, UnsentCause } from './wire/out.ts'
+
+/** What the outbound side reports. */
+export type OutboundEvent =
+  | Exclude<CallerEvent, { kind: 'link-lifeless' }>
+  | Exclude<LinkEvent, { kind: 'link-mute' }>
+  /** A part of a large body has been sent or received. */
+  | {
+      readonly kind: 'progress'
+      readonly operation: Operation
+      readonly direction: 'out' | 'in'
+      readonly bytes: number
+      readonly totalBytes: number
+    }
+  | ProbePeer
+  /** The link must be closed and dialed again. */
+  | { readonly kind: 'reset-link'; readonly link: Link; readonly why: ResetCause }
+  | { readonly kind: 'violation'; readonly connection: ConnectionId; readonly text: string }
+
+/** Up to this number of peers, heartbeats have their shortest interval. */
+const TICK_MEMBERS = 64
+
+type ResetCause = 'lifeless' | 'mute' | 'peer-is-back'
+
+/** The parts that an outbound side needs. */
+export interface OutboundSettings {
+  readonly self: Identity
+  /** The shortest time between two heartbeats in a small mesh, in milliseconds. */
+  readonly tickMs: number
+  readonly random: Random
+  readonly detector: Detector
+  readonly transfers: Transfers
+  /** The limit for everything that waits for one peer, in bytes. Default: DEFAULT_PEER_BYTES. */
+  readonly maxPeerBytes?: number | undefined
+  /** How late this node's event loop ran lately, in milliseconds. */
+  readonly loopDelayMs: (now: number) => number
+  readonly answerHeartbeat: (now: number, connection: ConnectionId, heartbeat: Heartbeat) => void
+  /** Whether this incarnation of a node owns its name. The sessions know it. */
+  readonly ownsName: (now: number, name: string, incarnation: Incarnation) => boolean
+  /** The hash of the members that this node knows, for its heartbeats. */
+  readonly hash: () => number
+  /** A peer that said goodbye has not come back in time. */
+  readonly returnIsOver: (now: number, peer: Peer) => void
+  /** Another party answers at this address: tries the next one. */
+  readonly skip: (connection: ConnectionId) => void
+  /** In secure mode. */
+  readonly credentials?: Credentials | undefined
+  /** Revocations arrived. */
+  readonly learn: (now: number, statements: readonly Uint8Array[]) => void
+}
+
+/** Everything that this node starts. */
+export class Outbound {
+  readonly links: Links
+  readonly caller: Caller
+  readonly heartbeats: Heartbeats
+  /** All other members, by name. */
+  readonly peers = new Map<string, Peer>()
+  readonly #byConnection = new Map<ConnectionId, Peer>()
+  readonly #settings: OutboundSettings
+  readonly #out: Out<OutboundEvent>
+  readonly #returns: Deadlines<Peer>
+  /** When a peer is added again, its operations must not get numbers that it had before. */
+  #firstSequence = 1
+  #isDraining = false
+
+  constructor(timers: Timers, settings: OutboundSettings, out: Out<OutboundEvent>) {
+    const { send } = out
+    this.#settings = settings
+    this.#out = out
+    this.#returns = timers.add((now, peer) => {
+      this.caller.peerGone(now, peer.operations)
+      settings.returnIsOver(now, peer)
+    })
+    this.links = new Links(
+      timers,
+      settings.self,
+      { send, emit: (event) => this.#onLink(event) },
+      settings.credentials,
+    )
+    const lifelessMs = suspicionTimes(settings.tickMs).suspectMs
+    this.caller = new Caller(timers, settings.random, lifelessMs, {
+      send,
+      emit: (event) => this.#onCaller(event),
+      withdraw: settings.transfers.outgoing.withdraw.bind(settings.transfers.outgoing),
+    })
+    this.heartbeats = new Heartbeats(timers, { ...settings, tickMs: () => this.tickMs }, { send })
+  }
+
+  /**
+   * The shortest time between two heartbeats now. It grows with the mesh (M8), and so the load of an idle
+   * node does not.
+   */
+  get tickMs(): number {
+    return Math.round(this.#settings.tickMs * Math.max(1, this.peers.size / TICK_MEMBERS))
+  }
+
+  /** The peer that this node dialed on this connection; undefined for inbound connections. */
+  peerAt(connection: ConnectionId): Peer | undefined {
+    return this.#byConnection.get(connection)
+  }
+
+  /** Adds a peer. Its connection has been dialed. */
+  addPeer(now: number, name: string, link: Link): void {
+    assert(!this.peers.has(name), 'a peer is added once')
+    const life = this.#settings.detector.add(now, name)
+    const peer = new Peer({ name, link, life, quota: this.newQuota(), firstSequence: this.#firstSequence })
+    this.peers.set(name, peer)
+    this.#byConnection.set(link.connection, peer)
+  }
+
+  /** The limit for everything that waits for one member. */
+  newQuota(): Quota {
+    const { self, maxPeerBytes = DEFAULT_PEER_BYTES } = this.#settings
+    const maxLargeBytes = LARGE_BODIES_PER_PEER * (self.maxBodyBytes + RECORD_BYTES)
+    return peerQuota(maxPeerBytes, TRANSFER_BODY_BYTES, maxLargeBytes)
+  }
+
+  /** Removes a peer. Everything that waits for it fails. */
+  removePeer(now: number, peer: Peer): void {
+    const { link, life, operations } = peer
+    this.peers.delete(peer.name)
+    this.#firstSequence = Math.max(this.#firstSequence, operations.nextSequence)
+    this.links.remove(now, link)
+    this.caller.remove(now, operations)
+    this.#returns.remove(peer)
+    this.#settings.detector.remove(life)
+    this.#byConnection.delete(peer.connection)
+  }
+
+  /** Receives messages that arrived together on a link. */
+  receive(now: number, peer: Peer, messages: readonly Message[]): void {
+    this.caller.heard(now, peer.operations)
+    for (const message of messages) this.#receive(now, peer, message)
+  }
+
+  /** A message was not sent. */
+  unsent(now: number, peer: Peer, message: Message, cause: UnsentCause): void {
+    if (message.kind === 'request' || message.kind === 'send')
+      this.caller.unsent(now, peer.operations, message, cause)
+  }
+
+  /** A large body on a link was not sent, or has made progress. */
+  transferred(peer: Peer, event: Exclude<TransferEvent, { kind: 'violation' }>): void {
+    const { now } = event
+    switch (event.kind) {
+      case 'transfer-out':
+      case 'transfer-in': {
+        const { head, bytes, totalBytes } = event
+        const operation = this.caller.progressed(now, peer.operations, head.sequence)
+        const direction = event.kind === 'transfer-out' ? 'out' : 'in'
+        if (operation !== undefined)
+          this.#out.emit({ kind: 'progress', operation, direction, bytes, totalBytes })
+        return
+      }
+      case 'transfer-unsent':
+        for (let copy = 0; copy < event.copies; copy += 1) this.unsent(now, peer, event.message, event.cause)
+        return
+      case 'transfer-room':
+        return
+      default:
+        unreachable(event)
+    }
+  }
+
+  /** Sends a message that may be lost: only when the link is open. */
+  send(name: string, message: Message): void {
+    const link = this.peers.get(name)?.link
+    if (link?.state === 'open') this.#out.send(link.connection, message)
+  }
+
+  /** Whether a peer said goodbye only a moment ago. */
+  mayReturn(peer: Peer): boolean {
+    return this.#returns.has(peer)
+  }
+
+  /** The incarnation of a peer to which our link is open. */
+  linkedIncarnation(peer: string): Incarnation | undefined {
+    return this.peers.get(peer)?.link.session?.incarnation
+  }
+
+  /** The detector has changed the state of a peer. */
+  peerState(now: number, name: string, state: LifeState, text: string): void {
+    const peer = this.peers.get(name)
+    if (peer === undefined) return
+    if (state === 'dead' || state === 'left') {
+      const absence = { state, since: now, text }
+      this.caller.peerDown(now, peer.operations, absence)
+    } else {
+      this.caller.peerUp(peer.operations)
+    }
+    if (state === 'left') this.#returns.set(peer, now + RETURN_MS)
+    else this.#returns.remove(peer)
+  }
+
+  /** Closes a link and dials again, because its peer is known to run. */
+  redial(peer: string): void {
+    const link = this.peers.get(peer)?.link
+    if (link === undefined) return
+    // Without a problem, its first dial has only just begun.
+    const isWaiting = link.state === 'down' && link.problem !== undefined
+    // Another party may have refused us, at an address where the peer no longer is.
+    if (isWaiting || link.state === 'refused')
+      this.#out.emit({ kind: 'reset-link', link, why: 'peer-is-back' })
+  }
+
+  /** A peer is quiet: it gets a heartbeat that wants a reply and says that nothing was heard. */
+  question(now: number, peer: string): void {
+    const link = this.peers.get(peer)?.link
+    if (link !== undefined) this.heartbeats.ask(now, link.connection)
+  }
+
+  /** Sends GOODBYE on every link, also on those that open later. */
+  drain(): void {
+    this.#isDraining = true
+    for (const { link } of this.peers.values()) {
+      this.heartbeats.stop(link.connection)
+      if (link.state === 'open') this.#out.send(link.connection, { kind: 'goodbye' })
+    }
+  }
+
+  close(now: number): void {
+    for (const { operations } of this.peers.values()) this.caller.close(now, operations)
+  }
+
+  #receive(now: number, peer: Peer, message: Message): void {
+    const { detector } = this.#settings
+    const { link, life, operations } = peer
+    switch (message.kind) {
+      case 'reply':
+      case 'reject':
+        if (!this.caller.receive(now, operations, message))
+          this.#violation(link, `a ${message.kind} to nothing`)
+        return
+      case 'ack':
+        this.caller.acknowledged(now, operations, message)
+        return
+      case 'heartbeat-reply':
+        this.heartbeats.replied(now, link.connection, message)
+        detector.load(now, life, message.loopDelayMs)
+        return
+      case 'heartbeat':
+        this.#settings.answerHeartbeat(now, link.connection, message)
+        return
+      case 'welcome':
+        if (this.#settings.ownsName(now, peer.name, message.incarnation))
+          this.links.welcome(now, link, message)
+        else this.links.nameTaken(now, link)
+        return
+      case 'challenge':
+        this.links.challenge(now, link, message)
+        return
+      case 'refuse':
+        this.links.refuse(now, link, message)
+        return
+      case 'revocations':
+        this.#settings.learn(now, message.statements)
+        return
+      case 'say-hello':
+        this.links.sayHello(now, link)
+        return
+      case 'goodbye':
+        // Another process answers at this address. Its goodbye says nothing about the peer.
+        if (link.state === 'refused') return
+        detector.left(now, life)
+        if (message.accepted !== undefined) this.caller.stopped(now, operations, message.accepted)
+        return
+      case 'offer':
+      case 'chunk':
+      case 'credit':
+      case 'decline':
+      case 'withdraw':
+        this.#transfer(now, peer, message)
+        return
+      case 'hello':
+        this.#hello(link, message)
+        return
+      default:
+        this.#violation(link, `a ${message.kind} on a link that this node dialled`)
+    }
+  }
+
+  /**
+   * When a node dials a port of its own machine on which nobody listens, the system may choose the same port
+   * as the source. Then the node is connected to itself.
+   */
+  #hello(link: Link, { incarnation }: Hello): void {
+    const isOwn = incarnation === this.#settings.self.incarnation
+    const own = "this node's own hello back: the connection leads from its port to the same port"
+    this.#violation(link, isOwn ? own : 'a hello on a link that this node dialled')
+  }
+
+  #transfer(now: number, peer: Peer, message: TransferMessage): void {
+    const { link } = peer
+    if (link.session === undefined) return
+    const { transfers } = this.#settings
+    const whole = transfers.receive(now, link.connection, message, (head) => this.#isWanted(peer, head))
+    if (whole !== undefined) this.#receive(now, peer, whole)
+  }
+
+  /** Only answers arrive on a link, and only expected ones are accepted. */
+  #isWanted({ link, operations }: Peer, head: BodyMessage): boolean {
+    if (head.kind === 'reply') {
+      const expected = this.caller.expects(operations, head.sequence)
+      if (expected === 'unknown') this.#violation(link, 'a reply to nothing')
+      return expected === 'yes'
+    }
+    this.#violation(link, `a ${head.kind} on a link that this node dialled`)
+    return false
+  }
+
+  #onLink(event: LinkEvent): void {
+    const { link } = event
+    const peer = this.#byConnection.get(link.connection)
+    if (peer === undefined) return
+    const { life, operations, outages } = peer
+    switch (event.kind) {
+      case 'link-opened':
+        this.#open(event.now, peer)
+        break
+      case 'link-closed':
+        outages.closed(event.now)
+        this.heartbeats.stop(link.connection)
+        this.caller.linkClosed(event.now, operations)
+        this.#settings.transfers.drop(event.now, link.connection)
+        break
+      case 'link-refused':
+        if (isFromPeer(event.refuse)) this.#settings.detector.refused(event.now, life)
+        else {
+          // Another party is at this address, which says nothing about the peer.
+          this.#settings.detector.linkDown(event.now, life, 'closed', event.refuse.text)
+          this.#settings.skip(link.connection)
+        }
+        break
+      case 'link-distrusted':
+        this.#settings.detector.linkDown(event.now, life, 'closed', event.text)
+        this.#settings.skip(link.connection)
+        break
+      case 'link-mute':
+        // While an event loop is late, its answer is late too, and a new connection would lose it.
+        if (this.#settings.detector.isLate(event.now, life)) this.links.up(event.now, link, link.serverKey)
+        else this.#out.emit({ kind: 'reset-link', link, why: 'mute' })
+        return
+      default:
+        unreachable(event)
+    }
+    this.#out.emit(event)
+  }
+
+  #open(now: number, peer: Peer): void {
+    const { connection, link, life } = peer
+    const { session } = link
+    const { detector } = this.#settings
+    if (session === undefined) return
+    peer.outages.opened(now)
+    detector.linkUp(now, life)
+    detector.met(now, life, session.incarnation)
+    if (this.#isDraining) this.#out.send(connection, { kind: 'goodbye' })
+    else
+      this.heartbeats.start(now, connection, {
+        wantsReply: (nextAt) => this.#wantsReply(peer, nextAt),
+        hearsNothing: (at) => detector.hearsNothing(at, life),
+        missesReply: (at) => detector.missesReply(at, life),
+      })
+    peer.operations.maxBodyBytes = link.maxBodyBytes
+    this.caller.linkOpened(now, peer.operations, session)
+  }
+
+  #onCaller(event: CallerEvent): void {
+    if (event.kind !== 'link-lifeless') {
+      this.#out.emit(event)
+      return
+    }
+    const peer = this.peers.get(event.peer)
+    if (peer !== undefined && this.#settings.detector.mayReset(event.now, peer.life))
+      this.#out.emit({ kind: 'reset-link', link: peer.link, why: 'lifeless' })
+  }
+
+  /**
+   * Whether the next heartbeat must ask for a reply: when an answer is pending, or when the peer would
+   * otherwise become suspect. Silence for 2.5 ticks is suspicious, and a reply may take a quarter of a tick.
+   */
+  #wantsReply({ operations, life }: Peer, nextAt: number): boolean {
+    if (operations.pending.size > 0) return true
+    return nextAt - life.quietSince >= life.times.suspectMs * 0.9
+  }
+
+  #violation(link: Link, text: string): void {
+    this.#out.emit({ kind: 'violation', connection: link.connection, text: `"${link.peer}" sent ${text}` })
+  }
+}
+
+/**
+ * Whether the refusal comes from the peer itself, and not from another node at its address (protocol.md, S8).
+ */
+function isFromPeer({ reason }: Refuse): boolean {
+  return !['closing', 'version', 'network', 'itself', 'wrong-node'].includes(reason)
+}

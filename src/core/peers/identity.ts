@@ -1,0 +1,100 @@
+/**
+ * The identity of a node or client, and the rules by which it accepts a Hello. Plain functions without state.
+ */
+
+import type { Incarnation } from '../../base/ids.ts'
+import { CAPABILITY_TRANSFERS, TRANSFER_BODY_BYTES } from '../wire/limits.ts'
+import type { Hello, RefuseReason, Role, Welcome } from '../wire/messages.ts'
+
+/** The protocol versions that this code supports. */
+export const MIN_VERSION = 1
+export const MAX_VERSION = 1
+
+/** What a node or client says about itself. */
+export interface Identity {
+  readonly name: string
+  readonly role: Role
+  readonly incarnation: Incarnation
+  readonly network: string
+  readonly maxBodyBytes: number
+  /** What a node says about the mesh in each greeting; a client says nothing. */
+  readonly greeting?: (() => { readonly card: Uint8Array; readonly hash: number }) | undefined
+}
+
+/** Why a Hello is refused. */
+export interface Refusal {
+  readonly reason: RefuseReason
+  readonly text: string
+}
+
+/** The Hello of `self` to the peer whose name it expects. */
+export function helloOf(self: Identity, expects: string): Hello {
+  return {
+    kind: 'hello',
+    minVersion: MIN_VERSION,
+    maxVersion: MAX_VERSION,
+    role: self.role,
+    name: self.name,
+    incarnation: self.incarnation,
+    network: self.network,
+    expects,
+    capabilities: CAPABILITY_TRANSFERS,
+    maxBodyBytes: self.maxBodyBytes,
+    hash: 0,
+    ...self.greeting?.(),
+  }
+}
+
+/** The Welcome of `self` to a Hello that `judgeHello` accepted. */
+export function welcomeOf(self: Identity, hello: Hello, window: number): Welcome {
+  return {
+    kind: 'welcome',
+    version: Math.min(MAX_VERSION, hello.maxVersion),
+    name: self.name,
+    incarnation: self.incarnation,
+    window,
+    capabilities: CAPABILITY_TRANSFERS,
+    maxBodyBytes: self.maxBodyBytes,
+    hash: 0,
+    ...self.greeting?.(),
+  }
+}
+
+/** The largest body that a party accepts, according to its greeting. A simple one takes no transfers. */
+export function bodyLimitOf({ capabilities, maxBodyBytes }: Hello | Welcome): number {
+  const takesTransfers = (capabilities & CAPABILITY_TRANSFERS) !== 0
+  return takesTransfers ? maxBodyBytes : Math.min(maxBodyBytes, TRANSFER_BODY_BYTES - 1)
+}
+
+/** Checks whether `self` accepts the Hello; returns the refusal if it does not. */
+export function judgeHello(
+  self: Identity,
+  isMember: (name: string) => boolean,
+  hello: Hello,
+): Refusal | undefined {
+  if (hello.maxVersion < MIN_VERSION || hello.minVersion > MAX_VERSION) {
+    const theirs = `${hello.minVersion} to ${hello.maxVersion}`
+    return {
+      reason: 'version',
+      text: `This node speaks protocol ${MIN_VERSION} to ${MAX_VERSION}, not ${theirs}`,
+    }
+  }
+  const mayOmitNetwork = hello.role === 'client' && hello.network === ''
+  if (hello.network !== self.network && !mayOmitNetwork) {
+    return { reason: 'network', text: `This is network "${self.network}", not "${hello.network}"` }
+  }
+  if (hello.name === self.name && hello.incarnation === self.incarnation)
+    return { reason: 'itself', text: 'This is the dialing node itself' }
+  if (hello.expects !== '' && hello.expects !== self.name) {
+    return { reason: 'wrong-node', text: `This is "${self.name}", not "${hello.expects}"` }
+  }
+  if (hello.role === 'client') {
+    if (hello.name === self.name)
+      return { reason: 'name-taken', text: `"${self.name}" is this node's own name` }
+    // A handler knows a caller only by its name, so a client must not have the name of a member.
+    return isMember(hello.name)
+      ? { reason: 'name-taken', text: `"${hello.name}" is the name of a member` }
+      : undefined
+  }
+  return undefined
+}

@@ -1,0 +1,318 @@
+/**
+ * The dialing side of every connection: says Hello when a link comes up, and knows whether it is open.
+ *
+ *     down --up--> greeting --Welcome--> open
+ *                     |  ^                |
+ *                  Refuse |  say-hello    |  down
+ *                     v  |                v
+ *                  refused               down
+ *
+ * In secure mode, the link begins with SayHello. The peer answers with a Challenge that shows its
+ * certificate. Only then does the link say Hello, with a proof (core/security/credentials.ts).
+ *
+ * A Hello is repeated until there is an answer, because a transport may lose it. A link without any answer is
+ * reset. A refused link tries again after longer and longer pauses, because the problem may be solved at the
+ * other end.
+ */
+
+import { assert, unreachable } from '../../base/assert.ts'
+import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
+import { type ConnectionId, isSameWindow, type WindowId } from '../../base/ids.ts'
+import type { PublicKey } from '../../base/keys.ts'
+import type { Certificate } from '../security/certificate.ts'
+import type { Credentials } from '../security/credentials.ts'
+import { contentOf } from '../wire/batch.ts'
+import type { Challenge, Refuse, Welcome } from '../wire/messages.ts'
+import { isName } from '../wire/names.ts'
+import type { Out } from '../wire/out.ts'
+import { bodyLimitOf, helloOf, type Identity, MAX_VERSION, MIN_VERSION } from './identity.ts'
+
+/**
+ * A Hello without an answer is repeated after this time. The time doubles with each repetition, so that the
+ * answer of a distant peer can arrive. A lower value floods a slow peer; a higher value wastes time after a
+ * loss.
+ */
+const HELLO_AGAIN_MS = 500
+/** After this many Hellos without an answer, the link is reset. */
+const HELLO_LIMIT = 4
+/** A refused link tries again after this time, which doubles with each refusal. */
+const REFUSED_AGAIN_MS = 1000
+const REFUSED_AGAIN_MAX_MS = 30_000
+export type LinkState = 'down' | 'greeting' | 'open' | 'refused'
+
+/**
+ * Why a link is no longer open: a cause that the transport reports, a reset by this node (`reset`), another
+ * incarnation of the peer that answered on it (`restarted`), or a peer that no longer knows this node
+ * (`forgotten`).
+ */
+export type LinkEnd = 'closed' | 'refused' | 'silent' | 'unreachable' | 'reset' | 'restarted' | 'forgotten'
+
+/** What the links report. */
+export type LinkEvent =
+  | { readonly kind: 'link-opened'; readonly link: Link; readonly now: number }
+  /** It was open before. */
+  | { readonly kind: 'link-closed'; readonly link: Link; readonly now: number; readonly cause: LinkEnd }
+  | LinkRefused
+  /** The party at the other end has no valid certificate for the name of the peer. */
+  | { readonly kind: 'link-distrusted'; readonly link: Link; readonly now: number; readonly text: string }
+  /** The connection is up, but the peer answers no Hello. */
+  | { readonly kind: 'link-mute'; readonly link: Link; readonly now: number }
+
+/** The other end refuses this node. */
+export interface LinkRefused {
+  readonly kind: 'link-refused'
+  readonly link: Link
+  readonly now: number
+  readonly refuse: Refuse
+}
+
+/** One link. Only `Links` changes its fields. */
+export class Link implements Timed {
+  dueAt = 0
+  dueIndex = -1
+  state: LinkState = 'down'
+  /** The incarnation of the peer and the window that it keeps for this node, while the link is open. */
+  session: WindowId | undefined
+  /** The largest body that the peer accepts; known after its Welcome. */
+  maxBodyBytes = Number.POSITIVE_INFINITY
+  /**
+   * Why it is not open, and when that was last noticed; undefined while it is open. The text begins with the
+   * reason: a `DownReason`, or a `RefuseReason` with a sentence.
+   */
+  problem: { readonly text: string; readonly at: number } | undefined
+  hellos = 0
+  refusals = 0
+  openedAt = 0
+  /** The key that the other end of the present connection has proved, in secure mode. */
+  serverKey: PublicKey | undefined
+  /** What proved the name of the peer on the present connection. */
+  certificate: Certificate | undefined
+  /** The name that the peer used in its Welcome. */
+  name: string
+  /**
+   * The name that the Hello expects at the other end. Empty, for any node, when only the address of the peer
+   * is known.
+   */
+  expects: string
+  peer: string
+  readonly connection: ConnectionId
+
+  constructor(peer: string, connection: ConnectionId) {
+    this.peer = peer
+    this.name = peer
+    this.expects = isName(peer) ? peer : ''
+    this.connection = connection
+  }
+
+  /** The node that answered is the peer from now on. */
+  belongsTo(peer: string): void {
+    this.peer = peer
+    this.expects = peer
+  }
+
+  /** Whether the peer has proved its name; always false in plain mode. */
+  get isProven(): boolean {
+    return this.session !== undefined && this.certificate !== undefined
+  }
+}
+
+/** All links of one node or client. */
+export class Links {
+  readonly #self: Identity
+  readonly #deadlines: Deadlines<Link>
+  readonly #out: Out<LinkEvent>
+  readonly #credentials: Credentials | undefined
+
+  /** `credentials` are required in secure mode. */
+  constructor(timers: Timers, self: Identity, out: Out<LinkEvent>, credentials?: Credentials | undefined) {
+    this.#deadlines = timers.add((now, link) => this.#answerIsLate(now, link))
+    this.#self = self
+    this.#out = out
+    this.#credentials = credentials
+  }
+
+  /** The transport has made a connection. `serverKey` is the key of its other end, in secure mode. */
+  up(now: number, link: Link, serverKey?: PublicKey): void {
+    this.#leave(now, link, 'closed')
+    link.refusals = 0
+    link.serverKey = serverKey
+    link.certificate = undefined
+    this.#hello(now, link, 1)
+  }
+
+  /** The transport has no connection. */
+  down(now: number, link: Link, cause: LinkEnd, reason: string = cause): void {
+    if (cause !== 'reset') link.problem = { text: reason, at: now }
+    this.#leave(now, link, cause)
+    link.state = 'down'
+    this.#deadlines.remove(link)
+  }
+
+  /** Another process owns the name of the peer. */
+  nameTaken(now: number, link: Link): void {
+    this.#leave(now, link, 'closed')
+    const text = `Another running process has the name "${link.peer}"`
+    this.#pause(now, link, { kind: 'refuse', reason: 'wrong-node', text })
+    link.problem = { text: `name-taken: ${text}`, at: now }
+  }
+
+  /** The process that owned the name has ended: a refused link says Hello immediately. */
+  nameFree(now: number, link: Link): void {
+    if (link.state === 'refused') this.#hello(now, link, 1)
+  }
+
+  /** A link that was never open is not needed. */
+  forget(link: Link): void {
+    this.#deadlines.remove(link)
+  }
+
+  /** The peer is removed: its link never says Hello again. */
+  remove(now: number, link: Link): void {
+    this.#leave(now, link, 'closed')
+    this.#deadlines.remove(link)
+  }
+
+  /**
+   * The peer shows who it is. If that is right, the link says Hello with a proof. Otherwise it returns the
+   * reason.
+   */
+  challenge(now: number, link: Link, { nonce, name, certificate }: Challenge): string | undefined {
+    const { serverKey, expects, connection } = link
+    if (link.state !== 'greeting' || serverKey === undefined || this.#credentials === undefined)
+      return undefined
+    const verdict = this.#credentials.judgeCallee(serverKey, name, certificate)
+    const isExpected = expects === '' || expects === name
+    if (!verdict.ok || !isExpected) {
+      const text = verdict.ok ? `wrong-node: "${name}" answers there, not "${expects}"` : textOf(verdict)
+      this.#distrust(now, link, text)
+      return text
+    }
+    link.certificate = verdict.certificate
+    link.name = name
+    const hello = contentOf(helloOf(this.#self, name))
+    this.#out.send(connection, { kind: 'signed-hello', ...this.#credentials.greet(serverKey, nonce, hello) })
+    return undefined
+  }
+
+  welcome(now: number, link: Link, message: Welcome): void {
+    if (link.state === 'down' || (link.expects !== '' && message.name !== link.expects)) return
+    if (message.version < MIN_VERSION || message.version > MAX_VERSION) return
+    // The name that the certificate proved. Only the holder of its key can send on this connection.
+    if (this.#credentials !== undefined && (link.certificate === undefined || link.name !== message.name))
+      return
+    const { session } = link
+    if (session !== undefined) {
+      // This answers a repeated Hello. It matters only if another incarnation answers.
+      if (isSameWindow(session, message)) return
+      this.#leave(now, link, 'restarted')
+    }
+    link.state = 'open'
+    link.name = message.name
+    link.session = { incarnation: message.incarnation, window: message.window }
+    link.maxBodyBytes = bodyLimitOf(message)
+    link.openedAt = now
+    link.problem = undefined
+    link.refusals = 0
+    this.#deadlines.remove(link)
+    this.#out.emit({ kind: 'link-opened', link, now })
+  }
+
+  refuse(now: number, link: Link, message: Refuse): void {
+    // The name of a node can be claimed by an older process at any time.
+    const isOutdone = link.state === 'open' && message.reason === 'name-taken'
+    if (isOutdone) this.#leave(now, link, 'closed')
+    else if (link.state !== 'greeting') return
+    this.#pause(now, link, message)
+  }
+
+  /** Closes the link if the certificate of the peer has expired or was revoked. */
+  recheck(now: number, link: Link, credentials: Credentials): void {
+    const why = link.certificate && credentials.whyVoid(link.certificate)
+    if (why === undefined || link.state !== 'open') return
+    this.#leave(now, link, 'closed')
+    this.#distrust(now, link, textOf(why))
+  }
+
+  /** The peer refused this node. */
+  #pause(now: number, link: Link, message: Refuse): void {
+    this.#wait(now, link, textOf(message))
+    this.#out.emit({ kind: 'link-refused', link, now, refuse: message })
+  }
+
+  /** This node refuses the party at the other end. */
+  #distrust(now: number, link: Link, text: string): void {
+    this.#wait(now, link, text)
+    this.#out.emit({ kind: 'link-distrusted', link, now, text })
+  }
+
+  /** The link tries again later. */
+  #wait(now: number, link: Link, text: string): void {
+    link.state = 'refused'
+    const pauseMs = Math.min(REFUSED_AGAIN_MS * 2 ** Math.min(link.refusals, 10), REFUSED_AGAIN_MAX_MS)
+    link.refusals += 1
+    link.problem = { text, at: now }
+    this.#deadlines.set(link, now + pauseMs)
+  }
+
+  /** The other end does not know this node: it has forgotten the session, or never had it. */
+  sayHello(now: number, link: Link): void {
+    if (link.state !== 'open') return
+    this.#leave(now, link, 'forgotten')
+    if (now - link.openedAt >= HELLO_AGAIN_MS) {
+      this.#hello(now, link, 1)
+      return
+    }
+    // The peer sent a Welcome a moment ago. With an immediate Hello, a faulty peer could cause an endless
+    // loop.
+    link.state = 'greeting'
+    link.hellos = 0
+    this.#deadlines.set(link, now + HELLO_AGAIN_MS)
+  }
+
+  /** The time for an answer is over. */
+  #answerIsLate(now: number, link: Link): void {
+    switch (link.state) {
+      case 'refused':
+        this.#hello(now, link, 1)
+        return
+      case 'greeting':
+        if (link.hellos < HELLO_LIMIT) {
+          this.#hello(now, link, link.hellos + 1)
+          return
+        }
+        this.#out.emit({ kind: 'link-mute', link, now })
+        return
+      case 'open':
+      case 'down':
+        assert(false, 'only a link that waits for an answer has a deadline')
+        return
+      default:
+        unreachable(link.state)
+    }
+  }
+
+  #hello(now: number, link: Link, hellos: number): void {
+    link.state = 'greeting'
+    link.hellos = hellos
+    this.#deadlines.set(link, now + HELLO_AGAIN_MS * 2 ** (hellos - 1))
+    const isSecure = this.#credentials !== undefined
+    this.#out.send(link.connection, isSecure ? { kind: 'say-hello' } : helloOf(this.#self, link.expects))
+  }
+
+  #leave(now: number, link: Link, cause: LinkEnd): void {
+    if (link.session === undefined) return
+    link.session = undefined
+    link.state = 'down'
+    this.#out.emit({ kind: 'link-closed', link, now, cause })
+  }
+}
+
+/** Whether the other end does not accept the certificate. */
+export function isUnproven({ reason }: Refuse): boolean {
+  return ['not-proven', 'revoked', 'expired'].includes(reason)
+}
+
+/** A refusal as a text that begins with its reason. */
+export function textOf({ reason, text }: Pick<Refuse, 'reason' | 'text'>): string {
+  return `${reason}: ${text}`
+}

@@ -1,0 +1,45 @@
+/**
+ * One other member, as this node sees it: its link, its state, and the pending messages to it. It is created
+ * when the peer is added, and deleted when the peer is removed. Each state machine gets only its own part.
+ */
+
+import type { Timed } from '../../base/deadlines.ts'
+import type { ConnectionId } from '../../base/ids.ts'
+import type { Quota } from '../../base/quota.ts'
+import { PeerOperations } from '../rpc/caller.ts'
+import type { Life } from './detector.ts'
+import type { Link } from './links.ts'
+import { Outages } from './outages.ts'
+
+/** What a new peer needs. */
+export interface PeerParts {
+  readonly name: string
+  /** The link to it. */
+  readonly link: Link
+  readonly life: Life
+  /** The common limit of everything that is pending for it. */
+  readonly quota: Quota
+  readonly firstSequence: number
+}
+
+export class Peer implements Timed {
+  /** When this node stops waiting for it to come back, after it said goodbye. */
+  dueAt = 0
+  dueIndex = -1
+  readonly name: string
+  readonly connection: ConnectionId
+  readonly link: Link
+  readonly life: Life
+  readonly outages = new Outages()
+  /** The requests and one-way messages to it. */
+  readonly operations: PeerOperations
+
+  constructor({ name, link, life, quota, firstSequence }: PeerParts) {
+    this.name = name
+    const { connection } = link
+    this.connection = connection
+    this.life = life
+    this.link = link
+    this.operations = new PeerOperations(name, connection, quota, firstSequence)
+  }
+}

@@ -1,0 +1,575 @@
+/**
+ * The calling side of requests and one-way messages: the Lazy Pirate pattern of the ZeroMQ Guide (chapter 4),
+ * with one number for all attempts.
+ *
+ * An operation waits while the link is not open. A request is sent again when an attempt gets
+ * no answer, and everything is sent again on a new connection. The peer recognizes repeated numbers, so no
+ * handler runs twice. Each operation settles exactly once: with a reply or receipt, a rejection, or the
+ * reason why none of them arrived.
+ */
+
+import { assert } from '../../base/assert.ts'
+import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
+import { type ConnectionId, isSameWindow, type WindowId } from '../../base/ids.ts'
+import { type Fullness, Quota } from '../../base/quota.ts'
+import type { Random } from '../../base/random.ts'
+import { SequenceMap } from '../../base/sequence-map.ts'
+import { mayHave, type SequenceReport } from '../../base/sequence-set.ts'
+import { MAX_ENVELOPES_PER_FRAME } from '../wire/limits.ts'
+import type { Ack, Body, Reject, RejectReason, Reply, Request, RequestKind, Send } from '../wire/messages.ts'
+import type { Out, UnsentCause } from '../wire/out.ts'
+
+/**
+ * The default limit of the bytes that wait for one peer. docs/decisions/017-memory-per-peer.md has the
+ * calculation.
+ */
+export const DEFAULT_PEER_BYTES = 16 * 1024 * 1024
+
+/**
+ * The range for the configured limit. Below it, the largest body that is sent whole would not fit beside
+ * others.
+ */
+export const LOWEST_PEER_BYTES = 1024 * 1024
+export const HIGHEST_PEER_BYTES = 1024 * 1024 * 1024
+
+/**
+ * The memory that an operation takes in addition to its body: its promise, its records, its entries in maps
+ * and queues. Measured as resident size with 50,000 waiting messages of 64 B: 950 bytes for a one-way
+ * message, 1,100 bytes for a request.
+ */
+export const RECORD_BYTES = 1024
+
+/** The most operations that may wait for one peer. */
+const MAX_OPERATIONS = 65_536
+
+/**
+ * How long a peer is expected to return after its goodbye, in milliseconds. A restart takes about as long.
+ */
+export const RETURN_MS = 5000
+
+const BACKOFF: BackoffOptions = { baseMs: 50, capMs: 1000 }
+
+/** The limit for one peer. Each operation counts as its body plus RECORD_BYTES. */
+export function peerQuota(maxBytes: number, largeFromBytes: number, maxLargeBytes: number): Quota {
+  return new Quota({ maxItems: MAX_OPERATIONS, maxBytes, largeFromBytes, maxLargeBytes })
+}
+
+/** What an operation does while its peer is down: wait until the peer returns, or fail at once. */
+export type WhenDown = 'wait' | 'fail'
+
+/** Since when a peer is down, and why. */
+export interface Absence {
+  readonly state: 'dead' | 'left'
+  readonly since: number
+  readonly text: string
+}
+
+/** One request or one-way message. Times are in milliseconds of the clock of `now`. */
+export interface Order {
+  readonly kind: RequestKind | 'send'
+  readonly verb: string
+  readonly headers?: Uint8Array | undefined
+  readonly body: Body
+  /** How long one attempt waits for its answer. */
+  readonly timeoutMs: number
+  /** Attempts after the first. */
+  readonly retries: number
+  /** The operation settles at this time at the latest. */
+  readonly deadlineAt: number
+  readonly idempotent: boolean
+  /** Default: wait. */
+  readonly whenDown?: WhenDown | undefined
+  /** Called exactly once for each operation. It must not call the caller again. */
+  settle(outcome: OperationOutcome): void
+}
+
+/** Why there is no answer. The owner turns it into an error. `sent`: the peer may have handled it. */
+export type Failure =
+  | { readonly kind: 'not-sent' }
+  /** The limit for this peer is reached. */
+  | { readonly kind: 'full'; readonly fullness: Fullness }
+  | { readonly kind: 'timeout' }
+  | { readonly kind: 'restarted' }
+  | { readonly kind: 'aborted'; readonly sent: boolean }
+  /** The peer is dead, has left, or was removed. */
+  | { readonly kind: 'down'; readonly sent: boolean; readonly absence: Absence }
+  /** This node closes. */
+  | { readonly kind: 'closed'; readonly sent: boolean }
+  | { readonly kind: 'rejected'; readonly reject: Reject }
+
+/** How an operation ended. `body`: the reply; undefined for the receipt of a one-way message. */
+export type OperationOutcome =
+  | {
+      readonly kind: 'done'
+      readonly operation: Operation
+      readonly now: number
+      readonly body: Body | undefined
+    }
+  | {
+      readonly kind: 'failed'
+      readonly operation: Operation
+      readonly now: number
+      readonly failure: Failure
+    }
+
+/** What a caller reports. */
+export type CallerEvent =
+  /**
+   * Nothing arrived on the link during an attempt. Unless the peer is only busy, the link must be closed and
+   * dialed again.
+   */
+  | { readonly kind: 'link-lifeless'; readonly peer: string; readonly now: number }
+  | { readonly kind: 'request-retried'; readonly peer: string }
+
+export interface CallerOut extends Out<CallerEvent> {
+  /** The rest of a large body need not be sent. Returns how many copies of it have not left completely. */
+  withdraw(connection: ConnectionId, kind: 'request' | 'send', sequence: number): number
+}
+
+/** `waiting`: for the link. `sent`: handed to the link. `pausing`: between two attempts. */
+type Phase = 'waiting' | 'sent' | 'pausing' | 'settled'
+
+/** One pending operation. */
+export class Operation implements Timed {
+  dueAt = 0
+  dueIndex = -1
+  phase: Phase = 'waiting'
+  attempt = 1
+  /** How many copies were sent, without those that came back unsent. */
+  sentCount = 0
+  sentAt = 0
+  /** The incarnation and window that it was last sent to. */
+  sentTo: WindowId | undefined
+  /** An earlier incarnation of the peer may have run it. This is possible only for idempotent requests. */
+  mayHaveRunBefore = false
+  /** 0 when it was refused at the start. */
+  sequence = 0
+  readonly to: PeerOperations
+  readonly startedAt: number
+  readonly order: Order
+  /** Its size in the quota of the peer. */
+  readonly sizeBytes: number
+
+  constructor(to: PeerOperations, startedAt: number, order: Order) {
+    this.to = to
+    this.startedAt = startedAt
+    this.order = order
+    this.sizeBytes = order.body.bytes.length + (order.headers?.length ?? 0) + RECORD_BYTES
+  }
+}
+
+/** The requests and one-way messages to one peer. They have common numbers, and leave in their order. */
+export class PeerOperations {
+  readonly peer: string
+  readonly connection: ConnectionId
+  readonly quota: Quota
+  readonly pending = new SequenceMap<Operation>()
+  readonly budget = new RetryBudget()
+  nextSequence: number
+  /** The largest body that the peer accepts; known when the link has opened. */
+  maxBodyBytes = Number.POSITIVE_INFINITY
+  /**
+   * The incarnation of the peer, and the window that it keeps for us; undefined while the link is not open.
+   */
+  session: WindowId | undefined
+  /** Set while the peer is known to be down. */
+  absence: Absence | undefined
+  heardAt = 0
+  /** When `link-lifeless` was last reported. */
+  lifelessAt = 0
+
+  /**
+   * `firstSequence` is above 1 when the peer was known before. The earlier numbers must not be used again, or
+   * the peer would take new operations for repeated ones.
+   */
+  constructor(peer: string, connection: ConnectionId, quota: Quota, firstSequence = 1) {
+    this.peer = peer
+    this.connection = connection
+    this.quota = quota
+    this.nextSequence = firstSequence
+  }
+}
+
+/** All requests and one-way messages of one node or client. */
+export class Caller {
+  readonly #random: Random
+  readonly #lifelessMs: number
+  readonly #out: CallerOut
+  readonly #deadlines: Deadlines<Operation>
+
+  /**
+   * `lifelessMs`: a shorter silence on a link proves nothing, because a healthy peer may send nothing between
+   * two heartbeats. Without this limit, a short timeout would reset a healthy link and everything on it.
+   */
+  constructor(timers: Timers, random: Random, lifelessMs: number, out: CallerOut) {
+    this.#deadlines = timers.add((now, operation) => this.#due(now, operation))
+    this.#random = random
+    this.#lifelessMs = lifelessMs
+    this.#out = out
+  }
+
+  get pendingCount(): number {
+    return this.#deadlines.size
+  }
+
+  /** Starts an operation. It settles exactly once, perhaps before this returns. */
+  start(now: number, to: PeerOperations, order: Order): Operation {
+    const operation = new Operation(to, now, order)
+    const { quota, absence } = to
+    const isGone = absence?.state === 'left' && now >= absence.since + RETURN_MS
+    if (absence !== undefined && (isGone || order.whenDown === 'fail')) {
+      this.#fail(now, operation, { kind: 'down', sent: false, absence })
+    } else if (!quota.hasRoom(operation.sizeBytes)) {
+      this.#fail(now, operation, { kind: 'full', fullness: quota.fullnessFor(operation.sizeBytes) })
+    } else {
+      operation.sequence = to.nextSequence
+      to.nextSequence += 1
+      to.pending.set(operation.sequence, operation)
+      quota.add(operation.sizeBytes)
+      to.budget.offered()
+      this.#sendOrWait(now, operation)
+    }
+    return operation
+  }
+
+  /** Cancels an operation. Does nothing when it is settled. */
+  cancel(now: number, operation: Operation): void {
+    if (operation.phase === 'settled') return
+    const { to, sequence, order } = operation
+    const sent = operation.sentCount > 0
+    if (sent && to.session !== undefined && order.kind !== 'send')
+      this.#out.send(to.connection, { kind: 'cancel', sequence })
+    this.#fail(now, operation, { kind: 'aborted', sent })
+  }
+
+  /** Something arrived on the link. */
+  heard(now: number, to: PeerOperations): void {
+    to.heardAt = now
+  }
+
+  /** Whether a reply to `sequence` is expected; `unknown` when there was no such operation. */
+  expects(to: PeerOperations, sequence: number): 'yes' | 'no' | 'unknown' {
+    if (to.pending.get(sequence) !== undefined) return 'yes'
+    return sequence < to.nextSequence ? 'no' : 'unknown'
+  }
+
+  /**
+   * A part of a large body was sent or received, so the timeout of the attempt starts again. Returns the
+   * operation.
+   */
+  progressed(now: number, to: PeerOperations, sequence: number): Operation | undefined {
+    const operation = to.pending.get(sequence)
+    if (operation === undefined || operation.phase === 'waiting') return operation
+    operation.phase = 'sent'
+    this.#setTimer(operation, now + operation.order.timeoutMs)
+    return operation
+  }
+
+  /** A reply or rejection arrived. Returns whether there was such an operation. */
+  receive(now: number, to: PeerOperations, message: Reply | Reject): boolean {
+    to.budget.answered()
+    const operation = to.pending.get(message.sequence)
+    if (operation === undefined) return message.sequence < to.nextSequence
+    if (message.kind === 'reply') this.#settle({ kind: 'done', operation, now, body: message.body })
+    else this.#fail(now, operation, { kind: 'rejected', reject: message })
+    return true
+  }
+
+  /** Receipts of one-way messages arrived. One names at most the messages of one frame. */
+  acknowledged(now: number, to: PeerOperations, { ranges }: Ack): void {
+    for (const { first, last } of ranges) {
+      const end = Math.min(last, first + MAX_ENVELOPES_PER_FRAME)
+      for (let sequence = first; sequence <= end; sequence += 1) {
+        const operation = to.pending.get(sequence)
+        // What was not sent cannot have been received, so such a receipt is ignored.
+        if (operation?.order.kind === 'send' && operation.sentCount > 0)
+          this.#settle({ kind: 'done', operation, now, body: undefined })
+      }
+    }
+  }
+
+  /** The link is open to this incarnation of the peer, which keeps this dedupe window for us. */
+  linkOpened(now: number, to: PeerOperations, session: WindowId): void {
+    to.session = session
+    to.absence = undefined
+    to.heardAt = now
+    for (const operation of to.pending.all()) {
+      const { order, sentTo } = operation
+      const forgotten = operation.sentCount > 0 && !isSameWindow(sentTo, session)
+      if (forgotten) operation.mayHaveRunBefore = true
+      // An idempotent request may run again in another incarnation. In the same incarnation a handler never
+      // runs twice, even if the peer has forgotten the request.
+      const mayRunAgain = order.idempotent && sentTo?.incarnation !== session.incarnation
+      if (forgotten && !mayRunAgain) this.#fail(now, operation, { kind: 'restarted' })
+      // It may have been lost with the former connection. Sending it again costs no budget: the peer has just
+      // said Welcome, so it is not dead, and it knows what it has seen.
+      else if (operation.phase !== 'pausing') this.#transmit(now, operation)
+    }
+  }
+
+  linkClosed(now: number, to: PeerOperations): void {
+    to.session = undefined
+    const { absence } = to
+    if (absence?.state !== 'left') return
+    // No answer can come any more. Only what may run again waits for another start of the peer.
+    for (const operation of to.pending.all()) {
+      if (operation.sentCount > 0 && !operation.order.idempotent)
+        this.#fail(now, operation, { kind: 'down', sent: true, absence })
+    }
+  }
+
+  /** A message was not sent. */
+  unsent(now: number, to: PeerOperations, { sequence }: Request | Send, cause: UnsentCause): void {
+    const operation = to.pending.get(sequence)
+    if (operation === undefined || operation.sentCount === 0) return
+    operation.sentCount -= 1
+    // What has expired ends with its attempt, which is now. Another copy may still get an answer.
+    if (cause === 'expired' || operation.sentCount > 0 || operation.phase !== 'sent') return
+    this.#sendOrWait(now, operation)
+  }
+
+  /** The peer is dead, or said goodbye. */
+  peerDown(now: number, to: PeerOperations, absence: Absence): void {
+    to.absence = absence
+    for (const operation of to.pending.all()) {
+      const sent = operation.sentCount > 0
+      // A peer that said goodbye still answers what it has accepted.
+      const mayBeAnswered = sent && absence.state === 'left'
+      if (operation.order.whenDown === 'fail' && !mayBeAnswered)
+        this.#fail(now, operation, { kind: 'down', sent, absence })
+    }
+  }
+
+  /** The peer is not known to be down any more. */
+  peerUp(to: PeerOperations): void {
+    to.absence = undefined
+  }
+
+  /** The peer said goodbye and is not expected back any more: nothing waits for its return. */
+  peerGone(now: number, to: PeerOperations): void {
+    const { absence, session } = to
+    if (absence === undefined) return
+    for (const operation of to.pending.all()) {
+      const sent = operation.sentCount > 0
+      if (!sent || session === undefined) this.#fail(now, operation, { kind: 'down', sent, absence })
+    }
+  }
+
+  /** The peer stops. `accepted` says what it has accepted. Everything else never runs there. */
+  stopped(now: number, to: PeerOperations, accepted: SequenceReport): void {
+    for (const operation of to.pending.all()) {
+      const { sequence, order, sentTo, sentCount } = operation
+      // A GOODBYE may overtake its WELCOME. An incarnation knows nothing of what an earlier one has accepted.
+      if (sentCount === 0 || !isSameWindow(sentTo, to.session)) continue
+      if (!mayHave(accepted, sequence)) {
+        this.#reject(now, operation, 'closing', 'It is closing, and did not accept it')
+      } else if (order.kind === 'send' && sequence >= accepted.from) {
+        this.#settle({ kind: 'done', operation, now, body: undefined })
+      }
+    }
+  }
+
+  /** The member is no peer any more. */
+  remove(now: number, to: PeerOperations): void {
+    const absence = { state: 'left', since: now, text: 'it was removed' } as const
+    for (const operation of to.pending.all())
+      this.#fail(now, operation, { kind: 'down', sent: operation.sentCount > 0, absence })
+  }
+
+  /** Gives up everything that waits for this peer: the node closes. */
+  close(now: number, to: PeerOperations): void {
+    for (const operation of to.pending.all())
+      this.#fail(now, operation, { kind: 'closed', sent: operation.sentCount > 0 })
+  }
+
+  #due(now: number, operation: Operation): void {
+    if (now >= operation.order.deadlineAt) {
+      this.#expire(now, operation)
+    } else if (operation.phase === 'pausing') {
+      operation.attempt += 1
+      this.#sendOrWait(now, operation)
+    } else {
+      this.#endAttempt(now, operation)
+    }
+  }
+
+  /** Sends an operation if its peer can take it now. Otherwise it waits, and uses no attempt meanwhile. */
+  #sendOrWait(now: number, operation: Operation): void {
+    const { session, absence } = operation.to
+    // A peer that said goodbye accepts nothing new.
+    const isAccepted = absence?.state !== 'left' || operation.sentCount > 0
+    if (session !== undefined && isAccepted) {
+      this.#transmit(now, operation)
+      return
+    }
+    operation.phase = 'waiting'
+    this.#setTimer(operation, operation.order.deadlineAt)
+  }
+
+  /** An attempt got no answer in time. */
+  #endAttempt(now: number, operation: Operation): void {
+    const { to, order } = operation
+    if (this.#isLifeless(now, operation)) {
+      // One report is enough for all requests on this link. If the link is not reset, the next report follows
+      // after the same time.
+      to.lifelessAt = now
+      this.#out.emit({ kind: 'link-lifeless', peer: to.peer, now })
+    }
+    if (operation.attempt > order.retries) {
+      this.#expire(now, operation)
+    } else if (operation.sentCount === 0 || to.budget.take()) {
+      operation.phase = 'pausing'
+      this.#setTimer(operation, now + backoffMs(operation.attempt, this.#random, BACKOFF))
+    } else {
+      // Each retry costs a token. Without one, the request waits for the answer to the earlier attempt.
+      operation.attempt += 1
+      this.#setTimer(operation, now + order.timeoutMs)
+    }
+  }
+
+  #isLifeless(now: number, { phase, sentAt, startedAt, to }: Operation): boolean {
+    if (phase !== 'sent' || to.session === undefined || to.heardAt > sentAt) return false
+    return now - Math.max(to.heardAt, to.lifelessAt, startedAt) >= this.#lifelessMs
+  }
+
+  #transmit(now: number, operation: Operation): void {
+    const { to, order, sequence, attempt } = operation
+    const { verb, headers, body, deadlineAt } = order
+    if (body.bytes.length > to.maxBodyBytes) {
+      const text = `The body has ${body.bytes.length} bytes, the limit of "${to.peer}" is ${to.maxBodyBytes}`
+      this.#reject(now, operation, 'too-large', text)
+      return
+    }
+    operation.phase = 'sent'
+    operation.sentAt = now
+    operation.sentTo = to.session
+    operation.sentCount += 1
+    this.#setTimer(operation, now + order.timeoutMs)
+    const expiresAt = operation.dueAt
+    if (order.kind === 'send') {
+      this.#out.send(to.connection, { kind: 'send', sequence, expiresAt, verb, headers, body })
+      return
+    }
+    if (operation.sentCount > 1) this.#out.emit({ kind: 'request-retried', peer: to.peer })
+    this.#out.send(to.connection, {
+      kind: 'request',
+      sequence,
+      // The peer keeps each reply in memory until the floor has passed it.
+      floor: to.pending.first()?.sequence ?? sequence,
+      attempt: Math.min(attempt, 255),
+      requestKind: order.kind,
+      deadlineAt,
+      expiresAt,
+      verb,
+      headers,
+      body,
+    })
+  }
+
+  #setTimer(operation: Operation, at: number): void {
+    this.#deadlines.set(operation, Math.min(at, operation.order.deadlineAt))
+  }
+
+  #expire(now: number, operation: Operation): void {
+    this.#fail(now, operation, { kind: operation.sentCount > 0 ? 'timeout' : 'not-sent' })
+  }
+
+  /** The operation ends as if the peer had rejected it. */
+  #reject(now: number, operation: Operation, reason: RejectReason, text: string): void {
+    const { sequence } = operation
+    this.#fail(now, operation, {
+      kind: 'rejected',
+      reject: { kind: 'reject', sequence, reason, code: '', text },
+    })
+  }
+
+  #fail(now: number, operation: Operation, failure: Failure): void {
+    this.#settle({ kind: 'failed', operation, now, failure })
+  }
+
+  #settle(outcome: OperationOutcome): void {
+    const { operation } = outcome
+    assert(operation.phase !== 'settled', 'an operation settles once')
+    operation.phase = 'settled'
+    this.#deadlines.remove(operation)
+    const { to, sequence, sentCount, order } = operation
+    if (to.pending.take(sequence) !== undefined) to.quota.remove(operation.sizeBytes)
+    const unsentCount = this.#out.withdraw(
+      to.connection,
+      order.kind === 'send' ? 'send' : 'request',
+      sequence,
+    )
+    const isUnsent = outcome.kind === 'failed' && unsentCount > 0 && unsentCount >= sentCount
+    order.settle(isUnsent ? { ...outcome, failure: asUnsent(outcome.failure) } : outcome)
+  }
+}
+
+/** The failure of an operation of whose large body no complete copy has left. No handler can have run. */
+export function asUnsent(failure: Failure): Failure {
+  switch (failure.kind) {
+    case 'timeout':
+    case 'restarted':
+      return { kind: 'not-sent' }
+    case 'down':
+    case 'aborted':
+    case 'closed':
+      return { ...failure, sent: false }
+    default:
+      return failure
+  }
+}
+
+// The retry budget of one peer: a token bucket that requests and answers fill. While a peer does not answer,
+// retries are less than a tenth of the requests, so that they do not overload it when it returns. gRPC
+// (proposal A6) and Finagle do the same.
+
+/**
+ * Tokens for each request. It is less than a tenth, so that retries stay below a tenth of the load in any
+ * period with 300 requests, the saved tokens included.
+ */
+const PER_REQUEST = 0.09
+/** Tokens for each answer. With this, every lost message can be retried when a third of them are lost. */
+const PER_ANSWER = 1
+/** The size of the bucket, which starts full: three retries for a single request. */
+const CAPACITY = 3
+
+/** The retry budget of one peer. */
+export class RetryBudget {
+  #tokens = CAPACITY
+
+  /** A request was made. */
+  offered(): void {
+    this.#tokens = Math.min(CAPACITY, this.#tokens + PER_REQUEST)
+  }
+
+  /** The peer answered something. */
+  answered(): void {
+    this.#tokens = Math.min(CAPACITY, this.#tokens + PER_ANSWER)
+  }
+
+  /** Takes one token. Returns false when there is none. */
+  take(): boolean {
+    if (this.#tokens < 1) return false
+    this.#tokens -= 1
+    return true
+  }
+}
+
+// The pause before the next attempt: exponential backoff with full jitter, so that callers that failed at the
+// same time do not retry at the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture
+// Blog, 2015).
+
+/** The delay grows from `baseMs`, doubling with each attempt, to at most `capMs`. */
+export interface BackoffOptions {
+  readonly baseMs: number
+  readonly capMs: number
+}
+
+/**
+ * Milliseconds before the attempt that follows `attempt` (1 for the first): uniform in [0, min(cap, base x
+ * 2^(attempt-1))].
+ */
+export function backoffMs(attempt: number, random: Random, { baseMs, capMs }: BackoffOptions): number {
+  const ceilingMs = Math.min(capMs, baseMs * 2 ** Math.min(attempt - 1, 30))
+  return random.below(Math.floor(ceilingMs) + 1)
+}

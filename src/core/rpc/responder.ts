@@ -1,0 +1,352 @@
+/**
+ * The answering side: decides for each request and one-way message whether a handler runs, and answers it.
+ *
+ * A new message runs once. A repeated request attaches to the call that is pending, gets the kept reply
+ * again, or learns that the reply is forgotten. A message that is refused before anything ran may come again,
+ * and then run. A one-way message gets a receipt when it is accepted, and nothing when its handler has ended.
+ *
+ * The handler of a one-way message begins at once, so these messages keep their order. So does a handler of
+ * zmqnet itself, so that a busy node still reports its state. Every other request waits in the line of its
+ * caller until its handler begins. The callers take turns. When too many replies wait for a caller to read
+ * them, it is left out until there is room again.
+ */
+
+import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
+import type { ConnectionId } from '../../base/ids.ts'
+import { Quota, type QuotaLimits } from '../../base/quota.ts'
+import { SequenceMap } from '../../base/sequence-map.ts'
+import { SequenceSet } from '../../base/sequence-set.ts'
+import { RELAY_VERB, RESERVED_PREFIX, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
+import { MAX_ACK_RANGES } from '../wire/limits.ts'
+import type { Body, Reject, RejectReason, Request, Send } from '../wire/messages.ts'
+import type { Out } from '../wire/out.ts'
+import { type Answer, bytesOf, type HeldReply, Replies } from './replies.ts'
+
+/**
+ * When the oldest request of a caller has waited for so long, the newest is served first, in milliseconds:
+ * longer than a burst takes, shorter than any deadline. Under lasting overload, an oldest-first line lets
+ * every request wait until just before its deadline, and every reply comes too late. (Ben Maurer, "Fail at
+ * Scale", ACM Queue 13(8), 2015: adaptive LIFO)
+ */
+export const STALE_MS = 100
+
+/** One message whose handler has not ended. The owner returns it with the outcome. */
+export class Call implements Timed {
+  dueAt = 0
+  dueIndex = -1
+  isAborted = false
+  /** Since when it waits for its handler to begin; undefined while it does not wait. */
+  waitsSince: number | undefined = undefined
+  /** Belongs to the owner, who needs it when the call is aborted. */
+  ticket: unknown = undefined
+  readonly caller: RemoteCaller
+  readonly message: Request | Send
+  readonly sequence: number
+  readonly sizeBytes: number
+  /** Nobody waits longer for its answer. */
+  readonly deadlineAt: number
+  /** Its handler begins at once. It is never in a line, so `next` does not give it. */
+  readonly isUrgent: boolean
+
+  constructor(caller: RemoteCaller, message: Request | Send) {
+    const { kind, verb, body, headers } = message
+    this.caller = caller
+    this.message = message
+    this.sequence = message.sequence
+    this.sizeBytes = body.bytes.length + (headers?.length ?? 0)
+    this.deadlineAt = kind === 'request' ? message.deadlineAt : Number.POSITIVE_INFINITY
+    // The relay runs a handler of the user.
+    this.isUrgent = kind === 'send' || (verb.startsWith(RESERVED_PREFIX) && verb !== RELAY_VERB)
+  }
+}
+
+/** What this node remembers of one incarnation of one caller. */
+export class RemoteCaller {
+  readonly name: string
+  /** The numbers of its messages, so that none is handled twice. */
+  readonly seen = new SequenceSet()
+  readonly pending = new SequenceMap<Call>()
+  /** Limits the pending calls. */
+  readonly quota: Quota
+  readonly replies: Replies
+  /** Requests whose handlers have not begun, the oldest first. */
+  readonly line: Call[] = []
+  /** The one-way messages that need a receipt. */
+  receipts: { first: number; last: number }[] = []
+  /** The latest connection of this caller; undefined while it has none. */
+  connection: ConnectionId | undefined
+  isClient = false
+  /** The largest reply that it accepts. */
+  maxBodyBytes = Number.POSITIVE_INFINITY
+  /** Whether this caller may use a verb. By default, every verb. */
+  allows: (verb: string) => boolean = () => true
+
+  /** `nodeReplies` counts the replies for all callers. */
+  constructor(name: string, limits: QuotaLimits, nodeReplies: Quota) {
+    this.name = name
+    this.quota = new Quota(limits)
+    this.replies = new Replies(limits, nodeReplies)
+  }
+}
+
+/** Why a call's signal aborts. */
+export type AbortReason = 'cancelled' | 'expired' | 'closing'
+
+export type ResponderEvent =
+  /** The handler of an urgent call must begin now. Any other call waits, and `next` may give it. */
+  | { readonly kind: 'call'; readonly call: Call }
+  /** Nobody waits for this call any more: its signal aborts. */
+  | { readonly kind: 'call-aborted'; readonly call: Call; readonly reason: AbortReason }
+
+/** How a handler ended. */
+export type CallOutcome =
+  | { readonly kind: 'done'; readonly body: Body }
+  | ({ readonly kind: 'failed' } & Omit<Reject, 'kind' | 'sequence'>)
+
+/** The parts that a responder needs. */
+export interface ResponderSettings {
+  readonly hasVerb: (verb: string) => boolean
+  /** Counts the replies that are held for all callers. */
+  readonly nodeReplies: Quota
+  /** All callers, in the order in which they give up their replies when the node has no room. */
+  readonly callers: () => Iterable<RemoteCaller>
+}
+
+export class Responder {
+  readonly #settings: ResponderSettings
+  readonly #out: Out<ResponderEvent>
+  readonly #deadlines: Deadlines<Call>
+  /** Callers with a call that may begin. The first is next. */
+  readonly #turns: RemoteCaller[] = []
+  #isClosing = false
+  #pendingCount = 0
+
+  constructor(timers: Timers, settings: ResponderSettings, out: Out<ResponderEvent>) {
+    this.#deadlines = timers.add((_now, call) => this.#abort(call, 'expired'))
+    this.#settings = settings
+    this.#out = out
+  }
+
+  get runningCount(): number {
+    return this.#pendingCount
+  }
+
+  receive(now: number, caller: RemoteCaller, message: Request | Send): void {
+    if (!this.isWanted(now, caller, message, message.body.bytes.length)) return
+    const call = new Call(caller, message)
+    caller.seen.add(call.sequence)
+    caller.pending.set(call.sequence, call)
+    caller.quota.add(call.sizeBytes)
+    this.#pendingCount += 1
+    if (message.kind === 'send') this.#confirm(caller, call.sequence)
+    if (call.deadlineAt !== Number.POSITIVE_INFINITY) this.#deadlines.set(call, call.deadlineAt)
+    if (!call.isUrgent) {
+      call.waitsSince = now
+      caller.line.push(call)
+      this.#giveTurn(caller)
+    }
+    this.#out.emit({ kind: 'call', call })
+  }
+
+  /**
+   * Whether a handler must run for this message, whose body may not have arrived yet. If not, the message is
+   * answered here.
+   */
+  isWanted(now: number, caller: RemoteCaller, message: Request | Send, bodyBytes: number): boolean {
+    const { seen, replies } = caller
+    if (message.kind === 'request') replies.raiseFloor(message.floor)
+    if (message.sequence < replies.floor || seen.has(message.sequence)) {
+      this.#repeat(caller, message)
+      return false
+    }
+    const refusal = this.#refusal(now, caller, message, bodyBytes)
+    if (refusal === undefined) return true
+    this.#send(caller, { kind: 'reject', sequence: message.sequence, code: '', ...refusal })
+    return false
+  }
+
+  /** Sends the receipts of the one-way messages that came in. Call this after each frame. */
+  confirm(caller: RemoteCaller): void {
+    const ranges = caller.receipts
+    if (ranges.length === 0) return
+    caller.receipts = []
+    if (caller.connection !== undefined) this.#out.send(caller.connection, { kind: 'ack', ranges })
+  }
+
+  /** The call whose handler begins now; undefined when none may. */
+  next(now: number): Call | undefined {
+    for (let caller = this.#turns.shift(); caller !== undefined; caller = this.#turns.shift()) {
+      const { line, replies } = caller
+      const isStale = now - (line[0]?.waitsSince ?? now) >= STALE_MS
+      const call = replies.isFull ? undefined : isStale ? line.pop() : line.shift()
+      if (call !== undefined) call.waitsSince = undefined
+      this.#giveTurn(caller)
+      if (call !== undefined && call.deadlineAt > now) return call
+      if (call !== undefined) this.#refuse(call, 'expired')
+    }
+    return undefined
+  }
+
+  /** Whether `next` may give a call. */
+  get hasNext(): boolean {
+    return this.#turns.length > 0
+  }
+
+  cancel(caller: RemoteCaller, sequence: number): void {
+    const call = caller.pending.get(sequence)
+    if (call !== undefined) this.#abort(call, 'cancelled')
+  }
+
+  /** The handler of `call` has ended. */
+  finish(call: Call, outcome: CallOutcome): void {
+    const { caller, sequence, deadlineAt } = call
+    // A thenable of a user may settle twice. Only the first result counts.
+    if (caller.pending.get(sequence) !== call) return
+    caller.pending.take(sequence)
+    caller.quota.remove(call.sizeBytes)
+    this.#deadlines.remove(call)
+    if (call.waitsSince !== undefined) caller.line.splice(caller.line.indexOf(call), 1)
+    call.waitsSince = undefined
+    this.#pendingCount -= 1
+    if (call.message.kind === 'send') return
+    const answer: Answer =
+      outcome.kind === 'done'
+        ? { kind: 'reply', sequence, body: outcome.body }
+        : { ...outcome, kind: 'reject', sequence }
+    this.#reply(caller, { answer, deadlineAt })
+  }
+
+  /** The caller is back on another connection. It may have missed what was sent on the former one. */
+  reconnected(now: number, caller: RemoteCaller, connection: ConnectionId): void {
+    caller.connection = connection
+    caller.replies.sendAgain()
+    this.roomAgain(now, caller)
+  }
+
+  /** The connection to the caller has room for replies again. */
+  roomAgain(now: number, caller: RemoteCaller): void {
+    caller.replies.flush(now, (answer) => this.#send(caller, answer))
+    const [first] = caller.line
+    this.#giveTurn(caller)
+    if (first !== undefined) this.#out.emit({ kind: 'call', call: first })
+  }
+
+  /** The caller does not come back: nobody waits for its calls, and no reply is held. */
+  forget(caller: RemoteCaller): void {
+    caller.replies.raiseFloor(Number.POSITIVE_INFINITY)
+    caller.replies.drop('all')
+    for (const call of caller.pending.all())
+      if (call.message.kind === 'request') this.#abort(call, 'cancelled')
+  }
+
+  /** From now on new requests are refused. */
+  drain(): void {
+    this.#isClosing = true
+  }
+
+  /** Aborts every call that is pending. */
+  abortAll(callers: Iterable<RemoteCaller>): void {
+    for (const caller of callers) for (const call of caller.pending.all()) this.#abort(call, 'closing')
+  }
+
+  #refusal(
+    now: number,
+    { name, pending, quota, allows }: RemoteCaller,
+    message: Request | Send,
+    bodyBytes: number,
+  ): Pick<Reject, 'reason' | 'text'> | undefined {
+    const { verb } = message
+    if (this.#isClosing) return { reason: 'closing', text: 'The node is closing' }
+    if (message.kind === 'request' && message.deadlineAt <= now)
+      return { reason: 'expired', text: 'The deadline had passed on arrival' }
+    if (!allows(verb)) {
+      const word = Object.keys(VERB_OF_WORD).find((each) => VERB_OF_WORD[each] === verb) ?? verb
+      const text = `"${name}" may not use "${word}"; to permit it, invite it again with "${word}" in --allow`
+      return { reason: 'not-allowed', text }
+    }
+    if (!this.#settings.hasVerb(verb)) return { reason: 'unknown-verb', text: `No handler for "${verb}"` }
+    if (quota.hasRoom(bodyBytes)) return undefined
+    return { reason: 'overloaded', text: `${pending.size} messages of this caller are pending already` }
+  }
+
+  /** Answers a message that was seen before. */
+  #repeat(caller: RemoteCaller, { kind, sequence }: Request | Send): void {
+    const { seen, pending, replies } = caller
+    if (kind === 'send') {
+      if (seen.isCertain(sequence)) this.#confirm(caller, sequence)
+      return
+    }
+    // The reply comes when the handler has ended, or when those before it have been sent.
+    if (pending.get(sequence) !== undefined || replies.isWaiting(sequence)) return
+    const kept = replies.take(sequence)
+    if (kept === undefined)
+      this.#send(caller, reject(sequence, 'forgotten', 'It was seen before and its reply is no longer kept'))
+    else if (this.#send(caller, kept.answer)) replies.keep(kept)
+    else replies.wait(kept)
+  }
+
+  /** Notes that a one-way message needs a receipt. */
+  #confirm(caller: RemoteCaller, sequence: number): void {
+    const latest = caller.receipts.at(-1)
+    if (latest !== undefined && sequence === latest.last + 1) {
+      latest.last = sequence
+      return
+    }
+    // One ACK has a limited number of ranges, in ascending order.
+    const isNext = latest === undefined || sequence > latest.last
+    if (!isNext || caller.receipts.length === MAX_ACK_RANGES) this.confirm(caller)
+    caller.receipts.push({ first: sequence, last: sequence })
+  }
+
+  /** Sends a reply and keeps it, or lets it wait until there is room. */
+  #reply(caller: RemoteCaller, reply: HeldReply): void {
+    const { answer } = reply
+    const { replies } = caller
+    const isSent = !replies.isBehindOthers(answer) && this.#send(caller, answer)
+    if (answer.sequence < replies.floor || !this.#makeRoom(bytesOf(answer))) return
+    if (isSent) replies.keep(reply)
+    else replies.wait(reply)
+  }
+
+  /**
+   * Makes room for one more reply in this node. Callers without a connection give up all that is held for
+   * them.
+   */
+  #makeRoom(sizeBytes: number): boolean {
+    const { nodeReplies, callers } = this.#settings
+    if (nodeReplies.hasRoom(sizeBytes)) return true
+    for (const { replies, connection } of callers()) {
+      replies.drop(connection === undefined ? 'all' : 'kept')
+      if (nodeReplies.hasRoom(sizeBytes)) return true
+    }
+    return false
+  }
+
+  #giveTurn(caller: RemoteCaller): void {
+    if (caller.line.length === 0 || caller.replies.isFull || this.#turns.includes(caller)) return
+    this.#turns.push(caller)
+  }
+
+  #abort(call: Call, reason: AbortReason): void {
+    if (call.waitsSince !== undefined) {
+      this.#refuse(call, reason)
+    } else if (!call.isAborted) {
+      call.isAborted = true
+      this.#out.emit({ kind: 'call-aborted', call, reason })
+    }
+  }
+
+  /** Ends a call whose handler never begins. */
+  #refuse(call: Call, reason: AbortReason): void {
+    const text = 'Its handler had not begun, because other calls or replies were before it'
+    this.finish(call, { kind: 'failed', reason, code: '', text })
+  }
+
+  #send({ connection }: RemoteCaller, answer: Answer): boolean {
+    return connection !== undefined && this.#out.send(connection, answer)
+  }
+}
+
+function reject(sequence: number, reason: RejectReason, text: string): Reject {
+  return { kind: 'reject', sequence, reason, code: '', text }
+}

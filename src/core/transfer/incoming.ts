@@ -1,0 +1,264 @@
+/**
+ * The receiving side of transfers. It reserves memory for offered bodies, gives credit, and collects the
+ * chunks. It drops transfers without progress. Its owner decides before whether an offer is wanted.
+ *
+ * When there is no memory for an offer, the sender must wait, and chunks that it has already sent are
+ * dropped. So a peer that offers bodies and never sends them costs a limited amount of memory for a limited
+ * time.
+ */
+
+import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
+import type { ConnectionId } from '../../base/ids.ts'
+import { LARGE_BODIES_PER_PEER } from '../wire/limits.ts'
+import type { BodyMessage, Chunk, Offer } from '../wire/messages.ts'
+import type { Out } from '../wire/out.ts'
+import type { Pace } from './outgoing.ts'
+
+/** The most open transfers from one connection. Our own sender opens a quarter of that. */
+export const MAX_INCOMING_PER_CONNECTION = 16
+
+/**
+ * The most memory that all transfers of one node may reserve. It is more when two bodies of the largest size
+ * need more.
+ */
+export const MAX_INCOMING_BYTES = 256 * 1024 * 1024
+
+export type IncomingEvent =
+  /** A part of a reply has arrived, perhaps the last one. */
+  | {
+      readonly kind: 'transfer-in'
+      readonly now: number
+      readonly connection: ConnectionId
+      readonly head: BodyMessage
+      readonly bytes: number
+      readonly totalBytes: number
+    }
+  /** The peer violated the protocol. */
+  | { readonly kind: 'violation'; readonly connection: ConnectionId; readonly text: string }
+
+/** One body that is being received. */
+class Arriving implements Timed {
+  dueAt = 0
+  dueIndex = -1
+  /** It has the size of the body. Undefined while there is no memory for it. */
+  buffer: Buffer | undefined
+  /** The body is filled from start to end. All bytes below this position have arrived. */
+  receivedBytes = 0
+  limitBytes = 0
+  /** The position of the gap for which the sender was last asked to go back. */
+  missedAt = -1
+  progressAt: number
+  head: BodyMessage
+  readonly connection: ConnectionId
+  readonly transfer: number
+  readonly totalBytes: number
+
+  constructor(now: number, connection: ConnectionId, { transfer, totalBytes, head }: Offer) {
+    this.connection = connection
+    this.transfer = transfer
+    this.totalBytes = totalBytes
+    this.head = head
+    this.progressAt = now
+  }
+}
+
+/** All bodies that one node or client is receiving. */
+export class IncomingTransfers {
+  readonly #pace: Pace
+  readonly #out: Out<IncomingEvent>
+  readonly #maxBytesPerConnection: number
+  readonly #maxBytes: number
+  readonly #byConnection = new Map<ConnectionId, Map<number, Arriving>>()
+  /** Transfers that wait for memory, in the order of their offers. */
+  readonly #waiting = new Set<Arriving>()
+  readonly #deadlines: Deadlines<Arriving>
+  #reservedBytes = 0
+
+  constructor(timers: Timers, pace: Pace, maxBodyBytes: number, out: Out<IncomingEvent>) {
+    this.#deadlines = timers.add((now, arriving) => this.#checkProgress(now, arriving))
+    this.#pace = pace
+    this.#out = out
+    this.#maxBytesPerConnection = LARGE_BODIES_PER_PEER * maxBodyBytes
+    this.#maxBytes = Math.max(MAX_INCOMING_BYTES, this.#maxBytesPerConnection)
+  }
+
+  get count(): number {
+    return this.#deadlines.size
+  }
+
+  /** The memory that is reserved for open transfers, in bytes. */
+  get reservedBytes(): number {
+    return this.#reservedBytes
+  }
+
+  isFull(connection: ConnectionId): boolean {
+    return (this.#byConnection.get(connection)?.size ?? 0) >= MAX_INCOMING_PER_CONNECTION
+  }
+
+  /**
+   * Handles a repeated Offer. Returns whether its transfer is known. If so, the sender is told which bytes
+   * have arrived.
+   */
+  repeat(now: number, connection: ConnectionId, offer: Offer): boolean {
+    const arriving = this.#byConnection.get(connection)?.get(offer.transfer)
+    if (arriving === undefined) return false
+    const { head, totalBytes } = arriving
+    const isSame = head.kind === offer.head.kind && head.sequence === offer.head.sequence
+    if (!isSame || totalBytes !== offer.totalBytes) {
+      this.#violation(connection, 'offered two bodies under one number')
+      return true
+    }
+    // A later attempt has newer values: its number, the remaining time, the settled requests.
+    arriving.head = offer.head
+    if (arriving.buffer === undefined) arriving.progressAt = now
+    this.#credit(arriving, true)
+    return true
+  }
+
+  /** Accepts an offer. It gets memory if there is enough, else it waits. */
+  accept(now: number, connection: ConnectionId, offer: Offer): void {
+    const arriving = new Arriving(now, connection, offer)
+    let known = this.#byConnection.get(connection)
+    if (known === undefined) {
+      known = new Map()
+      this.#byConnection.set(connection, known)
+    }
+    known.set(arriving.transfer, arriving)
+    this.#deadlines.set(arriving, this.#dueAt(arriving))
+    if (this.#hasRoom(arriving)) {
+      // There is no credit yet, because the sender may send the first bytes without it. The first credit
+      // follows after half of them. A repeated offer is different: the first bytes may be lost, and the
+      // sender asks where to start.
+      this.#open(now, arriving, this.#pace.freeBytes)
+      if (offer.isRepeat) this.#credit(arriving, true)
+    } else {
+      this.#waiting.add(arriving)
+      this.#credit(arriving, true)
+    }
+  }
+
+  /**
+   * Handles a chunk. Returns the message when it is complete. A chunk of an unknown transfer is ignored,
+   * because its Offer may be repeated.
+   */
+  chunk(now: number, connection: ConnectionId, { transfer, offset, body }: Chunk): BodyMessage | undefined {
+    const arriving = this.#byConnection.get(connection)?.get(transfer)
+    if (arriving?.buffer === undefined) return undefined
+    const { buffer, receivedBytes, totalBytes, head } = arriving
+    const end = offset + body.bytes.length
+    if (end > totalBytes) {
+      this.#violation(connection, 'sent more of a body than it offered')
+      this.#decline(now, arriving)
+      return undefined
+    }
+    if (offset > receivedBytes) {
+      // A connection keeps the order, so a chunk before this one was lost, and the sender must go back. It is
+      // asked only once for each gap: all chunks after the gap that are already sent arrive too early as
+      // well.
+      if (arriving.missedAt !== receivedBytes) this.#credit(arriving, true)
+      arriving.missedAt = receivedBytes
+      return undefined
+    }
+    if (end <= receivedBytes) return undefined
+    // This is the only copy of a large body between sender and receiver.
+    buffer.set(body.bytes.subarray(receivedBytes - offset), receivedBytes)
+    arriving.receivedBytes = end
+    arriving.progressAt = now
+    this.#grown(now, arriving)
+    if (end < totalBytes) return undefined
+    this.#forget(now, arriving)
+    return { ...head, body: { type: head.body.type, bytes: buffer } }
+  }
+
+  /** The sender cancels a transfer. */
+  withdraw(now: number, connection: ConnectionId, transfer: number): void {
+    const arriving = this.#byConnection.get(connection)?.get(transfer)
+    if (arriving !== undefined) this.#forget(now, arriving)
+  }
+
+  /** The connection is closed, so its transfers end. */
+  drop(now: number, connection: ConnectionId): void {
+    const dropped = [...(this.#byConnection.get(connection)?.values() ?? [])]
+    // The waiting ones are removed first. Otherwise they would get the memory that the others release.
+    for (const arriving of dropped) this.#waiting.delete(arriving)
+    for (const arriving of dropped) this.#forget(now, arriving)
+  }
+
+  /**
+   * Each chunk moves the deadline. It is updated only here, when the old one expires, because that is
+   * cheaper.
+   */
+  #checkProgress(now: number, arriving: Arriving): void {
+    const dueAt = this.#dueAt(arriving)
+    if (dueAt > now) this.#deadlines.set(arriving, dueAt)
+    else this.#decline(now, arriving)
+  }
+
+  #dueAt({ head, progressAt }: Arriving): number {
+    const stalledAt = progressAt + this.#pace.stalledMs
+    return head.kind === 'request' ? Math.min(head.deadlineAt, stalledAt) : stalledAt
+  }
+
+  #grown(now: number, arriving: Arriving): void {
+    const { connection, head, totalBytes, receivedBytes } = arriving
+    const isHalfUsed = arriving.limitBytes - receivedBytes <= this.#pace.windowBytes / 2
+    if (receivedBytes === totalBytes || (isHalfUsed && arriving.limitBytes < totalBytes)) {
+      arriving.limitBytes = Math.min(totalBytes, receivedBytes + this.#pace.windowBytes)
+      this.#credit(arriving, false)
+    }
+    if (head.kind !== 'reply') return
+    this.#out.emit({ kind: 'transfer-in', now, connection, head, bytes: receivedBytes, totalBytes })
+  }
+
+  #hasRoom({ connection, totalBytes }: Arriving): boolean {
+    if (this.#reservedBytes + totalBytes > this.#maxBytes) return false
+    let ownBytes = totalBytes
+    for (const { buffer } of this.#byConnection.get(connection)?.values() ?? [])
+      ownBytes += buffer?.length ?? 0
+    return ownBytes <= this.#maxBytesPerConnection
+  }
+
+  #open(now: number, arriving: Arriving, limitBytes: number): void {
+    // It is not zeroed, because it is only read when every byte was written. The system allocates memory
+    // pages only when they are written.
+    arriving.buffer = Buffer.allocUnsafeSlow(arriving.totalBytes)
+    arriving.limitBytes = Math.min(arriving.totalBytes, limitBytes)
+    arriving.progressAt = now
+    this.#reservedBytes += arriving.totalBytes
+  }
+
+  /** There is free memory. The oldest waiting transfers that fit start now. */
+  #admit(now: number): void {
+    for (const arriving of this.#waiting) {
+      if (!this.#hasRoom(arriving)) continue
+      this.#waiting.delete(arriving)
+      this.#open(now, arriving, this.#pace.windowBytes)
+      this.#credit(arriving, true)
+    }
+  }
+
+  #credit({ connection, transfer, receivedBytes, limitBytes }: Arriving, goBack: boolean): void {
+    this.#out.send(connection, { kind: 'credit', transfer, receivedBytes, limitBytes, goBack })
+  }
+
+  #decline(now: number, arriving: Arriving): void {
+    this.#out.send(arriving.connection, { kind: 'decline', transfer: arriving.transfer })
+    this.#forget(now, arriving)
+  }
+
+  #forget(now: number, arriving: Arriving): void {
+    const { connection, transfer, totalBytes } = arriving
+    const known = this.#byConnection.get(connection)
+    known?.delete(transfer)
+    if (known?.size === 0) this.#byConnection.delete(connection)
+    this.#deadlines.remove(arriving)
+    this.#waiting.delete(arriving)
+    if (arriving.buffer === undefined) return
+    this.#reservedBytes -= totalBytes
+    if (this.#waiting.size > 0) this.#admit(now)
+  }
+
+  #violation(connection: ConnectionId, text: string): void {
+    this.#out.emit({ kind: 'violation', connection, text: `It ${text}` })
+  }
+}

@@ -1,0 +1,433 @@
+/**
+ * The sending side of transfers. It splits bodies into chunks, and sends as much as the receiver gives credit
+ * for. A chunk is a view of the user's own bytes, so nothing is copied.
+ *
+ * It counts separately what was put into the send queue and what the receiver has confirmed. So it can report
+ * outcomes correctly: when a byte of a body never left, no handler has run with that body.
+ *
+ * One timer covers all possible losses (the Offer, a chunk, a credit). When the receiver is silent, the Offer
+ * is repeated after all chunks, and the answer says which bytes have arrived.
+ */
+
+import { assert } from '../../base/assert.ts'
+import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
+import type { ConnectionId } from '../../base/ids.ts'
+import {
+  DEFAULT_MAX_BODY_BYTES,
+  LARGE_BODIES_PER_PEER,
+  TRANSFER_BODY_BYTES,
+  TRANSFER_CHUNK_BYTES,
+  TRANSFER_FREE_BYTES,
+  TRANSFER_WINDOW_BYTES,
+  WHOLE_BODY_BYTES,
+} from '../wire/limits.ts'
+import type { BodyMessage, Chunk, Credit, Offer } from '../wire/messages.ts'
+import type { Out, UnsentCause } from '../wire/out.ts'
+
+/** The most open transfers of one connection. The others wait. */
+export const MAX_OPEN_PER_CONNECTION = 4
+
+/** The longest pause between two repeats, as a multiple of `againMs`. */
+const MAX_PAUSES = 8
+
+export type OutgoingEvent =
+  /** The receiver has confirmed more bytes of a body, perhaps all. */
+  | {
+      readonly kind: 'transfer-out'
+      readonly now: number
+      readonly connection: ConnectionId
+      readonly head: BodyMessage
+      readonly bytes: number
+      readonly totalBytes: number
+    }
+  /** The message certainly did not arrive, although its owner sent it `copies` times. */
+  | {
+      readonly kind: 'transfer-unsent'
+      readonly now: number
+      readonly connection: ConnectionId
+      readonly message: BodyMessage
+      readonly copies: number
+      readonly cause: UnsentCause
+    }
+  /** A reply was not accepted on this connection before. Now there is space for one. */
+  | { readonly kind: 'transfer-room'; readonly now: number; readonly connection: ConnectionId }
+  | { readonly kind: 'violation'; readonly connection: ConnectionId; readonly text: string }
+
+/** The transfers of one connection. */
+interface Queue {
+  readonly open: Set<Leaving>
+  readonly waiting: Set<Leaving>
+  /** Bytes of all replies in this queue. Requests and one-way messages are limited by their senders. */
+  replyBytes: number
+  /** A reply was not accepted, and `transfer-room` was not emitted since. */
+  hasBlocked: boolean
+}
+
+/** All bodies that one node or client is sending. */
+export class OutgoingTransfers {
+  readonly #pace: Pace
+  readonly #out: Out<OutgoingEvent>
+  readonly #queues = new Map<ConnectionId, Queue>()
+  readonly #byKey = new Map<string, Leaving>()
+  readonly #byNumber = new Map<number, Leaving>()
+  readonly #deadlines: Deadlines<Leaving>
+  /** The connections that the next `begin` must check. */
+  readonly #dirty = new Set<ConnectionId>()
+  /**
+   * Transfers that ended in this turn because the connection closed. Chunks that were not sent may still come
+   * back until the end of the turn.
+   */
+  readonly #lost = new Map<number, Leaving>()
+  #lastTransfer = 0
+  readonly #maxReplyBytes: number
+
+  /** The replies on one connection may take as much as LARGE_BODIES_PER_PEER bodies of the largest size. */
+  constructor(timers: Timers, pace: Pace, out: Out<OutgoingEvent>, maxBodyBytes = DEFAULT_MAX_BODY_BYTES) {
+    this.#deadlines = timers.add((now, leaving) => this.#answerIsLate(now, leaving))
+    this.#pace = pace
+    this.#out = out
+    this.#maxReplyBytes = LARGE_BODIES_PER_PEER * maxBodyBytes
+  }
+
+  /** Transfers that are not over. */
+  get count(): number {
+    return this.#byKey.size + this.#lost.size
+  }
+
+  /**
+   * Adds a message. The next `begin` offers it. A later attempt of a message joins the existing transfer.
+   * Returns whether there was space. Without space, a reply stays with its sender. Requests and one-way
+   * messages are limited by their senders.
+   */
+  add(connection: ConnectionId, message: BodyMessage): boolean {
+    this.#dirty.add(connection)
+    const known = this.#byKey.get(keyOf(connection, message.kind, message.sequence))
+    if (known !== undefined) {
+      known.copies += 1
+      known.message = message
+      known.mustRepeatOffer = true
+      return true
+    }
+    const queue = this.#queue(connection)
+    const { replyBytes } = queue
+    const bodyBytes = message.body.bytes.length
+    if (message.kind === 'reply') {
+      // A single reply is always accepted, whatever its size.
+      if (replyBytes > 0 && replyBytes + bodyBytes > this.#maxReplyBytes) {
+        queue.hasBlocked = true
+        return false
+      }
+      queue.replyBytes += bodyBytes
+    }
+    this.#lastTransfer += 1
+    const leaving = new Leaving(connection, this.#lastTransfer, message)
+    queue.waiting.add(leaving)
+    this.#byKey.set(leaving.key, leaving)
+    this.#byNumber.set(leaving.transfer, leaving)
+    return true
+  }
+
+  /**
+   * Runs at the end of a turn. It offers new messages, and reports the messages of this turn that were lost.
+   */
+  begin(now: number): void {
+    if (this.#dirty.size === 0 && this.#lost.size === 0) return
+    const lost = [...this.#lost.values()]
+    this.#lost.clear()
+    for (const leaving of lost) this.#reportUnsent(now, leaving, 'down')
+    for (const connection of this.#dirty) {
+      this.#dirty.delete(connection)
+      const queue = this.#queues.get(connection)
+      if (queue !== undefined) this.#beginQueue(now, connection, queue)
+    }
+  }
+
+  /** The receiver confirms bytes and gives credit. */
+  credit(now: number, connection: ConnectionId, credit: Credit): void {
+    const leaving = this.#find(connection, credit.transfer)
+    if (leaving === undefined) {
+      this.#out.send(connection, { kind: 'withdraw', transfer: credit.transfer })
+      return
+    }
+    const { receivedBytes, limitBytes } = credit
+    if (receivedBytes > leaving.queuedBytes) {
+      this.#out.emit({ kind: 'violation', connection, text: 'It confirmed bytes that were not sent' })
+      return
+    }
+    leaving.heardAt = now
+    leaving.repeats = 0
+    if (receivedBytes > leaving.confirmedBytes) this.#confirm(now, leaving, receivedBytes)
+    if (leaving.confirmedBytes === leaving.totalBytes) {
+      this.#end(leaving)
+      return
+    }
+    if (credit.goBack) this.#goBack(leaving, receivedBytes, limitBytes)
+    else leaving.limitBytes = Math.max(leaving.limitBytes, limitBytes)
+    this.#push(leaving)
+    this.#setTimer(now, leaving)
+  }
+
+  /** The receiver declined the transfer. The owner of the message gets the reason in another message. */
+  decline(connection: ConnectionId, transfer: number): void {
+    const leaving = this.#find(connection, transfer)
+    if (leaving !== undefined) this.#end(leaving)
+  }
+
+  /** A chunk was dropped from the send queue. */
+  unsent(connection: ConnectionId, message: Offer | Chunk): void {
+    const leaving = this.#lost.get(message.transfer) ?? this.#find(connection, message.transfer)
+    if (leaving === undefined || message.kind === 'offer') return
+    leaving.position = Math.min(leaving.position, message.offset)
+    // After going back, an earlier copy of the same chunk may have been sent.
+    if (!leaving.hasGoneBack) leaving.queuedBytes = Math.min(leaving.queuedBytes, message.offset)
+  }
+
+  /** The owner no longer waits for the message. Returns how many of its copies certainly did not arrive. */
+  withdraw(connection: ConnectionId, kind: BodyMessage['kind'], sequence: number): number {
+    if (this.#byKey.size === 0) return 0
+    const leaving = this.#byKey.get(keyOf(connection, kind, sequence))
+    if (leaving === undefined) return 0
+    if (leaving.state === 'open') this.#out.send(connection, { kind: 'withdraw', transfer: leaving.transfer })
+    this.#end(leaving)
+    return leaving.queuedBytes < leaving.totalBytes ? leaving.copies : 0
+  }
+
+  /** The connection is closed. The next `begin` reports the messages that certainly did not arrive. */
+  drop(connection: ConnectionId): void {
+    const queue = this.#queues.get(connection)
+    if (queue === undefined) return
+    for (const leaving of [...queue.open, ...queue.waiting]) {
+      this.#end(leaving)
+      this.#lost.set(leaving.transfer, leaving)
+    }
+    this.#queues.delete(connection)
+  }
+
+  #answerIsLate(now: number, leaving: Leaving): void {
+    const isGivenUp = leaving.message.kind === 'reply' && now - leaving.heardAt >= this.#pace.stalledMs
+    if (now >= leaving.expiresAt || isGivenUp) this.#expire(now, leaving)
+    else this.#repeat(now, leaving)
+  }
+
+  #queue(connection: ConnectionId): Queue {
+    let queue = this.#queues.get(connection)
+    if (queue === undefined) {
+      queue = { open: new Set(), waiting: new Set(), replyBytes: 0, hasBlocked: false }
+      this.#queues.set(connection, queue)
+    }
+    return queue
+  }
+
+  #find(connection: ConnectionId, transfer: number): Leaving | undefined {
+    const leaving = this.#byNumber.get(transfer)
+    return leaving?.connection === connection && leaving.state === 'open' ? leaving : undefined
+  }
+
+  #beginQueue(now: number, connection: ConnectionId, queue: Queue): void {
+    for (const leaving of queue.open) if (leaving.mustRepeatOffer) this.#repeat(now, leaving)
+    for (const leaving of queue.waiting) {
+      if (queue.open.size >= MAX_OPEN_PER_CONNECTION) {
+        if (!this.#deadlines.has(leaving)) this.#deadlines.set(leaving, leaving.expiresAt)
+        continue
+      }
+      queue.waiting.delete(leaving)
+      queue.open.add(leaving)
+      leaving.state = 'open'
+      leaving.mustRepeatOffer = false
+      leaving.heardAt = now
+      // The receiver has probably seen an earlier attempt. So a later attempt sends only the Offer first, and
+      // the body when the receiver wants it.
+      const isLater = leaving.message.kind === 'request' && leaving.message.attempt > 1
+      leaving.limitBytes = isLater ? 0 : this.#pace.freeBytes
+      this.#out.send(connection, offerOf(leaving, isLater))
+      this.#push(leaving)
+      this.#setTimer(now, leaving)
+    }
+    if (queue.open.size === 0 && queue.waiting.size === 0) this.#queues.delete(connection)
+    this.#reportRoom(now, connection, queue)
+  }
+
+  /** Reports space only when half of it is free, so that the waiting replies continue in large groups. */
+  #reportRoom(now: number, connection: ConnectionId, queue: Queue): void {
+    if (!queue.hasBlocked || queue.replyBytes > this.#maxReplyBytes / 2) return
+    queue.hasBlocked = false
+    this.#out.emit({ kind: 'transfer-room', now, connection })
+  }
+
+  #confirm(now: number, leaving: Leaving, receivedBytes: number): void {
+    const { connection, message: head, totalBytes } = leaving
+    leaving.confirmedBytes = receivedBytes
+    this.#out.emit({ kind: 'transfer-out', now, connection, head, bytes: receivedBytes, totalBytes })
+  }
+
+  /**
+   * An answer to a repeated Offer confirms all bytes that were sent before the Offer, or shows a loss. When
+   * it confirms them all, nothing is sent again: the chunks after the Offer are still on the way.
+   */
+  #goBack(leaving: Leaving, receivedBytes: number, limitBytes: number): void {
+    const isAnswer = leaving.repeatedAtBytes !== undefined && receivedBytes >= leaving.repeatedAtBytes
+    leaving.repeatedAtBytes = undefined
+    leaving.limitBytes = limitBytes
+    if (isAnswer || receivedBytes >= leaving.position) return
+    leaving.position = receivedBytes
+    leaving.hasGoneBack = true
+  }
+
+  #push(leaving: Leaving): void {
+    const { connection, transfer, totalBytes } = leaving
+    const { bytes } = leaving.message.body
+    // Whatever the receiver allows, at most one window is sent ahead, so that a peer cannot fill our send
+    // queue.
+    const { windowBytes, freeBytes, chunkBytes } = this.#pace
+    const allowedBytes = leaving.confirmedBytes + Math.max(windowBytes, freeBytes)
+    const end = Math.min(leaving.limitBytes, allowedBytes, totalBytes)
+    while (leaving.position < end) {
+      const offset = leaving.position
+      const part = bytes.subarray(offset, Math.min(offset + chunkBytes, end))
+      leaving.position += part.length
+      leaving.queuedBytes = Math.max(leaving.queuedBytes, leaving.position)
+      this.#out.send(connection, { kind: 'chunk', transfer, offset, body: { type: 'raw', bytes: part } })
+    }
+  }
+
+  #repeat(now: number, leaving: Leaving): void {
+    leaving.mustRepeatOffer = false
+    leaving.repeats += 1
+    leaving.repeatedAtBytes = leaving.position
+    this.#out.send(leaving.connection, offerOf(leaving, true))
+    this.#setTimer(now, leaving)
+  }
+
+  /** The pause doubles with each repeat without an answer. */
+  #setTimer(now: number, leaving: Leaving): void {
+    const pauseMs = this.#pace.againMs * Math.min(MAX_PAUSES, 2 ** leaving.repeats)
+    this.#deadlines.set(leaving, Math.min(now + pauseMs, leaving.expiresAt))
+  }
+
+  #expire(now: number, leaving: Leaving): void {
+    const { connection, transfer } = leaving
+    if (leaving.state === 'open') this.#out.send(connection, { kind: 'withdraw', transfer })
+    this.#end(leaving)
+    this.#reportUnsent(now, leaving, 'expired')
+  }
+
+  #reportUnsent(now: number, leaving: Leaving, cause: UnsentCause): void {
+    const { connection, message, copies, queuedBytes, totalBytes } = leaving
+    if (queuedBytes === totalBytes) return
+    this.#out.emit({ kind: 'transfer-unsent', now, connection, message, copies, cause })
+  }
+
+  #end(leaving: Leaving): void {
+    const { connection, transfer } = leaving
+    leaving.state = 'over'
+    this.#deadlines.remove(leaving)
+    this.#byKey.delete(leaving.key)
+    this.#byNumber.delete(transfer)
+    this.#dirty.add(connection)
+    const queue = this.#queues.get(connection)
+    if (queue === undefined) return
+    queue.open.delete(leaving)
+    queue.waiting.delete(leaving)
+    if (leaving.message.kind === 'reply') queue.replyBytes -= leaving.totalBytes
+  }
+}
+
+// The state of one body that is being sent: how much was put into the send queue, how much the receiver
+// allows, and how much it has confirmed.
+
+const NO_BYTES = new Uint8Array(0)
+
+export class Leaving implements Timed {
+  dueAt = 0
+  dueIndex = -1
+  state: 'waiting' | 'open' | 'over' = 'waiting'
+  /** How often the message was sent by its owner. A later attempt uses the same transfer. */
+  copies = 1
+  /** Its owner has sent the message again, so the Offer must be repeated. */
+  mustRepeatOffer = false
+  position = 0
+  limitBytes = 0
+  confirmedBytes = 0
+  /** Bytes up to this position may have left this process. */
+  queuedBytes = 0
+  hasGoneBack = false
+  /** The position when the Offer was last repeated; undefined after its answer. */
+  repeatedAtBytes: number | undefined
+  repeats = 0
+  heardAt = 0
+  message: BodyMessage
+  readonly connection: ConnectionId
+  readonly transfer: number
+
+  constructor(connection: ConnectionId, transfer: number, message: BodyMessage) {
+    this.connection = connection
+    this.transfer = transfer
+    this.message = message
+  }
+
+  get key(): string {
+    return keyOf(this.connection, this.message.kind, this.message.sequence)
+  }
+
+  get totalBytes(): number {
+    return this.message.body.bytes.length
+  }
+
+  /** When the message expires. */
+  get expiresAt(): number {
+    const { message } = this
+    if (message.kind === 'request') return message.deadlineAt
+    return message.kind === 'send' ? message.expiresAt : Number.POSITIVE_INFINITY
+  }
+}
+
+/** Identifies a message among all that are being sent. All its attempts have the same key. */
+export function keyOf(connection: ConnectionId, kind: BodyMessage['kind'], sequence: number): string {
+  return `${connection}/${kind}/${sequence}`
+}
+
+export function offerOf({ transfer, message, totalBytes }: Leaving, isRepeat: boolean): Offer {
+  const head = { ...message, body: { type: message.body.type, bytes: NO_BYTES } }
+  return { kind: 'offer', transfer, totalBytes, head, isRepeat }
+}
+
+// The settings of transfers: sizes and times. The sizes are in core/wire/limits.ts with the other numbers of
+// the wire format. The simulator uses small values, so that a body of a few KiB takes many chunks.
+
+/** The settings for all transfers of one node or client. */
+export interface Pace {
+  /** Bodies from this size on are sent in chunks. */
+  readonly fromBytes: number
+  readonly chunkBytes: number
+  /** The bytes that may be in flight for each transfer. */
+  readonly windowBytes: number
+  /** The bytes that may follow an Offer before the first credit. Both sides must use the same value. */
+  readonly freeBytes: number
+  /**
+   * When the receiver is silent for this long, the Offer is repeated to find out what was lost. The pause
+   * doubles, up to eight times this value. If it is too low, a slow link causes needless repeats. If it is
+   * too high, each loss costs that time.
+   */
+  readonly againMs: number
+  /** After this time without progress, the receiver drops a transfer and frees its memory. */
+  readonly stalledMs: number
+}
+
+export const DEFAULT_PACE: Pace = {
+  fromBytes: TRANSFER_BODY_BYTES,
+  chunkBytes: TRANSFER_CHUNK_BYTES,
+  windowBytes: TRANSFER_WINDOW_BYTES,
+  freeBytes: TRANSFER_FREE_BYTES,
+  againMs: 500,
+  stalledMs: 10_000,
+}
+
+export function checkPace(pace: Pace): void {
+  assert(
+    pace.fromBytes > 0 && pace.fromBytes <= WHOLE_BODY_BYTES + 1,
+    'a body below the size for chunks can be sent whole',
+  )
+  assert(pace.chunkBytes > 0 && pace.chunkBytes <= WHOLE_BODY_BYTES, 'a chunk can be sent whole')
+  assert(pace.windowBytes >= 2 * pace.chunkBytes, 'half a window holds a chunk')
+  assert(pace.freeBytes >= pace.chunkBytes, 'the bytes before the first credit hold a chunk')
+}

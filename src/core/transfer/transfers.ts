@@ -1,0 +1,123 @@
+/**
+ * Both directions of transfers. Senders pass all their messages to `send`. Messages with a large body are
+ * sent in chunks, if the peer supports it. The code above sees no difference: a message arrives when its last
+ * chunk has arrived.
+ *
+ * This code knows nothing about requests and acknowledgements. It asks its owner whether an offer is wanted.
+ */
+
+import type { Timers } from '../../base/deadlines.ts'
+import type { ConnectionId } from '../../base/ids.ts'
+import type { BodyMessage, Chunk, Message, Offer, RejectReason, TransferMessage } from '../wire/messages.ts'
+import type { Out } from '../wire/out.ts'
+import { type IncomingEvent, IncomingTransfers } from './incoming.ts'
+import { checkPace, type OutgoingEvent, OutgoingTransfers, type Pace } from './outgoing.ts'
+
+export type TransferEvent = IncomingEvent | OutgoingEvent
+
+/** All transfers of one node or client. */
+export class Transfers {
+  readonly incoming: IncomingTransfers
+  readonly outgoing: OutgoingTransfers
+  readonly #maxBodyBytes: number
+  readonly #out: Out<TransferEvent>
+  readonly #fromBytes: number
+
+  /** `maxBodyBytes`: the largest body that this node or client accepts. */
+  constructor(timers: Timers, pace: Pace, maxBodyBytes: number, out: Out<TransferEvent>) {
+    checkPace(pace)
+    this.#maxBodyBytes = maxBodyBytes
+    this.#fromBytes = pace.fromBytes
+    this.#out = out
+    this.incoming = new IncomingTransfers(timers, pace, maxBodyBytes, out)
+    this.outgoing = new OutgoingTransfers(timers, pace, out, maxBodyBytes)
+  }
+
+  /** The number of open and waiting transfers in both directions. */
+  get count(): number {
+    return this.incoming.count + this.outgoing.count
+  }
+
+  /**
+   * Sends a message: whole, or as a transfer that starts with `outgoing.begin`. Returns whether it was
+   * accepted. It is a property and not a method, because it is passed on as a function, and each message of a
+   * node goes through it.
+   */
+  readonly send = (connection: ConnectionId, message: Message): boolean => {
+    const { kind } = message
+    const hasBody = kind === 'request' || kind === 'reply' || kind === 'send'
+    return hasBody && message.body.bytes.length >= this.#fromBytes
+      ? this.outgoing.add(connection, message)
+      : this.#out.send(connection, message)
+  }
+
+  /**
+   * Handles a message of a transfer. Returns the complete message after its last chunk. `isWanted` is called
+   * before any part of an offered body is accepted. If it returns false, it has already sent an answer.
+   */
+  receive(
+    now: number,
+    connection: ConnectionId,
+    message: TransferMessage,
+    isWanted: (head: BodyMessage, totalBytes: number) => boolean,
+  ): BodyMessage | undefined {
+    switch (message.kind) {
+      case 'chunk':
+        return this.incoming.chunk(now, connection, message)
+      case 'offer':
+        this.#offer(now, connection, message, isWanted)
+        return undefined
+      case 'credit':
+        this.outgoing.credit(now, connection, message)
+        return undefined
+      case 'decline':
+        this.outgoing.decline(connection, message.transfer)
+        return undefined
+      case 'withdraw':
+        this.incoming.withdraw(now, connection, message.transfer)
+        return undefined
+    }
+  }
+
+  unsent(connection: ConnectionId, message: Offer | Chunk): void {
+    this.outgoing.unsent(connection, message)
+  }
+
+  /** The connection is closed, so its transfers end. */
+  drop(now: number, connection: ConnectionId): void {
+    this.incoming.drop(now, connection)
+    this.outgoing.drop(connection)
+  }
+
+  #offer(
+    now: number,
+    connection: ConnectionId,
+    offer: Offer,
+    isWanted: (head: BodyMessage, totalBytes: number) => boolean,
+  ): void {
+    if (this.incoming.repeat(now, connection, offer)) return
+    const { head, totalBytes, transfer } = offer
+    if (totalBytes > this.#maxBodyBytes) {
+      const text = `The body has ${totalBytes} bytes, the limit is ${this.#maxBodyBytes}`
+      this.#reject(connection, head, 'too-large', text)
+    } else if (isWanted(head, totalBytes)) {
+      if (!this.incoming.isFull(connection)) {
+        this.incoming.accept(now, connection, offer)
+        return
+      }
+      this.#reject(connection, head, 'overloaded', 'Too many large bodies are being transferred')
+    }
+    // The Decline follows the reason in the same lane, so the peer already knows the reason.
+    this.#out.send(connection, { kind: 'decline', transfer })
+  }
+
+  /** Only new messages come here, so it is true that no handler ran. */
+  #reject(
+    connection: ConnectionId,
+    { kind, sequence }: BodyMessage,
+    reason: RejectReason,
+    text: string,
+  ): void {
+    if (kind !== 'reply') this.#out.send(connection, { kind: 'reject', sequence, reason, code: '', text })
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * The codecs of REQUEST, REPLY, SEND and ACK, and of the bodies in them. These messages are sent hundreds of
+ * thousands of times a second. So their codecs are written by hand: with a list of fields, they take twice as
+ * long.
+ *
+ * The body is the rest of the envelope. A large body is the second frame of the ZeroMQ message, and nothing
+ * copies it. Decoded bodies and headers are views of the frames.
+ */
+
+import { assert } from '../../base/assert.ts'
+import { type Codec, oneOf, ranges } from './fields.ts'
+import {
+  EXTERNAL_BODY_BYTES,
+  FOREVER_MS,
+  HEADER_BLOCK_BYTES,
+  MAX_VERB_BYTES,
+  WHOLE_BODY_BYTES,
+} from './limits.ts'
+import type { Ack, Body, BodyMessage, Reply, Request, RequestKind, Send } from './messages.ts'
+import { NO_BYTES, type Reader } from './reader.ts'
+import type { Writer } from './writer.ts'
+
+/** The body of a message without one. */
+export const NO_BODY: Body = { type: 'none', bytes: NO_BYTES }
+
+export const bodyType = oneOf(['none', 'msgpack', 'raw'] as const)
+const requestKind = oneOf<RequestKind>(['request', 'broadcast'])
+
+export const request: Codec<Request> = {
+  sizeOf: (message) => 34 + variableBytesOf(message),
+  write(writer, message) {
+    const { sequence, floor, attempt, deadlineAt, headers } = message
+    assert(floor <= sequence && attempt >= 1, 'a floor is at most the sequence, and attempts count from 1')
+    writer.number(sequence)
+    writer.number(floor)
+    writer.byte(Math.min(attempt, 255))
+    requestKind.write(writer, message.requestKind)
+    // Rounded up: a receiver may work a little too long, but must not stop too early.
+    writer.number(Math.min(Math.max(Math.ceil(deadlineAt - writer.now), 0), FOREVER_MS))
+    writeVerb(writer, message.verb)
+    writer.bytes(headers ?? NO_BYTES, HEADER_BLOCK_BYTES)
+    body.write(writer, message.body)
+  },
+  read(reader) {
+    const sequence = reader.number()
+    const floor = reader.number()
+    const attempt = reader.byte()
+    if (floor > sequence || attempt === 0) reader.fail('has a floor above its sequence, or the attempt 0')
+    const kind = requestKind.read(reader)
+    const remainingMs = reader.number()
+    return {
+      kind: 'request',
+      sequence,
+      floor,
+      attempt,
+      requestKind: kind,
+      deadlineAt: remainingMs < FOREVER_MS ? reader.now + remainingMs : Number.POSITIVE_INFINITY,
+      expiresAt: Number.POSITIVE_INFINITY,
+      verb: readVerb(reader),
+      headers: readHeaders(reader),
+      body: body.read(reader),
+    }
+  },
+}
+
+export const reply: Codec<Reply> = {
+  sizeOf: (message) => 12 + message.body.bytes.length,
+  write(writer, message) {
+    writer.number(message.sequence)
+    body.write(writer, message.body)
+  },
+  read: (reader) => ({ kind: 'reply', sequence: reader.number(), body: body.read(reader) }),
+}
+
+export const send: Codec<Send> = {
+  sizeOf: (message) => 16 + variableBytesOf(message),
+  write(writer, message) {
+    writer.number(message.sequence)
+    writeVerb(writer, message.verb)
+    writer.bytes(message.headers ?? NO_BYTES, HEADER_BLOCK_BYTES)
+    body.write(writer, message.body)
+  },
+  read: (reader) => ({
+    kind: 'send',
+    sequence: reader.number(),
+    expiresAt: Number.POSITIVE_INFINITY,
+    verb: readVerb(reader),
+    headers: readHeaders(reader),
+    body: body.read(reader),
+  }),
+}
+
+export const ack: Codec<Ack> = {
+  sizeOf: (message) => 4 + message.ranges.length * 16,
+  write: (writer, message) => ranges.write(writer, message.ranges),
+  read: (reader) => ({ kind: 'ack', ranges: ranges.read(reader) }),
+}
+
+/** At most: a character of the verb has up to three bytes in UTF-8. */
+function variableBytesOf({ verb, headers, body }: Request | Send): number {
+  return verb.length * 3 + (headers?.length ?? 0) + body.bytes.length
+}
+
+function writeVerb(writer: Writer, verb: string): void {
+  assert(verb !== '', 'a verb is not empty')
+  writer.text(verb, MAX_VERB_BYTES)
+}
+
+function readVerb(reader: Reader): string {
+  const verb = reader.knownText(MAX_VERB_BYTES)
+  if (verb === '') reader.fail('has no verb')
+  return verb
+}
+
+/** The encoded headers. They are decoded when a handler reads them. */
+function readHeaders(reader: Reader): Uint8Array | undefined {
+  const headers = reader.bytes(HEADER_BLOCK_BYTES)
+  return headers.length === 0 ? undefined : headers
+}
+
+const body: Codec<Body> = {
+  write(writer, { type, bytes }) {
+    assert(type !== 'none' || bytes.length === 0, 'a body of type none has no bytes')
+    bodyType.write(writer, type)
+    if (bytes.length === 0 || bytes.length >= EXTERNAL_BODY_BYTES) return
+    writer.buffer.set(bytes, writer.position)
+    writer.position += bytes.length
+  },
+  read(reader) {
+    const type = bodyType.read(reader)
+    const { position, end, secondFrame } = reader
+    reader.position = end
+    if (type === 'none') {
+      if (position < end) reader.fail('has a body, but its type is none')
+      return NO_BODY
+    }
+    if (secondFrame !== undefined && position < end) reader.fail('has a body in both frames')
+    reader.secondFrame = undefined
+    const bytes = secondFrame ?? (position === end ? NO_BYTES : reader.buffer.subarray(position, end))
+    if (bytes.length > WHOLE_BODY_BYTES) reader.fail(`has more than ${WHOLE_BODY_BYTES} bytes`)
+    return { type, bytes }
+  },
+}
+
+/** A part of a larger body. A part above the limit is a fault, because no valid sender makes it. */
+export const part: Codec<Body> = {
+  write: body.write,
+  read(reader) {
+    const value = body.read(reader)
+    if (value.type !== 'raw' || value.bytes.length === 0) reader.fail('is empty, too large or not raw')
+    return value
+  },
+}
+
+const headKind = oneOf(['request', 'reply', 'send'] as const)
+const HEADS = { request, reply, send }
+
+/** A message whose body follows in parts. Its own body has a type and no bytes. */
+export const head: Codec<BodyMessage> = {
+  write(writer, message) {
+    assert(message.body.type !== 'none' && message.body.bytes.length === 0, 'a head has an empty body')
+    headKind.write(writer, message.kind)
+    const codec = HEADS[message.kind] as Codec<BodyMessage>
+    codec.write(writer, message)
+  },
+  read(reader) {
+    const message = HEADS[headKind.read(reader) ?? 'reply'].read(reader)
+    if (message.body.type === 'none' || message.body.bytes.length > 0) reader.fail('has no empty body')
+    return message
+  },
+}

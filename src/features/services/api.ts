@@ -1,0 +1,151 @@
+/**
+ * What users see of distributed work: typed handlers and calls, the directory, and tasks that the mesh keeps
+ * running.
+ */
+
+import type {
+  BodyValue,
+  BroadcastOptions,
+  BroadcastResult,
+  CallOptions,
+  HandlerContext,
+  Receipt,
+  Recipient,
+  SendOptions,
+} from '../../node/api.ts'
+import type { StandardSchema } from '../../node/schema.ts'
+
+/**
+ * A contract says which verbs there are: `interface Contract { greet(body: { name: string }): string }`.
+ * Without one, every verb is allowed, and bodies and replies are `any`.
+ */
+export type AnyContract = Record<string, BodyValue>
+
+type IsAny<T> = 0 extends 1 & T ? true : false
+/** The verbs of a contract: its functions. Everything else is a topic. */
+export type VerbOf<Contract> = {
+  [Key in keyof Contract]: Contract[Key] extends (body: never) => unknown ? Key : never
+}[keyof Contract] &
+  string
+/** What the handler of a verb gets. */
+export type BodyOf<Contract, Verb extends keyof Contract> =
+  IsAny<Contract[Verb]> extends true
+    ? BodyValue
+    : Contract[Verb] extends () => unknown
+      ? undefined
+      : Contract[Verb] extends (body: infer Body) => unknown
+        ? Body
+        : never
+/** What the caller of a verb gets. */
+export type ReplyOf<Contract, Verb extends keyof Contract> =
+  IsAny<Contract[Verb]> extends true
+    ? BodyValue
+    : Contract[Verb] extends (body: never) => infer Reply
+      ? Awaited<Reply>
+      : never
+
+/** The body may be left out when it may be undefined. */
+type Arguments<Body, Options> = undefined extends Body
+  ? [body?: Body, options?: Options]
+  : [body: Body, options?: Options]
+
+/** The options of a handler. */
+export interface HandleOptions<Body = BodyValue> {
+  /**
+   * How many calls of this verb run here at the same time. Further ones are refused before anything runs, and
+   * go to another node. One-way messages wait instead. Default: no limit.
+   */
+  readonly concurrency?: number
+  /**
+   * The schema of the body, from zod, valibot, arktype or another library with the Standard Schema interface.
+   * Other bodies are refused before anything runs, with INVALID_BODY.
+   */
+  readonly body?: StandardSchema<Body>
+}
+
+/** Runs around each handler. It returns what `next` gives, or something else. */
+export type Middleware = (context: HandlerContext, next: () => BodyValue, body: BodyValue) => BodyValue
+
+/** A verb, and who offers and needs it. */
+export interface ServiceView {
+  readonly verb: string
+  /** The live members that handle it. */
+  readonly providers: readonly string[]
+  /** The live members that list it in their `needs`. */
+  readonly neededBy: readonly string[]
+  /** Why no member offers it, although one needs it; undefined when it is not missing. */
+  readonly missing: string | undefined
+}
+
+/** Where and how often a task runs. */
+export interface RunOptions {
+  /** On how many nodes. Default 1. */
+  readonly copies?: number
+  /** Only on nodes with these labels. Default: on any. */
+  readonly where?: Readonly<Record<string, string>>
+}
+
+/** Something that one node of several does as long as it can. */
+export type Task = (signal: AbortSignal) => unknown
+
+/** What clients and nodes can do with services. */
+export interface ServicesOfClient<Contract = AnyContract> {
+  /**
+   * Calls the handler of `verb`, and returns its reply: at the member `to`, or at any member that handles the
+   * verb. Then the less loaded one of two does the work. When it certainly did not run, another one does it.
+   * When nobody knows whether it ran, another one does it only if the call is `idempotent`.
+   */
+  call<Verb extends VerbOf<Contract>>(
+    verb: Verb,
+    ...rest: Arguments<BodyOf<Contract, Verb>, CallOptions & Partial<Recipient>>
+  ): Promise<ReplyOf<Contract, Verb>>
+}
+
+/** Any text without a contract. With one, a loose signature would hide wrong bodies. */
+type Untyped<Contract> = string extends VerbOf<Contract> ? string : never
+
+/** What only nodes can do with services. */
+export interface ServicesOfNode<Contract = AnyContract> extends ServicesOfClient<Contract> {
+  /**
+   * Sets the handler of a verb, for calls, broadcasts and sends. Replaces an earlier handler. Throws
+   * INVALID_ARGUMENT when the verbs, labels and announced values of this node have more than 16 KiB together.
+   */
+  handle<Verb extends VerbOf<Contract>>(
+    verb: Verb,
+    handler: (
+      body: BodyOf<Contract, Verb>,
+      context: HandlerContext,
+    ) => ReplyOf<Contract, Verb> | Promise<ReplyOf<Contract, Verb>>,
+    options?: HandleOptions<BodyOf<Contract, Verb>>,
+  ): void
+  /**
+   * Sends a one-way message; resolves when the peer's node has it. Messages to one peer are sent in the order
+   * of the calls. When too many are in flight, the promise waits. So a program that awaits each send, or
+   * limits how many are in flight, is as fast as the peer reads. Rejects with QUEUE_FULL when the messages
+   * that wait for the peer reach `maxPerPeer` (16 MiB) or 65,536 messages.
+   */
+  send<Verb extends VerbOf<Contract>>(
+    verb: Verb,
+    body: BodyOf<Contract, Verb>,
+    options: SendOptions & Recipient,
+  ): Promise<Receipt>
+  /** @deprecated The form that begins with the peer: name it in `to` instead. */
+  send(peer: Untyped<Contract>, verb: string, body?: BodyValue, options?: SendOptions): Promise<Receipt>
+  /**
+   * Sends a request to all other members, or to those in `to`. Never rejects because a peer is missing: the
+   * result lists it.
+   */
+  broadcast<Verb extends VerbOf<Contract>>(
+    verb: Verb,
+    ...rest: Arguments<BodyOf<Contract, Verb>, BroadcastOptions>
+  ): Promise<BroadcastResult<ReplyOf<Contract, Verb>>>
+  /** Runs `middleware` around all handlers of this node, for logs, metrics or checks. */
+  use(middleware: Middleware): void
+  /** The verbs that members handle or need, sorted. */
+  services(): readonly ServiceView[]
+  /**
+   * Says that this node can run a task. The mesh runs it on `copies` of the nodes that say so, and moves it
+   * when a node leaves or dies. Returns a function that ends this for this node.
+   */
+  run(name: string, task: Task, options?: RunOptions): () => void
+}

@@ -1,0 +1,117 @@
+/**
+ * Which member offers and needs what (V1, V4). A node that needs verbs is ready only when live members handle
+ * them. It never keeps back its own offers for that, so nodes that need each other can start in any order.
+ */
+
+import { SERVICES_VERB } from '../../core/wire/built-in-verbs.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { RunningNode } from '../../node/node.ts'
+import { closedError } from '../../node/operations.ts'
+import { checkVerb } from '../../node/options.ts'
+import type { ServiceView } from './api.ts'
+import type { Members } from './members.ts'
+
+/** The key of the needs of a node, on its card. */
+const NEEDS = 'needs'
+/** At the start, nobody is known yet. So a need is reported as missing only after this time. */
+const START_MS = 1000
+
+export class Directory {
+  readonly #node: RunningNode
+  readonly #members: Members
+  readonly #needs: readonly string[]
+  /** The needs that were reported as missing. */
+  readonly #reported = new Set<string>()
+  readonly #waits = new Set<() => void>()
+  #hasBegun = false
+  #isClosed = false
+
+  constructor(node: RunningNode, members: Members, needs: readonly string[]) {
+    for (const verb of needs) checkVerb(`need ${JSON.stringify(verb)}`, verb)
+    this.#node = node
+    this.#members = members
+    this.#needs = needs
+    node.handleReserved(SERVICES_VERB, () => this.services())
+    if (needs.length === 0) return
+    node.announce(NEEDS, needs)
+    members.onChange(() => this.#check())
+    const stop = node.every(START_MS, () => {
+      stop()
+      this.#hasBegun = true
+      this.#check()
+    })
+  }
+
+  services(): readonly ServiceView[] {
+    const live = this.#node.members().filter(({ state }) => state === 'alive' || state === 'suspect')
+    const services = new Map<string, { providers: string[]; neededBy: string[] }>()
+    const viewOf = (verb: string) => {
+      const view = services.get(verb) ?? { providers: [], neededBy: [] }
+      services.set(verb, view)
+      return view
+    }
+    for (const { name, handles, announced } of live) {
+      for (const verb of handles) viewOf(verb).providers.push(name)
+      for (const verb of textsIn(announced[NEEDS])) viewOf(verb).neededBy.push(name)
+    }
+    return [...services]
+      .sort(([one], [other]) => (one < other ? -1 : 1))
+      .map(([verb, view]) => {
+        const isMissing = view.neededBy.length > 0 && this.#members.able(verb).length === 0
+        return { verb, ...view, missing: isMissing ? this.#members.whyNone(verb) : undefined }
+      })
+  }
+
+  /** Waits until nothing that this node needs is missing. */
+  ready(timeoutMs: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const { name } = this.#node
+      const settle = (error?: ZmqnetError): void => {
+        stopTimer()
+        this.#waits.delete(check)
+        if (error === undefined) resolve()
+        else reject(error)
+      }
+      const check = (): void => {
+        if (this.#isClosed) settle(closedError('get ready', name))
+        else if (this.#missing().length === 0) settle()
+      }
+      const stopTimer = this.#node.every(Math.max(1, timeoutMs), () => {
+        const each = this.#missing().map((verb) => `"${verb}" is missing: ${this.#members.whyNone(verb)}`)
+        const message = `"${name}" was not ready within ${timeoutMs} ms: ${each.join(', ')}`
+        settle(new ZmqnetError({ code: 'TIMEOUT', message }))
+      })
+      this.#waits.add(check)
+      check()
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const check of this.#waits) check()
+  }
+
+  #missing(): readonly string[] {
+    return this.#needs.filter((verb) => this.#members.able(verb).length === 0)
+  }
+
+  #check(): void {
+    for (const check of this.#waits) check()
+    if (!this.#hasBegun) return
+    const missing = this.#missing()
+    for (const verb of this.#needs) {
+      if (missing.includes(verb) === this.#reported.has(verb)) continue
+      if (this.#reported.delete(verb)) {
+        this.#node.report({ kind: 'service:available', verb })
+      } else {
+        this.#reported.add(verb)
+        this.#node.report({ kind: 'service:missing', verb, text: this.#members.whyNone(verb) })
+      }
+    }
+  }
+}
+
+/** The texts in a value on a card. It comes from another process, so anything may be there. */
+function textsIn(value: unknown): readonly string[] {
+  return Array.isArray(value) ? value.filter((each) => typeof each === 'string') : []
+}

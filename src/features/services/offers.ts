@@ -1,0 +1,122 @@
+/**
+ * What a node does before one of its handlers runs: it checks the body, limits how many run at the same time,
+ * and calls the user's middleware.
+ */
+
+import { KnownNames } from '../../config/mistakes.ts'
+import type { Handler, HandlerContext } from '../../node/api.ts'
+import { Refusal } from '../../node/handlers.ts'
+import type { RunningNode } from '../../node/node.ts'
+import { checkOptions, count, invalid } from '../../node/options.ts'
+import { checkSchema, validate } from '../../node/schema.ts'
+import type { HandleOptions, Middleware } from './api.ts'
+
+/** Tells a node that a place is free here, after it was refused. */
+export const FREE = 'zmqnet.free'
+/** The callers that are told of a free place. The others try again after a second. */
+const MAX_REFUSED = 1024
+const OPTIONS = new KnownNames('handle()', 'concurrency body')
+
+export class Offers {
+  readonly #node: RunningNode
+  #middleware: Middleware | undefined
+
+  constructor(node: RunningNode) {
+    this.#node = node
+  }
+
+  /** From now on, `added` runs around all handlers, inside the middleware that is there already. */
+  use(added: Middleware): void {
+    if (typeof added !== 'function') throw invalid(`A middleware is a function, not ${typeof added}`)
+    const outer = this.#middleware
+    this.#middleware =
+      outer === undefined
+        ? added
+        : (context, next, body) => outer(context, () => added(context, next, body), body)
+  }
+
+  /** The handler, with everything that happens before it. */
+  wrap(verb: string, handler: Handler, options: HandleOptions): Handler {
+    checkOptions(`handle "${verb}"`, options)
+    OPTIONS.checkKeys(options)
+    const { body: schema, concurrency } = options
+    if (typeof handler !== 'function') throw invalid(`Cannot handle "${verb}": the handler is not a function`)
+    let wrapped: Handler = (body, context) => {
+      this.#node.work.handled += 1
+      const middleware = this.#middleware
+      if (middleware === undefined) return handler(body, context)
+      return middleware(context, () => handler(body, context), body)
+    }
+    if (concurrency !== undefined) wrapped = this.#limited(wrapped, count('concurrency', concurrency))
+    if (schema === undefined) return wrapped
+    checkSchema(`handle "${verb}"`, schema)
+    return checked(verb, wrapped, schema)
+  }
+
+  #limited(handler: Handler, limit: number): Handler {
+    if (limit === 0) throw invalid('"concurrency" is at least 1, not 0')
+    const places = new Places(limit, ({ verb }, caller) =>
+      this.#node.send(FREE, verb, { to: caller }).catch(() => {}),
+    )
+    return async (body, context) => {
+      await places.take(context)
+      try {
+        return await handler(body, context)
+      } finally {
+        places.leave(context)
+      }
+    }
+  }
+}
+
+function checked(verb: string, handler: Handler, schema: NonNullable<HandleOptions['body']>): Handler {
+  return (body, context) => {
+    const result = validate(schema, body)
+    if (result.fault === undefined) return handler(result.value, context)
+    throw new Refusal('bad-body', `The body does not match the schema of "${verb}": ${result.fault}`)
+  }
+}
+
+/** Limits how many handlers of one verb run at the same time. */
+class Places {
+  readonly #limit: number
+  readonly #notify: (context: HandlerContext, caller: string) => void
+  #running = 0
+  /** Who was refused, in order. Each time a place becomes free, the first one learns it. */
+  readonly #refused = new Set<string>()
+  /** One-way messages that wait. Nobody would learn that they were refused. */
+  readonly #waiting: (() => void)[] = []
+
+  constructor(limit: number, notify: (context: HandlerContext, caller: string) => void) {
+    this.#limit = limit
+    this.#notify = notify
+  }
+
+  take({ kind, from, verb }: HandlerContext): Promise<void> | undefined {
+    if (this.#running < this.#limit) {
+      this.#running += 1
+      return undefined
+    }
+    if (kind === 'send') return new Promise((resolve) => this.#waiting.push(resolve))
+    if (this.#refused.size < MAX_REFUSED) this.#refused.add(from)
+    throw new Refusal(
+      'overloaded',
+      `It runs at most ${this.#limit} calls of "${verb}" at a time; try again, or leave out "to"`,
+    )
+  }
+
+  leave(context: HandlerContext): void {
+    const next = this.#waiting.shift()
+    if (next !== undefined) {
+      next()
+      return
+    }
+    this.#running -= 1
+    // The reply tells the caller of this call that there is a place.
+    this.#refused.delete(context.from)
+    const [first] = this.#refused
+    if (first === undefined) return
+    this.#refused.delete(first)
+    this.#notify(context, first)
+  }
+}

@@ -1,0 +1,287 @@
+/**
+ * Topics for clients (T5). The node of a client publishes, subscribes and keeps messages for it, so a client
+ * may end as soon as it has published.
+ *
+ * A client asks again and again for what has arrived. Each request says which items it has, so the reply can
+ * be lost without harm, and says what it subscribes to, so a node that has restarted can go on. The items
+ * have numbers. When the number of a client is not the one that its node expects, the client has missed
+ * something.
+ */
+
+import { decodeBody, encodeBody } from '../../core/wire/body.ts'
+import { PUBLISH_VERB, SUBSCRIBE_VERB } from '../../core/wire/built-in-verbs.ts'
+import type { Body } from '../../core/wire/messages.ts'
+import type { ZmqnetError } from '../../errors.ts'
+import { answer, resultOf } from '../../node/answer.ts'
+import type { BodyValue, CallOptions } from '../../node/api.ts'
+import type { RunningClient } from '../../node/client.ts'
+import type { RunningNode } from '../../node/node.ts'
+import type { About, Published, PublishOptions, SubscribeOptions, TopicSubscription } from './api.ts'
+import { isCount } from './message.ts'
+import { ReceivedMessages } from './received-messages.ts'
+import type { Gap } from './subscription.ts'
+import type { OnMessage, Topics } from './topics.ts'
+import { trim } from './trim.ts'
+
+/** The node answers after this time, even when nothing has arrived. */
+const ANSWER_MS = 10_000
+/** A client that was not heard for this long is gone. */
+const IDLE_MS = 60_000
+/** A client that could not reach its node asks again after this time. */
+const AGAIN_MS = 1000
+const MAX_DESKS = 4096
+/**
+ * When the items of a subscription have this size, the next message waits for the client. One reply has all
+ * of them, so this is far below the largest reply.
+ */
+const MAX_BYTES = 512 * 1024
+/** Each item counts as its body and this, so there are at most 1024 messages. */
+const ITEM_BYTES = 512
+
+/** The value is encoded on its own, because it may be nested as deeply as a body allows. */
+type Item = { readonly body: Body; readonly about: About } | { readonly gap: Gap }
+
+/** What a client gets: the number of the next item, and the items from there on. */
+interface Items {
+  readonly next: number
+  readonly items: readonly Item[]
+}
+
+/** One subscription of a client, at its node. */
+class Desk {
+  readonly #items: Item[] = []
+  #bytes = 0
+  /** The number of the first item here. */
+  #next: number
+  /** When the client was last heard. */
+  askedAt: number
+  #release = (): void => {}
+  /** Ends the wait of the last request. */
+  #answer = (): void => {}
+  subscription: TopicSubscription | undefined
+
+  /** Each desk begins with another number, so that it notices a client that comes from an earlier desk. */
+  constructor(next: number, now: number) {
+    this.#next = next
+    this.askedAt = now
+  }
+
+  add(item: Item): void {
+    this.#items.push(item)
+    this.#bytes += sizeOf(item)
+    this.#answer()
+  }
+
+  /** Waits until the client has taken some items, if there are too many. Only one message at a time waits. */
+  room(): Promise<void> | undefined {
+    if (this.#bytes < MAX_BYTES) return undefined
+    return new Promise((resolve) => {
+      this.#release = resolve
+    })
+  }
+
+  /** Gives the items from `next` on, as soon as there is one. The client has all that came before. */
+  async read(next: number, now: number): Promise<Items> {
+    this.askedAt = now
+    const taken = next - this.#next
+    if (taken < 0 || taken > this.#items.length) return { next: this.#next, items: [] }
+    for (const item of this.#items.splice(0, taken)) this.#bytes -= sizeOf(item)
+    this.#next = next
+    if (this.#bytes < MAX_BYTES) this.#release()
+    if (this.#items.length === 0) {
+      await new Promise<void>((resolve) => {
+        this.#answer()
+        this.#answer = resolve
+      })
+    }
+    return { next: this.#next, items: [...this.#items] }
+  }
+
+  /** Answers a request that has waited for long. Gives whether the client still asks. */
+  refresh(now: number): boolean {
+    if (now - this.askedAt >= ANSWER_MS) this.#answer()
+    return now - this.askedAt < IDLE_MS
+  }
+
+  close(): void {
+    this.subscription?.close()
+    this.#answer()
+    this.#release()
+  }
+}
+
+function sizeOf(item: Item): number {
+  return ITEM_BYTES + ('gap' in item ? 0 : item.body.bytes.length)
+}
+
+/** The clients of a node. */
+export class Clients {
+  readonly #topics: Topics
+  readonly #desks = new Map<string, Desk>()
+
+  constructor(topics: Topics) {
+    this.#topics = topics
+  }
+
+  answer(node: RunningNode): void {
+    node.handleReserved(PUBLISH_VERB, ([topic, options, value]) =>
+      answer(() => this.#topics.publish(topic, value, options)),
+    )
+    node.handleReserved(SUBSCRIBE_VERB, ([id, filter, history, next], { from }) =>
+      answer(() => this.#serve(node, `${from} ${id}`, filter, history, next)),
+    )
+  }
+
+  /** Opens the subscription of a client, gives what has arrived since its last request, or ends it. */
+  async #serve(
+    node: RunningNode,
+    key: string,
+    filter: string,
+    history: number,
+    next: unknown,
+  ): Promise<Items | undefined> {
+    const known = this.#desks.get(key)
+    if (next === 'end') {
+      known?.close()
+      this.#desks.delete(key)
+      return undefined
+    }
+    if (next === 'busy') {
+      if (known !== undefined) known.askedAt = node.now
+      return undefined
+    }
+    const from = isCount(next) ? next : 0
+    if (known !== undefined) return known.read(from, node.now)
+    const desk = new Desk(1 + node.random.below(2 ** 32), node.now)
+    const onMessage: OnMessage = (value, about) => {
+      desk.add({ body: encodeBody(value), about })
+      return desk.room()
+    }
+    const onGap = (gap: Gap): void => desk.add({ gap })
+    desk.subscription = await this.#topics.subscribe(filter, onMessage, { history, onGap })
+    this.#desks.set(key, desk)
+    trim(this.#desks, MAX_DESKS, (oldest) => oldest.close())
+    return desk.read(from, node.now)
+  }
+
+  refresh(now: number): void {
+    for (const [key, desk] of this.#desks) {
+      if (desk.refresh(now)) continue
+      desk.close()
+      this.#desks.delete(key)
+    }
+  }
+
+  close(): void {
+    for (const desk of this.#desks.values()) desk.close()
+    this.#desks.clear()
+  }
+}
+
+const ASK: CallOptions = { timeout: 2 * ANSWER_MS, deadline: 2 * ANSWER_MS, idempotent: true }
+
+/** Topics of a client. */
+export class ClientTopics {
+  readonly #client: RunningClient
+  readonly #closing = new AbortController()
+  #subscriptions = 0
+
+  constructor(client: RunningClient) {
+    this.#client = client
+  }
+
+  async publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published> {
+    const order = value === undefined ? [topic, options] : [topic, options, value]
+    return resultOf(await this.#client.call(PUBLISH_VERB, order))
+  }
+
+  async subscribe(
+    filter: string,
+    onMessage: OnMessage | undefined,
+    { history = 0, onGap = () => {}, signal }: SubscribeOptions,
+  ): Promise<TopicSubscription> {
+    this.#subscriptions += 1
+    const id = `${this.#client.incarnation} ${this.#subscriptions}`
+    const ended = new AbortController()
+    const signals = [ended.signal, this.#closing.signal, ...(signal === undefined ? [] : [signal])]
+    const options = { ...ASK, signal: AbortSignal.any(signals) }
+    const ask = async (next: number): Promise<Items> =>
+      resultOf(await this.#client.call(SUBSCRIBE_VERB, [id, filter, history, next], options))
+    const { next } = await ask(0)
+    const tell = (what: 'busy' | 'end'): void =>
+      void this.#client.call(SUBSCRIBE_VERB, [id, filter, history, what]).catch(() => {})
+    // While a handler runs, the client does not ask for more.
+    const stop = this.#client.every(IDLE_MS / 3, () => tell('busy'))
+    const messages = new ReceivedMessages(() => {
+      stop()
+      ended.abort()
+      tell('end')
+    })
+    options.signal.addEventListener('abort', () => messages.close(), { once: true })
+    const failed = (from: string, error: unknown): void =>
+      this.#client.failed(`the handler of "${filter}" failed on a message from ${from}`, error)
+    const hand = guarded(onMessage ?? messages.handle, onGap, failed)
+    this.#read(next, ask, hand, options.signal).catch((error: unknown) => {
+      if (onMessage !== undefined) this.#client.failed(`the subscription to "${filter}" has ended`, error)
+      messages.fail(error)
+    })
+    return messages
+  }
+
+  /** Ends all subscriptions. */
+  close(): void {
+    this.#closing.abort()
+  }
+
+  async #read(
+    first: number,
+    ask: (next: number) => Promise<Items>,
+    hand: (item: Item) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    for (let next = first; !signal.aborted; ) {
+      const reply = await ask(next).catch((error) => this.#pauseAfter(error))
+      if (reply === undefined) continue
+      // The node did not have the subscription for a while, and does not know what was published meanwhile.
+      if (reply.next !== next) await hand({ gap: { from: this.#client.node, reason: 'interrupted' } })
+      next = reply.next
+      for (const item of reply.items) {
+        if (signal.aborted) return
+        await hand(item)
+        next += 1
+      }
+    }
+  }
+
+  /** Waits, because the node may come back. Throws the error of a node that is there, but does not serve. */
+  async #pauseAfter(error: ZmqnetError): Promise<undefined> {
+    if (error.code === 'REFUSED' || error.code === 'HANDLER_FAILED') throw error
+    await new Promise<void>((resolve) => {
+      const stop = this.#client.every(AGAIN_MS, () => {
+        stop()
+        resolve()
+      })
+    })
+  }
+}
+
+/** Gives an item to the user's code. Its errors are reported, and the next item comes all the same. */
+function guarded(
+  onMessage: OnMessage,
+  onGap: (gap: Gap) => void,
+  failed: (from: string, error: unknown) => void,
+): (item: Item) => Promise<void> {
+  return async (item) => {
+    try {
+      await ('gap' in item ? onGap(item.gap) : onMessage(decoded(item.body), item.about))
+    } catch (error) {
+      failed('gap' in item ? item.gap.from : item.about.from, error)
+    }
+  }
+}
+
+function decoded(body: Body): BodyValue {
+  const result = decodeBody(body)
+  if (!result.ok) throw new Error(`Cannot read the message: ${result.error}`)
+  return result.value
+}

@@ -1,0 +1,58 @@
+/**
+ * An HTTP server that listens, and that nobody can block: a connection that stands still ends, and so does
+ * the oldest one when there are too many.
+ */
+
+import { once } from 'node:events'
+import { createServer, type Server } from 'node:http'
+import type { Socket } from 'node:net'
+import { ZmqnetError } from '../../errors.ts'
+
+const DEFAULT_HOST = '127.0.0.1'
+/** When there are more connections, the oldest one ends. So nobody can keep a health check out. */
+const MAX_CONNECTIONS = 1024
+/** A client that neither sends nor reads for this long is gone. */
+const IDLE_MS = 10_000
+
+/** Where the pages of a node are served. */
+export interface HttpOptions {
+  /** The port. Default 0: any free one, see `url`. */
+  readonly port?: number
+  /**
+   * The address where it listens. Default "127.0.0.1". With "0.0.0.0", whoever reaches the port can read the
+   * names, addresses and services of all members.
+   */
+  readonly host?: string
+}
+
+/** Throws ADDRESS_IN_USE, or CONFIG when it cannot listen. */
+export async function listenHttp({ host = DEFAULT_HOST, port = 0 }: HttpOptions): Promise<Server> {
+  const server = createServer()
+  server.setTimeout(IDLE_MS)
+  server.requestTimeout = IDLE_MS
+  limitConnections(server)
+  try {
+    server.listen({ host, port, backlog: MAX_CONNECTIONS })
+    await once(server, 'listening')
+    return server
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException
+    const isTaken = code === 'EADDRINUSE'
+    const why = isTaken ? 'the port is in use; choose another one' : message
+    throw new ZmqnetError({
+      code: isTaken ? 'ADDRESS_IN_USE' : 'CONFIG',
+      message: `Cannot serve HTTP at ${host}:${port}: ${why}`,
+      cause,
+    })
+  }
+}
+
+function limitConnections(server: Server): void {
+  const open = new Set<Socket>()
+  server.on('connection', (socket) => {
+    open.add(socket)
+    socket.on('close', () => open.delete(socket))
+    const [oldest] = open
+    if (open.size > MAX_CONNECTIONS) oldest?.destroy()
+  })
+}

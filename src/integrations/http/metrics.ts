@@ -1,0 +1,117 @@
+/**
+ * The metrics of a node for Prometheus. This file is loaded with the first request for them, because
+ * prom-client is slow to load. Metrics of the program itself, in the default registry of that package, are
+ * included.
+ */
+
+import * as client from 'prom-client'
+import type { Node } from '../../assembly.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { Counters } from '../../node/api.ts'
+import type { RunningNode } from '../../node/node.ts'
+import type { Observer } from '../../node/operations.ts'
+
+const BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
+
+/** The counters of a node, with their names and descriptions for Prometheus. */
+const COUNTERS: Readonly<Partial<Record<keyof Counters, readonly [name: string, help: string]>>> = {
+  sent: ['messages_sent', 'Messages that were given to the transport, heartbeats included'],
+  received: ['messages_received', 'Messages that arrived, heartbeats included'],
+  dropped: ['messages_dropped', 'Messages that were dropped from a queue; each sender got an error'],
+  violations: ['violations', 'Messages from peers that broke the protocol'],
+  impostors: ['impostors', 'Names that were claimed without the proof that secure mode requires'],
+  retries: ['retries', 'Attempts after the first'],
+  resets: ['link_resets', 'Links that were reset because an attempt got no response'],
+  published: ['topic_messages_published', 'Messages that this node published on topics'],
+}
+
+/** Begins to measure. The function that it returns gives all metrics in the text format of Prometheus. */
+export function createMetrics(node: Node): () => Promise<string> {
+  const registry = new client.Registry()
+  const update = [countersOf(node, registry), gaugesOf(node, registry)]
+  measureWork(node, registry)
+  if (client.register.getSingleMetric('nodejs_eventloop_lag_seconds') === undefined)
+    client.collectDefaultMetrics({ register: registry })
+  return async () => {
+    for (const each of update) each()
+    return `${await registry.metrics()}\n${await client.register.metrics()}`
+  }
+}
+
+function countersOf(node: Node, registry: client.Registry): () => void {
+  const counters = Object.entries(COUNTERS).map(([key, [name, help]]) => {
+    return { key, counter: new client.Counter({ name: `zmqnet_${name}_total`, help, registers: [registry] }) }
+  })
+  return () => {
+    const values = node.status().counters
+    for (const { key, counter } of counters) {
+      counter.reset()
+      counter.inc(values[key as keyof Counters])
+    }
+  }
+}
+
+function gaugesOf(node: Node, registry: client.Registry): () => void {
+  const gauge = (name: string, help: string, ...labelNames: string[]) =>
+    new client.Gauge({ name: `zmqnet_${name}`, help, labelNames, registers: [registry] })
+  const peers = gauge('peers', 'Other members of the mesh, by state', 'state')
+  const links = gauge('links', 'Links of this node to its peers, by state', 'state')
+  const busy = gauge('busy_peers', 'Peers whose event loop is slow or blocked')
+  const roundTrip = gauge('round_trip_seconds', 'The longest of the last round trips to the peers')
+  const pending = gauge('pending_operations', 'Operations without an outcome, and running handlers')
+  const transfers = gauge('transfers', 'Large bodies on their way')
+  const missing = gauge('missing_services', 'Verbs that a member needs and nobody offers')
+  return () => {
+    const status = node.status()
+    const count = (is: (peer: (typeof status.peers)[number]) => boolean) => status.peers.filter(is).length
+    for (const state of ['alive', 'suspect', 'dead', 'left'])
+      peers.set(
+        { state },
+        count((peer) => peer.state === state),
+      )
+    for (const state of ['open', 'greeting', 'down', 'refused'])
+      links.set(
+        { state },
+        count((peer) => peer.link === state),
+      )
+    busy.set(count((peer) => peer.busy))
+    roundTrip.set(Math.max(0, ...status.peers.map(({ rttMs = 0 }) => rttMs)) / 1000)
+    pending.set(status.pending)
+    transfers.set(status.transfers)
+    missing.set(node.services().filter((service) => service.missing !== undefined).length)
+  }
+}
+
+/** How long calls and handlers of this node take, and how they end. */
+function measureWork(node: Node, registry: client.Registry): void {
+  const durations = (name: string, help: string) =>
+    new client.Histogram({
+      ...{ name: `zmqnet_${name}_duration_seconds`, help, buckets: BUCKETS, registers: [registry] },
+      labelNames: ['verb', 'kind', 'outcome'],
+    })
+  const calls = durations('call', 'How long calls, broadcasts and one-way messages took until their outcome')
+  const handlers = durations('handler', 'How long handlers ran')
+  const observe: Observer = async ({ kind, verb }, headers, start) => {
+    const end = calls.startTimer({ verb, kind })
+    try {
+      const result = await start(headers)
+      end({ outcome: kind === 'send' ? 'delivered' : 'handled' })
+      return result
+    } catch (error) {
+      end({ outcome: error instanceof ZmqnetError ? error.outcome : 'not-sent' })
+      throw error
+    }
+  }
+  ;(node as unknown as RunningNode).observe(observe)
+  node.use(async ({ verb, kind }, next) => {
+    const end = handlers.startTimer({ verb, kind })
+    try {
+      const reply = await next()
+      end({ outcome: 'done' })
+      return reply
+    } catch (error) {
+      end({ outcome: 'failed' })
+      throw error
+    }
+  })
+}

@@ -1,0 +1,130 @@
+/**
+ * Traces of OpenTelemetry: a call, a broadcast, a one-way message and a message on a topic continue the trace
+ * of the sender at the other end. The trace context travels in the headers, in the form that the program has
+ * configured.
+ */
+
+import {
+  type Context,
+  context,
+  propagation,
+  ROOT_CONTEXT,
+  type Span,
+  SpanKind,
+  SpanStatusCode,
+  trace,
+} from '@opentelemetry/api'
+import type { Client, Node } from '../../assembly.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { About } from '../../features/topics/api.ts'
+import type { BodyValue, MessageHeaders } from '../../node/api.ts'
+import type { RunningNode } from '../../node/node.ts'
+import type { Observer } from '../../node/operations.ts'
+
+/** Headers have at most 4 KiB. Baggage, which may have 8 KiB, is left out before it makes a call fail. */
+const MAX_CARRIED = 3000
+
+/** The current trace context, beside the headers of the user. */
+function carried(headers: MessageHeaders): MessageHeaders {
+  const carrier: Record<string, string> = {}
+  propagation.inject(context.active(), carrier)
+  const { baggage: _, ...small } = carrier
+  return { ...headers, ...(JSON.stringify([carrier, headers]).length > MAX_CARRIED ? small : carrier) }
+}
+
+/** Runs `work` in a span, which gets its outcome. */
+function inSpan<T>(
+  name: string,
+  kind: SpanKind,
+  attributes: Readonly<Record<string, string | undefined>>,
+  work: (span: Span) => T | Promise<T>,
+): Promise<T> {
+  const given = Object.entries(attributes).filter(([, value]) => value !== undefined)
+  const options = { kind, attributes: { 'messaging.system': 'zmqnet', ...Object.fromEntries(given) } }
+  return trace.getTracer('zmqnet').startActiveSpan(name, options, async (span) => {
+    try {
+      return await work(span)
+    } catch (error) {
+      const message = error instanceof Error ? error.message : String(error)
+      span.setStatus({ code: SpanStatusCode.ERROR, message })
+      if (error instanceof ZmqnetError)
+        span.setAttributes({ 'error.type': error.code, 'zmqnet.outcome': error.outcome })
+      throw error
+    } finally {
+      span.end()
+    }
+  })
+}
+
+/** When a node makes a call for a client, the trace is only in the headers. */
+function contextOf(headers: MessageHeaders): Context {
+  const active = context.active()
+  return trace.getSpan(active) === undefined ? propagation.extract(active, headers) : active
+}
+
+const observe: Observer = ({ kind, verb, to }, headers, start) => {
+  const spanKind = kind === 'send' ? SpanKind.PRODUCER : SpanKind.CLIENT
+  const attributes = { 'messaging.destination.name': verb, 'zmqnet.to': to }
+  return context.with(contextOf(headers), () =>
+    inSpan(`${kind} ${verb}`, spanKind, attributes, async (span) => {
+      const result = await start(carried(headers))
+      if (kind === 'broadcast') {
+        const { ok, missing } = result as { readonly ok: boolean; readonly missing: readonly unknown[] }
+        span.setAttribute('zmqnet.missing', missing.length)
+        if (!ok) span.setStatus({ code: SpanStatusCode.ERROR, message: 'Not enough members replied' })
+      }
+      return result
+    }),
+  )
+}
+
+export function traceNode(node: Node): void {
+  ;(node as unknown as RunningNode).observe(observe)
+  node.use(({ verb, kind, from, headers }, next) =>
+    context.with(propagation.extract(ROOT_CONTEXT, headers), () =>
+      inSpan(
+        `handle ${verb}`,
+        kind === 'send' ? SpanKind.CONSUMER : SpanKind.SERVER,
+        { 'messaging.destination.name': verb, 'zmqnet.from': from },
+        () => next(),
+      ),
+    ),
+  )
+  traceTopics(node)
+}
+
+export function traceClient(client: Client): void {
+  const call = client.call.bind(client)
+  client.call = (verb: string, body?: unknown, options = {}) =>
+    verb.startsWith('zmqnet.')
+      ? call(verb, body, options)
+      : observe({ kind: 'call', verb, to: options.to }, options.headers ?? {}, (headers) =>
+          call(verb, body, { ...options, headers }),
+        )
+  traceTopics(client)
+}
+
+/** Messages that `for await` reads have the trace context in their headers, but no span. */
+function traceTopics(party: Pick<Node, 'publish' | 'subscribe'>): void {
+  const publish = party.publish.bind(party)
+  party.publish = (topic, value, options = {}) =>
+    inSpan('publish', SpanKind.PRODUCER, { 'messaging.destination.name': topic }, () =>
+      publish(topic, value, { ...options, headers: carried(options.headers ?? {}) }),
+    )
+  const subscribe = party.subscribe.bind(party) as (...args: unknown[]) => ReturnType<Node['subscribe']>
+  party.subscribe = ((filter: string, second: unknown, options: unknown) => {
+    if (typeof second !== 'function') return subscribe(filter, second)
+    const onMessage = (value: BodyValue, about: About): unknown => {
+      const { headers, topic, from } = about
+      return context.with(propagation.extract(ROOT_CONTEXT, headers), () =>
+        inSpan(
+          'process',
+          SpanKind.CONSUMER,
+          { 'messaging.destination.name': topic, 'zmqnet.from': from },
+          () => second(value, about),
+        ),
+      )
+    }
+    return subscribe(filter, onMessage, options)
+  }) as Node['subscribe']
+}

@@ -1,0 +1,395 @@
+/**
+ * Connects a document of Yjs to all nodes that share a document of the same name.
+ *
+ * Each node sends its own changes to the others, and counts how many each of them has. A member that may lack
+ * anything is synchronized: both compare their state vectors and exchange what is missing. When a member
+ * ends, perhaps only some nodes have its last changes, so then all synchronize with each other.
+ */
+
+import { EventEmitter } from 'node:events'
+import { Awareness } from 'y-protocols/awareness'
+import * as Y from 'yjs'
+import { type ErrorCode, ZmqnetError } from '../../errors.ts'
+import type { BodyValue, Node, PeerView } from '../../node/api.ts'
+import type { RunningNode } from '../../node/node.ts'
+import { announceDocuments, documentsOf, type Message, VERB } from './documents.ts'
+import { Kinds } from './kinds.ts'
+import { Presence } from './presence.ts'
+
+const TICK_MS = 1000
+const DEFAULT_CONFIRM_MS = 10_000
+/** The newest changes are kept for members that lack only these. */
+const MAX_LOG_BYTES = 1024 * 1024
+/** A call may take 10 s without progress, and longer while a large document is on its way. */
+const CALL = { timeout: 1000, retries: 9, deadline: 60_000, whenDown: 'fail' } as const
+
+/** The events of a provider. */
+export interface ProviderEvents {
+  /** The document has what the others had when this provider began. */
+  sync: [isSynced: true]
+  /** The same event, under the name that some providers use. */
+  synced: [isSynced: true]
+  /**
+   * The members that have lacked changes of this node for a second, and why. Empty when all have caught up.
+   */
+  behind: [members: readonly { readonly peer: string; readonly text: string }[]]
+}
+
+/** What this node knows about the document at one member. */
+interface Peer {
+  /** How many changes of this node it has; -1 when it may lack anything. */
+  has: number
+  /** It does not share the document. When it begins to, it asks for ours. */
+  isAbsent: boolean
+  isBusy: boolean
+  problem: string
+}
+
+/** Shares a document with all nodes that have a provider of the same name. */
+export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
+  readonly doc: Y.Doc
+  /** Who is here: states such as names and cursors. Those of a node end with the node. */
+  readonly awareness: Awareness
+  readonly #node: RunningNode
+  readonly #name: string
+  readonly #kinds: Kinds
+  readonly #presence: Presence
+  readonly #peers = new Map<string, Peer>()
+  /** A late answer may be about an earlier provider, which had other changes. */
+  readonly #id = Math.random()
+  /** How many changes this node has made, and the newest of them. */
+  #count = 0
+  #log: Uint8Array[] = []
+  #logBytes = 0
+  /** What `confirmed` waits for: somebody has more changes. */
+  #waits: (() => void)[] = []
+  #countAtTick = 0
+  #behind = ''
+  #isScheduled = false
+  #isReady = false
+  #isSynced = false
+  #end: (() => void) | undefined
+
+  /**
+   * `awareness` is an existing one, as other providers take it. Throws INVALID_ARGUMENT when this node
+   * already shares a document of this name.
+   */
+  constructor(node: Node, name: string, doc: Y.Doc, options: { readonly awareness?: Awareness } = {}) {
+    super()
+    const documents = documentsOf(node)
+    const refuse = (why: string): never =>
+      fail('INVALID_ARGUMENT', `Cannot share the document "${name}": ${why}`)
+    if (typeof name !== 'string' || name === '') refuse('its name is a text that is not empty')
+    if (documents.has(name)) refuse('this node already shares a document of this name')
+    if (!(doc instanceof Y.Doc)) refuse('it is not a Y.Doc of the copy of Yjs that zmqnet/yjs uses')
+    this.#node = node as RunningNode
+    this.#name = name
+    this.doc = doc
+    this.awareness = options.awareness ?? new Awareness(doc)
+    this.#kinds = new Kinds(doc)
+    this.#presence = new Presence(this.awareness, () => this.#schedule())
+    const record = (update: Uint8Array, origin: unknown): void => this.#record(update, origin)
+    const destroy = (): void => this.destroy()
+    doc.on('update', record)
+    doc.on('destroy', destroy)
+    documents.set(name, { receive: (message, from) => this.#receive(message, from), destroy })
+    announceDocuments(node, documents)
+    const lose = ({ peer }: { readonly peer: string }): void => this.#lose(peer)
+    const stops = [
+      node.every(TICK_MS, () => this.#tick()),
+      node.on('link:up', () => this.#refresh()),
+      node.on('peer:dead', lose),
+      node.on('peer:left', lose),
+      node.on('peer:restarted', lose),
+    ]
+    this.#end = () => {
+      for (const stop of stops) stop()
+      documents.delete(name)
+      announceDocuments(node, documents)
+      doc.off('update', record)
+      doc.off('destroy', destroy)
+      this.#presence.end()
+      if (options.awareness === undefined) this.awareness.destroy()
+    }
+    const begin = (): void => {
+      this.#isReady = true
+      this.#refresh()
+    }
+    node.ready().then(begin, begin)
+    this.#refresh()
+  }
+
+  /** Whether the document has what the others had when this provider began. */
+  get synced(): boolean {
+    return this.#isSynced
+  }
+
+  /**
+   * Resolves when others have all changes that this node has made so far: all members, a majority of the mesh
+   * (this node counts), or this many others. All members count that have not left, also those that are dead
+   * or do not share the document. Rejects with TIMEOUT after `timeout` milliseconds (default 10000), and says
+   * who lacks them and why.
+   */
+  async confirmed(until: 'all' | 'majority' | number = 'all', timeout = DEFAULT_CONFIRM_MS): Promise<void> {
+    const count = this.#count
+    const what = `Cannot confirm the changes of the document "${this.#name}"`
+    if (until !== 'all' && until !== 'majority' && !(Number.isInteger(until) && until >= 0))
+      fail('INVALID_ARGUMENT', `${what}: "until" is all, majority or a number, not ${String(until)}`)
+    let isLate = false
+    const stop = this.#node.every(timeout, () => {
+      isLate = true
+      this.#wake()
+    })
+    try {
+      for (;;) {
+        if (this.#end === undefined) fail('CLOSED', `${what}: the provider has ended`)
+        const members = this.#members()
+        const all = members.length
+        const lacking = this.#lacking(count, members)
+        const having = all - lacking.length
+        const wanted = until === 'all' ? all : until === 'majority' ? Math.floor((all + 1) / 2) : until
+        if (having >= wanted) return
+        const who = lacking.map(({ peer, text }) => `; ${peer} ${text}`).join('')
+        if (isLate) fail('TIMEOUT', `${what}: ${having} others have them, not ${wanted}${who}`)
+        await new Promise<void>((resolve) => this.#waits.push(resolve))
+      }
+    } finally {
+      stop()
+    }
+  }
+
+  /**
+   * Ends the sharing, as the end of the node does. The document stays as it is. The last changes are still
+   * sent, but only once: await `confirmed` before if they matter.
+   */
+  destroy(): void {
+    if (this.#end === undefined) return
+    this.#sendLast()
+    this.#tell({ leaves: true })
+    this.#end()
+    this.#end = undefined
+    this.#wake()
+    this.removeAllListeners()
+  }
+
+  #wake(): void {
+    for (const resolve of this.#waits.splice(0)) resolve()
+  }
+
+  #members(): readonly PeerView[] {
+    return this.#node.peers().filter(({ state }) => state !== 'left')
+  }
+
+  /** The members that do not have so many changes of this node, and why. */
+  #lacking(count: number, members = this.#members()) {
+    return members.flatMap(({ name, state }) => {
+      const { has = -1, isAbsent = false, problem = 'has not answered yet' } = this.#peers.get(name) ?? {}
+      if (has >= count) return []
+      const text = state !== 'alive' ? `is ${state}` : isAbsent ? 'does not share this document' : problem
+      return [{ peer: name, text, isAbsent }]
+    })
+  }
+
+  #record(update: Uint8Array, origin: unknown): void {
+    if (origin === this) return
+    this.#count += 1
+    this.#log.push(update)
+    this.#logBytes += update.length
+    if (this.#logBytes > MAX_LOG_BYTES) this.#emptyLog()
+    this.#schedule()
+  }
+
+  #emptyLog(): void {
+    this.#log = []
+    this.#logBytes = 0
+  }
+
+  /** What changes in one turn of the event loop travels together. */
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#node.inNextTurn(() => {
+      this.#isScheduled = false
+      this.#push()
+    })
+  }
+
+  #push(): void {
+    if (this.#end === undefined) return
+    for (const [name, peer] of this.#peers) if (peer.has >= 0) void this.#exchange(name, peer)
+    const presence = this.#presence.changes()
+    if (presence !== undefined) this.#tell({ presence })
+  }
+
+  /** The node may close now, so this waits neither for exchanges that still run nor for answers. */
+  #sendLast(): void {
+    if (this.#count === 0) return
+    for (const { peer: to, isAbsent } of this.#lacking(this.#count)) {
+      if (isAbsent) continue
+      const lacks = this.#count - Math.max(0, this.#peers.get(to)?.has ?? 0)
+      const updates = lacks > this.#log.length ? [Y.encodeStateAsUpdate(this.doc)] : this.#log.slice(-lacks)
+      const message = { name: this.#name, updates, kinds: this.#kinds.all() }
+      this.#node.call(VERB, message, { to, ...CALL }).catch(() => {})
+    }
+  }
+
+  /** Sends something that may get lost. */
+  #tell(message: Omit<Message, 'name'>): void {
+    for (const [to, { isAbsent }] of this.#peers)
+      if (!isAbsent) this.#node.send(VERB, { name: this.#name, ...message }, { to }).catch(() => {})
+  }
+
+  #tick(): void {
+    const isQuiet = [...this.#peers.values()].every(({ has, isAbsent }) => isAbsent || has === this.#count)
+    if (isQuiet && this.#behind === '') return
+    this.#refresh()
+    const behind = this.#lacking(this.#countAtTick).filter(({ isAbsent }) => !isAbsent)
+    this.#countAtTick = this.#count
+    const names = behind.map(({ peer }) => peer).join()
+    if (names === this.#behind) return
+    this.#behind = names
+    this.emit(
+      'behind',
+      behind.map(({ peer, text }) => ({ peer, text })),
+    )
+  }
+
+  /** Begins an exchange with each member that may lack something. */
+  #refresh(): void {
+    if (this.#end === undefined) return
+    let isDone = this.#isReady
+    for (const { name, state } of this.#members()) {
+      const peer = this.#peers.get(name) ?? this.#renew(name)
+      if (state !== 'alive' || peer.isAbsent || peer.has === this.#count) continue
+      isDone = false
+      if (peer.isBusy) continue
+      void this.#exchange(name, peer)
+      // Each member could send the whole document. So at first, one does it alone if it takes less than a
+      // tick.
+      if (!this.#isSynced) break
+    }
+    if (isDone) this.#becomeSynced()
+  }
+
+  #becomeSynced(): void {
+    if (this.#isSynced) return
+    this.#isSynced = true
+    this.emit('sync', true)
+    this.emit('synced', true)
+    this.#refresh()
+  }
+
+  /** It is no longer known what a member has. An exchange that still runs cannot change this. */
+  #renew(name: string): Peer {
+    const { problem = 'has not answered yet' } = this.#peers.get(name) ?? {}
+    const peer = { has: -1, isAbsent: false, isBusy: false, problem }
+    this.#peers.set(name, peer)
+    return peer
+  }
+
+  /** Sends a member what it lacks until it has everything. */
+  async #exchange(name: string, peer: Peer): Promise<void> {
+    if (peer.isBusy) return
+    peer.isBusy = true
+    try {
+      while (!peer.isAbsent && peer.has < this.#count) {
+        const lacks = this.#count - peer.has
+        if (lacks > this.#log.length) await this.#synchronize(name, peer)
+        else await this.#send(name, peer, { updates: this.#log.slice(-lacks) })
+      }
+    } catch (error) {
+      // It is tried again with the next tick.
+      peer.has = -1
+      peer.problem = `has an error: ${error instanceof Error ? error.message : String(error)}`
+      // What came from there is wrong, or code of the user failed on it.
+      if (!(error instanceof ZmqnetError))
+        this.#node.handlerFailed({ verb: VERB, from: name, kind: 'call' }, error)
+      return
+    } finally {
+      peer.isBusy = false
+    }
+    if ([...this.#peers.values()].every(({ has }) => has < 0 || has === this.#count)) this.#emptyLog()
+    this.#wake()
+    if (this.#isSynced) return
+    if (peer.isAbsent) this.#refresh()
+    else this.#becomeSynced()
+  }
+
+  /** Gets what this node lacks, then sends what the member lacks. */
+  async #synchronize(name: string, peer: Peer): Promise<void> {
+    const vector = Y.encodeStateVector(this.doc)
+    const reply = await this.#call(name, peer, { vector, presence: this.#presence.own() })
+    if (reply === undefined) return
+    this.#accept(reply, name)
+    const updates = [Y.encodeStateAsUpdate(this.doc, reply.vector)]
+    await this.#send(name, peer, { updates, has: reply.count })
+  }
+
+  async #send(name: string, peer: Peer, message: Omit<Message, 'name'>): Promise<void> {
+    const count = this.#count
+    const reply = await this.#call(name, peer, { ...message, kinds: this.#kinds.all() })
+    if (reply !== undefined) peer.has = count
+  }
+
+  /** Gives undefined when the member does not share the document. */
+  async #call(to: string, peer: Peer, message: Omit<Message, 'name'>): Promise<BodyValue> {
+    const reply = await this.#node
+      .call(VERB, { name: this.#name, ...message }, { to, ...CALL })
+      .catch((error: ZmqnetError) => {
+        // It shares no document at all.
+        if (error.code !== 'UNKNOWN_VERB') throw error
+      })
+    peer.isAbsent = reply === undefined
+    return reply
+  }
+
+  #receive(message: Message, from: string): BodyValue {
+    const { vector, has: [id, has] = [], leaves } = message
+    if (leaves) return this.#lose(from)
+    // It may have begun just now, while an older answer that it does not share the document is under way.
+    if (vector !== undefined && this.#peers.has(from)) this.#renew(from)
+    this.#accept(message, from)
+    const peer = this.#peers.get(from)
+    if (peer !== undefined && has !== undefined && id === this.#id) {
+      peer.has = Math.max(peer.has, has)
+      void this.#exchange(from, peer)
+    }
+    if (vector === undefined) return true
+    return {
+      updates: [Y.encodeStateAsUpdate(this.doc, vector)],
+      kinds: this.#kinds.all(),
+      vector: Y.encodeStateVector(this.doc),
+      presence: this.#presence.own(),
+      count: [this.#id, this.#count],
+    }
+  }
+
+  /** Applies what a member sent. If it is wrong, this throws and changes nothing. */
+  #accept({ updates = [], kinds = [], presence }: Partial<Message>, from: string): void {
+    for (const update of updates) checkUpdate(update)
+    this.#kinds.learn(kinds)
+    // Not in one transaction: Yjs takes ten times as long for 10,000 changes then.
+    for (const update of updates) Y.applyUpdate(this.doc, update, this)
+    if (presence !== undefined) this.#presence.receive(presence, from, this)
+  }
+
+  /** A member died, left, restarted or ended its provider. */
+  #lose(member: string): void {
+    this.#presence.lose(member, this)
+    this.#peers.clear()
+    this.#refresh()
+  }
+}
+
+function checkUpdate(update: Uint8Array): void {
+  try {
+    Y.decodeUpdate(update)
+  } catch (cause) {
+    throw new Error('These bytes are not an update of Yjs', { cause })
+  }
+}
+
+function fail(code: ErrorCode, message: string): never {
+  const isWrong = code === 'INVALID_ARGUMENT'
+  throw new ZmqnetError({ code, outcome: isWrong ? 'not-sent' : 'unknown', safeToRetry: !isWrong, message })
+}

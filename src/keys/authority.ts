@@ -1,0 +1,185 @@
+/**
+ * The authority of a secure mesh: it invites nodes and clients, and revokes their certificates. All of it is
+ * in one file, which does not belong on the nodes: whoever has it can invite anybody.
+ */
+
+import { configError } from '../base/config-error.ts'
+import { addressOf, dialEndpoint, parseAddress } from '../base/endpoint.ts'
+import { foldName } from '../base/text.ts'
+import { type Certificate, covers, type Sign, state } from '../core/security/certificate.ts'
+import { writeInvitation } from '../core/security/invitation.ts'
+import { Revocations } from '../core/security/revocations.ts'
+import { MAX_REVOCATIONS } from '../core/wire/limits.ts'
+import { isName, NAME_RULE } from '../core/wire/names.ts'
+import { curvePairOf, derive, newSecret, signerOf, verifySignature } from './keys.ts'
+
+/** Whom to invite, and what for. */
+export interface Invitee {
+  /** "host:port", where the others reach the node. All later invitations contain it as a seed. */
+  readonly address?: string | undefined
+  /** Invites a client instead of a node. */
+  readonly client?: boolean | undefined
+  /** The verbs that a client may use. Default: "message", "status" and "ping". */
+  readonly allow?: readonly string[] | undefined
+  /** The end of the invitation, in milliseconds since 1970. Default: none. */
+  readonly until?: number | undefined
+}
+
+/** An address that is known to the authority. */
+interface Seed {
+  readonly name: string
+  readonly issued: number
+  readonly key: string
+  readonly address: string
+}
+
+/** The content of the file. */
+interface Content {
+  readonly network: string
+  readonly secret: string
+  readonly seeds: readonly Seed[]
+  readonly revocations: readonly string[]
+}
+
+/** Where an authority gets secrets and the time. Only the simulator uses another source than REAL. */
+export interface Source {
+  /** A secret that belongs to this name. */
+  readonly secret: (name: string) => string
+  readonly now: () => number
+}
+
+const REAL: Source = { secret: newSecret, now: Date.now }
+
+/** Longer invitations would not fit into an environment variable. */
+const MAX_SEEDS = 64
+
+export const DEFAULT_CLIENT_ALLOW: readonly string[] = ['message', 'status', 'services']
+
+/** Invites nodes and clients to a secure mesh, and revokes them. `zmqnet keys` does the same. */
+export class Authority {
+  readonly network: string
+  readonly #secret: string
+  readonly #signing: { readonly publicKey: string; readonly sign: Sign }
+  readonly #revocations: Revocations
+  readonly #source: Source
+  #seeds: readonly Seed[]
+
+  private constructor({ network, secret, seeds, revocations }: Content, source: Source) {
+    this.#source = source
+    this.network = network
+    this.#secret = secret
+    this.#signing = signerOf(derive(secret, 'authority'))
+    this.#revocations = new Revocations({
+      authority: this.#signing.publicKey,
+      network,
+      verify: verifySignature,
+    })
+    for (const text of revocations) this.#revocations.learn(Buffer.from(text, 'base64url'))
+    this.#seeds = seeds
+  }
+
+  /** A new authority. Throws a ZmqnetError of code CONFIG when the name of the network is not valid. */
+  static create(name: string): Authority {
+    const network = foldName(name)
+    if (!isName(network)) throw configError(`"${network}" cannot name a network: a name has ${NAME_RULE}`)
+    return new Authority({ network, secret: newSecret(), seeds: [], revocations: [] }, REAL)
+  }
+
+  /** Reads the text of an authority file. Throws a ZmqnetError of code CONFIG. */
+  static parse(text: string, source: Source = REAL): Authority {
+    try {
+      return new Authority(JSON.parse(text) as Content, source)
+    } catch {
+      // The cause could contain the secret.
+      throw configError('This is not the file of an authority, or it is damaged')
+    }
+  }
+
+  /** The text of its file. It contains the secret. */
+  toFile(): string {
+    const revocations = this.#revocations.statements.map((each) => Buffer.from(each).toString('base64url'))
+    const content: Content = { network: this.network, secret: this.#secret, seeds: this.#seeds, revocations }
+    return `${JSON.stringify(content, null, 2)}\n`
+  }
+
+  /** The addresses of invited nodes, as `KEY@host:port`. */
+  get seeds(): readonly string[] {
+    return this.#seeds.map(({ key, address }) => `${key}@${address}`)
+  }
+
+  /**
+   * Invites a node or client. Its name may end in `*`: then several nodes can share the invitation, and each
+   * needs a name that begins so. Returns the line, and when it was issued.
+   */
+  invite(invited: string, options: Invitee = {}): { readonly line: string; readonly issued: number } {
+    const name = patternOf(invited)
+    const { client = false, until } = options
+    const allow = client ? (options.allow ?? DEFAULT_CLIENT_ALLOW) : undefined
+    const secret = this.#source.secret(name)
+    const curveKey = curvePairOf(derive(secret, 'curve')).publicKey
+    // After the last revocation, even if the clock was set back.
+    const issued = Math.max(this.#source.now(), this.#revocations.voidUntil(name) + 1)
+    if (!client) this.#addSeed({ name, issued, key: curveKey }, options.address)
+    const certificate: Certificate = {
+      network: this.network,
+      role: client ? 'client' : 'node',
+      name,
+      signingKey: signerOf(derive(secret, 'sign')).publicKey,
+      curveKey,
+      issued,
+      until,
+      allow,
+    }
+    const { sign, publicKey } = this.#signing
+    const line = writeInvitation(
+      {
+        authority: publicKey,
+        gate: derive(this.#secret, 'gate'),
+        secret,
+        certificate: state('zmqnet certificate 1', certificate, sign),
+        seeds: this.seeds,
+        revocations: this.#revocations.statements,
+      },
+      sign,
+    )
+    return { line, issued }
+  }
+
+  /**
+   * Makes the invitations for a name void that were issued up to `before`, in milliseconds since 1970.
+   * Returns the statement for the members.
+   */
+  revoke(revoked: string, before: number = this.#source.now()): Uint8Array {
+    const name = patternOf(revoked)
+    const content = { network: this.network, name, before }
+    const statement = state('zmqnet revocation 1', content, this.#signing.sign)
+    this.#revocations.learn(statement)
+    if (this.#revocations.voidUntil(name) < before)
+      throw configError(
+        `There are ${MAX_REVOCATIONS} revocations already: revoke several at once ("worker-*")`,
+      )
+    this.#seeds = this.#seeds.filter((seed) => !covers(name, seed.name) || seed.issued > before)
+    return statement
+  }
+
+  /** The address of a node that is invited again stays, but its key is new. */
+  #addSeed(node: Omit<Seed, 'address'>, given: string | undefined): void {
+    const { name } = node
+    const address =
+      given === undefined ? this.#seeds.find((seed) => seed.name === name)?.address : read(given)
+    const others = this.#seeds.filter((seed) => seed.name !== name && seed.address !== address)
+    this.#seeds = address === undefined ? others : [...others, { ...node, address }].slice(-MAX_SEEDS)
+  }
+}
+
+function read(text: string): string {
+  const result = parseAddress(text)
+  if (result.ok) return addressOf(dialEndpoint(result.address))
+  throw configError(`The address of the node: ${result.message}`)
+}
+
+function patternOf(given: string): string {
+  const name = foldName(given)
+  if (name === '*' || isName(name.replace(/\*$/, ''))) return name
+  throw configError(`"${name}" cannot be invited: a name has ${NAME_RULE}, and may end in "*"`)
+}

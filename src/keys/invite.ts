@@ -1,0 +1,166 @@
+/**
+ * What a node or client takes from its invitation (J1, J7). The invitation is a file or the line itself. If
+ * it is there but cannot be used, this is an error: a mesh must never be less secure than its owner thinks.
+ */
+
+import { randomBytes } from 'node:crypto'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { configError } from '../base/config-error.ts'
+import { addressOf } from '../base/endpoint.ts'
+import { decodeSettings, foldName, unquoted } from '../base/text.ts'
+import { type Certificate, type Issuer, readStatement, type Statement } from '../core/security/certificate.ts'
+import { Credentials } from '../core/security/credentials.ts'
+import { type Invitation, isInvitation, readInvitation } from '../core/security/invitation.ts'
+import { NONCE_BYTES } from '../core/wire/limits.ts'
+import type { Role } from '../core/wire/messages.ts'
+import type { World } from '../node/world.ts'
+import type { TransportKeys } from '../transport/transport.ts'
+import { curvePairOf, derive, nonceMaker, signerOf, verifySignature } from './keys.ts'
+
+/** Where a node keeps the revocations that it learns, so that it knows them after a restart. */
+export interface RevocationStore {
+  load(): readonly Statement[]
+  save(statements: readonly Statement[]): void
+}
+
+/** The keys and the certificate of one node or client. The secrets are in private fields. */
+export class Security {
+  readonly certificate: Certificate
+  /** Addresses of members, as `KEY@host:port`. */
+  readonly seeds: readonly string[]
+  readonly #invitation: Invitation
+  readonly #issuer: Issuer
+  readonly #store: RevocationStore | undefined
+
+  /** Throws when the certificate does not belong to the secret. */
+  constructor(invitation: Invitation, store?: RevocationStore) {
+    const { authority, certificate, secret, seeds } = invitation
+    const content = readStatement('zmqnet certificate 1', certificate, authority, verifySignature)
+    if ((content as Certificate | undefined)?.signingKey !== signerOf(derive(secret, 'sign')).publicKey)
+      throw configError('The certificate in the invitation is not valid')
+    this.certificate = content as Certificate
+    this.#issuer = { authority, network: this.certificate.network, verify: verifySignature }
+    this.seeds = seeds
+    this.#invitation = invitation
+    this.#store = store
+  }
+
+  /** The address of this node, if the invitation has one. */
+  get address(): string | undefined {
+    const { curveKey } = this.certificate
+    return this.seeds.find((seed) => seed.startsWith(curveKey))?.slice(curveKey.length + 1)
+  }
+
+  /** The same address with its key, if the invitation has it: people leave the key out. */
+  withKey(address: string): string {
+    const [key] = this.seeds.find((seed) => seed.endsWith(`@${addressOf(address)}`))?.split('@') ?? []
+    return key === undefined ? address : `${key}@${address}`
+  }
+
+  transportKeys(): TransportKeys {
+    const { gate, secret } = this.#invitation
+    return { gate: curvePairOf(gate), own: curvePairOf(derive(secret, 'curve')) }
+  }
+
+  /** The credentials for one start of a process. */
+  credentials({ clock, entropy = randomBytes }: Pick<World, 'clock' | 'entropy'>): Credentials {
+    const credentials = new Credentials({
+      issuer: this.#issuer,
+      statement: this.#invitation.certificate,
+      sign: signerOf(derive(this.#invitation.secret, 'sign')).sign,
+      nonceFor: nonceMaker(entropy(NONCE_BYTES)),
+      now: () => clock.wallNow(),
+    })
+    for (const statement of [...this.#invitation.revocations, ...(this.#store?.load() ?? [])])
+      credentials.revocations.learn(statement)
+    return credentials
+  }
+
+  /** Keeps what this process knows. Other processes may share the file. Throws when it cannot be written. */
+  save({ revocations }: Credentials): void {
+    for (const statement of this.#store?.load() ?? []) revocations.learn(statement)
+    this.#store?.save(revocations.statements)
+  }
+}
+
+/** What decides whether a party is secure, and what must match its invitation. */
+export interface InviteOptions {
+  /** The path of a file with the line, or the line itself. Default: ZMQNET_INVITE. */
+  readonly invite?: string | undefined
+  readonly insecure?: boolean | undefined
+  readonly network?: string | undefined
+  /**
+   * Where to keep revocations. Default: a file beside the one with the line. Only the simulator has another.
+   */
+  readonly store?: RevocationStore | undefined
+}
+
+/**
+ * Undefined without an invitation, in plain mode. Throws a ZmqnetError of code CONFIG when it cannot be used.
+ */
+export function readInvite(
+  role: Role,
+  { invite, insecure, network, store }: InviteOptions,
+  env: Readonly<Record<string, string | undefined>>,
+): Security | undefined {
+  const given = invite ?? env.ZMQNET_INVITE
+  if (given === undefined) return undefined
+  const origin = invite === undefined ? 'ZMQNET_INVITE' : 'The option "invite"'
+  if (insecure === true)
+    throw configError(`${origin} makes this mesh secure, but "insecure" is set: remove one of them`)
+  const { invitation, path } = read(given, origin)
+  const security = new Security(invitation, path === undefined ? store : fileStore(path))
+  const why = mismatchOf(security.certificate, role, foldName(network))
+  if (why !== undefined) throw configError(`The invitation in ${path ?? origin} is for ${why}`)
+  return security
+}
+
+/** The addresses of members in an invitation. Its caller has read the option and the variable as one. */
+export function seedsOfInvite(invite: string): readonly string[] {
+  return read(invite, 'The option "invite" or ZMQNET_INVITE').invitation.seeds
+}
+
+function read(given: unknown, origin: string): { readonly invitation: Invitation; readonly path?: string } {
+  if (typeof given !== 'string') throw configError(`${origin} is not a text`)
+  if (given.trim() === '') throw configError(`${origin} is empty: give a path or the line of an invitation`)
+  const path = isInvitation(given) ? undefined : existsSync(given) ? given : unquoted(given)
+  const result = readInvitation(path === undefined ? given : textOf(path, origin), verifySignature)
+  if (!result.ok) throw configError(`The invitation in ${path ?? origin} ${result.message}`)
+  return { invitation: result.invitation, ...(path !== undefined && { path }) }
+}
+
+function mismatchOf(certificate: Certificate, role: Role, network: string | undefined): string | undefined {
+  if (network !== undefined && certificate.network !== network)
+    return `the network "${certificate.network}", not for "${network}"`
+  if (certificate.role === role) return undefined
+  const option = role === 'client' ? 'with --client' : 'without --client'
+  return `a ${certificate.role}: a ${role} needs one that "zmqnet keys invite" made ${option}`
+}
+
+function textOf(path: string, origin: string): string {
+  try {
+    return decodeSettings(readFileSync(path))
+  } catch (cause) {
+    // A damaged line must not appear in a message.
+    if (/[\w-]{64}/.test(path)) throw configError(`${origin} is neither an invitation nor the path of a file`)
+    const { code } = cause as NodeJS.ErrnoException
+    const why = code === 'ENOENT' ? 'does not exist' : `cannot be read (${code})`
+    throw configError(`${origin} names the file "${path}", which ${why}`)
+  }
+}
+
+/** The revocations are in a file beside the invitation, one in each line. */
+function fileStore(invitePath: string): RevocationStore {
+  const path = `${invitePath}.revoked`
+  return {
+    load() {
+      const text = existsSync(path) ? decodeSettings(readFileSync(path)) : ''
+      return text.split('\n').map((line) => Buffer.from(line, 'base64url'))
+    },
+    save(statements) {
+      const draft = `${path}.${process.pid}`
+      writeFileSync(draft, statements.map((each) => `${Buffer.from(each).toString('base64url')}\n`).join(''))
+      renameSync(draft, path)
+    },
+  }
+}

@@ -1,0 +1,81 @@
+/** A peers file that changes while a program follows it. */
+
+import { execFileSync } from 'node:child_process'
+import { renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import { loadPeers } from '../../src/config/config.ts'
+import { followPeersFile } from '../../src/config/peers-watch.ts'
+import type { LoadedPeer } from '../../src/node/api.ts'
+import { HANGS_MS, temporaryFolder, until } from '../support/mesh.ts'
+
+function fileOf(...names: readonly string[]): string {
+  const peers = names.map((name, index) => ({ name, address: `127.0.0.1:${7001 + index}` }))
+  return JSON.stringify({ peers })
+}
+
+/** Follows a file that has alpha. `seen` has the names in each list that was applied, and the faults. */
+function follow(t: ExecutionContext, path = join(temporaryFolder(t), 'peers.json'), text = fileOf('alpha')) {
+  const seen: string[] = []
+  writeFileSync(path, fileOf('alpha'))
+  let current: readonly LoadedPeer[] = loadPeers(path).peers
+  writeFileSync(path, text)
+  const end = followPeersFile({
+    path,
+    current: () => current,
+    apply: (peers) => {
+      current = peers
+      seen.push(peers.map(({ name }) => name).join())
+    },
+    onInvalid: (fault) => seen.push(fault),
+  })
+  t.teardown(end)
+  const next = () => {
+    const count = seen.length
+    return until(() => seen[count], 'the file is read')
+  }
+  return { path, seen, end, next }
+}
+
+test('a file that is written in place or replaced is applied, each change once', async (t) => {
+  const { path, seen, next } = follow(t)
+  for (const name of ['bravo', 'charlie']) {
+    writeFileSync(path, fileOf('alpha', name))
+    await next()
+    writeFileSync(`${path}.new`, fileOf(name))
+    renameSync(`${path}.new`, path)
+    await next()
+  }
+  t.deepEqual(seen, ['alpha,bravo', 'bravo', 'alpha,charlie', 'charlie'])
+})
+
+test('a change between the start of the node and the begin of the watch is applied', async (t) => {
+  const { next } = follow(t, undefined, fileOf('alpha', 'bravo'))
+  t.is(await next(), 'alpha,bravo')
+})
+
+test('a fault is reported once, and so is its correction', async (t) => {
+  const { path, seen, next } = follow(t)
+  writeFileSync(path, '{}')
+  t.regex(await next(), /^.* in the peers file /)
+  writeFileSync(path, fileOf('alpha'))
+  t.is(await next(), 'alpha')
+  t.is(seen.length, 2)
+})
+
+test('after the end, nothing is applied', async (t) => {
+  const ended = follow(t)
+  ended.end()
+  const { next } = follow(t, ended.path, fileOf('alpha', 'bravo'))
+  await next()
+  t.deepEqual(ended.seen, [])
+})
+
+test('it does not keep the process alive', (t) => {
+  const module = new URL('../../src/config/peers-watch.js', import.meta.url).href
+  const program = `import { followPeersFile } from ${JSON.stringify(module)}
+    followPeersFile({ path: 'peers.json' })
+    console.log('ends')`
+  const args = ['--input-type=module', '-e', program]
+  t.is(execFileSync(process.execPath, args, { encoding: 'utf8', timeout: HANGS_MS }), 'ends\n')
+})

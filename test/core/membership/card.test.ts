@@ -1,0 +1,99 @@
+/** Cards: what is encoded is decoded, and nothing that a peer sends throws or passes unchecked. */
+
+import test from 'ava'
+import type { Incarnation } from '../../../src/base/ids.ts'
+import {
+  type Card,
+  decodeCard,
+  encodeCard,
+  hashOf,
+  replaceInHash,
+} from '../../../src/core/membership/card.ts'
+import { encodeBody } from '../../../src/core/wire/body.ts'
+import { MAX_CARD_BYTES } from '../../../src/core/wire/limits.ts'
+
+const card: Card = {
+  name: 'worker-7f3a',
+  incarnation: (2 ** 52) as Incarnation,
+  revision: 3,
+  addresses: ['10.0.0.5:3264', '[fd00::7]:3264', 'ipc:///run/worker'],
+  labels: { zone: 'a' },
+  version: '0.2.0',
+  announced: { verbs: ['resize'], load: 0.5 },
+  pattern: 'worker-*',
+}
+
+const decoded = (fields: object) => decodeCard(encodeBody(fields).bytes)
+
+test('a card arrives as it was, with or without a pattern', (t) => {
+  t.deepEqual(decodeCard(encodeCard(card)), card)
+  const { pattern: _, ...plain } = card
+  t.like(decodeCard(encodeCard(plain)), plain)
+})
+
+test('unknown fields of a card are ignored, so that later versions may add some', (t) => {
+  t.deepEqual(decoded({ ...card, color: 'red' }), card)
+})
+
+test('a malformed card is a fault with a text, for each field', (t) => {
+  const faults: [change: object, fault: RegExp][] = [
+    [{ name: 'a b' }, /^a name has /],
+    [{ name: 7 }, /^a name has /],
+    [{ incarnation: 0 }, /incarnation/],
+    [{ incarnation: 1.5 }, /incarnation/],
+    [{ revision: -1 }, /revision/],
+    [{ addresses: 'here' }, /at most 16 addresses/],
+    [{ addresses: Array(17).fill('a:1') }, /at most 16 addresses/],
+    [{ addresses: ['a:1\u001b[2J'] }, /at most 16 addresses/],
+    [{ addresses: ['a'.repeat(321)] }, /at most 16 addresses/],
+    [{ labels: { zone: 1 } }, /labels/],
+    [{ labels: ['a'] }, /labels/],
+    [{ version: null }, /version/],
+    [{ announced: 1 }, /announced/],
+    [{ pattern: 'other-*' }, /pattern/],
+    [{ pattern: 'worker-7f3a' }, /pattern/],
+  ]
+  for (const [change, fault] of faults) t.regex(decoded({ ...card, ...change }) as string, fault)
+  t.is(decodeCard(encodeBody([1]).bytes), 'the card is not a map')
+})
+
+test('each truncation of a card is a fault, and no changed byte makes decoding throw', (t) => {
+  const bytes = encodeCard(card)
+  for (let length = 0; length < bytes.length; length += 1)
+    t.is(typeof decodeCard(bytes.subarray(0, length)), 'string')
+  for (let at = 0; at < bytes.length; at += 1) {
+    for (const byte of [0x00, 0x7f, 0x80, 0xc1, 0xdf, 0xff]) {
+      t.notThrows(() => decodeCard(bytes.with(at, byte)))
+    }
+  }
+})
+
+test('M9: a card has at most 16 KiB, and the error says what to change', (t) => {
+  const large = { ...card, labels: { text: 'x'.repeat(MAX_CARD_BYTES) } }
+  t.throws(() => encodeCard(large), { message: /16\d{3} bytes, and at most 16384 are allowed\. Use fewer/ })
+  t.regex(decoded(large) as string, /more than 16384/)
+  t.throws(() => encodeCard({ ...card, addresses: Array(17).fill('a:1') }), {
+    message: /at most 16 addresses/,
+  })
+})
+
+test('M2: the hash covers name, incarnation and revision, and not the order', (t) => {
+  const others = [{ name: 'worker-7f3b' }, { incarnation: 5 as Incarnation }, { revision: 4 }]
+  const parts = [card, ...others.map((change) => ({ ...card, ...change }))].map(hashOf)
+  t.is(new Set(parts).size, 4)
+  t.is(hashOf({ ...card, labels: {}, addresses: [] }), hashOf(card))
+  const sum = parts.reduce((hash, part) => replaceInHash(hash, 0, part), 0)
+  t.is(
+    [...parts].reverse().reduce((hash, part) => replaceInHash(hash, 0, part), 0),
+    sum,
+  )
+  t.is(
+    parts.reduce((hash, part) => replaceInHash(hash, part, 0), sum),
+    0,
+  )
+  for (const part of [...parts, sum]) t.true(Number.isSafeInteger(part) && part >= 0 && part < 2 ** 48)
+})
+
+test('M2: a fixed example, for nodes in other languages', (t) => {
+  t.is(hashOf({ ...card, name: 'alpha', incarnation: 1 as Incarnation, revision: 1 }), 192_180_055_098_453)
+})

@@ -1,0 +1,143 @@
+/** How a link and the sessions at its other end greet in secure mode, message by message. */
+
+import test from 'ava'
+import { Link, type LinkEvent, Links } from '../../../src/core/peers/links.ts'
+import { type SessionEvent, Sessions } from '../../../src/core/peers/sessions.ts'
+import type { Credentials } from '../../../src/core/security/credentials.ts'
+import { readContent } from '../../../src/core/wire/batch.ts'
+import type { Challenge, Hello, SignedHello } from '../../../src/core/wire/messages.ts'
+import { Authority } from '../../../src/keys/authority.ts'
+import { invited } from '../../support/credentials.ts'
+import { Recorder } from '../../support/recorder.ts'
+import { ALPHA, connection, hello, welcome } from '../../support/samples.ts'
+import { timed } from '../../support/timed.ts'
+
+const plant = Authority.create('plant')
+const alpha = invited(plant, 'alpha')
+const bravo = invited(plant, 'bravo')
+const LINE = connection(1)
+
+/** The link of alpha to whoever has the key of `callee`, just after it came up. */
+function dialed(callee: Credentials) {
+  const out = new Recorder<LinkEvent>()
+  const links = timed((timers) => new Links(timers, ALPHA, out, alpha))
+  const link = new Link('bravo', LINE)
+  links.up(0, link, callee.own.curveKey)
+  return { out, links, link }
+}
+
+/** The sessions of `name`. */
+function served(name: string, credentials: Credentials) {
+  const out = new Recorder<SessionEvent>()
+  const settings = {
+    tickMs: () => 500,
+    isMember: () => true,
+    linkedIncarnation: () => undefined,
+    credentials,
+  }
+  return { out, sessions: timed((timers) => new Sessions(timers, { ...ALPHA, name }, settings, out)) }
+}
+
+const challengeOf = (callee: Credentials, name = 'bravo'): Challenge => {
+  return { kind: 'challenge', name, ...callee.challenge(LINE) }
+}
+
+const contentOf = (signed: SignedHello | undefined): Hello =>
+  readContent(signed?.hello ?? new Uint8Array(0), 0) as Hello
+
+test('J5: the dialer says nothing about itself before the callee has shown the right certificate', (t) => {
+  const { out, links, link } = dialed(bravo)
+  t.deepEqual(out.sent(), [{ kind: 'say-hello' }])
+  t.is(links.challenge(1, link, challengeOf(bravo)), undefined)
+  const [said] = out.sentOf('signed-hello')
+  t.like(contentOf(said), { kind: 'hello', name: 'alpha', expects: 'bravo' })
+  links.welcome(2, link, welcome({ name: 'bravo' }))
+  t.is(link.state, 'open')
+  t.true(link.isProven)
+})
+
+test('J5: a callee with another key, another name or a certificate of somebody else hears no hello', (t) => {
+  const charlie = invited(plant, 'charlie')
+  const stranger = invited(Authority.create('plant'), 'bravo')
+  for (const [callee, challenge, expected] of [
+    [charlie, challengeOf(bravo), /another key than the one that was dialed/],
+    [charlie, challengeOf(charlie, 'charlie'), /^wrong-node: "charlie" answers there, not "bravo"/],
+    [charlie, challengeOf(charlie), /its invitation is for "charlie", not for "bravo"/],
+    [stranger, challengeOf(stranger), /of another authority or network/],
+  ] as const) {
+    const { out, links, link } = dialed(callee)
+    out.sent()
+    t.regex(links.challenge(1, link, challenge) ?? '', expected)
+    t.deepEqual(out.sent(), [])
+    t.deepEqual(
+      out.told().map(({ kind }) => kind),
+      ['link-distrusted'],
+    )
+    links.welcome(2, link, welcome({ name: 'bravo' }))
+    t.is(link.state, 'refused')
+  }
+})
+
+test('J5: the sessions admit a signed hello, and refuse one without a signature or from another connection', (t) => {
+  const { out, links, link } = dialed(bravo)
+  links.challenge(1, link, challengeOf(bravo))
+  const [said] = out.sentOf('signed-hello')
+  const { sessions, out: answers } = served('bravo', bravo)
+  sessions.hello(0, LINE, hello({ name: 'alpha', expects: 'bravo' }))
+  sessions.hello(0, connection(2), contentOf(said), said)
+  t.deepEqual(
+    answers.sentOf('refuse').map(({ reason, text }) => [reason, text]),
+    [
+      ['not-proven', 'it has no certificate'],
+      ['not-proven', 'its signature is not for this greeting'],
+    ],
+  )
+  sessions.hello(0, LINE, contentOf(said), said)
+  t.is(sessions.get(LINE)?.certificate?.name, 'alpha')
+})
+
+test('J6: a revocation ends the session and the link', (t) => {
+  const authority = Authority.create('plant')
+  const [one, other] = [invited(authority, 'alpha'), invited(authority, 'bravo')]
+  const { out, links, link } = dialed(bravo)
+  links.challenge(1, link, challengeOf(bravo))
+  links.welcome(1, link, welcome({ name: 'bravo' }))
+  out.told()
+  const { sessions } = served('bravo', other)
+  const signed = hello({ name: 'alpha', expects: 'bravo' })
+  const bytes = Buffer.from('a hello')
+  sessions.hello(0, LINE, signed, one.greet(other.own.curveKey, other.challenge(LINE).nonce, bytes))
+  t.is(sessions.size, 1)
+  sessions.recheck(1, other)
+  links.recheck(1, link, alpha)
+  t.deepEqual([sessions.size, link.state], [1, 'open'])
+  other.revocations.learn(authority.revoke('alpha'))
+  sessions.recheck(2, other)
+  t.is(sessions.size, 0)
+  const here = invited(plant, 'alpha')
+  here.revocations.learn(Authority.parse(plant.toFile()).revoke('bravo'))
+  links.recheck(2, link, here)
+  t.deepEqual(
+    out.told().map(({ kind }) => kind),
+    ['link-closed', 'link-distrusted'],
+  )
+})
+
+test('J5: a connection that sends wrong greetings all the time costs one check of signatures a second', (t) => {
+  const { out, links, link } = dialed(bravo)
+  links.challenge(1, link, challengeOf(bravo))
+  const [said] = out.sentOf('signed-hello')
+  const { sessions, out: answers } = served('bravo', bravo)
+  let checks = 0
+  const wrong = said && {
+    ...said,
+    get signature() {
+      checks += 1
+      return new Uint8Array(64)
+    },
+  }
+  for (let now = 0; now < 3000; now += 10) sessions.hello(now, LINE, contentOf(said), wrong)
+  t.deepEqual([answers.sentOf('refuse').length, checks], [300, 3])
+  sessions.hello(3000, LINE, contentOf(said), said)
+  t.is(sessions.get(LINE)?.name, 'alpha')
+})

@@ -1,0 +1,39 @@
+/** Which peers are slow, and that each slow period is reported once. */
+
+import test from 'ava'
+import type { ConnectionId } from '../../../src/base/ids.ts'
+import { SLOW_MS, SLOW_OVER_MS, type SlowEvent, SlowPeers } from '../../../src/core/peers/slow-peers.ts'
+
+/** One connection on which a frame has waited for so long. */
+function queue(id: number, since: number) {
+  return { connection: id as ConnectionId, since, queuedBytes: 100 * id }
+}
+
+function scene(peerAt: () => string | undefined) {
+  const events: SlowEvent[] = []
+  const peers = new SlowPeers(peerAt, (event) => events.push(event))
+  return { peers, events }
+}
+
+test('L19: a slow period is reported when it begins and when it is over', (t) => {
+  const { peers, events } = scene(() => 'bravo')
+  peers.check(SLOW_MS - 1, [queue(1, 0)])
+  t.deepEqual(events, [])
+  peers.check(SLOW_MS, [queue(1, 0), queue(2, 0)])
+  peers.check(SLOW_MS + 1, [queue(1, 0)])
+  t.deepEqual(events.splice(0), [{ kind: 'peer-slow', peer: 'bravo', slow: true, queuedBytes: 100 }])
+  // Frames move again, but not for long enough to call it over.
+  const last = SLOW_MS + SLOW_OVER_MS
+  peers.check(last, [queue(1, last - 1)])
+  t.deepEqual(events, [])
+  peers.check(last + 1, [queue(1, last - 1)])
+  t.deepEqual(events.splice(0), [{ kind: 'peer-slow', peer: 'bravo', slow: false, queuedBytes: 0 }])
+  peers.check(last + 2, [])
+  t.deepEqual(events, [])
+})
+
+test('L19: a party that has not greeted yet is not reported', (t) => {
+  const { peers, events } = scene(() => undefined)
+  peers.check(SLOW_MS, [queue(1, 0)])
+  t.deepEqual(events, [])
+})

@@ -1,0 +1,343 @@
+/**
+ * What a link does to the requests on it: it opens, closes, opens to another run, hands back what never left,
+ * is silent.
+ */
+
+import test from 'ava'
+import type { Random } from '../../../src/base/random.ts'
+import {
+  Caller,
+  type CallerEvent,
+  type OperationOutcome,
+  type PeerOperations,
+  RETURN_MS,
+} from '../../../src/core/rpc/caller.ts'
+import type { Request } from '../../../src/core/wire/messages.ts'
+import { type ByName, byName, callee } from '../../support/by-name.ts'
+import { Recorder, withOutcomes } from '../../support/recorder.ts'
+import { incarnation, order, reply } from '../../support/samples.ts'
+import { timed, type Wakeable } from '../../support/timed.ts'
+
+type NamedCaller = ByName<Caller & Wakeable, PeerOperations>
+
+const LIFELESS_MS = 1250
+const SESSION = { incarnation: incarnation(1), window: 1 }
+const RESTARTED = { incarnation: incarnation(2), window: 1 }
+const FORGOTTEN = { incarnation: incarnation(1), window: 2 }
+
+/** A caller whose pauses are the longest, and whose link is not open yet. */
+function closed(): { caller: NamedCaller; out: Recorder<CallerEvent | OperationOutcome> } {
+  const out = new Recorder<CallerEvent | OperationOutcome>()
+  const longest: Random = { next: () => 1, below: (bound) => bound - 1 }
+  const caller = byName(
+    timed((timers) => withOutcomes(new Caller(timers, longest, LIFELESS_MS, out), out)),
+    { bravo: callee('bravo') },
+  )
+  return { caller, out }
+}
+
+function open(): { caller: NamedCaller; out: Recorder<CallerEvent | OperationOutcome> } {
+  const made = closed()
+  made.caller.linkOpened(0, 'bravo', SESSION)
+  return made
+}
+
+function run(caller: NamedCaller, until: number): void {
+  while (caller.deadline <= until) caller.wake(caller.deadline)
+}
+
+function failures(out: Recorder<CallerEvent | OperationOutcome>): string[] {
+  return out.toldOf('failed').map((event) => event.failure.kind)
+}
+
+function onlyRequest(out: Recorder<CallerEvent | OperationOutcome>): Request {
+  const sent = out.sentOf('request')
+  if (sent.length !== 1 || sent[0] === undefined) throw new Error(`${sent.length} requests were sent`)
+  return sent[0]
+}
+
+test('a request waits for the link, is sent when it opens, and has all its attempts then', (t) => {
+  const { caller, out } = closed()
+  caller.start(0, 'bravo', order())
+  run(caller, 3000)
+  t.deepEqual(out.sent(), [])
+  caller.linkOpened(3000, 'bravo', SESSION)
+  t.is(onlyRequest(out).attempt, 1)
+  t.is(caller.deadline, 5500)
+  caller.receive(3001, 'bravo', reply(1))
+  t.deepEqual(out.toldKinds(), ['done'])
+})
+
+test('when the link never opens, nothing left: not sent', (t) => {
+  const { caller, out } = closed()
+  caller.start(0, 'bravo', order())
+  run(caller, 60_000)
+  t.deepEqual(failures(out), ['not-sent'])
+})
+
+test('waiting costs no budget', (t) => {
+  const { caller, out } = closed()
+  for (let count = 0; count < 20; count += 1) caller.start(0, 'bravo', order({ deadlineAt: 60_000 }))
+  run(caller, 8000)
+  caller.linkOpened(8000, 'bravo', SESSION)
+  t.is(out.sentOf('request').length, 20)
+})
+
+test('an attempt without a sign of life throws the link away, once for all requests', (t) => {
+  const { caller, out } = open()
+  for (let count = 0; count < 50; count += 1) caller.start(0, 'bravo', order())
+  run(caller, 2500)
+  t.deepEqual(
+    out.toldOf('link-lifeless').map((event) => event.peer),
+    ['bravo'],
+  )
+})
+
+test('anything that was heard since the attempt left keeps the link', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  caller.heard(1, 'bravo')
+  run(caller, 2500)
+  t.deepEqual(out.toldOf('link-lifeless'), [])
+})
+
+test('silence that is shorter than 2.5 ticks proves nothing', (t) => {
+  const { caller, out } = open()
+  caller.heard(900, 'bravo')
+  caller.start(1000, 'bravo', order({ timeoutMs: 100, retries: 20, deadlineAt: 10_000 }))
+  run(caller, 2000)
+  t.deepEqual(out.toldOf('link-lifeless'), [])
+  run(caller, 2500)
+  t.is(out.toldOf('link-lifeless').length, 1, 'but many short attempts together do')
+})
+
+test('a request that waits for the link throws nothing away', (t) => {
+  const { caller, out } = open()
+  caller.linkClosed(0, 'bravo')
+  caller.start(0, 'bravo', order())
+  run(caller, 2500)
+  t.deepEqual(out.toldKinds(), [])
+})
+
+test('R16: a request that left fails when its callee has restarted, at once and in each phase', (t) => {
+  const asked = open()
+  asked.caller.start(0, 'bravo', order())
+  asked.caller.linkClosed(0, 'bravo')
+  asked.caller.linkOpened(100, 'bravo', RESTARTED)
+  t.deepEqual(failures(asked.out), ['restarted'])
+
+  const pausing = open()
+  pausing.caller.start(0, 'bravo', order())
+  run(pausing.caller, 2500)
+  pausing.out.told()
+  pausing.caller.linkClosed(0, 'bravo')
+  pausing.caller.linkOpened(2510, 'bravo', RESTARTED)
+  t.deepEqual(failures(pausing.out), ['restarted'])
+
+  const waiting = open()
+  waiting.caller.start(0, 'bravo', order())
+  waiting.caller.linkClosed(0, 'bravo')
+  run(waiting.caller, 2600)
+  waiting.caller.linkOpened(2610, 'bravo', RESTARTED)
+  t.deepEqual(failures(waiting.out), ['restarted'])
+  t.is(waiting.caller.deadline, Number.POSITIVE_INFINITY)
+})
+
+test('R16: another window of the same run is as good as a restart', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  caller.linkClosed(0, 'bravo')
+  caller.linkOpened(100, 'bravo', FORGOTTEN)
+  t.deepEqual(failures(out), ['restarted'])
+})
+
+test('R16: an idempotent request is not asked again of the same run with another window', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order({ idempotent: true }))
+  caller.linkClosed(0, 'bravo')
+  out.sent()
+  caller.linkOpened(100, 'bravo', FORGOTTEN)
+  t.deepEqual(failures(out), ['restarted'])
+  t.deepEqual(out.sent(), [])
+})
+
+test('R16: an idempotent request is asked again of the new run', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order({ idempotent: true }))
+  caller.linkClosed(0, 'bravo')
+  out.sent()
+  caller.linkOpened(100, 'bravo', RESTARTED)
+  t.is(onlyRequest(out).sequence, 1)
+  t.deepEqual(failures(out), [])
+  caller.receive(101, 'bravo', reply(1))
+  t.deepEqual(out.toldKinds(), ['done'])
+})
+
+test('R16: an idempotent request in its pause waits for the end of it', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order({ idempotent: true }))
+  run(caller, 2500)
+  out.sent()
+  caller.linkOpened(2510, 'bravo', RESTARTED)
+  t.deepEqual(out.sent(), [])
+  run(caller, 2550)
+  t.is(onlyRequest(out).attempt, 2)
+})
+
+test('R16: what left is asked again when the same run is met on a new connection, without budget', (t) => {
+  const { caller, out } = open()
+  for (let count = 0; count < 20; count += 1) caller.start(0, 'bravo', order())
+  caller.linkClosed(0, 'bravo')
+  out.sent()
+  caller.linkOpened(100, 'bravo', { ...SESSION })
+  t.deepEqual(
+    out.sentOf('request').map(({ sequence, attempt }) => [sequence, attempt]),
+    Array.from({ length: 20 }, (_, index) => [index + 1, 1]),
+  )
+  run(caller, 2650)
+  t.is(out.sentOf('request').length, 3, 'the budget was not touched')
+})
+
+test('R16: of what is in its pause, nothing is asked before the pause is over', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  run(caller, 2500)
+  caller.linkClosed(0, 'bravo')
+  out.sent()
+  caller.linkOpened(2510, 'bravo', { ...SESSION })
+  t.deepEqual(out.sent(), [])
+  run(caller, 2550)
+  t.is(onlyRequest(out).attempt, 2)
+})
+
+test('R16: of what was handed back and never left, the new run is asked', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  const sent = onlyRequest(out)
+  caller.linkClosed(0, 'bravo')
+  caller.unsent(10, 'bravo', sent, 'down')
+  caller.linkOpened(100, 'bravo', RESTARTED)
+  t.is(onlyRequest(out).sequence, 1)
+  t.deepEqual(failures(out), [])
+})
+
+test('what is handed back after the link is open again has left as another copy', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  const sent = onlyRequest(out)
+  caller.linkClosed(0, 'bravo')
+  caller.linkOpened(5, 'bravo', SESSION)
+  t.is(onlyRequest(out).attempt, 1)
+  caller.unsent(6, 'bravo', sent, 'down')
+  t.deepEqual(out.sent(), [])
+  caller.linkClosed(0, 'bravo')
+  caller.linkOpened(7, 'bravo', RESTARTED)
+  t.deepEqual(failures(out), ['restarted'], 'the second copy did leave')
+})
+
+test('what comes back from an earlier attempt starts nothing anew', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  const first = onlyRequest(out)
+  run(caller, 2550)
+  t.is(onlyRequest(out).attempt, 2)
+  caller.unsent(2560, 'bravo', first, 'down')
+  t.deepEqual(out.sent(), [])
+  caller.linkClosed(0, 'bravo')
+  caller.linkOpened(2570, 'bravo', RESTARTED)
+  t.deepEqual(failures(out), ['restarted'], 'the second attempt did leave')
+})
+
+test('a request whose every copy came back is not sent, though it was tried', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order({ timeoutMs: 100, retries: 1 }))
+  caller.unsent(100, 'bravo', onlyRequest(out), 'expired')
+  run(caller, 150)
+  caller.unsent(250, 'bravo', onlyRequest(out), 'expired')
+  run(caller, 1000)
+  t.deepEqual(failures(out), ['not-sent'])
+})
+
+test('an expired copy of an earlier attempt does not hide that another left', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order({ timeoutMs: 100, retries: 1 }))
+  const first = onlyRequest(out)
+  run(caller, 150)
+  caller.unsent(151, 'bravo', first, 'expired')
+  run(caller, 1000)
+  t.deepEqual(failures(out), ['timeout'])
+})
+
+test('what comes back after the request has settled changes nothing', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  const sent = onlyRequest(out)
+  caller.receive(1, 'bravo', reply(1))
+  out.told()
+  for (const cause of ['down', 'expired'] as const) caller.unsent(2, 'bravo', sent, cause)
+  t.deepEqual([out.sent(), out.told()], [[], []])
+})
+
+test('a request that is taken back while the link is down is not told, and not sent later', (t) => {
+  const { caller, out } = open()
+  const ask = caller.start(0, 'bravo', order())
+  caller.linkClosed(0, 'bravo')
+  out.sent()
+  caller.cancel(1, ask)
+  caller.linkOpened(2, 'bravo', SESSION)
+  t.deepEqual(out.sent(), [])
+  t.deepEqual(failures(out), ['aborted'])
+})
+
+test('X5: of a callee that says goodbye, only what it has accepted is still awaited', (t) => {
+  const { caller, out } = open()
+  for (let count = 0; count < 3; count += 1) caller.start(0, 'bravo', order())
+  caller.peerDown(10, 'bravo', { state: 'left', since: 10, text: 'it said goodbye' })
+  caller.stopped(10, 'bravo', { from: 1, ranges: [{ first: 2, last: 2 }] })
+  t.deepEqual(failures(out), ['rejected', 'rejected'])
+  caller.linkClosed(20, 'bravo')
+  t.deepEqual(failures(out), ['down'])
+})
+
+test('R16: an idempotent request that goes to another incarnation may have run before', (t) => {
+  const { caller } = open()
+  const request = caller.start(0, 'bravo', order({ idempotent: true }))
+  t.false(request.mayHaveRunBefore)
+  caller.linkClosed(10, 'bravo')
+  caller.linkOpened(20, 'bravo', RESTARTED)
+  t.true(request.mayHaveRunBefore)
+})
+
+test('X5: a goodbye that overtakes its welcome says nothing of what an earlier incarnation has accepted', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  caller.linkClosed(10, 'bravo')
+  caller.stopped(20, 'bravo', { from: 1, ranges: [] })
+  t.deepEqual(failures(out), [])
+  caller.linkOpened(30, 'bravo', RESTARTED)
+  t.deepEqual(failures(out), ['restarted'])
+})
+
+test('X6: nothing new leaves for a callee that said goodbye, and what waits for it is given up later', (t) => {
+  const { caller, out } = open()
+  caller.peerDown(10, 'bravo', { state: 'left', since: 10, text: 'it said goodbye' })
+  caller.start(20, 'bravo', order({ deadlineAt: 20_000 }))
+  t.deepEqual(out.sent(), [])
+  caller.peerGone(10 + RETURN_MS, 'bravo')
+  t.deepEqual(failures(out), ['down'])
+  caller.start(20 + RETURN_MS, 'bravo', order({ deadlineAt: 20_000 }))
+  t.deepEqual(failures(out), ['down'], 'later ones fail at once')
+})
+
+test('a request that does not wait for a dead callee fails at once, one that waits leaves when it is back', (t) => {
+  const { caller, out } = open()
+  caller.linkClosed(0, 'bravo')
+  caller.start(0, 'bravo', order({ whenDown: 'fail' }))
+  caller.start(0, 'bravo', order())
+  caller.peerDown(10, 'bravo', { state: 'dead', since: 10, text: 'its address refuses connections' })
+  t.deepEqual(failures(out), ['down'])
+  caller.start(20, 'bravo', order({ whenDown: 'fail' }))
+  t.deepEqual(failures(out), ['down'])
+  caller.linkOpened(30, 'bravo', RESTARTED)
+  t.is(out.sentOf('request').length, 1)
+})

@@ -1,0 +1,58 @@
+/** Calls that wait for their handlers to begin: whose turn it is, and that nothing begins too late. */
+
+import test from 'ava'
+import { STALE_MS } from '../../../src/core/rpc/responder.ts'
+import { request } from '../../support/samples.ts'
+import { Scene } from './responder-scene.ts'
+
+function next(scene: Scene, now: number): string | undefined {
+  const call = scene.responder.next(now)
+  return call === undefined ? undefined : `${call.caller.name} ${call.sequence}`
+}
+
+test('callers take turns, and the calls of each begin in their order', (t) => {
+  const scene = new Scene()
+  const other = scene.meet()
+  scene.receive(1, 3)
+  scene.receive(1, 1, { caller: other })
+  t.is(scene.responder.runningCount, 4)
+  const begun = Array.from({ length: 5 }, () => next(scene, 5))
+  t.deepEqual(begun, ['caller-0 1', 'caller-1 1', 'caller-0 2', 'caller-0 3', undefined])
+  t.false(scene.responder.hasNext)
+})
+
+test('when the oldest call of a caller has waited for too long, the newest begins first', (t) => {
+  const scene = new Scene()
+  scene.receive(1, 2)
+  scene.receive(3, 3, { now: 60 })
+  t.deepEqual([next(scene, STALE_MS), next(scene, STALE_MS)], ['caller-0 3', 'caller-0 2'])
+})
+
+test('a call whose time is over never begins, and is refused', (t) => {
+  const scene = new Scene()
+  scene.receive(1, 2, { deadlineAt: 50 })
+  scene.responder.wake(50)
+  t.deepEqual(scene.sent(), ['1 expired', '2 expired'])
+  scene.receive(3, 3, { deadlineAt: 50 })
+  scene.receive(4)
+  t.is(next(scene, 50), 'caller-0 4', 'also when nobody was woken in between')
+  t.deepEqual(scene.sent(), ['3 expired'])
+  t.is(scene.responder.runningCount, 1)
+})
+
+test('a call that is cancelled while it waits never begins; at the end none does', (t) => {
+  const scene = new Scene()
+  scene.receive(1, 3)
+  scene.responder.cancel(scene.caller, 1)
+  t.is(next(scene, 5), 'caller-0 2')
+  scene.responder.abortAll(scene.callers)
+  t.deepEqual(scene.sent(), ['1 cancelled', '3 closing'])
+  t.is(next(scene, 5), undefined)
+})
+
+test('R4: a retry of a call that waits attaches to it', (t) => {
+  const scene = new Scene()
+  scene.receive(1)
+  scene.responder.receive(5, scene.caller, request(1, { attempt: 2 }))
+  t.deepEqual([next(scene, 5), next(scene, 5)], ['caller-0 1', undefined])
+})

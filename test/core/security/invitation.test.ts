@@ -1,0 +1,96 @@
+/** The invitation line: what is in it, and what is said of one that cannot be used. */
+
+import { inspect } from 'node:util'
+import test from 'ava'
+import { readCertificate } from '../../../src/core/security/certificate.ts'
+import { type Invitation, isInvitation, readInvitation } from '../../../src/core/security/invitation.ts'
+import { Authority } from '../../../src/keys/authority.ts'
+import { verifySignature } from '../../../src/keys/keys.ts'
+
+const plant = Authority.create('plant')
+const { line } = plant.invite('alpha', { address: '10.0.0.1:7001' })
+
+function read(text: string): Invitation {
+  const result = readInvitation(text, verifySignature)
+  if (!result.ok) throw new Error(result.message)
+  return result.invitation
+}
+
+function faultOf(text: string): string {
+  const result = readInvitation(text, verifySignature)
+  return result.ok ? '' : result.message
+}
+
+test('J1: an invitation is one line of text, and has all that a node needs', (t) => {
+  t.regex(line, /^zmqnet-invite-1\.[\w-]+$/)
+  const { authority, certificate, seeds } = read(line)
+  const content = readCertificate(certificate, { authority, network: 'plant', verify: verifySignature })
+  t.like(content, { network: 'plant', role: 'node', name: 'alpha', until: undefined, allow: undefined })
+  t.deepEqual(seeds, [`${content?.curveKey}@10.0.0.1:7001`])
+})
+
+test('J1: later invitations have the addresses of earlier nodes, and the newest key of each', (t) => {
+  const authority = Authority.create('plant')
+  const keyOf = (text: string): string => read(text).seeds[0]?.split('@')[0] ?? ''
+  const first = keyOf(authority.invite('alpha', { address: 'alpha.example:7001' }).line)
+  const { seeds } = read(authority.invite('*').line)
+  t.deepEqual(seeds, [`${first}@alpha.example:7001`])
+  const second = keyOf(authority.invite('alpha').line)
+  t.not(second, first)
+  t.deepEqual(read(authority.invite('bravo').line).seeds, [`${second}@alpha.example:7001`])
+  t.deepEqual(read(authority.invite('ops', { client: true }).line).seeds, [`${second}@alpha.example:7001`])
+})
+
+test('an invitation may be broken into lines, as mail programs do it', (t) => {
+  t.is(faultOf(`\n ${line.replace(/.{76}/g, '$&\r\n')}\n`), '')
+  t.true(isInvitation(`  ${line}`))
+  t.false(isInvitation('./alpha.invite'))
+})
+
+for (const [what, text, expected] of [
+  ['empty', ' \n', 'is empty'],
+  ['no invitation', 'hello', 'is not a line that "zmqnet keys invite" printed'],
+  ['of a later version', line.replace('-1.', '-2.'), 'was made by another version of zmqnet'],
+  ['cut short', line.slice(0, -9), 'is cut short: copy the whole line'],
+  ['only its beginning', 'zmqnet-inv', 'is not a line that "zmqnet keys invite" printed'],
+  ['without any content', 'zmqnet-invite-1.', 'is cut short: copy the whole line'],
+  [
+    'damaged',
+    `${line.slice(0, 500)}${line[500] === 'A' ? 'B' : 'A'}${line.slice(501)}`,
+    'is damaged: copy it again',
+  ],
+] as const) {
+  test(`J7: of an invitation that is ${what}, the fault says so`, (t) => t.is(faultOf(text), expected))
+}
+
+test('J7: every cut and every damaged character is noticed', (t) => {
+  const accepted: string[] = []
+  for (let at = 0; at < line.length; at += 1) {
+    const damaged = `${line.slice(0, at)}${line[at] === 'x' ? 'y' : 'x'}${line.slice(at + 1)}`
+    for (const text of [line.slice(0, at), damaged]) if (faultOf(text) === '') accepted.push(text)
+  }
+  t.deepEqual(accepted, [])
+})
+
+test('an authority comes back from its file, and shows its secret nowhere else', (t) => {
+  const authority = Authority.create('plant')
+  authority.invite('alpha', { address: '10.0.0.1:7001' })
+  authority.revoke('bravo')
+  const text = authority.toFile()
+  const again = Authority.parse(text)
+  t.is(again.toFile(), text)
+  t.is(read(again.invite('charlie').line).authority, read(authority.invite('charlie').line).authority)
+  const { secret } = JSON.parse(text) as { readonly secret: string }
+  t.false(inspect(authority, { depth: 9, showHidden: true }).includes(secret))
+  t.false(JSON.stringify(authority).includes(secret))
+})
+
+test('an authority says what is wrong with a file, a name or an address', (t) => {
+  const config = (message: RegExp) => ({ code: 'CONFIG', message })
+  t.throws(() => Authority.parse('{'), config(/^This is not the file of an authority/))
+  t.throws(() => Authority.parse('{"network":"plant"}'), config(/^This is not the file of an authority/))
+  t.throws(() => Authority.create('My Plant'), config(/cannot name a network/))
+  for (const name of ['', 'Älpha', 'a b', 'worker-**', '*-worker', 'worker-\u043e'])
+    t.throws(() => plant.invite(name), config(/cannot be invited: a name has/), name)
+  t.throws(() => plant.invite('alpha', { address: '10.0.0.1' }), config(/^The address of the node: expected/))
+})

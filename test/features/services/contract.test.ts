@@ -1,0 +1,48 @@
+/** The types that a contract gives to handlers and calls. What is wrong must not compile. */
+
+import test from 'ava'
+import { connect, type Node } from '../../../src/index.ts'
+
+interface Contract {
+  resize(image: Buffer): Promise<Buffer>
+  greet(body: { name: string }): string
+  now(): number
+  'site/temperature': number
+}
+
+// Never called: the compiler checks it.
+async function typed(node: Node<Contract>, untyped: Node): Promise<void> {
+  node.handle('greet', ({ name }, { from }) => `${name.trim()} ${from}`)
+  node.handle('now', () => Date.now())
+  node.handle('resize', (image) => image.subarray(1), { concurrency: 4 })
+  // @ts-expect-error: it returns a string
+  node.handle('greet', () => 5)
+  // @ts-expect-error: the contract has no such verb
+  node.handle('great', () => 'x')
+  // @ts-expect-error: this is a topic
+  node.handle('site/temperature', () => 5)
+
+  const small: Buffer = await node.call('resize', Buffer.alloc(1), { to: 'bravo' })
+  const client = await connect<Contract>('alpha')
+  const text: string = await client.call('greet', { name: `${small}` }, { idempotent: true })
+  const time: number = await node.call('now')
+  // @ts-expect-error: the contract has no such verb
+  await client.call('great')
+  // @ts-expect-error: the name is missing
+  await node.call('greet', {})
+  // @ts-expect-error: the body is missing
+  await node.call('greet')
+  await node.send('greet', { name: text }, { to: 'bravo' })
+  // @ts-expect-error: a name is a string
+  await node.send('greet', { name: time }, { to: 'bravo' })
+  const { acked } = await node.broadcast('now')
+  for (const { reply } of acked) reply.toFixed()
+
+  untyped.handle('anything', (body, context) => context.call(body.verb))
+  const reply = await untyped.call('anything', { at: 'all' })
+  await untyped.send(reply.verb, reply.body, { to: 'bravo' })
+}
+
+test('a contract gives the types of verbs', (t) => {
+  t.is(typeof typed, 'function')
+})

@@ -1,0 +1,210 @@
+/** T5: a client publishes and subscribes through its node. */
+
+import test from 'ava'
+import type { Gap } from '../../../src/index.ts'
+import { simulate } from '../../../src/sim/index.ts'
+import { authorityOf } from '../../../src/sim/keys.ts'
+import { errorOf, peersOf, startClient, startMesh, startNode } from '../../support/mesh.ts'
+import { secureFiles } from '../../support/secure-mesh.ts'
+
+test('T5: a client publishes and ends, and a later subscriber still gets the value', async (t) => {
+  const mesh = await startMesh(t, ['alpha', 'bravo'])
+  const first = await startClient(t, 'alpha', { peers: mesh.peers })
+  t.like(await first.publish('site/a', { on: true }), { seq: 1, ok: true })
+  await first.close()
+  const second = await startClient(t, 'bravo', { peers: mesh.peers })
+  for await (const { value, topic, from } of await second.subscribe('site/#', { history: 1 })) {
+    t.deepEqual([value, topic, from], [{ on: true }, 'site/a', 'alpha'])
+    break
+  }
+  await second.close()
+})
+
+test('T5: a client gets each message once and in order, also when its link breaks', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const client = await sim.client('bravo')
+  await sim.run(1000)
+  const values: number[] = []
+  const gaps: Gap[] = []
+  await sim.settle(client.subscribe('x', (value) => values.push(value), { onGap: (gap) => gaps.push(gap) }))
+  const all = Array.from({ length: 200 }, (_, index) => index)
+  for (const value of all) {
+    if (value === 50) sim.partition(['client-1'], ['bravo'])
+    if (value === 100) sim.heal()
+    await sim.node('alpha').publish('x', value, { keep: 1000 })
+    await sim.run(100)
+  }
+  await sim.run(30_000)
+  t.deepEqual(values, all)
+  t.deepEqual(gaps, [])
+  sim.crash('bravo')
+  await sim.restart('bravo')
+  await sim.run(60_000)
+  t.deepEqual(gaps, [{ from: 'bravo', reason: 'interrupted' }])
+  await sim.node('alpha').publish('x', 200)
+  await sim.run(1000)
+  t.deepEqual(values, [...all, 200])
+  await sim.settle(client.close())
+})
+
+test('T5: clients with one invitation have the same name, and each gets what it subscribes to', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1, secure: true })
+  const values: Record<string, unknown[]> = { x: [], y: [] }
+  for (const [topic, got] of Object.entries(values)) {
+    const client = await sim.client('alpha')
+    t.is(client.name, 'client')
+    await sim.settle(client.subscribe(topic, (value) => got.push(value)))
+  }
+  for (const topic of ['x', 'y', 'x']) await sim.node('alpha').publish(topic, `on ${topic}`)
+  await sim.run(1000)
+  t.deepEqual(values, { x: ['on x', 'on x'], y: ['on y'] })
+})
+
+test('T5: a client with a slow handler gets all messages, also when there is a gap meanwhile', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const client = await sim.client('alpha')
+  const values: unknown[] = []
+  const gaps: Gap[] = []
+  let release = (): void => {}
+  const onMessage = (value: unknown): unknown => {
+    values.push(value)
+    return values.length > 1 ? undefined : new Promise<void>((resolve) => (release = resolve))
+  }
+  await sim.settle(client.subscribe('x', onMessage, { onGap: (gap) => gaps.push(gap) }))
+  await sim.node('bravo').publish('x', 'first')
+  await sim.run(1000)
+  const all = Array.from({ length: 1500 }, (_, index) => index)
+  for (const value of all) await sim.node('alpha').publish('x', value, { keep: 5000 })
+  sim.crash('bravo')
+  await sim.run(20_000)
+  release()
+  await sim.run(20_000)
+  t.deepEqual(values, ['first', ...all])
+  t.like(gaps, [{ from: 'bravo', reason: 'publisher-gone' }])
+})
+
+test('T5: a client gets the next message when its handler throws, and the error is in its log', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const client = await sim.client('alpha')
+  const values: unknown[] = []
+  const onMessage = (value: unknown): void => {
+    values.push(value)
+    throw new Error('no disk')
+  }
+  await sim.settle(client.subscribe('x', onMessage))
+  for (const value of [1, 2, 3]) await sim.node('alpha').publish('x', value)
+  await sim.run(1000)
+  t.deepEqual(values, [1, 2, 3])
+  t.regex(
+    sim.trace.join('\n'),
+    /client-1 .*the handler of "x" failed on a message from alpha: Error: no disk/,
+  )
+})
+
+test('T5: a client gets every value that a node can publish: nested, large, binary or none', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const client = await sim.client('alpha')
+  const nested = Array.from({ length: 31 }).reduce<unknown>((inner) => [inner], 1)
+  const large = Array.from({ length: 20 }, () => Buffer.alloc(4_000_000))
+  const published = [nested, undefined, Buffer.from('binary'), ...large, 'last']
+  const values: unknown[] = []
+  const gaps: Gap[] = []
+  let release = (): void => {}
+  const onMessage = (value: unknown): unknown => {
+    values.push(value)
+    return values.length > 1 ? undefined : new Promise<void>((resolve) => (release = resolve))
+  }
+  await sim.settle(client.subscribe('x', onMessage, { onGap: (gap) => gaps.push(gap) }))
+  for (const value of published) {
+    await sim.settle(sim.node('alpha').publish('x', value))
+    await sim.run(100)
+  }
+  release()
+  await sim.run(20_000)
+  // The node does not keep everything that is so large, and the client learns what is missing.
+  const missing = gaps.reduce((sum, { first = 0, last = 0 }) => sum + last - first + 1, 0)
+  t.is(values.length + missing, published.length)
+  t.deepEqual(values.slice(0, 3), published.slice(0, 3))
+  t.is(values.at(-1), 'last')
+})
+
+test('T5: a subscription of a client outlives its node, and a gap says so', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const client = await sim.client('alpha')
+  const gaps: Gap[] = []
+  const messages = await sim.settle(client.subscribe('x', { onGap: (gap) => gaps.push(gap) }))
+  const first = messages.next()
+  // A node that says goodbye is expected back soon, and one that crashes is not.
+  for (const end of [() => sim.stop('alpha'), () => sim.crash('alpha')]) {
+    await end()
+    await sim.run(200_000)
+    await sim.restart('alpha')
+    await sim.run(60_000)
+  }
+  t.deepEqual(gaps, Array(2).fill({ from: 'alpha', reason: 'interrupted' }))
+  await sim.node('alpha').publish('x', 1)
+  t.like(await sim.settle(first), { done: false, value: { value: 1 } })
+})
+
+test('T5: a subscription of a revoked client ends with an error, or with a line in its log', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1, secure: true })
+  const client = await sim.client('alpha')
+  const messages = await sim.settle(client.subscribe('x'))
+  await sim.settle(client.subscribe('y', () => {}))
+  const next = errorOf(t, messages.next())
+  const statement = authorityOf(1, 'sim').revoke('client', 0)
+  await sim.settle(sim.node('alpha').call('zmqnet.revoke', { name: 'client', statement }, { to: 'alpha' }))
+  t.like(await sim.settle(next), { code: 'REFUSED' })
+  await sim.run(1000)
+  t.regex(sim.trace.join('\n'), /the subscription to "y" has ended: .*revoked/)
+})
+
+test('T5: a client gets everything also when its handler takes minutes', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const client = await sim.client('alpha')
+  const got: unknown[] = []
+  const onMessage = (value: unknown): Promise<void> => {
+    got.push(value)
+    return new Promise((resolve) => sim.after(200_000, resolve))
+  }
+  await sim.settle(client.subscribe('x', onMessage, { onGap: (gap) => got.push(gap) }))
+  for (const value of [1, 2, 3]) {
+    await sim.node('alpha').publish('x', value)
+    await sim.run(100_000)
+  }
+  await sim.run(200_000)
+  t.deepEqual(got, [1, 2, 3])
+})
+
+test('a client gets the same errors as a node, and its mistakes are no errors of the node', async (t) => {
+  const peers = await peersOf(['alpha'])
+  const node = await startNode(t, { name: 'alpha', peers })
+  const failures: unknown[] = []
+  node.on('handler:failed', (event) => failures.push(event))
+  const client = await startClient(t, 'alpha', { peers })
+  t.like(await errorOf(t, client.publish('a//b', 1)), {
+    code: 'INVALID_ARGUMENT',
+    message: 'Cannot publish on "a//b": it has an empty level',
+  })
+  t.like(await errorOf(t, client.subscribe('a/#/b')), {
+    code: 'INVALID_ARGUMENT',
+    message: 'Cannot subscribe to "a/#/b": # is only allowed as the last level',
+  })
+  t.deepEqual(failures, [])
+})
+
+test('T5: a client publishes and subscribes only with the words for it in its invitation', async (t) => {
+  const { authority, peers, invite } = await secureFiles(t, ['alpha'])
+  await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })
+  const start = (name: string, allow: string[]) =>
+    startClient(t, 'alpha', { peers, invite: authority.invite(name, { client: true, allow }).line })
+  const sensor = await start('sensor', ['publish'])
+  t.is((await sensor.publish('x', 1)).seq, 1)
+  t.is((await errorOf(t, sensor.subscribe('x'))).code, 'NOT_ALLOWED')
+  const screen = await start('screen', ['subscribe'])
+  for await (const { value } of await screen.subscribe('x', { history: 1 })) {
+    t.is(value, 1)
+    break
+  }
+  t.is((await errorOf(t, screen.publish('x', 1))).code, 'NOT_ALLOWED')
+})

@@ -1,0 +1,109 @@
+/** Topics and filters: the rules of their form, and the tree beside a naive twin. */
+
+import test from 'ava'
+import fc from 'fast-check'
+import { Filters, filterFault, topicFault } from '../../../src/features/topics/filters.ts'
+import { simulate } from '../../../src/sim/index.ts'
+
+test('a topic has levels that are not empty, and no wildcards', (t) => {
+  for (const topic of ['a', 'site/kitchen/temperature', 'ä/€ 1', 'a$/b'])
+    t.is(topicFault(topic), undefined, topic)
+  for (const [topic, fault] of [
+    ['', /empty level/],
+    ['a//b', /empty level/],
+    ['/a', /empty level/],
+    ['a/', /empty level/],
+    ['a/+', /only for filters/],
+    ['$node/x', /reserved/],
+    ['x'.repeat(65_536), /1024 characters/],
+    [7, /it is number, not a text/],
+  ] as const)
+    t.regex(topicFault(topic) ?? '', fault)
+})
+
+test('wildcards stand for whole levels, and # ends a filter', (t) => {
+  for (const filter of ['a', '#', '+', 'a/+/b', 'a/#', '+/+/#']) t.is(filterFault(filter), undefined, filter)
+  for (const [filter, fault] of [
+    ['a/#/b', /last level/],
+    ['a/b+', /whole levels, unlike in "b\+"/],
+    ['a#', /whole levels/],
+    ['$x/#', /reserved/],
+  ] as const)
+    t.regex(filterFault(filter) ?? '', fault)
+})
+
+/** The same in a few lines, as slow as it likes. */
+function matches(filter: string, topic: string): boolean {
+  const wanted = filter.split('/')
+  const levels = topic.split('/')
+  for (const [index, level] of wanted.entries()) {
+    if (level === '#') return true
+    if (index >= levels.length || (level !== '+' && level !== levels[index])) return false
+  }
+  return wanted.length === levels.length
+}
+
+const levels = (...names: string[]) => fc.array(fc.constantFrom(...names), { minLength: 1, maxLength: 4 })
+const topics = levels('a', 'b', 'c').map((each) => each.join('/'))
+const filters = fc
+  .tuple(levels('a', 'b', 'c', '+'), fc.boolean())
+  .map(([each, isOpen]) => (isOpen ? [...each.slice(1), '#'] : each).join('/'))
+
+test('the tree finds the same owners as a comparison with each filter', (t) => {
+  const steps = fc.array(
+    fc.record({
+      filter: filters,
+      owner: fc.constantFrom('x', 'y', 'z'),
+      isAdded: fc.boolean(),
+      topic: topics,
+    }),
+    { maxLength: 30 },
+  )
+  const owners = new Map(['x', 'y', 'z'].map((name) => [name, { name }]))
+  fc.assert(
+    fc.property(steps, (all) => {
+      const tree = new Filters<{ readonly name: string }>()
+      const twin = new Set<string>()
+      for (const { filter, owner, isAdded, topic } of all) {
+        if (isAdded) tree.add(filter, owners.get(owner)!)
+        else tree.delete(filter, owners.get(owner)!)
+        if (isAdded) twin.add(`${owner} ${filter}`)
+        else twin.delete(`${owner} ${filter}`)
+        const found = tree.match(topic).map(({ name }) => name)
+        const wanted = [...twin].map((one) => one.split(' ') as [string, string])
+        const expected = new Set(wanted.filter(([, each]) => matches(each, topic)).map(([name]) => name))
+        t.deepEqual([...found].sort(), [...expected].sort())
+      }
+    }),
+    { seed: 1, numRuns: 1000 },
+  )
+})
+
+test('with 10,000 filters, topics with the same audience share one list', (t) => {
+  const tree = new Filters<{ readonly name: string }>()
+  const owners = Array.from({ length: 10 }, (_, index) => ({ name: `node-${index}` }))
+  for (let index = 0; index < 10_000; index += 1) tree.add(`site/${index}/+`, owners[index % 10]!)
+  const everybody = { name: 'all' }
+  tree.add('#', everybody)
+  t.deepEqual(
+    tree.match('site/7/temperature').map(({ name }) => name),
+    ['all', 'node-7'],
+  )
+  t.deepEqual(tree.match('other'), [everybody])
+  t.is(tree.match('other/1'), tree.match('other/2'))
+})
+
+test('a topic with half a character is refused, and other messages of the turn arrive', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const values: unknown[] = []
+  void sim.node('bravo').subscribe('#', (value) => values.push(value))
+  await sim.run(1000)
+  const cut = 'room/\u{1f600}'.slice(0, -1)
+  const refused = { code: 'INVALID_ARGUMENT', message: /half a character/ }
+  const wrong = [sim.node('alpha').publish(cut, 1), sim.node('bravo').subscribe(cut)]
+  const checks = wrong.map((each) => t.throwsAsync(each, refused))
+  await sim.node('alpha').publish('room/a', 2)
+  await sim.run(1000)
+  await Promise.all(checks)
+  t.deepEqual(values, [2])
+})

@@ -1,0 +1,33 @@
+/**
+ * Planted faults in the streams: the judge of the promise has to notice them. They change classes, so no
+ * other test is here.
+ */
+
+import test from 'ava'
+import { Log } from '../../../src/features/topics/log.ts'
+import { forEachSeed } from '../../../src/sim/index.ts'
+import { play } from './promise.ts'
+
+async function failures(): Promise<number> {
+  let failed = 0
+  await forEachSeed({ from: 1, count: 3 }, async (run) => {
+    const faults = await play(run, { keep: 1000, isCut: true, isWhole: true }, (node) => node)
+    if (faults.length > 0) failed += 1
+  })
+  return failed
+}
+
+test('the judge notices a publisher that forgets when it published, and one that counts from 1 again', async (t) => {
+  const { startFor, note } = Log.prototype
+  t.is(await failures(), 0)
+  Log.prototype.startFor = function () {
+    return this.last + 1
+  }
+  t.is(await failures(), 3)
+  Log.prototype.startFor = startFor
+  Log.prototype.note = function (seq, at) {
+    note.call(this, seq, at)
+    if (seq === 50) this.last = 0
+  }
+  t.is(await failures(), 3)
+})

@@ -1,0 +1,69 @@
+/** Traces of OpenTelemetry across nodes, with its real SDK, which keeps the spans in memory. */
+
+import { context, SpanStatusCode, trace } from '@opentelemetry/api'
+import {
+  InMemorySpanExporter,
+  NodeTracerProvider,
+  type ReadableSpan,
+  SimpleSpanProcessor,
+} from '@opentelemetry/sdk-trace-node'
+import test from 'ava'
+import { errorOf, startClient, startMesh, until } from '../../support/mesh.ts'
+
+const exporter = new InMemorySpanExporter()
+new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register()
+
+/** Runs `work` in a new trace. The function that it returns gives the spans below it, as "parent > child". */
+async function traced(work: () => Promise<unknown>): Promise<() => string[]> {
+  const root = trace.getTracer('test').startSpan('root')
+  await context.with(trace.setSpan(context.active(), root), work)
+  root.end()
+  const { traceId } = root.spanContext()
+  return () => {
+    const spans = exporter.getFinishedSpans().filter((span) => span.spanContext().traceId === traceId)
+    const nameOf = (id: string | undefined) => spans.find((span) => span.spanContext().spanId === id)?.name
+    return spans
+      .filter(({ name }) => name !== 'root')
+      .map((span) => `${nameOf(span.parentSpanContext?.spanId)} > ${span.name}`)
+      .sort()
+  }
+}
+
+function spanOf(name: string): ReadableSpan | undefined {
+  return exporter.getFinishedSpans().find((span) => span.name === name)
+}
+
+test('calls, also those of handlers, broadcasts and topics continue the trace of the sender', async (t) => {
+  const { alpha, bravo, charlie, peers } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
+  bravo.handle('outer', (body, context) => context.call('inner', body))
+  charlie.handle('inner', (body) => body)
+  for (const node of [bravo, charlie]) node.handle('all', () => 1)
+  const spans = await traced(() => alpha.call('outer', 1, { to: 'bravo', headers: { user: 'mine' } }))
+  const chain = ['call inner > handle inner', 'call outer > handle outer', 'handle outer > call inner']
+  t.deepEqual(spans(), [...chain, 'root > call outer'])
+
+  const all = await traced(() => alpha.broadcast('all'))
+  t.deepEqual(all(), ['broadcast all > handle all', 'broadcast all > handle all', 'root > broadcast all'])
+
+  const heard: unknown[] = []
+  await bravo.subscribe('site/#', (value, { headers }) => heard.push([value, { ...headers }]))
+  const published = await traced(() => alpha.publish('site/a', 1, { headers: { user: 'mine' } }))
+  await until(() => published().length === 2, 'the subscriber has its span')
+  t.deepEqual(published(), ['publish > process', 'root > publish'])
+  t.like(heard[0] as object, [1, { user: 'mine' }])
+
+  const client = await startClient(t, 'alpha', { peers })
+  const called = await traced(() => client.call('inner', 1))
+  // The node of the client makes the call.
+  t.deepEqual(called(), ['call inner > call inner', 'call inner > handle inner', 'root > call inner'])
+})
+
+test('a span has the outcome of a call that failed', async (t) => {
+  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  bravo.handle('fail', () => Promise.reject(new Error('no paper')))
+  await errorOf(t, alpha.call('fail', 1, { to: 'bravo' }))
+  const { status, attributes } = spanOf('call fail') ?? {}
+  t.is(status?.code, SpanStatusCode.ERROR)
+  t.like(attributes, { 'error.type': 'HANDLER_FAILED', 'zmqnet.outcome': 'handled', 'zmqnet.to': 'bravo' })
+  t.like(spanOf('handle fail')?.status, { code: SpanStatusCode.ERROR, message: 'no paper' })
+})

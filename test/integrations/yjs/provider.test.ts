@@ -1,0 +1,288 @@
+/**
+ * What a provider of shared documents does, one promise after the other, in the simulator.
+ */
+
+import test, { type ExecutionContext } from 'ava'
+import * as Y from 'yjs'
+import type { Node } from '../../../src/index.ts'
+import { ZmqnetProvider } from '../../../src/integrations/yjs/provider.ts'
+import { type Simulation, simulate } from '../../../src/sim/index.ts'
+
+const NAMES = ['alpha', 'bravo', 'charlie'] as const
+
+interface Scene {
+  readonly sim: Simulation
+  /** Starts a provider, which ends with the test. */
+  share(name: string): ZmqnetProvider
+}
+
+/** Nodes that know each other. */
+async function start(t: ExecutionContext, nodes: readonly string[] = NAMES): Promise<Scene> {
+  const sim = await simulate({ seed: 1, nodes })
+  const docs: Y.Doc[] = []
+  t.teardown(async () => {
+    for (const doc of docs) doc.destroy()
+    await sim.close()
+  })
+  await sim.run(1000)
+  const share: Scene['share'] = (name) => {
+    const doc = new Y.Doc()
+    docs.push(doc)
+    return new ZmqnetProvider(sim.node(name), 'settings', doc)
+  }
+  return { sim, share }
+}
+
+/** Nodes that share a document. */
+async function startShared(t: ExecutionContext) {
+  const { sim, share } = await start(t)
+  const [alpha, bravo, charlie] = NAMES.map((name) => share(name)) as [
+    ZmqnetProvider,
+    ZmqnetProvider,
+    ZmqnetProvider,
+  ]
+  await sim.run(100)
+  return { sim, share, alpha, bravo, charlie }
+}
+
+function limits({ doc }: ZmqnetProvider): Y.Map<unknown> {
+  return doc.getMap('limits')
+}
+
+async function failure(
+  sim: Simulation,
+  promise: Promise<unknown>,
+): Promise<{ code?: string; message: string }> {
+  return sim.settle(
+    promise.then(
+      () => ({ message: 'it did not fail' }),
+      (error: Error) => error,
+    ),
+  )
+}
+
+test('a change reaches all nodes, and whoever opens the document later has it, too', async (t) => {
+  const { sim, share } = await start(t)
+  const alpha = share('alpha')
+  const bravo = share('bravo')
+  limits(alpha).set('perMinute', 600)
+  await sim.settle(alpha.confirmed(1))
+  t.is(limits(bravo).get('perMinute'), 600)
+  const charlie = share('charlie')
+  t.false(charlie.synced)
+  const events: string[] = []
+  charlie.on('sync', (isSynced) => events.push(`sync ${isSynced}`))
+  charlie.on('synced', (isSynced) => events.push(`synced ${isSynced}`))
+  await sim.run(100)
+  t.true(charlie.synced)
+  t.deepEqual(events, ['sync true', 'synced true'])
+  t.is(limits(charlie).get('perMinute'), 600)
+})
+
+test('a node to which nobody sends a document is synced', async (t) => {
+  const { sim, share } = await start(t)
+  const alpha = share('alpha')
+  await sim.run(100)
+  t.true(alpha.synced)
+})
+
+test('changes of one turn of the event loop travel together', async (t) => {
+  const { sim, alpha, bravo } = await startShared(t)
+  const before = sim.trace.length
+  for (let count = 0; count < 100; count += 1) limits(alpha).set(`key ${count}`, count)
+  await sim.settle(alpha.confirmed())
+  t.is(limits(bravo).size, 100)
+  const sent = sim.trace.slice(before).filter((line) => / alpha +send .*\[request /.test(line))
+  t.is(sent.length, 2, sent.join('\n'))
+})
+
+test('a deletion is a change that is confirmed, too', async (t) => {
+  const { sim, alpha, bravo, charlie } = await startShared(t)
+  limits(alpha).set('perMinute', 600)
+  await sim.settle(alpha.confirmed())
+  sim.partition(['charlie'], ['alpha', 'bravo'])
+  limits(alpha).delete('perMinute')
+  await sim.settle(alpha.confirmed('majority'))
+  t.is(limits(bravo).size, 0)
+  t.is(limits(charlie).size, 1)
+  sim.heal()
+  await sim.settle(alpha.confirmed())
+  t.is(limits(charlie).size, 0)
+})
+
+test('confirmed says who is behind, and so does an event', async (t) => {
+  const { sim, alpha } = await startShared(t)
+  const events: string[] = []
+  alpha.on('behind', (members) => events.push(members.map(({ peer, text }) => `${peer} ${text}`).join()))
+  sim.partition(['alpha'], ['bravo', 'charlie'])
+  await sim.run(5000)
+  limits(alpha).set('perMinute', 600)
+  const { code, message } = await failure(sim, alpha.confirmed('majority', 2000))
+  t.is(code, 'TIMEOUT')
+  t.is(
+    message,
+    'Cannot confirm the changes of the document "settings": 0 others have them, not 1; bravo is dead; charlie is dead',
+  )
+  t.deepEqual(events, ['bravo is dead,charlie is dead'])
+  sim.heal()
+  await sim.settle(alpha.confirmed())
+  await sim.run(2000)
+  t.is(events.at(-1), '')
+})
+
+test('a member that does not share the document is named when a confirmation needs it', async (t) => {
+  const { sim, share } = await start(t)
+  const alpha = share('alpha')
+  share('bravo')
+  limits(alpha).set('perMinute', 600)
+  await sim.settle(alpha.confirmed('majority'))
+  const { message } = await failure(sim, alpha.confirmed('all', 500))
+  t.regex(message, /1 others have them, not 2; charlie does not share this document$/)
+})
+
+test('when a node dies, those that have its last change give it to the others', async (t) => {
+  const { sim, alpha, bravo, charlie } = await startShared(t)
+  sim.cut('alpha', 'charlie')
+  limits(alpha).set('perMinute', 600)
+  await sim.settle(alpha.confirmed(1))
+  t.deepEqual([limits(bravo).size, limits(charlie).size], [1, 0])
+  sim.crash('alpha')
+  await sim.run(5000)
+  t.is(limits(charlie).get('perMinute'), 600)
+})
+
+test('a node sends its last changes when it closes', async (t) => {
+  const { sim, alpha, bravo } = await startShared(t)
+  sim.after(0, () => limits(alpha).set('perMinute', 600), 'alpha')
+  await sim.stop('alpha')
+  t.is(limits(bravo).get('perMinute'), 600)
+  t.is((await failure(sim, alpha.confirmed())).code, 'CLOSED')
+})
+
+test('a node that closes while earlier changes are on their way sends the newest ones, too', async (t) => {
+  const { sim, alpha, bravo } = await startShared(t)
+  limits(alpha).set('first', 1)
+  await sim.run(0)
+  limits(alpha).set('second', 2)
+  await sim.settle(sim.node('alpha').close())
+  t.deepEqual(limits(bravo).toJSON(), { first: 1, second: 2 })
+})
+
+test('a node that closes before it knows what others have sends them its changes', async (t) => {
+  const { sim, share } = await start(t)
+  const charlie = share('charlie')
+  await sim.run(100)
+  const alpha = share('alpha')
+  limits(alpha).set('first', 1)
+  alpha.destroy()
+  await sim.settle(sim.node('alpha').close())
+  t.deepEqual(limits(charlie).toJSON(), { first: 1 })
+})
+
+test('a document of many megabytes is shared', async (t) => {
+  const { sim, share } = await start(t, ['alpha', 'bravo'])
+  const alpha = share('alpha')
+  alpha.doc.getText('book').insert(0, 'word '.repeat(1_000_000))
+  const bravo = share('bravo')
+  await sim.settle(alpha.confirmed())
+  t.is(bravo.doc.getText('book').length, 5_000_000)
+  alpha.doc.getText('book').insert(0, 'word '.repeat(1_000_000))
+  await sim.settle(alpha.confirmed())
+  t.is(bravo.doc.getText('book').length, 10_000_000)
+})
+
+test('the presence of a node ends with the node, and returns with it', async (t) => {
+  const { sim, alpha, bravo } = await startShared(t)
+  const users = (): unknown[] => [...alpha.awareness.getStates().values()].map(({ user }) => user)
+  alpha.awareness.setLocalStateField('user', 'Ann')
+  bravo.awareness.setLocalStateField('user', 'Bob')
+  await sim.run(100)
+  t.deepEqual(users(), ['Ann', 'Bob'])
+  sim.partition(['alpha'], ['bravo', 'charlie'])
+  await sim.run(5000)
+  t.deepEqual(users(), ['Ann'])
+  sim.heal()
+  await sim.run(5000)
+  t.deepEqual(users(), ['Ann', 'Bob'])
+  bravo.destroy()
+  await sim.run(100)
+  t.deepEqual(users(), ['Ann'])
+})
+
+test('the presence of a browser is shared, also when it moves to another node', async (t) => {
+  const { sim, alpha, bravo, charlie } = await startShared(t)
+  const browser = {
+    states: new Map([[7, { user: 'Eve' }]]),
+    meta: new Map([[7, { clock: 3, lastUpdated: 0 }]]),
+  }
+  const { applyAwarenessUpdate, encodeAwarenessUpdate } = await import('y-protocols/awareness')
+  const connect = (provider: ZmqnetProvider): void => {
+    browser.meta.set(7, { clock: (browser.meta.get(7)?.clock ?? 0) + 1, lastUpdated: 0 })
+    const states = encodeAwarenessUpdate(browser as unknown as typeof provider.awareness, [7])
+    applyAwarenessUpdate(provider.awareness, states, 'browser')
+  }
+  connect(alpha)
+  await sim.run(100)
+  t.deepEqual(charlie.awareness.getStates().get(7), { user: 'Eve' })
+  connect(bravo)
+  await sim.run(100)
+  sim.crash('alpha')
+  await sim.run(5000)
+  t.deepEqual(charlie.awareness.getStates().get(7), { user: 'Eve' })
+  sim.crash('bravo')
+  await sim.run(5000)
+  t.false(charlie.awareness.getStates().has(7))
+})
+
+test('two nodes that use a name for different types keep their documents, and learn why', async (t) => {
+  const { sim, share } = await start(t, ['alpha', 'bravo'])
+  const alpha = share('alpha')
+  const bravo = share('bravo')
+  await sim.run(100)
+  bravo.doc.getText('limits').insert(0, 'none')
+  limits(alpha).set('perMinute', 600)
+  const { message } = await failure(sim, alpha.confirmed('all', 3000))
+  t.regex(
+    message,
+    /bravo has an error: .*"limits" is of type (map|text) at one node and (map|text) at another/,
+  )
+  t.deepEqual(limits(alpha).toJSON(), { perMinute: 600 })
+  t.is(String(bravo.doc.getText('limits')), 'none')
+})
+
+test('bytes that are not an update are refused, and leave the document as it was', async (t) => {
+  const { sim, alpha, bravo } = await startShared(t)
+  limits(alpha).set('perMinute', 600)
+  limits(alpha).set('perHour', 'many')
+  limits(alpha).delete('perMinute')
+  const whole = Y.encodeStateAsUpdate(alpha.doc)
+  const { doc } = bravo
+  await sim.settle(alpha.confirmed())
+  const before = Y.encodeStateAsUpdate(doc)
+  const other = new Y.Doc()
+  other.getMap('limits').set('perMinute', 1)
+  const update = Y.encodeStateAsUpdate(other)
+  const wrong = [undefined, 'text', {}, ...Array.from(update.keys(), (length) => update.subarray(0, length))]
+  for (const each of wrong) {
+    const call = sim
+      .node('charlie')
+      .call('zmqnet.yjs', { name: 'settings', updates: [each] }, { to: 'bravo' })
+    t.regex((await failure(sim, call)).message, /These bytes are not an update of Yjs|Cannot encode the body/)
+  }
+  t.deepEqual(Y.encodeStateAsUpdate(doc), before)
+  t.deepEqual(before, whole)
+})
+
+test('wrong arguments are refused', async (t) => {
+  const { sim, share } = await start(t, ['alpha'])
+  const alpha = share('alpha')
+  const node: Node = sim.node('alpha')
+  const make = (name: string, doc: unknown) => () => new ZmqnetProvider(node, name, doc as Y.Doc)
+  const refused = { name: 'ZmqnetError', code: 'INVALID_ARGUMENT' }
+  t.throws(make('settings', new Y.Doc()), { ...refused, message: /already shares a document of this name$/ })
+  t.throws(make('', new Y.Doc()), { ...refused, message: /its name is a text that is not empty$/ })
+  t.throws(make('other', {}), { ...refused, message: /it is not a Y.Doc/ })
+  t.is((await failure(sim, alpha.confirmed('most' as 'all'))).code, 'INVALID_ARGUMENT')
+  alpha.destroy()
+  t.notThrows(() => share('alpha'))
+})

@@ -1,0 +1,112 @@
+/** How a node or client reads its invitation, and what it says when it cannot use one. */
+
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+import { Authority } from '../../src/keys/authority.ts'
+import { type InviteOptions, readInvite, type Security, seedsOfInvite } from '../../src/keys/invite.ts'
+import { folderFor } from '../support/secure-mesh.ts'
+
+const plant = Authority.create('plant')
+const { line } = plant.invite('alpha', { address: '10.0.0.1:7001' })
+const client = plant.invite('ops', { client: true }).line
+
+const faultOf = (options: InviteOptions, env = {}, role: 'node' | 'client' = 'node'): string => {
+  try {
+    readInvite(role, options, env)
+    return 'no fault'
+  } catch (error) {
+    return `${(error as NodeJS.ErrnoException).code}: ${(error as Error).message}`
+  }
+}
+
+test('J1: the line itself and the path of a file with it are the same, as an option and in ZMQNET_INVITE', (t) => {
+  const path = join(folderFor(t), 'alpha.invite')
+  writeFileSync(path, `${line}\n`)
+  const expected = readInvite('node', { invite: line }, {})
+  t.like(expected?.certificate, { network: 'plant', name: 'alpha', role: 'node' })
+  t.is(expected?.address, '10.0.0.1:7001')
+  for (const given of [line, path]) {
+    t.deepEqual(readInvite('node', { invite: given }, {})?.certificate, expected?.certificate)
+    t.deepEqual(readInvite('node', {}, { ZMQNET_INVITE: given })?.certificate, expected?.certificate)
+  }
+  t.is(readInvite('node', {}, {}), undefined)
+})
+
+for (const [what, options, env, expected] of [
+  ['empty', {}, { ZMQNET_INVITE: '' }, /^CONFIG: ZMQNET_INVITE is empty/],
+  ['an empty option', { invite: ' ' }, {}, /^CONFIG: The option "invite" is empty/],
+  [
+    'cut short',
+    { invite: line.slice(0, 300) },
+    {},
+    /^CONFIG: The invitation in The option "invite" is cut short/,
+  ],
+  [
+    'for another network',
+    { invite: line, network: 'office' },
+    {},
+    /is for the network "plant", not for "office"$/,
+  ],
+  [
+    'for a client',
+    { invite: client },
+    {},
+    /is for a client: a node needs one that .* made without --client$/,
+  ],
+  [
+    'given with insecure',
+    { invite: line, insecure: true },
+    {},
+    /makes this mesh secure, but "insecure" is set/,
+  ],
+  [
+    'a file that is not there',
+    { invite: 'no.invite' },
+    {},
+    /names the file "no.invite", which does not exist$/,
+  ],
+  [
+    'a line without its beginning',
+    { invite: line.slice(20) },
+    {},
+    /is neither an invitation nor the path of a file$/,
+  ],
+] as const) {
+  test(`J7: an invitation that is ${what} is an error, which does not show it`, (t) => {
+    const fault = faultOf(options, env)
+    t.regex(fault, expected)
+    t.notRegex(fault, /[\w-]{44}/)
+  })
+}
+
+test('J7: where the origin of an invitation is not known, the error names both', (t) => {
+  t.throws(() => seedsOfInvite('no.invite'), {
+    message: 'The option "invite" or ZMQNET_INVITE names the file "no.invite", which does not exist',
+  })
+})
+
+test('J7: a client needs an invitation for a client', (t) => {
+  t.regex(
+    faultOf({ invite: line }, {}, 'client'),
+    /is for a node: a client needs one that .* made with --client$/,
+  )
+})
+
+test('J6: revocations are kept in a file beside the invitation, which several nodes may share', (t) => {
+  const path = join(folderFor(t), 'cluster.invite')
+  writeFileSync(path, plant.invite('*').line)
+  const start = (): { security: Security; credentials: ReturnType<Security['credentials']> } => {
+    const security = readInvite('node', { invite: path }, {}) as Security
+    return { security, credentials: security.credentials({ clock: { wallNow: () => 1 } as never }) }
+  }
+  const [one, other] = [start(), start()]
+  one.credentials.revocations.learn(plant.revoke('delta', 5))
+  other.credentials.revocations.learn(plant.revoke('echo', 5))
+  one.security.save(one.credentials)
+  other.security.save(other.credentials)
+  t.true(existsSync(`${path}.revoked`))
+  const { revocations } = start().credentials
+  t.deepEqual([revocations.voidUntil('delta'), revocations.voidUntil('echo')], [5, 5])
+  t.is(readFileSync(`${path}.revoked`, 'utf8').trim().split('\n').length, 2)
+})

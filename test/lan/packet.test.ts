@@ -1,0 +1,117 @@
+/** The packets of the search in the local network, and what strangers may send instead. */
+
+import test from 'ava'
+import { decode, encode, type Packet } from 'dns-packet'
+import fc from 'fast-check'
+import {
+  type Announcement,
+  encodeAnnouncement,
+  encodeBrowse,
+  encodeQuestion,
+  isWanted,
+  readLanPacket,
+} from '../../src/lan/packet.ts'
+
+const ALPHA: Announcement = {
+  name: 'alpha.example',
+  network: 'home',
+  incarnation: 123_456_789,
+  hash: 2 ** 48 - 1,
+  port: 7001,
+  key: '',
+}
+
+function recordsOf(bytes: Uint8Array): Packet {
+  return decode(Buffer.from(bytes))
+}
+
+test('an announcement is read as it was written, with and without a key', (t) => {
+  for (const announcement of [ALPHA, { ...ALPHA, key: 'Zm9v_-8' }]) {
+    const packet = readLanPacket(encodeAnnouncement(announcement, '10.0.0.1'))
+    t.deepEqual(packet, { kind: 'announcement', announcement })
+  }
+  t.deepEqual(readLanPacket(encodeQuestion('my.home')), { kind: 'question', networkLabel: 'my-home' })
+})
+
+test('DNS-SD tools find the records that they look for', (t) => {
+  const { answers = [], additionals = [] } = recordsOf(encodeAnnouncement(ALPHA, '10.0.0.1'))
+  const records = [...answers, ...additionals]
+  const find = (name: string, type: string): unknown => {
+    const record = records.find((each) => each.name === name && each.type === type)
+    return record !== undefined && 'data' in record ? record.data : undefined
+  }
+  t.is(find('_services._dns-sd._udp.local', 'PTR'), '_zmqnet._tcp.local')
+  const instance = String(find('_zmqnet._tcp.local', 'PTR'))
+  t.is(instance, 'alpha-example--home._zmqnet._tcp.local')
+  const { port, target } = find(instance, 'SRV') as { port: number; target: string }
+  t.is(port, 7001)
+  t.is(find(target, 'A'), '10.0.0.1')
+  t.true((find(instance, 'TXT') as Buffer[]).map(String).includes('network=home'))
+  const ipv6 = recordsOf(encodeAnnouncement(ALPHA, 'fe80::1%eth0'))
+  t.like(ipv6.additionals?.[2], { type: 'AAAA', data: 'fe80::1' })
+})
+
+test('a tool may ask for a service, for one node, or for its host', (t) => {
+  const instance = 'alpha-example--home._zmqnet._tcp.local'
+  const service = ['_zmqnet._tcp.local']
+  t.true(isWanted(ALPHA, service, []))
+  t.false(isWanted(ALPHA, service, [instance]))
+  t.true(isWanted(ALPHA, [instance], [instance]))
+  t.true(isWanted(ALPHA, [`zmqnet-${ALPHA.incarnation.toString(36)}.local`], []))
+  t.false(isWanted(ALPHA, ['bravo--home._zmqnet._tcp.local', '_http._tcp.local'], []))
+  t.like(readLanPacket(encodeBrowse()), { kind: 'browse', names: service })
+})
+
+test('a node that leaves is not found', (t) => {
+  const bytes = encodeAnnouncement(ALPHA, '10.0.0.1', true)
+  t.true(recordsOf(bytes).additionals?.every((record) => 'ttl' in record && record.ttl === 0))
+  t.is(readLanPacket(bytes), undefined)
+})
+
+test('forged records are ignored unless they describe a node, and then at most one', (t) => {
+  const forge = (changes: object): unknown => {
+    const bytes = encodeAnnouncement({ ...ALPHA, ...changes }, '10.0.0.1')
+    return readLanPacket(bytes)
+  }
+  for (const changes of [
+    { port: 0 },
+    { name: 'a b' },
+    { name: '' },
+    { network: 'a/b' },
+    { hash: -1 },
+    { hash: Number.NaN },
+    { incarnation: 1.5 },
+    { key: 'a@b' },
+    { key: 'x'.repeat(65) },
+  ])
+    t.is(forge(changes), undefined, JSON.stringify(changes))
+  const many = Array.from({ length: 100 }, (_, index) =>
+    recordsOf(encodeAnnouncement({ ...ALPHA, name: `n${index}`, port: index + 1 }, '10.0.0.1')),
+  )
+  const answers = many.flatMap(({ additionals = [] }) => additionals)
+  const endless = encode({ type: 'response', answers: answers.slice(0, 60) })
+  t.like(readLanPacket(endless), { kind: 'announcement', announcement: { name: 'n0' } })
+  t.is(readLanPacket(encode({ type: 'response', answers })), undefined, 'it is too long')
+})
+
+test('malformed packets are ignored', (t) => {
+  const whole = encodeAnnouncement({ ...ALPHA, key: 'Zm9v' }, '10.0.0.1')
+  for (let length = 0; length < whole.length; length += 1) readLanPacket(whole.subarray(0, length))
+  t.is(readLanPacket(whole.subarray(0, 100)), undefined)
+  const damage = fc.record({ at: fc.nat(whole.length - 1), byte: fc.nat(255) })
+  fc.assert(
+    fc.property(fc.array(damage, { minLength: 1, maxLength: 8 }), (damages) => {
+      const bytes = Uint8Array.from(whole)
+      for (const { at, byte } of damages) bytes[at] = byte
+      readLanPacket(bytes)
+    }),
+    { seed: 1, numRuns: 2000 },
+  )
+  // A name that points to itself.
+  const loop = Buffer.concat([
+    Buffer.from('0000840000000001000000005f7a6d716e6574', 'hex'),
+    Buffer.from([0xc0, 12]),
+  ])
+  t.is(readLanPacket(loop), undefined)
+  t.pass()
+})

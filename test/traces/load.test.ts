@@ -1,8 +1,0 @@
-/** A program without OpenTelemetry loads nothing of it. */
-
-import test from 'ava'
-import { loadTraces } from '../../src/traces/load.ts'
-
-test('without OpenTelemetry, nothing is loaded for traces', async (t) => {
-  t.is(await loadTraces(), undefined)
-})
