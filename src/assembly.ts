@@ -11,20 +11,16 @@ import { callThrough } from './features/services/clients.ts'
 import { Services } from './features/services/services.ts'
 import type {
   AnyTopics,
+  OnMessage,
   PublishOptions,
   SubscribeOptions,
   TopicsOfClient,
   TopicsOfNode,
 } from './features/topics/api.ts'
 import { ClientTopics } from './features/topics/clients.ts'
-import { type OnMessage, Topics } from './features/topics/topics.ts'
-import type {
-  BodyValue,
-  CallOptions,
-  CloseOptions,
-  Client as PlainClient,
-  Node as PlainNode,
-} from './node/api.ts'
+import { Topics } from './features/topics/topics.ts'
+import type { BodyValue, CallOptions } from './node/api/messages.ts'
+import type { CloseOptions, Client as PlainClient, Node as PlainNode } from './node/api/node.ts'
 import type { RunningClient } from './node/client.ts'
 import { DEFAULT_READY_MS, type RunningNode } from './node/node.ts'
 import { signalsOf } from './node/operations.ts'

@@ -7,7 +7,7 @@ import { type ConnectOptions, currentOptions, type NodeOptions } from './compat/
 import { resolveClientSettings, resolveNodeSettings } from './config/config.ts'
 import type { AnyTopics } from './features/topics/api.ts'
 import { loadTraces } from './integrations/traces/load.ts'
-import type { LanNode } from './node/api.ts'
+import type { LanNode } from './lan/api.ts'
 import { startClient } from './node/client.ts'
 import { chooseLog } from './node/default-log.ts'
 import { startNode } from './node/node.ts'
@@ -88,6 +88,7 @@ export {
 } from './compat/keys.ts'
 export type { RequestOptions } from './compat/methods.ts'
 export type { ConnectOptions, NodeOptions } from './compat/options.ts'
+export type { LoadedPeer, LoadedPeers, Logger, PeerConfig, PeersConfig } from './config/api.ts'
 export { loadPeers } from './config/config.ts'
 export { formatDuration, parseDuration } from './config/duration.ts'
 export { type ErrorCode, type ErrorDetails, type Outcome, type RemoteError, ZmqnetError } from './errors.ts'
@@ -115,40 +116,33 @@ export type {
   ValueOf,
 } from './features/topics/api.ts'
 export { Authority, type Invitee } from './keys/authority.ts'
+export type { LanNode, LanView } from './lan/api.ts'
+export type { EventOf, ListenedKind, NodeEvent } from './node/api/events.ts'
 export type {
   BodyValue,
   BroadcastOptions,
   BroadcastResult,
   CallOptions,
-  CloseOptions,
-  Counters,
-  EventOf,
-  EventView,
   Handler,
   HandlerContext,
-  IntroducedView,
-  LanNode,
-  LanView,
-  ListenedKind,
-  LoadedPeer,
-  LoadedPeers,
-  Logger,
   MessageHeaders,
-  MessageResult,
   MissingReason,
-  NodeEvent,
-  NodeStatus,
-  PeerConfig,
-  PeerState,
-  PeersConfig,
-  PeerView,
-  ProblemReason,
   Progress,
   Receipt,
   Recipient,
-  RefusedView,
-  SeedView,
   SendOptions,
-} from './node/api.ts'
-export type { RevokeResult } from './node/built-in-verbs.ts'
+} from './node/api/messages.ts'
+export type { CloseOptions, MessageResult } from './node/api/node.ts'
+export type {
+  Counters,
+  EventView,
+  IntroducedView,
+  NodeStatus,
+  PeerState,
+  PeerView,
+  ProblemReason,
+  RefusedView,
+  RevokeResult,
+  SeedView,
+} from './node/api/views.ts'
 export type { StandardSchema } from './node/schema.ts'

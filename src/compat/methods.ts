@@ -5,16 +5,9 @@
 
 import { splitKey } from '../base/keys.ts'
 import { isName } from '../core/wire/names.ts'
-import type {
-  BodyValue,
-  CallOptions,
-  Client,
-  MessageResult,
-  NodeStatus,
-  PeerView,
-  Receipt,
-  SendOptions,
-} from '../node/api.ts'
+import type { BodyValue, CallOptions, Receipt, SendOptions } from '../node/api/messages.ts'
+import type { Client, MessageResult } from '../node/api/node.ts'
+import type { NodeStatus, PeerView } from '../node/api/views.ts'
 import type { RunningClient } from '../node/client.ts'
 import type { RunningNode } from '../node/node.ts'
 import { invalid } from '../node/options.ts'

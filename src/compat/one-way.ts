@@ -2,7 +2,7 @@
  * The key `oneWay` of `zmqnet status --json`, as in release 0.1.
  */
 
-import type { NodeStatus } from '../node/api.ts'
+import type { NodeStatus } from '../node/api/views.ts'
 
 /** The pairs of nodes in which only the first one reports the other as alive, with an open link. */
 export function oneWaysOf(statuses: readonly NodeStatus[]): { sees: string; seen: string }[] {

@@ -2,9 +2,9 @@
  * Turns the options of release 0.1 into today's, so that a node or client never sees a former name.
  */
 
+import type { ConnectOptions as ClientOptions, NodeOptions as MemberOptions } from '../config/api.ts'
 import { isFields } from '../config/fields.ts'
 import { LOWEST_MAX_BODY_BYTES } from '../core/wire/limits.ts'
-import type { ConnectOptions as ClientOptions, NodeOptions as MemberOptions } from '../node/api.ts'
 import { type KeyPair, keysAreGone } from './keys.ts'
 
 interface FormerOptions {

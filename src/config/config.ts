@@ -29,9 +29,7 @@ import { covers } from '../core/security/certificate.ts'
 import { DEFAULT_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES, LOWEST_MAX_BODY_BYTES } from '../core/wire/limits.ts'
 import { isName, NAME_RULE } from '../core/wire/names.ts'
 import { readInvite, seedsOfInvite } from '../keys/invite.ts'
-import type { ConnectOptions, LoadedPeer, LoadedPeers, NodeOptions, PeersConfig } from '../node/api.ts'
-import type { ClientSettings } from '../node/client.ts'
-import type { NodeSettings } from '../node/world.ts'
+import type { ConnectOptions, LoadedPeer, LoadedPeers, NodeOptions, PeersConfig } from './api.ts'
 import { isFields, type Report, readList, readOneName } from './fields.ts'
 import { KnownNames, warnOnce } from './mistakes.ts'
 import {
@@ -42,6 +40,7 @@ import {
   readSeeds,
   readTickMs,
 } from './peers-file.ts'
+import type { ClientSettings, NodeSettings } from './settings.ts'
 
 /** The environment variables that are used: PEERS_PATH and ZMQNET_INVITE. */
 export type Environment = Readonly<Record<string, string | undefined>>

@@ -7,7 +7,7 @@
  */
 
 import { unwatchFile, watchFile } from 'node:fs'
-import type { LoadedPeer } from '../node/api.ts'
+import type { LoadedPeer } from './api.ts'
 import { loadPeers } from './config.ts'
 
 const INTERVAL_MS = 500

@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import type { Clock } from '../base/clock.ts'
 import { configError } from '../base/config-error.ts'
 import { addressOf } from '../base/endpoint.ts'
 import { decodeSettings, foldName, unquoted } from '../base/text.ts'
@@ -13,9 +14,11 @@ import { Credentials } from '../core/security/credentials.ts'
 import { type Invitation, isInvitation, readInvitation } from '../core/security/invitation.ts'
 import { NONCE_BYTES } from '../core/wire/limits.ts'
 import type { Role } from '../core/wire/messages.ts'
-import type { World } from '../node/world.ts'
 import type { TransportKeys } from '../transport/transport.ts'
 import { curvePairOf, derive, nonceMaker, signerOf, verifySignature } from './keys.ts'
+
+/** Returns unpredictable random bytes. */
+export type Entropy = (sizeBytes: number) => Uint8Array
 
 /** Where a node keeps the revocations that it learns, so that it knows them after a restart. */
 export interface RevocationStore {
@@ -63,7 +66,13 @@ export class Security {
   }
 
   /** The credentials for one start of a process. */
-  credentials({ clock, entropy = randomBytes }: Pick<World, 'clock' | 'entropy'>): Credentials {
+  credentials({
+    clock,
+    entropy = randomBytes,
+  }: {
+    readonly clock: Clock
+    readonly entropy?: Entropy | undefined
+  }): Credentials {
     const credentials = new Credentials({
       issuer: this.#issuer,
       statement: this.#invitation.certificate,

@@ -9,9 +9,9 @@ import { networkInterfaces } from 'node:os'
 import { Task } from '../base/deadlines.ts'
 import { addressOf } from '../base/endpoint.ts'
 import type { Random } from '../base/random.ts'
+import type { Core } from '../core/core.ts'
 import type { Membership } from '../core/membership/membership.ts'
-import type { LanNode, LanView as LanStatus } from '../node/api.ts'
-import type { Driver } from '../node/driver.ts'
+import type { LanNode, LanView as LanStatus } from './api.ts'
 import {
   type Announcement,
   encodeAnnouncement,
@@ -34,7 +34,12 @@ const HOPS = 255
 
 /** What the search needs from its node. */
 export interface LanParts {
-  readonly driver: Driver
+  readonly driver: {
+    readonly now: number
+    readonly core: Pick<Core, 'mesh'>
+    schedule(task: Task, dueAt: number): void
+    learn(address: string, source: 'lan'): void
+  }
   readonly random: Random
   readonly network: string
   /** The public key of the node; empty in a plain mesh. */

@@ -17,7 +17,8 @@ import {
   STATUS_VERB,
 } from '../core/wire/built-in-verbs.ts'
 import { CLIENT_HEADER } from '../core/wire/headers.ts'
-import type { BodyValue, BroadcastResult, Handler, NodeStatus } from './api.ts'
+import type { BodyValue, BroadcastResult, Handler } from './api/messages.ts'
+import type { Connected, NodeStatus, RevokeResult } from './api/views.ts'
 import type { Context } from './handlers.ts'
 
 /** The longest time for the broadcast of one client message, in milliseconds. */
@@ -30,25 +31,6 @@ const WAY_BACK_MIN_MS = 20
 
 /** The result of the broadcast, as it is sent to a client. */
 export type TallyBody = Pick<BroadcastResult, 'ok' | 'expected' | 'acked' | 'missing' | 'ms'>
-
-/** A party that is connected to a node in secure mode. */
-export interface Connected {
-  readonly name: string
-  /** The name in its invitation, such as "worker-*". */
-  readonly invitation: string
-  /** When that was issued, in milliseconds since 1970. */
-  readonly issued: number
-}
-
-/** What the members say about a revocation. */
-export interface RevokeResult {
-  /** The members that know it now. */
-  readonly told: readonly string[]
-  /** The members that did not answer. They learn it from the others. */
-  readonly missing: readonly { readonly peer: string; readonly text: string }[]
-  /** The parties with a revoked name that are still connected, because their invitations are valid. */
-  readonly connected: readonly Connected[]
-}
 
 /** What the built-in verbs need from their node. */
 export interface BuiltInSettings {

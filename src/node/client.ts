@@ -6,51 +6,19 @@
 import { Task } from '../base/deadlines.ts'
 import { addressOf, describeEndpoints } from '../base/endpoint.ts'
 import { type Incarnation, newIncarnation } from '../base/ids.ts'
-import type { Listed } from '../core/membership/membership.ts'
+import type { ClientSettings } from '../config/settings.ts'
 import type { Link } from '../core/peers/links.ts'
-import type { Pace } from '../core/transfer/outgoing.ts'
 import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../core/wire/built-in-verbs.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { Security } from '../keys/invite.ts'
-import type {
-  BodyValue,
-  BroadcastResult,
-  CallOptions,
-  Client,
-  CloseOptions,
-  Logger,
-  MessageResult,
-  NodeStatus,
-  Receipt,
-  SendOptions,
-} from './api.ts'
+import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } from './api/messages.ts'
+import type { Client, CloseOptions, MessageResult } from './api/node.ts'
+import type { NodeStatus } from './api/views.ts'
 import { Driver } from './driver.ts'
-import { closedError, Operations, rejection, reportProgress } from './operations.ts'
+import { closedError, Operations, reportProgress } from './operations.ts'
 import { drainOf } from './options.ts'
+import { rejection } from './rejection.ts'
 import { Reporter } from './reporter.ts'
 import type { World } from './world.ts'
-
-/** The settings of a client, after files, environment and defaults were read. */
-export interface ClientSettings {
-  /** The node: its name, or its addresses when the name is unknown. The addresses are dialed in turn. */
-  readonly target: Listed
-  readonly network: string
-  readonly tickMs: number
-  /** The largest body that it sends and receives, in bytes. */
-  readonly maxBodyBytes: number
-  /** The most data that waits for the node, in bytes. Default: DEFAULT_PEER_BYTES. */
-  readonly maxPeerBytes?: number | undefined
-  /** How large bodies are split into chunks. Only the simulator changes this. */
-  readonly pace?: Pace | undefined
-  /**
-   * What its invitation gives, in secure mode. The client has the name in it, and several clients may use one
-   * name at the same time.
-   */
-  readonly security?: Security | undefined
-  readonly log: Logger | undefined
-  /** Milliseconds to wait for the connection; 0 does not wait. */
-  readonly timeoutMs: number
-}
 
 /**
  * A restarting node listens again within this time. When an address refuses connections for longer, no node

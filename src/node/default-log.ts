@@ -3,7 +3,7 @@
  * to it and to `console`; any other logger has a level of its own.
  */
 
-import type { Logger } from './api.ts'
+import type { Logger } from '../config/api.ts'
 
 const LEVELS = ['error', 'warn', 'info', 'debug'] as const
 const INFO = 2

@@ -4,9 +4,10 @@
  */
 
 import { printable, printableStack } from '../base/text.ts'
+import type { Logger } from '../config/api.ts'
 import { formatDuration } from '../config/duration.ts'
 import { KnownNames } from '../config/mistakes.ts'
-import type { EventOf, Logger, NodeEvent } from './api.ts'
+import type { EventOf, NodeEvent } from './api/events.ts'
 import { messageOf } from './remote-error.ts'
 
 /**

@@ -28,7 +28,7 @@ import type {
   Receipt,
   Recipient,
   SendOptions,
-} from './api.ts'
+} from './api/messages.ts'
 import type { Driver } from './driver.ts'
 import type { Operations } from './operations.ts'
 import {

@@ -10,9 +10,11 @@ import { splitKey } from '../base/keys.ts'
 import type { Random } from '../base/random.ts'
 import { misspelt } from '../base/spelling.ts'
 import { foldName } from '../base/text.ts'
+import type { LoadedPeer } from '../config/api.ts'
 import { loadPeers } from '../config/config.ts'
 import { formatDuration } from '../config/duration.ts'
 import { followPeersFile } from '../config/peers-watch.ts'
+import type { NodeSettings } from '../config/settings.ts'
 import type { CoreEvent } from '../core/core.ts'
 import { type Card, encodeCard } from '../core/membership/card.ts'
 import { DEFAULT_FORGET_MS, type Listed } from '../core/membership/membership.ts'
@@ -20,25 +22,20 @@ import { FORGET_VERB, MESSAGE_VERB } from '../core/wire/built-in-verbs.ts'
 import type { Refuse } from '../core/wire/messages.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { LanConnection } from '../lan/sockets.ts'
+import type { EventOf, ListenedKind, NodeEvent } from './api/events.ts'
 import type {
   BodyValue,
   BroadcastOptions,
   BroadcastResult,
   CallOptions,
-  CloseOptions,
-  EventOf,
   Handler,
   HandlerContext,
-  ListenedKind,
-  LoadedPeer,
-  Node,
-  NodeEvent,
-  NodeStatus,
-  PeerView,
   Receipt,
   Recipient,
   SendOptions,
-} from './api.ts'
+} from './api/messages.ts'
+import type { CloseOptions, Node } from './api/node.ts'
+import type { NodeStatus, PeerView } from './api/views.ts'
 import { builtInVerbs } from './built-in-verbs.ts'
 import { Driver } from './driver.ts'
 import { Handlers } from './handlers.ts'
@@ -47,7 +44,7 @@ import { drainOf, invalid, milliseconds, NO_OPTIONS } from './options.ts'
 import { Readiness } from './readiness.ts'
 import { Reporter } from './reporter.ts'
 import { HANDLES, introducedViews, peerView, peerViews, seedViews, statusLine } from './views.ts'
-import type { NodeSettings, World } from './world.ts'
+import type { World } from './world.ts'
 
 /** The version of zmqnet that a node reports to the others; the same as in package.json. */
 export const VERSION = '0.3.0'

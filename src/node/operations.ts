@@ -22,7 +22,7 @@ import type {
   Progress,
   Receipt,
   SendOptions,
-} from './api.ts'
+} from './api/messages.ts'
 import type { Driver } from './driver.ts'
 import { errorOf } from './failures.ts'
 import {
@@ -39,6 +39,8 @@ import {
   SEND_OPTIONS,
   timesOf,
 } from './options.ts'
+import { rejection } from './rejection.ts'
+import { listenTo } from './signals.ts'
 
 const NO_SIGNALS: readonly AbortSignal[] = []
 
@@ -400,60 +402,4 @@ function promiseOf(ticket: Ticket): Promise<BodyValue> {
 function keepResolve(resolve: Ticket['resolve']): void {
   if (promising !== undefined) promising.resolve = resolve
   promising = undefined
-}
-
-// Lets many operations share one listener on an AbortSignal. With a listener for each operation, Node.js 20
-// warns about a memory leak from the eleventh on. The listener is removed with the last operation, so that a
-// long-lived signal keeps nothing.
-
-/** Called with the reason of the aborted signal. */
-export type OnAbort = (reason: unknown) => void
-
-const waiting = new WeakMap<AbortSignal, Set<OnAbort>>()
-
-/** Calls `onAbort` when one of the signals aborts. Returns a function that ends this. */
-export function listenTo(signals: readonly AbortSignal[], onAbort: OnAbort): () => void {
-  for (const signal of signals) add(signal, onAbort)
-  return () => {
-    for (const signal of signals) remove(signal, onAbort)
-  }
-}
-
-function add(signal: AbortSignal, onAbort: OnAbort): void {
-  const known = waiting.get(signal)
-  if (known !== undefined) {
-    known.add(onAbort)
-    return
-  }
-  waiting.set(signal, new Set([onAbort]))
-  signal.addEventListener('abort', aborted)
-}
-
-function remove(signal: AbortSignal, onAbort: OnAbort): void {
-  const known = waiting.get(signal)
-  known?.delete(onAbort)
-  if (known?.size !== 0) return
-  waiting.delete(signal)
-  signal.removeEventListener('abort', aborted)
-}
-
-function aborted({ target }: Event): void {
-  const signal = target as AbortSignal
-  // An operation that ends removes itself from the set. This is allowed during a loop over the set.
-  for (const onAbort of waiting.get(signal) ?? []) onAbort(signal.reason)
-}
-
-// Rejects the promise of a call with an error that names the line of the call. When a call fails in a later
-// turn, the stack holds only our own functions. V8 adds the functions that await a promise ("at async ..."),
-// but only to an error that is made inside an async function on which they wait. So this costs nothing as
-// long as nothing fails.
-
-/** Resolve the promise of the call with the result of this function. */
-export async function rejection(makeError: () => ZmqnetError): Promise<never> {
-  // V8 links the promise of the call to this one in the first of these turns.
-  await undefined
-  await undefined
-  const error = makeError()
-  Error.captureStackTrace(error, rejection)
-  throw error
 }

@@ -6,7 +6,7 @@
 import { KnownNames } from '../config/mistakes.ts'
 import { MAX_VERB_BYTES } from '../core/wire/limits.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { CloseOptions } from './api.ts'
+import type { CloseOptions } from './api/node.ts'
 
 /** A longer duration is probably a mistake. The limit is one week. */
 const MAX_MS = 7 * 24 * 3600 * 1000

@@ -8,7 +8,7 @@ import { addressOf } from '../base/endpoint.ts'
 import type { Peer } from '../core/peers/peer.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { Driver } from './driver.ts'
-import { rejection } from './operations.ts'
+import { rejection } from './rejection.ts'
 
 const CHECK_MS = 10
 

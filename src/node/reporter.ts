@@ -4,10 +4,12 @@
 
 import type { ConnectionId } from '../base/ids.ts'
 import { printable } from '../base/text.ts'
+import type { Logger } from '../config/api.ts'
 import type { CoreEvent } from '../core/core.ts'
-import type { EventOf, EventView, ListenedKind, Logger, NodeEvent, RefusedView } from './api.ts'
-import { EVENT_NAMES, lineOf, traceOf } from './event-text.ts'
-import { invalid } from './options.ts'
+import type { NodeEvent } from './api/events.ts'
+import type { EventView, RefusedView } from './api/views.ts'
+import { EventStream } from './event-stream.ts'
+import { lineOf, traceOf } from './event-text.ts'
 
 /** Refused parties that the status shows. */
 const MAX_REFUSALS = 32
@@ -236,98 +238,5 @@ export class Warnings {
     if (this.#suppressed > 0)
       this.#write(`${this.#suppressed} more warnings like the last ones were suppressed`)
     this.#suppressed = 0
-  }
-}
-
-// Delivers events to listeners and async iterators. Each iterator has a limited queue of its own. So a slow
-// reader uses a limited amount of memory, and gets an event that says how many it has lost.
-
-/** The most events that wait for one reader. At a few hundred bytes each, this is well below 1 MiB. */
-const MAX_WAITING = 1024
-
-/** The events that wait for one reader. */
-interface Reader {
-  readonly waiting: NodeEvent[]
-  lost: number
-  wake: () => void
-}
-
-/** A listener for the events of one kind. */
-interface Listener {
-  readonly kind: ListenedKind
-  readonly call: (event: never) => void
-}
-
-/** All readers and listeners of one node's events. */
-export class EventStream {
-  readonly #readers = new Set<Reader>()
-  readonly #listeners = new Set<Listener>()
-  readonly #onFailure: (kind: ListenedKind, error: unknown) => void
-  #isEnded = false
-
-  /** `onFailure` gets the errors that listeners throw. */
-  constructor(onFailure: (kind: ListenedKind, error: unknown) => void) {
-    this.#onFailure = onFailure
-  }
-
-  push(event: NodeEvent): void {
-    for (const reader of this.#readers) {
-      if (reader.waiting.length < MAX_WAITING) reader.waiting.push(event)
-      else reader.lost += 1
-      reader.wake()
-    }
-    for (const { kind, call } of this.#listeners) {
-      if (kind !== event.kind) continue
-      try {
-        call(event as never)
-      } catch (error) {
-        this.#onFailure(kind, error)
-      }
-    }
-  }
-
-  /** Returns a function that removes the listener. */
-  on<K extends ListenedKind>(kind: K, call: (event: EventOf<K>) => void): () => void {
-    if (typeof call !== 'function')
-      throw invalid(`Cannot listen to "${kind}": the listener is not a function`)
-    EVENT_NAMES.check(String(kind))
-    const listener = { kind, call }
-    if (!this.#isEnded) this.#listeners.add(listener)
-    return () => {
-      this.#listeners.delete(listener)
-    }
-  }
-
-  /** All events from now on. */
-  read(): AsyncIterableIterator<NodeEvent> {
-    const reader = { waiting: [], lost: 0, wake: () => {} }
-    this.#readers.add(reader)
-    return this.#eventsFor(reader)
-  }
-
-  async *#eventsFor(reader: Reader): AsyncGenerator<NodeEvent, void, undefined> {
-    try {
-      for (;;) {
-        const event = reader.waiting.shift()
-        if (event !== undefined) yield event
-        else if (reader.lost > 0) {
-          const count = reader.lost
-          reader.lost = 0
-          yield { kind: 'events:lost', count }
-        } else if (this.#isEnded) return
-        else
-          await new Promise<void>((resolve) => {
-            reader.wake = resolve
-          })
-      }
-    } finally {
-      this.#readers.delete(reader)
-    }
-  }
-
-  end(): void {
-    this.#isEnded = true
-    for (const { wake } of this.#readers) wake()
-    this.#listeners.clear()
   }
 }

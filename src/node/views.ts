@@ -6,7 +6,7 @@
 import { addressOf } from '../base/endpoint.ts'
 import { formatDuration } from '../config/duration.ts'
 import type { Core } from '../core/core.ts'
-import type { IntroducedView, NodeStatus, PeerView, SeedView } from './api.ts'
+import type { IntroducedView, NodeStatus, PeerView, SeedView } from './api/views.ts'
 
 /** The key of the verbs that a node handles, on its card. */
 export const HANDLES = 'handles'

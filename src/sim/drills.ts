@@ -8,7 +8,8 @@
  * a user does.
  */
 
-import type { Handler, Node } from '../node/api.ts'
+import type { Handler } from '../node/api/messages.ts'
+import type { Node } from '../node/api/node.ts'
 import type { Simulation } from './simulate.ts'
 
 const VERB = 'drill'

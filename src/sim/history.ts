@@ -4,7 +4,7 @@
  */
 
 import type { ErrorCode, Outcome } from '../errors.ts'
-import type { PeerState } from '../node/api.ts'
+import type { PeerState } from '../node/api/views.ts'
 import type { Disorder, Incident, Remains } from './chronicle.ts'
 
 /** What an operation was. */

@@ -4,8 +4,9 @@
  */
 
 import type { Node } from '../assembly.ts'
+import type { Logger } from '../config/api.ts'
 import type { HandleOptions } from '../features/services/api.ts'
-import type { BodyValue, Handler, HandlerContext, Logger } from '../node/api.ts'
+import type { BodyValue, Handler, HandlerContext } from '../node/api/messages.ts'
 
 /** Adds a line to the trace, with the current time and the name of the node. */
 export type Note = (what: string) => void

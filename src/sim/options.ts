@@ -4,10 +4,11 @@
  */
 
 import type { Node } from '../assembly.ts'
+import type { NodeSettings } from '../config/settings.ts'
 import { DEFAULT_MAX_BODY_BYTES } from '../core/wire/limits.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { Node as PlainNode } from '../node/api.ts'
-import type { NodeSettings, World } from '../node/world.ts'
+import type { Node as PlainNode } from '../node/api/node.ts'
+import type { World } from '../node/world.ts'
 import { type ClockSkew, skewFaults } from './clock.ts'
 import { type LinkFaults, linkFaultsFaults } from './conditions.ts'
 

@@ -5,7 +5,8 @@
 
 import type { Random } from '../base/random.ts'
 import { ZmqnetError } from '../errors.ts'
-import type { BodyValue, BroadcastResult, HandlerContext, Node } from '../node/api.ts'
+import type { BodyValue, BroadcastResult, HandlerContext } from '../node/api/messages.ts'
+import type { Node } from '../node/api/node.ts'
 import type { Asked, History, HistoryEntry, OperationKind, Settlement } from './history.ts'
 import { randomFor } from './seeds.ts'
 import type { Simulation } from './simulate.ts'

@@ -103,8 +103,8 @@ export class Link {
   #state: 'dialing' | 'up' | 'pausing' | 'ended' = 'pausing'
   /** Counts attempts, so that a late result of an earlier attempt is recognized. */
   #attempt = 0
-  /** The reason with which this attempt was reported as silent, if it was. */
   #isFirstRound = true
+  /** The reason with which this attempt was reported as silent, if it was. */
   #silentReason: DownReason | undefined
   /** The last fault of a dial. The same fault is not reported twice in a row. */
   #lastFault = ''

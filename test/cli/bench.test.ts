@@ -7,7 +7,7 @@ import test from 'ava'
 import type { Client } from '../../src/assembly.ts'
 import { run } from '../../src/cli/run.ts'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { BodyValue } from '../../src/node/api.ts'
+import type { BodyValue } from '../../src/node/api/messages.ts'
 import {
   createFakeClient,
   createFakeIo,

@@ -3,7 +3,7 @@
  */
 
 import test from 'ava'
-import type { BodyValue, CallOptions } from '../../src/node/api.ts'
+import type { BodyValue, CallOptions } from '../../src/node/api/messages.ts'
 import { type FakeSettings, jsonOf, libraryOf, runFake } from './fake-io.ts'
 
 async function call(argv: readonly string[], reply: BodyValue = undefined, settings: FakeSettings = {}) {

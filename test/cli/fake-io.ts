@@ -7,8 +7,10 @@
 import type { Client, Node } from '../../src/assembly.ts'
 import type { Io, Library, Sink } from '../../src/cli/io.ts'
 import { run } from '../../src/cli/run.ts'
+import type { LoadedPeers } from '../../src/config/api.ts'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { LoadedPeers, MessageResult, NodeStatus, PeerView } from '../../src/node/api.ts'
+import type { MessageResult } from '../../src/node/api/node.ts'
+import type { NodeStatus, PeerView } from '../../src/node/api/views.ts'
 
 /** Three nodes of a file, as the library gives them. */
 export const CONFIG: LoadedPeers = {

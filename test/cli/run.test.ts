@@ -5,8 +5,8 @@
 
 import test from 'ava'
 import { run } from '../../src/cli/run.ts'
+import type { ConnectOptions } from '../../src/config/api.ts'
 import { type ErrorCode, ZmqnetError } from '../../src/errors.ts'
-import type { ConnectOptions } from '../../src/node/api.ts'
 import {
   CONFIG,
   createFakeClient,

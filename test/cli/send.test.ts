@@ -3,7 +3,7 @@
  */
 
 import test from 'ava'
-import type { BodyValue, CallOptions } from '../../src/node/api.ts'
+import type { BodyValue, CallOptions } from '../../src/node/api/messages.ts'
 import { type FakeSettings, jsonOf, libraryOf, messageResult, runFake } from './fake-io.ts'
 
 /** Sends and keeps what reached the library. */

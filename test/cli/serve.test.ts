@@ -8,8 +8,8 @@ import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import test from 'ava'
 import { run } from '../../src/cli/run.ts'
+import type { LoadedPeers, Logger, NodeOptions } from '../../src/config/api.ts'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { LoadedPeers, Logger, NodeOptions } from '../../src/node/api.ts'
 import {
   CONFIG,
   createFakeIo,

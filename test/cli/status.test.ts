@@ -4,7 +4,7 @@
 
 import test from 'ava'
 import type { Library } from '../../src/cli/io.ts'
-import type { NodeStatus } from '../../src/node/api.ts'
+import type { NodeStatus } from '../../src/node/api/views.ts'
 import {
   CONFIG,
   createFakeClient,

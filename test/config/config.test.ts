@@ -7,9 +7,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import type { LoadedPeers, NodeOptions } from '../../src/config/api.ts'
 import { loadPeers, resolveClientSettings, resolveNodeSettings } from '../../src/config/config.ts'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { LoadedPeers, NodeOptions } from '../../src/node/api.ts'
 
 const PEERS: LoadedPeers = {
   peers: [

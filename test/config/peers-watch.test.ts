@@ -4,9 +4,9 @@ import { execFileSync } from 'node:child_process'
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import type { LoadedPeer } from '../../src/config/api.ts'
 import { loadPeers } from '../../src/config/config.ts'
 import { followPeersFile } from '../../src/config/peers-watch.ts'
-import type { LoadedPeer } from '../../src/node/api.ts'
 import { HANGS_MS, temporaryFolder, until } from '../support/mesh.ts'
 
 function fileOf(...names: readonly string[]): string {

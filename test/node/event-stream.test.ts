@@ -3,8 +3,8 @@
  */
 
 import test from 'ava'
-import type { NodeEvent } from '../../src/node/api.ts'
-import { EventStream } from '../../src/node/reporter.ts'
+import type { NodeEvent } from '../../src/node/api/events.ts'
+import { EventStream } from '../../src/node/event-stream.ts'
 
 function event(peer: string): NodeEvent {
   return { kind: 'peer:left', peer }

@@ -3,7 +3,7 @@
  */
 
 import test from 'ava'
-import type { NodeStatus, PeerView } from '../../src/node/api.ts'
+import type { NodeStatus, PeerView } from '../../src/node/api/views.ts'
 import { statusLine } from '../../src/node/views.ts'
 
 function peer(name: string, changes: Partial<PeerView> = {}): PeerView {

@@ -5,9 +5,12 @@
  */
 
 import { type ConnectionId, newIncarnation } from '../../src/base/ids.ts'
+import type { NodeSettings } from '../../src/config/settings.ts'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { BodyValue, Handler, HandlerContext, Node, NodeStatus, PeerView } from '../../src/node/api.ts'
-import type { NodeSettings, World } from '../../src/node/world.ts'
+import type { BodyValue, Handler, HandlerContext } from '../../src/node/api/messages.ts'
+import type { Node } from '../../src/node/api/node.ts'
+import type { NodeStatus, PeerView } from '../../src/node/api/views.ts'
+import type { World } from '../../src/node/world.ts'
 import type { Transport } from '../../src/transport/transport.ts'
 
 interface Ask {

@@ -1,15 +1,16 @@
 /** Two processes with one name: the one that started first keeps it, and the other leaves the whole mesh. */
 
 import test from 'ava'
+import type { NodeSettings } from '../../src/config/settings.ts'
 import { Driver } from '../../src/node/driver.ts'
 import { startNode } from '../../src/node/node.ts'
-import type { NodeSettings, World } from '../../src/node/world.ts'
+import type { World } from '../../src/node/world.ts'
 import { type Simulation, simulate } from '../../src/sim/index.ts'
 import { errorOf } from '../support/mesh.ts'
 
 /**
- * The hosts are called as the nodes, but "twin-1" and "twin-2" both run a node called "twin". `seedsOf` has the
- * seeds of single hosts.
+ * The hosts are called as the nodes, but "twin-1" and "twin-2" both run a node called "twin". `seedsOf` has
+ * the seeds of single hosts.
  */
 function mesh(
   seed: number,

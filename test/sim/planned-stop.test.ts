@@ -4,7 +4,7 @@
 
 import test from 'ava'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { Node } from '../../src/node/api.ts'
+import type { Node } from '../../src/node/api/node.ts'
 import { simulate } from '../../src/sim/index.ts'
 
 /** `npm run simulate` plays the whole range, the gate a few of them. */

@@ -1,9 +1,10 @@
 /** The scenarios convict a bad node, and say how to see it again. */
 
 import test from 'ava'
-import type { Node } from '../../src/node/api.ts'
+import type { NodeSettings } from '../../src/config/settings.ts'
+import type { Node } from '../../src/node/api/node.ts'
 import { startNode } from '../../src/node/node.ts'
-import type { NodeSettings, World } from '../../src/node/world.ts'
+import type { World } from '../../src/node/world.ts'
 import { runScenario } from '../../src/sim/scenarios.ts'
 import { startNaiveNode } from './naive-node.ts'
 

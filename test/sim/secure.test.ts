@@ -4,8 +4,8 @@
  */
 
 import test from 'ava'
-import type { Client, Node } from '../../src/node/api.ts'
-import type { RevokeResult } from '../../src/node/built-in-verbs.ts'
+import type { Client, Node } from '../../src/node/api/node.ts'
+import type { RevokeResult } from '../../src/node/api/views.ts'
 import { startNode } from '../../src/node/node.ts'
 import { type SimOptions, type Simulation, simulate } from '../../src/sim/index.ts'
 import { authorityOf } from '../../src/sim/keys.ts'

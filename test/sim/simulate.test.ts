@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import { ZmqnetError } from '../../src/errors.ts'
-import type { Node } from '../../src/node/api.ts'
+import type { Node } from '../../src/node/api/node.ts'
 import { type SimOptions, type Simulation, simulate } from '../../src/sim/index.ts'
 
 const NODES = ['alpha', 'bravo', 'charlie']

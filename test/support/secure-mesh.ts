@@ -7,8 +7,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
+import type { LoadedPeers } from '../../src/config/api.ts'
 import { Authority } from '../../src/keys/authority.ts'
-import type { LoadedPeers } from '../../src/node/api.ts'
 import { peersOf } from './mesh.ts'
 
 export interface SecureFiles {

@@ -9,6 +9,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { type Codec, record } from './fields.ts'
+import { KINDS, type Kind } from './kinds.ts'
 import {
   EXTERNAL_BODY_BYTES,
   FRAME_FORMAT,
@@ -18,7 +19,7 @@ import {
   MAX_ENVELOPES_PER_FRAME,
   MIN_SIZE_ESTIMATE_BYTES,
 } from './limits.ts'
-import { type Body, type BodyMessage, KINDS, type Kind, type Message } from './messages.ts'
+import type { Body, BodyMessage, Message } from './messages.ts'
 import { Reader } from './reader.ts'
 import { Writer } from './writer.ts'
 

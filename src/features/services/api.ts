@@ -12,7 +12,7 @@ import type {
   Receipt,
   Recipient,
   SendOptions,
-} from '../../node/api.ts'
+} from '../../node/api/messages.ts'
 import type { StandardSchema } from '../../node/schema.ts'
 
 /**

@@ -8,10 +8,12 @@
  */
 
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
-import type { BodyValue, CallOptions } from '../../node/api.ts'
+import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import type { RunningNode } from '../../node/node.ts'
-import { closedError, type InHandler, listenTo, rejection } from '../../node/operations.ts'
+import { closedError, type InHandler } from '../../node/operations.ts'
 import { checkOptions, checkVerb, milliseconds, REQUEST_EFFORT, timesOf } from '../../node/options.ts'
+import { rejection } from '../../node/rejection.ts'
+import { listenTo } from '../../node/signals.ts'
 import { limitOf, type Members } from './members.ts'
 import { FREE } from './offers.ts'
 

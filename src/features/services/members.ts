@@ -2,7 +2,7 @@
  * Who can do work now, as the cards of the live members say (V1), and news of every change.
  */
 
-import type { PeerView } from '../../node/api.ts'
+import type { PeerView } from '../../node/api/views.ts'
 import type { RunningNode } from '../../node/node.ts'
 
 const CHANGES = [

@@ -4,7 +4,7 @@
  */
 
 import { KnownNames } from '../../config/mistakes.ts'
-import type { Handler, HandlerContext } from '../../node/api.ts'
+import type { Handler, HandlerContext } from '../../node/api/messages.ts'
 import { Refusal } from '../../node/handlers.ts'
 import type { RunningNode } from '../../node/node.ts'
 import { checkOptions, count, invalid } from '../../node/options.ts'

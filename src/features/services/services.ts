@@ -3,7 +3,7 @@
  * tasks, and adds their methods to the node. docs/services.md explains it to users.
  */
 
-import type { Handler } from '../../node/api.ts'
+import type { Handler } from '../../node/api/messages.ts'
 import { DEFAULT_READY_MS, type RunningNode } from '../../node/node.ts'
 import type { HandleOptions, Middleware, RunOptions, Task } from './api.ts'
 import { Calls } from './calls.ts'

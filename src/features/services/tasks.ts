@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import { KnownNames } from '../../config/mistakes.ts'
-import type { PeerView } from '../../node/api.ts'
+import type { PeerView } from '../../node/api/views.ts'
 import type { RunningNode } from '../../node/node.ts'
 import { checkOptions, count, invalid } from '../../node/options.ts'
 import type { RunOptions, Task } from './api.ts'

@@ -2,7 +2,7 @@
  * What users see of topics: the methods of nodes and clients, their options and their results.
  */
 
-import type { BodyValue, MessageHeaders } from '../../node/api.ts'
+import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import type { StandardSchema } from '../../node/schema.ts'
 import type { Gap } from './subscription.ts'
 
@@ -127,4 +127,17 @@ export interface TopicsOfNode<Topics = AnyTopics> extends TopicsOfClient<Topics>
   keepFor(filter: string, keep?: number): void
   /** From now on, this node refuses to publish values on matching topics that do not match the schema. */
   defineTopic(filter: string, schema: StandardSchema): void
+}
+
+/** The handler of a subscription. */
+export type OnMessage = (value: BodyValue, about: About) => unknown
+
+/** Publishing and subscribing with checked options, at a node or through one. */
+export interface TopicsBackend {
+  subscribe(
+    filter: string,
+    onMessage: OnMessage | undefined,
+    options: SubscribeOptions,
+  ): Promise<TopicSubscription>
+  publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published>
 }

@@ -13,14 +13,21 @@ import { PUBLISH_VERB, SUBSCRIBE_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { Body } from '../../core/wire/messages.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import { answer, resultOf } from '../../node/answer.ts'
-import type { BodyValue, CallOptions } from '../../node/api.ts'
+import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import type { RunningClient } from '../../node/client.ts'
 import type { RunningNode } from '../../node/node.ts'
-import type { About, Published, PublishOptions, SubscribeOptions, TopicSubscription } from './api.ts'
+import type {
+  About,
+  OnMessage,
+  Published,
+  PublishOptions,
+  SubscribeOptions,
+  TopicSubscription,
+  TopicsBackend,
+} from './api.ts'
 import { isCount } from './message.ts'
 import { ReceivedMessages } from './received-messages.ts'
 import type { Gap } from './subscription.ts'
-import type { OnMessage, Topics } from './topics.ts'
 import { trim } from './trim.ts'
 
 /** The node answers after this time, even when nothing has arrived. */
@@ -116,10 +123,10 @@ function sizeOf(item: Item): number {
 
 /** The clients of a node. */
 export class Clients {
-  readonly #topics: Topics
+  readonly #topics: TopicsBackend
   readonly #desks = new Map<string, Desk>()
 
-  constructor(topics: Topics) {
+  constructor(topics: TopicsBackend) {
     this.#topics = topics
   }
 

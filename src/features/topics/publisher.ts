@@ -8,7 +8,8 @@
  */
 
 import type { Body } from '../../core/wire/messages.ts'
-import type { CallOptions, PeerView } from '../../node/api.ts'
+import type { CallOptions } from '../../node/api/messages.ts'
+import type { PeerView } from '../../node/api/views.ts'
 import type { RunningNode } from '../../node/node.ts'
 import { Filters, filterFault } from './filters.ts'
 import { type GapReason, Log, Store } from './log.ts'

@@ -3,7 +3,7 @@
  * when the loop asks for the next one, so a slow loop is a slow handler.
  */
 
-import type { BodyValue } from '../../node/api.ts'
+import type { BodyValue } from '../../node/api/messages.ts'
 import type { About, Received, TopicSubscription } from './api.ts'
 
 type Result = IteratorResult<Received, undefined>

@@ -4,7 +4,7 @@
  * (T3). What nobody has any more is reported as a gap.
  */
 
-import type { PeerView } from '../../node/api.ts'
+import type { PeerView } from '../../node/api/views.ts'
 import type { RunningNode } from '../../node/node.ts'
 import { invalid } from '../../node/options.ts'
 import { Filters, topicFault } from './filters.ts'

@@ -8,12 +8,14 @@
 import { decodeBody, encodeBody } from '../../core/wire/body.ts'
 import { decodeHeaders, encodeHeaders, type MessageHeaders, NO_HEADERS } from '../../core/wire/headers.ts'
 import { ZmqnetError } from '../../errors.ts'
-import type { BodyValue, PeerView } from '../../node/api.ts'
+import type { BodyValue } from '../../node/api/messages.ts'
+import type { PeerView } from '../../node/api/views.ts'
 import type { RunningNode } from '../../node/node.ts'
-import { closedError, listenTo } from '../../node/operations.ts'
+import { closedError } from '../../node/operations.ts'
 import { checkOptions, invalid, milliseconds } from '../../node/options.ts'
 import { checkSchema, type StandardSchema, validate } from '../../node/schema.ts'
-import type { About, Published, PublishOptions, SubscribeOptions, TopicSubscription } from './api.ts'
+import { listenTo } from '../../node/signals.ts'
+import type { OnMessage, Published, PublishOptions, SubscribeOptions, TopicSubscription } from './api.ts'
 import { Clients } from './clients.ts'
 import { Filters, filterFault, topicFault } from './filters.ts'
 import { isCount, type Message, unpackMessages } from './message.ts'
@@ -30,8 +32,6 @@ const MAX_MESSAGE_BYTES = 4 * 1024 * 1024
 const REFRESH_MS = 1000
 /** Asks a peer for its filters. */
 const WISHES = 'zmqnet.topics.wishes'
-
-export type OnMessage = (value: BodyValue, about: About) => unknown
 
 export class Topics {
   readonly #node: RunningNode

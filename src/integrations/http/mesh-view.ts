@@ -4,7 +4,7 @@
  */
 
 import type { Node } from '../../assembly.ts'
-import type { NodeStatus, PeerView } from '../../node/api.ts'
+import type { NodeStatus, PeerView } from '../../node/api/views.ts'
 
 /**
  * The shortest time between two views. It grows with the members, whose answers grow with their number, too.

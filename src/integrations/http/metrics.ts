@@ -7,7 +7,7 @@
 import * as client from 'prom-client'
 import type { Node } from '../../assembly.ts'
 import { ZmqnetError } from '../../errors.ts'
-import type { Counters } from '../../node/api.ts'
+import type { Counters } from '../../node/api/views.ts'
 import type { RunningNode } from '../../node/node.ts'
 import type { Observer } from '../../node/operations.ts'
 

@@ -11,7 +11,7 @@ import {
   MessageType,
 } from 'socket.io-adapter'
 import { ZmqnetError } from '../../errors.ts'
-import type { Node } from '../../node/api.ts'
+import type { Node } from '../../node/api/node.ts'
 import type { RunningNode } from '../../node/node.ts'
 import { pack, unpack } from './message.ts'
 

@@ -17,7 +17,7 @@ import {
 import type { Client, Node } from '../../assembly.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { About } from '../../features/topics/api.ts'
-import type { BodyValue, MessageHeaders } from '../../node/api.ts'
+import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import type { RunningNode } from '../../node/node.ts'
 import type { Observer } from '../../node/operations.ts'
 

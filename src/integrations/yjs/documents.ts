@@ -2,7 +2,7 @@
  * The shared documents of one node. They have one verb, and end with the node.
  */
 
-import type { Node } from '../../node/api.ts'
+import type { Node } from '../../node/api/node.ts'
 import type { RunningNode } from '../../node/node.ts'
 
 export const VERB = 'zmqnet.yjs'

@@ -5,8 +5,9 @@
 
 import test from 'ava'
 import { decodeFrames, pack } from '../../../src/core/wire/batch.ts'
+import { KINDS } from '../../../src/core/wire/kinds.ts'
 import { FOREVER_MS } from '../../../src/core/wire/limits.ts'
-import { KINDS, type Message, type Reject, type Request } from '../../../src/core/wire/messages.ts'
+import type { Message, Reject, Request } from '../../../src/core/wire/messages.ts'
 import { hello, request } from '../../support/samples.ts'
 
 const REQUEST: Request = request(1, { deadlineAt: 0 })

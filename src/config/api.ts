@@ -1,0 +1,193 @@
+/**
+ * The options of nodes and clients, and the peers list, as programs write them.
+ */
+
+/** The options of a node. */
+export interface NodeOptions {
+  /**
+   * The name of the node, unique in the mesh. "worker-*" gets a unique ending. Default: the peer in the list
+   * whose `host` is this machine; else the name of the machine with a unique ending. Give a name when others
+   * call this node by it.
+   */
+  readonly name?: string
+  /**
+   * Members that this node expects: a path, or the list itself. Default: the path in PEERS_PATH, else none. A
+   * node that is not in the list joins the others.
+   */
+  readonly peers?: string | PeersConfig
+  /**
+   * Addresses that may lead to any member, "host:port". One that answers is enough. A host name stands for
+   * all its addresses. Default: those in the peers list. Without a list and seeds, and with `network`, nodes
+   * on one machine find each other.
+   */
+  readonly seeds?: readonly string[]
+  /**
+   * The name of the mesh. Nodes of different networks never connect. Default: as in the list, else "zmqnet".
+   */
+  readonly network?: string
+  /**
+   * Whether to search the local network for nodes of the same `network`, which must be set. Others find this
+   * node, too. Default false. It uses multicast, which routers do not forward, and many clouds and container
+   * networks drop: use `seeds` there.
+   */
+  readonly discover?: boolean
+  /**
+   * Where others reach this node, "host:port", when it is not the address on which it listens: behind port
+   * forwarding or a load balancer, for example. Several are tried in turn.
+   */
+  readonly advertise?: string | readonly string[]
+  /** Short texts that all members see, such as the zone of the node. */
+  readonly labels?: Readonly<Record<string, string>>
+  /** Verbs that other members must offer. `ready` waits for them, and events report when one is missing. */
+  readonly needs?: readonly string[]
+  /**
+   * How long a dead member is still expected back, in milliseconds. Default 600000. After that it is
+   * forgotten. With a lower value, a member may come back as a new one after a long outage.
+   */
+  readonly forget?: number
+  /**
+   * Where to listen, when it differs from the address that peers dial: "host:port" or an endpoint. Port 0
+   * takes a free port.
+   */
+  readonly bind?: string
+  /**
+   * true: human-readable lines on stderr. Or a logger of your own. With true and `console`, the `log_level`
+   * of the peers list applies; any other logger has its own level. false (default): no log. Only a failed
+   * handler of a one-way message causes a warning of the process, because nobody else gets the error.
+   */
+  readonly log?: boolean | Logger
+  /** The shortest time between two heartbeats, in milliseconds; overrides the file. */
+  readonly tick?: number
+  /** How often the status line is logged when nothing changes, in milliseconds. Default 180000. */
+  readonly statusEvery?: number
+  /**
+   * The largest body that this node sends and receives, in bytes, from 1 MiB to 1 GiB. Default 64 MiB. With a
+   * higher value, a peer can make this node use more memory: up to twice this value for bodies that are being
+   * received, and the same for each kind of stored bodies.
+   */
+  readonly maxBody?: number
+  /**
+   * The most data that waits for one peer, in bytes, from 1 MiB to 1 GiB. It counts requests without a reply
+   * and one-way messages without a receipt, each with 1 KiB in addition to its body. Bodies of 512 KiB and
+   * more are limited by `maxBody` instead. Default 16 MiB. With a lower value, QUEUE_FULL comes sooner. With
+   * a higher value, a peer that stops reading costs more memory here.
+   */
+  readonly maxPerPeer?: number
+  /**
+   * The invitation to a secure mesh: the line that `zmqnet keys invite` printed, or the path of a file with
+   * it. Default: ZMQNET_INVITE. Without an invitation, the node is in plain mode.
+   */
+  readonly invite?: string
+  /**
+   * Allows a node without an invitation to listen on addresses that other machines can reach. Then anybody
+   * who can connect can use any name and read everything, and each start logs a warning. Default false: in
+   * plain mode, only loopback addresses and ipc are allowed.
+   */
+  readonly insecure?: boolean
+  /**
+   * Whether the node watches the peers file, and applies changes while it runs. Default true. When false, use
+   * `reload` or restart the node.
+   */
+  readonly watch?: boolean
+}
+
+/** The options of a client. */
+export interface ConnectOptions {
+  /**
+   * A path, or the list itself. Default: the path in PEERS_PATH, else ./peers.json. Optional when `seeds` is
+   * given.
+   */
+  readonly peers?: string | PeersConfig
+  /**
+   * Addresses that lead to the node, "host:port" or endpoints, instead of the one in the peers list. They are
+   * tried in turn, and a host name stands for all its addresses.
+   */
+  readonly seeds?: readonly string[]
+  /** Only a node of this network is accepted. Default: as in the peers list; with `seeds`, any. */
+  readonly network?: string
+  /** Milliseconds to wait for the connection. Default 0: `connect` does not wait, but calls do. */
+  readonly timeout?: number
+  readonly log?: boolean | Logger
+  /** The largest body that this client sends and receives, in bytes, from 1 MiB to 1 GiB. Default 64 MiB. */
+  readonly maxBody?: number
+  /**
+   * The most data that waits for the node, in bytes, from 1 MiB to 1 GiB. It counts requests without a reply
+   * and one-way messages without a receipt, each with 1 KiB in addition to its body. Bodies of 512 KiB and
+   * more are limited by `maxBody` instead. Default 16 MiB. With a lower value, QUEUE_FULL comes sooner. With
+   * a higher value, a node that stops reading costs more memory here.
+   */
+  readonly maxPerPeer?: number
+  /**
+   * The invitation to a secure mesh: the line that `zmqnet keys invite --client` printed, or the path of a
+   * file with it. Default: ZMQNET_INVITE.
+   */
+  readonly invite?: string
+}
+
+/** Receives log lines. Loggers of winston and pino fit, and so does the console. */
+export interface Logger {
+  debug(message: string): void
+  info(message: string): void
+  warn(message: string): void
+  error(message: string): void
+}
+
+/**
+ * A peer, as in the peers file or in a program. Others dial its `address`; else `ipaddr` or `ip_address` with
+ * `port`; else `host` with `port`.
+ */
+export interface PeerConfig {
+  readonly name: string
+  /** "host:port" or a ZeroMQ endpoint such as "tcp://10.0.0.7:7000" or "ipc:///run/bravo". */
+  readonly address?: string
+  /** The host name that the machine itself reports. `zmqnet serve` without `-n` uses it to find its node. */
+  readonly host?: string
+  readonly ipaddr?: string
+  readonly ip_address?: string
+  readonly port?: number
+  /** A number or name that other tools use; the mesh ignores it. */
+  readonly pid?: number | string
+}
+
+/** A mesh, as a program describes it. The parsed JSON of a peers file is also accepted. */
+export interface PeersConfig extends Omit<LoadedPeers, 'peers' | 'logLevel'> {
+  /** The members of the mesh. */
+  readonly peers?: readonly PeerConfig[]
+  /** Another name for `peers`. */
+  readonly replicas?: readonly PeerConfig[]
+  readonly logLevel?: LogLevel
+  /** Another place for `network`, as in some peers files. */
+  readonly info?: { readonly network?: string }
+  /** `tickMs` as a duration with a unit, such as "500ms". */
+  readonly tick?: string
+  readonly log_level?: LogLevel
+  /** @deprecated It has no effect. */
+  readonly sameHost?: boolean
+}
+
+/** 0 or "error", 1 or "warn", 2 or "info", 3 or "debug". */
+type LogLevel = number | string
+
+/** A peer after its entry was checked. */
+export interface LoadedPeer {
+  readonly name: string
+  /** The ZeroMQ endpoint that the others dial. */
+  readonly address: string
+  readonly host?: string
+  readonly pid?: number | string
+}
+
+/** A mesh after its description was checked: the members, and the settings that all members share. */
+export interface LoadedPeers {
+  readonly peers: readonly LoadedPeer[]
+  /** Addresses that may lead to any member. */
+  readonly seeds?: readonly string[]
+  /** The name of the mesh. Nodes of different meshes never connect. Default "zmqnet". */
+  readonly network?: string
+  /** The shortest time between two heartbeats, in milliseconds. Default 500. */
+  readonly tickMs?: number
+  /** 0 error, 1 warn, 2 info, 3 debug. Default 2. */
+  readonly logLevel?: number
+  /** The path of the file that it was read from, if any.  */
+  readonly path?: string
+}

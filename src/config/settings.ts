@@ -1,0 +1,72 @@
+/**
+ * What a node or client starts with. config.ts makes these from options, and the simulator from its own.
+ */
+
+import type { Listed } from '../core/membership/membership.ts'
+import type { Pace } from '../core/transfer/outgoing.ts'
+import type { Security } from '../keys/invite.ts'
+import type { LoadedPeer, Logger } from './api.ts'
+
+/** The settings of a node, after files, environment and defaults were read. */
+export interface NodeSettings {
+  readonly name: string
+  /** The pattern from which the name came, such as "worker-*". */
+  readonly pattern?: string | undefined
+  /** The seeds are ports of this machine: one that refuses the connection is no error. */
+  readonly isOnOneMachine?: boolean | undefined
+  readonly network: string
+  /** Whether it searches the local network for other nodes. */
+  readonly discover?: boolean | undefined
+  /** All members, this node included. */
+  readonly peers: readonly LoadedPeer[]
+  /** Endpoints that may lead to any member. */
+  readonly seeds?: readonly string[] | undefined
+  /** Where peers dial this node. Default: its address in the peers file, else the one that it bound. */
+  readonly advertise?: readonly string[] | undefined
+  readonly labels?: Readonly<Record<string, string>> | undefined
+  /** How long a dead member is still expected back, in milliseconds. Default: DEFAULT_FORGET_MS. */
+  readonly forgetMs?: number | undefined
+  /** The endpoint to listen on. */
+  readonly bind: string
+  readonly tickMs: number
+  readonly statusEveryMs: number
+  /** The largest body that it sends and receives, in bytes. */
+  readonly maxBodyBytes: number
+  /** The most data that waits for one peer, in bytes. Default: DEFAULT_PEER_BYTES. */
+  readonly maxPeerBytes?: number | undefined
+  /** How large bodies are split into chunks. Only the simulator changes this. */
+  readonly pace?: Pace | undefined
+  /** Whether other machines can reach it although it is not secure. Then each start logs a warning. */
+  readonly isOpen?: boolean | undefined
+  /** What its invitation gives, in secure mode. */
+  readonly security?: Security | undefined
+  /** The peers file, if there is one. */
+  readonly peersPath?: string | undefined
+  /** Whether changes of the peers file are applied while the node runs. Default: true. */
+  readonly watch?: boolean | undefined
+  /** The level for `log: true` and `log: console`: 0 logs errors only, 3 logs everything. */
+  readonly logLevel?: number | undefined
+  readonly log: Logger | undefined
+}
+
+/** The settings of a client, after files, environment and defaults were read. */
+export interface ClientSettings {
+  /** The node: its name, or its addresses when the name is unknown. The addresses are dialed in turn. */
+  readonly target: Listed
+  readonly network: string
+  readonly tickMs: number
+  /** The largest body that it sends and receives, in bytes. */
+  readonly maxBodyBytes: number
+  /** The most data that waits for the node, in bytes. Default: DEFAULT_PEER_BYTES. */
+  readonly maxPeerBytes?: number | undefined
+  /** How large bodies are split into chunks. Only the simulator changes this. */
+  readonly pace?: Pace | undefined
+  /**
+   * What its invitation gives, in secure mode. The client has the name in it, and several clients may use one
+   * name at the same time.
+   */
+  readonly security?: Security | undefined
+  readonly log: Logger | undefined
+  /** Milliseconds to wait for the connection; 0 does not wait. */
+  readonly timeoutMs: number
+}

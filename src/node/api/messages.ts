@@ -1,0 +1,200 @@
+/**
+ * Calls, one-way messages and broadcasts: their options, their results and their handlers.
+ */
+
+import type { MessageHeaders } from '../../core/wire/headers.ts'
+import type { Outcome } from '../../errors.ts'
+
+export type { MessageHeaders } from '../../core/wire/headers.ts'
+
+/**
+ * A body: any value that msgpack supports. Uint8Array and Buffer are sent as they are; undefined is an empty
+ * body. A bigint has at most 64 bits, and arrives as a number when its absolute value is at most 2^53.
+ * Instances of classes and objects with `toJSON` travel as in JSON, but dates, bytes and arrays always stay
+ * what they are. A Map, Set, Error, RegExp or other typed array is an error, and so is a function in plain
+ * data.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: a body is data of the user's own shape, on both sides
+export type BodyValue = any
+
+/** What a handler knows about its message. */
+export interface HandlerContext {
+  /** The name of the peer or client that sent it, as identified by its connection. */
+  readonly from: string
+  readonly verb: string
+  /**
+   * The kind of message. A call or a broadcast expects a reply, a send does not. A message comes from a
+   * client.
+   */
+  readonly kind: 'call' | 'broadcast' | 'send' | 'message'
+  /** The `headers` of the sender; empty when it gave none. */
+  readonly headers: MessageHeaders
+  /**
+   * The id of the call, when it is `idempotent` or its caller has set one. It is the same in all attempts and
+   * at all nodes, so a handler can recognize work that it has done before.
+   */
+  readonly id: string | undefined
+  /** The client for which the node `from` makes this call, as this node says. */
+  readonly client: string | undefined
+  /** 1 for the first attempt. A higher number means that earlier attempts got no reply. */
+  readonly attempt: number
+  /** Milliseconds until the caller stops waiting for the reply; Infinity for a send. */
+  readonly remainingMs: number
+  /** Aborts when the caller cancels, when the deadline passes, or when the node closes. */
+  readonly signal: AbortSignal
+  /** Like the method of the node, but the deadline and the signal of this message also limit the new call. */
+  call(verb: string, body?: BodyValue, options?: CallOptions & Partial<Recipient>): Promise<BodyValue>
+  /** @deprecated Use `call(verb, body, { to: peer })`. */
+  request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue>
+  /** Like the method of the node, but the deadline and the signal of this message also limit the new one. */
+  send(verb: string, body: BodyValue, options: SendOptions & Recipient): Promise<Receipt>
+  /**
+   * Like the method of the node, but the deadline and the signal of this message also limit the broadcast.
+   */
+  broadcast(verb: string, body?: BodyValue, options?: BroadcastOptions): Promise<BroadcastResult>
+}
+
+/** Handles a message. Its return value is the reply. When it throws, the caller gets HANDLER_FAILED. */
+export type Handler = (body: BodyValue, context: HandlerContext) => BodyValue | Promise<BodyValue>
+
+/** The progress of a large body. */
+export interface Progress {
+  /** `out`: our body, as the peer confirms its chunks. `in`: the body of the reply, as its chunks arrive. */
+  readonly direction: 'out' | 'in'
+  readonly bytes: number
+  readonly totalBytes: number
+}
+
+/** Who receives a message. */
+export interface Recipient {
+  /** The name of a peer. */
+  readonly to: string
+}
+
+/** The options of a call. */
+export interface CallOptions {
+  /**
+   * Short texts for the handler, which reads them in `context.headers`. At most 4 KiB in total, names
+   * included.
+   */
+  readonly headers?: MessageHeaders
+  /**
+   * Milliseconds for each attempt. Default 2500. A low value repeats slow calls without need; a high value
+   * detects losses late. A call that waits for a connection uses no attempt.
+   */
+  readonly timeout?: number
+  /** Attempts after the first. Default 3. */
+  readonly retries?: number
+  /** Milliseconds for the whole call. Default timeout x (retries + 1). */
+  readonly deadline?: number
+  /** Cancels the call, also at the peer. Its reason is the `cause` of the error. */
+  readonly signal?: AbortSignal
+  /**
+   * Whether the handler may run again, when nobody knows whether it ran before: in a new incarnation of the
+   * peer or, without `to`, at another member. Default false.
+   */
+  readonly idempotent?: boolean
+  /**
+   * The `context.id` of the call, such as the id of a job. Default: a new one if the call is `idempotent`,
+   * else none.
+   */
+  readonly id?: string
+  /**
+   * Without `to`: milliseconds to wait while no live member handles the verb. Then the call fails with
+   * NO_PROVIDER. Default 1000.
+   */
+  readonly wait?: number
+  /**
+   * What to do while the peer is known to be down. `wait` (default): wait until it returns or the deadline
+   * passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with NOT_SENT, or with
+   * PEER_DOWN when the message was already sent.
+   */
+  readonly whenDown?: 'wait' | 'fail'
+  /**
+   * Called with the progress of a body that is sent in chunks. These are bodies of more than 1 MiB, and
+   * bodies of 512 KiB or more on a connection that is slow or busy. While chunks make progress, the timeout
+   * of an attempt starts again with each of them. Errors that this function throws are ignored.
+   */
+  readonly onProgress?: (progress: Progress) => void
+}
+
+/** The options of a one-way message. */
+export interface SendOptions {
+  /**
+   * Short texts for the handler, which reads them in `context.headers`. At most 4 KiB in total, names
+   * included.
+   */
+  readonly headers?: MessageHeaders
+  /**
+   * Milliseconds to wait for the receipt, including the wait for the link and for free space in the queue.
+   * After that, the message counts as not sent, or its outcome is unknown. Default 5000.
+   */
+  readonly timeout?: number
+  /**
+   * What to do while the peer is known to be down. `wait` (default): wait until it returns or the deadline
+   * passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with NOT_SENT, or with
+   * PEER_DOWN when the message was already sent.
+   */
+  readonly whenDown?: 'wait' | 'fail'
+  /**
+   * Cancels the message. If it still waits here, it is not sent; otherwise its outcome is unknown, because a
+   * sent message cannot be recalled. The reason of the signal is the `cause` of the error.
+   */
+  readonly signal?: AbortSignal
+  /**
+   * Called with the progress of a body that is sent in chunks. Errors that this function throws are ignored.
+   */
+  readonly onProgress?: (progress: Progress) => void
+}
+
+/** The result of a one-way message: the peer's node has received it. */
+export interface Receipt {
+  readonly peer: string
+  /** Always "delivered"; every other outcome is an error. */
+  readonly outcome: Extract<Outcome, 'delivered'>
+  readonly ms: number
+}
+
+/** The options of a broadcast, and the condition for its success. */
+export interface BroadcastOptions {
+  /**
+   * Short texts for the handler, which reads them in `context.headers`. At most 4 KiB in total, names
+   * included.
+   */
+  readonly headers?: MessageHeaders
+  /** Milliseconds for each attempt. Default 2000. */
+  readonly timeout?: number
+  /** Attempts after the first, for peers that have not replied yet. Default 0. */
+  readonly retries?: number
+  /**
+   * When to stop waiting: after replies of all expected peers (default), of this many, or of a majority. That
+   * is more than half of the expected members, with this node counted: of 3 nodes, 1 other is enough. A
+   * majority is not a quorum, because each side of a partition has its own once it has forgotten the other
+   * side. Give a number when you need a fixed one.
+   */
+  readonly until?: 'all' | 'majority' | number
+  /** Milliseconds for the whole broadcast. Default timeout x (retries + 1). */
+  readonly deadline?: number
+  /** Cancels the broadcast. Its reason is the `cause` of the error. */
+  readonly signal?: AbortSignal
+  /** The names of the peers that get the broadcast. Default: all that have not left. */
+  readonly to?: readonly string[]
+}
+
+/** Why a peer is missing in a result. `not-awaited`: the condition in `until` was met before it replied. */
+export type MissingReason = 'dead' | 'timeout' | 'refused' | 'not-sent' | 'not-awaited'
+
+/** The result of a broadcast. `acked` and `missing` together are always exactly the expected peers. */
+export interface BroadcastResult<Reply = BodyValue> {
+  /** Whether the condition in `until` was met. */
+  readonly ok: boolean
+  /** The number of expected peers: those in `to`, or every peer that had not left at the start. */
+  readonly expected: number
+  readonly acked: readonly { readonly peer: string; readonly reply: Reply; readonly ms: number }[]
+  readonly missing: readonly {
+    readonly peer: string
+    readonly reason: MissingReason
+    readonly text: string
+  }[]
+  readonly ms: number
+}

@@ -1,0 +1,42 @@
+/**
+ * Lets many operations share one listener on an AbortSignal. With a listener for each operation, Node.js 20
+ * warns about a memory leak from the eleventh on. The listener is removed with the last operation, so that a
+ * long-lived signal keeps nothing.
+ */
+
+/** Called with the reason of the aborted signal. */
+export type OnAbort = (reason: unknown) => void
+
+const waiting = new WeakMap<AbortSignal, Set<OnAbort>>()
+
+/** Calls `onAbort` when one of the signals aborts. Returns a function that ends this. */
+export function listenTo(signals: readonly AbortSignal[], onAbort: OnAbort): () => void {
+  for (const signal of signals) add(signal, onAbort)
+  return () => {
+    for (const signal of signals) remove(signal, onAbort)
+  }
+}
+
+function add(signal: AbortSignal, onAbort: OnAbort): void {
+  const known = waiting.get(signal)
+  if (known !== undefined) {
+    known.add(onAbort)
+    return
+  }
+  waiting.set(signal, new Set([onAbort]))
+  signal.addEventListener('abort', aborted)
+}
+
+function remove(signal: AbortSignal, onAbort: OnAbort): void {
+  const known = waiting.get(signal)
+  known?.delete(onAbort)
+  if (known?.size !== 0) return
+  waiting.delete(signal)
+  signal.removeEventListener('abort', aborted)
+}
+
+function aborted({ target }: Event): void {
+  const signal = target as AbortSignal
+  // An operation that ends removes itself from the set. This is allowed during a loop over the set.
+  for (const onAbort of waiting.get(signal) ?? []) onAbort(signal.reason)
+}
