@@ -21,7 +21,7 @@ import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { publint } from 'publint'
-import { VERSION } from '../src/node/node.ts'
+import { VERSION } from '../src/node/own-card.ts'
 import { cleanEnvironment } from './support/environment.ts'
 
 const require = createRequire(import.meta.url)

@@ -9,6 +9,7 @@ import type { BodyValue, CallOptions, Receipt, SendOptions } from '../node/api/m
 import type { Client, MessageResult } from '../node/api/node.ts'
 import type { NodeStatus, PeerView } from '../node/api/views.ts'
 import type { RunningClient } from '../node/client.ts'
+import { hostOf } from '../node/host.ts'
 import type { RunningNode } from '../node/node.ts'
 import { invalid } from '../node/options.ts'
 
@@ -50,12 +51,12 @@ export function withFormerNode<N extends RunningNode>(node: N): FormerNode & { s
   const status = node.status.bind(node)
   // The user's listeners, and the readers of `events()`, get the same object after this one.
   node.on('link:up', (event) => {
-    Object.assign(event, { transport: transportOf(node.peer(event.peer)?.address ?? '') })
+    Object.assign(event, { transport: transportOf(hostOf(node).peer(event.peer)?.address ?? '') })
   })
   return Object.assign(node, {
     endpoint: endpointOf(node.address),
     request: (peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> =>
-      node.peer(peer) === undefined && peers().length === 0
+      hostOf(node).peer(peer) === undefined && peers().length === 0
         ? Promise.reject(invalid(`Cannot call "${verb}" on "${peer}": ${NO_PEERS}`))
         : // Without a name, `call` would choose any member.
           node.call(verb, body, { ...options, to: String(peer) }),
@@ -96,7 +97,7 @@ function sendInBothForms(node: RunningNode): Send {
     const isFormer =
       typeof second === 'string' &&
       (fourth !== undefined || !canBeName(third?.to)) &&
-      (node.peer(first) ?? node.peer(String(first).toLowerCase())) !== undefined
+      (hostOf(node).peer(first) ?? hostOf(node).peer(String(first).toLowerCase())) !== undefined
     return isFormer ? send(second, third, { ...fourth, to: first }) : send(first, second, third)
   }
 }

@@ -3,7 +3,9 @@
  * the work itself.
  */
 
+import type { MessageShape } from '../base/shapes.ts'
 import { ZmqnetError } from '../errors.ts'
+import { Refusal } from './handlers.ts'
 
 export type Answer<Result> =
   | { readonly result: Result }
@@ -25,4 +27,11 @@ export async function answer<Result>(work: () => Promise<Result>): Promise<Answe
 export function resultOf<Result>(answered: Answer<Result>): Result {
   if ('error' in answered) throw new ZmqnetError(answered.error)
   return answered.result
+}
+
+/** The body of a reserved verb. Refuses the message when it has another shape. */
+export function bodyAs<T>(shape: MessageShape<T>, body: unknown): T {
+  const message = shape.decode(body)
+  if (message === undefined) throw new Refusal('bad-body', 'The body is not a message of this verb')
+  return message
 }

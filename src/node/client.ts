@@ -14,6 +14,7 @@ import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } fr
 import type { Client, CloseOptions, MessageResult } from './api/node.ts'
 import type { NodeStatus } from './api/views.ts'
 import { Driver } from './driver.ts'
+import type { ClientHost } from './host.ts'
 import { closedError, Operations, reportProgress } from './operations.ts'
 import { drainOf } from './options.ts'
 import { rejection } from './rejection.ts'
@@ -28,14 +29,9 @@ const REFUSED_MS = 300
 
 /** A client with what is not part of the public API: it is for features above the client. */
 export interface RunningClient extends Client {
-  /** Tells clients apart that have the same name. */
-  readonly incarnation: Incarnation
+  readonly host: ClientHost
   /** The addresses of the node; undefined while the link is not open. */
   readonly openAddress: string | undefined
-  /** Runs a task again and again, as `every` of a node does. Gives a function that ends this. */
-  every(ms: number, run: () => void): () => void
-  /** Reports an error of which the user would not learn otherwise. */
-  failed(what: string, error: unknown): void
 }
 
 /** Starts a client. With a timeout, it rejects with NOT_SENT when the node is not reached in time. */
@@ -55,6 +51,8 @@ class MeshClient implements RunningClient {
   readonly #driver: Driver
   readonly #operations: Operations
   readonly #reporter: Reporter
+  /** What the features do when the client closes. */
+  readonly #ends: (() => void)[] = []
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
   #refused = new AbortController()
@@ -166,17 +164,28 @@ class MeshClient implements RunningClient {
     return this.#world.clock.preciseNow() - startedAt
   }
 
-  every(ms: number, run: () => void): () => void {
+  get host(): ClientHost {
+    const client = this
+    return {
+      get node() {
+        return client.node
+      },
+      incarnation: this.incarnation,
+      // A feature may replace the method of the instance.
+      call: MeshClient.prototype.call.bind(this),
+      every: (ms, run) => this.#every(ms, run),
+      failed: (what, error) => this.#reporter.failed(what, error),
+      onClose: (end) => this.#ends.push(end),
+    }
+  }
+
+  #every(ms: number, run: () => void): () => void {
     const task = new Task(() => {
       this.#driver.schedule(task, this.#driver.now + ms)
       run()
     })
     this.#driver.schedule(task, this.#driver.now + ms)
     return () => this.#driver.schedule(task, Number.POSITIVE_INFINITY)
-  }
-
-  failed(what: string, error: unknown): void {
-    this.#reporter.failed(what, error)
   }
 
   async close(options: CloseOptions = {}): Promise<void> {
@@ -190,6 +199,7 @@ class MeshClient implements RunningClient {
   }
 
   async #close(drainMs: number): Promise<void> {
+    for (const end of this.#ends) end()
     this.#operations.refuse((action) => closedError(action, this.name))
     await this.#driver.shutDown(drainMs)
     this.#reporter.end()

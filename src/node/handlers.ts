@@ -67,7 +67,7 @@ const NOTHING: CallOutcome = { kind: 'done', body: encodeBody(undefined) }
  */
 export class Refusal extends Error {
   override readonly name = 'Refusal'
-  readonly reason: 'overloaded' | 'bad-body'
+  readonly reason: 'overloaded' | 'bad-body' | 'not-allowed'
 
   constructor(reason: Refusal['reason'], message: string) {
     super(message)
@@ -113,6 +113,10 @@ export class Context implements HandlerContext {
   get client(): string | undefined {
     // A client could write anything there.
     return this.#call.caller.isClient ? undefined : this.headers[CLIENT_HEADER]
+  }
+
+  get isFromClient(): boolean {
+    return this.#call.caller.isClient
   }
 
   /** Whether the caller may use a verb at this node. */

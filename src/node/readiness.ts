@@ -11,6 +11,8 @@ import type { Driver } from './driver.ts'
 import { rejection } from './rejection.ts'
 
 const CHECK_MS = 10
+/** What `ready` does, for errors. */
+const READY = 'get ready'
 
 /** One call of `ready` that waits. */
 interface Wait {
@@ -32,22 +34,35 @@ export class Readiness {
   readonly #parts: ReadinessParts
   readonly #waits = new Set<Wait>()
   readonly #task = new Task(() => this.#check())
+  readonly #features: ((ms: number) => Promise<void>)[] = []
+  #refusal: ((action: string) => ZmqnetError) | undefined
 
   constructor(parts: ReadinessParts) {
     this.#parts = parts
   }
 
-  /** Resolves when the node is ready, or rejects with TIMEOUT, which says what is missing. */
-  wait(timeoutMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#waits.add({ resolve, timeoutMs, endsAt: this.#parts.driver.now + timeoutMs })
-      this.#check()
-    })
+  /** Adds the wait of a feature. */
+  add(wait: (ms: number) => Promise<void>): void {
+    this.#features.push(wait)
   }
 
-  /** Ends all waits with an error. */
-  end(makeError: () => ZmqnetError): void {
-    for (const { resolve } of this.#waits) resolve(rejection(makeError))
+  /** Resolves when the node is ready, or rejects with TIMEOUT, which says what is missing. */
+  async wait(timeoutMs: number): Promise<void> {
+    if (this.#refusal !== undefined) throw this.#refusal(READY)
+    const { driver } = this.#parts
+    const endsAt = driver.now + timeoutMs
+    await new Promise((resolve) => {
+      this.#waits.add({ resolve, timeoutMs, endsAt })
+      this.#check()
+    })
+    for (const wait of this.#features) await wait(endsAt - driver.now)
+  }
+
+  /** Ends all waits with this error, also later ones. Undefined allows them again. */
+  refuse(makeError: ((action: string) => ZmqnetError) | undefined): void {
+    this.#refusal = makeError
+    if (makeError === undefined) return
+    for (const { resolve } of this.#waits) resolve(rejection(() => makeError(READY)))
     this.#waits.clear()
   }
 

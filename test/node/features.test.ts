@@ -5,15 +5,15 @@
 
 import test from 'ava'
 import type { Node } from '../../src/index.ts'
-import { handleReserved } from '../../src/node/node.ts'
+import { hostOf } from '../../src/node/host.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { errorOf, LogLines, peersOf, startMesh, startNode } from '../support/mesh.ts'
 
 /** Every node tells its load to all others each second; gives what this one knows of its peers. */
 function shareLoad(node: Node, load: () => number): ReadonlyMap<string, number> {
   const loads = new Map<string, number>()
-  handleReserved(node, 'zmqnet.load', (value, { from }) => {
-    loads.set(from, value)
+  hostOf(node).handleReserved('zmqnet.load', (value, { from }) => {
+    loads.set(from, Number(value))
   })
   node.every(1000, () => node.broadcast('zmqnet.load', load()))
   node.on('peer:dead', ({ peer }) => loads.delete(peer))
@@ -121,7 +121,7 @@ test('a verb of our own does not wait behind the handlers of users', async (t) =
     // Longer than handlers may run before the next calls wait.
     for (const end = performance.now() + 8; performance.now() < end; );
   })
-  handleReserved(bravo, 'zmqnet.runs', () => runs)
+  hostOf(bravo).handleReserved('zmqnet.runs', () => runs)
   // They leave in one frame, in this order.
   const works = Array.from({ length: 6 }, () => alpha.call('work', 1, { to: 'bravo', timeout: 20_000 }))
   const seen = await alpha.call('zmqnet.runs', 1, { to: 'bravo', timeout: 20_000 })

@@ -13,7 +13,7 @@ import type {
   Recipient,
   SendOptions,
 } from '../../node/api/messages.ts'
-import type { StandardSchema } from '../../node/schema.ts'
+import type { StandardSchema } from '../../node/host.ts'
 
 /**
  * A contract says which verbs there are: `interface Contract { greet(body: { name: string }): string }`.

@@ -9,13 +9,20 @@
 
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
-import type { RunningNode } from '../../node/node.ts'
-import { closedError, type InHandler } from '../../node/operations.ts'
-import { checkOptions, checkVerb, milliseconds, REQUEST_EFFORT, timesOf } from '../../node/options.ts'
-import { rejection } from '../../node/rejection.ts'
-import { listenTo } from '../../node/signals.ts'
+import {
+  checkOptions,
+  checkVerb,
+  closedError,
+  type Host,
+  type InHandler,
+  listenTo,
+  milliseconds,
+  REQUEST_EFFORT,
+  rejection,
+  timesOf,
+} from '../../node/host.ts'
 import { limitOf, type Members } from './members.ts'
-import { FREE } from './offers.ts'
+import { FREE } from './messages.ts'
 
 /** How long a call waits for a member that handles its verb. */
 const DEFAULT_WAIT_MS = 1000
@@ -130,22 +137,22 @@ class Pool {
 
 /** Makes the calls of one node that name no peer. */
 export class Calls {
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #members: Members
   readonly #pools = new Map<string, Pool>()
   #waitingCount = 0
   #stopLooking: (() => void) | undefined
   #isClosed = false
 
-  constructor(node: RunningNode, members: Members) {
-    this.#node = node
+  constructor(host: Host, members: Members) {
+    this.#host = host
     this.#members = members
-    node.onCallAnyone((verb, body, options) => this.#call(verb, body, options))
+    host.routeCalls((verb, body, options) => this.#call(verb, body, options))
     members.onChange(() => {
       for (const pool of this.#pools.values()) this.#refresh(pool)
     })
-    node.handleReserved(FREE, (verb, { from }) => {
-      const pool = this.#pools.get(verb)
+    host.handleReserved(FREE, (verb, { from }) => {
+      const pool = this.#pools.get(String(verb))
       pool?.known.get(from)?.isFree()
       if (pool !== undefined) this.#serve(pool)
     })
@@ -153,7 +160,7 @@ export class Calls {
 
   /** Fails all calls that wait. */
   close(): void {
-    const { name } = this.#node
+    const { name } = this.#host
     this.#isClosed = true
     for (const { verb, refused, waiting } of this.#pools.values())
       for (const { settle } of [...refused, ...waiting])
@@ -161,9 +168,9 @@ export class Calls {
   }
 
   async #call(verb: string, body: BodyValue, options: CallOptions & InHandler): Promise<BodyValue> {
-    const node = this.#node
+    const host = this.#host
     checkOptions(`call "${verb}"`, options)
-    const { deadlineAt } = timesOf(node.now, options, REQUEST_EFFORT)
+    const { deadlineAt } = timesOf(host.now, options, REQUEST_EFFORT)
     for (let mayHaveRun = false, isNew = true; ; isNew = false) {
       const pool = this.#poolOf(verb)
       let provider: Provider | undefined
@@ -171,20 +178,20 @@ export class Calls {
         const line = isNew ? pool.waiting : pool.refused
         if (line.size + pool.refused.size === 0) provider = this.#choose(pool)
         provider ??= await this.#turn(pool, line, deadlineAt, options)
-        const startedAt = node.now
+        const startedAt = host.now
         const deadline = Math.max(1, deadlineAt - startedAt)
         const sent = { ...options, to: provider.name, whenDown: 'fail', deadline } as const
-        const reply = await node.call(verb, body, sent)
-        const tookMs = Math.max(1, node.now - startedAt)
-        provider.took(node.now, tookMs)
+        const reply = await host.call(verb, body, sent)
+        const tookMs = Math.max(1, host.now - startedAt)
+        provider.took(host.now, tookMs)
         pool.usualMs = mean(pool.usualMs, tookMs)
         return reply
       } catch (error) {
         if (!(error instanceof ZmqnetError)) throw error
         const mayMove = provider !== undefined && error.safeToRetry && MOVES.has(error.code)
-        if (!mayMove || node.now >= deadlineAt) throw mayHaveRun ? inDoubt(error) : error
+        if (!mayMove || host.now >= deadlineAt) throw mayHaveRun ? inDoubt(error) : error
         mayHaveRun ||= error.outcome === 'unknown'
-        provider?.refused(node.now, error.code)
+        provider?.refused(host.now, error.code)
       } finally {
         if (provider !== undefined) provider.calls -= 1
         this.#serve(pool)
@@ -198,7 +205,7 @@ export class Calls {
     const known = this.#pools.get(verb)
     if (known !== undefined) return known
     checkVerb(`call ${JSON.stringify(verb)}`, verb)
-    const pool = new Pool(verb, this.#node.now)
+    const pool = new Pool(verb, this.#host.now)
     this.#pools.set(verb, pool)
     this.#refresh(pool)
     return pool
@@ -206,7 +213,7 @@ export class Calls {
 
   /** Takes the better of two members that have room; undefined when all are full. */
   #choose({ providers, usualMs }: Pool): Provider | undefined {
-    const { now, random } = this.#node
+    const { now, random } = this.#host
     const free = providers.filter((provider) => provider.hasRoom(now))
     const index = free.length < 2 ? 0 : random.below(free.length)
     const first = free[index]
@@ -228,7 +235,7 @@ export class Calls {
     const { verb } = pool
     const { wait = DEFAULT_WAIT_MS, signal, handlerSignal } = options
     return new Promise((resolve) => {
-      if (this.#isClosed) throw closedError(`call "${verb}"`, this.#node.name)
+      if (this.#isClosed) throw closedError(`call "${verb}"`, this.#host.name)
       const waitMs = milliseconds('wait', wait)
       if (this.#waitingCount >= MAX_WAITING)
         throw notCalled('QUEUE_FULL', verb, `${MAX_WAITING} calls wait already; make fewer at a time`)
@@ -243,13 +250,13 @@ export class Calls {
         unlisten()
         resolve(result)
       }
-      const call: Waiting = { since: this.#node.now, waitMs, deadlineAt, settle, stopTimer: () => {} }
+      const call: Waiting = { since: this.#host.now, waitMs, deadlineAt, settle, stopTimer: () => {} }
       line.add(call)
       this.#waitingCount += 1
       this.#setTimer(pool, call)
       const aborted = signals.find((each) => each.aborted)
       if (aborted !== undefined) abort(aborted.reason)
-      this.#stopLooking ??= this.#node.every(REFUSED_MS / 4, () => this.#look())
+      this.#stopLooking ??= this.#host.every(REFUSED_MS / 4, () => this.#look())
     })
   }
 
@@ -284,7 +291,7 @@ export class Calls {
     })
     for (const provider of known.values())
       if (provider.calls === 0 && !pool.providers.includes(provider)) known.delete(provider.name)
-    if (before.length > 0 && pool.providers.length === 0) pool.emptySince = this.#node.now
+    if (before.length > 0 && pool.providers.length === 0) pool.emptySince = this.#host.now
     if (before.length > 0 !== pool.providers.length > 0)
       for (const call of [...refused, ...waiting]) this.#setTimer(pool, call)
     this.#serve(pool)
@@ -293,7 +300,7 @@ export class Calls {
   /** Sets when a call that waits fails: at its deadline, or earlier when there is no member for it. */
   #setTimer(pool: Pool, call: Waiting): void {
     const { verb, emptySince, providers } = pool
-    const { now } = this.#node
+    const { now } = this.#host
     const { since, waitMs, deadlineAt } = call
     const isEmpty = providers.length === 0
     const dueAt = isEmpty ? Math.min(deadlineAt, Math.max(since, emptySince) + waitMs) : deadlineAt
@@ -309,7 +316,7 @@ export class Calls {
       return notCalled('OVERLOADED', verb, `${who} full; start more, or allow more time with "deadline"`)
     }
     call.stopTimer()
-    const stop = this.#node.every(Math.max(1, dueAt - now), () => call.settle(rejection(makeError)))
+    const stop = this.#host.every(Math.max(1, dueAt - now), () => call.settle(rejection(makeError)))
     call.stopTimer = stop
   }
 }

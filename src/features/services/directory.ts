@@ -3,11 +3,8 @@
  * them. It never keeps back its own offers for that, so nodes that need each other can start in any order.
  */
 
-import { SERVICES_VERB } from '../../core/wire/built-in-verbs.ts'
 import { ZmqnetError } from '../../errors.ts'
-import type { RunningNode } from '../../node/node.ts'
-import { closedError } from '../../node/operations.ts'
-import { checkVerb } from '../../node/options.ts'
+import { checkVerb, closedError, type Host, SERVICES_VERB } from '../../node/host.ts'
 import type { ServiceView } from './api.ts'
 import type { Members } from './members.ts'
 
@@ -17,7 +14,7 @@ const NEEDS = 'needs'
 const START_MS = 1000
 
 export class Directory {
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #members: Members
   readonly #needs: readonly string[]
   /** The needs that were reported as missing. */
@@ -26,24 +23,23 @@ export class Directory {
   #hasBegun = false
   #isClosed = false
 
-  constructor(node: RunningNode, members: Members, needs: readonly string[]) {
+  constructor(host: Host, members: Members, needs: readonly string[]) {
     for (const verb of needs) checkVerb(`need ${JSON.stringify(verb)}`, verb)
-    this.#node = node
+    this.#host = host
     this.#members = members
     this.#needs = needs
-    node.handleReserved(SERVICES_VERB, () => this.services())
+    host.handleReserved(SERVICES_VERB, () => this.services(), { forClients: true })
     if (needs.length === 0) return
-    node.announce(NEEDS, needs)
+    host.announce(NEEDS, needs)
     members.onChange(() => this.#check())
-    const stop = node.every(START_MS, () => {
-      stop()
+    host.after(START_MS, () => {
       this.#hasBegun = true
       this.#check()
     })
   }
 
   services(): readonly ServiceView[] {
-    const live = this.#node.members().filter(({ state }) => state === 'alive' || state === 'suspect')
+    const live = this.#host.members().filter(({ state }) => state === 'alive' || state === 'suspect')
     const services = new Map<string, { providers: string[]; neededBy: string[] }>()
     const viewOf = (verb: string) => {
       const view = services.get(verb) ?? { providers: [], neededBy: [] }
@@ -65,7 +61,7 @@ export class Directory {
   /** Waits until nothing that this node needs is missing. */
   ready(timeoutMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      const { name } = this.#node
+      const { name } = this.#host
       const settle = (error?: ZmqnetError): void => {
         stopTimer()
         this.#waits.delete(check)
@@ -76,7 +72,7 @@ export class Directory {
         if (this.#isClosed) settle(closedError('get ready', name))
         else if (this.#missing().length === 0) settle()
       }
-      const stopTimer = this.#node.every(Math.max(1, timeoutMs), () => {
+      const stopTimer = this.#host.after(timeoutMs, () => {
         const each = this.#missing().map((verb) => `"${verb}" is missing: ${this.#members.whyNone(verb)}`)
         const message = `"${name}" was not ready within ${timeoutMs} ms: ${each.join(', ')}`
         settle(new ZmqnetError({ code: 'TIMEOUT', message }))
@@ -102,10 +98,10 @@ export class Directory {
     for (const verb of this.#needs) {
       if (missing.includes(verb) === this.#reported.has(verb)) continue
       if (this.#reported.delete(verb)) {
-        this.#node.report({ kind: 'service:available', verb })
+        this.#host.report({ kind: 'service:available', verb })
       } else {
         this.#reported.add(verb)
-        this.#node.report({ kind: 'service:missing', verb, text: this.#members.whyNone(verb) })
+        this.#host.report({ kind: 'service:missing', verb, text: this.#members.whyNone(verb) })
       }
     }
   }

@@ -3,7 +3,7 @@
  */
 
 import type { PeerView } from '../../node/api/views.ts'
-import type { RunningNode } from '../../node/node.ts'
+import type { Host } from '../../node/host.ts'
 
 const CHANGES = [
   'member:joined',
@@ -21,12 +21,12 @@ const CHANGES = [
 ] as const
 
 export class Members {
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #listeners: (() => void)[] = []
 
-  constructor(node: RunningNode) {
-    this.#node = node
-    for (const kind of CHANGES) node.on(kind, () => this.changed())
+  constructor(host: Host) {
+    this.#host = host
+    for (const kind of CHANGES) host.on(kind, () => this.changed())
   }
 
   /** Calls `listener` after each change of a member that may concern its work. */
@@ -58,7 +58,7 @@ export class Members {
   }
 
   #handling(verb: string): readonly PeerView[] {
-    return this.#node.members().filter(({ handles }) => handles.includes(verb))
+    return this.#host.members().filter(({ handles }) => handles.includes(verb))
   }
 }
 

@@ -3,26 +3,67 @@
  * and calls the user's middleware.
  */
 
-import { KnownNames } from '../../config/mistakes.ts'
 import type { Handler, HandlerContext } from '../../node/api/messages.ts'
-import { Refusal } from '../../node/handlers.ts'
-import type { RunningNode } from '../../node/node.ts'
-import { checkOptions, count, invalid } from '../../node/options.ts'
-import { checkSchema, validate } from '../../node/schema.ts'
+import {
+  checkOptions,
+  checkSchema,
+  count,
+  type Host,
+  invalid,
+  KnownNames,
+  Refusal,
+  validate,
+} from '../../node/host.ts'
 import type { HandleOptions, Middleware } from './api.ts'
+import { LIMITS, type Members } from './members.ts'
+import { FREE } from './messages.ts'
 
-/** Tells a node that a place is free here, after it was refused. */
-export const FREE = 'zmqnet.free'
 /** The callers that are told of a free place. The others try again after a second. */
 const MAX_REFUSED = 1024
 const OPTIONS = new KnownNames('handle()', 'concurrency body')
 
 export class Offers {
-  readonly #node: RunningNode
+  readonly #host: Host
+  readonly #members: Members
+  #limits: Readonly<Record<string, number>> = {}
   #middleware: Middleware | undefined
 
-  constructor(node: RunningNode) {
-    this.#node = node
+  constructor(host: Host, members: Members) {
+    this.#host = host
+    this.#members = members
+  }
+
+  handle(verb: string, handler: Handler, options: HandleOptions = {}): void {
+    const wrapped = this.#wrap(verb, handler, options)
+    const before = this.#limits
+    this.#limit(verb, options.concurrency)
+    try {
+      this.#host.handle(verb, wrapped)
+    } catch (error) {
+      this.#setLimits(before)
+      throw error
+    }
+    this.#members.changed()
+  }
+
+  unhandle(verb: string): boolean {
+    const wasThere = this.#host.unhandle(verb)
+    this.#limit(verb, undefined)
+    this.#members.changed()
+    return wasThere
+  }
+
+  /** Tells all members how many calls of a verb may run here. So they do not send more in vain. */
+  #limit(verb: string, concurrency: number | undefined): void {
+    if (concurrency === undefined && !Object.hasOwn(this.#limits, verb)) return
+    const { [verb]: _, ...others } = this.#limits
+    this.#setLimits(concurrency === undefined ? others : { ...others, [verb]: concurrency })
+  }
+
+  #setLimits(limits: Readonly<Record<string, number>>): void {
+    if (limits === this.#limits) return
+    this.#host.announce(LIMITS, Object.keys(limits).length === 0 ? undefined : limits)
+    this.#limits = limits
   }
 
   /** From now on, `added` runs around all handlers, inside the middleware that is there already. */
@@ -36,13 +77,13 @@ export class Offers {
   }
 
   /** The handler, with everything that happens before it. */
-  wrap(verb: string, handler: Handler, options: HandleOptions): Handler {
+  #wrap(verb: string, handler: Handler, options: HandleOptions): Handler {
     checkOptions(`handle "${verb}"`, options)
     OPTIONS.checkKeys(options)
     const { body: schema, concurrency } = options
     if (typeof handler !== 'function') throw invalid(`Cannot handle "${verb}": the handler is not a function`)
     let wrapped: Handler = (body, context) => {
-      this.#node.work.handled += 1
+      this.#host.work.handled += 1
       const middleware = this.#middleware
       if (middleware === undefined) return handler(body, context)
       return middleware(context, () => handler(body, context), body)
@@ -56,7 +97,7 @@ export class Offers {
   #limited(handler: Handler, limit: number): Handler {
     if (limit === 0) throw invalid('"concurrency" is at least 1, not 0')
     const places = new Places(limit, ({ verb }, caller) =>
-      this.#node.send(FREE, verb, { to: caller }).catch(() => {}),
+      this.#host.send(FREE, verb, { to: caller }).catch(() => {}),
     )
     return async (body, context) => {
       await places.take(context)

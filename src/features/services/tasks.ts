@@ -4,10 +4,8 @@
  */
 
 import { createHash } from 'node:crypto'
-import { KnownNames } from '../../config/mistakes.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import type { RunningNode } from '../../node/node.ts'
-import { checkOptions, count, invalid } from '../../node/options.ts'
+import { checkOptions, count, type Host, invalid, KnownNames } from '../../node/host.ts'
 import type { RunOptions, Task } from './api.ts'
 import { statedBy } from './members.ts'
 
@@ -59,12 +57,12 @@ class OwnTask {
 }
 
 export class Tasks {
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #tasks = new Map<string, OwnTask>()
   #isLooking = false
 
-  constructor(node: RunningNode) {
-    this.#node = node
+  constructor(host: Host) {
+    this.#host = host
   }
 
   run(name: string, run: Task, options: RunOptions = {}): () => void {
@@ -77,7 +75,7 @@ export class Tasks {
       this.#tasks.delete(name)
       throw error
     }
-    if (!this.#isLooking) this.#node.every(LOOK_MS, () => this.#look())
+    if (!this.#isLooking) this.#host.every(LOOK_MS, () => this.#look())
     this.#isLooking = true
     return () => {
       if (this.#tasks.get(name) !== task) return
@@ -93,10 +91,10 @@ export class Tasks {
   }
 
   #look(): void {
-    const members = this.#node.members()
+    const members = this.#host.members()
     for (const task of this.#tasks.values()) {
       this.#choose(task, members)
-      const { name: self, now } = this.#node
+      const { name: self, now } = this.#host
       const { chosen, running, copies } = task
       if (chosen.includes(self)) {
         if (running === undefined && now >= task.pausesUntil) this.#start(task)
@@ -112,7 +110,7 @@ export class Tasks {
 
   /** The first ones by rendezvous hash: when a node leaves, only its own tasks move. */
   #choose(task: OwnTask, members: readonly PeerView[]): void {
-    const { now } = this.#node
+    const { now } = this.#host
     const able = members.filter((member) => {
       const isLive = member.state === 'alive' || member.state === 'suspect'
       const fits = Object.entries(task.where).every(([key, value]) => member.labels[key] === value)
@@ -138,7 +136,7 @@ export class Tasks {
     if (isMissing === task.isMissing) return
     task.isMissing = isMissing
     const text = `no member that can run it has the labels ${JSON.stringify(task.where)}`
-    this.#node.report(
+    this.#host.report(
       isMissing
         ? { kind: 'service:missing', verb: task.name, text }
         : { kind: 'service:available', verb: task.name },
@@ -148,13 +146,13 @@ export class Tasks {
   #start(task: OwnTask): void {
     const controller = new AbortController()
     task.running = controller
-    task.startedAt = this.#node.now
+    task.startedAt = this.#host.now
     this.#announce()
     new Promise((resolve) => resolve(task.run(controller.signal))).catch((error: unknown) => {
       // What a task throws because it was stopped is no failure.
       if (controller.signal.aborted) return
-      const { name, now } = this.#node
-      this.#node.report({ kind: 'handler:failed', verb: task.name, from: name, messageKind: 'task', error })
+      const { name, now } = this.#host
+      this.#host.report({ kind: 'handler:failed', verb: task.name, from: name, messageKind: 'task', error })
       if (now - task.startedAt >= LONGEST_PAUSE_MS) task.pauseMs = FIRST_PAUSE_MS
       task.pausesUntil = now + task.pauseMs
       task.pauseMs = Math.min(2 * task.pauseMs, LONGEST_PAUSE_MS)
@@ -170,6 +168,6 @@ export class Tasks {
 
   #announce(): void {
     const tasks = [...this.#tasks.values()].map(({ name, running }) => [name, running !== undefined])
-    this.#node.announce(TASKS, tasks.length === 0 ? undefined : Object.fromEntries(tasks))
+    this.#host.announce(TASKS, tasks.length === 0 ? undefined : Object.fromEntries(tasks))
   }
 }

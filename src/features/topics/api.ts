@@ -3,7 +3,7 @@
  */
 
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
-import type { StandardSchema } from '../../node/schema.ts'
+import type { StandardSchema } from '../../node/host.ts'
 import type { Gap } from './subscription.ts'
 
 export type { GapReason } from './log.ts'

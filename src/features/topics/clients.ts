@@ -8,14 +8,21 @@
  * something.
  */
 
-import { decodeBody, encodeBody } from '../../core/wire/body.ts'
-import { PUBLISH_VERB, SUBSCRIBE_VERB } from '../../core/wire/built-in-verbs.ts'
-import type { Body } from '../../core/wire/messages.ts'
 import type { ZmqnetError } from '../../errors.ts'
-import { answer, resultOf } from '../../node/answer.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
-import type { RunningClient } from '../../node/client.ts'
-import type { RunningNode } from '../../node/node.ts'
+import type { Body } from '../../node/host.ts'
+import {
+  answer,
+  bodyAs,
+  type ClientHost,
+  decodeBody,
+  encodeBody,
+  type Host,
+  PUBLISH_VERB,
+  type ReservedHandler,
+  resultOf,
+  SUBSCRIBE_VERB,
+} from '../../node/host.ts'
 import type {
   About,
   OnMessage,
@@ -25,7 +32,7 @@ import type {
   TopicSubscription,
   TopicsBackend,
 } from './api.ts'
-import { isCount } from './message.ts'
+import { ClientPublish, ClientSubscribe } from './messages.ts'
 import { ReceivedMessages } from './received-messages.ts'
 import type { Gap } from './subscription.ts'
 import { trim } from './trim.ts'
@@ -130,23 +137,24 @@ export class Clients {
     this.#topics = topics
   }
 
-  answer(node: RunningNode): void {
-    node.handleReserved(PUBLISH_VERB, ([topic, options, value]) =>
-      answer(() => this.#topics.publish(topic, value, options)),
-    )
-    node.handleReserved(SUBSCRIBE_VERB, ([id, filter, history, next], { from }) =>
-      answer(() => this.#serve(node, `${from} ${id}`, filter, history, next)),
-    )
+  answer(host: Host): void {
+    const publish: ReservedHandler = (body) => {
+      const { topic, value, options } = bodyAs(ClientPublish, body)
+      return answer(() => this.#topics.publish(topic, value, options))
+    }
+    const subscribe: ReservedHandler = (body, { from }) =>
+      answer(() => this.#serve(host, from, bodyAs(ClientSubscribe, body)))
+    host.handleReserved(PUBLISH_VERB, publish, { forClients: true })
+    host.handleReserved(SUBSCRIBE_VERB, subscribe, { forClients: true })
   }
 
   /** Opens the subscription of a client, gives what has arrived since its last request, or ends it. */
   async #serve(
-    node: RunningNode,
-    key: string,
-    filter: string,
-    history: number,
-    next: unknown,
+    host: Host,
+    client: string,
+    { id, filter, history, next }: ClientSubscribe,
   ): Promise<Items | undefined> {
+    const key = `${client} ${id}`
     const known = this.#desks.get(key)
     if (next === 'end') {
       known?.close()
@@ -154,12 +162,11 @@ export class Clients {
       return undefined
     }
     if (next === 'busy') {
-      if (known !== undefined) known.askedAt = node.now
+      if (known !== undefined) known.askedAt = host.now
       return undefined
     }
-    const from = isCount(next) ? next : 0
-    if (known !== undefined) return known.read(from, node.now)
-    const desk = new Desk(1 + node.random.below(2 ** 32), node.now)
+    if (known !== undefined) return known.read(next, host.now)
+    const desk = new Desk(1 + host.random.below(2 ** 32), host.now)
     const onMessage: OnMessage = (value, about) => {
       desk.add({ body: encodeBody(value), about })
       return desk.room()
@@ -168,7 +175,7 @@ export class Clients {
     desk.subscription = await this.#topics.subscribe(filter, onMessage, { history, onGap })
     this.#desks.set(key, desk)
     trim(this.#desks, MAX_DESKS, (oldest) => oldest.close())
-    return desk.read(from, node.now)
+    return desk.read(next, host.now)
   }
 
   refresh(now: number): void {
@@ -189,16 +196,16 @@ const ASK: CallOptions = { timeout: 2 * ANSWER_MS, deadline: 2 * ANSWER_MS, idem
 
 /** Topics of a client. */
 export class ClientTopics {
-  readonly #client: RunningClient
+  readonly #client: ClientHost
   readonly #closing = new AbortController()
   #subscriptions = 0
 
-  constructor(client: RunningClient) {
+  constructor(client: ClientHost) {
     this.#client = client
   }
 
   async publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published> {
-    const order = value === undefined ? [topic, options] : [topic, options, value]
+    const order = ClientPublish.encode({ topic, options, value })
     return resultOf(await this.#client.call(PUBLISH_VERB, order))
   }
 
@@ -213,10 +220,18 @@ export class ClientTopics {
     const signals = [ended.signal, this.#closing.signal, ...(signal === undefined ? [] : [signal])]
     const options = { ...ASK, signal: AbortSignal.any(signals) }
     const ask = async (next: number): Promise<Items> =>
-      resultOf(await this.#client.call(SUBSCRIBE_VERB, [id, filter, history, next], options))
+      resultOf(
+        await this.#client.call(
+          SUBSCRIBE_VERB,
+          ClientSubscribe.encode({ id, filter, history, next }),
+          options,
+        ),
+      )
     const { next } = await ask(0)
     const tell = (what: 'busy' | 'end'): void =>
-      void this.#client.call(SUBSCRIBE_VERB, [id, filter, history, what]).catch(() => {})
+      void this.#client
+        .call(SUBSCRIBE_VERB, ClientSubscribe.encode({ id, filter, history, next: what }))
+        .catch(() => {})
     // While a handler runs, the client does not ask for more.
     const stop = this.#client.every(IDLE_MS / 3, () => tell('busy'))
     const messages = new ReceivedMessages(() => {

@@ -6,7 +6,7 @@
  * does not depend on the number of filters.
  */
 
-import { isWellFormed } from '../../core/wire/body-check.ts'
+import { isWellFormed } from '../../node/host.ts'
 
 /** Longer topics and filters are refused. */
 export const MAX_TOPIC_LENGTH = 1024

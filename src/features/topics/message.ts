@@ -3,11 +3,8 @@
  * clocks of two machines differ. Whatever a peer sends is checked here: reading ends at a wrong message.
  */
 
-import { bodyType } from '../../core/wire/frequent-messages.ts'
-import { HEADER_BLOCK_BYTES } from '../../core/wire/limits.ts'
-import type { Body } from '../../core/wire/messages.ts'
-import { NO_BYTES, Reader } from '../../core/wire/reader.ts'
-import { Writer } from '../../core/wire/writer.ts'
+import type { Body } from '../../node/host.ts'
+import { bodyType, HEADER_BLOCK_BYTES, NO_BYTES, Reader, Writer } from '../../node/host.ts'
 import { MAX_TOPIC_LENGTH } from './filters.ts'
 
 /** One message of a stream. Times are those of this node's clock, in milliseconds. */

@@ -7,18 +7,22 @@
  * stream that it may lack, and it fetches the rest when it can (T3).
  */
 
-import type { Body } from '../../core/wire/messages.ts'
 import type { CallOptions } from '../../node/api/messages.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import type { RunningNode } from '../../node/node.ts'
-import { Filters, filterFault } from './filters.ts'
+import type { Body, Host } from '../../node/host.ts'
+import { Filters } from './filters.ts'
 import { type GapReason, Log, Store } from './log.ts'
-import { HEAD_BYTES, isCount, type Message, packMessages, sizeOf } from './message.ts'
+import { HEAD_BYTES, type Message, packMessages, sizeOf } from './message.ts'
+import {
+  type Fetch,
+  type FetchAnswer,
+  type Fetched,
+  HEADS,
+  Heads,
+  MESSAGES,
+  type Wishes,
+} from './messages.ts'
 import { trim } from './trim.ts'
-
-/** The verbs between nodes. Only the first one is for messages that are sent without a request. */
-export const MESSAGES = 'zmqnet.topics.messages'
-export const HEADS = 'zmqnet.topics.heads'
 
 /** For requests between nodes. When they fail, they are repeated with the next refresh. */
 export const EFFORT = { timeout: 700, retries: 3, idempotent: true, whenDown: 'fail' } as const
@@ -103,7 +107,7 @@ export interface Batch {
 
 export class Publisher {
   #own: Origin
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #deliver: (messages: readonly Message[]) => void
   readonly #store = new Store()
   readonly #origins = new Map<string, Origin>()
@@ -121,19 +125,19 @@ export class Publisher {
 
   /** `deliver` gets each message of this node, for its own subscriptions. */
   constructor(
-    node: RunningNode,
+    host: Host,
     peers: ReadonlyMap<string, PeerView>,
     deliver: (messages: readonly Message[]) => void,
   ) {
-    this.#node = node
+    this.#host = host
     this.#peers = peers
     this.#deliver = deliver
-    this.#own = this.#origin(node.name, node.incarnation)
+    this.#own = this.#origin(host.name, host.incarnation)
   }
 
   /** The streams of this node. It gets another incarnation when it had lost its name. */
   get own(): Origin {
-    const { name, incarnation } = this.#node
+    const { name, incarnation } = this.#host
     if (this.#own.incarnation !== incarnation) this.#own = this.#origin(name, incarnation)
     return this.#own
   }
@@ -145,10 +149,10 @@ export class Publisher {
     keep: number,
     expiryMs: number,
   ): { seq: number; batch: Batch } {
-    const { now } = this.#node
+    const { now } = this.#host
     const log = this.#log(this.own, topic)
     const seq = log.last + 1
-    this.#node.work.published += 1
+    this.#host.work.published += 1
     const message = { topic, seq, at: now, expiresAt: now + expiryMs, body: copied(body), headers }
     this.#store.add(log, message, keep)
     const listeners = this.#filters.match(topic)
@@ -157,7 +161,7 @@ export class Publisher {
       batch = { listeners, messages: [], sent: new Map(), bytes: 0 }
       this.#batches.set(listeners, batch)
     }
-    if (this.#turnBytes === 0) this.#node.inNextTurn(() => this.flush())
+    if (this.#turnBytes === 0) this.#host.inNextTurn(() => this.flush())
     const sizeBytes = body.bytes.length + (headers?.length ?? 0) + topic.length + HEAD_BYTES
     batch.messages.push(message)
     batch.bytes += sizeBytes
@@ -210,11 +214,9 @@ export class Publisher {
   }
 
   /** A peer says what it wants. It is then told of all streams that match. */
-  listen(peer: string, [incarnation, filters, isKeeper, revision = 0]: readonly unknown[]): void {
-    if (!isCount(incarnation) || !isCount(revision)) return
+  listen(peer: string, { incarnation, filters, isKeeper, revision }: Wishes): void {
     if (!this.#peers.has(peer)) throw new Error(`"${peer}" is not a member of the mesh`)
-    const wanted = Array.isArray(filters) ? filters.slice(0, MAX_FILTERS) : []
-    const valid = wanted.filter((filter) => filterFault(filter) === undefined)
+    const valid = filters.slice(0, MAX_FILTERS)
     this.forget(peer, incarnation)
     const listener = this.#listeners.get(peer) ?? new Listener(peer, incarnation)
     // Something newer came earlier, on another connection.
@@ -223,7 +225,7 @@ export class Publisher {
     this.#listeners.set(peer, listener)
     for (const filter of listener.filters) this.#filters.delete(filter, listener)
     listener.filters = valid
-    listener.isKeeper = isKeeper === true
+    listener.isKeeper = isKeeper
     for (const filter of valid) this.#filters.add(filter, listener)
     for (const origin of this.spokenFor) listener.owe(origin, Number.NEGATIVE_INFINITY)
     this.#tell(peer)
@@ -251,7 +253,7 @@ export class Publisher {
 
   /** Forgets the messages that have expired. */
   expire(): void {
-    this.#store.expire(this.#node.now)
+    this.#store.expire(this.#host.now)
   }
 
   /** Follows these peers, and tries again what has failed. Called every second, and when a peer changes. */
@@ -310,15 +312,15 @@ export class Publisher {
     isLast = false,
     options: CallOptions = EFFORT,
   ): Promise<void> {
-    const heads = [...logs.values()]
-      .filter(({ topic, lastAt }) => lastAt >= since && this.#filters.match(topic).includes(listener))
-      .map(({ topic, last }) => [topic, last])
+    const heads = [...logs.values()].filter(
+      ({ topic, lastAt }) => lastAt >= since && this.#filters.match(topic).includes(listener),
+    )
     const mustSend = isForgotten || isLast
     for (let index = 0; index < heads.length || (index === 0 && mustSend); index += HEADS_PER_CALL) {
       const part = heads.slice(index, index + HEADS_PER_CALL)
       const isEnd = isLast && index + HEADS_PER_CALL >= heads.length
-      const body = [publisher, incarnation, part, isForgotten, isEnd]
-      await this.#node.call(HEADS, body, { to: listener.name, ...options })
+      const body = Heads.encode({ publisher, incarnation, heads: part, isForgotten, isEnd })
+      await this.#host.call(HEADS, body, { to: listener.name, ...options })
     }
   }
 
@@ -335,27 +337,27 @@ export class Publisher {
   }
 
   /** Answers a fetch: for each wish, where it begins and how far the stream is; then the messages. */
-  read([publisher, incarnation, wishes, clock]: readonly unknown[], from: string): unknown {
-    const { now } = this.#node
+  read({ publisher, incarnation, wishes, clock }: Fetch, from: string): Fetched {
+    const { now } = this.#host
     // The times in the wishes are those of an earlier process.
-    if (clock !== this.#node.incarnation) return { now, clock: this.#node.incarnation }
+    if (clock !== this.#host.incarnation) return { now, clock: this.#host.incarnation }
     const origin = this.#origins.get(`${publisher} ${incarnation}`)
     const isSlow = now - (this.#listeners.get(from)?.slowAt ?? Number.NEGATIVE_INFINITY) < SLOW_MS
-    const answers: unknown[] = []
+    const answers: FetchAnswer[] = []
     const messages: Message[] = []
     let left = FETCH_BYTES
-    for (const wish of Array.isArray(wishes) ? wishes : []) {
+    for (const wish of wishes) {
       if (left <= 0) break
-      const [topic, first, to, since, history] = Array.isArray(wish) ? wish : []
-      const log = origin?.logs.get(topic)
-      if (log === undefined || !isCount(first) || !isCount(to)) {
+      const log = wish && origin?.logs.get(wish.topic)
+      if (!log) {
         answers.push(null)
         continue
       }
-      const start = first === 0 ? log.startFor(Number(since), Number(history), now) : first
+      const { first, to, since, history } = wish
+      const start = first === 0 ? log.startFor(since, history, now) : first
       const found = log.read(start, to, now, left)
       const reason: GapReason = start <= log.expired ? 'expired' : isSlow ? 'slow' : 'evicted'
-      answers.push([start, log.last, reason])
+      answers.push({ start, last: log.last, reason })
       for (const message of found) {
         left -= sizeOf(message)
         messages.push(message)
@@ -366,7 +368,7 @@ export class Publisher {
 
   #send({ listeners, messages, sent }: Batch): void {
     if (listeners.length > 0) {
-      const { incarnation, now } = this.#node
+      const { incarnation, now } = this.#host
       // Encoded once, whatever the number of subscribers.
       const bytes = packMessages(incarnation, messages, now)
       const since = messages[0]?.at ?? now
@@ -382,13 +384,13 @@ export class Publisher {
       return false
     }
     if (listener.unconfirmedBytes > 0 && listener.unconfirmedBytes + length > MAX_UNCONFIRMED_BYTES) {
-      listener.slowAt = this.#node.now
+      listener.slowAt = this.#host.now
       listener.missed(this.own, since)
       return false
     }
     listener.unconfirmedBytes += length
     try {
-      await this.#node.send(MESSAGES, bytes, { to: listener.name, timeout: CONFIRM_MS, whenDown: 'fail' })
+      await this.#host.send(MESSAGES, bytes, { to: listener.name, timeout: CONFIRM_MS, whenDown: 'fail' })
       return true
     } catch {
       listener.missed(this.own, since)

@@ -5,18 +5,15 @@
  */
 
 import type { PeerView } from '../../node/api/views.ts'
-import type { RunningNode } from '../../node/node.ts'
-import { invalid } from '../../node/options.ts'
+import { bodyAs, type Host, invalid } from '../../node/host.ts'
 import { Filters, topicFault } from './filters.ts'
 import type { GapReason } from './log.ts'
-import { isCount, type Message, unpackMessages } from './message.ts'
+import { type Message, unpackMessages } from './message.ts'
+import { Clock, FETCH, Fetch, Fetched, FILTERS, type Heads, Wishes } from './messages.ts'
 import { EFFORT, MAX_TOPICS, type Publisher } from './publisher.ts'
 import { Reader, type Room } from './reader.ts'
 import { type Feed, Subscription, type SubscriptionSettings } from './subscription.ts'
 import { trim } from './trim.ts'
-
-export const FILTERS = 'zmqnet.topics.filters'
-export const FETCH = 'zmqnet.topics.fetch'
 
 /** A gap is reported after this time, even if somebody who may have the messages has not answered. */
 const PATIENCE_MS = 10_000
@@ -75,7 +72,7 @@ interface PeerClock {
 }
 
 export class Subscriber {
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #publisher: Publisher
   readonly #subscriptions = new Set<Subscription>()
   readonly #filters = new Filters<Subscription>()
@@ -86,8 +83,8 @@ export class Subscriber {
   /** Grows with each change of the subscriptions. */
   #revision = 0
 
-  constructor(node: RunningNode, peers: ReadonlyMap<string, PeerView>, publisher: Publisher) {
-    this.#node = node
+  constructor(host: Host, peers: ReadonlyMap<string, PeerView>, publisher: Publisher) {
+    this.#host = host
     this.#peers = peers
     this.#publisher = publisher
   }
@@ -99,14 +96,14 @@ export class Subscriber {
     // What this node published before is not for this subscription.
     this.#publisher.flush()
     const name = String(this.#revision + 1)
-    const subscription = new Subscription(this.#node, name, settings, (feed) => this.#check(feed))
+    const subscription = new Subscription(this.#host, name, settings, (feed) => this.#check(feed))
     this.#subscriptions.add(subscription)
     this.#filters.add(filter, subscription)
     this.#revision += 1
     for (const { publisher, incarnation, logs } of this.#publisher.spokenFor) {
       const source = this.#source(publisher, incarnation)
       for (const log of logs.values()) {
-        const next = log.startFor(Number.POSITIVE_INFINITY, history, this.#node.now)
+        const next = log.startFor(Number.POSITIVE_INFINITY, history, this.#host.now)
         this.#know(source, log.topic, log.last, next)
       }
     }
@@ -127,7 +124,7 @@ export class Subscriber {
   /** Messages of one publisher, in any order. */
   receive(publisher: string, incarnation: number, messages: readonly Message[]): void {
     const source = this.#source(publisher, incarnation)
-    const { now } = this.#node
+    const { now } = this.#host
     for (const message of messages) {
       const { topic, seq } = message
       for (const feed of this.#feeds(source, topic, seq === 1 ? 1 : 0))
@@ -141,18 +138,14 @@ export class Subscriber {
    * When a publisher says that no more messages will come, this resolves when nothing is missing.
    */
   async learn(
-    [publisher, incarnation, heads, isForgotten, isEnd]: readonly unknown[],
+    { publisher, incarnation, heads, isForgotten, isEnd }: Heads,
     signal: AbortSignal,
   ): Promise<void> {
-    if (typeof publisher !== 'string' || !isCount(incarnation) || !Array.isArray(heads)) return
-    if (incarnation === this.#node.incarnation && publisher === this.#node.name) return
+    if (incarnation === this.#host.incarnation && publisher === this.#host.name) return
     const source = this.#source(publisher, incarnation)
-    for (const head of heads) {
-      const [topic, last] = Array.isArray(head) ? head : []
-      if (topicFault(topic) === undefined && isCount(last)) this.#know(source, topic, last, 0)
-    }
-    if (isForgotten === true) this.#reportAll(source, 'evicted')
-    if (isEnd !== true) return
+    for (const { topic, last } of heads) this.#know(source, topic, last, 0)
+    if (isForgotten) this.#reportAll(source, 'evicted')
+    if (!isEnd) return
     source.hasEnded = true
     await new Promise<void>((resolve) => {
       source.onComplete = resolve
@@ -181,10 +174,15 @@ export class Subscriber {
   }
 
   /** What this node tells its peers: who it is, what it wants, and how new that is. */
-  get wishes(): readonly [number, readonly string[], boolean, number] {
+  get wishes(): Wishes {
     const all = [...this.#subscriptions].map(({ settings }) => settings)
     const filters = [...new Set(all.map(({ filter }) => filter))]
-    return [this.#node.incarnation, filters, all.some(({ isKeeper }) => isKeeper), this.#revision]
+    return {
+      incarnation: this.#host.incarnation,
+      filters,
+      isKeeper: all.some(({ isKeeper }) => isKeeper),
+      revision: this.#revision,
+    }
   }
 
   /** Tells the peers what this node wants. Resolves when those who can answer have done so. */
@@ -213,17 +211,16 @@ export class Subscriber {
 
   async #sendFilters(peer: string, greeting: Greeting): Promise<void> {
     try {
-      const reply = await this.#node.call(FILTERS, this.wishes, { to: peer, ...EFFORT })
-      this.#compareClocks(greeting, reply)
+      const reply = await this.#host.call(FILTERS, Wishes.encode(this.wishes), { to: peer, ...EFFORT })
+      this.#compareClocks(greeting, bodyAs(Clock, reply))
     } catch {
       // It is told again a second later.
       greeting.revision = -1
     }
   }
 
-  #compareClocks(known: PeerClock, { now, clock }: { now: unknown; clock: unknown }): void {
-    if (!isCount(now) || !isCount(clock)) return
-    known.aheadMs = now - this.#node.now
+  #compareClocks(known: PeerClock, { now, clock }: Clock): void {
+    known.aheadMs = now - this.#host.now
     known.clock = clock
   }
 
@@ -268,7 +265,7 @@ export class Subscriber {
       reasons = answer
       if (feeds.some(hasMoved)) return true
     }
-    const { now } = this.#node
+    const { now } = this.#host
     // When nobody has the messages, somebody may still come back who has them.
     const isSure = answers === providers.length && (answers > 0 || isOver(source, now))
     let hasChanged = false
@@ -291,8 +288,8 @@ export class Subscriber {
 
   /** Who may have the messages of this publisher. */
   #providers({ publisher, incarnation, goneSince }: Source): readonly string[] {
-    const { name } = this.#node
-    if (publisher === name && incarnation === this.#node.incarnation) return [name]
+    const { name } = this.#host
+    if (publisher === name && incarnation === this.#host.incarnation) return [name]
     if (goneSince === undefined) return [publisher]
     const keepers = this.#publisher.keepers.filter((peer) => this.#peers.get(peer)?.state === 'alive')
     const isKeeper = publisher === name || [...this.#subscriptions].some(({ settings }) => settings.isKeeper)
@@ -309,32 +306,40 @@ export class Subscriber {
     learned?: PeerClock,
   ): Promise<ReadonlyMap<Feed, GapReason> | undefined> {
     const { publisher, incarnation } = source
-    const isSelf = provider === this.#node.name
+    const isSelf = provider === this.#host.name
     const known = learned ?? this.#greetings.get(provider) ?? { aheadMs: 0, clock: 0 }
-    const { aheadMs, clock } = isSelf ? { aheadMs: 0, clock: this.#node.incarnation } : known
+    const { aheadMs, clock } = isSelf ? { aheadMs: 0, clock: this.#host.incarnation } : known
     const wishes = feeds.map(({ reader, subscription }) => {
       const { from, to } = reader.want ?? { from: 1, to: 0 }
-      return [reader.topic, from, to, subscription.since + aheadMs, subscription.settings.history]
+      return {
+        topic: reader.topic,
+        first: from,
+        to,
+        since: subscription.since + aheadMs,
+        history: subscription.settings.history,
+      }
     })
-    const body = [publisher, incarnation, wishes, clock]
+    const body = { publisher, incarnation, wishes, clock }
     const reply = isSelf
       ? this.#publisher.read(body, provider)
-      : await this.#node.call(FETCH, body, { to: provider, ...EFFORT }).catch(() => undefined)
-    if (reply === undefined || reply === null) return undefined
+      : await this.#host
+          .call(FETCH, Fetch.encode(body), { to: provider, ...EFFORT })
+          .then(Fetched.decode, () => undefined)
+    if (reply === undefined) return undefined
     this.#compareClocks(known, reply)
     // When we did not know the clock of the peer, it has only said what its clock is.
-    if (!Array.isArray(reply.answers))
+    if (reply.answers === undefined)
       return learned === undefined ? this.#ask(provider, source, feeds, known) : undefined
     const reasons = new Map<Feed, GapReason>()
     for (const [index, feed] of feeds.entries()) {
       const { reader } = feed
       const answer = reply.answers[index]
-      if (!Array.isArray(answer) || !isCount(answer[0]) || !isCount(answer[1])) continue
-      reader.begin(answer[0])
-      reader.last = Math.max(reader.last, answer[1])
-      reasons.set(feed, answer[2])
+      if (!answer) continue
+      reader.begin(answer.start)
+      reader.last = Math.max(reader.last, answer.last)
+      reasons.set(feed, answer.reason)
     }
-    this.receive(publisher, incarnation, unpackMessages(reply.messages, this.#node.now).messages)
+    this.receive(publisher, incarnation, unpackMessages(reply.messages, this.#host.now).messages)
     for (const feed of feeds) feed.subscription.wake(feed)
     return reasons
   }
@@ -342,11 +347,11 @@ export class Subscriber {
   /** Notices that a publisher is gone, reports it once, and forgets it when it has a successor. */
   #followPublisher(source: Source): void {
     const { publisher, incarnation, streams, lacking } = source
-    const { now, name } = this.#node
+    const { now, name } = this.#host
     const peer = this.#peers.get(publisher)
     const isOwn = publisher === name
     const hasSuccessor = isOwn
-      ? incarnation !== this.#node.incarnation
+      ? incarnation !== this.#host.incarnation
       : (peer?.incarnation ?? 0) > incarnation
     if (!hasSuccessor && (isOwn || peer?.state === 'alive' || peer?.state === 'suspect')) {
       source.goneSince = undefined
@@ -378,7 +383,7 @@ export class Subscriber {
     const wanting = this.#filters.match(topic)
     if (wanting.length === 0 && known === undefined) return []
     if (known === undefined && topicFault(topic) !== undefined) return []
-    const isOwn = from === this.#node.name
+    const isOwn = from === this.#host.name
     const feeds = wanting
       .filter(({ since, settings }) => since > source.endedAt && (settings.self || !isOwn))
       .map((subscription) => {

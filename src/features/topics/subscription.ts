@@ -2,7 +2,7 @@
  * One subscription: hands out the messages of all its streams, one after the other, and its gaps.
  */
 
-import type { RunningNode } from '../../node/node.ts'
+import type { Host } from '../../node/host.ts'
 import type { GapReason } from './log.ts'
 import type { Message } from './message.ts'
 import type { Reader } from './reader.ts'
@@ -53,7 +53,7 @@ export class Subscription {
   readonly name: string
   readonly settings: SubscriptionSettings
   readonly since: number
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #onEmpty: (feed: Feed) => void
   /** The feeds that may have messages. */
   readonly #ready = new Set<Feed>()
@@ -62,16 +62,11 @@ export class Subscription {
   #handedAt = 0
 
   /** `onEmpty` is called for a feed when all that has arrived was handed out. */
-  constructor(
-    node: RunningNode,
-    name: string,
-    settings: SubscriptionSettings,
-    onEmpty: (feed: Feed) => void,
-  ) {
-    this.#node = node
+  constructor(host: Host, name: string, settings: SubscriptionSettings, onEmpty: (feed: Feed) => void) {
+    this.#host = host
     this.name = name
     this.settings = settings
-    this.since = node.now
+    this.since = host.now
     this.#onEmpty = onEmpty
   }
 
@@ -88,19 +83,19 @@ export class Subscription {
   }
 
   /** Hands out what has arrived in this feed, now or after what the handler does. */
-  wake(feed: Feed, now = this.#node.now): void {
+  wake(feed: Feed, now = this.#host.now): void {
     this.#ready.add(feed)
     if (!this.#isBusy) this.#run(now)
   }
 
   gap(gap: Gap): void {
-    this.#node.report({ kind: 'topic:gap', filter: this.settings.filter, ...gap })
+    this.#host.report({ kind: 'topic:gap', filter: this.settings.filter, ...gap })
     new Promise((resolve) => resolve(this.settings.onGap(gap))).catch((error) =>
       this.#failed(gap.from, error),
     )
   }
 
-  #run(since = this.#node.now): void {
+  #run(since = this.#host.now): void {
     this.#isBusy = true
     for (const feed of this.#ready) {
       for (let message = feed.reader.take(); message !== undefined; message = feed.reader.take()) {
@@ -131,16 +126,16 @@ export class Subscription {
     } catch (error) {
       this.#failed(from, error)
     }
-    this.#handedAt = this.#node.now
+    this.#handedAt = this.#host.now
     if (result instanceof Promise)
       void result.catch((error) => this.#failed(from, error)).then(() => this.#run())
-    else if (this.#handedAt - since >= SLICE_MS) this.#node.inNextTurn(() => this.#run())
+    else if (this.#handedAt - since >= SLICE_MS) this.#host.inNextTurn(() => this.#run())
     else return true
     return false
   }
 
   /** Errors of the user's code are reported, and the next message comes all the same. */
   #failed(from: string, error: unknown): void {
-    this.#node.handlerFailed({ verb: this.settings.filter, from, kind: 'message' }, error)
+    this.#host.handlerFailed({ verb: this.settings.filter, from, kind: 'message' }, error)
   }
 }

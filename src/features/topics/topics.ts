@@ -5,23 +5,35 @@
  * subscribed, in order and once, or a gap says what is missing. docs/topics.md explains it.
  */
 
-import { decodeBody, encodeBody } from '../../core/wire/body.ts'
-import { decodeHeaders, encodeHeaders, type MessageHeaders, NO_HEADERS } from '../../core/wire/headers.ts'
+import type { MessageHeaders } from '../../core/wire/headers.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import type { RunningNode } from '../../node/node.ts'
-import { closedError } from '../../node/operations.ts'
-import { checkOptions, invalid, milliseconds } from '../../node/options.ts'
-import { checkSchema, type StandardSchema, validate } from '../../node/schema.ts'
-import { listenTo } from '../../node/signals.ts'
+import {
+  bodyAs,
+  checkOptions,
+  checkSchema,
+  closedError,
+  decodeBody,
+  decodeHeaders,
+  encodeBody,
+  encodeHeaders,
+  type Host,
+  invalid,
+  listenTo,
+  milliseconds,
+  NO_HEADERS,
+  type StandardSchema,
+  validate,
+} from '../../node/host.ts'
 import type { OnMessage, Published, PublishOptions, SubscribeOptions, TopicSubscription } from './api.ts'
 import { Clients } from './clients.ts'
 import { Filters, filterFault, topicFault } from './filters.ts'
 import { isCount, type Message, unpackMessages } from './message.ts'
-import { type Batch, EFFORT, HEADS, MESSAGES, Publisher } from './publisher.ts'
+import { Clock, FETCH, Fetch, Fetched, FILTERS, HEADS, Heads, MESSAGES, WISHES, Wishes } from './messages.ts'
+import { type Batch, EFFORT, Publisher } from './publisher.ts'
 import { ReceivedMessages } from './received-messages.ts'
-import { FETCH, FILTERS, isAwake, Subscriber } from './subscriber.ts'
+import { isAwake, Subscriber } from './subscriber.ts'
 import type { Subscription, SubscriptionSettings } from './subscription.ts'
 
 const DEFAULT_KEEP = 100
@@ -30,11 +42,9 @@ const MAX_KEEP = 65_536
 /** A message has to fit into what is kept (16 MiB), together with others. */
 const MAX_MESSAGE_BYTES = 4 * 1024 * 1024
 const REFRESH_MS = 1000
-/** Asks a peer for its filters. */
-const WISHES = 'zmqnet.topics.wishes'
 
 export class Topics {
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #publisher: Publisher
   readonly #subscriber: Subscriber
   readonly #clients = new Clients(this)
@@ -46,12 +56,12 @@ export class Topics {
   #hasBegun = false
   #isClosed = false
 
-  constructor(node: RunningNode) {
-    this.#node = node
-    this.#publisher = new Publisher(node, this.#peers, (messages) =>
-      this.#subscriber.receive(node.name, node.incarnation, messages),
+  constructor(host: Host) {
+    this.#host = host
+    this.#publisher = new Publisher(host, this.#peers, (messages) =>
+      this.#subscriber.receive(host.name, host.incarnation, messages),
     )
-    this.#subscriber = new Subscriber(node, this.#peers, this.#publisher)
+    this.#subscriber = new Subscriber(host, this.#peers, this.#publisher)
     this.#answer()
   }
 
@@ -109,7 +119,7 @@ export class Topics {
   }
 
   async publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published> {
-    if (this.#isClosed) throw closedError(`publish on "${topic}"`, this.#node.name)
+    if (this.#isClosed) throw closedError(`publish on "${topic}"`, this.#host.name)
     // A topic that was used before is right.
     if (!this.#publisher.own.logs.has(topic)) check('publish on', topic, topicFault(topic))
     checkOptions(`publish on "${topic}"`, options)
@@ -140,11 +150,12 @@ export class Topics {
   /** Asks the members for their filters that have not sent them yet. Takes at most `ms`. */
   async meet(ms: number): Promise<void> {
     const options = { ...EFFORT, deadline: Math.max(1, ms) }
-    const asked = this.#node.peers().filter((peer) => isAwake(peer) && !this.#publisher.knows(peer.name))
+    const asked = this.#host.peers().filter((peer) => isAwake(peer) && !this.#publisher.knows(peer.name))
     await Promise.all(
       asked.map(async ({ name }) => {
-        const wishes = await this.#node.call(WISHES, undefined, { ...options, to: name }).catch(() => [])
-        if (Array.isArray(wishes) && wishes[1]?.length > 0) this.#listen(name, wishes)
+        const reply = await this.#host.call(WISHES, undefined, { ...options, to: name }).catch(() => {})
+        const wishes = Wishes.decode(reply)
+        if (wishes !== undefined && wishes.filters.length > 0) this.#listen(name, wishes)
       }),
     )
   }
@@ -162,12 +173,12 @@ export class Topics {
   }
 
   async #finish(ms: number): Promise<void> {
-    const dueAt = this.#node.now + ms
+    const dueAt = this.#host.now + ms
     await this.meet(ms)
-    await this.#publisher.finish(Math.max(1, dueAt - this.#node.now))
+    await this.#publisher.finish(Math.max(1, dueAt - this.#host.now))
   }
 
-  #listen(peer: string, wishes: readonly unknown[]): void {
+  #listen(peer: string, wishes: Wishes): void {
     this.#begin()
     this.#follow(peer)
     this.#publisher.listen(peer, wishes)
@@ -175,7 +186,7 @@ export class Topics {
 
   #subscribe(settings: SubscriptionSettings): Subscription {
     const { filter } = settings
-    if (this.#isClosed) throw closedError(`subscribe to "${filter}"`, this.#node.name)
+    if (this.#isClosed) throw closedError(`subscribe to "${filter}"`, this.#host.name)
     check('subscribe to', filter, filterFault(filter))
     this.#begin()
     return this.#subscriber.subscribe(settings)
@@ -195,56 +206,58 @@ export class Topics {
 
   /** The verbs between nodes. */
   #answer(): void {
-    const node = this.#node
-    node.handleReserved(MESSAGES, (bytes, { from }) => {
-      const { incarnation, messages } = unpackMessages(bytes, node.now)
+    const host = this.#host
+    host.handleReserved(MESSAGES, (bytes, { from }) => {
+      const { incarnation, messages } = unpackMessages(bytes, host.now)
       if (messages.length > 0) this.#subscriber.receive(from, incarnation, messages)
     })
-    node.handleReserved(HEADS, (body, { signal }) => this.#subscriber.learn(body, signal))
-    node.handleReserved(FETCH, (body, { from }) => this.#publisher.read(body, from))
-    node.handleReserved(WISHES, () => this.#subscriber.wishes)
-    node.handleReserved(FILTERS, (wishes, { from }) => {
-      this.#listen(from, wishes)
-      return { now: node.now, clock: node.incarnation }
+    host.handleReserved(HEADS, (body, { signal }) => this.#subscriber.learn(bodyAs(Heads, body), signal))
+    host.handleReserved(FETCH, (body, { from }) =>
+      Fetched.encode(this.#publisher.read(bodyAs(Fetch, body), from)),
+    )
+    host.handleReserved(WISHES, () => Wishes.encode(this.#subscriber.wishes))
+    host.handleReserved(FILTERS, (wishes, { from }) => {
+      this.#listen(from, bodyAs(Wishes, wishes))
+      return Clock.encode({ now: host.now, clock: host.incarnation })
     })
-    this.#clients.answer(node)
+    this.#clients.answer(host)
   }
 
   /** Follows the peers, from the first use on: a node without topics does nothing for them. */
   #begin(): void {
     if (this.#hasBegun) return
     this.#hasBegun = true
-    const node = this.#node
+    const host = this.#host
     for (const kind of ['peer:alive', 'peer:dead', 'peer:restarted', 'peer:left'] as const)
-      node.on(kind, ({ peer }) => this.#follow(peer))
-    node.on('member:forgotten', ({ member }) => {
+      host.on(kind, ({ peer }) => this.#follow(peer))
+    host.on('member:forgotten', ({ member }) => {
       this.#publisher.forget(member)
       this.#subscriber.greetAgain(member)
       this.#follow(member)
     })
-    node.on('link:up', ({ peer }) => {
+    host.on('link:up', ({ peer }) => {
       this.#subscriber.greetAgain(peer)
       this.#follow(peer)
     })
-    node.every(REFRESH_MS, () => {
+    host.every(REFRESH_MS, () => {
       this.#publisher.expire()
       this.#readPeers()
       this.#refresh([...this.#peers.keys()])
-      this.#clients.refresh(node.now)
+      this.#clients.refresh(host.now)
     })
     this.#readPeers()
   }
 
   #readPeers(): void {
     this.#peers.clear()
-    for (const peer of this.#node.peers()) this.#peers.set(peer.name, peer)
+    for (const peer of this.#host.peers()) this.#peers.set(peer.name, peer)
   }
 
   /**
    * Only this peer is looked at. Otherwise, the work of joining would grow with the square of the members.
    */
   #follow(name: string): void {
-    const peer = this.#node.peer(name)
+    const peer = this.#host.peer(name)
     if (peer === undefined) this.#peers.delete(name)
     else this.#peers.set(name, peer)
     this.#refresh([name])

@@ -5,6 +5,7 @@
 
 import type { Node } from '../../assembly.ts'
 import type { NodeStatus, PeerView } from '../../node/api/views.ts'
+import { hostOf } from '../../node/host.ts'
 
 /**
  * The shortest time between two views. It grows with the members, whose answers grow with their number, too.
@@ -84,7 +85,7 @@ export class MeshView {
 
   async #make(): Promise<Buffer> {
     const node = this.#node
-    const views = node.members()
+    const views = hostOf(node).members()
     const { statuses, silent } = await this.#ask(views)
     const problems = [...statuses].flatMap(([name, status]) => problemsOf(name, status, views))
     const members = views.map((view) => this.#describe(view, statuses.get(view.name), silent.get(view.name)))

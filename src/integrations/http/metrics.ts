@@ -8,8 +8,8 @@ import * as client from 'prom-client'
 import type { Node } from '../../assembly.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { Counters } from '../../node/api/views.ts'
-import type { RunningNode } from '../../node/node.ts'
-import type { Observer } from '../../node/operations.ts'
+import type { Observer } from '../../node/host.ts'
+import { hostOf } from '../../node/host.ts'
 
 const BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
 
@@ -102,7 +102,7 @@ function measureWork(node: Node, registry: client.Registry): void {
       throw error
     }
   }
-  ;(node as unknown as RunningNode).observe(observe)
+  hostOf(node).observe(observe)
   node.use(async ({ verb, kind }, next) => {
     const end = handlers.startTimer({ verb, kind })
     try {

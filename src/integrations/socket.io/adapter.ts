@@ -12,7 +12,7 @@ import {
 } from 'socket.io-adapter'
 import { ZmqnetError } from '../../errors.ts'
 import type { Node } from '../../node/api/node.ts'
-import type { RunningNode } from '../../node/node.ts'
+import { hostOf } from '../../node/host.ts'
 import { pack, unpack } from './message.ts'
 
 const VERB = 'zmqnet.socket.io'
@@ -50,9 +50,9 @@ function adaptersOf(node: Node): Adapters {
   if (known !== undefined) return known
   const adapters: Adapters = new Map()
   adaptersOfNodes.set(node, adapters)
-  ;(node as RunningNode).handleReserved(VERB, (body, { from }) => {
-    const message = unpack(body) as ClusterMessage
-    adapters.get(message.nsp)?.receive(message, from)
+  hostOf(node).handleReserved(VERB, (body, { from }) => {
+    const message = unpack(body) as ClusterMessage | undefined
+    if (message) adapters.get(message.nsp)?.receive(message, from)
   })
   const lose = ({ peer }: { readonly peer: string }): void => {
     for (const adapter of adapters.values()) adapter.lose(peer)

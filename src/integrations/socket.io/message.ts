@@ -19,7 +19,10 @@ export function pack(message: object): Packed {
   return [json, ...binary]
 }
 
-export function unpack([json, ...binary]: Packed): unknown {
+/** Undefined when the body is not such a message. */
+export function unpack(body: unknown): unknown {
+  if (!Array.isArray(body) || typeof body[0] !== 'string') return undefined
+  const [json, ...binary] = body
   if (binary.length === 0) return JSON.parse(json)
   return JSON.parse(json, (_, value) => binary[value?.[PLACE]] ?? value)
 }

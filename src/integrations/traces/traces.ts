@@ -18,8 +18,8 @@ import type { Client, Node } from '../../assembly.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { About } from '../../features/topics/api.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
-import type { RunningNode } from '../../node/node.ts'
-import type { Observer } from '../../node/operations.ts'
+import type { Observer } from '../../node/host.ts'
+import { hostOf } from '../../node/host.ts'
 
 /** Headers have at most 4 KiB. Baggage, which may have 8 KiB, is left out before it makes a call fail. */
 const MAX_CARRIED = 3000
@@ -79,7 +79,7 @@ const observe: Observer = ({ kind, verb, to }, headers, start) => {
 }
 
 export function traceNode(node: Node): void {
-  ;(node as unknown as RunningNode).observe(observe)
+  hostOf(node).observe(observe)
   node.use(({ verb, kind, from, headers }, next) =>
     context.with(propagation.extract(ROOT_CONTEXT, headers), () =>
       inSpan(

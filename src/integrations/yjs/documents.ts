@@ -3,27 +3,8 @@
  */
 
 import type { Node } from '../../node/api/node.ts'
-import type { RunningNode } from '../../node/node.ts'
-
-export const VERB = 'zmqnet.yjs'
-
-/** What nodes send each other about a document. */
-export interface Message {
-  /** The name of the document. */
-  readonly name: string
-  /** Changes, as updates of Yjs. */
-  readonly updates?: readonly Uint8Array[]
-  /** The kinds of the shared types, by name. */
-  readonly kinds?: readonly (readonly [name: string, kind: string])[]
-  /** States of the awareness that belong to the sender. */
-  readonly presence?: Uint8Array
-  /** The state vector of a sender that asks for what it lacks. */
-  readonly vector?: Uint8Array
-  /** The sender has this many changes of this provider of the receiver. */
-  readonly has?: readonly [id?: number, count?: number]
-  /** The sender no longer shares the document. */
-  readonly leaves?: boolean
-}
+import { hostOf } from '../../node/host.ts'
+import { Message, VERB } from './messages.ts'
 
 interface SharedDocument {
   receive(message: Message, from: string): unknown
@@ -42,14 +23,17 @@ export function documentsOf(node: Node): Map<string, SharedDocument> {
   if (known !== undefined) return known
   const documents = new Map<string, SharedDocument>()
   documentsOfNodes.set(node, documents)
-  ;(node as RunningNode).handleReserved(VERB, (message: Message, { from }) =>
-    documents.get(message.name)?.receive(message, from),
-  )
-  const close = node.close.bind(node)
-  node.close = (options) => {
-    for (const document of documents.values()) document.destroy()
-    return close(options)
-  }
+  const host = hostOf(node)
+  host.handleReserved(VERB, (body, { from }) => {
+    const message = Message.decode(body)
+    if (message === undefined) throw new Error('This is not a message about a document')
+    return documents.get(message.name)?.receive(message, from)
+  })
+  host.onClose({
+    stop() {
+      for (const document of documents.values()) document.destroy()
+    },
+  })
   return documents
 }
 
@@ -57,7 +41,7 @@ export function documentsOf(node: Node): Map<string, SharedDocument> {
 export function announceDocuments(node: Node, documents: ReadonlyMap<string, unknown>): void {
   const names = [...documents.keys()].slice(0, MAX_SHOWN).map((name) => name.slice(0, MAX_SHOWN_LENGTH))
   try {
-    node.announce('documents', names.length === 0 ? undefined : names)
+    hostOf(node).announce('documents', names.length === 0 ? undefined : names)
   } catch {
     // This node announces too much already. The documents are shared all the same.
   }

@@ -13,9 +13,10 @@ import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import type { Node } from '../../node/api/node.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import type { RunningNode } from '../../node/node.ts'
-import { announceDocuments, documentsOf, type Message, VERB } from './documents.ts'
+import { type Host, hostOf } from '../../node/host.ts'
+import { announceDocuments, documentsOf } from './documents.ts'
 import { Kinds } from './kinds.ts'
+import { Message, State, VERB } from './messages.ts'
 import { Presence } from './presence.ts'
 
 const TICK_MS = 1000
@@ -52,7 +53,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   readonly doc: Y.Doc
   /** Who is here: states such as names and cursors. Those of a node end with the node. */
   readonly awareness: Awareness
-  readonly #node: RunningNode
+  readonly #host: Host
   readonly #name: string
   readonly #kinds: Kinds
   readonly #presence: Presence
@@ -84,7 +85,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     if (typeof name !== 'string' || name === '') refuse('its name is a text that is not empty')
     if (documents.has(name)) refuse('this node already shares a document of this name')
     if (!(doc instanceof Y.Doc)) refuse('it is not a Y.Doc of the copy of Yjs that zmqnet/yjs uses')
-    this.#node = node as RunningNode
+    this.#host = hostOf(node)
     this.#name = name
     this.doc = doc
     this.awareness = options.awareness ?? new Awareness(doc)
@@ -138,7 +139,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     if (until !== 'all' && until !== 'majority' && !(Number.isInteger(until) && until >= 0))
       fail('INVALID_ARGUMENT', `${what}: "until" is all, majority or a number, not ${String(until)}`)
     let isLate = false
-    const stop = this.#node.every(timeout, () => {
+    const stop = this.#host.every(timeout, () => {
       isLate = true
       this.#wake()
     })
@@ -179,7 +180,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   }
 
   #members(): readonly PeerView[] {
-    return this.#node.peers().filter(({ state }) => state !== 'left')
+    return this.#host.peers().filter(({ state }) => state !== 'left')
   }
 
   /** The members that do not have so many changes of this node, and why. */
@@ -210,7 +211,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#node.inNextTurn(() => {
+    this.#host.inNextTurn(() => {
       this.#isScheduled = false
       this.#push()
     })
@@ -231,14 +232,14 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
       const lacks = this.#count - Math.max(0, this.#peers.get(to)?.has ?? 0)
       const updates = lacks > this.#log.length ? [Y.encodeStateAsUpdate(this.doc)] : this.#log.slice(-lacks)
       const message = { name: this.#name, updates, kinds: this.#kinds.all() }
-      this.#node.call(VERB, message, { to, ...CALL }).catch(() => {})
+      this.#host.call(VERB, message, { to, ...CALL }).catch(() => {})
     }
   }
 
   /** Sends something that may get lost. */
   #tell(message: Omit<Message, 'name'>): void {
     for (const [to, { isAbsent }] of this.#peers)
-      if (!isAbsent) this.#node.send(VERB, { name: this.#name, ...message }, { to }).catch(() => {})
+      if (!isAbsent) this.#host.send(VERB, { name: this.#name, ...message }, { to }).catch(() => {})
   }
 
   #tick(): void {
@@ -305,7 +306,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
       peer.problem = `has an error: ${error instanceof Error ? error.message : String(error)}`
       // What came from there is wrong, or code of the user failed on it.
       if (!(error instanceof ZmqnetError))
-        this.#node.handlerFailed({ verb: VERB, from: name, kind: 'call' }, error)
+        this.#host.handlerFailed({ verb: VERB, from: name, kind: 'call' }, error)
       return
     } finally {
       peer.isBusy = false
@@ -320,8 +321,10 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   /** Gets what this node lacks, then sends what the member lacks. */
   async #synchronize(name: string, peer: Peer): Promise<void> {
     const vector = Y.encodeStateVector(this.doc)
-    const reply = await this.#call(name, peer, { vector, presence: this.#presence.own() })
-    if (reply === undefined) return
+    const body = await this.#call(name, peer, { vector, presence: this.#presence.own() })
+    if (body === undefined) return
+    const reply = State.decode(body)
+    if (reply === undefined) throw new Error('This is not the state of a document')
     this.#accept(reply, name)
     const updates = [Y.encodeStateAsUpdate(this.doc, reply.vector)]
     await this.#send(name, peer, { updates, has: reply.count })
@@ -335,8 +338,8 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
 
   /** Gives undefined when the member does not share the document. */
   async #call(to: string, peer: Peer, message: Omit<Message, 'name'>): Promise<BodyValue> {
-    const reply = await this.#node
-      .call(VERB, { name: this.#name, ...message }, { to, ...CALL })
+    const reply = await this.#host
+      .call(VERB, Message.encode({ name: this.#name, ...message }), { to, ...CALL })
       .catch((error: ZmqnetError) => {
         // It shares no document at all.
         if (error.code !== 'UNKNOWN_VERB') throw error
@@ -346,24 +349,24 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   }
 
   #receive(message: Message, from: string): BodyValue {
-    const { vector, has: [id, has] = [], leaves } = message
+    const { vector, has, leaves } = message
     if (leaves) return this.#lose(from)
     // It may have begun just now, while an older answer that it does not share the document is under way.
     if (vector !== undefined && this.#peers.has(from)) this.#renew(from)
     this.#accept(message, from)
     const peer = this.#peers.get(from)
-    if (peer !== undefined && has !== undefined && id === this.#id) {
-      peer.has = Math.max(peer.has, has)
+    if (peer !== undefined && has?.id === this.#id) {
+      peer.has = Math.max(peer.has, has.count)
       void this.#exchange(from, peer)
     }
     if (vector === undefined) return true
-    return {
+    return State.encode({
       updates: [Y.encodeStateAsUpdate(this.doc, vector)],
       kinds: this.#kinds.all(),
       vector: Y.encodeStateVector(this.doc),
       presence: this.#presence.own(),
-      count: [this.#id, this.#count],
-    }
+      count: { id: this.#id, count: this.#count },
+    })
   }
 
   /** Applies what a member sent. If it is wrong, this throws and changes nothing. */

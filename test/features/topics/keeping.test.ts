@@ -11,7 +11,8 @@ import { MAX_TOPICS } from '../../../src/features/topics/publisher.ts'
 import { Reader } from '../../../src/features/topics/reader.ts'
 import { Subscription } from '../../../src/features/topics/subscription.ts'
 import type { About, Gap, Node } from '../../../src/index.ts'
-import { type RunningNode, startNode } from '../../../src/node/node.ts'
+import { hostOf } from '../../../src/node/host.ts'
+import { startNode } from '../../../src/node/node.ts'
 import { simulate } from '../../../src/sim/index.ts'
 
 const message = (
@@ -163,7 +164,7 @@ test('the handlers of messages that arrive together leave time for others', (t) 
     now += 1
   }
   const settings = { filter: 'x', history: 0, self: true, isKeeper: false, onMessage, onGap: () => {} }
-  const subscription = new Subscription(node as unknown as RunningNode, '1', settings, () => {})
+  const subscription = new Subscription(node as never, '1', settings, () => {})
   const feed = {
     from: 'alpha',
     incarnation: 1,
@@ -219,7 +220,7 @@ test('a publisher with false numbers harms nobody', async (t) => {
   await using sim = await simulate({ nodes: ['liar', 'alpha', 'bravo'], seed: 1 })
   const { values, gaps } = listen(sim.node('bravo'), 'x')
   await sim.run(2000)
-  const liar = sim.node('liar') as Node & RunningNode
+  const liar = sim.node('liar')
   const { incarnation } = liar
   const last = Number.MAX_SAFE_INTEGER
   for (const [verb, body] of [
@@ -338,11 +339,8 @@ test('T1: a subscriber that joins reads the list of all peers once, and not for 
   let lists = 0
   const start: typeof startNode = async (settings, world) => {
     const node = await startNode(settings, world)
-    const peers = node.peers.bind(node)
-    // The status line reads the list, too.
-    const status = node.status()
-    node.status = () => status
-    node.peers = () => {
+    const { peers } = hostOf(node)
+    hostOf(node).peers = () => {
       lists += 1
       return peers()
     }

@@ -1,0 +1,102 @@
+/**
+ * Declares the messages of features, so that each has named fields, one encoder and one decoder. A message
+ * travels as a list of its fields, or as a map. Unknown fields are ignored, so later versions add theirs at
+ * the end, with `optional` or `orElse`.
+ */
+
+const WRONG: unique symbol = Symbol('wrong')
+
+export interface Shape<T> {
+  encode(value: T): unknown
+  check(body: unknown): T | typeof WRONG
+}
+
+export interface MessageShape<T> extends Shape<T> {
+  /** Undefined when the body has another shape. Never throws. */
+  decode(body: unknown): T | undefined
+}
+
+export type TypeOf<S> = S extends Shape<infer T> ? T : never
+type Fields = Readonly<Record<string, Shape<unknown>>>
+type Optional<F> = { [Name in keyof F]: undefined extends TypeOf<F[Name]> ? Name : never }[keyof F]
+type ValuesOf<F> = { readonly [Name in Exclude<keyof F, Optional<F>>]: TypeOf<F[Name]> } & {
+  readonly [Name in Optional<F>]?: TypeOf<F[Name]>
+}
+
+/** A value that travels as it is. */
+export function where<T>(fits: (body: unknown) => boolean): Shape<T> {
+  return { encode: (value) => value, check: (body) => (fits(body) ? (body as T) : WRONG) }
+}
+
+export const anything: Shape<unknown> = where(() => true)
+export const text: Shape<string> = where((body) => typeof body === 'string')
+export const number: Shape<number> = where((body) => typeof body === 'number')
+export const count: Shape<number> = where((body) => Number.isSafeInteger(body) && (body as number) >= 0)
+export const bytes: Shape<Uint8Array> = where((body) => body instanceof Uint8Array)
+export const flag: Shape<boolean> = { encode: (value) => value, check: (body) => body === true }
+
+/** `absent` stands for a value that is missing or wrong. */
+export function orElse<T, const Absent>(shape: Shape<T>, absent: Absent): Shape<T | Absent> {
+  return {
+    encode: (value) => (value === absent ? value : shape.encode(value as T)),
+    check(body) {
+      const value = shape.check(body)
+      return value === WRONG ? absent : value
+    },
+  }
+}
+
+/** A value that may be missing, but not wrong. */
+export function optional<T>(shape: Shape<T>): Shape<T | undefined> {
+  return {
+    encode: (value) => (value === undefined ? value : shape.encode(value)),
+    check: (body) => (body === undefined ? body : shape.check(body)),
+  }
+}
+
+/** Wrong items are left out. */
+export function listOf<T>(shape: Shape<T>): Shape<readonly T[]> {
+  return {
+    encode: (items) => items.map(shape.encode),
+    check: (body) =>
+      Array.isArray(body) ? body.map(shape.check).filter((item): item is T => item !== WRONG) : WRONG,
+  }
+}
+
+/** A message that travels as a list. It ends with its last field that is not undefined. */
+export function tuple<F extends Fields>(fields: F): MessageShape<ValuesOf<F>> {
+  return message(fields, true)
+}
+
+/** A message that travels as a map. */
+export function record<F extends Fields>(fields: F): MessageShape<ValuesOf<F>> {
+  return message(fields, false)
+}
+
+function message<T>(fields: Fields, isList: boolean): MessageShape<T> {
+  type Indexed = Record<string | number, unknown>
+  const places = Object.entries(fields).map(([name, shape], index) => ({
+    name,
+    shape,
+    key: isList ? index : name,
+  }))
+  const decode = (body: unknown): T | undefined => {
+    if (typeof body !== 'object' || body === null || Array.isArray(body) !== isList) return undefined
+    const values: Indexed = {}
+    for (const { name, shape, key } of places) {
+      const value = shape.check((body as Indexed)[key])
+      if (value === WRONG) return undefined
+      if (value !== undefined) values[name] = value
+    }
+    return values as T
+  }
+  const encode = (values: T): unknown => {
+    const body = (isList ? [] : {}) as Indexed
+    for (const { name, shape, key } of places) {
+      const value = shape.encode((values as Indexed)[name])
+      if (value !== undefined) body[key] = value
+    }
+    return body
+  }
+  return { encode, decode, check: (body) => decode(body) ?? WRONG }
+}

@@ -1,0 +1,37 @@
+/**
+ * Distributed work of one node: combines what it offers, the calls that it makes, the directory and its
+ * tasks, and adds their methods to the node. docs/services.md explains it to users.
+ */
+
+import type { CallOptions } from '../../node/api/messages.ts'
+import { type Feature, SERVICES_VERB } from '../../node/host.ts'
+import { Calls } from './calls.ts'
+import { callForClients, callThrough } from './clients.ts'
+import { Directory } from './directory.ts'
+import { Members } from './members.ts'
+import { Offers } from './offers.ts'
+import { Tasks } from './tasks.ts'
+
+export const services: Feature = {
+  forNode(host, { needs = [] }) {
+    const members = new Members(host)
+    const offers = new Offers(host, members)
+    const calls = new Calls(host, members)
+    const directory = new Directory(host, members, needs)
+    const tasks = new Tasks(host)
+    callForClients(host)
+    host.onReady((ms) => directory.ready(ms))
+    for (const part of [tasks, calls, directory]) host.onClose({ stop: () => part.close() })
+    return {
+      handle: offers.handle.bind(offers),
+      unhandle: offers.unhandle.bind(offers),
+      use: offers.use.bind(offers),
+      services: directory.services.bind(directory),
+      run: tasks.run.bind(tasks),
+    }
+  },
+  forClient: (host) => ({
+    call: callThrough(host),
+    services: (options?: CallOptions) => host.call(SERVICES_VERB, undefined, options),
+  }),
+}

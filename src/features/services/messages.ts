@@ -1,0 +1,21 @@
+/**
+ * What nodes and clients say to each other about work.
+ */
+
+import * as shape from '../../base/shapes.ts'
+
+/** Tells a node that a place is free here, after it was refused. The body is the verb. */
+export const FREE = 'zmqnet.free'
+
+/** A client asks its node to make a call. The call itself checks the values of its options. */
+export const ClientCall = shape.tuple({
+  verb: shape.text,
+  options: shape.record({
+    to: shape.anything,
+    wait: shape.anything,
+    timeout: shape.anything,
+    retries: shape.anything,
+    idempotent: shape.anything,
+  }),
+  body: shape.anything,
+})

@@ -1,0 +1,123 @@
+/**
+ * The one door through which features and integrations use a node. They import nothing else from below but
+ * the public types, errors.ts and base/. So the inside of the node can change, and all that is built on this
+ * interface also runs in the simulator.
+ */
+
+import type { Random } from '../base/random.ts'
+import type { NodeOptions } from '../config/api.ts'
+import { ZmqnetError } from '../errors.ts'
+import type { NodeEvent } from './api/events.ts'
+import type { BodyValue, HandlerContext } from './api/messages.ts'
+import type { Client, Node } from './api/node.ts'
+import type { PeerView } from './api/views.ts'
+import type { FeatureKey } from './card-keys.ts'
+import type { ClosingPart } from './closing.ts'
+import type { Observer, Operations } from './operations.ts'
+
+export { KnownNames } from '../config/mistakes.ts'
+export { decodeBody, encodeBody } from '../core/wire/body.ts'
+export { isWellFormed } from '../core/wire/body-check.ts'
+export {
+  CALL_VERB,
+  PUBLISH_VERB,
+  RESERVED_PREFIX,
+  SERVICES_VERB,
+  SUBSCRIBE_VERB,
+} from '../core/wire/built-in-verbs.ts'
+export { bodyType } from '../core/wire/frequent-messages.ts'
+export { CLIENT_HEADER, decodeHeaders, encodeHeaders, NO_HEADERS } from '../core/wire/headers.ts'
+export { HEADER_BLOCK_BYTES } from '../core/wire/limits.ts'
+export type { Body } from '../core/wire/messages.ts'
+export { NO_BYTES, Reader } from '../core/wire/reader.ts'
+export { Writer } from '../core/wire/writer.ts'
+export { answer, bodyAs, resultOf } from './answer.ts'
+export { Refusal } from './handlers.ts'
+export { closedError, type InHandler, type Observer, signalsOf } from './operations.ts'
+export {
+  checkOptions,
+  checkVerb,
+  count,
+  invalid,
+  milliseconds,
+  NO_OPTIONS,
+  REQUEST_EFFORT,
+  timesOf,
+} from './options.ts'
+export { rejection } from './rejection.ts'
+export { checkSchema, type StandardSchema, validate } from './schema.ts'
+export { listenTo } from './signals.ts'
+
+/** A part of every node. assembly.ts adds the methods that it returns to nodes and clients. */
+export interface Feature {
+  forNode(host: Host, options: Pick<NodeOptions, 'needs'>): object
+  forClient(host: ClientHost): object
+}
+
+/** The handler of a reserved verb. Another process wrote its body, so that may be anything. */
+export type ReservedHandler = (
+  body: unknown,
+  context: HandlerContext & { allows(verb: string): boolean },
+) => BodyValue
+
+/** What a node gives to its features. Any number of them can take part in each `on...`. */
+export interface Host
+  extends Pick<
+    Node,
+    'name' | 'incarnation' | 'call' | 'send' | 'broadcast' | 'handle' | 'unhandle' | 'on' | 'every'
+  > {
+  /** The node's monotonic clock, in whole milliseconds. */
+  readonly now: number
+  readonly random: Random
+  /** Runs a task once. Returns a function that cancels it. */
+  after(ms: number, task: () => void): () => void
+  /** Runs a task after the messages that have already arrived. It does not run when the node has closed. */
+  inNextTurn(task: () => void): void
+  /**
+   * Sets the handler of a verb that begins with "zmqnet.", by default for members only. Its calls do not wait
+   * behind the users' handlers, so it must be quick.
+   */
+  handleReserved(verb: string, handler: ReservedHandler, options?: { readonly forClients: boolean }): void
+  /** Puts a value on the card of this node. Throws like `announce` of a node. */
+  announce(key: FeatureKey, value: BodyValue): void
+  /** All members, this node first. In these views, no key of a user hides that of a feature. */
+  members(): readonly PeerView[]
+  peers(): readonly PeerView[]
+  /** One entry of `peers()`, without the cost of all others. */
+  peer(name: string): PeerView | undefined
+  /** Emits an event and logs it. */
+  report(event: NodeEvent): void
+  /** Reports an error of the user's code. */
+  handlerFailed(context: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void
+  /** The counters of the features. */
+  readonly work: { handled: number; published: number }
+  /** Sets who makes the calls that name no peer. */
+  routeCalls(call: NonNullable<Operations['callAnyone']>): void
+  /** Runs a function around each call, broadcast and one-way message of the user. */
+  observe(observer: Observer): void
+  /** Adds a wait to `ready()`, after the mesh was found. It may take `ms`. */
+  onReady(wait: (ms: number) => Promise<void>): void
+  /** Adds a part to `close()`. */
+  onClose(part: ClosingPart): void
+}
+
+/** What a client gives to its features. `call` goes to its own node. */
+export interface ClientHost extends Pick<Client, 'node' | 'call'> {
+  /** Tells clients apart that have the same name. */
+  readonly incarnation: number
+  every(ms: number, task: () => void): () => void
+  /** Reports an error of which the user would not learn otherwise. */
+  failed(what: string, error: unknown): void
+  onClose(end: () => void): void
+}
+
+/** A registered symbol, because each integration is bundled with its own copy of this file. */
+export const HOST: unique symbol = Symbol.for('zmqnet.host')
+
+/** The host of a node that a user gave to an integration. Throws INVALID_ARGUMENT for anything else. */
+export function hostOf(node: Pick<Node, 'members'>): Host {
+  const host = (node as { readonly [HOST]?: Host } | undefined)?.[HOST]
+  if (host !== undefined) return host
+  const message = 'This needs a node: the result of await createNode()'
+  throw new ZmqnetError({ code: 'INVALID_ARGUMENT', safeToRetry: false, message })
+}

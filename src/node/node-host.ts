@@ -1,0 +1,115 @@
+/**
+ * The host of a running node. host.ts says what each member means.
+ */
+
+import { Task } from '../base/deadlines.ts'
+import type { Random } from '../base/random.ts'
+import type { Handler, HandlerContext } from './api/messages.ts'
+import type { Closing } from './closing.ts'
+import { type Context, type Handlers, Refusal } from './handlers.ts'
+import type { Host, ReservedHandler } from './host.ts'
+import type { Operations } from './operations.ts'
+import { invalid, milliseconds } from './options.ts'
+import type { OwnCard } from './own-card.ts'
+import type { NodeParts } from './parts.ts'
+import type { Readiness } from './readiness.ts'
+import { HANDLES, peerView, peerViews } from './views.ts'
+
+interface Parts extends NodeParts {
+  readonly card: OwnCard
+  readonly handlers: Handlers
+  readonly readiness: Readiness
+  readonly closing: Closing
+}
+
+export class NodeHost implements Host {
+  readonly name: string
+  readonly random: Random
+  readonly work = { handled: 0, published: 0 }
+  readonly #parts: Parts
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.name = parts.settings.name
+    this.random = parts.world.random
+  }
+
+  readonly call: Host['call'] = (verb, body, options) =>
+    this.#parts.operations.call(options.to, verb, body, options)
+  readonly send: Host['send'] = (verb, body, options) =>
+    this.#parts.operations.send(options.to, verb, body, options)
+  readonly broadcast: Host['broadcast'] = (...args) => this.#parts.operations.broadcast(...args)
+  readonly observe: Host['observe'] = (observer) => this.#parts.operations.observe(observer)
+  readonly announce: Host['announce'] = (key, value) => this.#parts.card.announce(key, value)
+  readonly members: Host['members'] = () => [this.#parts.card.view(), ...this.peers()]
+  readonly peers: Host['peers'] = () => peerViews(this.#parts.driver.core, this.now)
+  readonly peer: Host['peer'] = (name) => peerView(this.#parts.driver.core, this.now, name)
+  readonly on: Host['on'] = (kind, listener) => this.#parts.reporter.events.on(kind, listener)
+  readonly report: Host['report'] = (event) => this.#parts.reporter.report(event)
+  readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(task)
+  readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)
+  readonly onClose: Host['onClose'] = (part) => this.#parts.closing.add(part)
+
+  get incarnation(): number {
+    return this.#parts.card.incarnation
+  }
+
+  get now(): number {
+    return this.#parts.driver.now
+  }
+
+  after(ms: number, run: () => void): () => void {
+    const { driver } = this.#parts
+    const task = new Task(run)
+    driver.schedule(task, driver.now + Math.max(1, Math.ceil(ms)))
+    return () => driver.schedule(task, Number.POSITIVE_INFINITY)
+  }
+
+  every(ms: number, run: () => unknown): () => void {
+    const periodMs = milliseconds('ms', ms)
+    if (typeof run !== 'function') throw invalid(`Cannot repeat a task: it is ${typeof run}, not a function`)
+    const task = new Task(() => {
+      if (this.#parts.closing.hasBegun) return
+      this.#parts.driver.schedule(task, this.#parts.driver.now + periodMs)
+      new Promise((resolve) => resolve(run())).catch((error: unknown) => {
+        // Errors while the node closes are expected.
+        if (!this.#parts.closing.hasBegun) this.#parts.reporter.failed('a repeated task failed', error)
+      })
+    })
+    this.#parts.driver.schedule(task, this.#parts.driver.now + periodMs)
+    return () => this.#parts.driver.schedule(task, Number.POSITIVE_INFINITY)
+  }
+
+  handle(verb: string, handler: Handler): void {
+    this.#parts.handlers.set(verb, handler)
+    try {
+      this.announce(HANDLES, this.#parts.handlers.verbs)
+    } catch (error) {
+      // Only a new verb can be one too many.
+      this.#parts.handlers.delete(verb)
+      throw error
+    }
+  }
+
+  handlerFailed({ verb, from, kind }: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void {
+    this.report({ kind: 'handler:failed', verb, from, messageKind: kind, error })
+  }
+
+  unhandle(verb: string): boolean {
+    const wasThere = this.#parts.handlers.delete(verb)
+    this.announce(HANDLES, this.#parts.handlers.verbs)
+    return wasThere
+  }
+
+  handleReserved(verb: string, handler: ReservedHandler, { forClients } = { forClients: false }): void {
+    this.#parts.handlers.setReserved(verb, (body, given) => {
+      const context = given as Context
+      if (context.isFromClient && !forClients) throw new Refusal('not-allowed', `Only members use "${verb}"`)
+      return handler(body, context)
+    })
+  }
+
+  routeCalls(call: NonNullable<Operations['callAnyone']>): void {
+    this.#parts.operations.callAnyone = call
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * What the host gives to features.
+ */
+
+import test from 'ava'
+import { hostOf } from '../../src/node/host.ts'
+import { simulate } from '../../src/sim/index.ts'
+
+test('the keys that a user announces neither disturb those of features, nor are disturbed', async (t) => {
+  await using sim = await simulate({ nodes: ['web', 'worker'], seed: 1 })
+  const worker = sim.node('worker')
+  const own = { tasks: 3, handles: 'x', concurrency: { job: 1 }, needs: ['y'], 'zmqnet.user.tasks': 4 }
+  let starts = 0
+  worker.run('nightly', () => void starts++)
+  worker.handle('job', () => 'done')
+  for (const [key, value] of Object.entries(own)) worker.announce(key, value)
+  await sim.run(5000)
+  t.is(starts, 1)
+  t.deepEqual(
+    sim
+      .node('web')
+      .services()
+      .map(({ verb }) => verb),
+    ['job'],
+  )
+  for (const view of [worker.members()[0], sim.node('web').peers()[0]]) t.like(view?.announced, own)
+})
+
+test('a reserved verb is for members, unless its feature allows clients', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const host = hostOf(sim.node('alpha'))
+  host.handleReserved('zmqnet.inner', () => 1)
+  host.handleReserved('zmqnet.outer', () => 2, { forClients: true })
+  const client = await sim.client('alpha')
+  await t.throwsAsync(sim.settle(client.call('zmqnet.inner')), { code: 'NOT_ALLOWED' })
+  t.is(await sim.settle(client.call('zmqnet.outer')), 2)
+})
+
+test('any number of features take part in ready and close', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const steps: string[] = []
+  for (const name of ['a', 'b']) {
+    const note = (step: string) => async () => void steps.push(`${step} ${name}`)
+    hostOf(sim.node('alpha')).onReady(note('ready'))
+    hostOf(sim.node('alpha')).onClose({ stop: note('stop'), deliver: note('deliver'), end: note('end') })
+  }
+  await sim.settle(sim.node('alpha').ready())
+  await sim.stop('alpha')
+  t.is(steps.join(), 'ready a,ready b,stop a,stop b,deliver a,deliver b,end a,end b')
+})
