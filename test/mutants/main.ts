@@ -9,7 +9,7 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
 import { MUTANTS, type Mutant } from './list.ts'
@@ -49,9 +49,9 @@ function passes(folder: string, args: readonly string[]): boolean {
 /** Who notices what is wrong with the code in this folder. */
 function noticedBy(folder: string, file: string): 'seeds' | 'tests' | undefined {
   if (!passes(folder, ['dist/test/sim/main.js', '--seeds', `${SEEDS}`])) return 'seeds'
-  const part = file.split('/')[1]
-  // The pure code of src/node has its tests in test/core.
-  const parts = part === 'node' ? ['core', 'node'] : [part]
+  const part = dirname(file).slice('src/'.length)
+  // What joins the state machines is also tested through the node.
+  const parts = part === 'core' ? ['core', 'node'] : [part]
   const isUnnoticed = parts.every((each) =>
     passes(folder, ['node_modules/ava/entrypoints/cli.mjs', `dist/test/${each}/**/*.test.js`]),
   )

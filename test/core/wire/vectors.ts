@@ -48,7 +48,7 @@ interface JsonFile {
 const BYTES = new Set(['nonce', 'hello', 'certificate', 'signature', 'statements', 'card', 'cards'])
 
 const file = JSON.parse(
-  readFileSync(new URL('../../../docs/vectors.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('../../../../docs/vectors.json', import.meta.url), 'utf8'),
 ) as JsonFile
 
 export const vectors: readonly Vector[] = file.vectors.map((vector) => ({
