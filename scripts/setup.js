@@ -23,25 +23,31 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs'
-import { join, relative } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /** The top of the checkout. */
 export const ROOT = fileURLToPath(new URL('..', import.meta.url))
+/** The files of the live page, and the module that is made of them. */
+export const PAGE = join(ROOT, 'src', 'integrations', 'http', 'page')
+export const PAGE_MODULE = outputOf(`${PAGE}.ts`)
 
 const INSTALL_STAMP = join(ROOT, 'node_modules', '.zmqnet-installed')
-const BUILD_STAMP = join(ROOT, 'dist', '.zmqnet-built')
 const BUILD_INFO = join(ROOT, 'dist', '.tsbuildinfo')
 const COMPILER = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
-const BUNDLER = join(ROOT, 'scripts', 'bundle.js')
 /** What bin/zmqnet.js starts, and what `import 'zmqnet'` finds. */
 const BUNDLES = [
   'command/zmqnet.cjs',
   ...['index.js', 'sim.js', 'yjs.js', 'yjs.mjs', 'socket.io.js', 'http.js'].map((name) => `library/${name}`),
 ].map((path) => join(ROOT, 'dist', path))
 /** What decides about the build besides the sources. */
-const BUILD_FILES = [join(ROOT, 'tsconfig.json'), BUNDLER, join(ROOT, 'bin', 'zmqnet.js')]
-const SOURCE_FOLDERS = ['src', 'test', 'examples']
+const BUILD_FILES = [
+  'tsconfig.json',
+  'scripts/bundle.js',
+  'scripts/page.js',
+  'scripts/transpile-tests.js',
+  'bin/zmqnet.js',
+].map((path) => join(ROOT, path))
 /**
  * What in package.json decides about node_modules; a new script or a new word in the description does not.
  */
@@ -70,38 +76,51 @@ export function install() {
   return true
 }
 
-/**
- * Compiles the sources into dist/ and bundles them, if they changed since the last time. Gives whether there
- * was no fault.
- */
+/** Builds what changed since the last time. Gives whether there was no fault. */
 export function build() {
-  const sources = SOURCE_FOLDERS.flatMap((folder) => filesUnder(join(ROOT, folder))).filter(isSource)
-  const wanted = buildHash(sources)
-  const complete = sources.every((path) => existsSync(outputOf(path)))
-  const bundled = BUNDLES.every((path) => existsSync(path))
-  if (complete && bundled && readStamp(BUILD_STAMP) === wanted) return true
-  say('Building (tsc, esbuild)')
-  rmSync(BUILD_STAMP, { force: true })
+  const sources = filesUnder(join(ROOT, 'src'))
+  const tests = filesUnder(join(ROOT, 'test')).filter(isCompiled)
+  const contracts = tests.filter((path) => path.endsWith('contract.test.ts'))
+  const compiled = sources.filter(isCompiled).map(outputOf)
+  const transpiled = tests.map(outputOf)
+  removeOrphans(new Set([...compiled, ...transpiled, PAGE_MODULE]))
   // The compiler trusts its build info: where an output is missing, the info has to go, or the output stays
   // missing.
-  if (!complete) rmSync(BUILD_INFO, { force: true })
-  removeOrphans(sources)
-  const pretty = process.stdout.isTTY ? ['--pretty'] : []
-  const result = spawnSync(process.execPath, [COMPILER, '--project', ROOT, ...pretty], {
-    cwd: ROOT,
-    stdio: 'inherit',
-  })
-  if (result.status !== 0) {
-    say('The sources do not compile')
+  if (!compiled.every(existsSync)) rmSync(BUILD_INFO, { force: true })
+  return [
+    refresh('product', {
+      inputs: [...sources, ...contracts],
+      outputs: [...compiled, PAGE_MODULE, ...BUNDLES],
+      make: buildProduct,
+    }),
+    refresh('tests', { inputs: tests, outputs: transpiled, make: () => run('scripts/transpile-tests.js') }),
+  ].every(Boolean)
+}
+
+/** Makes one part of dist/, if an input has changed or an output is missing. */
+function refresh(part, { inputs, outputs, make }) {
+  const stamp = join(ROOT, 'dist', `.zmqnet-${part}`)
+  const wanted = buildHash(inputs)
+  if (readStamp(stamp) === wanted && outputs.every(existsSync)) return true
+  say(`Building the ${part}`)
+  rmSync(stamp, { force: true })
+  if (!make()) {
+    say(`The ${part} cannot be built`)
     return false
   }
-  const bundle = spawnSync(process.execPath, [BUNDLER], { cwd: ROOT, stdio: 'inherit' })
-  if (bundle.status !== 0) {
-    say('The command and the library cannot be bundled')
-    return false
-  }
-  writeStamp(BUILD_STAMP, wanted)
+  writeStamp(stamp, wanted)
   return true
+}
+
+function buildProduct() {
+  const pretty = process.stdout.isTTY ? ['--pretty'] : []
+  const checks = [ROOT, PAGE].map((project) => run(COMPILER, '--project', project, ...pretty))
+  // The tests also run when a type is wrong, and they need the page.
+  return run('scripts/page.js') && checks.every(Boolean) && run('scripts/bundle.js')
+}
+
+function run(...args) {
+  return spawnSync(process.execPath, args, { cwd: ROOT, stdio: 'inherit' }).status === 0
 }
 
 /**
@@ -140,9 +159,8 @@ function buildHash(sources) {
 }
 
 /** Deletes what an earlier build left of sources that are gone, or deleted tests would go on running. */
-function removeOrphans(sources) {
-  const outputs = new Set(sources.map(outputOf))
-  for (const folder of SOURCE_FOLDERS) {
+function removeOrphans(outputs) {
+  for (const folder of ['src', 'test']) {
     for (const path of filesUnder(join(ROOT, 'dist', folder))) {
       const output = path.replace(/(\.d\.ts|\.js\.map)$/, '.js')
       if (!outputs.has(output)) rmSync(path, { force: true })
@@ -150,8 +168,9 @@ function removeOrphans(sources) {
   }
 }
 
-function isSource(path) {
-  return path.endsWith('.ts') && !path.endsWith('.d.ts')
+/** Whether a file has one of its own in dist/. */
+function isCompiled(path) {
+  return path.endsWith('.ts') && !path.endsWith('.d.ts') && dirname(path) !== PAGE
 }
 
 function outputOf(source) {

@@ -93,6 +93,13 @@ test('an error of the simulator is an instance of ZmqnetError, whichever way bot
   t.is((error as { code?: string }).code, 'UNKNOWN_VERB')
 })
 
+test('the bundle serves the live page as one document, with its style and its script', async (t) => {
+  await using node = await require('zmqnet').createNode({ name: 'alpha', bind: '127.0.0.1:0' })
+  const { url } = await require('zmqnet/http').serveHttp(node, { port: 0 })
+  const page = await (await fetch(url)).text()
+  t.regex(page, /<style>.*#summary.*<\/style>.*<script>.*mesh\.json.*<\/script>/s)
+})
+
 /** Yjs has two copies, and warns when a program loads both. */
 const SHARING = `
 async function share({ createNode }, { ZmqnetProvider }, Y) {

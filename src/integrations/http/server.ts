@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net'
 import type { Node } from '../../assembly.ts'
 import { type HttpOptions, listenHttp } from './listen.ts'
 import { MeshView } from './mesh-view.ts'
-import { PAGE } from './page.ts'
+import { PAGE } from './page.js'
 
 export type { HttpOptions } from './listen.ts'
 
