@@ -1,39 +1,49 @@
-/** Imports go one way through src. Some planted violations show that the check is not blind. */
+/** Imports go one way through src. Planted violations show that the checks are not blind. */
 
 import test from 'ava'
-import { checkLayers } from './layers.ts'
+import { checkLayers, findCircles } from './layers.ts'
 import { linesOf, readSources, sourceFile } from './source-file.ts'
 
+const sources = readSources('src')
+
 test('every import in src follows the layers', (t) => {
-  const sources = readSources('src')
-  t.true(sources.length > 20)
   t.deepEqual(linesOf(checkLayers(sources)), [])
 })
 
-const PLANTED: readonly (readonly [string, string, string])[] = [
-  ['src/base/a.ts', "import { x } from '../wire/messages.ts'", 'base must not import core/wire/messages.ts'],
-  [
-    'src/core/wire/a.ts',
-    "import { readFileSync } from 'node:fs'",
-    'wire is pure and cannot import "node:fs"',
-  ],
-  [
-    'src/core/rpc/a.ts',
-    "import { x } from '../peers/heartbeats.ts'",
-    'rpc must not import core/peers/heartbeats.ts',
-  ],
-  [
-    'src/core/rpc/a.ts',
-    "import { ZmqnetError } from '../errors.ts'",
-    'rpc must not import errors.ts but for its types',
-  ],
-  ['src/sim/a.ts', "import { x } from '../transport/zmq.ts'", 'sim must not import transport/zmq.ts'],
-  ['src/cli/a.ts', "const x = await import('../node/node.ts')", 'cli must not import node/node.ts'],
-  ['src/node/a.ts', "import 'yargs'", '"yargs" may be imported only by ^src/cli/'],
-  ['src/node/a.ts', "import '@scope/x'", '"@scope/x" is no run-time dependency of the project'],
-]
+test('no files of src import each other in a circle, not even for types', (t) => {
+  t.deepEqual(findCircles(sources), [])
+})
 
 test('planted imports against the layers are found', (t) => {
-  for (const [path, text, message] of PLANTED)
-    t.deepEqual(linesOf(checkLayers([sourceFile(path, text)])), [`${path}:1: ${message}`])
+  for (const [path, text] of [
+    ['base/a.ts', "export { x } from '../core/wire/messages.ts'"],
+    ['core/a.ts', "import 'node:fs'"],
+    ['core/rpc/a.ts', "import '../transfer/incoming.ts'"],
+    ['core/rpc/a.ts', "import '../core.ts'"],
+    ['features/new/a.ts', "import type { X } from '../topics/api.ts'"],
+    ['features/new/a.ts', "import type { X } from '../../node/node.ts'"],
+    ['integrations/yjs/a.ts', "import { type X, y } from '../../assembly.ts'"],
+    ['sim/a.ts', "import '../transport/zmq.ts'"],
+    ['cli/a.ts', "await import('../node/node.ts')"],
+    ['node/a.ts', 'await import(name)'],
+    ['node/a.ts', "import 'winston-syslog'"],
+    ['unknown/a.ts', ''],
+  ] as const)
+    t.is(checkLayers([sourceFile(`src/${path}`, text)]).length, 1, `${path}: ${text}`)
+})
+
+test('a new feature needs no row in the table of imports', (t) => {
+  const text =
+    "import './b.ts'\nimport '../../node/host.ts'\nimport type { X } from '../../node/api/views.ts'"
+  t.deepEqual(checkLayers([sourceFile('src/features/new/a.ts', text)]), [])
+})
+
+test('a planted circle is found, and two ways to one file are none', (t) => {
+  const files = [
+    sourceFile('a.ts', "import './b.ts'\nimport './c.ts'"),
+    sourceFile('b.ts', "import './c.ts'"),
+  ]
+  t.deepEqual(findCircles([...files, sourceFile('c.ts', '')]), [])
+  const back = sourceFile('c.ts', "import type { A } from './a.ts'")
+  t.deepEqual(findCircles([...files, back]), ['a.ts > b.ts > c.ts > a.ts'])
 })

@@ -1,122 +1,107 @@
 /**
- * The rooms of src/ and the doors between them (docs/architecture.md): which room may import which, and which
- * package may be imported where. Imports go one way: base, wire, the protocol rooms, node, index, cli.
+ * What each part of src/ may import (docs/architecture.md), and the search for circles of imports.
  */
 
+import { posix } from 'node:path'
 import type { Import, SourceFile, Violation } from './source-file.ts'
 
-const PROTOCOL = ['rpc', 'transfer', 'broadcast', 'membership', 'discovery', 'security']
+const BASE = ['errors.ts', 'base/']
+const PURE = ['type errors.ts', 'base/']
+const HOST = [...BASE, 'node/host.ts', 'type */api.ts', 'type node/api/', 'node:*']
+const INTEGRATION = [...HOST, 'type features/*/api.ts', 'type assembly.ts']
+const BELOW_NODE = [...BASE, 'core/', 'transport/', 'keys/', 'config/', 'lan/']
 
 /**
- * For each room, the rooms and files that it may import besides its own. `types:` allows only what vanishes.
+ * The parts, from low to high. A file belongs to the first row that fits. It may import its own part, and
+ * what the row lists: folders, files and packages. `*` stands for one name, and `type` allows only types.
  */
-const DOORS: Readonly<Record<string, readonly string[]>> = {
+const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'errors.ts': [],
-  base: [],
-  wire: ['base', 'types:errors.ts'],
-  ...Object.fromEntries(PROTOCOL.map((room) => [room, ['base', 'wire', 'types:errors.ts']])),
-  peers: ['base', 'wire', 'rpc', 'security'],
-  transport: ['base'],
-  node: ['base', 'wire', ...PROTOCOL, 'peers', 'transport', 'errors.ts'],
-  // Features: they are built on the node, and none knows another. features.ts adds them to nodes and clients.
-  topics: ['wire', 'node', 'errors.ts'],
-  // Features with entries of their own, because they need optional packages. Nothing imports them.
-  yjs: ['node', 'errors.ts'],
-  'socket.io': ['node', 'errors.ts'],
-  traces: ['node', 'types:features.ts', 'types:topics', 'errors.ts'],
-  http: ['node', 'types:features.ts', 'errors.ts'],
-  services: ['wire', 'node', 'errors.ts'],
-  // The spellings of earlier releases, on top of today's API.
-  compat: ['base', 'wire', 'discovery', 'node', 'errors.ts'],
-  'features.ts': ['wire', 'compat', 'node', 'services', 'topics'],
-  sim: [
-    'base',
-    'wire',
-    'node',
+  'base/': ['errors.ts', 'npm:jsonc-parser'],
+  'core/wire/': [...PURE, 'npm:msgpackr'],
+  'core/peers/': [...PURE, 'core/wire/', 'core/rpc/', 'core/security/'],
+  'core/*/': [...PURE, 'core/wire/'],
+  'core/': PURE,
+  'transport/': [...BASE, 'node:*', 'npm:zeromq'],
+  'keys/': [...BASE, 'core/', 'transport/', 'node:*'],
+  'config/': [...BASE, 'core/', 'transport/', 'keys/', 'node:*'],
+  'lan/': [...BASE, 'core/', 'transport/', 'keys/', 'config/', 'node:*', 'npm:dns-packet'],
+  'node/': [...BELOW_NODE, 'node:*', 'npm:winston'],
+  'features/*/': HOST,
+  'compat/': [...BELOW_NODE, 'node/', 'features/', 'node:*'],
+  'assembly.ts': [...BELOW_NODE, 'node/', 'features/', 'compat/'],
+  'integrations/http/page/': [],
+  'integrations/http/': [...INTEGRATION, 'npm:prom-client'],
+  'integrations/socket.io/': [...INTEGRATION, 'npm:socket.io-adapter'],
+  'integrations/traces/': [...INTEGRATION, 'npm:@opentelemetry/api'],
+  'integrations/yjs/': [...INTEGRATION, 'npm:yjs', 'npm:y-protocols'],
+  'index.ts': [...BELOW_NODE, 'node/', 'features/', 'compat/', 'assembly.ts', 'integrations/traces/'],
+  'sim/': [
+    ...BASE,
+    'core/',
     'transport/transport.ts',
-    'features.ts',
-    'types:services',
+    'keys/',
+    'config/',
+    'type lan/',
+    'node/',
+    'type features/',
+    'assembly.ts',
     'index.ts',
-    'errors.ts',
+    'node:*',
   ],
-  'index.ts': [
-    'base',
-    'wire',
-    ...PROTOCOL,
-    'node',
-    'features.ts',
-    'services',
-    'topics',
-    'traces',
-    'compat',
-    'errors.ts',
+  // The expression is the module that a user names.
+  'cli/': [
+    ...BASE,
+    'compat/',
+    'integrations/http/',
+    'index.ts',
+    'node:*',
+    'npm:winston',
+    'npm:yargs',
+    'an expression',
   ],
-  cli: ['base', 'index.ts', 'sim', 'http', 'compat', 'errors.ts'],
-}
-
-/** Who may import which package. */
-const PACKAGES: Readonly<Record<string, RegExp>> = {
-  zeromq: /^src\/transport\/zmq[^/]*\.ts$/,
-  msgpackr: /^src\/wire\//,
-  'jsonc-parser': /^src\/base\/json\.ts$/,
-  'dns-packet': /^src\/discovery\/lan-packet\.ts$/,
-  winston: /^src\/(node|cli)\//,
-  yargs: /^src\/cli\//,
-  yjs: /^src\/yjs\//,
-  'y-protocols': /^src\/yjs\//,
-  'socket.io-adapter': /^src\/socket\.io\//,
-  // The API of OpenTelemetry.
-  api: /^src\/traces\//,
-  'prom-client': /^src\/http\/metrics\.ts$/,
-}
-
-/** The rooms that must not touch Node.js: they run on virtual time, and in any JavaScript engine. */
-export const PURE_ROOMS: readonly string[] = ['base', 'wire', ...PROTOCOL, 'peers']
-
-/** The room of a path: its folder below src, or the file itself where it stands in none. */
-export function roomOf(path: string): string {
-  return path.split('/')[1] ?? path
 }
 
 export function checkLayers(sources: readonly SourceFile[]): readonly Violation[] {
-  return sources.flatMap((source) => {
-    const room = roomOf(source.path)
-    if (DOORS[room] === undefined) {
-      return [{ path: source.path, line: 1, message: `There is no room "${room}" in the plan of the house` }]
+  return sources.flatMap(({ path, imports }) => {
+    for (const [row, allowed] of Object.entries(ALLOWED)) {
+      const part = match(row, path.slice('src/'.length))
+      if (part === undefined) continue
+      return imports
+        .filter((one) => ![part, ...allowed].some((entry) => allows(entry, one)))
+        .map((one) => ({ path, line: one.line, message: `${part} must not import ${nameOf(one)}` }))
     }
-    return source.imports.flatMap((one) => {
-      const message = faultOf(source.path, room, one)
-      return message === undefined ? [] : [{ path: source.path, line: one.line, message }]
-    })
+    return [{ path, line: 1, message: 'The table of imports has no row for this file' }]
   })
 }
 
-function faultOf(path: string, room: string, one: Import): string | undefined {
-  const { specifier, target, typeOnly } = one
-  // The module that a user names.
-  if (path === 'src/cli/load.ts' && specifier === undefined) return undefined
-  if (specifier === undefined) {
-    return 'An import of an expression cannot be checked; write the path as a text'
+/** Circles such as "a.ts > b.ts > a.ts". Imports of types count, too. */
+export function findCircles(sources: readonly SourceFile[]): readonly string[] {
+  const unvisited = new Map(sources.map(({ path, imports }) => [path, imports]))
+  const circles = new Set<string>()
+  const visit = (path: string, trail: readonly string[]): void => {
+    if (trail.includes(path)) circles.add([...trail.slice(trail.indexOf(path)), path].join(' > '))
+    const imports = unvisited.get(path) ?? []
+    unvisited.delete(path)
+    for (const { target } of imports) if (target !== undefined) visit(target, [...trail, path])
   }
-  if (target !== undefined) return doorFault(room, target, typeOnly)
-  if (specifier.startsWith('node:')) {
-    return PURE_ROOMS.includes(room) ? `${room} is pure and cannot import "${specifier}"` : undefined
-  }
-  const name = specifier.split('/')[specifier.startsWith('@') ? 1 : 0] ?? specifier
-  const where = Object.hasOwn(PACKAGES, name) ? PACKAGES[name] : undefined
-  if (where === undefined) return `"${specifier}" is no run-time dependency of the project`
-  return where.test(path)
-    ? undefined
-    : `"${specifier}" may be imported only by ${where.source.replaceAll('\\', '')}`
+  for (const { path } of sources) visit(path, [])
+  return [...circles]
 }
 
-function doorFault(room: string, target: string, typeOnly: boolean): string | undefined {
-  if (!target.startsWith('src/')) return `${room} imports ${target}, which is outside of src`
-  const other = roomOf(target)
-  if (other === room) return undefined
-  const doors = DOORS[room] ?? []
-  const file = target.slice('src/'.length)
-  if (doors.includes(other) || doors.includes(file)) return undefined
-  if (typeOnly && doors.includes(`types:${other}`)) return undefined
-  return `${room} must not import ${file}${doors.includes(`types:${other}`) ? ' but for its types' : ''}`
+function allows(entry: string, one: Import): boolean {
+  return match(one.typeOnly ? entry.replace(/^type /, '') : entry, nameOf(one)) !== undefined
+}
+
+/** What is imported, as the table spells it. */
+function nameOf({ specifier, target }: Import): string {
+  if (specifier === undefined) return 'an expression'
+  if (target !== undefined) return posix.relative('src', target)
+  return specifier.startsWith('node:') ? specifier : `npm:${specifier}`
+}
+
+/** The beginning of `name` that fits a pattern of the table. */
+function match(pattern: string, name: string): string | undefined {
+  const start = pattern.replaceAll('.', '\\.').replaceAll('*', '[^/]+')
+  return new RegExp(`^${start}${pattern.endsWith('/') ? '' : '(?=/|$)'}`).exec(name)?.[0]
 }

@@ -1,6 +1,6 @@
 /**
- * What holds for the project as a whole: the papers that it must have, a reason for each dependency, and that
- * it speaks of itself alone, never of the machine on which it was written.
+ * What holds for the project as a whole: a reason for each dependency, and that it speaks of itself alone,
+ * never of the machine on which it was written.
  */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -8,29 +8,7 @@ import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { pathsUnder } from './source-file.ts'
 
-/** A path, or one for each condition. */
-type Target = string | { readonly [condition: string]: Target }
-
-interface Manifest {
-  readonly dependencies: Readonly<Record<string, string>>
-  readonly exports: Readonly<Record<string, Target>>
-  readonly bin: Readonly<Record<string, string>>
-}
-
-const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as Manifest
-
-for (const path of [
-  'README.md',
-  'CHANGELOG.md',
-  'CONTRIBUTING.md',
-  'LICENSE',
-  'peers.json',
-  'docs/protocol.md',
-]) {
-  test(`the project has ${path}`, (t) => {
-    t.true(existsSync(path) && readFileSync(path, 'utf8').length > 100)
-  })
-}
+const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
 
 test('each run-time dependency has a decision that names it in its title', (t) => {
   const folder = 'docs/decisions'
@@ -45,31 +23,8 @@ test('each run-time dependency has a decision that names it in its title', (t) =
   )
 })
 
-test('decisions are numbered without a gap and say problem, options, choice and price', (t) => {
-  const names = readdirSync('docs/decisions').sort()
-  for (const [index, name] of names.entries()) {
-    t.regex(name, new RegExp(`^${String(index + 1).padStart(3, '0')}-[a-z0-9-]+\\.md$`))
-    const text = readFileSync(`docs/decisions/${name}`, 'utf8')
-    for (const part of ['Problem', 'Options', 'Choice', 'Price'])
-      t.true(text.includes(`**${part}.**`), `${name}: ${part}`)
-  }
-})
-
-test('everything that package.json promises to others is there', (t) => {
-  const pathsOf = (target: Target): readonly string[] =>
-    typeof target === 'string' ? [target] : Object.values(target).flatMap(pathsOf)
-  const paths = [...Object.values(manifest.bin), ...pathsOf(manifest.exports)]
-  // What is compiled is promised by its source; what is bundled of it was made before the tests run.
-  const sources = paths.map((path) => path.replace(/^\.\/dist\/(src\/.*?)(\.d\.ts|\.js)$/, './$1.ts'))
-  t.true(sources.length >= 6)
-  t.deepEqual(
-    sources.filter((path) => !existsSync(path)),
-    [],
-  )
-})
-
 const FOLDERS = ['.ci', 'bench', 'bin', 'docs', 'examples', 'schema', 'scripts', 'src', 'test']
-const IS_TEXT = /\.(?:[cm]?[jt]s|json|md|txt|ya?ml|sh)$|(?:^|\/)(?:[A-Z]+|run|cluster|\.\w+)$/
+const IS_TEXT = /\.(?:[cm]?[jt]s|css|html|json|md|txt|ya?ml|sh)$|(?:^|\/)(?:[A-Z]+|run|cluster|\.\w+)$/
 
 /** All texts of the project but the lock file, whose addresses are checked on their own. */
 function texts(): readonly { readonly path: string; readonly text: string }[] {

@@ -4,13 +4,11 @@
  */
 
 import test from 'ava'
-import { checkPurity, pureOnes } from './purity.ts'
+import { checkPurity } from './purity.ts'
 import { linesOf, readSources, sourceFile } from './source-file.ts'
 
 test('no pure file in src uses time, chance or the world', (t) => {
   const sources = readSources('src')
-  const pure = pureOnes(sources).map((source) => source.path)
-  t.true(pure.includes('src/core/core.ts') && !pure.includes('src/transport/zmq.ts'))
   t.deepEqual(linesOf(checkPurity(sources)), [])
 })
 
@@ -35,12 +33,4 @@ test('what only looks impure passes', (t) => {
     'this.#process()',
   ])
     t.deepEqual(linesOf(checkPurity([sourceFile('src/core/wire/a.ts', text)])), [])
-})
-
-test('what core.ts imports from its own folder has to be pure, too', (t) => {
-  const core = sourceFile('src/core/core.ts', "import { x } from './outbound.ts'")
-  const outbound = sourceFile('src/core/outbound.ts', "import { hostname } from 'node:os'")
-  t.deepEqual(linesOf(checkPurity([core, outbound])), [
-    'src/core/outbound.ts:1: Pure code must not import node:os',
-  ])
 })

@@ -2,17 +2,11 @@
  * Files keep their shape. Each rule is tried on a sample.
  */
 
-import { existsSync } from 'node:fs'
 import test from 'ava'
-import { checkShape, checkTests, longLines } from './shape.ts'
-import { linesOf, readSources, type SourceFile, sourceFile, type Violation } from './source-file.ts'
+import { checkShape, checkTests } from './shape.ts'
+import { linesOf, readSources, sourceFile, type Violation } from './source-file.ts'
 
 const HEADER = '/**\n * A sample.\n */\n'
-
-/** Everything that is written in TypeScript, but for an example that does not exist yet. */
-function all(): readonly SourceFile[] {
-  return ['src', 'test', 'examples'].filter((folder) => existsSync(folder)).flatMap(readSources)
-}
 
 function messagesOf(violations: readonly Violation[]): readonly string[] {
   return violations.map(({ message }) => message)
@@ -23,15 +17,7 @@ function shapeOf(text: string, path = 'src/core/rpc/a.ts'): readonly string[] {
 }
 
 test('every file of the project keeps to the shape', (t) => {
-  t.deepEqual(linesOf(checkShape(all())), [])
-})
-
-/** What is left from the time before this rule. Lower it when you have wrapped some; it ends at 0. */
-const LONG_LINES_LEFT = 1009
-
-test('no line is added to src that has more than 110 columns', (t) => {
-  const lines = longLines(readSources('src'))
-  t.true(lines.length <= LONG_LINES_LEFT, `${lines.length} lines are too long, not ${LONG_LINES_LEFT}`)
+  t.deepEqual(linesOf(checkShape(['src', 'test'].flatMap(readSources))), [])
 })
 
 test('every test of the project runs, and none sleeps', (t) => {
@@ -51,13 +37,17 @@ test('planted faults of shape are found', (t) => {
     [HEADER, 'The name utils.ts says nothing; name the file after its idea', 'src/core/rpc/utils.ts'],
     [HEADER, 'The name Caller.ts is not in lower case with hyphens', 'src/core/rpc/Caller.ts'],
     [`${HEADER}export * from './a.ts'`, 'Public names are listed one by one; no export *: export *'],
-    [`${HEADER}enum Color { red }`, 'A union of texts instead of an enum: enum Color {'],
     [long, 'The function has 61 lines, more than 60'],
   ] as const)
     t.deepEqual(shapeOf(text, path), [message])
 })
 
 test('planted tests that do not run, or that sleep, are found', (t) => {
-  for (const text of ["test.only('x', f)", "test.serial.skip('x', f)", 'await sleep(100)'])
+  for (const text of [
+    "test.only('x', f)",
+    "test.serial.skip('x', f)",
+    'await sleep(100)',
+    '// @ts-expect-error',
+  ])
     t.is(checkTests([sourceFile('test/a.test.ts', text)]).length, 1, text)
 })

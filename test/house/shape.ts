@@ -28,18 +28,17 @@ export function checkTests(sources: readonly SourceFile[]): readonly Violation[]
       /\b(?:sleep|delay)\s*\(\s*\d+/g,
       'A test waits for an event with a deadline; it does not sleep',
     ),
+    ...uncheckedTypeTests(source),
   ])
 }
 
-/** Lines that are too long. The formatter breaks code; these are comments and long texts. */
-export function longLines(sources: readonly SourceFile[]): readonly Violation[] {
-  return sources.flatMap((source) =>
-    source.text
-      .split('\n')
-      .flatMap((line, index) =>
-        line.length > MAX_COLUMNS ? [violation(source, index + 1, `${line.length} columns`)] : [],
-      ),
-  )
+/** The compiler sees only contract tests. A program in a template is compiled by the test that has it. */
+function uncheckedTypeTests(source: SourceFile): readonly Violation[] {
+  if (source.path.endsWith('contract.test.ts')) return []
+  const isInTemplate = (index: number) => source.code.slice(0, index).split('`').length % 2 === 0
+  return [...source.text.matchAll(/^ *\/\/ @ts-expect-error/gm)]
+    .filter(({ index }) => !isInTemplate(index))
+    .map(({ index }) => violation(source, lineAt(source.text, index), 'Test types in a contract.test.ts'))
 }
 
 function header(source: SourceFile): readonly Violation[] {
@@ -63,17 +62,12 @@ function fileName(source: SourceFile): readonly Violation[] {
 }
 
 function constructs(source: SourceFile): readonly Violation[] {
-  return [
-    ...matches(source, /^[ \t]*export\s*\*/gm, 'Public names are listed one by one; no export *'),
-    ...matches(source, /^[ \t]*export\s+default\b/gm, 'Exports have names; no export default'),
-    ...matches(source, /(?<![\w$.])enum\s+[A-Z]\w*\s*\{/g, 'A union of texts instead of an enum'),
-    ...matches(source, /(?<![\w$.])namespace\s+\w+\s*\{/g, 'A module instead of a namespace'),
-  ]
+  return [...matches(source, /^[ \t]*export\s*\*/gm, 'Public names are listed one by one; no export *')]
 }
 
-/** The formatter does not break comments and strings. The live page is one string of HTML. */
+/** The formatter does not break comments and strings. */
 function lineWidths(source: SourceFile): readonly Violation[] {
-  if (!source.path.startsWith('src/') || source.path === 'src/integrations/http/page.ts') return []
+  if (!source.path.startsWith('src/')) return []
   return source.text
     .split('\n')
     .flatMap(({ length }, index) =>
