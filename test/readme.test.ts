@@ -16,6 +16,7 @@ import test, { type ExecutionContext } from 'ava'
 import { COMMANDS } from '../src/cli/commands.ts'
 import { EXIT } from '../src/cli/exit-code.ts'
 import { createNode, type LoadedPeers } from '../src/index.ts'
+import { pathsUnder } from './house/source-file.ts'
 import { cleanEnvironment } from './support/environment.ts'
 import { peersOf } from './support/mesh.ts'
 
@@ -247,11 +248,11 @@ test('every bound in docs/architecture.md stands in the file that it names', (t)
   }
 })
 
-test('every room of the source has its line in docs/architecture.md', (t) => {
-  const text = readFileSync('docs/architecture.md', 'utf8')
-  const rooms = readdirSync('src', { withFileTypes: true }).filter((entry) => entry.isDirectory())
+test('every folder of the source is in the diagram of docs/architecture.md', (t) => {
+  const [diagram = ''] = codeBlocks('docs/architecture.md', 'text')
+  const folders = readdirSync('src', { withFileTypes: true }).filter((entry) => entry.isDirectory())
   t.deepEqual(
-    rooms.map(({ name }) => name).filter((name) => !text.includes(`\n| \`src/${name}/\` |`)),
+    folders.map(({ name }) => name).filter((name) => !diagram.includes(` ${name}/ `)),
     [],
   )
 })
@@ -275,9 +276,8 @@ const documents = [
   'CONTRIBUTING.md',
   'bench/README.md',
   'examples/README.md',
-  ...readdirSync('docs', { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.md'))
-    .map((path) => join('docs', path)),
+  ...pathsUnder('docs', '.md'),
+  ...pathsUnder('src', '.md'),
 ]
 
 /** The files and folders to which a document links. */
