@@ -3,8 +3,13 @@
  * fault with its path. Other files find the faults.
  */
 
-import type { Fault } from '../config/fields.ts'
 import { ZmqnetError } from '../errors.ts'
+
+/** One fault: its path ("replicas[2].port", or "" for the whole file), and what was expected and found. */
+export interface Fault {
+  readonly path: string
+  readonly message: string
+}
 
 /** The most faults in one message. The others are only counted. */
 export const MAX_FAULTS_SHOWN = 20

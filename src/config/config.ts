@@ -3,14 +3,14 @@
  * preferred to PEERS_PATH, and PEERS_PATH to ./peers.json. All faults are reported together in one error of
  * code CONFIG, each with its path.
  *
- * The rules of the peers file are in src/discovery/, which does not read the disk. This file does not watch
+ * The rules of the peers file are in peers-file.ts, which does not read the disk. This file does not watch
  * files.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import { capital, configError, describeFaults, MAX_FAULTS_SHOWN } from '../base/config-error.ts'
+import { capital, configError, describeFaults, type Fault, MAX_FAULTS_SHOWN } from '../base/config-error.ts'
 import {
   addressOf,
   bindEndpoint,
@@ -33,7 +33,6 @@ import type { ConnectOptions, LoadedPeer, LoadedPeers, NodeOptions, PeersConfig 
 import { isFields, type Report, readList, readOneName } from './fields.ts'
 import { KnownNames, warnOnce } from './mistakes.ts'
 import {
-  type Fault,
   type PeersFileResult,
   parsePeersFile,
   parsePeersObject,

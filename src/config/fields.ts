@@ -8,12 +8,6 @@ import { misspelt } from '../base/spelling.ts'
 import { foldName } from '../base/text.ts'
 import { isName, NAME_RULE } from '../core/wire/names.ts'
 
-/** One fault: its path ("replicas[2].port", or "" for the whole file), and what was expected and found. */
-export interface Fault {
-  readonly path: string
-  readonly message: string
-}
-
 export type Fields = Readonly<Record<string, unknown>>
 export type Report = (path: string, message: string) => void
 

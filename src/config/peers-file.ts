@@ -10,6 +10,7 @@
  * file reads parsed values only; src/config/config.ts reads the disk.
  */
 
+import type { Fault } from '../base/config-error.ts'
 import {
   type AddressResult,
   addressOf,
@@ -24,7 +25,6 @@ import { NAME_RULE } from '../core/wire/names.ts'
 import { readDuration } from './duration.ts'
 import {
   claim,
-  type Fault,
   type Fields,
   INFO_FIELDS,
   isFields,
@@ -35,8 +35,6 @@ import {
   reportMisspelt,
   TOP_FIELDS,
 } from './fields.ts'
-
-export type { Fault } from './fields.ts'
 
 /** A member, as the file describes it. */
 export interface PeerEntry {

@@ -1,6 +1,7 @@
 /**
  * The packets by which nodes find each other in a local network: multicast DNS (RFC 6762) with the records of
- * DNS-SD (RFC 6763). So tools such as avahi-browse show the nodes, too. `lan.ts` decides when to send them.
+ * DNS-SD (RFC 6763). So tools such as avahi-browse show the nodes, too. `search.ts` decides when to send
+ * them.
  *
  * A packet describes at most one node: its sender. It may come from anybody, so nothing in it is trusted.
  */

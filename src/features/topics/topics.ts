@@ -5,9 +5,8 @@
  * subscribed, in order and once, or a gap says what is missing. docs/topics.md explains it.
  */
 
-import type { MessageHeaders } from '../../core/wire/headers.ts'
 import { ZmqnetError } from '../../errors.ts'
-import type { BodyValue } from '../../node/api/messages.ts'
+import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import {
   bodyAs,

@@ -6,6 +6,7 @@
 import type { Node } from '../../assembly.ts'
 import type { NodeStatus, PeerView } from '../../node/api/views.ts'
 import { hostOf } from '../../node/host.ts'
+import type { Mesh } from './page/mesh.ts'
 
 /**
  * The shortest time between two views. It grows with the members, whose answers grow with their number, too.
@@ -105,7 +106,7 @@ export class MeshView {
         missing: node.services().filter(({ missing }) => missing !== undefined),
         points: this.#points,
         events: events.map(({ text, agoMs }) => ({ text, at: Date.now() - agoMs })).reverse(),
-      }),
+      } satisfies Mesh),
     )
   }
 
