@@ -4,7 +4,8 @@
  */
 
 import { readSync } from 'node:fs'
-import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
+// The bundle, because the loader opens all modules at once, and some tests allow few file descriptors.
+import { createNode, type Node, type NodeOptions } from 'zmqnet'
 import type { Order, Report } from './node-processes.ts'
 
 let node: Node | undefined
