@@ -96,6 +96,8 @@ export type {
   AnyContract,
   BodyOf,
   HandleOptions,
+  MapOptions,
+  Mapped,
   Middleware,
   ReplyOf,
   RunOptions,

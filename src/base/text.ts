@@ -28,8 +28,12 @@ export function printableStack(error: Error): string {
 
 /** Decodes UTF-8, or UTF-16 with a byte order mark, as Windows PowerShell writes it. Drops the mark. */
 export function decodeText(bytes: Uint8Array): string {
+  return new TextDecoder(encodingOf(bytes)).decode(bytes)
+}
+
+export function encodingOf(bytes: Uint8Array): string {
   const mark = (bytes[0] ?? 0) * 256 + (bytes[1] ?? 0)
-  return new TextDecoder(mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8').decode(bytes)
+  return mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8'
 }
 
 /** A file of settings begins with ASCII, so a zero byte shows UTF-16 without the mark, too. */

@@ -74,6 +74,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     words: 'VERB [BODY]',
     examples: {
       '$0 call greet \'{"name":"x"}\'': 'Any node that handles "greet" does the work',
+      '$0 call resize --lines < files.txt': 'One call for each line, as fast as the nodes have room',
       '$0 call -n bravo zmqnet.echo hello': 'Every node answers zmqnet.echo',
     },
     notes: INPUT,

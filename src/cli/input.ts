@@ -3,8 +3,9 @@
  */
 
 import { readJson } from '../base/json.ts'
-import { printable } from '../base/text.ts'
+import { encodingOf, printable } from '../base/text.ts'
 import type { BodyValue } from '../index.ts'
+import { UsageError } from './faults.ts'
 import type { Io } from './io.ts'
 
 /** Reads all of standard input, without the final newline. */
@@ -35,4 +36,22 @@ export function bodyOf(text: string, warn: (warning: string) => void): BodyValue
   if (rounded !== undefined)
     warn(`${rounded} has more than 64 bits and is rounded; put it into double quotes`)
   return json.value
+}
+
+/** No body is larger by default. */
+const MAX_LINE_LENGTH = 64 * 1024 * 1024
+
+/** Unlike node:readline, it knows UTF-16 and limits a line. */
+export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  let decoder: InstanceType<typeof TextDecoder> | undefined
+  let rest = ''
+  for await (const chunk of chunks) {
+    decoder ??= new TextDecoder(encodingOf(chunk))
+    const lines = decoder.decode(chunk, { stream: true }).split('\n')
+    lines[0] = rest + lines[0]
+    rest = lines.pop() as string
+    if (rest.length > MAX_LINE_LENGTH) throw new UsageError('A line of the input has more than 64 MiB')
+    for (const line of lines) yield line.replace(/\r$/, '')
+  }
+  if (rest !== '') yield rest
 }

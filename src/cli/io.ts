@@ -42,6 +42,10 @@ export interface Io {
   sleep(durationMs: number): Promise<void>
   /** Reads standard input to its end. Rejects when the command is interrupted. */
   readInput(): Promise<string>
+  /** The lines of standard input, as fast as they are asked for. */
+  readLines(): AsyncIterable<string>
+  /** Resolves when stdout takes more. */
+  drained(): Promise<void>
   /** Whether all users of this machine can read the file. */
   isPublic(path: string): Promise<boolean>
   /**

@@ -89,3 +89,13 @@ export interface Context<T extends OptionTable> {
   /** Reads the peers file. Throws a ZmqnetError with code CONFIG that lists all faults. */
   loadPeers(): LoadedPeers
 }
+
+/** Reads texts such as "zone=a". */
+export function labelsOf(texts: readonly string[]): Record<string, string> {
+  const pairs = texts.map((text) => {
+    const end = text.indexOf('=')
+    if (end < 1) throw new RangeError(`"${text}" is not written as key=value`)
+    return [text.slice(0, end), text.slice(end + 1)]
+  })
+  return Object.fromEntries(pairs)
+}

@@ -4,7 +4,7 @@
  * pipe.
  */
 
-import { setMaxListeners } from 'node:events'
+import { once, setMaxListeners } from 'node:events'
 import { createRequire } from 'node:module'
 import { addAbortSignal } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
@@ -13,6 +13,7 @@ import { decodeText } from '../base/text.ts'
 import { browse, connect, createNode, loadPeers } from '../index.ts'
 import { exitCodeOfInterrupt } from './exit-code.ts'
 import { isPublic, updateFile } from './files.ts'
+import { linesOf } from './input.ts'
 import type { Io } from './io.ts'
 
 /** Creates the environment. Call it once: it handles signals and the errors of stdout. */
@@ -46,6 +47,10 @@ export function createProcessIo(): Io {
     wallNowMs: () => Date.now(),
     sleep: (durationMs) => sleep(durationMs, undefined, { signal: interrupt.signal }).catch(() => {}),
     readInput: () => buffer(addAbortSignal(interrupt.signal, process.stdin)).then(decodeText),
+    readLines: () => linesOf(addAbortSignal(interrupt.signal, process.stdin)),
+    async drained() {
+      if (process.stdout.writableNeedDrain) await once(process.stdout, 'drain', { signal: interrupt.signal })
+    },
     isPublic,
     updateFile,
     library: {

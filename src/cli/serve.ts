@@ -8,7 +8,7 @@ import type { LoadedPeers, Node } from '../index.ts'
 import { peersIfAny } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { blameApp, loadApp } from './load.ts'
-import { type Context, DURATION, FLAG, given, invite, TEXT, TEXTS } from './options.ts'
+import { type Context, DURATION, FLAG, given, invite, labelsOf, TEXT, TEXTS } from './options.ts'
 import type { Output } from './output.ts'
 
 /** In the order of the numbers that the peers file has for them. */
@@ -155,16 +155,6 @@ function findPeers(context: ServeContext): LoadedPeers | undefined {
   const { io, values } = context
   const isNamed = values.peers !== undefined || (io.env.PEERS_PATH ?? '') !== ''
   return isNamed || values.seed === undefined ? peersIfAny(context) : undefined
-}
-
-/** Reads texts such as "zone=a". */
-function labelsOf(texts: readonly string[]): Record<string, string> {
-  const pairs = texts.map((text) => {
-    const end = text.indexOf('=')
-    if (end < 1) throw new RangeError(`"${text}" is not written as key=value`)
-    return [text.slice(0, end), text.slice(end + 1)]
-  })
-  return Object.fromEntries(pairs)
 }
 
 /** Prints one line for each event until the node is closed. */

@@ -5,12 +5,17 @@
 import { unreachable } from '../base/assert.ts'
 import { Broadcast, type Missing, type StopRule } from './broadcast.ts'
 import type { Core } from './core.ts'
+import { CLOSING } from './membership/card.ts'
 import type { Failure, Operation, Order } from './rpc/caller.ts'
+import { isUsersVerb } from './wire/built-in-verbs.ts'
 import type { Body } from './wire/messages.ts'
 
 /** A broadcast: the request that each peer gets, and when it is over. */
 export interface BroadcastOrder {
-  readonly request: Pick<Order, 'verb' | 'headers' | 'body' | 'timeoutMs' | 'retries' | 'deadlineAt'>
+  readonly request: Pick<
+    Order,
+    'isPatient' | 'verb' | 'headers' | 'body' | 'timeoutMs' | 'retries' | 'deadlineAt'
+  >
   /** The names of the peers that are asked. Default: all that have not left. */
   readonly to?: readonly string[] | undefined
   readonly until: StopRule
@@ -24,8 +29,10 @@ export function startBroadcast(
   core: Core,
   { request, to, until, onOver }: BroadcastOrder,
 ): { broadcast: Broadcast; requests: readonly Operation[] } {
+  const isClosing = (name: string): boolean =>
+    core.mesh?.membership.members.get(name)?.card?.announced[CLOSING] === true && isUsersVerb(request.verb)
   const peers = [...core.peers.values()].filter(
-    ({ name, life }) => to?.includes(name) ?? life.state !== 'left',
+    ({ name, life }) => to?.includes(name) ?? (life.state !== 'left' && !isClosing(name)),
   )
   const names = peers.map(({ name }) => name)
   const broadcast = new Broadcast(now, names, until)
@@ -38,6 +45,7 @@ export function startBroadcast(
     retries: request.retries,
     deadlineAt: request.deadlineAt,
     idempotent: false,
+    isPatient: request.isPatient,
     whenDown: 'fail',
     settle(outcome) {
       const { peer } = outcome.operation.to

@@ -27,6 +27,7 @@ import type { Statement } from './security/certificate.ts'
 import type { Credentials } from './security/credentials.ts'
 import { DEFAULT_PACE, type Pace } from './transfer/outgoing.ts'
 import { type TransferEvent, Transfers } from './transfer/transfers.ts'
+import { isUsersVerb } from './wire/built-in-verbs.ts'
 import type { Heartbeat, Message } from './wire/messages.ts'
 import type { Out, UnsentCause } from './wire/out.ts'
 
@@ -162,6 +163,19 @@ export class Core {
     return this.outbound.caller.pendingCount + this.inbound.runningCount
   }
 
+  /** Whether a handler of the user runs or waits. */
+  get hasWork(): boolean {
+    const callers = [...this.inbound.callers(), this.loopback?.remote]
+    return callers.some((each) => each?.pending.first(({ message }) => isUsersVerb(message.verb)))
+  }
+
+  /** Whether an operation of the user waits for its outcome. */
+  get hasOperations(): boolean {
+    return [...this.peers.values()].some(({ operations }) =>
+      operations.pending.first(({ order }) => isUsersVerb(order.verb)),
+    )
+  }
+
   /** Whether this node dialed the connection. */
   isLink(connection: ConnectionId): boolean {
     return this.outbound.peerAt(connection) !== undefined || this.mesh?.isContact(connection) === true
@@ -196,6 +210,7 @@ export class Core {
       this.detector.turned(now, this.#timers.next)
       const hearsNothing = this.detector.linkDown(now, peer.life, cause, reason)
       this.inbound.sessions.question(peer.name, hearsNothing)
+      if (peer.life.isRefused) this.inbound.ended(peer.name)
     }
   }
 
@@ -367,6 +382,7 @@ export class Core {
 
   #onDetector(event: DetectorEvent): void {
     this.#out.emit(event)
+    if (event.kind === 'peer-restarted') this.inbound.ended(event.peer, event.incarnation)
     if (event.kind === 'peer-state') {
       this.outbound.peerState(event.now, event.peer, event.state, event.text)
       this.mesh?.membership.stateChanged(event.now, event.peer, event.state)

@@ -92,7 +92,7 @@ export class Inbound {
       },
       (caller) => this.responder.forget(caller),
     )
-    const callers = (): Iterable<RemoteCaller> => this.#requests()
+    const callers = (): Iterable<RemoteCaller> => this.callers()
     this.responder = new Responder(
       timers,
       { hasVerb: settings.hasVerb, nodeReplies, callers },
@@ -183,6 +183,13 @@ export class Inbound {
   /** Whether all replies have arrived, as far as `askForReceipts` has asked. */
   get isConfirmed(): boolean {
     return [...this.#served.values()].every(({ receipt }) => receipt !== 'asked')
+  }
+
+  /** All processes of this member have ended, except the one with the incarnation `running`. */
+  ended(name: string, running?: Incarnation): void {
+    if (this.runningCount === 0) return
+    for (const { role, incarnation, memory } of this.#callers.all())
+      if (role === 'node' && memory.name === name && incarnation !== running) this.responder.orphan(memory)
   }
 
   /** Aborts the handlers that still run. */
@@ -300,7 +307,7 @@ export class Inbound {
     if (statements.length > 0) this.#out.send(connection, { kind: 'revocations', statements })
   }
 
-  *#requests(): Iterable<RemoteCaller> {
+  *callers(): Iterable<RemoteCaller> {
     for (const { memory } of this.#callers.leftFirst()) yield memory
   }
 

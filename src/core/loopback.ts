@@ -35,6 +35,12 @@ export class Loopback {
     // Silence says nothing here.
     this.operations.heardAt = Number.POSITIVE_INFINITY
     ends.remote.connection = LOOPBACK
+    ends.remote.isSelf = true
+  }
+
+  /** What the responder remembers of this node. */
+  get remote(): RemoteCaller {
+    return this.#ends.remote
   }
 
   receive(now: number, message: Message): void {

@@ -170,6 +170,9 @@ class MeshClient implements RunningClient {
       get node() {
         return client.node
       },
+      get now() {
+        return client.#driver.now
+      },
       incarnation: this.incarnation,
       // A feature may replace the method of the instance.
       call: MeshClient.prototype.call.bind(this),
@@ -201,7 +204,7 @@ class MeshClient implements RunningClient {
   async #close(drainMs: number): Promise<void> {
     for (const end of this.#ends) end()
     this.#operations.refuse((action) => closedError(action, this.name))
-    await this.#driver.shutDown(drainMs)
+    await this.#driver.shutDown(this.#driver.now + drainMs)
     this.#reporter.end()
   }
 

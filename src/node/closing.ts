@@ -1,46 +1,81 @@
 /**
- * The planned end of a node, in one order for all features.
+ * The planned end of a node, in one order for all features (E1 to E4 in README.md). GOODBYE comes last,
+ * because peers end the session after it.
  */
 
+import { Task } from '../base/deadlines.ts'
+import type { ZmqnetError } from '../errors.ts'
 import { closedError } from './operations.ts'
+import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
 
-/** The features have this long when the node closes. Meanwhile, it still accepts new work. */
-const MAX_END_MS = 1000
+const CHECK_MS = 5
+/** When the work has used up the drain, its last replies and messages still get this time to arrive. */
+const GRACE_MS = 200
 
-/** What one feature does when its node closes. */
+/** What one feature does when its node closes, in this order. */
 export interface ClosingPart {
   /** It takes no new work. */
   stop?(): void
+  /** Whether accepted work still runs. Meanwhile, the node can call, send and publish. */
+  hasWork?(): boolean
+  /** Whether operations that the user has started wait to be sent. */
+  hasOperations?(): boolean
   /** It sends what others still need. This may take about `ms`. */
   deliver?(ms: number): Promise<void> | undefined
-  /** The node says goodbye. */
-  end?(): Promise<void> | void
+  /** The node says goodbye. `cutOff` reports what was not finished. */
+  end?(cutOff: (what: string, count: number) => void): Promise<void> | void
 }
 
 export class Closing {
   hasBegun = false
   readonly #node: NodeParts
+  readonly #card: OwnCard
   readonly #parts: ClosingPart[] = []
 
-  constructor(node: NodeParts) {
+  constructor(node: NodeParts, card: OwnCard) {
     this.#node = node
+    this.#card = card
   }
 
   add(part: ClosingPart): void {
     this.#parts.push(part)
   }
 
+  /** A node with nothing to wait for says goodbye before this returns. */
   async run(drainMs: number): Promise<void> {
     const { settings, driver, reporter, operations } = this.#node
+    const parts = this.#parts
     const dueAt = driver.now + drainMs
+    const closed = (action: string): ZmqnetError => closedError(action, settings.name)
     this.hasBegun = true
-    for (const part of this.#parts) part.stop?.()
-    const deliveries = this.#parts.flatMap((part) => part.deliver?.(Math.min(drainMs / 2, MAX_END_MS)) ?? [])
+    driver.core.inbound.responder.refuseWork()
+    this.#card.withdraw()
+    for (const part of parts) part.stop?.()
+
+    const hasWork = (): boolean => driver.core.hasWork || parts.some((part) => part.hasWork?.())
+    while (driver.now < dueAt && hasWork()) await this.#pause()
+    operations.refuse(closed, 'user')
+    const hasOperations = (): boolean =>
+      driver.core.hasOperations || parts.some((part) => part.hasOperations?.())
+    while (driver.now < dueAt && (hasOperations() || hasWork())) await this.#pause()
+
+    const lastAt = Math.max(dueAt, driver.now + Math.min(GRACE_MS, drainMs))
+    const deliveries = parts.flatMap((part) => part.deliver?.(lastAt - driver.now) ?? [])
     if (deliveries.length > 0) await Promise.all(deliveries)
-    operations.refuse((action) => closedError(action, settings.name))
-    const ends = this.#parts.map((part) => part.end?.())
-    const [cutOff] = await Promise.all([driver.shutDown(dueAt - driver.now), ...ends])
-    if (cutOff > 0) reporter.warn(`Handlers that still ran after ${drainMs} ms and were cut off: ${cutOff}`)
+
+    operations.refuse(closed)
+    const cutOff = (what: string, count: number): void => {
+      const text = `${what} after ${drainMs} ms and were cut off: ${count}; give close() a longer "drain"`
+      if (count > 0) reporter.lost(what, text)
+    }
+    const ends = parts.map((part) => part.end?.(cutOff))
+    const [running] = await Promise.all([driver.shutDown(dueAt, lastAt), ...ends])
+    cutOff('Handlers that still ran', running)
+  }
+
+  #pause(): Promise<void> {
+    const { driver } = this.#node
+    return new Promise((resolve) => driver.schedule(new Task(resolve), driver.now + CHECK_MS))
   }
 }

@@ -64,6 +64,8 @@ export class Driver implements TransportListener {
   #isHandingOn = false
   #isTurnOpen = false
   #isClosed = false
+  /** The drain is over, so nothing waits for handlers. */
+  #isCutOff = false
   #alarmAt = Number.POSITIVE_INFINITY
   #handingOnSince = 0
 
@@ -153,7 +155,8 @@ export class Driver implements TransportListener {
   /** Whether nothing waits to be sent, to be answered or to be confirmed. */
   get isIdle(): boolean {
     const core = this.#core
-    if (core === undefined || core.pendingCount > 0 || core.transfers.outgoing.count > 0) return false
+    if (core === undefined || (core.pendingCount > 0 && !this.#isCutOff) || core.transfers.outgoing.count > 0)
+      return false
     return core.inbound.isConfirmed && this.#sendQueues.isIdle
   }
 
@@ -258,17 +261,19 @@ export class Driver implements TransportListener {
   }
 
   /**
-   * Sends GOODBYE, waits at most `drainMs` until pending work has ended and the last replies have arrived,
+   * Sends GOODBYE, waits until `dueAt` for pending work and until `lastAt` for the last replies to arrive,
    * and closes. Returns how many handlers were still running.
    */
-  async shutDown(drainMs: number): Promise<number> {
+  async shutDown(dueAt: number, lastAt = dueAt): Promise<number> {
     this.core.drain()
     this.afterCommand()
-    const dueAt = this.now + Math.max(0, drainMs)
-    await this.#whenIdle(dueAt)
-    this.#askForReceipts()
     await this.#whenIdle(dueAt)
     const { runningCount } = this.core.inbound
+    // Calls whose handlers have not begun are refused now, so that their callers know it.
+    this.core.close(this.now)
+    this.#isCutOff = true
+    this.#askForReceipts()
+    await this.#whenIdle(lastAt)
     await this.close()
     return runningCount
   }

@@ -4,6 +4,7 @@
  */
 
 import type { EventOf, ListenedKind, NodeEvent } from './api/events.ts'
+import { detached } from './detached.ts'
 import { EVENT_NAMES } from './event-text.ts'
 import { invalid } from './options.ts'
 
@@ -44,11 +45,16 @@ export class EventStream {
     for (const { kind, call } of this.#listeners) {
       if (kind !== event.kind) continue
       try {
-        call(event as never)
+        detached(call, event as never)
       } catch (error) {
         this.#onFailure(kind, error)
       }
     }
+  }
+
+  /** Whether the program learns of events of this kind. */
+  isHeard(kind: NodeEvent['kind']): boolean {
+    return [...this.#listeners].some((listener) => listener.kind === kind)
   }
 
   /** Returns a function that removes the listener. */

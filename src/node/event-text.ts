@@ -74,6 +74,16 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
       ? `the task "${verb}" failed`
       : `the handler of "${verb}" failed on a ${messageKind} from ${from}`,
   ],
+  'handler:overdue': ({ verb, from, overdueMs }) => [
+    'warn',
+    `the handler of "${verb}" still runs ${formatDuration(overdueMs)} after ${from} gave up; ` +
+      'pass context.signal to what it awaits',
+    verb,
+  ],
+  'provider:avoided': ({ verb, peer, avoided }) =>
+    avoided
+      ? ['warn', `${peer} keeps failing at "${verb}", and is avoided`, `${peer} ${verb}`]
+      : ['info', `${peer} gets calls of "${verb}" again`],
   'topic:gap': ({ topic, filter, from, reason }) => [
     'warn',
     `messages of ${from} on "${topic ?? filter}" are missing: ${reason}`,

@@ -4,6 +4,7 @@
  */
 
 import { assert } from '../base/assert.ts'
+import { Task } from '../base/deadlines.ts'
 import type { Core } from '../core/core.ts'
 import type { AbortReason, Call, CallOutcome } from '../core/rpc/responder.ts'
 import { decodeBody, encodeBody } from '../core/wire/body.ts'
@@ -29,6 +30,7 @@ import type {
   Recipient,
   SendOptions,
 } from './api/messages.ts'
+import { detached } from './detached.ts'
 import type { Driver } from './driver.ts'
 import type { Operations } from './operations.ts'
 import {
@@ -40,6 +42,7 @@ import {
   REQUEST_EFFORT,
 } from './options.ts'
 import { packError } from './remote-error.ts'
+import type { Reporter } from './reporter.ts'
 
 /**
  * How long handlers run before the event loop reads new messages, in milliseconds. Until messages are read,
@@ -47,11 +50,14 @@ import { packError } from './remote-error.ts'
  * handlers.
  */
 const SLICE_MS = 5
+/** A handler that runs on for so long after its signal is reported (V12). */
+const OVERDUE_MS = 5000
 
 /** What the handlers of one node need. */
 export interface HandlersSettings {
   readonly driver: Driver
   readonly operations: Operations
+  readonly reporter: Reporter
   /** A handler threw an error, or a one-way message had no handler. */
   readonly onFailure: (context: HandlerContext, error: unknown) => void
 }
@@ -70,7 +76,11 @@ export class Refusal extends Error {
   readonly reason: 'overloaded' | 'bad-body' | 'not-allowed'
 
   constructor(reason: Refusal['reason'], message: string) {
+    // Refusals are frequent under load, and their stack would show only zmqnet.
+    const { stackTraceLimit } = Error
+    Error.stackTraceLimit = 0
     super(message)
+    Error.stackTraceLimit = stackTraceLimit
     this.reason = reason
   }
 }
@@ -113,6 +123,10 @@ export class Context implements HandlerContext {
   get client(): string | undefined {
     // A client could write anything there.
     return this.#call.caller.isClient ? undefined : this.headers[CLIENT_HEADER]
+  }
+
+  get isCutOff(): boolean {
+    return this.#abortReason === 'closing'
   }
 
   get isFromClient(): boolean {
@@ -258,7 +272,10 @@ export class Handlers {
   call(call: Call): void {
     const { driver } = this.#settings
     if (call.isUrgent) this.#begin(call)
-    else if (!this.#isRunning && driver.core.inbound.responder.hasNext) this.#runSlice(driver.handingOnSince)
+    else if (this.#isRunning || !driver.core.inbound.responder.hasNext) return
+    // Otherwise, a chain of own calls would never let the sockets be read (V9).
+    else if (call.caller.isSelf) this.#runLater()
+    else this.#runSlice(driver.handingOnSince)
   }
 
   /**
@@ -274,8 +291,13 @@ export class Handlers {
       if (call === undefined) break
       this.#begin(call)
     }
-    this.#isRunning = responder.hasNext
-    if (!this.#isRunning) return
+    this.#isRunning = false
+    if (responder.hasNext) this.#runLater()
+  }
+
+  #runLater(): void {
+    const { driver } = this.#settings
+    this.#isRunning = true
     driver.inNextTurn(() => {
       this.#runSlice(driver.now)
       driver.afterCommand()
@@ -301,7 +323,7 @@ export class Handlers {
     }
     let result: BodyValue
     try {
-      result = handler(decoded.value, context)
+      result = detached(handler, decoded.value, context)
       if (isThenable(result)) {
         this.#await(call, context, result)
         return
@@ -322,7 +344,9 @@ export class Handlers {
 
   #end(call: Call, outcome: CallOutcome): void {
     const { driver } = this.#settings
-    ;(call.ticket as Context).core.inbound.responder.finish(call, outcome)
+    const { core, isCutOff } = call.ticket as Context
+    // What it returns or throws now is not its result. The caller learns that this node stopped (E4).
+    core.inbound.responder.finish(call, isCutOff ? undefined : outcome)
     driver.afterCommand()
   }
 
@@ -360,8 +384,20 @@ export class Handlers {
   }
 
   /** The core reports that nobody waits for a call any more, or that the node closes. */
-  abort({ ticket }: Call, reason: AbortReason): void {
-    if (ticket instanceof Context) ticket.abort(reason)
+  abort(call: Call, reason: AbortReason): void {
+    const { ticket, caller, sequence, message } = call
+    if (!(ticket instanceof Context)) return
+    detached(() => ticket.abort(reason))
+    if (call.isUrgent) return
+    const { driver, reporter } = this.#settings
+    const event = {
+      kind: 'handler:overdue',
+      verb: message.verb,
+      from: caller.name,
+      overdueMs: OVERDUE_MS,
+    } as const
+    const check = new Task(() => caller.pending.get(sequence) !== undefined && reporter.report(event))
+    driver.schedule(check, driver.now + OVERDUE_MS)
   }
 }
 
@@ -388,6 +424,7 @@ function abortError({ verb, from }: Context, reason: AbortReason): ZmqnetError {
     cancelled: 'its caller cancelled it',
     expired: 'its deadline passed',
     closing: 'this node is closing',
+    orphaned: 'the process of its caller has ended',
   }
   return new ZmqnetError({
     code: reason === 'expired' ? 'EXPIRED' : reason === 'closing' ? 'CLOSED' : 'ABORTED',

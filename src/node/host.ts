@@ -16,7 +16,9 @@ import type { ClosingPart } from './closing.ts'
 import type { Observer, Operations } from './operations.ts'
 
 export { KnownNames } from '../config/mistakes.ts'
-export { decodeBody, encodeBody } from '../core/wire/body.ts'
+export { CLOSING } from '../core/membership/card.ts'
+export { maxRuns } from '../core/rpc/caller.ts'
+export { decodeBody, encodeBody, Snapshot } from '../core/wire/body.ts'
 export { isWellFormed } from '../core/wire/body-check.ts'
 export {
   CALL_VERB,
@@ -32,6 +34,7 @@ export type { Body } from '../core/wire/messages.ts'
 export { NO_BYTES, Reader } from '../core/wire/reader.ts'
 export { Writer } from '../core/wire/writer.ts'
 export { answer, bodyAs, resultOf } from './answer.ts'
+export { detached } from './detached.ts'
 export { Refusal } from './handlers.ts'
 export { closedError, type InHandler, type Observer, signalsOf } from './operations.ts'
 export {
@@ -69,6 +72,8 @@ export interface Host
   /** The node's monotonic clock, in whole milliseconds. */
   readonly now: number
   readonly random: Random
+  /** Whether `close()` was called. Timers run on until the node has closed. */
+  readonly isClosing: boolean
   /** Runs a task once. Returns a function that cancels it. */
   after(ms: number, task: () => void): () => void
   /** Runs a task after the messages that have already arrived. It does not run when the node has closed. */
@@ -105,6 +110,7 @@ export interface Host
 export interface ClientHost extends Pick<Client, 'node' | 'call'> {
   /** Tells clients apart that have the same name. */
   readonly incarnation: number
+  readonly now: number
   every(ms: number, task: () => void): () => void
   /** Reports an error of which the user would not learn otherwise. */
   failed(what: string, error: unknown): void

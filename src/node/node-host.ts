@@ -6,10 +6,11 @@ import { Task } from '../base/deadlines.ts'
 import type { Random } from '../base/random.ts'
 import type { Handler, HandlerContext } from './api/messages.ts'
 import type { Closing } from './closing.ts'
+import { detached } from './detached.ts'
 import { type Context, type Handlers, Refusal } from './handlers.ts'
 import type { Host, ReservedHandler } from './host.ts'
 import type { Operations } from './operations.ts'
-import { invalid, milliseconds } from './options.ts'
+import { milliseconds } from './options.ts'
 import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
 import type { Readiness } from './readiness.ts'
@@ -46,12 +47,16 @@ export class NodeHost implements Host {
   readonly peer: Host['peer'] = (name) => peerView(this.#parts.driver.core, this.now, name)
   readonly on: Host['on'] = (kind, listener) => this.#parts.reporter.events.on(kind, listener)
   readonly report: Host['report'] = (event) => this.#parts.reporter.report(event)
-  readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(task)
+  readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
   readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)
   readonly onClose: Host['onClose'] = (part) => this.#parts.closing.add(part)
 
   get incarnation(): number {
     return this.#parts.card.incarnation
+  }
+
+  get isClosing(): boolean {
+    return this.#parts.closing.hasBegun
   }
 
   get now(): number {
@@ -67,11 +72,9 @@ export class NodeHost implements Host {
 
   every(ms: number, run: () => unknown): () => void {
     const periodMs = milliseconds('ms', ms)
-    if (typeof run !== 'function') throw invalid(`Cannot repeat a task: it is ${typeof run}, not a function`)
     const task = new Task(() => {
-      if (this.#parts.closing.hasBegun) return
       this.#parts.driver.schedule(task, this.#parts.driver.now + periodMs)
-      new Promise((resolve) => resolve(run())).catch((error: unknown) => {
+      new Promise((resolve) => resolve(detached(run))).catch((error: unknown) => {
         // Errors while the node closes are expected.
         if (!this.#parts.closing.hasBegun) this.#parts.reporter.failed('a repeated task failed', error)
       })

@@ -38,7 +38,7 @@ import { HOST, type Host } from './host.ts'
 import { NameConflict } from './name-conflict.ts'
 import { NodeHost } from './node-host.ts'
 import { closedError, Operations, reportProgress } from './operations.ts'
-import { drainOf, milliseconds, NO_OPTIONS } from './options.ts'
+import { drainOf, invalid, milliseconds, NO_OPTIONS } from './options.ts'
 import { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
 import { Readiness } from './readiness.ts'
@@ -124,7 +124,7 @@ class MeshNode implements RunningNode {
       operations: this.#operations,
     }
     this.#card = new OwnCard(this.#parts)
-    this.#closing = new Closing(this.#parts)
+    this.#closing = new Closing(this.#parts, this.#card)
     const onFailure = (context: HandlerContext, error: unknown): void =>
       this.#host.handlerFailed(context, error)
     this.#handlers = new Handlers({ ...this.#parts, onFailure }, this.#builtInVerbs())
@@ -279,7 +279,8 @@ class MeshNode implements RunningNode {
   }
 
   every(ms: number, run: () => unknown): () => void {
-    return this.#host.every(ms, run)
+    if (typeof run !== 'function') throw invalid(`Cannot repeat a task: it is ${typeof run}, not a function`)
+    return this.#host.every(ms, () => this.#closing.hasBegun || run())
   }
 
   members(): readonly PeerView[] {

@@ -10,7 +10,7 @@ import type { CoreEvent } from '../core/core.ts'
 import type { Peer } from '../core/peers/peer.ts'
 import type { Failure, Operation, OperationOutcome, Order, WhenDown } from '../core/rpc/caller.ts'
 import { decodeBody, encodeBody } from '../core/wire/body.ts'
-import { RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
+import { isUsersVerb, RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
 import { NO_BODY } from '../core/wire/frequent-messages.ts'
 import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../core/wire/headers.ts'
 import { ZmqnetError } from '../errors.ts'
@@ -49,6 +49,8 @@ export interface InHandler {
   readonly handlerSignal?: AbortSignal
   /** Part of an operation that is already observed. */
   readonly isInner?: boolean
+  /** One try of a call without `to`. Its owner repeats it elsewhere, and gets the means to cancel it here. */
+  readonly routed?: { cancel: (() => void) | undefined }
 }
 
 /** What an observer learns about an operation. */
@@ -81,6 +83,7 @@ export class Operations {
   #observer: Observer | undefined
   /** Makes the error of every new operation, while the node cannot have any. */
   #refusal: ((action: string) => ZmqnetError) | undefined
+  #refusesAll = true
 
   constructor(driver: Driver, self: string, explain: Explain = (error) => error) {
     this.#driver = driver
@@ -103,9 +106,16 @@ export class Operations {
     return String(verb).startsWith(RESERVED_PREFIX) ? undefined : this.#observer
   }
 
-  /** From now on every new operation is refused with this error. Undefined ends it. */
-  refuse(makeError: ((action: string) => ZmqnetError) | undefined): void {
+  /** From now on new operations are refused with this error: all, or those of the user. Undefined ends it. */
+  refuse(makeError: ((action: string) => ZmqnetError) | undefined, whose: 'all' | 'user' = 'all'): void {
     this.#refusal = makeError
+    this.#refusesAll = whose === 'all'
+  }
+
+  #checkRefusal(ticket: Ticket, options: InHandler | undefined): void {
+    if (this.#refusal === undefined) return
+    const isNew = options?.routed === undefined && isUsersVerb(String(ticket.verb))
+    if (isNew || this.#refusesAll) throw this.#refusal(`${ticket}`)
   }
 
   call(
@@ -163,7 +173,7 @@ export class Operations {
     try {
       const { now, core } = this.#driver
       const { peer } = ticket
-      if (this.#refusal !== undefined) throw this.#refusal(`${ticket}`)
+      this.#checkRefusal(ticket, options)
       if (typeof peer !== 'string')
         throw invalid(`Cannot ${ticket}: name the peer with the option "to", such as { to: "bravo" }`)
       const { operations } =
@@ -172,6 +182,8 @@ export class Operations {
       ticket.explain = this.#explain
       const signals = signalsOf(ticket, peer, options)
       const operation = core.outbound.caller.start(now, operations, ticket)
+      if (options.routed !== undefined && ticket.isRepeatable)
+        options.routed.cancel = this.#canceller(ticket, [operation])
       if (signals.length > 0 && operation.phase !== 'settled') this.#cancelOn(signals, ticket, [operation])
       this.#driver.afterCommand()
       return promise
@@ -181,12 +193,16 @@ export class Operations {
   }
 
   #cancelOn(signals: readonly AbortSignal[], ticket: Ticket, operations: readonly Operation[]): void {
-    ticket.unlisten = listenTo(signals, (reason) => {
+    ticket.unlisten = listenTo(signals, this.#canceller(ticket, operations))
+  }
+
+  #canceller(ticket: Ticket, operations: readonly Operation[]): (reason?: unknown) => void {
+    return (reason) => {
       const { now, core } = this.#driver
       ticket.aborted = { reason, wasSent: operations.some(({ sentCount }) => sentCount > 0) }
       for (const operation of operations) core.outbound.caller.cancel(now, operation)
       this.#driver.afterCommand()
-    })
+    }
   }
 
   broadcast(
@@ -204,7 +220,7 @@ export class Operations {
     return new Promise((resolve) => {
       const { now, core } = this.#driver
       const ticket = new Ticket('broadcast', verb, undefined)
-      if (this.#refusal !== undefined) throw this.#refusal(`${ticket}`)
+      this.#checkRefusal(ticket, options)
       ticket.fill(now, value, options, core.self.maxBodyBytes)
       const { until = 'all', to } = options
       if (to !== undefined) this.#checkRecipients(verb, to)
@@ -310,7 +326,10 @@ class Ticket implements Order {
   timeoutMs = 0
   retries = 0
   deadlineAt = 0
+  /** The user allows a second run. With `idempotent`, the core itself sees to it. */
+  isRepeatable = false
   idempotent = false
+  isPatient = false
   whenDown: WhenDown | undefined
   onProgress: ((progress: Progress) => void) | undefined
   resolve!: (result: BodyValue) => void
@@ -332,7 +351,7 @@ class Ticket implements Order {
   }
 
   /** Checks and encodes the arguments of the user. Throws INVALID_ARGUMENT or TOO_LARGE. */
-  fill(now: number, value: BodyValue, options: CallOptions, limitBytes: number): void {
+  fill(now: number, value: BodyValue, options: CallOptions & InHandler, limitBytes: number): void {
     checkVerb(this, this.verb)
     checkOptions(this, options)
     try {
@@ -352,7 +371,9 @@ class Ticket implements Order {
     this.timeoutMs = times.timeoutMs
     this.retries = times.retries
     this.deadlineAt = times.deadlineAt
-    this.idempotent = options.idempotent === true
+    this.isRepeatable = options.idempotent === true
+    this.idempotent = this.isRepeatable && options.routed === undefined
+    this.isPatient = options.deadline !== undefined && options.timeout === undefined
     this.whenDown = options.whenDown
     this.onProgress = options.onProgress
   }
@@ -370,15 +391,15 @@ class Ticket implements Order {
     }
   }
 
-  #failed({ to, attempt, mayHaveRunBefore }: Operation, failure: Failure, ms: number): void {
+  #failed({ to, attempt, earlierRuns }: Operation, failure: Failure, ms: number): void {
     const attempted = {
       action: this,
       peer: to.peer,
       attempts: attempt,
       bodyBytes: this.body.bytes.length,
       ms,
-      isIdempotent: this.idempotent,
-      mayHaveRunBefore,
+      isIdempotent: this.isRepeatable,
+      mayHaveRunBefore: earlierRuns > 0,
       abortReason: this.aborted?.reason,
     }
     this.resolve(rejection(() => this.explain(errorOf(attempted, failure))))

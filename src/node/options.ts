@@ -12,10 +12,10 @@ import type { CloseOptions } from './api/node.ts'
 const MAX_MS = 7 * 24 * 3600 * 1000
 const MAX_COUNT = 1000
 
-const INNER = { inner: 'handlerSignal isInner' }
+const INNER = { inner: 'handlerSignal isInner routed' }
 export const CALL_OPTIONS = new KnownNames(
   'call()',
-  'to headers timeout retries deadline signal idempotent id wait whenDown onProgress',
+  'to headers timeout retries deadline signal idempotent id wait key where whenDown onProgress',
   INNER,
 )
 export const SEND_OPTIONS = new KnownNames('send()', 'to headers timeout whenDown signal onProgress', INNER)

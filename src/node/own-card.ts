@@ -4,7 +4,7 @@
 
 import { addressOf, parseAddress } from '../base/endpoint.ts'
 import { type Incarnation, newIncarnation } from '../base/ids.ts'
-import { type Card, encodeCard } from '../core/membership/card.ts'
+import { type Card, CLOSING, encodeCard } from '../core/membership/card.ts'
 import type { BodyValue } from './api/messages.ts'
 import type { PeerView } from './api/views.ts'
 import { invalid } from './options.ts'
@@ -93,6 +93,12 @@ export class OwnCard {
     this.#changed()
   }
 
+  /** The others see no verbs of this node any more. The node itself does, for the work that it finishes. */
+  withdraw(): void {
+    this.#announced = { ...this.#announced, [CLOSING]: true }
+    this.#changed()
+  }
+
   setLabels(labels: Readonly<Record<string, string>>): void {
     const copy = { ...labels }
     this.#with({ labels: copy })
@@ -129,7 +135,9 @@ export class OwnCard {
     this.#parts.driver.inNextTurn(() => {
       this.#isChanged = false
       try {
-        const change = { addresses: this.#addresses, labels: this.#labels, announced: this.#announced }
+        const own = this.#announced
+        const announced = own[CLOSING] === true ? { ...own, [HANDLES]: [] } : own
+        const change = { addresses: this.#addresses, labels: this.#labels, announced }
         this.#parts.driver.core.mesh?.membership.change(this.#parts.driver.now, change)
         this.#parts.driver.afterCommand()
       } catch (error) {

@@ -7,6 +7,7 @@ import type { Clock } from '../base/clock.ts'
 import type { Random } from '../base/random.ts'
 import { ownAddresses } from '../config/own-addresses.ts'
 import { MAX_FRAME_BYTES } from '../core/wire/limits.ts'
+import { clearTimeout, performance, setImmediate, setTimeout } from '../transport/real-timers.ts'
 import { zmqTransport } from '../transport/zmq.ts'
 import type { World } from './world.ts'
 

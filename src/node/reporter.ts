@@ -34,6 +34,8 @@ export class Reporter {
   readonly #settings: ReporterSettings
   readonly #refusals = new Map<string, Omit<RefusedView, 'agoMs'> & { readonly at: number }>()
   readonly #latest: { readonly text: string; readonly at: number }[] = []
+  /** The kinds of loss that were reported. They are named in the code, so they are few. */
+  readonly #losses = new Set<string>()
   readonly #warnings: Warnings
   /** Separate from the other warnings, so that unknown peers cannot use up its limit. */
   readonly #failures: Warnings
@@ -60,6 +62,13 @@ export class Reporter {
     this.#warnings.warn(this.#settings.now(), printable(text), cause)
   }
 
+  /** Work or data is lost. Without a log, the process gets one warning for each kind of loss. */
+  lost(kind: string, text: string): void {
+    if (this.#settings.log !== undefined) this.warn(text, kind)
+    else if (!this.#losses.has(kind)) process.emitWarning(printable(text), 'ZmqnetWarning')
+    this.#losses.add(kind)
+  }
+
   /** Code of the user threw an error, and only this report exists. */
   failed(what: string, error: unknown): void {
     this.#failures.warn(this.#settings.now(), `${printable(what)}: ${traceOf(error)}`)
@@ -77,6 +86,8 @@ export class Reporter {
       if (log !== undefined || !isAnswered) this.#failures.warn(now(), text)
     } else if (level === 'warn' && cause !== undefined) this.warn(text, `${event.kind} ${cause}`)
     else log?.[level](text)
+    if (event.kind === 'handler:overdue' && log === undefined && !this.events.isHeard(event.kind))
+      this.lost(event.kind, text)
     if (event.kind === 'security:refused') this.#noteRefusal(event.party, event.connection, event.text)
     if (event.kind === 'hello:refused' && event.reason !== 'closing' && !isSearch)
       this.#noteRefusal(event.name, event.connection, `${event.reason}: ${event.text}`)

@@ -12,6 +12,7 @@ import type { Logger } from '../config/api.ts'
 import type { NodeSettings } from '../config/settings.ts'
 import type { Authority } from '../keys/authority.ts'
 import type { Security } from '../keys/invite.ts'
+import type { CloseOptions } from '../node/api/node.ts'
 import { startClient } from '../node/client.ts'
 import { startNode } from '../node/node.ts'
 import { Chronicle, type Disorder, type Incident, type Remains } from './chronicle.ts'
@@ -318,7 +319,7 @@ export class Simulation implements AsyncDisposable {
   /**
    * Closes a node normally, with a goodbye. From now on it does not count as up. Resolves when it is closed.
    */
-  async stop(name: string): Promise<void> {
+  async stop(name: string, options?: CloseOptions): Promise<void> {
     const node = this.node(name)
     const member = this.#member(name)
     const { process } = member
@@ -326,9 +327,9 @@ export class Simulation implements AsyncDisposable {
     this.#nodes.delete(name)
     // The process itself makes this call, so a frozen process closes when it continues.
     const closed = new Promise<void>((resolve, reject) => {
-      process.turn(() => void node.close().then(resolve, reject))
+      process.turn(() => void node.close(options).then(resolve, reject))
     })
-    await this.settle(closed)
+    await this.settle(closed, 60_000 + (options?.drain ?? 0))
     if (process.alive) this.#recordClosed(member, node)
   }
 

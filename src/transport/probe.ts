@@ -11,7 +11,7 @@
  */
 
 import { connect, type NetConnectOpts, type Socket } from 'node:net'
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { clearTimeout, nextTurn, performance, setTimeout } from './real-timers.ts'
 import { PatientTimer } from './zmq-timer.ts'
 
 /**

@@ -18,13 +18,13 @@
  * a handshake takes up to six round trips.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { assert } from '../base/assert.ts'
 import type { ConnectionId } from '../base/ids.ts'
 import { type PublicKey, splitKey } from '../base/keys.ts'
 import { DialAddresses } from './dial-addresses.ts'
 import { type NameLookup, names } from './name-lookup.ts'
 import type { FailedDial, ProbeResult } from './probe.ts'
+import { nextTurn, performance } from './real-timers.ts'
 import type { DownCause, DownReason, SendResult, TransportListener } from './transport.ts'
 import { checkEndpoint } from './zmq-endpoint.ts'
 import { handshakeFault } from './zmq-handshake.ts'

@@ -6,7 +6,7 @@
  * time. An error that the receiver of a message throws does not stop the loop.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { nextTurn, performance } from './real-timers.ts'
 
 /** What the loop needs of a socket of zeromq.js. */
 export interface ReceivingSocket {

@@ -4,6 +4,7 @@
  * the same time.
  */
 
+import { performance } from './real-timers.ts'
 import type { ZmqSettings } from './zmq-settings.ts'
 
 type RedialTimes = Pick<ZmqSettings, 'redialMs' | 'redialMaxMs'>

@@ -4,6 +4,8 @@
  * silent although its answer has already arrived.
  */
 
+import { clearImmediate, clearTimeout, setImmediate, setTimeout } from './real-timers.ts'
+
 export class PatientTimer {
   #timeout: NodeJS.Timeout | undefined
   #immediate: NodeJS.Immediate | undefined

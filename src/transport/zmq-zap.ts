@@ -9,8 +9,8 @@
  * libzmq bounds the number of waiting requests: one for each open handshake, which ends after `handshakeMs`.
  */
 
-import { setTimeout as delay } from 'node:timers/promises'
 import { type Context, Router } from 'zeromq'
+import { delay, performance } from './real-timers.ts'
 import { describeError, receiveAll } from './zmq-receive.ts'
 import { closeWithWorker } from './zmq-worker.ts'
 

@@ -8,10 +8,10 @@
  * content.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { assert } from '../base/assert.ts'
 import type { ConnectionId } from '../base/ids.ts'
 import { Probe, whyFailed } from './probe.ts'
+import { nextTurn } from './real-timers.ts'
 import type {
   SendResult,
   Transport,

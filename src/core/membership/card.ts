@@ -139,3 +139,6 @@ function mixed(lane: number): number {
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35)
   return (bits ^ (bits >>> 16)) >>> 0
 }
+
+/** The key with which a node announces that it finishes its work and takes no more (E1). */
+export const CLOSING = 'zmqnet.closing'

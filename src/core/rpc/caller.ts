@@ -54,6 +54,11 @@ export function peerQuota(maxBytes: number, largeFromBytes: number, maxLargeByte
   return new Quota({ maxItems: MAX_OPERATIONS, maxBytes, largeFromBytes, maxLargeBytes })
 }
 
+/** How many handlers an idempotent call may start. So a job that ends its process cannot end all (V6). */
+export function maxRuns(retries: number): number {
+  return Math.max(2, retries + 1)
+}
+
 /** What an operation does while its peer is down: wait until the peer returns, or fail at once. */
 export type WhenDown = 'wait' | 'fail'
 
@@ -77,6 +82,8 @@ export interface Order {
   /** The operation settles at this time at the latest. */
   readonly deadlineAt: number
   readonly idempotent: boolean
+  /** The last attempt lasts until the deadline (V10). */
+  readonly isPatient?: boolean | undefined
   /** Default: wait. */
   readonly whenDown?: WhenDown | undefined
   /** Called exactly once for each operation. It must not call the caller again. */
@@ -140,8 +147,8 @@ export class Operation implements Timed {
   sentAt = 0
   /** The incarnation and window that it was last sent to. */
   sentTo: WindowId | undefined
-  /** An earlier incarnation of the peer may have run it. This is possible only for idempotent requests. */
-  mayHaveRunBefore = false
+  /** How many earlier incarnations of the peer may have run it. Only idempotent requests have any. */
+  earlierRuns = 0
   /** 0 when it was refused at the start. */
   sequence = 0
   readonly to: PeerOperations
@@ -296,10 +303,13 @@ export class Caller {
     for (const operation of to.pending.all()) {
       const { order, sentTo } = operation
       const forgotten = operation.sentCount > 0 && !isSameWindow(sentTo, session)
-      if (forgotten) operation.mayHaveRunBefore = true
+      if (forgotten) operation.earlierRuns += 1
       // An idempotent request may run again in another incarnation. In the same incarnation a handler never
       // runs twice, even if the peer has forgotten the request.
-      const mayRunAgain = order.idempotent && sentTo?.incarnation !== session.incarnation
+      const mayRunAgain =
+        order.idempotent &&
+        operation.earlierRuns < maxRuns(order.retries) &&
+        sentTo?.incarnation !== session.incarnation
       if (forgotten && !mayRunAgain) this.#fail(now, operation, { kind: 'restarted' })
       // It may have been lost with the former connection. Sending it again costs no budget: the peer has just
       // said Welcome, so it is not dead, and it knows what it has seen.
@@ -416,7 +426,8 @@ export class Caller {
       this.#out.emit({ kind: 'link-lifeless', peer: to.peer, now })
     }
     if (operation.attempt > order.retries) {
-      this.#expire(now, operation)
+      if (order.isPatient === true) this.#setTimer(operation, now + order.timeoutMs)
+      else this.#expire(now, operation)
     } else if (operation.sentCount === 0 || to.budget.take()) {
       operation.phase = 'pausing'
       this.#setTimer(operation, now + backoffMs(operation.attempt, this.#random, BACKOFF))
@@ -445,7 +456,11 @@ export class Caller {
     operation.sentTo = to.session
     operation.sentCount += 1
     this.#setTimer(operation, now + order.timeoutMs)
-    const expiresAt = operation.dueAt
+    // The only copy keeps its place in the send queue through all attempts. If a burst were sent again in
+    // random order, the peer could not remember all the gaps, and would refuse requests that it never saw.
+    const lastAt =
+      order.isPatient === true ? deadlineAt : now + order.timeoutMs * (order.retries + 2 - attempt)
+    const expiresAt = operation.sentCount === 1 ? Math.min(lastAt, deadlineAt) : operation.dueAt
     if (order.kind === 'send') {
       this.#out.send(to.connection, { kind: 'send', sequence, expiresAt, verb, headers, body })
       return

@@ -16,15 +16,15 @@ import type { ConnectionId } from '../../base/ids.ts'
 import { Quota, type QuotaLimits } from '../../base/quota.ts'
 import { SequenceMap } from '../../base/sequence-map.ts'
 import { SequenceSet } from '../../base/sequence-set.ts'
-import { RELAY_VERB, RESERVED_PREFIX, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
+import { isUsersVerb, RELAY_VERB, RESERVED_PREFIX, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
 import { MAX_ACK_RANGES } from '../wire/limits.ts'
 import type { Body, Reject, RejectReason, Request, Send } from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
 import { type Answer, bytesOf, type HeldReply, Replies } from './replies.ts'
 
 /**
- * When the oldest request of a caller has waited for so long, the newest is served first, in milliseconds:
- * longer than a burst takes, shorter than any deadline. Under lasting overload, an oldest-first line lets
+ * When the oldest request of a caller has waited for half of its time, and at least for so many
+ * milliseconds, the newest is served first. Under lasting overload, an oldest-first line lets
  * every request wait until just before its deadline, and every reply comes too late. (Ben Maurer, "Fail at
  * Scale", ACM Queue 13(8), 2015: adaptive LIFO)
  */
@@ -76,6 +76,8 @@ export class RemoteCaller {
   /** The latest connection of this caller; undefined while it has none. */
   connection: ConnectionId | undefined
   isClient = false
+  /** This node itself. Work that it has accepted may need its own verbs while it closes. */
+  isSelf = false
   /** The largest reply that it accepts. */
   maxBodyBytes = Number.POSITIVE_INFINITY
   /** Whether this caller may use a verb. By default, every verb. */
@@ -90,7 +92,7 @@ export class RemoteCaller {
 }
 
 /** Why a call's signal aborts. */
-export type AbortReason = 'cancelled' | 'expired' | 'closing'
+export type AbortReason = 'cancelled' | 'expired' | 'closing' | 'orphaned'
 
 export type ResponderEvent =
   /** The handler of an urgent call must begin now. Any other call waits, and `next` may give it. */
@@ -119,10 +121,14 @@ export class Responder {
   /** Callers with a call that may begin. The first is next. */
   readonly #turns: RemoteCaller[] = []
   #isClosing = false
+  #refusesWork = false
+  /** When a handler began while others waited, and how long it was until the next one could. */
+  #beganAt: number | undefined
+  #stepMs = 0
   #pendingCount = 0
 
   constructor(timers: Timers, settings: ResponderSettings, out: Out<ResponderEvent>) {
-    this.#deadlines = timers.add((_now, call) => this.#abort(call, 'expired'))
+    this.#deadlines = timers.add((now, call) => this.#due(now, call))
     this.#settings = settings
     this.#out = out
   }
@@ -139,7 +145,8 @@ export class Responder {
     caller.quota.add(call.sizeBytes)
     this.#pendingCount += 1
     if (message.kind === 'send') this.#confirm(caller, call.sequence)
-    if (call.deadlineAt !== Number.POSITIVE_INFINITY) this.#deadlines.set(call, call.deadlineAt)
+    if (call.deadlineAt !== Number.POSITIVE_INFINITY)
+      this.#deadlines.set(call, Math.ceil((now + call.deadlineAt) / 2))
     if (!call.isUrgent) {
       call.waitsSince = now
       caller.line.push(call)
@@ -175,16 +182,38 @@ export class Responder {
 
   /** The call whose handler begins now; undefined when none may. */
   next(now: number): Call | undefined {
+    if (this.#beganAt !== undefined) this.#stepMs = Math.max(now - this.#beganAt, 0.9 * this.#stepMs)
+    this.#beganAt = undefined
     for (let caller = this.#turns.shift(); caller !== undefined; caller = this.#turns.shift()) {
       const { line, replies } = caller
-      const isStale = now - (line[0]?.waitsSince ?? now) >= STALE_MS
+      const { waitsSince = now, deadlineAt = now } = line[0] ?? {}
+      const isStale = now - waitsSince >= Math.max(STALE_MS, deadlineAt - now)
       const call = replies.isFull ? undefined : isStale ? line.pop() : line.shift()
-      if (call !== undefined) call.waitsSince = undefined
       this.#giveTurn(caller)
-      if (call !== undefined && call.deadlineAt > now) return call
-      if (call !== undefined) this.#refuse(call, 'expired')
+      if (call === undefined) continue
+      const isInTime = now < this.#lastStart(call)
+      call.waitsSince = undefined
+      if (isInTime && this.hasNext) this.#beganAt = now
+      if (isInTime) return call
+      this.#refuse(call, 'expired')
     }
     return undefined
+  }
+
+  /**
+   * When a waiting call is refused: while the refusal can still reach the caller, who otherwise would not
+   * know that nothing ran. Handlers that block the event loop delay it.
+   */
+  #lastStart({ deadlineAt, waitsSince }: Call): number {
+    if (waitsSince === undefined) return deadlineAt
+    const wholeMs = deadlineAt - waitsSince
+    return deadlineAt - Math.floor(Math.min(wholeMs / 2, wholeMs / 20 + 3 * this.#stepMs))
+  }
+
+  #due(now: number, call: Call): void {
+    const dueAt = this.#lastStart(call)
+    if (now < dueAt) this.#deadlines.set(call, dueAt)
+    else this.#abort(call, 'expired')
   }
 
   /** Whether `next` may give a call. */
@@ -197,8 +226,8 @@ export class Responder {
     if (call !== undefined) this.#abort(call, 'cancelled')
   }
 
-  /** The handler of `call` has ended. */
-  finish(call: Call, outcome: CallOutcome): void {
+  /** The handler of `call` has ended. Without an outcome, nothing is answered. */
+  finish(call: Call, outcome: CallOutcome | undefined): void {
     const { caller, sequence, deadlineAt } = call
     // A thenable of a user may settle twice. Only the first result counts.
     if (caller.pending.get(sequence) !== call) return
@@ -208,7 +237,7 @@ export class Responder {
     if (call.waitsSince !== undefined) caller.line.splice(caller.line.indexOf(call), 1)
     call.waitsSince = undefined
     this.#pendingCount -= 1
-    if (call.message.kind === 'send') return
+    if (call.message.kind === 'send' || outcome === undefined) return
     const answer: Answer =
       outcome.kind === 'done'
         ? { kind: 'reply', sequence, body: outcome.body }
@@ -239,6 +268,18 @@ export class Responder {
       if (call.message.kind === 'request') this.#abort(call, 'cancelled')
   }
 
+  /** The process of the caller has ended (V12). Sends and broadcasts go on, because others got them too. */
+  orphan(caller: RemoteCaller): void {
+    for (const call of caller.pending.all())
+      if (call.message.kind === 'request' && call.message.requestKind === 'request')
+        this.#abort(call, 'orphaned')
+  }
+
+  /** From now on, new work of users is refused (E1). */
+  refuseWork(): void {
+    this.#refusesWork = true
+  }
+
   /** From now on new requests are refused. */
   drain(): void {
     this.#isClosing = true
@@ -251,12 +292,13 @@ export class Responder {
 
   #refusal(
     now: number,
-    { name, pending, quota, allows }: RemoteCaller,
+    { name, pending, quota, allows, isSelf }: RemoteCaller,
     message: Request | Send,
     bodyBytes: number,
   ): Pick<Reject, 'reason' | 'text'> | undefined {
     const { verb } = message
-    if (this.#isClosing) return { reason: 'closing', text: 'The node is closing' }
+    if (this.#isClosing || (this.#refusesWork && !isSelf && isUsersVerb(verb)))
+      return { reason: 'closing', text: 'The node is closing' }
     if (message.kind === 'request' && message.deadlineAt <= now)
       return { reason: 'expired', text: 'The deadline had passed on arrival' }
     if (!allows(verb)) {
@@ -339,7 +381,12 @@ export class Responder {
   /** Ends a call whose handler never begins. */
   #refuse(call: Call, reason: AbortReason): void {
     const text = 'Its handler had not begun, because other calls or replies were before it'
-    this.finish(call, { kind: 'failed', reason, code: '', text })
+    this.finish(call, {
+      kind: 'failed',
+      reason: reason === 'orphaned' ? 'cancelled' : reason,
+      code: '',
+      text,
+    })
   }
 
   #send({ connection }: RemoteCaller, answer: Answer): boolean {

@@ -52,12 +52,23 @@ const packr = new Packr(options as object)
  */
 export function encodeBody(value: unknown): Body {
   if (value === undefined) return NO_BODY
+  if (value instanceof Snapshot) return value.body
   if (value instanceof Uint8Array) return { type: 'raw', bytes: value }
   const data = new BodyCheck().check(value)
   if (data === undefined) return NO_BODY
   const bytes = packr.pack(data)
   if (bytes.buffer.byteLength > MAX_BUFFER_BYTES) packr.useBuffer(Buffer.allocUnsafeSlow(NEW_BUFFER_BYTES))
   return { type: 'msgpack', bytes }
+}
+
+/** A value as it is now, for a message that is sent later. `encodeBody` takes it in place of the value. */
+export class Snapshot {
+  readonly body: Body
+
+  /** Throws like `encodeBody`. */
+  constructor(value: unknown) {
+    this.body = encodeBody(value)
+  }
 }
 
 /**

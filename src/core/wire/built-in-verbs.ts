@@ -36,3 +36,8 @@ export const VERB_OF_WORD: Readonly<Record<string, string>> = {
   forget: FORGET_VERB,
   services: SERVICES_VERB,
 }
+
+/** Whether a message is work of a user, also one that a client gives to its node. */
+export function isUsersVerb(verb: string): boolean {
+  return !verb.startsWith(RESERVED_PREFIX) || verb === RELAY_VERB || verb === CALL_VERB
+}

@@ -3,6 +3,7 @@
  * running.
  */
 
+import type { ZmqnetError } from '../../errors.ts'
 import type {
   BodyValue,
   BroadcastOptions,
@@ -88,6 +89,25 @@ export interface RunOptions {
 /** Something that one node of several does as long as it can. */
 export type Task = (signal: AbortSignal) => unknown
 
+/** The options of `map`. Those of a call apply to each job, whose deadline starts when its input is taken. */
+export interface MapOptions<Input = BodyValue>
+  extends Omit<CallOptions, 'key' | 'id' | 'whenDown' | 'onProgress'>,
+    Partial<Recipient> {
+  /** Whether the results come in the order of the inputs. Default false: as the jobs end. */
+  readonly ordered?: boolean
+  /** The most jobs at a time. Default: as many as the members have places, or take without a long wait. */
+  readonly concurrency?: number
+  /** The `key` of all jobs, or of each. */
+  readonly key?: CallOptions['key'] | ((input: Input) => CallOptions['key'])
+  /** The `context.id` of each job. */
+  readonly id?: (input: Input) => string
+}
+
+/** The result of one job of `map`: its `value` or its `error`. `index` counts the inputs from 0. */
+export type Mapped<Input = BodyValue, Reply = BodyValue> =
+  | { readonly input: Input; readonly index: number; readonly value: Reply; readonly error: undefined }
+  | { readonly input: Input; readonly index: number; readonly value: undefined; readonly error: ZmqnetError }
+
 /** What clients and nodes can do with services. */
 export interface ServicesOfClient<Contract = AnyContract> {
   /**
@@ -99,6 +119,15 @@ export interface ServicesOfClient<Contract = AnyContract> {
     verb: Verb,
     ...rest: Arguments<BodyOf<Contract, Verb>, CallOptions & Partial<Recipient>>
   ): Promise<ReplyOf<Contract, Verb>>
+  /**
+   * Calls `verb` for each input, and takes the inputs only as fast as members have room. A job that fails
+   * does not end the loop. Leaving the loop cancels the jobs that run.
+   */
+  map<Verb extends VerbOf<Contract>>(
+    verb: Verb,
+    inputs: Iterable<BodyOf<Contract, Verb>> | AsyncIterable<BodyOf<Contract, Verb>>,
+    options?: MapOptions<BodyOf<Contract, Verb>>,
+  ): AsyncIterableIterator<Mapped<BodyOf<Contract, Verb>, ReplyOf<Contract, Verb>>>
 }
 
 /** Any text without a contract. With one, a loose signature would hide wrong bodies. */
@@ -145,7 +174,7 @@ export interface ServicesOfNode<Contract = AnyContract> extends ServicesOfClient
   services(): readonly ServiceView[]
   /**
    * Says that this node can run a task. The mesh runs it on `copies` of the nodes that say so, and moves it
-   * when a node leaves or dies. Returns a function that ends this for this node.
+   * when a node leaves, dies, hangs or keeps failing at it. Returns a function that ends this for this node.
    */
   run(name: string, task: Task, options?: RunOptions): () => void
 }

@@ -16,33 +16,59 @@ import {
   checkVerb,
   type Host,
   RESERVED_PREFIX,
+  type ReservedHandler,
   resultOf,
 } from '../../node/host.ts'
-import { ClientCall } from './messages.ts'
+import type { Calls } from './calls.ts'
+import type { Farm } from './map.ts'
+import { ClientCall, Room } from './messages.ts'
+import type { Capacity } from './pool.ts'
 
 /** The time that is left for the answer to the client: a fifth of the call, but at most this. */
 const WAY_BACK_MS = 200
+/** Marks the calls of a `map`. */
+const MAP_HEADER = 'zmqnet.map'
 
 /** Makes the calls for the clients of this node. */
-export function callForClients(host: Host): void {
-  host.handleReserved(
-    CALL_VERB,
-    (order, context) =>
-      answer(async () => {
-        const { verb, options, body } = bodyAs(ClientCall, order)
-        const { from, remainingMs, signal } = context
-        const isReserved = String(verb).startsWith(RESERVED_PREFIX)
-        if (isReserved || !context.allows(verb)) {
-          const help = isReserved ? '' : `; to permit it, invite it again with "${verb}" in --allow`
-          const message = `Cannot call "${verb}": "${host.name}" does not allow it to "${from}"${help}`
-          throw new ZmqnetError({ code: 'NOT_ALLOWED', outcome: 'rejected', message })
-        }
-        const deadline = Math.max(1, remainingMs - Math.min(WAY_BACK_MS, remainingMs / 5))
-        const headers = { ...context.headers, [CLIENT_HEADER]: from }
-        return host.call(verb, body, { ...(options as CallOptions & Recipient), headers, deadline, signal })
-      }),
-    { forClients: true },
-  )
+export function callForClients(host: Host, calls: Calls): void {
+  const handler: ReservedHandler = async (order, context) => {
+    const { verb, body, options: given } = bodyAs(ClientCall, order)
+    const options = given as CallOptions & Recipient
+    const answered = await answer(async () => {
+      const { from, remainingMs, signal } = context
+      const isReserved = verb.startsWith(RESERVED_PREFIX)
+      if (isReserved || !context.allows(verb)) {
+        const help = isReserved ? '' : `; to permit it, invite it again with "${verb}" in --allow`
+        const message = `Cannot call "${verb}": "${host.name}" does not allow it to "${from}"${help}`
+        throw new ZmqnetError({ code: 'NOT_ALLOWED', outcome: 'rejected', message })
+      }
+      const deadline = Math.max(1, remainingMs - Math.min(WAY_BACK_MS, remainingMs / 5))
+      const headers = { ...context.headers, [CLIENT_HEADER]: from }
+      return host.call(verb, body, { ...options, headers, deadline, signal })
+    })
+    if (context.headers[MAP_HEADER] === undefined || 'error' in answered) return answered
+    return { ...answered, room: Room.encode(calls.capacity(verb, options)) }
+  }
+  host.handleReserved(CALL_VERB, handler, { forClients: true })
+}
+
+/** For one `map` of a client. It learns the capacity of the members with each answer. */
+export function farmThrough(client: ClientHost): Farm {
+  let room: Capacity = { providers: 1, places: 1 }
+  const direct: Client['call'] = async (verb, body, options) => {
+    const answered = await client.call(verb, body, {
+      ...options,
+      headers: { ...options?.headers, [MAP_HEADER]: '' },
+    })
+    if (!('error' in answered))
+      room = Room.decode(answered.room) ?? { providers: 1, places: Number.POSITIVE_INFINITY }
+    return answered
+  }
+  return {
+    clock: client,
+    capacity: () => room,
+    call: (verb, body, options) => askNode(direct, verb, body, options),
+  }
 }
 
 /**

@@ -5,9 +5,11 @@
 
 import type { CallOptions } from '../../node/api/messages.ts'
 import { type Feature, SERVICES_VERB } from '../../node/host.ts'
+import type { MapOptions } from './api.ts'
 import { Calls } from './calls.ts'
-import { callForClients, callThrough } from './clients.ts'
+import { callForClients, callThrough, farmThrough } from './clients.ts'
 import { Directory } from './directory.ts'
+import { type Farm, map } from './map.ts'
 import { Members } from './members.ts'
 import { Offers } from './offers.ts'
 import { Tasks } from './tasks.ts'
@@ -19,19 +21,30 @@ export const services: Feature = {
     const calls = new Calls(host, members)
     const directory = new Directory(host, members, needs)
     const tasks = new Tasks(host)
-    callForClients(host)
+    callForClients(host, calls)
     host.onReady((ms) => directory.ready(ms))
-    for (const part of [tasks, calls, directory]) host.onClose({ stop: () => part.close() })
+    host.onClose(tasks)
+    host.onClose(calls)
+    host.onClose({
+      stop() {
+        directory.close()
+        members.changed()
+      },
+    })
+    const farm: Farm = { clock: host, call: host.call as Farm['call'], capacity: calls.capacity.bind(calls) }
     return {
       handle: offers.handle.bind(offers),
       unhandle: offers.unhandle.bind(offers),
       use: offers.use.bind(offers),
       services: directory.services.bind(directory),
+      map: map.bind(undefined, farm),
       run: tasks.run.bind(tasks),
     }
   },
   forClient: (host) => ({
     call: callThrough(host),
+    map: (verb: string, inputs: Iterable<unknown>, options?: MapOptions) =>
+      map(farmThrough(host), verb, inputs, options),
     services: (options?: CallOptions) => host.call(SERVICES_VERB, undefined, options),
   }),
 }

@@ -4,6 +4,7 @@
 
 import type { PeerView } from '../../node/api/views.ts'
 import type { Host } from '../../node/host.ts'
+import { CLOSING, invalid } from '../../node/host.ts'
 
 const CHANGES = [
   'member:joined',
@@ -39,26 +40,24 @@ export class Members {
     for (const listener of this.#listeners) listener()
   }
 
-  /**
-   * The members that get new work with this verb, this node included. A busy one gets it only when all of
-   * them are busy: a handler that computes for long makes its node busy, and such a farm must go on.
-   */
+  /** The members that get new work with this verb, this node included. */
   able(verb: string): readonly PeerView[] {
-    const able = this.#handling(verb).filter((member) => whyNot(member) === undefined)
-    const calm = able.filter(({ busy }) => !busy)
-    return calm.length > 0 ? calm : able
+    return this.handling(verb).filter((member) => whyNot(member) === undefined)
   }
 
   /** Why no member gets new work with this verb. */
   whyNone(verb: string): string {
-    const [first, ...others] = this.#handling(verb)
+    const [first, ...others] = this.handling(verb)
     if (first === undefined) return 'no member handles it'
     const more = others.length === 0 ? '' : `, and ${others.length} more cannot either`
     return `"${first.name}" handles it, but ${whyNot(first) ?? 'takes no work'}${more}`
   }
 
-  #handling(verb: string): readonly PeerView[] {
-    return this.#host.members().filter(({ handles }) => handles.includes(verb))
+  /** A node that closes does its own calls only when nobody else can. */
+  handling(verb: string): readonly PeerView[] {
+    const all = this.#host.members().filter(({ handles }) => handles.includes(verb))
+    const staying = all.filter(({ announced }) => announced[CLOSING] !== true)
+    return staying.some((member) => whyNot(member) === undefined) ? staying : all
   }
 }
 
@@ -76,6 +75,19 @@ export function statedBy({ announced }: PeerView, key: string, name: string): un
   const values: unknown = announced[key]
   if (typeof values !== 'object' || values === null || !Object.hasOwn(values, name)) return undefined
   return (values as Readonly<Record<string, unknown>>)[name]
+}
+
+export type Labels = Readonly<Record<string, string>>
+
+/** Throws INVALID_ARGUMENT. */
+export function checkWhere(action: string, where: Labels): void {
+  const isMap = typeof where === 'object' && where !== null && !Array.isArray(where)
+  if (isMap && Object.values(where).every((each) => typeof each === 'string')) return
+  throw invalid(`Cannot ${action}: "where" has a text for each label, such as { zone: "a" }`)
+}
+
+export function hasLabels(labels: Labels, where: Labels): boolean {
+  return Object.entries(where).every(([key, value]) => labels[key] === value)
 }
 
 function whyNot({ state, hung, link }: PeerView): string | undefined {

@@ -4,7 +4,10 @@
 
 import * as shape from '../../base/shapes.ts'
 
-/** Tells a node that a place is free here, after it was refused. The body is the verb. */
+/**
+ * Tells a node that a place is free here, after it was refused. The body is the verb. The reply is false when
+ * it is not needed.
+ */
 export const FREE = 'zmqnet.free'
 
 /** A client asks its node to make a call. The call itself checks the values of its options. */
@@ -16,6 +19,11 @@ export const ClientCall = shape.tuple({
     timeout: shape.anything,
     retries: shape.anything,
     idempotent: shape.anything,
+    key: shape.anything,
+    where: shape.anything,
   }),
   body: shape.anything,
 })
+
+/** Beside the answer to a client: how much work of this kind the members take. A node of 0.2 does not say. */
+export const Room = shape.record({ providers: shape.count, places: shape.number })

@@ -3,7 +3,7 @@
  * and calls the user's middleware.
  */
 
-import type { Handler, HandlerContext } from '../../node/api/messages.ts'
+import type { Handler } from '../../node/api/messages.ts'
 import {
   checkOptions,
   checkSchema,
@@ -16,10 +16,8 @@ import {
 } from '../../node/host.ts'
 import type { HandleOptions, Middleware } from './api.ts'
 import { LIMITS, type Members } from './members.ts'
-import { FREE } from './messages.ts'
+import { Places } from './places.ts'
 
-/** The callers that are told of a free place. The others try again after a second. */
-const MAX_REFUSED = 1024
 const OPTIONS = new KnownNames('handle()', 'concurrency body')
 
 export class Offers {
@@ -88,25 +86,16 @@ export class Offers {
       if (middleware === undefined) return handler(body, context)
       return middleware(context, () => handler(body, context), body)
     }
-    if (concurrency !== undefined) wrapped = this.#limited(wrapped, count('concurrency', concurrency))
+    if (concurrency !== undefined) wrapped = this.#limited(verb, wrapped, count('concurrency', concurrency))
     if (schema === undefined) return wrapped
     checkSchema(`handle "${verb}"`, schema)
     return checked(verb, wrapped, schema)
   }
 
-  #limited(handler: Handler, limit: number): Handler {
+  #limited(verb: string, handler: Handler, limit: number): Handler {
     if (limit === 0) throw invalid('"concurrency" is at least 1, not 0')
-    const places = new Places(limit, ({ verb }, caller) =>
-      this.#host.send(FREE, verb, { to: caller }).catch(() => {}),
-    )
-    return async (body, context) => {
-      await places.take(context)
-      try {
-        return await handler(body, context)
-      } finally {
-        places.leave(context)
-      }
-    }
+    const places = new Places(this.#host, { verb, handler, limit })
+    return (body, context) => places.run(body, context)
   }
 }
 
@@ -115,49 +104,5 @@ function checked(verb: string, handler: Handler, schema: NonNullable<HandleOptio
     const result = validate(schema, body)
     if (result.fault === undefined) return handler(result.value, context)
     throw new Refusal('bad-body', `The body does not match the schema of "${verb}": ${result.fault}`)
-  }
-}
-
-/** Limits how many handlers of one verb run at the same time. */
-class Places {
-  readonly #limit: number
-  readonly #notify: (context: HandlerContext, caller: string) => void
-  #running = 0
-  /** Who was refused, in order. Each time a place becomes free, the first one learns it. */
-  readonly #refused = new Set<string>()
-  /** One-way messages that wait. Nobody would learn that they were refused. */
-  readonly #waiting: (() => void)[] = []
-
-  constructor(limit: number, notify: (context: HandlerContext, caller: string) => void) {
-    this.#limit = limit
-    this.#notify = notify
-  }
-
-  take({ kind, from, verb }: HandlerContext): Promise<void> | undefined {
-    if (this.#running < this.#limit) {
-      this.#running += 1
-      return undefined
-    }
-    if (kind === 'send') return new Promise((resolve) => this.#waiting.push(resolve))
-    if (this.#refused.size < MAX_REFUSED) this.#refused.add(from)
-    throw new Refusal(
-      'overloaded',
-      `It runs at most ${this.#limit} calls of "${verb}" at a time; try again, or leave out "to"`,
-    )
-  }
-
-  leave(context: HandlerContext): void {
-    const next = this.#waiting.shift()
-    if (next !== undefined) {
-      next()
-      return
-    }
-    this.#running -= 1
-    // The reply tells the caller of this call that there is a place.
-    this.#refused.delete(context.from)
-    const [first] = this.#refused
-    if (first === undefined) return
-    this.#refused.delete(first)
-    this.#notify(context, first)
   }
 }

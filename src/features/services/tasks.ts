@@ -5,9 +5,9 @@
 
 import { createHash } from 'node:crypto'
 import type { PeerView } from '../../node/api/views.ts'
-import { checkOptions, count, type Host, invalid, KnownNames } from '../../node/host.ts'
+import { checkOptions, count, detached, type Host, invalid, KnownNames } from '../../node/host.ts'
 import type { RunOptions, Task } from './api.ts'
-import { statedBy } from './members.ts'
+import { checkWhere, hasLabels, statedBy } from './members.ts'
 
 /** The key of the tasks on a card: by name, whether the task runs there now. */
 const TASKS = 'tasks'
@@ -19,6 +19,9 @@ const LATEST_MS = 10_000
 /** The pause after the first error of a task. It doubles with each further one. */
 const FIRST_PAUSE_MS = 1000
 const LONGEST_PAUSE_MS = 60_000
+/** After so many failures in a row, this node leaves a task to the others, for at least REST_MS (V11). */
+const MAX_FAILURES = 3
+const REST_MS = 10_000
 const OPTIONS = new KnownNames('run()', 'copies where')
 
 /** A task that this node can run. */
@@ -37,7 +40,11 @@ class OwnTask {
   isMissing = false
   running: AbortController | undefined
   startedAt = 0
-  pauseMs = FIRST_PAUSE_MS
+  /** The nodes that ran it, as last seen. */
+  runners: readonly string[] = []
+  failures = 0
+  /** It is not on the card of this node, because it keeps failing here. */
+  isResting = false
   pausesUntil = 0
 
   constructor(name: string, run: Task, options: RunOptions) {
@@ -45,9 +52,7 @@ class OwnTask {
     OPTIONS.checkKeys(options)
     const { copies = 1, where = {} } = options
     if (typeof run !== 'function') throw invalid(`Cannot run "${name}": the task is not a function`)
-    const isWrong = where === null || typeof where !== 'object'
-    if (isWrong || Object.values(where).some((each) => typeof each !== 'string'))
-      throw invalid(`Cannot run "${name}": "where" has a text for each label, such as { zone: "a" }`)
+    checkWhere(`run "${name}"`, where)
     if (count('copies', copies) === 0) throw invalid('"copies" is at least 1, not 0')
     this.name = name
     this.run = run
@@ -60,6 +65,8 @@ export class Tasks {
   readonly #host: Host
   readonly #tasks = new Map<string, OwnTask>()
   #isLooking = false
+  /** The runs that have not ended, also after their signal. */
+  #openRuns = 0
 
   constructor(host: Host) {
     this.#host = host
@@ -68,6 +75,7 @@ export class Tasks {
   run(name: string, run: Task, options: RunOptions = {}): () => void {
     if (this.#tasks.has(name)) throw invalid(`Cannot run "${name}": this node has a task of this name`)
     const task = new OwnTask(name, run, options)
+    if (this.#host.isClosing) return () => {}
     this.#tasks.set(name, task)
     try {
       this.#announce()
@@ -75,8 +83,7 @@ export class Tasks {
       this.#tasks.delete(name)
       throw error
     }
-    if (!this.#isLooking) this.#host.every(LOOK_MS, () => this.#look())
-    this.#isLooking = true
+    if (!this.#isLooking) this.#beginToLook()
     return () => {
       if (this.#tasks.get(name) !== task) return
       this.#tasks.delete(name)
@@ -84,13 +91,33 @@ export class Tasks {
     }
   }
 
-  /** Stops all tasks. The others learn from the goodbye of this node that they must take over. */
-  close(): void {
-    for (const { running } of this.#tasks.values()) running?.abort()
+  /** Gives all tasks their signal, and hands them over. */
+  stop(): void {
+    const tasks = [...this.#tasks.values()]
     this.#tasks.clear()
+    for (const task of tasks) this.#stop(task)
+  }
+
+  hasWork(): boolean {
+    return this.#openRuns > 0
+  }
+
+  end(cutOff: (what: string, count: number) => void): void {
+    cutOff('Tasks that still ran', this.#openRuns)
+  }
+
+  #beginToLook(): void {
+    this.#isLooking = true
+    this.#host.every(LOOK_MS, () => this.#look())
+    const follow = (name: string): void => {
+      if ([...this.#tasks.values()].some(({ runners }) => runners.includes(name))) this.#look()
+    }
+    this.#host.on('member:changed', ({ member }) => follow(member))
+    this.#host.on('peer:left', ({ peer }) => follow(peer))
   }
 
   #look(): void {
+    for (const task of this.#tasks.values()) if (task.isResting) this.#wakeIfNeeded(task)
     const members = this.#host.members()
     for (const task of this.#tasks.values()) {
       this.#choose(task, members)
@@ -100,9 +127,7 @@ export class Tasks {
         if (running === undefined && now >= task.pausesUntil) this.#start(task)
       } else if (running !== undefined) {
         // The successors begin first, so that there is no gap.
-        const begun = members.filter(
-          (member) => chosen.includes(member.name) && statedBy(member, TASKS, task.name) === true,
-        )
+        const begun = members.filter((member) => chosen.includes(member.name) && runs(member, task))
         if (begun.length >= Math.min(copies, chosen.length)) this.#stop(task)
       }
     }
@@ -111,11 +136,13 @@ export class Tasks {
   /** The first ones by rendezvous hash: when a node leaves, only its own tasks move. */
   #choose(task: OwnTask, members: readonly PeerView[]): void {
     const { now } = this.#host
-    const able = members.filter((member) => {
-      const isLive = member.state === 'alive' || member.state === 'suspect'
-      const fits = Object.entries(task.where).every(([key, value]) => member.labels[key] === value)
-      return isLive && fits && statedBy(member, TASKS, task.name) !== undefined
+    const able = ableOf(task, members)
+    // A node that is taken for dead may be back in a moment. One that gave the task up, or hangs, will not.
+    const isHandedOver = [...task.chosen, ...task.runners].some((name) => {
+      const member = members.find((each) => each.name === name)
+      return member === undefined || (member.state !== 'dead' && !able.includes(member))
     })
+    task.runners = able.filter((member) => runs(member, task)).map(({ name }) => name)
     const key = able
       .map(({ name, incarnation }) => `${name}/${incarnation}`)
       .sort()
@@ -126,7 +153,7 @@ export class Tasks {
       task.changedAt ??= now
     }
     if (task.changedAt === undefined) return
-    if (now - task.ableSince < CALM_MS && now - task.changedAt < LATEST_MS) return
+    if (!isHandedOver && now - task.ableSince < CALM_MS && now - task.changedAt < LATEST_MS) return
     task.changedAt = undefined
     const rank = (name: string): string => createHash('sha256').update(`${task.name}\n${name}`).digest('hex')
     const ranked = able.map(({ name }) => ({ name, rank: rank(name) }))
@@ -148,16 +175,32 @@ export class Tasks {
     task.running = controller
     task.startedAt = this.#host.now
     this.#announce()
-    new Promise((resolve) => resolve(task.run(controller.signal))).catch((error: unknown) => {
+    this.#openRuns += 1
+    void new Promise((resolve) => resolve(detached(task.run, controller.signal)))
       // What a task throws because it was stopped is no failure.
-      if (controller.signal.aborted) return
-      const { name, now } = this.#host
-      this.#host.report({ kind: 'handler:failed', verb: task.name, from: name, messageKind: 'task', error })
-      if (now - task.startedAt >= LONGEST_PAUSE_MS) task.pauseMs = FIRST_PAUSE_MS
-      task.pausesUntil = now + task.pauseMs
-      task.pauseMs = Math.min(2 * task.pauseMs, LONGEST_PAUSE_MS)
-      this.#stop(task)
-    })
+      .catch((error: unknown) => controller.signal.aborted || this.#failed(task, error))
+      .finally(() => {
+        this.#openRuns -= 1
+      })
+  }
+
+  #failed(task: OwnTask, error: unknown): void {
+    const { name, now } = this.#host
+    this.#host.report({ kind: 'handler:failed', verb: task.name, from: name, messageKind: 'task', error })
+    if (now - task.startedAt >= LONGEST_PAUSE_MS) task.failures = 0
+    task.pausesUntil = now + Math.min(FIRST_PAUSE_MS * 2 ** task.failures, LONGEST_PAUSE_MS)
+    task.failures += 1
+    task.isResting = task.failures >= MAX_FAILURES && ableOf(task, this.#host.peers()).length >= task.copies
+    this.#stop(task)
+  }
+
+  /** It does not take the task back from a node where it works. */
+  #wakeIfNeeded(task: OwnTask): void {
+    const others = ableOf(task, this.#host.peers())
+    const hasRested = this.#host.now >= task.pausesUntil + REST_MS
+    if (others.filter((member) => !hasRested || runs(member, task)).length >= task.copies) return
+    task.isResting = false
+    this.#announce()
   }
 
   #stop(task: OwnTask): void {
@@ -167,7 +210,20 @@ export class Tasks {
   }
 
   #announce(): void {
-    const tasks = [...this.#tasks.values()].map(({ name, running }) => [name, running !== undefined])
+    const tasks = [...this.#tasks.values()]
+      .filter(({ isResting }) => !isResting)
+      .map(({ name, running }) => [name, running !== undefined])
     this.#host.announce(TASKS, tasks.length === 0 ? undefined : Object.fromEntries(tasks))
   }
+}
+
+function ableOf({ name, where }: OwnTask, members: readonly PeerView[]): readonly PeerView[] {
+  return members.filter((member) => {
+    const isLive = (member.state === 'alive' || member.state === 'suspect') && !member.hung
+    return isLive && hasLabels(member.labels, where) && statedBy(member, TASKS, name) !== undefined
+  })
+}
+
+function runs(member: PeerView, { name }: OwnTask): boolean {
+  return statedBy(member, TASKS, name) === true
 }

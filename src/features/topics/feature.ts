@@ -12,7 +12,7 @@ export const topics: Feature = {
   forNode(host) {
     const own = new Topics(host)
     host.onReady((ms) => own.meet(ms))
-    host.onClose({ deliver: (ms) => own.close(ms) })
+    host.onClose(own)
     return { ...methodsOf(own), keepFor: own.keepFor.bind(own), defineTopic: own.defineTopic.bind(own) }
   },
   forClient(host) {

@@ -328,7 +328,12 @@ export class Publisher {
    * Tells all subscribers that no more messages will come. Resolves when they have everything, or after `ms`.
    */
   async finish(ms: number): Promise<void> {
-    const options = { ...EFFORT, timeout: FINISH_MS, retries: Math.ceil(ms / FINISH_MS), deadline: ms }
+    const options = {
+      ...EFFORT,
+      timeout: FINISH_MS,
+      retries: Math.min(1000, Math.ceil(ms / FINISH_MS)),
+      deadline: ms,
+    }
     const ends = [...this.#listeners.values()].map((listener) => {
       const isForgotten = listener.missedAt <= this.#forgottenAt
       return this.#sendHeads(listener, this.own, Number.NEGATIVE_INFINITY, isForgotten, true, options)

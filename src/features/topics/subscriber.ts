@@ -121,6 +121,34 @@ export class Subscriber {
     void this.announce()
   }
 
+  /** Tells the peers that the present subscriptions want nothing more. */
+  withdraw(): void {
+    if (this.#subscriptions.size === 0) return
+    for (const subscription of this.#subscriptions) subscription.isWithdrawn = true
+    this.#revision += 1
+    void this.announce()
+  }
+
+  /** Whether messages are being handled or fetched. */
+  get isBusy(): boolean {
+    return (
+      [...this.#subscriptions].some(({ isBusy }) => isBusy) ||
+      [...this.#sources.values()].some(({ isFetching }) => isFetching)
+    )
+  }
+
+  /** Reports the messages that no handler will get as gaps. Returns their number. */
+  cutOff(): number {
+    let count = 0
+    for (const { from, incarnation, reader, subscription } of [...this.#sources.values()].flatMap(feedsOf)) {
+      const { topic, next: first, last } = reader
+      if (first === 0 || first > last) continue
+      count += last - first + 1
+      subscription.gap({ from, incarnation, topic, first, last, reason: 'closed' })
+    }
+    return count
+  }
+
   /** Messages of one publisher, in any order. */
   receive(publisher: string, incarnation: number, messages: readonly Message[]): void {
     const source = this.#source(publisher, incarnation)
@@ -175,7 +203,9 @@ export class Subscriber {
 
   /** What this node tells its peers: who it is, what it wants, and how new that is. */
   get wishes(): Wishes {
-    const all = [...this.#subscriptions].map(({ settings }) => settings)
+    const all = [...this.#subscriptions]
+      .filter(({ isWithdrawn }) => !isWithdrawn)
+      .map(({ settings }) => settings)
     const filters = [...new Set(all.map(({ filter }) => filter))]
     return {
       incarnation: this.#host.incarnation,

@@ -3,6 +3,7 @@
  */
 
 import type { Host } from '../../node/host.ts'
+import { detached } from '../../node/host.ts'
 import type { GapReason } from './log.ts'
 import type { Message } from './message.ts'
 import type { Reader } from './reader.ts'
@@ -22,7 +23,8 @@ export interface Gap {
   /**
    * expired: they were too old. evicted: the publisher only keeps newer ones. slow: the same, because this
    * subscriber did not keep up. publisher-gone: nobody who can be reached has them. interrupted: only for
-   * clients, whose node has restarted or was out of reach for a minute.
+   * clients, whose node has restarted or was out of reach for a minute. closed: the `drain` of this node was
+   * over.
    */
   readonly reason: GapReason
 }
@@ -57,7 +59,9 @@ export class Subscription {
   readonly #onEmpty: (feed: Feed) => void
   /** The feeds that may have messages. */
   readonly #ready = new Set<Feed>()
-  #isBusy = false
+  isBusy = false
+  /** Its node closes, so publishers no longer know it. */
+  isWithdrawn = false
   /** When the handler last returned. */
   #handedAt = 0
 
@@ -72,12 +76,12 @@ export class Subscription {
 
   /** Messages that arrived together have the same `now`, so that their handlers share one slice. */
   receive(feed: Feed, message: Message, now: number): void {
-    if (this.#isBusy || !feed.reader.pass(message)) {
+    if (this.isBusy || !feed.reader.pass(message)) {
       feed.reader.add(message)
       this.wake(feed, now)
       return
     }
-    this.#isBusy = true
+    this.isBusy = true
     if (feed.reader.last > message.seq) this.#ready.add(feed)
     if (this.#hand(feed, message, now)) this.#run(now)
   }
@@ -85,7 +89,7 @@ export class Subscription {
   /** Hands out what has arrived in this feed, now or after what the handler does. */
   wake(feed: Feed, now = this.#host.now): void {
     this.#ready.add(feed)
-    if (!this.#isBusy) this.#run(now)
+    if (!this.isBusy) this.#run(now)
   }
 
   gap(gap: Gap): void {
@@ -96,7 +100,7 @@ export class Subscription {
   }
 
   #run(since = this.#host.now): void {
-    this.#isBusy = true
+    this.isBusy = true
     for (const feed of this.#ready) {
       for (let message = feed.reader.take(); message !== undefined; message = feed.reader.take()) {
         if (this.#hand(feed, message, since)) continue
@@ -108,7 +112,7 @@ export class Subscription {
       this.#ready.delete(feed)
       this.#onEmpty(feed)
     }
-    this.#isBusy = false
+    this.isBusy = false
   }
 
   /**
@@ -128,7 +132,7 @@ export class Subscription {
     }
     this.#handedAt = this.#host.now
     if (result instanceof Promise)
-      void result.catch((error) => this.#failed(from, error)).then(() => this.#run())
+      void result.catch((error) => this.#failed(from, error)).then(() => detached(() => this.#run()))
     else if (this.#handedAt - since >= SLICE_MS) this.#host.inNextTurn(() => this.#run())
     else return true
     return false

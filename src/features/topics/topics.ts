@@ -15,6 +15,7 @@ import {
   closedError,
   decodeBody,
   decodeHeaders,
+  detached,
   encodeBody,
   encodeHeaders,
   type Host,
@@ -58,7 +59,7 @@ export class Topics {
   constructor(host: Host) {
     this.#host = host
     this.#publisher = new Publisher(host, this.#peers, (messages) =>
-      this.#subscriber.receive(host.name, host.incarnation, messages),
+      detached(() => this.#subscriber.receive(host.name, host.incarnation, messages)),
     )
     this.#subscriber = new Subscriber(host, this.#peers, this.#publisher)
     this.#answer()
@@ -159,15 +160,27 @@ export class Topics {
     )
   }
 
-  /**
-   * Sends what was published, and ends all loops over messages. The node closes after this. When it has
-   * published something, this takes up to `ms`, until the subscribers have everything.
-   */
-  close(ms: number): Promise<void> | undefined {
-    this.#isClosed = true
+  /** The publishers send no more. What is on its way is still handled. */
+  stop(): void {
     this.#publisher.flush()
+    this.#subscriber.withdraw()
+  }
+
+  hasWork(): boolean {
+    this.#publisher.flush()
+    return this.#subscriber.isBusy
+  }
+
+  end(cutOff: (what: string, count: number) => void): void {
+    cutOff('Messages on topics that still waited', this.#subscriber.cutOff())
     for (const messages of this.#open) messages.close()
     this.#clients.close()
+  }
+
+  /** Takes up to `ms`, until the subscribers have all that was published. */
+  deliver(ms: number): Promise<void> | undefined {
+    this.#isClosed = true
+    this.#publisher.flush()
     return ms > 0 && this.#publisher.own.logs.size > 0 ? this.#finish(ms) : undefined
   }
 

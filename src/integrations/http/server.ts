@@ -7,6 +7,7 @@
 import { type IncomingMessage, Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Node } from '../../assembly.ts'
+import { hostOf } from '../../node/host.ts'
 import { type HttpOptions, listenHttp } from './listen.ts'
 import { MeshView } from './mesh-view.ts'
 import { PAGE } from './page.js'
@@ -111,7 +112,8 @@ class Answers {
       .filter(({ missing, neededBy }) => missing !== undefined && neededBy.includes(node.name))
       .map(({ verb, missing }) => `"${verb}" is missing: ${missing}`)
     if (peers < Number(wanted)) faults.push(`it sees ${peers} peers, and ${wanted} are wanted`)
-    // Fails when the node is closing, or when another process has its name.
+    if (hostOf(node).isClosing) return { status: 503, body: `"${node.name}" is closing or closed\n` }
+    // Fails when another process has its name.
     await node
       .call('zmqnet.echo', undefined, { to: node.name, ...SELF_CALL })
       .catch((error: Error) => faults.push(error.message))

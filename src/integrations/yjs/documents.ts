@@ -30,7 +30,7 @@ export function documentsOf(node: Node): Map<string, SharedDocument> {
     return documents.get(message.name)?.receive(message, from)
   })
   host.onClose({
-    stop() {
+    deliver(): undefined {
       for (const document of documents.values()) document.destroy()
     },
   })

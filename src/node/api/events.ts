@@ -87,6 +87,20 @@ export type NodeEvent =
       readonly messageKind: HandlerContext['kind'] | 'task'
       readonly error: unknown
     }
+  /** A handler still runs, `overdueMs` after its signal has aborted. It keeps its place until it ends. */
+  | {
+      readonly kind: 'handler:overdue'
+      readonly verb: string
+      readonly from: string
+      readonly overdueMs: number
+    }
+  /** The calls of this node avoid a member whose handler of `verb` keeps failing, or use it again. */
+  | {
+      readonly kind: 'provider:avoided'
+      readonly verb: string
+      readonly peer: string
+      readonly avoided: boolean
+    }
   /**
    * A subscription to `filter` lacks messages of the publisher `from`. docs/topics.md explains the reasons.
    * Without numbers, it is not known which messages are missing, or whether there were any.
@@ -99,7 +113,7 @@ export type NodeEvent =
       readonly topic?: string
       readonly first?: number
       readonly last?: number
-      readonly reason: 'expired' | 'evicted' | 'slow' | 'publisher-gone' | 'interrupted'
+      readonly reason: 'expired' | 'evicted' | 'slow' | 'publisher-gone' | 'interrupted' | 'closed'
     }
   /**
    * No member handles a verb that this node needs, or fits the `where` of a task. The text has the reason.

@@ -40,7 +40,10 @@ export interface HandlerContext {
   readonly attempt: number
   /** Milliseconds until the caller stops waiting for the reply; Infinity for a send. */
   readonly remainingMs: number
-  /** Aborts when the caller cancels, when the deadline passes, or when the node closes. */
+  /**
+   * Aborts when the caller cancels or its process has ended, when the deadline passes, or when the `drain` of
+   * this node is over.
+   */
   readonly signal: AbortSignal
   /** Like the method of the node, but the deadline and the signal of this message also limit the new call. */
   call(verb: string, body?: BodyValue, options?: CallOptions & Partial<Recipient>): Promise<BodyValue>
@@ -85,13 +88,16 @@ export interface CallOptions {
   readonly timeout?: number
   /** Attempts after the first. Default 3. */
   readonly retries?: number
-  /** Milliseconds for the whole call. Default timeout x (retries + 1). */
+  /**
+   * Milliseconds for the whole call. Without `timeout`, one handler may use all of it. Default timeout x
+   * (retries + 1).
+   */
   readonly deadline?: number
   /** Cancels the call, also at the peer. Its reason is the `cause` of the error. */
   readonly signal?: AbortSignal
   /**
    * Whether the handler may run again, when nobody knows whether it ran before: in a new incarnation of the
-   * peer or, without `to`, at another member. Default false.
+   * peer or, without `to`, at another member. It starts at most max(2, retries + 1) handlers. Default false.
    */
   readonly idempotent?: boolean
   /**
@@ -104,6 +110,13 @@ export interface CallOptions {
    * NO_PROVIDER. Default 1000.
    */
   readonly wait?: number
+  /**
+   * Without `to`: calls with the same key go to the same member while the members stay the same, and wait
+   * when it is full.
+   */
+  readonly key?: string | number | bigint
+  /** Without `to`: only members with these labels do the work. */
+  readonly where?: Readonly<Record<string, string>>
   /**
    * What to do while the peer is known to be down. `wait` (default): wait until it returns or the deadline
    * passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with NOT_SENT, or with
@@ -177,7 +190,7 @@ export interface BroadcastOptions {
   readonly deadline?: number
   /** Cancels the broadcast. Its reason is the `cause` of the error. */
   readonly signal?: AbortSignal
-  /** The names of the peers that get the broadcast. Default: all that have not left. */
+  /** The names of the peers that get the broadcast. Default: all that are not closing and have not left. */
   readonly to?: readonly string[]
 }
 

@@ -18,8 +18,8 @@ import type { NodeStatus, PeerView } from './views.ts'
 /** The options of `close`. */
 export interface CloseOptions {
   /**
-   * How many milliseconds running handlers and pending requests may still take. Subscribers have up to half
-   * of it, at most a second, to get what this node has published. Default 1000.
+   * How many milliseconds the accepted work may still take: handlers, received messages, tasks after their
+   * signal, own calls, and the delivery of what was published. Default 1000.
    */
   readonly drain?: number
 }
@@ -101,7 +101,7 @@ export interface Node extends AsyncDisposable {
    * the peers list is not from a file, it throws a ZmqnetError of code CONFIG and changes nothing.
    */
   reload(): void
-  /** Says goodbye, accepts no new work, waits for running work, and closes. */
+  /** Takes no new work, finishes what it has accepted, says goodbye, and closes. */
   close(options?: CloseOptions): Promise<void>
 }
 

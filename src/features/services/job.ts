@@ -1,0 +1,135 @@
+/**
+ * One call that names no peer: what the user asked for, and what has been tried.
+ */
+
+import { type ErrorCode, ZmqnetError } from '../../errors.ts'
+import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import {
+  checkOptions,
+  type InHandler,
+  invalid,
+  maxRuns,
+  milliseconds,
+  REQUEST_EFFORT,
+  rejection,
+  Snapshot,
+  timesOf,
+} from '../../node/host.ts'
+import type { InLine, Line } from './line.ts'
+import { checkWhere, type Labels } from './members.ts'
+import type { Provider } from './provider.ts'
+
+/** How long a call waits for a member that handles its verb. */
+const DEFAULT_WAIT_MS = 1000
+/** What a call counts beside its body. Large bodies travel in chunks, and have limits of their own. */
+const RECORD_BYTES = 512
+const LARGE_BYTES = 512 * 1024
+
+/** A job at one member. */
+export interface Try {
+  readonly job: Job
+  readonly provider: Provider
+  readonly startedAt: number
+  /** Set for an idempotent job. */
+  cancel: (() => void) | undefined
+}
+
+export class Job implements InLine<Job> {
+  number = 0
+  line: Line<Job> | undefined
+  before: Job | undefined
+  behind: Job | undefined
+  readonly verb: string
+  readonly snapshot: Snapshot
+  readonly options: CallOptions & InHandler
+  readonly key: string | undefined
+  readonly where: Labels | undefined
+  readonly madeAt: number
+  readonly deadlineAt: number
+  readonly waitMs: number
+  readonly maxRuns: number
+  readonly #resolve: (result: BodyValue) => void
+  isSettled = false
+  /** The tries of an idempotent job that have not ended. */
+  tries: Try[] | undefined
+  hasCopy = false
+  /** The members at which it may have run without an answer, in words. */
+  lost: string[] | undefined
+  /** Since when it waits while no member could do it. */
+  aloneSince: number | undefined
+  /** Ends the timer and the listener of its wait. */
+  stopWaiting: (() => void) | undefined
+
+  /** Keeps the arguments as they are now (V15). Throws INVALID_ARGUMENT. */
+  constructor(now: number, { verb, body, options }: Ordered, resolve: (result: BodyValue) => void) {
+    const action = `call "${verb}"`
+    checkOptions(action, options)
+    const { key, where, headers, wait = DEFAULT_WAIT_MS } = options
+    if (key !== undefined && !['string', 'number', 'bigint'].includes(typeof key))
+      throw invalid(`Cannot ${action}: "key" is a text or a number, not ${key === null ? key : typeof key}`)
+    if (where !== undefined) checkWhere(action, where)
+    const { deadlineAt, retries } = timesOf(now, options, REQUEST_EFFORT)
+    try {
+      this.snapshot = new Snapshot(body)
+    } catch (cause) {
+      throw invalid(`Cannot ${action}: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
+    }
+    this.verb = verb
+    this.options = typeof headers === 'object' ? { ...options, headers: { ...headers } } : { ...options }
+    this.key = key?.toString()
+    this.where = where && { ...where }
+    this.madeAt = now
+    this.deadlineAt = deadlineAt
+    this.waitMs = wait === 0 ? 0 : milliseconds('wait', wait)
+    this.maxRuns = maxRuns(retries)
+    this.#resolve = resolve
+  }
+
+  get wholeMs(): number {
+    return this.deadlineAt - this.madeAt
+  }
+
+  /** What it takes of the room of a member. */
+  get weightBytes(): number {
+    const { length } = this.snapshot.body.bytes
+    return RECORD_BYTES + (length < LARGE_BYTES ? length : LARGE_BYTES / 8)
+  }
+
+  /** The first outcome counts, and cancels a copy that still runs (V11). */
+  settle(result: BodyValue): void {
+    this.isSettled = true
+    this.#resolve(result)
+    if (this.tries !== undefined) for (const { cancel } of this.tries) cancel?.()
+  }
+
+  fail(makeError: () => ZmqnetError): void {
+    const { lost } = this
+    this.settle(rejection(lost === undefined ? makeError : () => inDoubt(makeError(), lost)))
+  }
+
+  /** It ends without another try. */
+  refuse(code: ErrorCode, why: string, cause?: unknown): void {
+    this.fail(() => new ZmqnetError({ code, message: `Cannot call "${this.verb}": ${why}`, cause }))
+  }
+}
+
+export interface Ordered {
+  readonly verb: string
+  readonly body: BodyValue
+  readonly options: CallOptions & InHandler
+}
+
+/** An earlier try may have run, whatever became of the last one. */
+function inDoubt(error: ZmqnetError, lost: readonly string[]): ZmqnetError {
+  if (error.outcome === 'handled') return error
+  const { code, peer } = error
+  const message = `${error.message}; an earlier attempt may have run: ${lost.join(', ')}`
+  return new ZmqnetError({
+    code,
+    ...(peer && { peer }),
+    message,
+    outcome: 'unknown',
+    safeToRetry: true,
+    cause: error,
+  })
+}

@@ -1,0 +1,207 @@
+/**
+ * `map` (V14): one call for each input of a long list. It takes an input only when a member has room, so the
+ * memory does not grow with the list, and no job uses its deadline to wait.
+ */
+
+import { ZmqnetError } from '../../errors.ts'
+import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import {
+  type ClientHost,
+  checkOptions,
+  checkVerb,
+  invalid,
+  KnownNames,
+  listenTo,
+  REQUEST_EFFORT,
+  signalsOf,
+  timesOf,
+} from '../../node/host.ts'
+import type { MapOptions, Mapped } from './api.ts'
+import { checkWhere } from './members.ts'
+import type { Capacity } from './pool.ts'
+
+const OPTIONS = new KnownNames(
+  'map()',
+  'ordered concurrency to headers timeout retries deadline signal idempotent id wait key where',
+)
+/** The most jobs at members without a limit, and the most results that wait for an earlier one. */
+const MAX_WINDOW = 1024
+/** New members and free places are noticed after this time, even when no job ends. */
+const LOOK_MS = 100
+
+/** Who does the jobs: a node, or the node of a client. */
+export interface Farm {
+  readonly clock: Pick<ClientHost, 'now' | 'every'>
+  call(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue>
+  capacity(verb: string, options: CallOptions): Capacity
+}
+
+type Inputs = Iterable<BodyValue> | AsyncIterable<BodyValue>
+
+export async function* map(
+  farm: Farm,
+  verb: string,
+  inputs: Inputs,
+  options: MapOptions = {},
+): AsyncGenerator<Mapped, void, undefined> {
+  const action = `map "${verb}"`
+  checkVerb(action, verb)
+  checkOptions(action, options)
+  OPTIONS.checkKeys(options)
+  checkWhere(action, options.where ?? {})
+  if (
+    typeof inputs !== 'object' ||
+    inputs === null ||
+    !(Symbol.iterator in inputs || Symbol.asyncIterator in inputs)
+  )
+    throw invalid(`Cannot ${action}: the inputs are an array or another iterable, not ${String(inputs)}`)
+  if (options.id !== undefined && typeof options.id !== 'function')
+    throw invalid(`Cannot ${action}: "id" is a function that gives each input its own`)
+  if (!((options.concurrency ?? 1) >= 1))
+    throw invalid(`Cannot ${action}: "concurrency" is at least 1, not ${options.concurrency}`)
+  const signals = signalsOf(action, undefined, options)
+  const jobs = new MapJobs(farm, verb, options)
+  const unlisten = listenTo(signals, (reason) => jobs.end(reason))
+  const stopLooking = farm.clock.every(LOOK_MS, () => jobs.wake())
+  try {
+    void jobs.take(inputs)
+    for (let result = await jobs.next(); result !== undefined; result = await jobs.next()) yield result
+    if (options.signal?.aborted) {
+      const message = `Cannot ${action}: the caller aborted it`
+      throw new ZmqnetError({ code: 'ABORTED', outcome: 'unknown', message, cause: options.signal.reason })
+    }
+  } finally {
+    stopLooking()
+    unlisten()
+    jobs.end()
+  }
+}
+
+/** The jobs of one `map`, from the input that is taken to the result that is read. */
+class MapJobs {
+  readonly #farm: Farm
+  readonly #verb: string
+  readonly #options: MapOptions
+  readonly #call: CallOptions
+  readonly #wholeMs: number
+  readonly #ended = new AbortController()
+  /** By the place in which they are read. */
+  readonly #results = new Map<number, Mapped>()
+  #taken = 0
+  #done = 0
+  #read = 0
+  /** How many jobs run at members that state no limit. */
+  #window = 2
+  #fastestMs = Number.POSITIVE_INFINITY
+  #hasMore = true
+  #failure: { readonly error: unknown } | undefined
+  readonly #sleepers: (() => void)[] = []
+
+  constructor(farm: Farm, verb: string, options: MapOptions) {
+    const { ordered, concurrency, key, id, ...call } = options
+    this.#farm = farm
+    this.#verb = verb
+    this.#options = options
+    this.#call = { ...call, signal: this.#ended.signal }
+    this.#wholeMs = timesOf(0, call, REQUEST_EFFORT).deadlineAt
+  }
+
+  async take(inputs: Inputs): Promise<void> {
+    try {
+      for await (const input of inputs) {
+        if (this.#hasMore) this.#start(input)
+        while (this.#hasMore && !this.#hasRoom()) await this.#sleep()
+        if (!this.#hasMore) break
+      }
+    } catch (error) {
+      this.#failure ??= { error }
+    }
+    this.#hasMore = false
+    this.wake()
+  }
+
+  /** Undefined at the end. An error of the inputs comes after the results of all that were taken. */
+  async next(): Promise<Mapped | undefined> {
+    while (!this.#ended.signal.aborted) {
+      const result = this.#results.get(this.#read)
+      if (result !== undefined) {
+        this.#results.delete(this.#read++)
+        this.wake()
+        return result
+      }
+      if (this.#hasMore || this.#read < this.#taken) await this.#sleep()
+      else if (this.#failure === undefined) break
+      else throw this.#failure.error
+    }
+    return undefined
+  }
+
+  /** Cancels the jobs that run. */
+  end(reason?: unknown): void {
+    this.#hasMore = false
+    this.#ended.abort(reason)
+    this.wake()
+  }
+
+  wake(): void {
+    for (const wake of this.#sleepers.splice(0)) wake()
+  }
+
+  #sleep(): Promise<void> {
+    return new Promise((resolve) => this.#sleepers.push(resolve))
+  }
+
+  #hasRoom(): boolean {
+    const { concurrency } = this.#options
+    const { places, providers } = this.#farm.capacity(this.#verb, this.#call)
+    const wanted = concurrency ?? (Number.isFinite(places) ? places : Math.max(providers, this.#window))
+    const limit = Math.max(1, Math.min(places, wanted))
+    // A slow reader slows the jobs at once, but one slow job among ordered ones does not.
+    const maxUnread = this.#results.has(this.#read) ? limit : MAX_WINDOW
+    return this.#taken - this.#done < limit && this.#results.size <= maxUnread
+  }
+
+  #start(input: BodyValue): void {
+    const index = this.#taken++
+    const startedAt = this.#farm.clock.now
+    const finish = (result: Mapped): void => {
+      this.#results.set(this.#options.ordered === true ? index : this.#done, result)
+      this.#done += 1
+      this.wake()
+    }
+    this.#callFor(input).then(
+      (value) => {
+        this.#adapt(this.#farm.clock.now - startedAt)
+        finish({ input, index, value, error: undefined })
+      },
+      (error: ZmqnetError) => {
+        if (error.code === 'CLOSED' || error.code === 'NOT_ALLOWED') {
+          // All further jobs would fail in the same way.
+          this.#failure ??= { error }
+          this.#hasMore = false
+        } else if (error.outcome !== 'handled') this.#window = Math.max(1, this.#window - 1)
+        finish({ input, index, value: undefined, error })
+      },
+    )
+  }
+
+  #callFor(input: BodyValue): Promise<BodyValue> {
+    const { key, id } = this.#options
+    if (key === undefined && id === undefined) return this.#farm.call(this.#verb, input, this.#call)
+    try {
+      const own = { key: typeof key === 'function' ? key(input) : key, id: id?.(input) } as CallOptions
+      return this.#farm.call(this.#verb, input, { ...this.#call, ...own })
+    } catch (cause) {
+      return Promise.reject(invalid(`Cannot get the key or id of an input: ${cause}`, cause))
+    }
+  }
+
+  /** The window doubles in each round, until jobs wait at the members for a tenth of their time. */
+  #adapt(tookMs: number): void {
+    this.#fastestMs = Math.min(this.#fastestMs, tookMs)
+    const change = tookMs - this.#fastestMs < this.#wholeMs / 10 ? 1 : tookMs > this.#wholeMs / 3 ? -0.5 : 0
+    // A window that is not used proves nothing.
+    if (change > 0 && 2 * (this.#taken - this.#read) < this.#window) return
+    this.#window = Math.max(1, Math.min(MAX_WINDOW, this.#window + change))
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Limits how many handlers of one verb run at the same time. Callers take turns for the places (V9): a call
+ * that finds none is refused, so that another member can do it, and its caller is offered a later place.
+ */
+
+import type { BodyValue, Handler, HandlerContext } from '../../node/api/messages.ts'
+import { type Host, Refusal } from '../../node/host.ts'
+import { FREE } from './messages.ts'
+
+/** The callers that are offered a place. The others try again after a second. */
+const MAX_REFUSED = 1024
+/** How long a place is kept for a caller, beside the time on the network. */
+const KEPT_MS = 50
+
+interface Limited {
+  readonly verb: string
+  readonly handler: Handler
+  readonly limit: number
+}
+
+/** What one caller waits with. */
+interface Turn {
+  wasRefused: boolean
+  /** One-way messages wait here, because nobody would learn that they were refused. */
+  readonly sends: (() => void)[]
+}
+
+export class Places {
+  readonly #host: Host
+  readonly #limited: Limited
+  /** The places in use, with those that are kept. */
+  #taken = 0
+  /** By caller. The first one is next. */
+  readonly #turns = new Map<string, Turn>()
+  /** The callers for which a place is kept, and what ends its timer. */
+  readonly #kept = new Map<string, () => void>()
+
+  constructor(host: Host, limited: Limited) {
+    this.#host = host
+    this.#limited = limited
+  }
+
+  run(body: BodyValue, context: HandlerContext): BodyValue {
+    const { from, kind } = context
+    const { limit, verb } = this.#limited
+    if (this.#takeKept(from)) return this.#use(body, context)
+    if (this.#taken < limit) {
+      this.#taken += 1
+      return this.#use(body, context)
+    }
+    const turn = this.#turns.get(from) ?? { wasRefused: false, sends: [] }
+    if (kind === 'send' || this.#turns.size < MAX_REFUSED) this.#turns.set(from, turn)
+    if (kind === 'send')
+      return new Promise<void>((resolve) => turn.sends.push(resolve)).then(() => this.#use(body, context))
+    turn.wasRefused = true
+    throw new Refusal(
+      'overloaded',
+      `It runs at most ${limit} calls of "${verb}" at a time; try again, or leave out "to"`,
+    )
+  }
+
+  #use(body: BodyValue, context: HandlerContext): BodyValue {
+    let isOver = true
+    try {
+      const result = this.#limited.handler(body, context)
+      isOver = typeof result?.then !== 'function'
+      return isOver ? result : Promise.resolve(result).finally(() => this.#passOn())
+    } finally {
+      if (isOver) this.#passOn()
+    }
+  }
+
+  #passOn(): void {
+    for (const [caller, turn] of this.#turns) {
+      this.#turns.delete(caller)
+      const send = turn.sends.shift()
+      if (send === undefined) this.#offer(caller)
+      else {
+        if (turn.wasRefused || turn.sends.length > 0) this.#turns.set(caller, turn)
+        send()
+      }
+      return
+    }
+    this.#taken -= 1
+  }
+
+  /** Keeps the place, or a caller that is nearer would always be first. */
+  #offer(caller: string): void {
+    const host = this.#host
+    const release = (): void => {
+      if (this.#kept.get(caller) === stop && this.#takeKept(caller)) this.#passOn()
+    }
+    const stop = host.after(KEPT_MS + 2 * (host.peer(caller)?.rttMs ?? 0), release)
+    this.#kept.set(caller, stop)
+    host
+      .call(FREE, this.#limited.verb, { to: caller, retries: 0, whenDown: 'fail' })
+      .then((isWanted) => isWanted === false && release(), release)
+  }
+
+  #takeKept(caller: string): boolean {
+    this.#kept.get(caller)?.()
+    return this.#kept.delete(caller)
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * The members that handle one verb, and the choice among them (V2, V7, V13).
+ */
+
+import type { CallOptions, Recipient } from '../../node/api/messages.ts'
+import type { PeerView } from '../../node/api/views.ts'
+import type { Host } from '../../node/host.ts'
+import { Durations } from './durations.ts'
+import type { Job, Try } from './job.ts'
+import { hasLabels, limitOf } from './members.ts'
+import { mean, Provider, TRIAL_MS } from './provider.ts'
+
+/** How much work the members for a job take at a time. */
+export interface Capacity {
+  readonly providers: number
+  /** The sum of their limits; Infinity when one of them has none. */
+  readonly places: number
+}
+
+export class Pool {
+  readonly durations = new Durations()
+  readonly #verb: string
+  readonly #host: Host
+  /** All members that handle the verb or still have calls of this node. */
+  readonly #known = new Map<string, Provider>()
+  #providers: readonly Provider[] = []
+  /** The mean time of all calls, for members that are not known yet. */
+  #usualMs = 1
+
+  constructor(host: Host, verb: string) {
+    this.#host = host
+    this.#verb = verb
+  }
+
+  get(name: string): Provider | undefined {
+    return this.#known.get(name)
+  }
+
+  get isEmpty(): boolean {
+    return this.#known.size === 0
+  }
+
+  /** Takes the members that handle the verb. Returns whether a job may have other candidates now. */
+  update(handling: readonly PeerView[]): boolean {
+    const before = new Set(this.#providers)
+    let hasChanged = false
+    // One that hangs with our calls may be at a long job. So it is full, and not gone.
+    const there = handling.filter(
+      ({ name, state, link, hung }) =>
+        state === 'alive' && link === 'open' && (!hung || this.#known.get(name)?.calls),
+    )
+    this.#providers = there.map((view) => {
+      const provider = this.#known.get(view.name) ?? new Provider(view)
+      this.#known.set(view.name, provider)
+      if (!before.has(provider)) provider.isBack()
+      hasChanged ||= !before.has(provider) || provider.view.labels !== view.labels
+      provider.view = view
+      provider.limit = limitOf(view, this.#verb)
+      return provider
+    })
+    const now = new Set(this.#providers)
+    for (const [name, provider] of this.#known)
+      if (provider.calls === 0 && !now.has(provider)) this.#known.delete(name)
+    return hasChanged || now.size !== before.size
+  }
+
+  /** Who may do a job. For a key, it is the first by rendezvous hash, so a change moves few keys. */
+  candidates({ where, key }: Pick<Job, 'where' | 'key'>): readonly Provider[] {
+    const fitting =
+      where === undefined
+        ? this.#providers
+        : this.#providers.filter(({ view }) => hasLabels(view.labels, where))
+    if (key === undefined || fitting.length < 2) return fitting
+    const seed = hashOf(key, 0x811c9dc5)
+    const ranks = fitting.map(({ view }) => hashOf(view.name, seed))
+    return [fitting[ranks.indexOf(Math.max(...ranks))] as Provider]
+  }
+
+  capacity({ where, to }: CallOptions & Partial<Recipient>): Capacity {
+    const all = this.candidates({ where, key: undefined }).filter(
+      ({ view }) => view.name === (to ?? view.name),
+    )
+    const working = all.some(isWorking) ? all.filter(isWorking) : all
+    return { providers: working.length, places: working.reduce((sum, { limit }) => sum + limit, 0) }
+  }
+
+  /** The better of two members that have room; undefined when the job has to wait. */
+  choose(now: number, job: Job): Provider | undefined {
+    const all = this.candidates(job)
+    const avoids = all.some(isWorking)
+    const trialMs = all.length < 2 ? 0 : Math.min(TRIAL_MS, job.wholeMs / 20)
+    const free: Provider[] = []
+    let stalled: Provider | undefined
+    let hasCalm = false
+    for (const provider of all) {
+      if (avoids && provider.isFailing) {
+        if (provider.isDue(now)) return provider
+      } else if (provider.isStalled(now)) {
+        if (provider.hasRoom(now) && provider.calls <= (stalled ?? provider).calls) stalled = provider
+      } else {
+        hasCalm = true
+        if (provider.hasRoom(now) && !provider.isOnTrial(now, trialMs)) free.push(provider)
+      }
+    }
+    if (free.length < 2) return hasCalm ? free[0] : stalled
+    const { random } = this.#host
+    const index = random.below(free.length)
+    const first = free[index] as Provider
+    const second = free[(index + 1 + random.below(free.length - 1)) % free.length] as Provider
+    return second.costMs(now, this.#usualMs) < first.costMs(now, this.#usualMs) ? second : first
+  }
+
+  succeeded(now: number, { provider, startedAt }: Try): void {
+    const ms = Math.max(1, now - startedAt)
+    if (provider.isFailing) this.#report(provider, false)
+    provider.succeeded(now, ms)
+    this.#usualMs = mean(this.#usualMs, ms)
+    this.durations.add(ms)
+  }
+
+  failed(now: number, { provider, job }: Try): void {
+    const wasFailing = provider.isFailing
+    provider.failed(now)
+    if (wasFailing || !provider.isFailing) return
+    const all = this.candidates({ where: job.where, key: undefined })
+    if (all.some(isWorking)) {
+      this.#report(provider, true)
+      return
+    }
+    // All fail, so the input is at fault.
+    for (const each of all) {
+      if (each !== provider) this.#report(each, false)
+      each.forgive()
+    }
+  }
+
+  #report({ view }: Provider, avoided: boolean): void {
+    // A listener may make calls.
+    this.#host.inNextTurn(() =>
+      this.#host.report({ kind: 'provider:avoided', verb: this.#verb, peer: view.name, avoided }),
+    )
+  }
+}
+
+function isWorking({ isFailing }: Provider): boolean {
+  return !isFailing
+}
+
+/** FNV-1a with the finalizer of MurmurHash3. All versions must agree on it. */
+function hashOf(text: string, seed: number): number {
+  let hash = seed
+  for (let index = 0; index < text.length; index += 1)
+    hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193)
+  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
+  return (hash ^ (hash >>> 16)) >>> 0
+}

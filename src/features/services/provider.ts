@@ -1,0 +1,133 @@
+/**
+ * A member that handles a verb, as the calls of this node see it: how much room it has, how fast it is, and
+ * whether it keeps failing. It is pure.
+ */
+
+import type { PeerView } from '../../node/api/views.ts'
+
+/** After this time without a call, the speed of a member is unknown again. */
+const MEAN_KEPT_MS = 10_000
+/** How much the newest call counts in the mean. */
+const NEWEST = 0.2
+/** A member that refused a call is asked again after this time, even if it does not say that it has room. */
+const REFUSED_MS = 1000
+/** The open calls at one member stay within what it accepts of one caller, which is 8 MiB. */
+const MAX_BYTES = 7 * 1024 * 1024
+const FAILURES_IN_A_ROW = 5
+/** The pause between two calls to a member that is avoided. It doubles with each failure. */
+const FIRST_PAUSE_MS = 1000
+const LONGEST_PAUSE_MS = 8000
+/** A member that has not succeeded for so long may have broken meanwhile. */
+const PROVEN_MS = 1000
+/** So it gets this part of a burst, and the rest after a success. A failure at once comes within TRIAL_MS. */
+const TRIAL_CALLS = 16
+export const TRIAL_MS = 250
+
+export class Provider {
+  view: PeerView
+  /** How many calls it runs at the same time, for all nodes together. */
+  limit = Number.POSITIVE_INFINITY
+  /** The calls of this node that it has now. */
+  calls = 0
+  #bytes = 0
+  /** How many calls of this node it takes. It is less than the limit after it has refused one. */
+  #room = Number.POSITIVE_INFINITY
+  /** When it last said how much room it has, and whether that was a refusal. */
+  #roomAt = 0
+  #isRefusing = false
+  #meanMs: number | undefined
+  #doneAt = Number.NEGATIVE_INFINITY
+  /** When it got a call after it had none. */
+  #wokenAt = 0
+  #failures = 0
+  #pauseMs = FIRST_PAUSE_MS
+  #pausesUntil = 0
+
+  constructor(view: PeerView) {
+    this.view = view
+  }
+
+  get isFailing(): boolean {
+    return this.#failures >= FAILURES_IN_A_ROW
+  }
+
+  /** Handlers that compute make their node busy, but then it still answers. */
+  isStalled(now: number): boolean {
+    return this.view.busy && now - this.#doneAt >= PROVEN_MS
+  }
+
+  hasRoom(now: number): boolean {
+    if (this.calls >= this.limit || this.#bytes >= MAX_BYTES || this.view.hung) return false
+    if (now - this.#roomAt >= REFUSED_MS) this.isBack()
+    return this.calls < this.#room
+  }
+
+  /** Whether it has all that it gets before it shows that it works, which may take `ms`. */
+  isOnTrial(now: number, ms: number): boolean {
+    return this.calls >= TRIAL_CALLS && now - this.#doneAt >= PROVEN_MS && now - this.#wokenAt < ms
+  }
+
+  /** Whether a member that is avoided gets another chance now. */
+  isDue(now: number): boolean {
+    return this.calls === 0 && now >= this.#pausesUntil && this.hasRoom(now)
+  }
+
+  /** How long a new call would take there. `usualMs` counts while that is not known. */
+  costMs(now: number, usualMs: number): number {
+    if (now - this.#doneAt >= MEAN_KEPT_MS) this.#meanMs = undefined
+    return (this.calls + 1) * (this.#meanMs ?? usualMs)
+  }
+
+  began(now: number, sizeBytes: number): void {
+    if (this.calls === 0) this.#wokenAt = now
+    this.calls += 1
+    this.#bytes += sizeBytes
+  }
+
+  ended(sizeBytes: number): void {
+    this.calls -= 1
+    this.#bytes -= sizeBytes
+  }
+
+  succeeded(now: number, ms: number): void {
+    this.#doneAt = now
+    this.#meanMs = mean(this.#meanMs, ms)
+    if (!this.#isRefusing) this.#room += 1
+    this.forgive()
+  }
+
+  failed(now: number): void {
+    this.#failures += 1
+    if (!this.isFailing || now < this.#pausesUntil) return
+    this.#pausesUntil = now + this.#pauseMs
+    this.#pauseMs = Math.min(2 * this.#pauseMs, LONGEST_PAUSE_MS)
+  }
+
+  forgive(): void {
+    this.#failures = 0
+    this.#pauseMs = FIRST_PAUSE_MS
+  }
+
+  /** It gets calls again, and may have started anew. */
+  isBack(): void {
+    this.#isRefusing = false
+    this.#room = Number.POSITIVE_INFINITY
+  }
+
+  /** It has a place. The call after that one finds another, or keeps this node in the line for the next. */
+  isFree(now: number): void {
+    this.#roomAt = now
+    this.#isRefusing = false
+    this.#room = this.calls + 2
+  }
+
+  refused(now: number, isFull: boolean): void {
+    this.#roomAt = now
+    this.#isRefusing = true
+    this.#room = isFull ? this.calls : 0
+  }
+}
+
+export function mean(beforeMs: number | undefined, newMs: number): number {
+  return beforeMs === undefined ? newMs : beforeMs + NEWEST * (newMs - beforeMs)
+}

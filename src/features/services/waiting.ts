@@ -1,0 +1,118 @@
+/**
+ * The jobs of one verb that wait for a member. Jobs with other labels, or with the keys of another member,
+ * have a line of their own, so that a full member holds up only its own jobs.
+ */
+
+import { type Host, listenTo } from '../../node/host.ts'
+import type { Job } from './job.ts'
+import { Line } from './line.ts'
+import type { Members } from './members.ts'
+import type { Pool } from './pool.ts'
+
+/** The limits for all jobs that wait in one node. */
+const MAX_JOBS = 262_144
+const MAX_BYTES = 1024 * 1024 * 1024
+
+export interface WaitingParts {
+  readonly host: Host
+  readonly members: Members
+  /** What waits for all verbs together. */
+  readonly total: { jobs: number; bytes: number }
+}
+
+export class Waiting {
+  size = 0
+  readonly #parts: WaitingParts
+  readonly #pool: Pool
+  readonly #lines = new Map<string, Line<Job>>()
+
+  constructor(parts: WaitingParts, pool: Pool) {
+    this.#parts = parts
+    this.#pool = pool
+  }
+
+  /** The lines that have jobs. */
+  lines(): Line<Job>[] {
+    for (const [name, line] of this.#lines) if (line.first === undefined) this.#lines.delete(name)
+    return [...this.#lines.values()]
+  }
+
+  /** The job waits until it is removed, or fails by its deadline or its signal. */
+  add(job: Job): void {
+    const { host, total } = this.#parts
+    const { signal, handlerSignal } = job.options
+    if (total.jobs >= MAX_JOBS || total.bytes >= MAX_BYTES) {
+      job.refuse(
+        'QUEUE_FULL',
+        `${total.jobs} calls with ${total.bytes} bytes wait already; make fewer at a time, as map() does`,
+      )
+      return
+    }
+    const candidates = this.#pool.candidates(job)
+    const owner = job.key === undefined ? '' : candidates[0]?.view.name
+    const name = `${JSON.stringify(job.where)} ${owner}`
+    const line = this.#lines.get(name) ?? new Line()
+    this.#lines.set(name, line)
+    line.add(job)
+    this.#count(job, 1)
+    const { now } = host
+    job.aloneSince = candidates.length > 0 ? undefined : (job.aloneSince ?? now)
+    const dueAt = Math.min(job.deadlineAt, (job.aloneSince ?? job.deadlineAt) + job.waitMs)
+    job.stopWaiting = host.after(dueAt - now, () => this.giveUp(job))
+    if (signal !== undefined || handlerSignal !== undefined)
+      this.#listen(
+        job,
+        [signal, handlerSignal].filter((each) => each !== undefined),
+      )
+  }
+
+  remove(job: Job): void {
+    job.line?.remove(job)
+    job.stopWaiting?.()
+    this.#count(job, -1)
+  }
+
+  /** Removes all jobs, and returns them in their order. */
+  takeAll(): Job[] {
+    const jobs = this.lines().flatMap((line) => line.all())
+    for (const job of jobs) this.remove(job)
+    return jobs.sort((one, other) => one.number - other.number)
+  }
+
+  giveUp(job: Job): void {
+    this.remove(job)
+    const { length } = this.#pool.candidates(job)
+    if (length === 0) {
+      const why =
+        job.where === undefined
+          ? this.#parts.members.whyNone(job.verb)
+          : `no live member that handles it has the labels ${JSON.stringify(job.where)}`
+      job.refuse('NO_PROVIDER', `${why}; start one, or allow more time with "wait"`)
+      return
+    }
+    const who = length === 1 ? 'the member that handles it is' : `all ${length} members that handle it are`
+    job.refuse('OVERLOADED', `${who} full; start more, or allow more time with "deadline"`)
+  }
+
+  #listen(job: Job, signals: readonly AbortSignal[]): void {
+    const abort = (reason: unknown): void => {
+      this.remove(job)
+      job.refuse('ABORTED', 'the caller aborted it', reason)
+    }
+    const stopTimer = job.stopWaiting
+    const unlisten = listenTo(signals, abort)
+    job.stopWaiting = () => {
+      stopTimer?.()
+      unlisten()
+    }
+    const aborted = signals.find((each) => each.aborted)
+    if (aborted !== undefined) abort(aborted.reason)
+  }
+
+  #count(job: Job, change: number): void {
+    const { total } = this.#parts
+    this.size += change
+    total.jobs += change
+    total.bytes += change * job.snapshot.body.bytes.length
+  }
+}
