@@ -126,6 +126,8 @@ const FRAGMENTS: readonly (readonly [text: string, after: string, expected: unkn
   ["'SIGTERM'", 'signals.SIGTERM().then(() => node.ready()).catch(({ code }) => code)', 'CLOSED'],
   ['const { url }', "fetch(url + '/readyz').then(({ status }) => status)", 200],
   ['shrink(image)', '[small, other].join()', 'im,im'],
+  ['const fast', 'String(fast)', 'image'],
+  ['node.map(', 'printed.then(Number.parseInt)', 1],
   ['new Worker(', "work({ id: 'job-1', data: 3 })", [9, 'job-1']],
   ['activityInfo()', 'square(3)', [9, 'run-1 activity-1']],
   ['await web.ready()', "web.call('resize', image).then(String)", 'image'],

@@ -5,6 +5,7 @@
  */
 
 import type { Client, Node } from '../../src/assembly.ts'
+import { linesOf } from '../../src/cli/input.ts'
 import type { Io, Library, Sink } from '../../src/cli/io.ts'
 import { run } from '../../src/cli/run.ts'
 import type { LoadedPeers } from '../../src/config/api.ts'
@@ -102,6 +103,8 @@ export function createFakeIo(argv: readonly string[], settings: FakeSettings = {
       settings.onSleep?.(durationMs, fake)
     },
     readInput: async () => settings.input ?? '',
+    readLines: () => linesOf(eventsOf([Buffer.from(settings.input ?? '')])),
+    drained: async () => {},
     ...fakeFiles(files),
     library: createFakeLibrary(settings.library),
     out: () => stdout.text,

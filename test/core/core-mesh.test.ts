@@ -316,7 +316,10 @@ test('who does not answer in time, refuses, or cannot be reached is missing with
   mesh.cut('bravo', 'alpha')
   const request = { verb: 'greet', body: NO_BODY, timeoutMs: 200, retries: 0, deadlineAt: mesh.now + 200 }
   const quick = askAll(mesh, alpha, { request })
-  mesh.pass(200)
+  mesh.pass(50)
+  // Its handler begins, and never ends.
+  charlie.core.inbound.responder.next(mesh.now)
+  mesh.pass(150)
   t.deepEqual(result(quick).sort(), ['bravo not-sent', 'charlie timeout'])
   charlie.core.inbound.responder.drain()
   const refused = askAll(mesh, alpha, { request: { ...request, deadlineAt: mesh.now + 200 } })

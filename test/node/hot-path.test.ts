@@ -3,6 +3,7 @@
  * say.
  */
 
+import { createHook } from 'node:async_hooks'
 import test from 'ava'
 import { sizeOf } from '../../src/core/wire/batch.ts'
 import { EXTERNAL_BODY_BYTES, FRAME_HEADER_BYTES, FRAME_TARGET_BYTES } from '../../src/core/wire/limits.ts'
@@ -155,20 +156,16 @@ test('what comes in and is answered in its own turn asks for no other turn', asy
 })
 
 test.serial('10,000 alarms that are set later and later are one timer', (t) => {
-  const { setTimeout: original } = globalThis
   let timers = 0
   const { clock } = realWorld()
   t.teardown(() => clock.setAlarm(Number.POSITIVE_INFINITY, () => {}))
-  // Everything between the two assignments is synchronous, so that nobody else's timer is counted.
-  globalThis.setTimeout = ((...args: Parameters<typeof original>) => {
-    timers += 1
-    return original(...args)
-  }) as typeof original
+  // All is synchronous while the hook is on, so that nobody else's timer is counted.
+  const hook = createHook({ init: (_id, type) => type === 'Timeout' && timers++ }).enable()
   try {
     const start = clock.now() + 60_000
     for (let count = 0; count < 10_000; count += 1) clock.setAlarm(start + count, () => {})
   } finally {
-    globalThis.setTimeout = original
+    hook.disable()
   }
   t.is(timers, 1)
 })

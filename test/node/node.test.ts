@@ -268,6 +268,10 @@ test('close waits for the handlers that run, tells the others goodbye, and refus
   const running = alpha.call('work', undefined, { to: 'bravo' })
   await started.promise
   const closing = bravo.close({ drain: 5000 })
+  t.like(await errorOf(t, alpha.call('work', 1, { to: 'bravo' })), { code: 'REJECTED', safeToRetry: true })
+  go.resolve()
+  t.is(await running, 'done')
+  await within(1000, closing, 'the close, once nothing runs any more')
   const mine = await errorOf(t, bravo.call('x', undefined, { to: 'alpha' }))
   t.like(mine, { code: 'CLOSED', outcome: 'not-sent', safeToRetry: true })
   t.is(mine.message, 'Cannot call "x" on "alpha": "bravo" is closing or closed')
@@ -280,9 +284,6 @@ test('close waits for the handlers that run, tells the others goodbye, and refus
   t.is(theirs.message, 'Cannot call "work" on "bravo": "bravo" has left')
   const send = await errorOf(t, alpha.send('work', 1, { to: 'bravo', timeout: 100 }))
   t.like(send, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true })
-  go.resolve()
-  t.is(await running, 'done')
-  await within(1000, closing, 'the close, once nothing runs any more')
 })
 
 test.serial('the answer that a close has waited for arrives, every time', async (t) => {
@@ -303,8 +304,9 @@ test.serial('the answer that a close has waited for arrives, every time', async 
     await started.promise
     const closing = bravo.close({ drain: 5000 })
     // Now nothing but the answer is left to be sent, and the connection ends right behind it.
-    await events.first('peer:left bravo')
+    await until(() => alpha.peers()[0]?.announced['zmqnet.closing'], 'alpha knows that bravo closes')
     go.resolve('the last word')
+    await events.first('peer:left bravo')
     t.is(await running, 'the last word', `round ${round}`)
     await closing
     await alpha.close()
@@ -330,7 +332,9 @@ test.serial('close gives up at the end of its budget, and aborts the handlers th
   t.true(tookMs >= 145 && tookMs < 600, `${tookMs} ms`)
   t.is(await reason.promise, 'CLOSED')
   t.like(await running, { code: 'PEER_DOWN', outcome: 'unknown' })
-  t.deepEqual(log.matching(/^warn/), ['warn Handlers that still ran after 150 ms and were cut off: 1'])
+  t.deepEqual(log.matching(/^warn/), [
+    'warn Handlers that still ran after 150 ms and were cut off: 1; give close() a longer "drain"',
+  ])
 })
 
 test.serial('close with nothing to wait for is quick, also when a peer is not there', async (t) => {

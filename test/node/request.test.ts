@@ -195,7 +195,7 @@ test.serial('an argument that can never work is refused with a sentence that nam
     [() => alpha.call('x', 1, { to: 'bravo', deadline: -5 }), /"deadline".*not -5/],
     [() => alpha.call('x', 1, { to: 'bravo', signal: {} as AbortSignal }), /"signal" is an AbortSignal/],
     [() => alpha.call('x', 1, 'bravo' as never), /Cannot call "x": the options are an object, not bravo/],
-    [() => alpha.call('x', 1, { wait: 0 }), /"wait" is milliseconds above 0/],
+    [() => alpha.call('x', 1, { wait: -1 }), /"wait" is milliseconds above 0/],
     [() => alpha.send('x', 1, { to: 5 } as never), /Cannot send "x" to "5": name the peer/],
     [() => alpha.send('x', undefined, { to: 'nobody' }), /to "nobody": there is no such peer/],
     [() => alpha.send('x', 1, { to: 'bravo', timeout: 1e12 }), /"timeout".*not 1000000000000/],

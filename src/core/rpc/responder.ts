@@ -124,6 +124,8 @@ export class Responder {
   #refusesWork = false
   /** When a handler began while others waited, and how long it was until the next one could. */
   #beganAt: number | undefined
+  #lastStepMs = 0
+  /** The same, when it happens again and again. One stall says nothing about the next handlers. */
   #stepMs = 0
   #pendingCount = 0
 
@@ -182,7 +184,10 @@ export class Responder {
 
   /** The call whose handler begins now; undefined when none may. */
   next(now: number): Call | undefined {
-    if (this.#beganAt !== undefined) this.#stepMs = Math.max(now - this.#beganAt, 0.9 * this.#stepMs)
+    if (this.#beganAt !== undefined) {
+      this.#stepMs = Math.max(Math.min(now - this.#beganAt, this.#lastStepMs), 0.9 * this.#stepMs)
+      this.#lastStepMs = now - this.#beganAt
+    }
     this.#beganAt = undefined
     for (let caller = this.#turns.shift(); caller !== undefined; caller = this.#turns.shift()) {
       const { line, replies } = caller
@@ -205,7 +210,7 @@ export class Responder {
    * know that nothing ran. Handlers that block the event loop delay it.
    */
   #lastStart({ deadlineAt, waitsSince }: Call): number {
-    if (waitsSince === undefined) return deadlineAt
+    if (waitsSince === undefined || deadlineAt === Number.POSITIVE_INFINITY) return deadlineAt
     const wholeMs = deadlineAt - waitsSince
     return deadlineAt - Math.floor(Math.min(wholeMs / 2, wholeMs / 20 + 3 * this.#stepMs))
   }

@@ -69,6 +69,8 @@ export class Job implements InLine<Job> {
       throw invalid(`Cannot ${action}: "key" is a text or a number, not ${key === null ? key : typeof key}`)
     if (where !== undefined) checkWhere(action, where)
     const { deadlineAt, retries } = timesOf(now, options, REQUEST_EFFORT)
+    // 0.2 looked at it only when the call had to wait.
+    if (wait !== 0 && wait !== Number.POSITIVE_INFINITY) milliseconds('wait', wait)
     try {
       this.snapshot = new Snapshot(body)
     } catch (cause) {
@@ -80,7 +82,7 @@ export class Job implements InLine<Job> {
     this.where = where && { ...where }
     this.madeAt = now
     this.deadlineAt = deadlineAt
-    this.waitMs = wait === 0 ? 0 : milliseconds('wait', wait)
+    this.waitMs = wait
     this.maxRuns = maxRuns(retries)
     this.#resolve = resolve
   }

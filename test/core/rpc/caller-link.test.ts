@@ -302,10 +302,10 @@ test('X5: of a callee that says goodbye, only what it has accepted is still awai
 test('R16: an idempotent request that goes to another incarnation may have run before', (t) => {
   const { caller } = open()
   const request = caller.start(0, 'bravo', order({ idempotent: true }))
-  t.false(request.mayHaveRunBefore)
+  t.is(request.earlierRuns, 0)
   caller.linkClosed(10, 'bravo')
   caller.linkOpened(20, 'bravo', RESTARTED)
-  t.true(request.mayHaveRunBefore)
+  t.is(request.earlierRuns, 1)
 })
 
 test('X5: a goodbye that overtakes its welcome says nothing of what an earlier incarnation has accepted', (t) => {

@@ -21,11 +21,10 @@ test('callers take turns, and the calls of each begin in their order', (t) => {
   t.false(scene.responder.hasNext)
 })
 
-test('when the oldest call of a caller has waited for too long, the newest begins first', (t) => {
+test('when the oldest call of a caller has waited for half of its time, the newest begins first', (t) => {
   const scene = new Scene()
-  scene.receive(1, 2)
-  scene.receive(3, 3, { now: 60 })
-  t.deepEqual([next(scene, STALE_MS), next(scene, STALE_MS)], ['caller-0 3', 'caller-0 2'])
+  scene.receive(1, 4, { deadlineAt: 1000 })
+  t.deepEqual([next(scene, STALE_MS), next(scene, 500)], ['caller-0 1', 'caller-0 4'])
 })
 
 test('a call whose time is over never begins, and is refused', (t) => {

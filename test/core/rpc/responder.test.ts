@@ -240,8 +240,8 @@ test('a call whose deadline passes is aborted, and may still answer', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1, { deadlineAt: 50 }))
   const call = onlyCall(out, responder)
-  t.is(responder.deadline, 50)
   responder.wake(49)
+  t.is(responder.deadline, 50)
   t.deepEqual(out.told(), [], 'too early')
   responder.wake(50)
   t.deepEqual(out.told(), [{ kind: 'call-aborted', call, reason: 'expired' }])
@@ -309,4 +309,13 @@ test('a handler that reports its end twice is heard once', (t) => {
   t.is(responder.runningCount, 0)
   responder.receive(0, caller, request(1, { attempt: 2 }))
   t.deepEqual(out.sent(), [reply(1, bodyOf(2))])
+})
+
+test('V8: a call whose handler has not begun is refused while its caller can still learn that', (t) => {
+  const { responder, out, caller } = scene()
+  responder.receive(0, caller, request(1, { deadlineAt: 1000 }))
+  responder.wake(949)
+  t.deepEqual(out.sent(), [])
+  responder.wake(950)
+  t.like(out.sent(), [{ kind: 'reject', reason: 'expired' }])
 })

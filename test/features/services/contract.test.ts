@@ -37,6 +37,10 @@ async function typed(node: Node<Contract>, untyped: Node): Promise<void> {
   await node.send('greet', { name: time }, { to: 'bravo' })
   const { acked } = await node.broadcast('now')
   for (const { reply } of acked) reply.toFixed()
+  for await (const { input, value, error } of node.map('greet', [{ name: 'a' }], { key: ({ name }) => name }))
+    if (error === undefined) value.concat(input.name)
+  // @ts-expect-error: an input is a body
+  client.map('greet', ['a'])
 
   untyped.handle('anything', (body, context) => context.call(body.verb))
   const reply = await untyped.call('anything', { at: 'all' })

@@ -1,0 +1,51 @@
+/**
+ * `zmqnet call --lines`.
+ */
+
+import test from 'ava'
+import fc from 'fast-check'
+import { linesOf } from '../../src/cli/input.ts'
+import { jsonLinesOf, libraryOf, runFake } from './fake-io.ts'
+
+const library = libraryOf({
+  ping: async () => 1,
+  async *map(_verb, inputs) {
+    let index = 0
+    for await (const input of inputs)
+      yield { input, index: index++, ...(input === 'bad' ? { error: new Error('no') } : { value: [input] }) }
+  },
+})
+const settings = { library, input: '1\r\n\nbad\n{"a":2}' }
+
+test('call --lines prints a reply for each line, and names the lines that failed', async (t) => {
+  t.like(await runFake(['call', 'x', '--lines'], settings), {
+    exitCode: 4,
+    out: '[1]\n[{"a":2}]\n',
+    err: 'line 3: no\n',
+  })
+  const { out } = await runFake(['call', 'x', '--lines', '--json'], settings)
+  t.deepEqual(
+    jsonLinesOf(out).map(({ ok, line }) => `${line} ${ok}`),
+    ['1 true', '3 false', '4 true'],
+  )
+  t.regex(
+    (await runFake(['call', 'x', '--lines'], { ...settings, isTTY: true })).err,
+    /2 done, 1 failed, .*\n$/,
+  )
+})
+
+test('the lines of the input are the same in each encoding, wherever a chunk ends', async (t) => {
+  const lines = fc.array(fc.string({ unit: 'grapheme' }))
+  const property = fc.asyncProperty(
+    lines,
+    fc.constantFrom('utf8', 'utf16le'),
+    fc.nat(99),
+    async (all, encoding, at) => {
+      const bytes = Buffer.from(`\ufeff${all.map((line) => `${line}\r\n`).join('')}`, encoding)
+      const got = []
+      for await (const line of linesOf([bytes.subarray(0, at + 2), bytes.subarray(at + 2)])) got.push(line)
+      t.deepEqual(got, all)
+    },
+  )
+  await fc.assert(property, { seed: 1 })
+})

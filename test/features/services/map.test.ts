@@ -1,0 +1,93 @@
+/**
+ * `map` of nodes and clients.
+ */
+
+import test from 'ava'
+import { farm } from '../../support/farm.ts'
+
+async function collect(results, into = []) {
+  for await (const result of results) into.push(result)
+  return into
+}
+
+test('V14: inputs are taken as places become free, and a failed job does not end the loop', async (t) => {
+  for (const isClient of [false, true]) {
+    let ended = 0
+    const handler = async (input, { work }) => {
+      await work(500 + (input % 3) * 500)
+      ended += 1
+      if (input === 7) throw new Error('no')
+      return 2 * input
+    }
+    const { sim, web } = await farm(t, ['a', 'b'], handler, { concurrency: 2 })
+    let ahead = 0
+    function* inputs() {
+      for (let input = 0; input < 100; input += 1) {
+        ahead = Math.max(ahead, input + 1 - ended)
+        yield input
+      }
+    }
+    const caller = isClient ? await sim.client('web') : web
+    const results = await sim.settle(collect(caller.map('job', inputs(), { ordered: true })), 28_000)
+    t.deepEqual(
+      results.map(({ value, error }) => value ?? error.code),
+      Array.from({ length: 100 }, (_, input) => (input === 7 ? 'HANDLER_FAILED' : 2 * input)),
+    )
+    t.is(ahead, 4)
+  }
+})
+
+test('V14: results come while the inputs pause, and an error of the inputs comes after them', async (t) => {
+  const { sim, web } = await farm(t, ['a'], (ms, { work }) => work(ms))
+  const pause = (ms) => sim.sleep(ms)
+  async function* inputs() {
+    yield* [2000, 10]
+    await pause(1000)
+    throw new Error('the file is damaged')
+  }
+  const results = []
+  const end = t.throwsAsync(collect(web.map('job', inputs()), results), { message: /damaged/ })
+  await sim.run(500)
+  t.is(results.length, 1)
+  await sim.settle(end)
+  t.deepEqual(
+    results.map(({ index }) => index),
+    [1, 0],
+  )
+})
+
+test('V14: leaving the loop, or the signal, cancels the jobs and closes the inputs', async (t) => {
+  for (const how of ['break', 'signal']) {
+    const seen = new Set()
+    const { sim, web } = await farm(t, ['a'], (ms, { work, context }) => {
+      context.signal.onabort = () => seen.add('cancelled')
+      return work(ms)
+    })
+    function* inputs() {
+      try {
+        for (yield 10; ; ) yield 5000
+      } finally {
+        seen.add('closed')
+      }
+    }
+    const controller = new AbortController()
+    const results = web.map('job', inputs(), { signal: controller.signal })
+    await sim.settle(results.next())
+    if (how === 'break') await results.return()
+    else {
+      controller.abort()
+      await t.throwsAsync(results.next(), { code: 'ABORTED' })
+    }
+    await sim.run(100)
+    t.deepEqual([...seen], ['closed', 'cancelled'])
+  }
+})
+
+test('V14: a reader that pauses stops the jobs, and wrong arguments start none', async (t) => {
+  const { sim, web, runs } = await farm(t, ['a'], () => {})
+  for (const [inputs, options] of [['text'], [5], [[1], { id: 'x' }], [[1], { concurrency: 0 }]])
+    await t.throwsAsync(web.map('job', inputs, options).next(), { code: 'INVALID_ARGUMENT' })
+  await sim.settle(web.map('job', Array(10_000).fill(1), { concurrency: 4 }).next())
+  await sim.run(5000)
+  t.true(runs.length <= 10)
+})

@@ -1,0 +1,48 @@
+/**
+ * A node inside a program that has request contexts, fakes its timers, or is busy.
+ */
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { mock } from 'node:test'
+import test from 'ava'
+import { createNode } from '../../src/index.ts'
+
+test.serial('V15: no handler, listener or timer runs in the context of another request', async (t) => {
+  const user = new AsyncLocalStorage()
+  await using node = await user.run('first', () => createNode({ name: 'web', bind: '127.0.0.1:0' }))
+  const seen = []
+  const look = () => {
+    seen.push(user.getStore())
+    user.enterWith('inner')
+  }
+  node.handle('look', look)
+  node.handle('fail', () => Promise.reject(new Error('no')))
+  node.on('handler:failed', look)
+  await node.subscribe('x', () => seen.push(user.getStore()))
+  const work = () => Promise.allSettled([node.publish('x', 1), node.call('look'), node.call('fail')])
+  await Promise.all(['a', 'b'].map((name) => user.run(name, work)))
+  await new Promise((resolve) => node.every(1, () => resolve(look())))
+  t.deepEqual(seen, Array(7).fill(undefined))
+})
+
+test.serial('a node keeps its deadlines while the program fakes the timers', async (t) => {
+  await using node = await createNode({ name: 'web', bind: '127.0.0.1:0' })
+  mock.timers.enable()
+  const error = await node.call('nobody', 1, { wait: 5 }).catch((error) => error)
+  mock.timers.reset()
+  t.is(error.code, 'NO_PROVIDER')
+})
+
+test.serial('a burst that waits in the send queue for longer than an attempt is done, once', async (t) => {
+  await using worker = await createNode({ name: 'worker', bind: '127.0.0.1:0' })
+  await using web = await createNode({ name: 'web', bind: '127.0.0.1:0', seeds: [worker.address] })
+  let runs = 0
+  worker.handle('job', () => runs++)
+  await web.ready()
+  const calls = Array.from({ length: 5000 }, () =>
+    web.call('job', 1, { to: 'worker', timeout: 100, retries: 500 }),
+  )
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150)
+  await Promise.all(calls)
+  t.is(runs, 5000)
+})
