@@ -29,6 +29,7 @@ const SHARED = [
 /** These share another process (test/simulations.ts). They use no real time. */
 const SIMULATIONS = [
   'sim/',
+  'workloads/',
   'features/topics/filters.',
   'features/topics/keeping.',
   'features/topics/promise.',

@@ -1,0 +1,20 @@
+/**
+ * All workloads. The gate and `npm run workloads` run what is listed here.
+ */
+
+import { brokenWorker } from './applications/broken-worker.ts'
+import { burst } from './applications/burst.ts'
+import { busyDay } from './applications/busy-day.ts'
+import { longList } from './applications/long-list.ts'
+import { overload } from './applications/overload.ts'
+import { rollingRestart } from './applications/rolling-restart.ts'
+import type { Workload } from './workload.ts'
+
+export const WORKLOADS: readonly Workload[] = [
+  rollingRestart,
+  busyDay,
+  overload,
+  brokenWorker,
+  longList,
+  burst,
+].flat()

@@ -1,0 +1,106 @@
+/**
+ * Runs a workload with one process for each node (real-process.ts), over TCP on the loopback interface. The
+ * seed decides only the plan.
+ */
+
+import { type ChildProcess, fork } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { EventEmitter, once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { randomFor } from '../../src/sim/index.ts'
+import { cleanEnvironment } from '../support/environment.ts'
+import { machineNow } from '../support/machine-clock.ts'
+import type { Figure, Recorded, Workload, World } from './workload.ts'
+
+const SCALE = 10
+/** After this time a process is killed, so that a workload that hangs fails. */
+const MAX_PROCESS_MS = 300_000
+
+export async function runReal(workload: Workload, seed: number): Promise<Figure[]> {
+  const processes = new Processes(workload.name)
+  const world: World = {
+    scale: SCALE,
+    isReal: true,
+    random: randomFor(seed, 'test'),
+    now: machineNow,
+    sleep,
+    ask: (name, order, ...args) => processes.tell(name, 'ask', [order, args]),
+    restart: async (name, drainMs) => {
+      await processes.stop(name, drainMs)
+      await processes.start([name])
+    },
+    records: async (kind) => (await processes.records()).filter((each) => each.kind === kind),
+  }
+  try {
+    await processes.start(workload.nodes)
+    return await workload.plan(world)
+  } finally {
+    processes.end()
+  }
+}
+
+class Processes {
+  readonly #workload: string
+  readonly #network = `work-${randomUUID().slice(0, 8)}`
+  readonly #children = new Map<string, ChildProcess>()
+  /** Emits each answer under its number, and "error" when a process ends unasked. */
+  readonly #answers = new EventEmitter().setMaxListeners(0).on('error', () => undefined)
+  readonly #records: Recorded[][] = []
+  readonly #seeds: string[] = []
+  #count = 0
+  #isOver = false
+
+  constructor(workload: string) {
+    this.#workload = workload
+  }
+
+  /** All programs are loaded first, so that their nodes really start together. */
+  async start(names: readonly string[]): Promise<void> {
+    if (this.#isOver) return
+    for (const name of names) this.#fork(name)
+    await Promise.all(names.map((name) => this.tell(name, 'load', [this.#workload])))
+    const options = { network: this.#network, bind: '127.0.0.1:0', seeds: this.#seeds }
+    const start = (name?: string) => this.tell(name ?? '', 'start', [{ ...options, name }, SCALE])
+    const rest = [...names]
+    if (this.#seeds.length === 0) this.#seeds.push(await start(rest.shift()))
+    await Promise.all(rest.map(start))
+  }
+
+  async stop(name: string, drainMs: number): Promise<void> {
+    this.#records.push(await this.tell(name, 'stop', [drainMs]))
+    this.#children.get(name)?.removeAllListeners('exit').kill('SIGKILL')
+    this.#children.delete(name)
+  }
+
+  async tell(name: string, command: string, args: unknown[]): Promise<never> {
+    const child = this.#children.get(name)
+    if (!child?.connected) throw new Error(`"${name}" does not run`)
+    this.#count += 1
+    child.send({ number: this.#count, command, args })
+    const [value] = await once(this.#answers, String(this.#count))
+    return value as never
+  }
+
+  async records(): Promise<Recorded[]> {
+    for (const name of this.#children.keys()) this.#records.push(await this.tell(name, 'records', []))
+    return this.#records.flat()
+  }
+
+  end(): void {
+    this.#isOver = true
+    for (const child of this.#children.values()) child.kill('SIGKILL')
+  }
+
+  #fork(name: string): void {
+    const child = fork(new URL('./real-process.js', import.meta.url), {
+      env: cleanEnvironment(),
+      execArgv: ['--expose-gc'],
+      timeout: MAX_PROCESS_MS,
+      killSignal: 'SIGKILL',
+    })
+    const fail = (how: unknown) => this.#answers.emit('error', new Error(`"${name}" ended with ${how}`))
+    child.on('message', ([number, value]: unknown[]) => this.#answers.emit(String(number), value))
+    child.on('error', fail).on('exit', (code, signal) => fail(signal ?? `code ${code}`))
+    this.#children.set(name, child)
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * Runs a workload in the simulator. The seed decides the plan and the network, so each run can be repeated.
+ */
+
+import type { Node } from '../../src/index.ts'
+import type { SeedRun } from '../../src/sim/index.ts'
+import type { Figure, Orders, Recorded, Workload, World } from './workload.ts'
+
+const MAX_VIRTUAL_MS = 600_000
+
+export async function runSimulated(workload: Workload, { random, simulate }: SeedRun): Promise<Figure[]> {
+  const { nodes } = workload
+  const records: Recorded[] = []
+  const programs = new Map<string, Orders>()
+  const sim = await simulate({ nodes, seeds: nodes.slice(0, 1) })
+  const shared = { scale: 1, now: () => sim.now }
+  const begin = (node: Node): void => {
+    const { name } = node
+    const orders = workload.program({
+      ...shared,
+      node,
+      sleep: (ms) => sim.sleep(Math.ceil(ms), name),
+      block: (ms) => {
+        sim.stall(name, ms)
+        return sim.sleep(ms, name)
+      },
+      record: (kind, id) => records.push({ kind, id, by: name, atMs: sim.now }),
+      heapBytes: () => 0,
+    })
+    programs.set(name, orders)
+  }
+  for (const name of nodes) begin(sim.node(name))
+  const world: World = {
+    ...shared,
+    isReal: false,
+    random,
+    sleep: (ms) => sim.sleep(Math.ceil(ms)),
+    ask: async (name, order, ...args) => {
+      await sim.sleep(0, name)
+      return programs.get(name)?.[order]?.(...args) as never
+    },
+    restart: async (name, drain) => {
+      await sim.stop(name, { drain })
+      await sim.restart(name)
+      begin(sim.node(name))
+    },
+    records: async (kind) => records.filter((each) => each.kind === kind),
+  }
+  const played = sim.sleep(0).then(() => workload.plan(world))
+  return await sim.settle(played, MAX_VIRTUAL_MS)
+}
