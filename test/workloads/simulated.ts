@@ -14,6 +14,7 @@ export async function runSimulated(workload: Workload, { random, simulate }: See
   const programs = new Map<string, Orders>()
   const sim = await simulate({ nodes, seeds: nodes.slice(0, 1) })
   const shared = { scale: 1, now: () => sim.now }
+  const nextTurn = (name?: string) => new Promise<void>((resolve) => sim.after(0, resolve, name))
   const begin = (node: Node): void => {
     const { name } = node
     const orders = workload.program({
@@ -36,7 +37,7 @@ export async function runSimulated(workload: Workload, { random, simulate }: See
     random,
     sleep: (ms) => sim.sleep(Math.ceil(ms)),
     ask: async (name, order, ...args) => {
-      await sim.sleep(0, name)
+      await nextTurn(name)
       return programs.get(name)?.[order]?.(...args) as never
     },
     restart: async (name, drain) => {
@@ -46,6 +47,6 @@ export async function runSimulated(workload: Workload, { random, simulate }: See
     },
     records: async (kind) => records.filter((each) => each.kind === kind),
   }
-  const played = sim.sleep(0).then(() => workload.plan(world))
+  const played = nextTurn().then(() => workload.plan(world))
   return await sim.settle(played, MAX_VIRTUAL_MS)
 }

@@ -6,6 +6,9 @@
 import type { CallOptions, ZmqnetError } from '../../../src/index.ts'
 import { type Figure, figure, none, type Place, type World } from '../workload.ts'
 
+/** Records count for so long after the last outcome. No event says that a job will not run again. */
+const AFTERMATH_MS = 2000
+
 export interface Job {
   readonly id: number
   /** When it is called, from the start of its batch. */
@@ -103,8 +106,7 @@ export class Books {
 
   /** Each job was done once, or is known to have failed in its handler, or was refused without running. */
   async audit(): Promise<Figure[]> {
-    // What still runs or travels must be counted.
-    await this.#world.sleep(2000)
+    await this.#world.sleep(AFTERMATH_MS)
     const started = await this.#counts('started')
     const finished = await this.#counts('finished')
     const heard = await this.#counts('heard')

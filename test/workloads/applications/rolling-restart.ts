@@ -7,6 +7,8 @@ import { names, type Workload } from '../workload.ts'
 import { Books, type Farm, farm } from './farm.ts'
 
 const WORKERS = names('worker', 5)
+/** By then each worker has long jobs. */
+const FIRST_RESTART_MS = 5000
 
 export const rollingRestart: Workload<Farm> = {
   name: 'rolling-restart',
@@ -18,7 +20,7 @@ export const rollingRestart: Workload<Farm> = {
     await books.ready(this.nodes)
     const batch = { count: 80 * world.scale, overMs: 70_000, kind: 'nested', deadline: 60_000 } as const
     const roll = async (): Promise<void> => {
-      await world.sleep(5000)
+      await world.sleep(FIRST_RESTART_MS)
       for (const name of WORKERS) await world.restart(name, 20_000)
     }
     await Promise.all([
