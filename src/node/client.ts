@@ -178,6 +178,7 @@ class MeshClient implements RunningClient {
       call: MeshClient.prototype.call.bind(this),
       every: (ms, run) => this.#every(ms, run),
       failed: (what, error) => this.#reporter.failed(what, error),
+      lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (end) => this.#ends.push(end),
     }
   }

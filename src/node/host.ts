@@ -92,6 +92,10 @@ export interface Host
   peer(name: string): PeerView | undefined
   /** Emits an event and logs it. */
   report(event: NodeEvent): void
+  /** Like `report`, for a loss. Without a listener and a log, the process gets one warning for each cure. */
+  reportLoss(event: NodeEvent, cure: string): void
+  /** Whether the node has met the listed members and those that its seeds know, as `ready()` wants. */
+  readonly hasMetAll: boolean
   /** Reports an error of the user's code. */
   handlerFailed(context: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void
   /** The counters of the features. */
@@ -114,6 +118,8 @@ export interface ClientHost extends Pick<Client, 'node' | 'call'> {
   every(ms: number, task: () => void): () => void
   /** Reports an error of which the user would not learn otherwise. */
   failed(what: string, error: unknown): void
+  /** Logs a loss. Without a log, the process gets one warning for each kind. */
+  lost(kind: string, text: string): void
   onClose(end: () => void): void
 }
 

@@ -4,9 +4,11 @@
 
 import { Task } from '../base/deadlines.ts'
 import type { Random } from '../base/random.ts'
+import type { NodeEvent } from './api/events.ts'
 import type { Handler, HandlerContext } from './api/messages.ts'
 import type { Closing } from './closing.ts'
 import { detached } from './detached.ts'
+import { lineOf } from './event-text.ts'
 import { type Context, type Handlers, Refusal } from './handlers.ts'
 import type { Host, ReservedHandler } from './host.ts'
 import type { Operations } from './operations.ts'
@@ -57,6 +59,17 @@ export class NodeHost implements Host {
 
   get isClosing(): boolean {
     return this.#parts.closing.hasBegun
+  }
+
+  get hasMetAll(): boolean {
+    return this.#parts.readiness.isReady
+  }
+
+  reportLoss(event: NodeEvent, cure: string): void {
+    const { reporter, settings } = this.#parts
+    reporter.report(event)
+    if (settings.log === undefined && !reporter.events.isHeard(event.kind))
+      reporter.lost(cure, `${lineOf(event)[1]}; ${cure}`)
   }
 
   get now(): number {

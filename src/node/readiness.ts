@@ -41,6 +41,10 @@ export class Readiness {
     this.#parts = parts
   }
 
+  get isReady(): boolean {
+    return this.#missing().length === 0 && this.#hasFoundMesh()
+  }
+
   /** Adds the wait of a feature. */
   add(wait: (ms: number) => Promise<void>): void {
     this.#features.push(wait)
@@ -68,7 +72,7 @@ export class Readiness {
 
   #check(): void {
     const { driver } = this.#parts
-    const isReady = this.#missing().length === 0 && this.#hasFoundMesh()
+    const { isReady } = this
     for (const wait of this.#waits) {
       if (isReady) wait.resolve()
       else if (driver.now >= wait.endsAt) wait.resolve(rejection(() => this.#timeout(wait.timeoutMs)))
