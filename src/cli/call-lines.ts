@@ -39,6 +39,8 @@ export async function callLines(
   try {
     showProgress()
     for await (const { input, index, value, error } of map(bodies())) {
+      // Probably a misspelt verb or label.
+      if (done + failed === 0 && error?.code === 'NO_PROVIDER') throw error
       const line = lines.get(index)
       lines.delete(index)
       if (io.stdout.isTTY) io.stderr.write(clear)

@@ -50,6 +50,7 @@ import type { Reporter } from './reporter.ts'
  * handlers.
  */
 const SLICE_MS = 5
+const LONG_MS = 2
 /** A handler that runs on for so long after its signal is reported (V12). */
 const OVERDUE_MS = 5000
 
@@ -228,6 +229,8 @@ export class Handlers {
   readonly #builtIn: Map<string, Handler>
   /** Whether a slice is running or scheduled. */
   #isRunning = false
+  /** Whether the last slice took LONG_MS. Then more has arrived meanwhile. */
+  #wasLong = false
 
   constructor(settings: HandlersSettings, builtIn: Map<string, Handler>) {
     this.#settings = settings
@@ -273,8 +276,9 @@ export class Handlers {
     const { driver } = this.#settings
     if (call.isUrgent) this.#begin(call)
     else if (this.#isRunning || !driver.core.inbound.responder.hasNext) return
-    // Otherwise, a chain of own calls would never let the sockets be read (V9).
-    else if (call.caller.isSelf) this.#runLater()
+    // Otherwise, a chain of own calls would never let the sockets be read (V9). And calls for slow handlers
+    // would wait unread, where their time is not counted (V8).
+    else if (call.caller.isSelf || this.#wasLong) this.#runLater()
     else this.#runSlice(driver.handingOnSince)
   }
 
@@ -291,6 +295,7 @@ export class Handlers {
       if (call === undefined) break
       this.#begin(call)
     }
+    this.#wasLong = driver.now - since >= LONG_MS
     this.#isRunning = false
     if (responder.hasNext) this.#runLater()
   }

@@ -147,7 +147,10 @@ export class Operations {
     const { name, incarnation } = this.#driver.core.self
     return {
       ...options,
-      headers: { ...headers, [ID_HEADER]: id ?? `${name}/${incarnation}/${this.#idCount}` },
+      headers: {
+        ...headers,
+        [ID_HEADER]: (typeof id === 'number' ? `${id}` : id) ?? `${name}/${incarnation}/${this.#idCount}`,
+      },
     }
   }
 

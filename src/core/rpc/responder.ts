@@ -207,12 +207,12 @@ export class Responder {
 
   /**
    * When a waiting call is refused: while the refusal can still reach the caller, who otherwise would not
-   * know that nothing ran. Handlers that block the event loop delay it.
+   * know that nothing ran. Handlers that block the event loop delay each step on its way.
    */
   #lastStart({ deadlineAt, waitsSince }: Call): number {
     if (waitsSince === undefined || deadlineAt === Number.POSITIVE_INFINITY) return deadlineAt
     const wholeMs = deadlineAt - waitsSince
-    return deadlineAt - Math.floor(Math.min(wholeMs / 2, wholeMs / 20 + 3 * this.#stepMs))
+    return deadlineAt - Math.floor(Math.min(wholeMs / 2, wholeMs / 20 + 6 * this.#stepMs))
   }
 
   #due(now: number, call: Call): void {

@@ -19,7 +19,7 @@ export class Calls {
   readonly #dispatchers = new Map<string, Dispatcher>()
 
   constructor(host: Host, members: Members) {
-    this.#parts = { host, members, total: { jobs: 0, bytes: 0 } }
+    this.#parts = { host, members, startedAt: host.now, total: { jobs: 0, bytes: 0 } }
     host.routeCalls(
       (verb, body, options) =>
         new Promise((resolve) => this.#of(verb).add(new Job(host.now, { verb, body, options }, resolve))),

@@ -66,6 +66,7 @@ export function farmThrough(client: ClientHost): Farm {
   }
   return {
     clock: client,
+    readsAhead: false,
     capacity: () => room,
     call: (verb, body, options) => askNode(direct, verb, body, options),
   }

@@ -91,6 +91,7 @@ export class Dispatcher {
 
   /** Refuses a job that would end too late, when a younger one can use its place (V8). */
   #sheds(now: number, job: Job, line: Line<Job>): boolean {
+    if (job.isAhead) job.restartClock(now)
     const isLate = job.deadlineAt - now < this.pool.durations.neededMs(job.wholeMs)
     // The last job of a burst is as hopeless as those before it.
     line.isShedding = isLate && (job.behind !== undefined || line.isShedding)

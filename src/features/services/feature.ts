@@ -31,7 +31,12 @@ export const services: Feature = {
         members.changed()
       },
     })
-    const farm: Farm = { clock: host, call: host.call as Farm['call'], capacity: calls.capacity.bind(calls) }
+    const farm: Farm = {
+      clock: host,
+      readsAhead: true,
+      call: host.call as Farm['call'],
+      capacity: calls.capacity.bind(calls),
+    }
     return {
       handle: offers.handle.bind(offers),
       unhandle: offers.unhandle.bind(offers),

@@ -44,8 +44,10 @@ export class Job implements InLine<Job> {
   readonly options: CallOptions & InHandler
   readonly key: string | undefined
   readonly where: Labels | undefined
-  readonly madeAt: number
-  readonly deadlineAt: number
+  madeAt: number
+  deadlineAt: number
+  /** `map` has read it ahead. Its time starts anew as long as its member gets other jobs done. */
+  isAhead: boolean
   readonly waitMs: number
   readonly maxRuns: number
   readonly #resolve: (result: BodyValue) => void
@@ -81,10 +83,16 @@ export class Job implements InLine<Job> {
     this.key = key?.toString()
     this.where = where && { ...where }
     this.madeAt = now
+    this.isAhead = options.isAhead === true
     this.deadlineAt = deadlineAt
     this.waitMs = wait
     this.maxRuns = maxRuns(retries)
     this.#resolve = resolve
+  }
+
+  restartClock(now: number): void {
+    this.deadlineAt = now + this.wholeMs
+    this.madeAt = now
   }
 
   get wholeMs(): number {
@@ -118,7 +126,7 @@ export class Job implements InLine<Job> {
 export interface Ordered {
   readonly verb: string
   readonly body: BodyValue
-  readonly options: CallOptions & InHandler
+  readonly options: CallOptions & InHandler & { readonly isAhead?: boolean }
 }
 
 /** An earlier try may have run, whatever became of the last one. */

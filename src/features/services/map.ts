@@ -28,11 +28,17 @@ const OPTIONS = new KnownNames(
 const MAX_WINDOW = 1024
 /** New members and free places are noticed after this time, even when no job ends. */
 const LOOK_MS = 100
+/**
+ * The key of an input is known only when it is taken. So many inputs for each place keep all members busy.
+ */
+const KEYS_AHEAD = 8
 
 /** Who does the jobs: a node, or the node of a client. */
 export interface Farm {
   readonly clock: Pick<ClientHost, 'now' | 'every'>
   call(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue>
+  /** Whether a job may wait for the member of its key without using its deadline. */
+  readonly readsAhead: boolean
   capacity(verb: string, options: CallOptions): Capacity
 }
 
@@ -84,6 +90,11 @@ class MapJobs {
   readonly #options: MapOptions
   readonly #call: CallOptions
   readonly #wholeMs: number
+  readonly #isAhead: boolean
+  /**
+   * The jobs that found no member, while none has succeeded. A misspelt verb must not take a second for each.
+   */
+  #unwanted = 0
   readonly #ended = new AbortController()
   /** By the place in which they are read. */
   readonly #results = new Map<number, Mapped>()
@@ -102,7 +113,12 @@ class MapJobs {
     this.#farm = farm
     this.#verb = verb
     this.#options = options
-    this.#call = { ...call, signal: this.#ended.signal }
+    this.#call = {
+      ...call,
+      signal: this.#ended.signal,
+      ...(typeof key !== 'function' && key !== undefined && { key }),
+    }
+    this.#isAhead = farm.readsAhead && typeof key === 'function'
     this.#wholeMs = timesOf(0, call, REQUEST_EFFORT).deadlineAt
   }
 
@@ -153,7 +169,11 @@ class MapJobs {
 
   #hasRoom(): boolean {
     const { concurrency } = this.#options
-    const { places, providers } = this.#farm.capacity(this.#verb, this.#call)
+    const { places: stated, providers } = this.#farm.capacity(this.#verb, this.#call)
+    const places = Math.max(
+      this.#isAhead ? KEYS_AHEAD * stated : stated,
+      Math.min(this.#unwanted, MAX_WINDOW),
+    )
     const wanted = concurrency ?? (Number.isFinite(places) ? places : Math.max(providers, this.#window))
     const limit = Math.max(1, Math.min(places, wanted))
     // A slow reader slows the jobs at once, but one slow job among ordered ones does not.
@@ -175,6 +195,8 @@ class MapJobs {
         finish({ input, index, value, error: undefined })
       },
       (error: ZmqnetError) => {
+        this.#unwanted =
+          error.code === 'NO_PROVIDER' && !Number.isFinite(this.#fastestMs) ? this.#unwanted + 1 : 0
         if (error.code === 'CLOSED' || error.code === 'NOT_ALLOWED') {
           // All further jobs would fail in the same way.
           this.#failure ??= { error }
@@ -189,7 +211,11 @@ class MapJobs {
     const { key, id } = this.#options
     if (key === undefined && id === undefined) return this.#farm.call(this.#verb, input, this.#call)
     try {
-      const own = { key: typeof key === 'function' ? key(input) : key, id: id?.(input) } as CallOptions
+      const own = {
+        key: typeof key === 'function' ? key(input) : key,
+        id: id?.(input),
+        isAhead: this.#isAhead,
+      } as CallOptions
       return this.#farm.call(this.#verb, input, { ...this.#call, ...own })
     } catch (cause) {
       return Promise.reject(invalid(`Cannot get the key or id of an input: ${cause}`, cause))
@@ -198,6 +224,7 @@ class MapJobs {
 
   /** The window doubles in each round, until jobs wait at the members for a tenth of their time. */
   #adapt(tookMs: number): void {
+    this.#unwanted = 0
     this.#fastestMs = Math.min(this.#fastestMs, tookMs)
     const change = tookMs - this.#fastestMs < this.#wholeMs / 10 ? 1 : tookMs > this.#wholeMs / 3 ? -0.5 : 0
     // A window that is not used proves nothing.

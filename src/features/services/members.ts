@@ -81,7 +81,7 @@ export type Labels = Readonly<Record<string, string>>
 
 /** Throws INVALID_ARGUMENT. */
 export function checkWhere(action: string, where: Labels): void {
-  const isMap = typeof where === 'object' && where !== null && !Array.isArray(where)
+  const isMap = typeof where === 'object' && where !== null && !(Symbol.iterator in where)
   if (isMap && Object.values(where).every((each) => typeof each === 'string')) return
   throw invalid(`Cannot ${action}: "where" has a text for each label, such as { zone: "a" }`)
 }

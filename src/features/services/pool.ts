@@ -53,7 +53,8 @@ export class Pool {
       const provider = this.#known.get(view.name) ?? new Provider(view)
       this.#known.set(view.name, provider)
       if (!before.has(provider)) provider.isBack()
-      hasChanged ||= !before.has(provider) || provider.view.labels !== view.labels
+      hasChanged ||=
+        !before.has(provider) || provider.view.labels !== view.labels || provider.view.hung !== view.hung
       provider.view = view
       provider.limit = limitOf(view, this.#verb)
       return provider
@@ -72,12 +73,13 @@ export class Pool {
         : this.#providers.filter(({ view }) => hasLabels(view.labels, where))
     if (key === undefined || fitting.length < 2) return fitting
     const seed = hashOf(key, 0x811c9dc5)
-    const ranks = fitting.map(({ view }) => hashOf(view.name, seed))
+    // Only callers with open calls count a hung member, and all callers must agree.
+    const ranks = fitting.map(({ view }) => hashOf(view.name, seed) - (view.hung ? 2 ** 32 : 0))
     return [fitting[ranks.indexOf(Math.max(...ranks))] as Provider]
   }
 
-  capacity({ where, to }: CallOptions & Partial<Recipient>): Capacity {
-    const all = this.candidates({ where, key: undefined }).filter(
+  capacity({ where, to, key }: CallOptions & Partial<Recipient>): Capacity {
+    const all = this.candidates({ where, key: key?.toString() }).filter(
       ({ view }) => view.name === (to ?? view.name),
     )
     const working = all.some(isWorking) ? all.filter(isWorking) : all

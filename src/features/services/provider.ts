@@ -51,6 +51,10 @@ export class Provider {
     return this.#failures >= FAILURES_IN_A_ROW
   }
 
+  hasSucceededSince(at: number): boolean {
+    return this.#doneAt >= at
+  }
+
   /** Handlers that compute make their node busy, but then it still answers. */
   isStalled(now: number): boolean {
     return this.view.busy && now - this.#doneAt >= PROVEN_MS

@@ -12,10 +12,12 @@ import type { Pool } from './pool.ts'
 /** The limits for all jobs that wait in one node. */
 const MAX_JOBS = 262_144
 const MAX_BYTES = 1024 * 1024 * 1024
+const STARTING_MS = 10_000
 
 export interface WaitingParts {
   readonly host: Host
   readonly members: Members
+  readonly startedAt: number
   /** What waits for all verbs together. */
   readonly total: { jobs: number; bytes: number }
 }
@@ -58,7 +60,7 @@ export class Waiting {
     const { now } = host
     job.aloneSince = candidates.length > 0 ? undefined : (job.aloneSince ?? now)
     const dueAt = Math.min(job.deadlineAt, (job.aloneSince ?? job.deadlineAt) + job.waitMs)
-    job.stopWaiting = host.after(dueAt - now, () => this.giveUp(job))
+    job.stopWaiting = host.after(dueAt - now, () => this.#due(job))
     if (signal !== undefined || handlerSignal !== undefined)
       this.#listen(
         job,
@@ -77,6 +79,22 @@ export class Waiting {
     const jobs = this.lines().flatMap((line) => line.all())
     for (const job of jobs) this.remove(job)
     return jobs.sort((one, other) => one.number - other.number)
+  }
+
+  /** When many processes start at once, it may take longer than the default `wait` until they have met. */
+  #due(job: Job): void {
+    const { host, startedAt } = this.#parts
+    const mayWait =
+      job.options.wait === undefined && host.now < Math.min(job.deadlineAt, startedAt + STARTING_MS)
+    if (job.isAhead && this.#pool.candidates(job)[0]?.hasSucceededSince(job.madeAt))
+      job.restartClock(host.now)
+    else if (!mayWait || host.hasMetAll) {
+      this.giveUp(job)
+      return
+    }
+    this.remove(job)
+    job.aloneSince = undefined
+    this.add(job)
   }
 
   giveUp(job: Job): void {

@@ -186,3 +186,19 @@ test('V15: a call that waits has its body as it was when the call was made', asy
     [1, 2, 3],
   )
 })
+
+test('V3: a call of a node that has just started waits until the node has met its mesh', async (t) => {
+  const { sim } = await farm(t, ['a'], () => 'done')
+  await sim.stop('web')
+  sim.stall('a', 3000)
+  await sim.restart('web')
+  t.is(await sim.settle(sim.node('web').call('job')), 'done')
+})
+
+test('V13: keys leave a hung worker, also for a caller that has calls there', async (t) => {
+  const { sim, calls } = await farm(t, ['a', 'b'], (_, { name }) => name, { concurrency: 1 })
+  sim.stall('a', 40_000)
+  void calls(2, () => ({ deadline: 30_000 }))
+  await sim.run(12_000)
+  t.deepEqual(await sim.settle(calls(20, (key) => ({ key }))), Array(20).fill('b'))
+})

@@ -91,3 +91,16 @@ test('V14: a reader that pauses stops the jobs, and wrong arguments start none',
   await sim.run(5000)
   t.true(runs.length <= 10)
 })
+
+test('V14: jobs with keys neither wait away their deadline, nor leave workers idle', async (t) => {
+  const { sim, web } = await farm(t, ['a', 'b', 'c', 'd'], (_, { work }) => work(3000), { concurrency: 1 })
+  for (const [length, key, ms] of [
+    [12, () => 'k', 37_000],
+    [12, 'k', 37_000],
+    [200, String, 190_000],
+  ]) {
+    const results = await sim.settle(collect(web.map('job', Array(length).keys(), { key, id: Number })), ms)
+    t.is(results.filter(({ error }) => error === undefined).length, length)
+  }
+  t.is((await sim.settle(collect(web.map('typo', Array(1000).keys())), 15_000)).length, 1000)
+})
