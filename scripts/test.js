@@ -32,6 +32,7 @@ const SIMULATIONS = [
   'workloads/',
   'features/topics/filters.',
   'features/topics/keeping.',
+  'features/topics/pace.',
   'features/topics/promise.',
   'integrations/yjs/promise.',
 ]

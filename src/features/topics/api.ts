@@ -65,9 +65,9 @@ export interface PublishOptions {
   /** Short texts for the subscribers. At most 4 KiB in total, names included. */
   readonly headers?: MessageHeaders
   /**
-   * How many of the newest messages on this topic to keep, for subscribers that lack them. Default 100. With
-   * a lower value, subscribers that were cut off get gaps; a higher value takes memory. All kept messages of
-   * a node together take at most 16 MiB.
+   * How many of the newest messages on this topic to keep as history. Default 100, and beside them all that a
+   * subscriber still lacks. A number that you give limits both. All kept messages of a node together take at
+   * most 16 MiB.
    */
   readonly keep?: number
   /**
@@ -79,6 +79,11 @@ export interface PublishOptions {
    * majority, this node counts, too. Default: does not wait.
    */
   readonly until?: 'all' | 'majority' | number
+  /**
+   * For whose handler a burst waits. `wait`: the slowest, so nobody loses a message. `skip`: none. Default:
+   * the fastest.
+   */
+  readonly whenSlow?: 'wait' | 'skip'
 }
 
 /** What became of a message by the time that `publish` ended. */
@@ -88,7 +93,7 @@ export interface Published {
   readonly ok: boolean
   /** With `until`: the nodes that have confirmed that they have the message. */
   readonly acked: readonly string[]
-  /** The nodes that did not get it now, because they are slow or cut off. They fetch it when they can. */
+  /** The nodes that may lose messages, because they are slow or cut off. They fetch what is still kept. */
   readonly behind: readonly string[]
 }
 
@@ -132,12 +137,19 @@ export interface TopicsOfNode<Topics = AnyTopics> extends TopicsOfClient<Topics>
 /** The handler of a subscription. */
 export type OnMessage = (value: BodyValue, about: About) => unknown
 
+export interface ForClient {
+  /**
+   * The handler gets encoded bodies. `moved` says that the client is not stuck, although the handler waits.
+   */
+  readonly forClient?: (moved: () => void) => void
+}
+
 /** Publishing and subscribing with checked options, at a node or through one. */
 export interface TopicsBackend {
   subscribe(
     filter: string,
     onMessage: OnMessage | undefined,
-    options: SubscribeOptions,
+    options: SubscribeOptions & ForClient,
   ): Promise<TopicSubscription>
-  publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published>
+  publish(topic: string, value: BodyValue, options: PublishOptions, maxWaitMs?: number): Promise<Published>
 }

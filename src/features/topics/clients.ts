@@ -16,7 +16,7 @@ import {
   bodyAs,
   type ClientHost,
   decodeBody,
-  encodeBody,
+  detached,
   type Host,
   PUBLISH_VERB,
   type ReservedHandler,
@@ -35,6 +35,7 @@ import type {
 import { ClientPublish, ClientSubscribe } from './messages.ts'
 import { ReceivedMessages } from './received-messages.ts'
 import type { Gap } from './subscription.ts'
+import { CURES } from './subscription.ts'
 import { trim } from './trim.ts'
 
 /** The node answers after this time, even when nothing has arrived. */
@@ -43,6 +44,8 @@ const ANSWER_MS = 10_000
 const IDLE_MS = 60_000
 /** A client that could not reach its node asks again after this time. */
 const AGAIN_MS = 1000
+/** How often a client says that its handler gets on. It is well below STUCK_MS. */
+const MOVED_MS = 2000
 const MAX_DESKS = 4096
 /**
  * When the items of a subscription have this size, the next message waits for the client. One reply has all
@@ -73,11 +76,16 @@ class Desk {
   /** Ends the wait of the last request. */
   #answer = (): void => {}
   subscription: TopicSubscription | undefined
+  moved = (): void => {}
 
   /** Each desk begins with another number, so that it notices a client that comes from an earlier desk. */
   constructor(next: number, now: number) {
     this.#next = next
     this.askedAt = now
+  }
+
+  get hasItems(): boolean {
+    return this.#items.length > 0
   }
 
   add(item: Item): void {
@@ -138,9 +146,9 @@ export class Clients {
   }
 
   answer(host: Host): void {
-    const publish: ReservedHandler = (body) => {
+    const publish: ReservedHandler = (body, { remainingMs }) => {
       const { topic, value, options } = bodyAs(ClientPublish, body)
-      return answer(() => this.#topics.publish(topic, value, options))
+      return answer(() => this.#topics.publish(topic, value, options, remainingMs / 2))
     }
     const subscribe: ReservedHandler = (body, { from }) =>
       answer(() => this.#serve(host, from, bodyAs(ClientSubscribe, body)))
@@ -152,7 +160,7 @@ export class Clients {
   async #serve(
     host: Host,
     client: string,
-    { id, filter, history, next }: ClientSubscribe,
+    { id, filter, history, next, hasMoved }: ClientSubscribe,
   ): Promise<Items | undefined> {
     const key = `${client} ${id}`
     const known = this.#desks.get(key)
@@ -163,19 +171,29 @@ export class Clients {
     }
     if (next === 'busy') {
       if (known !== undefined) known.askedAt = host.now
+      if (hasMoved) known?.moved()
       return undefined
     }
     if (known !== undefined) return known.read(next, host.now)
     const desk = new Desk(1 + host.random.below(2 ** 32), host.now)
-    const onMessage: OnMessage = (value, about) => {
-      desk.add({ body: encodeBody(value), about })
+    const onMessage: OnMessage = (body, about) => {
+      desk.add({ body, about })
       return desk.room()
     }
     const onGap = (gap: Gap): void => desk.add({ gap })
-    desk.subscription = await this.#topics.subscribe(filter, onMessage, { history, onGap })
+    desk.subscription = await this.#topics.subscribe(filter, onMessage, {
+      history,
+      onGap,
+      forClient: (moved) => Object.assign(desk, { moved }),
+    })
     this.#desks.set(key, desk)
     trim(this.#desks, MAX_DESKS, (oldest) => oldest.close())
     return desk.read(next, host.now)
+  }
+
+  /** Whether a client that still asks has not confirmed some messages. */
+  hasItems(now: number): boolean {
+    return [...this.#desks.values()].some(({ hasItems, askedAt }) => hasItems && now - askedAt <= ANSWER_MS)
   }
 
   refresh(now: number): void {
@@ -212,7 +230,7 @@ export class ClientTopics {
   async subscribe(
     filter: string,
     onMessage: OnMessage | undefined,
-    { history = 0, onGap = () => {}, signal }: SubscribeOptions,
+    { history = 0, onGap = (gap) => this.#warn(filter, gap), signal }: SubscribeOptions,
   ): Promise<TopicSubscription> {
     this.#subscriptions += 1
     const id = `${this.#client.incarnation} ${this.#subscriptions}`
@@ -228,9 +246,9 @@ export class ClientTopics {
         ),
       )
     const { next } = await ask(0)
-    const tell = (what: 'busy' | 'end'): void =>
+    const tell = (what: 'busy' | 'end', hasMoved = false): void =>
       void this.#client
-        .call(SUBSCRIBE_VERB, ClientSubscribe.encode({ id, filter, history, next: what }))
+        .call(SUBSCRIBE_VERB, ClientSubscribe.encode({ id, filter, history, next: what, hasMoved }))
         .catch(() => {})
     // While a handler runs, the client does not ask for more.
     const stop = this.#client.every(IDLE_MS / 3, () => tell('busy'))
@@ -242,12 +260,26 @@ export class ClientTopics {
     options.signal.addEventListener('abort', () => messages.close(), { once: true })
     const failed = (from: string, error: unknown): void =>
       this.#client.failed(`the handler of "${filter}" failed on a message from ${from}`, error)
-    const hand = guarded(onMessage ?? messages.handle, onGap, failed)
-    this.#read(next, ask, hand, options.signal).catch((error: unknown) => {
+    const guard = guarded(onMessage ?? messages.handle, onGap, failed)
+    let toldAt = this.#client.now
+    const hand = (item: Item): Promise<void> => {
+      if (this.#client.now - toldAt >= MOVED_MS) {
+        toldAt = this.#client.now
+        tell('busy', true)
+      }
+      return guard(item)
+    }
+    detached(() => this.#read(next, ask, hand, options.signal)).catch((error: unknown) => {
       if (onMessage !== undefined) this.#client.failed(`the subscription to "${filter}" has ended`, error)
       messages.fail(error)
     })
     return messages
+  }
+
+  #warn(filter: string, { from, reason }: Gap): void {
+    const cure = CURES[reason]
+    if (cure !== undefined)
+      this.#client.lost(reason, `messages of ${from} on "${filter}" are missing: ${reason}; ${cure}`)
   }
 
   /** Ends all subscriptions. */

@@ -11,7 +11,7 @@ import { Topics } from './topics.ts'
 export const topics: Feature = {
   forNode(host) {
     const own = new Topics(host)
-    host.onReady((ms) => own.meet(ms))
+    host.onReady((ms) => own.ready(ms))
     host.onClose(own)
     return { ...methodsOf(own), keepFor: own.keepFor.bind(own), defineTopic: own.defineTopic.bind(own) }
   },
@@ -23,7 +23,7 @@ export const topics: Feature = {
 }
 
 const SUBSCRIBE_OPTIONS = new KnownNames('subscribe()', 'history self onGap signal')
-const PUBLISH_OPTIONS = new KnownNames('publish()', 'headers keep expiry until')
+const PUBLISH_OPTIONS = new KnownNames('publish()', 'headers keep expiry until whenSlow')
 
 function methodsOf(backend: TopicsBackend): object {
   return {

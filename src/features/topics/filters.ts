@@ -107,3 +107,22 @@ function remove<T>(branch: Branch<T>, [level, ...rest]: readonly string[], owner
   remove(next, rest, owner)
   if (next.here.size === 0 && next.below.size === 0) branch.below.delete(level)
 }
+
+/** The values of the topics that match one of the filters. Only wildcards need a look at all topics. */
+export function matching<T>(byTopic: ReadonlyMap<string, T>, filters: Iterable<string>): Set<T> {
+  const found = new Set<T>()
+  const wild = new Filters<{ readonly name: string }>()
+  const starts: string[] = []
+  for (const filter of filters) {
+    const end = filter.search(/\/?[+#]/)
+    if (end >= 0) {
+      wild.add(filter, { name: '' })
+      starts.push(filter.slice(0, end))
+    } else if (byTopic.has(filter)) found.add(byTopic.get(filter) as T)
+  }
+  if (starts.length === 0) return found
+  const start = starts.length === 1 ? (starts[0] as string) : ''
+  for (const [topic, value] of byTopic)
+    if (topic.startsWith(start) && wild.match(topic).length > 0) found.add(value)
+  return found
+}

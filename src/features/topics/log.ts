@@ -1,6 +1,6 @@
 /**
  * The messages that a node keeps, for subscribers that lack some of them (T2). A `Log` is one stream: what
- * one incarnation of a publisher said on one topic. The `Store` limits the bytes of all logs together.
+ * one incarnation of a publisher said on one topic.
  *
  * A log remembers when its messages were published for much longer than it keeps their bodies. Without that,
  * a subscriber that was cut off for a while would not learn that it has missed something.
@@ -8,12 +8,6 @@
 
 import { type Message, sizeOf } from './message.ts'
 
-/** The most bytes of kept messages. The newest message of a topic is evicted after all older ones. */
-const MAX_BYTES = 16 * 1024 * 1024
-/** When the limit is reached, messages are evicted down to this part of it. */
-const EVICT_TO = 0.95
-/** The part of its older messages that each log gives up; the next one applies when that was not enough. */
-const EVICTED_PARTS = [1 / 16, 1 / 2, 1]
 /** The groups of messages whose times a log remembers. When there are more, neighbors are merged. */
 const MAX_TIMES = 128
 /**
@@ -42,21 +36,74 @@ function thinned(groups: readonly Group[], now: number): Group[] {
   return merged
 }
 
+/** Messages of one log that a subscriber may still need (T10). */
+export interface Hold {
+  readonly first: number
+  last: number
+}
+
 /** A stream in memory. */
 export class Log {
   readonly topic: string
+  readonly first: number
   last: number
   lastAt = Number.NEGATIVE_INFINITY
   /** The newest message that expired here. */
   expired = 0
   /** The messages that are kept, in order. */
   kept: Message[] = []
+  /** How many of them are history. */
+  keep = 0
+  /** Whether the user has set `keep`. Then it also limits what is held. */
+  isStrict = true
+  #holds: Set<Hold> | undefined
+  #heldFrom = Number.POSITIVE_INFINITY
   #times: Group[] = []
 
   /** Numbers before the first one belong to a log of the same topic that was forgotten. */
   constructor(topic: string, first = 1) {
     this.topic = topic
+    this.first = first
     this.last = first - 1
+  }
+
+  hold(hold: Hold): void {
+    this.#holds ??= new Set()
+    this.#holds.add(hold)
+    this.#heldFrom = Math.min(this.#heldFrom, hold.first)
+  }
+
+  release(hold: Hold): void {
+    this.#holds?.delete(hold)
+    if (this.#holds?.size === 0) this.#holds = undefined
+    this.#heldFrom = Number.POSITIVE_INFINITY
+    for (const { first } of this.#holds ?? []) this.#heldFrom = Math.min(this.#heldFrom, first)
+  }
+
+  /** How many of the oldest kept messages no subscriber needs. */
+  get unheld(): number {
+    return this.#countBefore(this.#heldFrom)
+  }
+
+  #countBefore(seq: number): number {
+    const { kept } = this
+    let low = 0
+    for (let high = seq > (kept[0]?.seq ?? seq) ? kept.length : 0; low < high; ) {
+      const middle = (low + high) >>> 1
+      if ((kept[middle] as Message).seq < seq) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  /**
+   * Like `startFor`, with the history that a limit has cut. The subscriber then asks others, or reports it.
+   */
+  wantedStart(since: number, history: number, now: number): number {
+    const wanted = Math.max(this.startFor(since, 0, now) - history, this.first, this.expired + 1)
+    // What would have expired by now is not missing.
+    const expires = Number.isFinite(this.kept[0]?.expiresAt)
+    return Math.min(this.startFor(since, history, now), expires ? Number.POSITIVE_INFINITY : wanted)
   }
 
   /** Notes that a message was published. */
@@ -86,76 +133,13 @@ export class Log {
   read(from: number, to: number, now: number, maxBytes: number): Message[] {
     const found: Message[] = []
     let bytes = 0
-    for (const message of this.kept) {
-      if (message.seq < from || message.expiresAt <= now) continue
+    for (let index = this.#countBefore(from); index < this.kept.length; index += 1) {
+      const message = this.kept[index] as Message
+      if (message.expiresAt <= now) continue
       bytes += sizeOf(message)
       if (message.seq > to || (found.length > 0 && bytes > maxBytes)) break
       found.push(message)
     }
     return found
-  }
-}
-
-/** All messages that a node keeps. */
-export class Store {
-  /** The logs with messages. */
-  readonly #logs = new Set<Log>()
-  readonly #maxBytes: number
-  #bytes = 0
-
-  constructor(maxBytes = MAX_BYTES) {
-    this.#maxBytes = maxBytes
-  }
-
-  get bytes(): number {
-    return this.#bytes
-  }
-
-  /**
-   * Adds a message that is newer than all others of its log, of which it keeps the newest `keep`. Nobody else
-   * may change the bytes of its body, and they are not a part of a larger buffer, which would stay in memory.
-   */
-  add(log: Log, message: Message, keep: number): void {
-    log.note(message.seq, message.at)
-    log.kept.push(message)
-    this.#logs.add(log)
-    this.#bytes += sizeOf(message)
-    // A long list is slow to shorten, so that happens only now and then.
-    if (log.kept.length > keep + keep / 16) this.#drop(log, log.kept.length - keep)
-    if (this.#bytes > this.#maxBytes) this.#evict()
-  }
-
-  /** Forgets all messages of a log. */
-  delete(log: Log): void {
-    this.#drop(log, log.kept.length)
-  }
-
-  /** Forgets what has expired. */
-  expire(now: number): void {
-    for (const log of this.#logs) {
-      const expired = log.kept.filter(({ expiresAt }) => expiresAt <= now)
-      if (expired.length === 0) continue
-      log.expired = expired.at(-1)?.seq ?? 0
-      log.kept = log.kept.filter(({ expiresAt }) => expiresAt > now)
-      this.#removed(log, expired)
-    }
-  }
-
-  #evict(): void {
-    const leftBytes = EVICT_TO * this.#maxBytes
-    for (const part of EVICTED_PARTS)
-      for (const log of this.#logs)
-        if (this.#bytes > leftBytes) this.#drop(log, Math.floor(part * (log.kept.length - 1)))
-    for (const log of this.#logs) if (this.#bytes > leftBytes) this.delete(log)
-  }
-
-  /** Forgets the oldest messages of a log. */
-  #drop(log: Log, count: number): void {
-    this.#removed(log, log.kept.splice(0, count))
-  }
-
-  #removed(log: Log, messages: readonly Message[]): void {
-    for (const message of messages) this.#bytes -= sizeOf(message)
-    if (log.kept.length === 0) this.#logs.delete(log)
   }
 }

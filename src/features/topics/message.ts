@@ -71,11 +71,23 @@ export function unpackMessages(packed: unknown, now: number): { incarnation: num
     if (reader.fault !== '' || seq === 0 || end > reader.end) break
     const body = { type, bytes: reader.buffer.subarray(reader.position, end) }
     reader.position = end
-    messages.push({ topic, seq, at, expiresAt, body, headers: given.length === 0 ? undefined : given })
+    messages.push({
+      topic,
+      seq,
+      at,
+      expiresAt,
+      body,
+      headers: given.length === 0 ? undefined : given,
+    })
   }
   return { incarnation, messages }
 }
 
 export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+/** For one of several handlers. Binary values are views of the body, and a handler may change them. */
+export function ownCopy(message: Message): Message {
+  return { ...message, body: { type: message.body.type, bytes: Buffer.from(message.body.bytes) } }
 }

@@ -15,7 +15,7 @@ const filter = where<string>((body) => filterFault(body) === undefined)
 /** Published messages, one way. The body is what `packMessages` makes. */
 export const MESSAGES = 'zmqnet.topics.messages'
 
-/** A node says what it subscribes to (T1). The reply is a `Clock`. */
+/** A node says what it subscribes to (T1). The reply is a `Greeted`. */
 export const FILTERS = 'zmqnet.topics.filters'
 /** Asks a peer for the same. */
 export const WISHES = 'zmqnet.topics.wishes'
@@ -24,19 +24,59 @@ export const Wishes = tuple({
   filters: listOf(filter),
   isKeeper: flag,
   revision: orElse(count, 0),
+  /** It answers PROGRESS. A node of 0.2 does not. */
+  hasProgress: flag,
 })
 export type Wishes = shape.TypeOf<typeof Wishes>
 
-/** The time of a node, and the incarnation whose clock that is. */
-export const Clock = record({ now: count, clock: count })
-export type Clock = shape.TypeOf<typeof Clock>
+/** The changes since the revision `base` (T14). A filter is added again for each new subscription to it. */
+export const CHANGES = 'zmqnet.topics.changes'
+export const Changes = tuple({
+  incarnation: count,
+  base: count,
+  revision: count,
+  added: listOf(filter),
+  removed: listOf(filter),
+  isKeeper: flag,
+})
+export type Changes = shape.TypeOf<typeof Changes>
+
+export const Greeted = record({
+  /** The time of the node, and the incarnation whose clock that is. */
+  now: count,
+  clock: count,
+  /** It takes CHANGES. A node of 0.2 does not. */
+  takesChanges: flag,
+  /** It has had too many topics, so its history is not whole. */
+  hasForgotten: flag,
+})
+
+/** How far the subscriptions to one filter are with some messages (T9). */
+export const Taken = { byNone: 0, byFastest: 1, byAllButStuck: 2, byAll: 3 } as const
+
+const Head = tuple({ topic, last: count })
+export type Head = shape.TypeOf<typeof Head>
+
+/**
+ * A publisher asks this about parts of its messages. The reply waits up to 1 s until the first has `level`.
+ */
+export const PROGRESS = 'zmqnet.topics.progress'
+export const AskProgress = tuple({
+  incarnation: count,
+  level: count,
+  asks: listOf(tuple({ filter: text, parts: listOf(listOf(Head)) })),
+})
+export type AskProgress = shape.TypeOf<typeof AskProgress>
+/** `isReading`: a subscription to the filter is neither stuck nor a keeper. */
+export const Progress = tuple({ answers: listOf(tuple({ levels: listOf(count), isReading: flag })) })
+export type Progress = shape.TypeOf<typeof Progress>
 
 /** A node says how far some streams of a publisher are (T4). */
 export const HEADS = 'zmqnet.topics.heads'
 export const Heads = tuple({
   publisher: text,
   incarnation: count,
-  heads: listOf(tuple({ topic, last: count })),
+  heads: listOf(Head),
   /** The receiver may have missed messages on topics that the publisher has forgotten. */
   isForgotten: flag,
   /** No more messages will come (T7). */
@@ -44,13 +84,19 @@ export const Heads = tuple({
 })
 export type Heads = shape.TypeOf<typeof Heads>
 
-/** A subscriber asks for what it lacks (T3). With `first` 0, `since` and `history` say where it begins. */
+/**
+ * A subscriber asks for what it lacks (T3). With `first` 0, `since` and `history` say where it begins; with
+ * `reportsCut`, also before what is kept.
+ */
 export const FETCH = 'zmqnet.topics.fetch'
 export const Fetch = tuple({
   publisher: text,
   incarnation: count,
   wishes: listOf(
-    orElse(tuple({ topic: text, first: count, to: count, since: number, history: count }), null),
+    orElse(
+      tuple({ topic: text, first: count, to: count, since: number, history: count, reportsCut: flag }),
+      null,
+    ),
   ),
   /** The incarnation of the receiver to whose clock `since` refers. */
   clock: count,
@@ -84,5 +130,10 @@ export const ClientSubscribe = tuple({
     where<number | 'busy' | 'end'>((body) => isCount(body) || body === 'busy' || body === 'end'),
     0,
   ),
+  /** With `busy`: its handler has taken more items. */
+  hasMoved: optional(flag),
 })
 export type ClientSubscribe = shape.TypeOf<typeof ClientSubscribe>
+
+/** For requests between nodes. When they fail, they are repeated with the next refresh. */
+export const EFFORT = { timeout: 700, retries: 3, idempotent: true, whenDown: 'fail' } as const

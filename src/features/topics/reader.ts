@@ -1,40 +1,49 @@
 /**
  * What one subscription gets of one stream (T3). Messages arrive in any order, twice or not at all; the
- * reader hands them out in order and once, and knows what is missing. Somebody else fetches it.
- *
- * It is pure: no clock, no network.
+ * reader passes them on in order and once, and knows what is missing. Somebody else fetches it. It is pure.
  */
 
 import type { GapReason } from './log.ts'
 import { type Message, sizeOf } from './message.ts'
 
-/**
- * The room for messages that wait for handlers. All readers share it. What does not fit is fetched again
- * later.
- */
-export interface Room {
-  bytes: number
-  readonly maxBytes: number
+/** Counts the messages that wait for one handler. What does not fit is fetched again later (T12). */
+export class Room {
+  bytes = 0
+  readonly #maxBytes: number
+  readonly #node: Room | undefined
+
+  /** `node` counts for all subscriptions together. */
+  constructor(maxBytes: number, node?: Room) {
+    this.#maxBytes = maxBytes
+    this.#node = node
+  }
+
+  /** An empty room is never full. */
+  get isFull(): boolean {
+    return this.bytes >= this.#maxBytes || (this.bytes > 0 && this.#node?.isFull === true)
+  }
+
+  add(bytes: number): void {
+    this.bytes += bytes
+    this.#node?.add(bytes)
+  }
 }
 
-/** What a reader lacks. */
-export interface Want {
-  /** 0 when the reader does not know yet where to begin. */
-  readonly from: number
-  readonly to: number
-}
+/** `arrival` is its place among all that publishers have sent to this node. */
+type Arrived = Message & { readonly arrival: number | undefined }
 
 export class Reader {
   readonly topic: string
-  /** The next message to hand out; 0 while it is not known where to begin. */
+  /** The next message to pass on; 0 while it is not known where to begin. */
   next: number
   /** The highest number that is known to exist. */
   last = 0
   /** Since when it lacks something, while it does. */
   lacksSince: number | undefined
-  /** Whether messages were dropped here because the handler is slow. */
+  /** Whether messages were dropped here because the handler is slow, and have not been fetched again. */
   #wasFull = false
-  readonly #waiting = new Map<number, Message>()
+  /** Messages that came before their turn. */
+  #early: Map<number, Arrived> | undefined
   readonly #room: Room
 
   constructor(topic: string, next: number, room: Room) {
@@ -43,49 +52,45 @@ export class Reader {
     this.#room = room
   }
 
-  /** Whether this message is the next one, and none waits. Then it counts as handed out. */
-  pass({ seq }: Message): boolean {
-    if (seq !== this.next || this.#waiting.size > 0) return false
-    this.last = Math.max(this.last, seq)
-    this.next += 1
-    this.lacksSince = undefined
-    return true
-  }
-
-  add(message: Message): void {
+  /** Returns whether the message is passed on now. One without `arrival` was fetched, and always has room. */
+  add(message: Message, arrival?: number): boolean {
     const { seq } = message
+    if (seq === 1) this.begin(1)
     this.last = Math.max(this.last, seq)
-    if (seq < this.next || this.#waiting.has(seq)) return
-    const sizeBytes = sizeOf(message)
-    // The next one always fits, or nothing would move.
-    if (seq !== this.next && this.#room.bytes + sizeBytes > this.#room.maxBytes) {
+    if (seq < this.next || this.#early?.has(seq)) return false
+    if (arrival !== undefined && (this.#room.isFull || (this.#wasFull && seq > this.next))) {
       this.#wasFull = true
-      return
+      return false
     }
-    this.#room.bytes += sizeBytes
-    this.#waiting.set(seq, message)
+    if (seq === this.next) {
+      this.#moveTo(seq + 1)
+      return true
+    }
+    this.#early ??= new Map()
+    this.#early.set(seq, { ...message, arrival })
+    this.#room.add(sizeOf(message))
+    return false
   }
 
-  /** The next message, when it is there. */
-  take(): Message | undefined {
-    const message = this.#waiting.get(this.next)
+  /** The next message, when it came early. */
+  take(): Arrived | undefined {
+    const message = this.#early?.get(this.next)
     if (message === undefined) return undefined
     this.#drop(message)
-    this.next += 1
-    this.lacksSince = undefined
+    this.#moveTo(this.next + 1)
     return message
   }
 
-  /** What has to be fetched before the next message can be handed out. */
-  get want(): Want | undefined {
-    if (this.next === 0) return { from: 0, to: Number.MAX_SAFE_INTEGER }
-    if (this.next > this.last || this.#waiting.has(this.next)) return undefined
-    return { from: this.next, to: this.#firstWaiting() - 1 }
+  /** Whether messages are known to exist that were not passed on. */
+  get lacks(): boolean {
+    return Math.max(1, this.next) <= this.last
   }
 
-  /** Whether all messages that are known to exist have arrived. */
-  get isWhole(): boolean {
-    return this.next !== 0 && this.next + this.#waiting.size > this.last
+  /** The end of what has to be fetched before the next message can be passed on. */
+  get lacksUpTo(): number {
+    let last = this.last
+    for (const seq of this.#early?.keys() ?? []) last = Math.min(last, seq - 1)
+    return last
   }
 
   /** Begins here, unless it has begun already. */
@@ -99,7 +104,7 @@ export class Reader {
    */
   skip(to: number, reason: GapReason): { first?: number; last?: number; reason: GapReason } {
     const first = this.next
-    const last = Math.min(Math.max(first, to), this.#firstWaiting() - 1)
+    const last = Math.min(Math.max(first, to), this.lacksUpTo)
     const why = this.#wasFull && reason === 'evicted' ? 'slow' : reason
     this.#skipTo(last + 1)
     return first === 0 ? { reason: why } : { first, last, reason: why }
@@ -110,22 +115,20 @@ export class Reader {
     this.#skipTo(Number.POSITIVE_INFINITY)
   }
 
-  #skipTo(seq: number): void {
+  #moveTo(seq: number): void {
     this.next = seq
-    this.#wasFull = false
     this.lacksSince = undefined
-    for (const message of this.#waiting.values()) if (message.seq < seq) this.#drop(message)
+    if (seq > this.last) this.#wasFull = false
   }
 
-  /** The lowest number that waits here. */
-  #firstWaiting(): number {
-    let first = Number.MAX_SAFE_INTEGER
-    for (const seq of this.#waiting.keys()) first = Math.min(first, seq)
-    return first
+  #skipTo(seq: number): void {
+    this.#moveTo(seq)
+    for (const message of this.#early?.values() ?? []) if (message.seq < seq) this.#drop(message)
   }
 
   #drop(message: Message): void {
-    this.#waiting.delete(message.seq)
-    this.#room.bytes -= sizeOf(message)
+    this.#early?.delete(message.seq)
+    if (this.#early?.size === 0) this.#early = undefined
+    this.#room.add(-sizeOf(message))
   }
 }

@@ -1,27 +1,24 @@
 /**
- * The side of topics that wants messages. It tells the peers what this node subscribes to (T1), and fetches
- * what the subscriptions lack: from the publisher or, when it is gone, from the nodes that keep its messages
- * (T3). What nobody has any more is reported as a gap.
+ * The subscriptions of a node. It gives each of them the messages that it wants, and follows their
+ * publishers.
  */
 
 import type { PeerView } from '../../node/api/views.ts'
-import { bodyAs, type Host, invalid } from '../../node/host.ts'
-import { Filters, topicFault } from './filters.ts'
-import type { GapReason } from './log.ts'
-import { type Message, unpackMessages } from './message.ts'
-import { Clock, FETCH, Fetch, Fetched, FILTERS, type Heads, Wishes } from './messages.ts'
-import { EFFORT, MAX_TOPICS, type Publisher } from './publisher.ts'
-import { Reader, type Room } from './reader.ts'
-import { type Feed, Subscription, type SubscriptionSettings } from './subscription.ts'
+import { type Host, invalid } from '../../node/host.ts'
+import { Filters, matching, topicFault } from './filters.ts'
+import { type Message, ownCopy } from './message.ts'
+import type { AskProgress, Head, Heads, Progress } from './messages.ts'
+import { MAX_TOPICS } from './origins.ts'
+import { answerProgress } from './progress.ts'
+import { Reader, Room } from './reader.ts'
+import { Repair, type RepairParts } from './repair.ts'
+import { Source } from './source.ts'
+import { type Feed, Subscription, type SubscriptionParts, type SubscriptionSettings } from './subscription.ts'
 import { trim } from './trim.ts'
 
-/** A gap is reported after this time, even if somebody who may have the messages has not answered. */
-const PATIENCE_MS = 10_000
 const MAX_SUBSCRIPTIONS = 65_536
-/** The messages that wait for slow handlers. */
-const MAX_WAITING_BYTES = 4 * 1024 * 1024
-/** The most streams in one fetch. */
-const MAX_WISHES = 500
+/** The messages that wait for all handlers together. */
+const MAX_WAITING_BYTES = 64 * 1024 * 1024
 /**
  * A stream is remembered for longer than its publisher does. Else old messages could be taken for new ones.
  */
@@ -29,104 +26,69 @@ const MAX_STREAMS = 2 * MAX_TOPICS
 /** The incarnations of publishers that are remembered. Beyond, those that are gone are forgotten. */
 const MAX_SOURCES = 1024
 
-/** What the subscriptions of this node get of one stream. */
-interface Stream {
-  /** The subscriptions for which `feeds` is right. */
-  readonly revision: number
-  readonly feeds: readonly Feed[]
-}
-
-/** One incarnation of a publisher. */
-interface Source {
-  readonly publisher: string
-  readonly incarnation: number
-  readonly streams: Map<string, Stream>
-  /** The feeds that lack something. */
-  readonly lacking: Set<Feed>
-  isFetching: boolean
-  /** Since when its publisher cannot be asked. */
-  goneSince: number | undefined
-  isGoneReported: boolean
-  /** Whether its publisher has said that no more messages will come. */
-  hasEnded: boolean
-  /** Tells its publisher that nothing is missing. Set while it waits for that. */
-  onComplete: (() => void) | undefined
-  /** When it was over. What is still found of it is only for later subscriptions. */
-  endedAt: number
-}
-
-/** What a peer knows of this node. */
-interface Greeting extends PeerClock {
-  revision: number
-  pending: Promise<void> | undefined
-}
-
-interface PeerClock {
-  /**
-   * The clock of the peer minus ours, or up to a round trip less. So a subscription may get messages that are
-   * a little older than itself, but never lacks one that is not.
-   */
-  aheadMs: number
-  /** The incarnation of the peer to which this applies: its successor has another clock. */
-  clock: number
-}
-
 export class Subscriber {
   readonly #host: Host
-  readonly #publisher: Publisher
+  readonly #parts: RepairParts & SubscriptionParts
+  readonly #repair: Repair
+  readonly #peers: ReadonlyMap<string, PeerView>
   readonly #subscriptions = new Set<Subscription>()
   readonly #filters = new Filters<Subscription>()
   readonly #sources = new Map<string, Source>()
-  readonly #greetings = new Map<string, Greeting>()
-  readonly #room: Room = { bytes: 0, maxBytes: MAX_WAITING_BYTES }
-  readonly #peers: ReadonlyMap<string, PeerView>
   /** Grows with each change of the subscriptions. */
   #revision = 0
+  #arrivals = 0
 
-  constructor(host: Host, peers: ReadonlyMap<string, PeerView>, publisher: Publisher) {
-    this.#host = host
+  constructor(parts: RepairParts, peers: ReadonlyMap<string, PeerView>) {
+    this.#host = parts.host
+    this.#parts = { ...parts, room: new Room(MAX_WAITING_BYTES), onRoom: () => this.refresh() }
+    this.#repair = new Repair(parts)
     this.#peers = peers
-    this.#publisher = publisher
   }
 
   subscribe(settings: SubscriptionSettings): Subscription {
-    const { filter, history } = settings
+    const { filter, history, isKeeper } = settings
+    const { origins, greetings, listeners } = this.#parts
     if (this.#subscriptions.size >= MAX_SUBSCRIPTIONS)
       throw invalid(`Cannot subscribe to "${filter}": this node has ${MAX_SUBSCRIPTIONS} subscriptions`)
-    // What this node published before is not for this subscription.
-    this.#publisher.flush()
-    const name = String(this.#revision + 1)
-    const subscription = new Subscription(this.#host, name, settings, (feed) => this.#check(feed))
+    this.#revision += 1
+    const subscription = new Subscription(this.#parts, String(this.#revision), settings)
     this.#subscriptions.add(subscription)
     this.#filters.add(filter, subscription)
-    this.#revision += 1
-    for (const { publisher, incarnation, logs } of this.#publisher.spokenFor) {
+    greetings.add(subscription)
+    if (settings.self) listeners.setOwn(filter, true)
+    for (const { publisher, incarnation, logs } of origins.spokenFor) {
       const source = this.#source(publisher, incarnation)
-      for (const log of logs.values()) {
-        const next = log.startFor(Number.POSITIVE_INFINITY, history, this.#host.now)
-        this.#know(source, log.topic, log.last, next)
+      for (const log of matching(logs, [filter])) {
+        const next = log[isKeeper ? 'startFor' : 'wantedStart'](
+          Number.POSITIVE_INFINITY,
+          history,
+          this.#host.now,
+        )
+        this.#know(source, log, next)
       }
+      void this.#repair.catchUp(source)
     }
     return subscription
   }
 
   unsubscribe(subscription: Subscription): void {
     if (!this.#subscriptions.delete(subscription)) return
-    this.#filters.delete(subscription.settings.filter, subscription)
-    for (const source of this.#sources.values()) {
-      close(source, (feed) => feed.subscription === subscription)
-      completeIfWhole(source)
-    }
+    const { greetings, listeners } = this.#parts
+    const { filter } = subscription.settings
+    this.#filters.delete(filter, subscription)
     this.#revision += 1
-    void this.announce()
+    for (const feed of subscription.feeds) this.#source(feed.from, feed.incarnation).close([feed])
+    subscription.close()
+    greetings.delete(subscription)
+    if (!greetings.isWanted(filter) && !this.#host.isClosing) listeners.setOwn(filter, false)
+    for (const source of this.#sources.values()) source.changed()
+    void greetings.announce()
   }
 
   /** Tells the peers that the present subscriptions want nothing more. */
   withdraw(): void {
-    if (this.#subscriptions.size === 0) return
-    for (const subscription of this.#subscriptions) subscription.isWithdrawn = true
-    this.#revision += 1
-    void this.announce()
+    for (const subscription of this.#subscriptions) this.#parts.greetings.delete(subscription)
+    void this.#parts.greetings.announce()
   }
 
   /** Whether messages are being handled or fetched. */
@@ -139,26 +101,31 @@ export class Subscriber {
 
   /** Reports the messages that no handler will get as gaps. Returns their number. */
   cutOff(): number {
-    let count = 0
-    for (const { from, incarnation, reader, subscription } of [...this.#sources.values()].flatMap(feedsOf)) {
-      const { topic, next: first, last } = reader
-      if (first === 0 || first > last) continue
-      count += last - first + 1
-      subscription.gap({ from, incarnation, topic, first, last, reason: 'closed' })
-    }
-    return count
+    for (const { waits } of this.#sources.values()) for (const check of waits) check(true)
+    return [...this.#subscriptions].reduce((count, subscription) => count + subscription.cutOff(), 0)
   }
 
-  /** Messages of one publisher, in any order. */
+  /** Messages as their publisher has sent them. All are queued before a handler runs, which may publish. */
   receive(publisher: string, incarnation: number, messages: readonly Message[]): void {
     const source = this.#source(publisher, incarnation)
-    const { now } = this.#host
+    const isOwn = publisher === this.#host.name
+    const touched = new Set<Subscription>()
     for (const message of messages) {
-      const { topic, seq } = message
-      for (const feed of this.#feeds(source, topic, seq === 1 ? 1 : 0))
-        feed.subscription.receive(feed, message, now)
+      this.#arrivals += 1
+      const feeds = this.#feeds(source, message.topic, 0)
+      for (const feed of feeds) {
+        feed.subscription.receive(
+          feed,
+          isOwn || feeds.length > 1 ? ownCopy(message) : message,
+          this.#arrivals,
+        )
+        if (feed.reader.lacks) noteLack(source, feed)
+        touched.add(feed.subscription)
+      }
     }
-    completeIfWhole(source)
+    for (const subscription of touched) subscription.run()
+    void this.#repair.catchUp(source)
+    source.changed()
   }
 
   /**
@@ -171,212 +138,56 @@ export class Subscriber {
   ): Promise<void> {
     if (incarnation === this.#host.incarnation && publisher === this.#host.name) return
     const source = this.#source(publisher, incarnation)
-    for (const { topic, last } of heads) this.#know(source, topic, last, 0)
-    if (isForgotten) this.#reportAll(source, 'evicted')
+    this.#knowAll(source, heads)
+    if (isForgotten) source.reportAll('evicted')
     if (!isEnd) return
     source.hasEnded = true
     await new Promise<void>((resolve) => {
-      source.onComplete = resolve
-      completeIfWhole(source)
-      signal.addEventListener('abort', () => resolve(), { once: true })
+      const check = (isOver = false): void => {
+        if ((isOver || source.isWhole) && source.waits.delete(check)) resolve()
+      }
+      source.waits.add(check)
+      check()
+      signal.addEventListener('abort', () => check(true), { once: true })
     })
   }
 
-  /** Follows these peers, and tries again what has failed. Called every second, and when a peer changes. */
-  refresh(names: readonly string[]): void {
+  progress(publisher: string, question: AskProgress): Progress | Promise<Progress> {
+    const { host, greetings } = this.#parts
+    const source = this.#source(publisher, question.incarnation)
+    const subscriptionsTo = (filter: string): readonly Subscription[] =>
+      greetings.subscribedTo(filter).filter((each) => this.#wants(each, source))
+    return answerProgress(
+      { host, source, subscriptionsTo, know: (heads) => this.#knowAll(source, heads) },
+      question,
+    )
+  }
+
+  /** Follows the publishers, and tries again what has failed. */
+  refresh(): void {
     for (const source of this.#sources.values()) {
       this.#followPublisher(source)
-      void this.#catchUp(source)
-    }
-    for (const name of names) {
-      const { revision = 0, pending } = this.#greetings.get(name) ?? {}
-      if (revision === this.#revision || pending !== undefined) continue
-      const peer = this.#peers.get(name)
-      if (peer?.link === 'open' && isAwake(peer)) void this.#greet(name)
+      void this.#repair.catchUp(source)
     }
   }
 
-  /** A peer may have forgotten what this node wants. */
-  greetAgain(peer: string): void {
-    this.#greetings.delete(peer)
-  }
-
-  /** What this node tells its peers: who it is, what it wants, and how new that is. */
-  get wishes(): Wishes {
-    const all = [...this.#subscriptions]
-      .filter(({ isWithdrawn }) => !isWithdrawn)
-      .map(({ settings }) => settings)
-    const filters = [...new Set(all.map(({ filter }) => filter))]
-    return {
-      incarnation: this.#host.incarnation,
-      filters,
-      isKeeper: all.some(({ isKeeper }) => isKeeper),
-      revision: this.#revision,
-    }
-  }
-
-  /** Tells the peers what this node wants. Resolves when those who can answer have done so. */
-  async announce(): Promise<void> {
-    // Many changes in one turn are sent together.
-    await undefined
-    const awake = [...this.#peers.values()].filter(isAwake)
-    await Promise.all(awake.map(({ name }) => this.#greet(name)))
-  }
-
-  async #greet(peer: string): Promise<void> {
-    let known = this.#greetings.get(peer)
-    while (known?.pending !== undefined) {
-      await known.pending
-      known = this.#greetings.get(peer)
-    }
-    const revision = this.#revision
-    if (known?.revision === revision) return
-    const { aheadMs = 0, clock = 0 } = known ?? {}
-    const greeting: Greeting = { revision, pending: undefined, aheadMs, clock }
-    this.#greetings.set(peer, greeting)
-    greeting.pending = this.#sendFilters(peer, greeting)
-    await greeting.pending
-    greeting.pending = undefined
-  }
-
-  async #sendFilters(peer: string, greeting: Greeting): Promise<void> {
-    try {
-      const reply = await this.#host.call(FILTERS, Wishes.encode(this.wishes), { to: peer, ...EFFORT })
-      this.#compareClocks(greeting, bodyAs(Clock, reply))
-    } catch {
-      // It is told again a second later.
-      greeting.revision = -1
-    }
-  }
-
-  #compareClocks(known: PeerClock, { now, clock }: Clock): void {
-    known.aheadMs = now - this.#host.now
-    known.clock = clock
+  #knowAll(source: Source, heads: readonly Head[]): void {
+    for (const head of heads) this.#know(source, head, 0)
+    void this.#repair.catchUp(source)
   }
 
   /** Notes how far a stream is. A subscription that is new to it begins at `next`; 0 if that is not known. */
-  #know(source: Source, topic: string, last: number, next: number): void {
+  #know(source: Source, { topic, last }: Head, next: number): void {
     for (const feed of this.#feeds(source, topic, next)) {
+      const isNew = feed.reader.last === 0
       feed.reader.last = Math.max(feed.reader.last, last)
-      this.#check(feed)
+      if (feed.reader.lacks) noteLack(source, feed, isNew)
     }
   }
 
-  #check(feed: Feed): void {
-    if (feed.reader.want === undefined) return
-    const source = this.#source(feed.from, feed.incarnation)
-    source.lacking.add(feed)
-    void this.#catchUp(source)
-  }
-
-  async #catchUp(source: Source): Promise<void> {
-    if (source.isFetching || source.lacking.size === 0) return
-    source.isFetching = true
-    while (await this.#fetch(source));
-    source.isFetching = false
-    completeIfWhole(source)
-  }
-
-  /** Fetches a part of what is lacking. Gives whether that changed anything. */
-  async #fetch(source: Source): Promise<boolean> {
-    for (const feed of source.lacking) if (feed.reader.want === undefined) source.lacking.delete(feed)
-    const feeds = [...source.lacking].slice(0, MAX_WISHES)
-    if (feeds.length === 0) return false
-    const before = feeds.map(({ reader }) => ({ next: reader.next, last: reader.last }))
-    const hasMoved = ({ reader }: Feed, index: number): boolean =>
-      reader.want === undefined || reader.next !== before[index]?.next
-    const providers = this.#providers(source)
-    let reasons: ReadonlyMap<Feed, GapReason> = new Map()
-    let answers = 0
-    for (const provider of providers) {
-      const answer = await this.#ask(provider, source, feeds)
-      if (answer === undefined) continue
-      answers += 1
-      reasons = answer
-      if (feeds.some(hasMoved)) return true
-    }
-    const { now } = this.#host
-    // When nobody has the messages, somebody may still come back who has them.
-    const isSure = answers === providers.length && (answers > 0 || isOver(source, now))
-    let hasChanged = false
-    for (const [index, feed] of feeds.entries()) {
-      const { reader } = feed
-      if (hasMoved(feed, index)) continue
-      reader.lacksSince ??= now
-      if (!isSure && now - reader.lacksSince < PATIENCE_MS) continue
-      hasChanged = true
-      this.#giveUp(feed, before[index]?.last ?? 0, reasons.get(feed) ?? 'publisher-gone')
-    }
-    return hasChanged
-  }
-
-  #giveUp(feed: Feed, to: number, reason: GapReason): void {
-    const { from, incarnation, reader, subscription } = feed
-    subscription.gap({ from, incarnation, topic: reader.topic, ...reader.skip(to, reason) })
-    subscription.wake(feed)
-  }
-
-  /** Who may have the messages of this publisher. */
-  #providers({ publisher, incarnation, goneSince }: Source): readonly string[] {
-    const { name } = this.#host
-    if (publisher === name && incarnation === this.#host.incarnation) return [name]
-    if (goneSince === undefined) return [publisher]
-    const keepers = this.#publisher.keepers.filter((peer) => this.#peers.get(peer)?.state === 'alive')
-    const isKeeper = publisher === name || [...this.#subscriptions].some(({ settings }) => settings.isKeeper)
-    return isKeeper ? [name, ...keepers] : keepers
-  }
-
-  /**
-   * Asks for what these feeds lack. Gives why messages are missing, or undefined when there was no answer.
-   */
-  async #ask(
-    provider: string,
-    source: Source,
-    feeds: readonly Feed[],
-    learned?: PeerClock,
-  ): Promise<ReadonlyMap<Feed, GapReason> | undefined> {
-    const { publisher, incarnation } = source
-    const isSelf = provider === this.#host.name
-    const known = learned ?? this.#greetings.get(provider) ?? { aheadMs: 0, clock: 0 }
-    const { aheadMs, clock } = isSelf ? { aheadMs: 0, clock: this.#host.incarnation } : known
-    const wishes = feeds.map(({ reader, subscription }) => {
-      const { from, to } = reader.want ?? { from: 1, to: 0 }
-      return {
-        topic: reader.topic,
-        first: from,
-        to,
-        since: subscription.since + aheadMs,
-        history: subscription.settings.history,
-      }
-    })
-    const body = { publisher, incarnation, wishes, clock }
-    const reply = isSelf
-      ? this.#publisher.read(body, provider)
-      : await this.#host
-          .call(FETCH, Fetch.encode(body), { to: provider, ...EFFORT })
-          .then(Fetched.decode, () => undefined)
-    if (reply === undefined) return undefined
-    this.#compareClocks(known, reply)
-    // When we did not know the clock of the peer, it has only said what its clock is.
-    if (reply.answers === undefined)
-      return learned === undefined ? this.#ask(provider, source, feeds, known) : undefined
-    const reasons = new Map<Feed, GapReason>()
-    for (const [index, feed] of feeds.entries()) {
-      const { reader } = feed
-      const answer = reply.answers[index]
-      if (!answer) continue
-      reader.begin(answer.start)
-      reader.last = Math.max(reader.last, answer.last)
-      reasons.set(feed, answer.reason)
-    }
-    this.receive(publisher, incarnation, unpackMessages(reply.messages, this.#host.now).messages)
-    for (const feed of feeds) feed.subscription.wake(feed)
-    return reasons
-  }
-
-  /** Notices that a publisher is gone, reports it once, and forgets it when it has a successor. */
+  /** Notices that a publisher is gone, reports it once, and forgets its streams when it will not be back. */
   #followPublisher(source: Source): void {
-    const { publisher, incarnation, streams, lacking } = source
+    const { publisher, incarnation, streams } = source
     const { now, name } = this.#host
     const peer = this.#peers.get(publisher)
     const isOwn = publisher === name
@@ -389,102 +200,79 @@ export class Subscriber {
       return
     }
     source.goneSince ??= now
-    if (!isOver(source, now) || streams.size === 0) return
-    if (!source.isGoneReported && !source.hasEnded) this.#reportAll(source, 'publisher-gone')
+    if (!source.isOver(now) || streams.size === 0) return
+    if (!source.isGoneReported && !source.hasEnded) source.reportAll('publisher-gone')
     source.isGoneReported = true
-    if (!hasSuccessor || lacking.size > 0) return
+    const mayReturn = !hasSuccessor && peer?.state === 'dead'
     // A slow handler may still have messages to read.
-    if (feedsOf(source).some(({ reader }) => reader.next <= reader.last)) return
-    close(source, () => true)
+    if (mayReturn || !source.isWhole || source.feeds.some(({ queued }) => queued > 0)) return
+    source.close()
     source.endedAt = now
   }
 
-  /** Reports to all subscriptions that got something from this publisher that they may lack more. */
-  #reportAll(source: Source, reason: GapReason): void {
-    for (const subscription of new Set(feedsOf(source).map((feed) => feed.subscription)))
-      subscription.gap({ from: source.publisher, incarnation: source.incarnation, reason })
+  #wants({ since, settings }: Subscription, { publisher, endedAt, goneSince }: Source): boolean {
+    return (since > endedAt || goneSince === undefined) && (settings.self || publisher !== this.#host.name)
   }
 
   /** The feeds of a stream, one for each subscription that wants it. */
   #feeds(source: Source, topic: string, next: number): readonly Feed[] {
-    const { streams, publisher: from, incarnation } = source
+    const { streams } = source
     const known = streams.get(topic)
     if (known?.revision === this.#revision && streams.size < MAX_TOPICS) return known.feeds
-    const wanting = this.#filters.match(topic)
-    if (wanting.length === 0 && known === undefined) return []
     if (known === undefined && topicFault(topic) !== undefined) return []
-    const isOwn = from === this.#host.name
-    const feeds = wanting
-      .filter(({ since, settings }) => since > source.endedAt && (settings.self || !isOwn))
-      .map((subscription) => {
-        const old = known?.feeds.find((feed) => feed.subscription === subscription)
-        return old ?? { from, incarnation, subscription, reader: new Reader(topic, next, this.#room) }
-      })
+    const old = new Map(known?.feeds.map((feed) => [feed.subscription, feed]))
+    const feeds = this.#filters
+      .match(topic)
+      .filter((subscription) => old.has(subscription) || this.#wants(subscription, source))
+      .map(
+        (subscription) =>
+          old.get(subscription) ?? newFeed(source, subscription, new Reader(topic, next, subscription.room)),
+      )
     // The stream that was used the longest ago is the first in the map.
     streams.delete(topic)
     if (feeds.length > 0) streams.set(topic, { revision: this.#revision, feeds })
-    trim(streams, MAX_STREAMS)
+    trim(streams, MAX_STREAMS, (stream) => {
+      for (const feed of stream.feeds)
+        if (feed.reader.lacks)
+          feed.subscription.gap({ from: source.publisher, topic: feed.reader.topic, reason: 'slow' })
+      source.close(stream.feeds)
+    })
     return feeds
   }
 
   #source(publisher: string, incarnation: number): Source {
     const key = `${publisher} ${incarnation}`
-    let source = this.#sources.get(key)
-    if (source !== undefined) return source
-    source = {
-      publisher,
-      incarnation,
-      streams: new Map(),
-      lacking: new Set(),
-      isFetching: false,
-      goneSince: undefined,
-      isGoneReported: false,
-      hasEnded: false,
-      onComplete: undefined,
-      endedAt: Number.NEGATIVE_INFINITY,
-    }
+    const known = this.#sources.get(key)
+    if (known !== undefined) return known
+    const source = new Source(publisher, incarnation)
     this.#sources.set(key, source)
-    trim(this.#sources, MAX_SOURCES, (old) => {
-      if (old.goneSince === undefined) return false
-      close(old, () => true)
-      return true
-    })
+    trim(this.#sources, MAX_SOURCES, (old) => old.goneSince !== undefined && old.close())
     this.#followPublisher(source)
     return source
   }
 }
 
-export function isAwake({ state, hung }: PeerView): boolean {
-  return state === 'alive' && !hung
-}
-
-function feedsOf({ streams }: Source): Feed[] {
-  return [...streams.values()].flatMap(({ feeds }) => feeds)
-}
-
-/** Whether the publisher has been gone for so long that it will not come back. */
-function isOver({ goneSince = Number.POSITIVE_INFINITY }: Source, now: number): boolean {
-  return now - goneSince >= PATIENCE_MS
-}
-
-/** Answers the publisher when it waits until nothing is missing. */
-function completeIfWhole(source: Source): void {
-  if (source.onComplete === undefined) return
-  for (const { feeds } of source.streams.values()) if (!feeds.every(({ reader }) => reader.isWhole)) return
-  source.onComplete()
-  source.onComplete = undefined
-}
-
-/** Forgets the feeds to which this applies. */
-function close({ streams, lacking }: Source, applies: (feed: Feed) => boolean): void {
-  for (const [topic, { revision, feeds }] of streams) {
-    const left = feeds.filter((feed) => !applies(feed))
-    if (left.length === feeds.length) continue
-    for (const feed of feeds.filter(applies)) {
-      feed.reader.close()
-      lacking.delete(feed)
-    }
-    if (left.length === 0) streams.delete(topic)
-    else streams.set(topic, { revision, feeds: left })
+function newFeed({ publisher: from, incarnation }: Source, subscription: Subscription, reader: Reader): Feed {
+  const feed = {
+    from,
+    incarnation,
+    subscription,
+    reader,
+    taken: 0,
+    queued: 0,
+    rank: Number.MIN_SAFE_INTEGER,
+    opensUpTo: undefined,
+    mark: 0,
+    onMark: undefined,
   }
+  subscription.feeds.add(feed)
+  return feed
+}
+
+/** While the beginning of a feed is fetched, its subscription waits, so that older messages come first. */
+function noteLack({ lacking }: Source, feed: Feed, isNew = feed.reader.next === 0): void {
+  lacking.add(feed)
+  if (!isNew || feed.opensUpTo !== undefined) return
+  feed.opensUpTo = feed.reader.last
+  feed.subscription.pause(feed)
 }

@@ -2,14 +2,24 @@
  * One subscription: hands out the messages of all its streams, one after the other, and its gaps.
  */
 
+import { Fifo } from '../../base/fifo.ts'
 import type { Host } from '../../node/host.ts'
 import { detached } from '../../node/host.ts'
 import type { GapReason } from './log.ts'
 import type { Message } from './message.ts'
+import { sizeOf } from './message.ts'
 import type { Reader } from './reader.ts'
+import { Room } from './reader.ts'
 
 /** Handlers run for this long before the node does something else, in milliseconds. */
 const SLICE_MS = 5
+/** A subscription whose handler takes nothing for so long holds nobody back (T11). */
+export const STUCK_MS = 10_000
+const MAX_WAITING_BYTES = 16 * 1024 * 1024
+/** How long messages wait for older ones that are being fetched (T13). */
+const MAX_PAUSE_MS = 3000
+/** What was sent to this node ranks after all history, which ranks by its time. */
+const LIVE_RANK = 2 ** 50
 
 /** Missing messages. Without numbers, it is not known which ones are missing, or whether there were any. */
 export interface Gap {
@@ -29,12 +39,30 @@ export interface Gap {
   readonly reason: GapReason
 }
 
+/** For the warning about a gap that the program does not listen to. It has asked for `expired` itself. */
+export const CURES: Readonly<Partial<Record<GapReason, string>>> = {
+  slow: "make the handler faster, publish with whenSlow: 'wait', or accept it with onGap",
+  evicted: 'publish with a higher keep, or accept it with onGap',
+  'publisher-gone': 'close publishers before they end, let a node keepFor() them, or accept it with onGap',
+  interrupted: 'subscribe at a node instead of a client, or accept it with onGap',
+}
+
 /** What one subscription gets of one stream. */
 export interface Feed {
   readonly from: string
   readonly incarnation: number
   readonly subscription: Subscription
   readonly reader: Reader
+  /** The number of the last message that the handler got, and how many wait for it. */
+  taken: number
+  queued: number
+  /** The rank of the last item in the queue. No later one may sort before it. */
+  rank: number
+  /** The end of its history, while that is fetched. */
+  opensUpTo: number | undefined
+  /** Called once, when the handler has got the message with this number. */
+  mark: number
+  onMark: (() => void) | undefined
 }
 
 export interface SubscriptionSettings {
@@ -47,7 +75,23 @@ export interface SubscriptionSettings {
   readonly isKeeper: boolean
   /** When it returns a promise, the next message waits for it. */
   readonly onMessage: (message: Message, feed: Feed, now: number) => unknown
-  readonly onGap: (gap: Gap) => void
+  readonly onGap: ((gap: Gap) => void) | undefined
+}
+
+/** A message, or the gap in its place. */
+interface Item {
+  readonly feed: Feed
+  readonly message: Message | undefined
+  readonly gap: Gap | undefined
+  readonly rank: number
+}
+
+export interface SubscriptionParts {
+  readonly host: Host
+  /** The room of all subscriptions. */
+  readonly room: Room
+  /** A subscription that had no room for what it lacks has some now. */
+  readonly onRoom: () => void
 }
 
 export class Subscription {
@@ -55,87 +99,181 @@ export class Subscription {
   readonly name: string
   readonly settings: SubscriptionSettings
   readonly since: number
+  readonly room: Room
+  readonly feeds = new Set<Feed>()
+  /** When the handler last took a message. */
+  movedAt = 0
   readonly #host: Host
-  readonly #onEmpty: (feed: Feed) => void
-  /** The feeds that may have messages. */
-  readonly #ready = new Set<Feed>()
-  isBusy = false
-  /** Its node closes, so publishers no longer know it. */
-  isWithdrawn = false
-  /** When the handler last returned. */
-  #handedAt = 0
+  readonly #onRoom: () => void
+  readonly #queue = new Fifo<Item>()
+  /** Why the queue waits: feeds whose beginning is fetched, and the start of the subscription. */
+  readonly #pauses = new Set<unknown>()
+  #stopPause = (): void => {}
+  #isRunning = false
+  #wantsRoom = false
+  #sliceAt = 0
 
-  /** `onEmpty` is called for a feed when all that has arrived was handed out. */
-  constructor(host: Host, name: string, settings: SubscriptionSettings, onEmpty: (feed: Feed) => void) {
+  constructor({ host, room, onRoom }: SubscriptionParts, name: string, settings: SubscriptionSettings) {
     this.#host = host
+    this.#onRoom = onRoom
     this.name = name
     this.settings = settings
     this.since = host.now
-    this.#onEmpty = onEmpty
+    this.room = new Room(MAX_WAITING_BYTES, room)
   }
 
-  /** Messages that arrived together have the same `now`, so that their handlers share one slice. */
-  receive(feed: Feed, message: Message, now: number): void {
-    if (this.isBusy || !feed.reader.pass(message)) {
-      feed.reader.add(message)
-      this.wake(feed, now)
-      return
+  get isBusy(): boolean {
+    return this.#isRunning || this.#queue.size > 0
+  }
+
+  isStuck(now: number): boolean {
+    return this.#isRunning && now - this.movedAt >= STUCK_MS
+  }
+
+  /** Whether what it lacks may be fetched now. If not, `onRoom` says when. */
+  mayFetch(): boolean {
+    this.#wantsRoom = this.room.isFull && this.#queue.size > 0
+    return !this.#wantsRoom
+  }
+
+  /** Queues a message, if it is the next of its feed. `run` hands it out. */
+  receive(feed: Feed, message: Message, arrival?: number): void {
+    if (feed.reader.add(message, arrival)) this.#push(feed, message, arrival)
+    this.advance(feed)
+  }
+
+  /** Queues the gap in place of messages that nobody has. */
+  skip(feed: Feed, to: number, reason: GapReason): void {
+    const { from, incarnation, reader } = feed
+    const gap = { from, incarnation, topic: reader.topic, ...reader.skip(to, reason) }
+    feed.queued += 1
+    this.#queue.push({ feed, message: undefined, gap, rank: feed.rank })
+    this.advance(feed)
+  }
+
+  /** Queues what came early, and has its turn now. */
+  advance(feed: Feed): void {
+    const { reader } = feed
+    for (let message = reader.take(); message !== undefined; message = reader.take())
+      this.#push(feed, message, message.arrival)
+    if (feed.opensUpTo === undefined || reader.next <= feed.opensUpTo) return
+    feed.opensUpTo = undefined
+    this.resume(feed)
+  }
+
+  /** Nothing is handed out until each reason has ended. Then the queue is sorted, the oldest first. */
+  pause(reason: unknown): void {
+    if (this.#pauses.size === 0) {
+      this.#stopPause = this.#host.after(MAX_PAUSE_MS, () => {
+        for (const each of this.#pauses) this.resume(each)
+        this.run()
+      })
     }
-    this.isBusy = true
-    if (feed.reader.last > message.seq) this.#ready.add(feed)
-    if (this.#hand(feed, message, now)) this.#run(now)
+    this.#pauses.add(reason)
   }
 
-  /** Hands out what has arrived in this feed, now or after what the handler does. */
-  wake(feed: Feed, now = this.#host.now): void {
-    this.#ready.add(feed)
-    if (!this.isBusy) this.#run(now)
+  resume(reason: unknown): void {
+    if (!this.#pauses.delete(reason) || this.#pauses.size > 0) return
+    this.#stopPause()
+    for (const item of this.#queue.takeAll().sort((one, other) => one.rank - other.rank))
+      this.#queue.push(item)
+  }
+
+  run(): void {
+    if (!this.#isRunning && this.#queue.size > 0) detached(this.#runSlice)
   }
 
   gap(gap: Gap): void {
-    this.#host.report({ kind: 'topic:gap', filter: this.settings.filter, ...gap })
-    new Promise((resolve) => resolve(this.settings.onGap(gap))).catch((error) =>
-      this.#failed(gap.from, error),
-    )
+    const { filter, onGap } = this.settings
+    const event = { kind: 'topic:gap', filter, ...gap } as const
+    const cure = onGap === undefined ? CURES[gap.reason] : undefined
+    if (cure === undefined) this.#host.report(event)
+    else this.#host.reportLoss(event, cure)
+    new Promise((resolve) => resolve(onGap?.(gap))).catch((error) => this.#failed(gap.from, error))
   }
 
-  #run(since = this.#host.now): void {
-    this.isBusy = true
-    for (const feed of this.#ready) {
-      for (let message = feed.reader.take(); message !== undefined; message = feed.reader.take()) {
-        if (this.#hand(feed, message, since)) continue
-        // The other streams come first now.
-        this.#ready.delete(feed)
-        this.#ready.add(feed)
+  /** Reports the messages that the handler will not get as gaps. Returns their number. */
+  cutOff(): number {
+    const firsts = new Map<Feed, number>()
+    for (const { feed, message, gap } of this.#queue.takeAll()) {
+      const first = message?.seq ?? gap?.first
+      if (first !== undefined && !firsts.has(feed)) firsts.set(feed, first)
+    }
+    let count = 0
+    for (const feed of this.feeds) {
+      const {
+        from,
+        incarnation,
+        reader: { topic, next, last },
+      } = feed
+      const first = firsts.get(feed) ?? next
+      if (first === 0 || first > last) continue
+      count += last - first + 1
+      this.gap({ from, incarnation, topic, first, last, reason: 'closed' })
+    }
+    return count
+  }
+
+  /** Call this when its feeds are closed. */
+  close(): void {
+    this.#stopPause()
+    this.#queue.takeAll()
+    this.room.add(-this.room.bytes)
+  }
+
+  #push(feed: Feed, message: Message, arrival: number | undefined): void {
+    feed.rank = Math.max(feed.rank, arrival === undefined ? message.at : LIVE_RANK + arrival)
+    feed.queued += 1
+    this.room.add(sizeOf(message))
+    this.#queue.push({ feed, message, gap: undefined, rank: feed.rank })
+  }
+
+  readonly #runSlice = (): void => {
+    this.#sliceAt = this.#host.now
+    this.#isRunning = true
+    this.#continue()
+  }
+
+  /** Also asynchronous handlers share a slice: a promise that settles at once lets nothing else run. */
+  readonly #continue = (): void => {
+    while (this.#queue.size > 0 && this.#pauses.size === 0) {
+      this.movedAt = this.#host.now
+      if (this.movedAt - this.#sliceAt >= SLICE_MS) {
+        this.#host.inNextTurn(this.#runSlice)
         return
       }
-      this.#ready.delete(feed)
-      this.#onEmpty(feed)
+      if (!this.#hand(this.#queue.shift() as Item)) return
     }
-    this.isBusy = false
+    this.#isRunning = false
   }
 
-  /**
-   * Runs the handler in the slice that began at `since`. Returns whether the next message may follow at once.
-   * Otherwise, the subscription continues later by itself.
-   */
-  #hand(feed: Feed, message: Message, since: number): boolean {
+  /** Returns whether the next item may follow at once. Otherwise, the subscription continues by itself. */
+  #hand({ feed, message, gap }: Item): boolean {
     const { from, incarnation } = feed
-    const { topic, seq, expiresAt } = message
-    const now = Math.max(since, this.#handedAt)
-    let result: unknown
+    feed.queued -= 1
+    feed.taken = message?.seq ?? gap?.last ?? feed.taken
+    if (feed.taken >= feed.mark) feed.onMark?.()
+    if (message !== undefined) this.room.add(-sizeOf(message))
+    if (this.#wantsRoom && this.mayFetch()) this.#host.inNextTurn(this.#onRoom)
+    if (message === undefined || message.expiresAt <= this.movedAt) {
+      const { reader, taken } = feed
+      this.gap(
+        gap ?? { from, incarnation, topic: reader.topic, first: taken, last: taken, reason: 'expired' },
+      )
+      return true
+    }
     try {
-      if (expiresAt > now) result = this.settings.onMessage(message, feed, now)
-      else this.gap({ from, incarnation, topic, first: seq, last: seq, reason: 'expired' })
+      const result = this.settings.onMessage(message, feed, this.movedAt) as PromiseLike<unknown> | undefined
+      if (typeof result?.then !== 'function') return true
+      Promise.resolve(result).then(this.#continue, (error) => {
+        this.#failed(from, error)
+        this.#continue()
+      })
+      return false
     } catch (error) {
       this.#failed(from, error)
+      return true
     }
-    this.#handedAt = this.#host.now
-    if (result instanceof Promise)
-      void result.catch((error) => this.#failed(from, error)).then(() => detached(() => this.#run()))
-    else if (this.#handedAt - since >= SLICE_MS) this.#host.inNextTurn(() => this.#run())
-    else return true
-    return false
   }
 
   /** Errors of the user's code are reported, and the next message comes all the same. */

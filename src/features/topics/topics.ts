@@ -15,7 +15,6 @@ import {
   closedError,
   decodeBody,
   decodeHeaders,
-  detached,
   encodeBody,
   encodeHeaders,
   type Host,
@@ -26,14 +25,43 @@ import {
   type StandardSchema,
   validate,
 } from '../../node/host.ts'
-import type { OnMessage, Published, PublishOptions, SubscribeOptions, TopicSubscription } from './api.ts'
+import type {
+  ForClient,
+  OnMessage,
+  Published,
+  PublishOptions,
+  SubscribeOptions,
+  TopicSubscription,
+} from './api.ts'
 import { Clients } from './clients.ts'
 import { Filters, filterFault, topicFault } from './filters.ts'
+import { Forming } from './forming.ts'
+import { Greetings, isAwake } from './greetings.ts'
+import { Listeners } from './listeners.ts'
 import { isCount, type Message, unpackMessages } from './message.ts'
-import { Clock, FETCH, Fetch, Fetched, FILTERS, HEADS, Heads, MESSAGES, WISHES, Wishes } from './messages.ts'
-import { type Batch, EFFORT, Publisher } from './publisher.ts'
+import {
+  AskProgress,
+  CHANGES,
+  Changes,
+  EFFORT,
+  FETCH,
+  Fetch,
+  Fetched,
+  FILTERS,
+  Greeted,
+  HEADS,
+  Heads,
+  MESSAGES,
+  PROGRESS,
+  Progress,
+  WISHES,
+  Wishes,
+} from './messages.ts'
+import { copied, Origins } from './origins.ts'
+import { Pace } from './pace.ts'
+import { Publisher } from './publisher.ts'
 import { ReceivedMessages } from './received-messages.ts'
-import { isAwake, Subscriber } from './subscriber.ts'
+import { Subscriber } from './subscriber.ts'
 import type { Subscription, SubscriptionSettings } from './subscription.ts'
 
 const DEFAULT_KEEP = 100
@@ -45,6 +73,11 @@ const REFRESH_MS = 1000
 
 export class Topics {
   readonly #host: Host
+  readonly #origins: Origins
+  readonly #pace: Pace
+  readonly #listeners: Listeners
+  readonly #greetings: Greetings
+  readonly #forming: Forming
   readonly #publisher: Publisher
   readonly #subscriber: Subscriber
   readonly #clients = new Clients(this)
@@ -58,19 +91,25 @@ export class Topics {
 
   constructor(host: Host) {
     this.#host = host
-    this.#publisher = new Publisher(host, this.#peers, (messages) =>
-      detached(() => this.#subscriber.receive(host.name, host.incarnation, messages)),
-    )
-    this.#subscriber = new Subscriber(host, this.#peers, this.#publisher)
+    this.#origins = new Origins(host)
+    this.#pace = new Pace(host, this.#origins.store)
+    this.#listeners = new Listeners(host, this.#origins, this.#pace)
+    this.#greetings = new Greetings(host, this.#peers)
+    this.#forming = new Forming(host, (ms) => this.meet(ms))
+    const parts = { host, origins: this.#origins, pace: this.#pace, listeners: this.#listeners }
+    const deliver = (messages: readonly Message[]): void =>
+      this.#subscriber.receive(host.name, host.incarnation, messages)
+    this.#publisher = new Publisher({ ...parts, deliver }, this.#forming)
+    this.#subscriber = new Subscriber({ ...parts, greetings: this.#greetings }, this.#peers)
     this.#answer()
   }
 
   async subscribe(
     filter: string,
     onMessage: OnMessage | undefined,
-    options: SubscribeOptions,
+    options: SubscribeOptions & ForClient,
   ): Promise<TopicSubscription> {
-    const { history = 0, self = true, onGap = () => {}, signal } = options
+    const { history = 0, self = true, onGap, signal, forClient } = options
     checkCount('history', history)
     let unlisten = (): void => {}
     const messages = new ReceivedMessages(() => {
@@ -85,7 +124,7 @@ export class Topics {
       self,
       isKeeper: false,
       onMessage: ({ topic, seq, at, body, headers: given }, { from, incarnation }, now) => {
-        const decoded = decodeBody(body)
+        const decoded = forClient === undefined ? decodeBody(body) : ({ ok: true, value: body } as const)
         if (!decoded.ok)
           throw new Error(`Cannot read message ${seq} of "${from}" on "${topic}": ${decoded.error}`)
         const headers = given === undefined ? NO_HEADERS : decodeHeaders(given)
@@ -95,8 +134,23 @@ export class Topics {
     })
     this.#open.add(messages)
     if (signal !== undefined) unlisten = listenTo([signal], () => messages.close())
-    await this.#subscriber.announce()
+    forClient?.(() => {
+      subscription.movedAt = this.#host.now
+    })
+    if (history > 0) void this.#awaitHistory(subscription)
+    await this.#greetings.announce()
     return messages
+  }
+
+  /** Each member has told of its streams when it has answered the filters. Only then is the order known. */
+  async #awaitHistory(subscription: Subscription): Promise<void> {
+    subscription.pause(this)
+    await this.#forming.wait()
+    await this.#greetings.announce()
+    const own = Number.isFinite(this.#origins.forgottenAt) ? [this.#host.name] : []
+    for (const from of [...own, ...this.#greetings.forgetful]) subscription.gap({ from, reason: 'evicted' })
+    subscription.resume(this)
+    subscription.run()
   }
 
   keepFor(filter: string, keep = DEFAULT_KEEP): void {
@@ -106,10 +160,10 @@ export class Topics {
       history: MAX_KEEP,
       self: false,
       isKeeper: true,
-      onMessage: (message, { from, incarnation }) => this.#publisher.keep(from, incarnation, message, keep),
+      onMessage: (message, { from, incarnation }) => this.#origins.keep(from, incarnation, message, keep),
       onGap: () => {},
     })
-    void this.#subscriber.announce()
+    void this.#greetings.announce()
   }
 
   defineTopic(filter: string, schema: StandardSchema): void {
@@ -118,15 +172,22 @@ export class Topics {
     this.#schemas.add(filter, { name: filter, schema })
   }
 
-  async publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published> {
+  async publish(
+    topic: string,
+    value: BodyValue,
+    options: PublishOptions,
+    maxWaitMs?: number,
+  ): Promise<Published> {
     if (this.#isClosed) throw closedError(`publish on "${topic}"`, this.#host.name)
     // A topic that was used before is right.
-    if (!this.#publisher.own.logs.has(topic)) check('publish on', topic, topicFault(topic))
+    if (!this.#origins.own.logs.has(topic)) check('publish on', topic, topicFault(topic))
     checkOptions(`publish on "${topic}"`, options)
-    const { keep = DEFAULT_KEEP, expiry, until, headers = NO_HEADERS } = options
+    const { keep = DEFAULT_KEEP, expiry, until, whenSlow, headers = NO_HEADERS } = options
     checkCount('keep', keep)
     if (until !== undefined && until !== 'all' && until !== 'majority' && !isCount(until))
       throw invalid(`"until" is all, majority or a number, not ${String(until)}`)
+    if (whenSlow !== undefined && whenSlow !== 'wait' && whenSlow !== 'skip')
+      throw invalid(`"whenSlow" is wait or skip, not ${String(whenSlow)}`)
     const expiryMs = expiry === undefined ? Number.POSITIVE_INFINITY : milliseconds('expiry', expiry)
     const message = encode(topic, this.#checked(topic, value), headers)
     const { length } = message.body.bytes
@@ -134,66 +195,99 @@ export class Topics {
       const text = `Cannot publish on "${topic}": it has ${length} bytes, the limit is ${MAX_MESSAGE_BYTES}`
       throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message: text })
     }
-    const { seq, batch } = this.#publisher.publish(topic, message, keep, expiryMs)
-    if (until !== undefined) {
-      await this.#publisher.sent()
-      return { seq, ...(await confirmed(batch, until)) }
-    }
-    if (this.#publisher.isFast) {
-      // The program publishes faster than anybody reads. Who is slow or cut off delays nobody.
-      batch.first ??= this.#publisher.sent().then(() => confirmed(batch, 1))
-      await batch.first
-    }
-    return { seq, ok: true, acked: [], behind: this.#publisher.behind(batch) }
+    this.#begin()
+    return this.#publisher.publish({
+      topic,
+      body: copied(message.body),
+      headers: message.headers,
+      keep,
+      isStrict: options.keep !== undefined,
+      expiryMs,
+      until,
+      whenSlow,
+      maxWaitMs,
+      forFastest: whenSlow === undefined,
+      forSlowest: whenSlow === 'wait' || (until !== undefined && whenSlow !== 'skip'),
+    })
+  }
+
+  async ready(ms: number): Promise<void> {
+    await this.meet(ms)
+    this.#forming.end()
   }
 
   /** Asks the members for their filters that have not sent them yet. Takes at most `ms`. */
   async meet(ms: number): Promise<void> {
     const options = { ...EFFORT, deadline: Math.max(1, ms) }
-    const asked = this.#host.peers().filter((peer) => isAwake(peer) && !this.#publisher.knows(peer.name))
+    const asked = this.#host
+      .peers()
+      .filter((peer) => isAwake(peer) && this.#listeners.get(peer.name) === undefined)
     await Promise.all(
       asked.map(async ({ name }) => {
         const reply = await this.#host.call(WISHES, undefined, { ...options, to: name }).catch(() => {})
         const wishes = Wishes.decode(reply)
-        if (wishes !== undefined && wishes.filters.length > 0) this.#listen(name, wishes)
+        if (wishes !== undefined && wishes.filters.length > 0 && this.#isMember(name))
+          void this.#listeners.listen(name, wishes)
       }),
     )
   }
 
   /** The publishers send no more. What is on its way is still handled. */
   stop(): void {
-    this.#publisher.flush()
+    this.#publisher.outbox.flush()
     this.#subscriber.withdraw()
   }
 
   hasWork(): boolean {
-    this.#publisher.flush()
-    return this.#subscriber.isBusy
+    this.#publisher.outbox.flush()
+    return this.#subscriber.isBusy || this.#clients.hasItems(this.#host.now)
+  }
+
+  hasOperations(): boolean {
+    return this.#publisher.hasQueue
   }
 
   end(cutOff: (what: string, count: number) => void): void {
     cutOff('Messages on topics that still waited', this.#subscriber.cutOff())
     for (const messages of this.#open) messages.close()
     this.#clients.close()
+    this.#forming.end()
   }
 
   /** Takes up to `ms`, until the subscribers have all that was published. */
   deliver(ms: number): Promise<void> | undefined {
     this.#isClosed = true
-    this.#publisher.flush()
-    return ms > 0 && this.#publisher.own.logs.size > 0 ? this.#finish(ms) : undefined
+    this.#publisher.close()
+    this.#pace.close()
+    this.#publisher.outbox.flush()
+    return ms > 0 && this.#origins.own.logs.size > 0 ? this.#finish(ms) : undefined
   }
 
   async #finish(ms: number): Promise<void> {
     const dueAt = this.#host.now + ms
-    await this.meet(ms)
-    await this.#publisher.finish(Math.max(1, dueAt - this.#host.now))
+    this.#host.after(ms / 2, () => this.#forming.end())
+    await (this.#forming.wait() ?? this.meet(ms))
+    await this.#listeners.finish(Math.max(1, dueAt - this.#host.now))
   }
 
-  #listen(peer: string, wishes: Wishes): void {
+  /** Call this before the filters of a peer change: what was published so far is not for the new ones. */
+  #isMember(peer: string): boolean {
     this.#begin()
+    this.#publisher.outbox.flush()
     this.#follow(peer)
-    this.#publisher.listen(peer, wishes)
+    return this.#peers.has(peer)
+  }
+
+  async #greeted(peer: string, listen: () => Promise<void>): Promise<unknown> {
+    if (!this.#isMember(peer)) throw new Error(`"${peer}" is not a member of the mesh`)
+    await listen()
+    const { now, incarnation: clock } = this.#host
+    return Greeted.encode({
+      now,
+      clock,
+      takesChanges: true,
+      hasForgotten: Number.isFinite(this.#origins.forgottenAt),
+    })
   }
 
   #subscribe(settings: SubscriptionSettings): Subscription {
@@ -201,6 +295,8 @@ export class Topics {
     if (this.#isClosed) throw closedError(`subscribe to "${filter}"`, this.#host.name)
     check('subscribe to', filter, filterFault(filter))
     this.#begin()
+    // What this node published before is not for this subscription.
+    this.#publisher.outbox.flush()
     return this.#subscriber.subscribe(settings)
   }
 
@@ -225,13 +321,20 @@ export class Topics {
     })
     host.handleReserved(HEADS, (body, { signal }) => this.#subscriber.learn(bodyAs(Heads, body), signal))
     host.handleReserved(FETCH, (body, { from }) =>
-      Fetched.encode(this.#publisher.read(bodyAs(Fetch, body), from)),
+      Fetched.encode(
+        this.#origins.read(bodyAs(Fetch, body), this.#listeners.get(from)?.wasSlow(host.now) === true),
+      ),
     )
-    host.handleReserved(WISHES, () => Wishes.encode(this.#subscriber.wishes))
-    host.handleReserved(FILTERS, (wishes, { from }) => {
-      this.#listen(from, bodyAs(Wishes, wishes))
-      return Clock.encode({ now: host.now, clock: host.incarnation })
-    })
+    host.handleReserved(WISHES, () => Wishes.encode(this.#greetings.wishes))
+    host.handleReserved(FILTERS, (body, { from }) =>
+      this.#greeted(from, () => this.#listeners.listen(from, bodyAs(Wishes, body))),
+    )
+    host.handleReserved(CHANGES, (body, { from }) =>
+      this.#greeted(from, () => this.#listeners.change(from, bodyAs(Changes, body))),
+    )
+    host.handleReserved(PROGRESS, async (body, { from }) =>
+      Progress.encode(await this.#subscriber.progress(from, bodyAs(AskProgress, body))),
+    )
     this.#clients.answer(host)
   }
 
@@ -243,18 +346,19 @@ export class Topics {
     for (const kind of ['peer:alive', 'peer:dead', 'peer:restarted', 'peer:left'] as const)
       host.on(kind, ({ peer }) => this.#follow(peer))
     host.on('member:forgotten', ({ member }) => {
-      this.#publisher.forget(member)
-      this.#subscriber.greetAgain(member)
+      this.#greetings.forget(member)
       this.#follow(member)
     })
     host.on('link:up', ({ peer }) => {
-      this.#subscriber.greetAgain(peer)
+      this.#greetings.forget(peer)
       this.#follow(peer)
     })
     host.every(REFRESH_MS, () => {
-      this.#publisher.expire()
+      this.#origins.expire()
       this.#readPeers()
       this.#refresh([...this.#peers.keys()])
+      this.#forming.refresh()
+      this.#pace.refresh()
       this.#clients.refresh(host.now)
     })
     this.#readPeers()
@@ -276,33 +380,13 @@ export class Topics {
   }
 
   #refresh(names: readonly string[]): void {
-    this.#publisher.refresh(names)
-    this.#subscriber.refresh(names)
-  }
-}
-
-/** Waits until enough subscribers have the message, or until it is known that they will not get it now. */
-async function confirmed(
-  { sent }: Batch,
-  until: NonNullable<PublishOptions['until']>,
-): Promise<Omit<Published, 'seq'>> {
-  const { size } = sent
-  // This node has the message, too, and counts for the majority.
-  const wanted = until === 'all' ? size : until === 'majority' ? Math.floor((size + 1) / 2) : until
-  const acked: string[] = []
-  await new Promise<void>((resolve) => {
-    let open = size
-    if (open === 0 || wanted === 0) resolve()
-    for (const [peer, delivery] of sent) {
-      void delivery.then((isThere) => {
-        open -= 1
-        if (isThere) acked.push(peer)
-        if (open === 0 || acked.length >= wanted) resolve()
-      })
+    for (const origin of this.#origins.follow(this.#peers)) this.#listeners.speakFor(origin)
+    this.#subscriber.refresh()
+    for (const name of names) {
+      this.#listeners.follow(name, this.#peers.get(name))
+      this.#greetings.refresh(name)
     }
-  })
-  const behind = [...sent.keys()].filter((peer) => !acked.includes(peer))
-  return { ok: acked.length >= wanted, acked: [...acked], behind }
+  }
 }
 
 function encode(topic: string, value: BodyValue, headers: MessageHeaders): Pick<Message, 'body' | 'headers'> {

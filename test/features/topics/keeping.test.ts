@@ -5,10 +5,11 @@
 
 import test from 'ava'
 import { withFeatures } from '../../../src/assembly.ts'
-import { Log, Store } from '../../../src/features/topics/log.ts'
-import { packMessages, unpackMessages } from '../../../src/features/topics/message.ts'
-import { MAX_TOPICS } from '../../../src/features/topics/publisher.ts'
-import { Reader } from '../../../src/features/topics/reader.ts'
+import { Log } from '../../../src/features/topics/log.ts'
+import { packMessages, sizeOf, unpackMessages } from '../../../src/features/topics/message.ts'
+import { MAX_TOPICS } from '../../../src/features/topics/origins.ts'
+import { Reader, Room } from '../../../src/features/topics/reader.ts'
+import { Store } from '../../../src/features/topics/store.ts'
 import { Subscription } from '../../../src/features/topics/subscription.ts'
 import type { About, Gap, Node } from '../../../src/index.ts'
 import { hostOf } from '../../../src/node/host.ts'
@@ -138,13 +139,14 @@ test('a log knows where somebody begins, however much was published since', (t) 
 })
 
 test('a reader of a slow handler takes bounded memory, and what it dropped is a gap only if it is lost', (t) => {
-  const room = { bytes: 0, maxBytes: 1000 }
+  const room = new Room(1000)
   const reader = new Reader('x', 1, room)
-  for (let seq = 1; seq <= 100; seq += 1) reader.add(message(seq))
-  t.true(room.bytes <= 1000)
-  let taken = 0
+  for (let seq = 2; seq <= 100; seq += 1) reader.add(message(seq), seq)
+  t.true(room.bytes < 1000 + sizeOf(message(1)))
+  t.true(reader.add(message(1)))
+  let taken = 1
   while (reader.take() !== undefined) taken += 1
-  t.deepEqual(reader.want, { from: taken + 1, to: Number.MAX_SAFE_INTEGER - 1 })
+  t.deepEqual([reader.next, reader.lacksUpTo], [taken + 1, 100])
   reader.add(message(100))
   t.deepEqual(reader.skip(99, 'evicted'), { first: taken + 1, last: 99, reason: 'slow' })
   t.is(reader.take()?.seq, 100)
@@ -164,17 +166,17 @@ test('the handlers of messages that arrive together leave time for others', (t) 
     now += 1
   }
   const settings = { filter: 'x', history: 0, self: true, isKeeper: false, onMessage, onGap: () => {} }
-  const subscription = new Subscription(node as never, '1', settings, () => {})
+  const subscription = new Subscription({ host: node }, '1', settings)
   const feed = {
     from: 'alpha',
     incarnation: 1,
     subscription,
-    reader: new Reader('x', 1, { bytes: 0, maxBytes: 1e6 }),
+    reader: new Reader('x', 1, subscription.room),
   }
   for (let seq = 1; seq <= 100; seq += 1) {
-    feed.reader.add(message(seq))
-    subscription.wake(feed, 0)
+    subscription.receive(feed, message(seq))
   }
+  subscription.run()
   t.true(now < 10, `${now} ms`)
   for (const turn of turns) turn()
   t.is(now, 100)
@@ -291,7 +293,7 @@ test('T7: what a slow subscriber lacks when its publisher closes is a gap', asyn
   void sim.node('bravo').subscribe('x', handle, { onGap: (gap) => gaps.push(gap) })
   await sim.run(1000)
   // More than waits for a slow handler, and more than is sent to a peer that confirms nothing.
-  for (let index = 0; index < 300; index += 1) void sim.node('alpha').publish('x', Buffer.alloc(50_000))
+  for (let index = 0; index < 300; index += 1) void sim.node('alpha').publish('x', Buffer.alloc(150_000))
   await sim.stop('alpha')
   await sim.run(30_000)
   const missing = gaps.reduce((sum, { first = 0, last = 0 }) => sum + last - first + 1, 0)

@@ -1,7 +1,8 @@
 /** Topics on real sockets: what users of the library see. */
 
+import { once } from 'node:events'
 import test from 'ava'
-import { connect, type Gap, type Received } from '../../../src/index.ts'
+import { connect, createNode, type Gap, type Received } from '../../../src/index.ts'
 import { simulate } from '../../../src/sim/index.ts'
 import { errorOf, HANGS_MS, peersOf, startMesh, startNode } from '../../support/mesh.ts'
 
@@ -272,7 +273,7 @@ test('the messages that were evicted are reported as a gap, to the subscription 
   )
   const count = 100
   for (let index = 1; index <= count; index += 1)
-    await alpha.publish('x', Buffer.alloc(100_000, index), { keep: 2, until: 'all' })
+    await alpha.publish('x', Buffer.alloc(300_000, index), { keep: 2, until: 'all', whenSlow: 'skip' })
   release()
   await gaps.reach(1)
   const [{ first = 0, last = 0, reason, from, topic } = {} as Gap] = gaps.values
@@ -295,3 +296,14 @@ test('a subscription that has ended gets nothing more, not even what it was fetc
   t.true(ending.signal.aborted)
   t.deepEqual(late, [])
 })
+
+test.serial(
+  'a gap that the program does not hear of is one warning of the process, with the cure',
+  async (t) => {
+    await using node = await createNode({ name: 'alpha', bind: '127.0.0.1:0' })
+    const warned = once(process, 'warning')
+    for (const value of [1, 2]) await node.publish('x', value, { keep: 1 })
+    await node.subscribe('x', () => {}, { history: 2 })
+    t.regex((await warned)[0].message, /on "x" are missing: evicted; publish with a higher keep/)
+  },
+)

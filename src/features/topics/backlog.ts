@@ -1,0 +1,105 @@
+/**
+ * The messages that the subscriptions of one node to one filter have not taken yet (T9, T10). It holds them
+ * in the store, in parts, and the publisher asks how far each part is. It is pure.
+ */
+
+import type { Hold, Log } from './log.ts'
+import { Taken } from './messages.ts'
+import { MAX_KEPT_BYTES, type Store } from './store.ts'
+
+/** Smaller parts need more questions, and larger ones more memory. */
+export const PART_BYTES = 512 * 1024
+
+export interface Part {
+  readonly holds: Map<Log, Hold>
+  readonly at: number
+  bytes: number
+  /** One of `Taken`. */
+  level: number
+  /** The subscriber was asked about it, so it takes no more messages. */
+  isSealed: boolean
+  /** The bytes for which this backlog was the fastest, or the slowest that the publisher waits for. */
+  fastestBytes: number
+  slowestBytes: number
+}
+
+/** The sums over the parts of all backlogs. Each message counts once. */
+export interface AwaitedBytes {
+  fastestBytes: number
+  slowestBytes: number
+}
+
+export class Backlog {
+  parts: Part[] = []
+  /** By level: the bytes that have not reached it. */
+  readonly below: [number, number, number, number] = [0, 0, 0, 0]
+  readonly #store: Store
+  readonly #awaited: AwaitedBytes
+
+  constructor(store: Store, awaited: AwaitedBytes) {
+    this.#store = store
+    this.#awaited = awaited
+  }
+
+  get bytes(): number {
+    return this.below[Taken.byAll]
+  }
+
+  add(log: Log, seq: number, sizeBytes: number, now: number): Part {
+    let part = this.parts[this.parts.length - 1]
+    if (part === undefined || part.isSealed || part.bytes >= PART_BYTES) {
+      // With a low `keep`, the store is never full.
+      if (this.bytes > 2 * MAX_KEPT_BYTES) this.dropOldest()
+      part = {
+        holds: new Map(),
+        at: now,
+        bytes: 0,
+        level: Taken.byNone,
+        isSealed: false,
+        fastestBytes: 0,
+        slowestBytes: 0,
+      }
+      this.parts.push(part)
+    }
+    const known = part.holds.get(log)
+    if (known !== undefined) known.last = seq
+    else {
+      const hold = { first: seq, last: seq }
+      part.holds.set(log, hold)
+      log.hold(hold)
+    }
+    part.bytes += sizeBytes
+    this.below[1] += sizeBytes
+    this.below[2] += sizeBytes
+    this.below[3] += sizeBytes
+    return part
+  }
+
+  advance(part: Part, level: number): void {
+    for (const next of [Taken.byFastest, Taken.byAllButStuck, Taken.byAll]) {
+      if (part.level >= next || next > level) continue
+      part.level = next
+      part.isSealed = true
+      this.below[next] -= part.bytes
+      if (next === Taken.byAll) {
+        this.parts = this.parts.filter((each) => each !== part)
+        for (const [log, hold] of part.holds) this.#store.release(log, hold)
+        continue
+      }
+      const sum = next === Taken.byFastest ? 'fastestBytes' : 'slowestBytes'
+      this.#awaited[sum] -= part[sum]
+      part[sum] = 0
+    }
+  }
+
+  advanceAll(level: number): void {
+    for (const part of this.parts) this.advance(part, level)
+  }
+
+  /** Returns whether there was a part. */
+  dropOldest(): boolean {
+    const [oldest] = this.parts
+    if (oldest !== undefined) this.advance(oldest, Taken.byAll)
+    return oldest !== undefined
+  }
+}

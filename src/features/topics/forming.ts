@@ -1,0 +1,65 @@
+/**
+ * The time in which a node does not know all subscribers yet: after its start, and when a member joins.
+ */
+
+import type { Host } from '../../node/host.ts'
+
+/** How long after its first use of topics a node waits for members that do not come. */
+const PATIENCE_MS = 2000
+const CHECK_MS = 10
+/** The filters of a new member arrive within this time. */
+const JOINING_MS = 2000
+
+export class Forming {
+  readonly #host: Host
+  readonly #meet: (ms: number) => Promise<void>
+  #isOver = false
+  #wait: Promise<void> | undefined
+  #end = (): void => {}
+  #linkedAt = Number.NEGATIVE_INFINITY
+  #hasMetAll = false
+
+  /** `meet` asks the members for their filters. */
+  constructor(host: Host, meet: (ms: number) => Promise<void>) {
+    this.#host = host
+    this.#meet = meet
+    host.on('link:up', () => {
+      this.#linkedAt = host.now
+    })
+  }
+
+  /** Whether it expects other members, and has never reached one. */
+  get isAlone(): boolean {
+    return this.#linkedAt === Number.NEGATIVE_INFINITY && !this.#host.hasMetAll
+  }
+
+  isChanging(now: number): boolean {
+    return !this.#hasMetAll || now - this.#linkedAt < JOINING_MS
+  }
+
+  /** Called every second. */
+  refresh(): void {
+    this.#hasMetAll ||= this.#host.hasMetAll
+  }
+
+  /** Resolves when the filters of the members are known, or will not be soon. Undefined from then on. */
+  wait(): Promise<void> | undefined {
+    const host = this.#host
+    if (this.#isOver) return undefined
+    this.#wait ??= new Promise((resolve) => {
+      this.#end = resolve
+      const dueAt = host.now + PATIENCE_MS
+      const check = (): void => {
+        if (!host.hasMetAll && host.now < dueAt) host.after(CHECK_MS, check)
+        else void this.#meet(PATIENCE_MS).then(() => this.end())
+      }
+      check()
+    })
+    return this.#wait
+  }
+
+  end(): void {
+    this.#isOver = true
+    this.#end()
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * A node with filters, as a publisher knows it. The publisher itself is one of them.
+ */
+
+import type { Backlog } from './backlog.ts'
+import type { Origin } from './origins.ts'
+
+/** After this time, missing messages are no longer attributed to a slow peer. */
+const SLOW_MS = 30_000
+
+/** One filter of a listener. */
+export interface Track {
+  /** Unique in this node. */
+  readonly name: string
+  readonly filter: string
+  readonly listener: Listener
+  readonly backlog: Backlog
+  /** Whether it has a subscription that is neither stuck nor a keeper, and reports its progress. */
+  isReading: boolean
+  /** The levels for which a question is open, as bits. */
+  asking: number
+}
+
+export class Listener {
+  readonly name: string
+  readonly incarnation: number
+  /** By filter. */
+  readonly tracks = new Map<string, Track>()
+  hasProgress = false
+  isAlive = true
+  /** Since when it is dead, and since when it owes an answer about its progress. */
+  deadSince: number | undefined
+  askedSince: number | undefined
+  /** It has owed that answer for so long that nobody waits for it. */
+  isSilent = false
+  isSwept = false
+  /** Whether the last batch arrives; and the same for a large one that is under way. */
+  lastPush: Promise<boolean> | undefined
+  largePush: Promise<boolean> | undefined
+  isKeeper = false
+  /** Grows with each change of the filters. */
+  revision = 0
+  unconfirmedBytes = 0
+  /** When it was last too slow to be sent more. */
+  slowAt = Number.NEGATIVE_INFINITY
+  /** What it has not been told: it may lack messages of these origins that were published since this time. */
+  readonly owed = new Map<Origin, number>()
+  /** The oldest message that did not reach it, and of which it has not been told. */
+  missedAt = Number.POSITIVE_INFINITY
+  isTelling = false
+
+  constructor(name: string, incarnation: number) {
+    this.name = name
+    this.incarnation = incarnation
+  }
+
+  wasSlow(now: number): boolean {
+    return now - this.slowAt < SLOW_MS
+  }
+
+  owe(origin: Origin, since: number): void {
+    this.owed.set(origin, Math.min(since, this.owed.get(origin) ?? since))
+  }
+
+  missed(own: Origin, at: number): void {
+    this.missedAt = Math.min(this.missedAt, at)
+    this.owe(own, at)
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * Who wants what from this node (T1, T14). When a listener may lack messages, it is told the newest number of
+ * each stream, and fetches the rest when it can (T3, T4).
+ */
+
+import type { CallOptions } from '../../node/api/messages.ts'
+import type { PeerView } from '../../node/api/views.ts'
+import { type Host, Refusal } from '../../node/host.ts'
+import { Filters, matching } from './filters.ts'
+import { Listener, type Track } from './listener.ts'
+import { type Changes, EFFORT, HEADS, Heads, type Wishes } from './messages.ts'
+import type { Origin, Origins } from './origins.ts'
+import type { Pace } from './pace.ts'
+
+const MAX_FILTERS = 65_536
+/** How long one attempt to tell a subscriber may take that no more messages will come. */
+const FINISH_MS = 200
+/** The newest numbers of this many streams are sent in one request. */
+const HEADS_PER_CALL = 1000
+/** A peer with filters. */
+
+export class Listeners {
+  readonly filters = new Filters<Track>()
+  readonly #host: Host
+  readonly #origins: Origins
+  readonly #pace: Pace
+  readonly #listeners = new Map<string, Listener>()
+  #trackCount = 0
+
+  constructor(host: Host, origins: Origins, pace: Pace) {
+    this.#host = host
+    this.#origins = origins
+    this.#pace = pace
+  }
+
+  get(name: string): Listener | undefined {
+    return this.#listeners.get(name)
+  }
+
+  /** The live peers that keep messages for others. */
+  get keepers(): string[] {
+    return [...this.#listeners.values()]
+      .filter(({ isKeeper, isAlive }) => isKeeper && isAlive)
+      .map(({ name }) => name)
+  }
+
+  /** A peer says all that it wants. Resolves when it was told of all streams that match. */
+  async listen(
+    peer: string,
+    { incarnation, filters, isKeeper, revision, hasProgress }: Wishes,
+  ): Promise<void> {
+    const listener = this.#listener(peer, incarnation)
+    // Something newer came earlier, on another connection.
+    if (revision < listener.revision) return
+    listener.hasProgress = hasProgress
+    const wanted = new Set(filters)
+    const removed = [...listener.tracks.keys()].filter((filter) => !wanted.has(filter))
+    await this.change(peer, {
+      incarnation,
+      base: listener.revision,
+      revision,
+      added: filters,
+      removed,
+      isKeeper,
+    })
+  }
+
+  async change(
+    peer: string,
+    { incarnation, base, revision, added, removed, isKeeper }: Changes,
+  ): Promise<void> {
+    const listener = this.#listeners.get(peer)
+    if (listener?.incarnation !== incarnation || listener.revision < base || listener.revision > revision)
+      throw new Refusal('bad-body', 'This node has other filters of the sender, and needs all of them')
+    listener.revision = revision
+    listener.isKeeper = isKeeper
+    for (const filter of removed) this.#remove(listener, filter)
+    const tracks = new Set(added.flatMap((filter) => this.#add(listener, filter) ?? []))
+    const told = this.#origins.spokenFor.map((origin) => {
+      const logs = [...matching(origin.logs, added)]
+      for (const log of origin === this.#origins.own ? logs : [])
+        for (const track of this.filters.match(log.topic))
+          if (tracks.has(track)) this.#pace.holdEarlier(track, log)
+      return this.#sendHeads(listener, { ...origin, heads: logs, isForgotten: false, isEnd: false }).catch(
+        () => listener.owe(origin, Number.NEGATIVE_INFINITY),
+      )
+    })
+    await Promise.all(told)
+  }
+
+  /** This node itself has subscriptions to a filter now, or has none any more. */
+  setOwn(filter: string, isWanted: boolean): void {
+    const listener = this.#listener(this.#host.name, 0)
+    listener.hasProgress = true
+    if (isWanted) this.#add(listener, filter)
+    else this.#remove(listener, filter)
+  }
+
+  /** Follows a peer, and tries again what has failed. */
+  follow(name: string, peer: PeerView | undefined): void {
+    const listener = this.#listeners.get(name)
+    if (listener === undefined) return
+    const isGone =
+      peer === undefined ||
+      peer.state === 'left' ||
+      listener.incarnation !== (peer.incarnation ?? listener.incarnation)
+    listener.isAlive = peer?.state === 'alive'
+    listener.deadSince = peer?.state === 'dead' ? (listener.deadSince ?? this.#host.now) : undefined
+    if (isGone) this.#forget(listener)
+    else this.tell(listener)
+  }
+
+  /** From now on, this node answers for a publisher that is gone. */
+  speakFor(origin: Origin): void {
+    for (const listener of this.#peers()) {
+      listener.owe(origin, Number.NEGATIVE_INFINITY)
+      this.tell(listener)
+    }
+  }
+
+  /** Tells a peer the newest numbers of the streams of which it may lack messages. */
+  tell(listener: Listener): void {
+    if (!listener.isAlive || listener.isTelling || listener.owed.size === 0) return
+    listener.isTelling = true
+    void this.#tellAll(listener).finally(() => {
+      listener.isTelling = false
+    })
+  }
+
+  /**
+   * Tells all subscribers that no more messages will come. Resolves when they have everything, or after `ms`.
+   */
+  async finish(ms: number): Promise<void> {
+    const { own, forgottenAt } = this.#origins
+    const options = {
+      ...EFFORT,
+      timeout: FINISH_MS,
+      retries: Math.min(1000, Math.ceil(ms / FINISH_MS)),
+      deadline: ms,
+    }
+    const ends = this.#peers().map((listener) => {
+      const heads = [...matching(own.logs, listener.tracks.keys())]
+      return this.#sendHeads(
+        listener,
+        { ...own, heads, isForgotten: listener.missedAt <= forgottenAt, isEnd: true },
+        options,
+      )
+    })
+    await Promise.allSettled(ends)
+  }
+
+  async #tellAll(listener: Listener): Promise<void> {
+    const { own, forgottenAt } = this.#origins
+    for (const [origin, since] of listener.owed) {
+      listener.owed.delete(origin)
+      const { missedAt } = listener
+      if (origin === own) listener.missedAt = Number.POSITIVE_INFINITY
+      // Then it may have missed messages on topics that this node has forgotten.
+      const isForgotten = origin === own && missedAt <= forgottenAt
+      const isWanted = (topic: string): boolean =>
+        this.filters.match(topic).some((track) => track.listener === listener)
+      const heads = [...origin.logs.values()].filter(
+        ({ topic, lastAt }) => lastAt >= since && isWanted(topic),
+      )
+      try {
+        await this.#sendHeads(listener, { ...origin, heads, isForgotten, isEnd: false })
+      } catch {
+        listener.owe(origin, since)
+        listener.missedAt = Math.min(listener.missedAt, missedAt)
+        return
+      }
+    }
+  }
+
+  async #sendHeads({ name }: Listener, all: Heads, options: CallOptions = EFFORT): Promise<void> {
+    const { length } = all.heads
+    for (
+      let index = 0;
+      index < length || (index === 0 && (all.isForgotten || all.isEnd));
+      index += HEADS_PER_CALL
+    ) {
+      const heads = all.heads.slice(index, index + HEADS_PER_CALL)
+      const isEnd = all.isEnd && index + HEADS_PER_CALL >= length
+      await this.#host.call(HEADS, Heads.encode({ ...all, heads, isEnd }), { to: name, ...options })
+    }
+  }
+
+  #peers(): Listener[] {
+    return [...this.#listeners.values()].filter(({ name }) => name !== this.#host.name)
+  }
+
+  #listener(name: string, incarnation: number): Listener {
+    const known = this.#listeners.get(name)
+    if (known?.incarnation === incarnation) return known
+    if (known !== undefined) this.#forget(known)
+    const listener = new Listener(name, incarnation)
+    this.#listeners.set(name, listener)
+    return listener
+  }
+
+  #forget(listener: Listener): void {
+    this.#listeners.delete(listener.name)
+    for (const filter of listener.tracks.keys()) this.#remove(listener, filter)
+  }
+
+  /** Returns the track when it is new. */
+  #add(listener: Listener, filter: string): Track | undefined {
+    if (listener.tracks.has(filter) || listener.tracks.size >= MAX_FILTERS) return undefined
+    this.#trackCount += 1
+    const track = {
+      name: `${this.#trackCount}`,
+      filter,
+      listener,
+      backlog: this.#pace.newBacklog(),
+      isReading: listener.hasProgress,
+      asking: 0,
+    }
+    listener.tracks.set(filter, track)
+    this.filters.add(filter, track)
+    return track
+  }
+
+  #remove(listener: Listener, filter: string): void {
+    const track = listener.tracks.get(filter)
+    if (track === undefined) return
+    listener.tracks.delete(filter)
+    this.filters.delete(filter, track)
+    this.#pace.drop(track)
+  }
+}

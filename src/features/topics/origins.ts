@@ -1,0 +1,152 @@
+/**
+ * The streams that a node can give to others: its own, and those that it keeps for other publishers (T2, T3).
+ */
+
+import type { PeerView } from '../../node/api/views.ts'
+import type { Body, Host } from '../../node/host.ts'
+import { type GapReason, Log } from './log.ts'
+import { type Message, packMessages, sizeOf } from './message.ts'
+import type { Fetch, FetchAnswer, Fetched } from './messages.ts'
+import { Store } from './store.ts'
+import { trim } from './trim.ts'
+
+/** The most topics of one publisher that are remembered. The one that was used the longest ago goes first. */
+export const MAX_TOPICS = 65_536
+/** Publishers that are gone, and whose messages are kept. */
+const MAX_ORIGINS = 1024
+/** The answer to one fetch has about this size, so that it delays nothing else. */
+const FETCH_BYTES = 256 * 1024
+
+/** One incarnation of a publisher, and its streams. */
+export interface Origin {
+  readonly publisher: string
+  readonly incarnation: number
+  readonly logs: Map<string, Log>
+  isGone: boolean
+}
+
+export class Origins {
+  readonly store = new Store()
+  /** When the last message was published on a topic that was forgotten. */
+  forgottenAt = Number.NEGATIVE_INFINITY
+  #own: Origin
+  readonly #host: Host
+  readonly #origins = new Map<string, Origin>()
+  /** The highest number of a stream that was forgotten. No later stream uses it again. */
+  #floor = 0
+
+  constructor(host: Host) {
+    this.#host = host
+    this.#own = this.#origin(host.name, host.incarnation)
+  }
+
+  /** The streams of this node. It gets another incarnation when it had lost its name. */
+  get own(): Origin {
+    const { name, incarnation } = this.#host
+    if (this.#own.incarnation !== incarnation) this.#own = this.#origin(name, incarnation)
+    return this.#own
+  }
+
+  /** Keeps a message of another publisher. */
+  keep(publisher: string, incarnation: number, message: Message, keep: number): void {
+    const log = this.logOf(this.#origin(publisher, incarnation), message.topic, message.seq)
+    const { body, headers, seq } = message
+    // What arrived is part of a larger buffer, which must not stay in memory.
+    const own = { ...message, body: copied(body), headers: headers && new Uint8Array(headers) }
+    if (seq > log.last) this.store.add(log, own, keep)
+  }
+
+  /**
+   * The publishers for which this node answers: itself, and those that are gone and whose messages it keeps.
+   */
+  get spokenFor(): readonly Origin[] {
+    return [...this.#origins.values()].filter((origin) => origin === this.own || origin.isGone)
+  }
+
+  /** Forgets the messages that have expired, and what is left of publishers that are gone. */
+  expire(): void {
+    this.store.expire(this.#host.now)
+    for (const [key, { isGone, logs }] of this.#origins) {
+      if (!isGone) continue
+      for (const { topic, kept } of logs.values()) if (kept.length === 0) logs.delete(topic)
+      if (logs.size === 0) this.#origins.delete(key)
+    }
+  }
+
+  /** Returns the publishers that have gone since the last time. */
+  follow(peers: ReadonlyMap<string, PeerView>): readonly Origin[] {
+    return [...this.#origins.values()].filter((origin) => {
+      const peer = peers.get(origin.publisher)
+      const wasGone = origin.isGone
+      origin.isGone =
+        origin !== this.own && !(peer?.state === 'alive' && peer.incarnation === origin.incarnation)
+      return origin.isGone && !wasGone
+    })
+  }
+
+  /** Answers a fetch: for each wish, where it begins and how far the stream is; then the messages. */
+  read({ publisher, incarnation, wishes, clock }: Fetch, isSlow: boolean): Fetched {
+    const { now } = this.#host
+    // The times in the wishes are those of an earlier process.
+    if (clock !== this.#host.incarnation) return { now, clock: this.#host.incarnation }
+    const origin = this.#origins.get(`${publisher} ${incarnation}`)
+    const answers: FetchAnswer[] = []
+    const messages: Message[] = []
+    let left = FETCH_BYTES
+    for (const wish of wishes) {
+      if (left <= 0) break
+      const log = wish && origin?.logs.get(wish.topic)
+      if (!log) {
+        answers.push(null)
+        continue
+      }
+      const { first, to, since, history, reportsCut } = wish
+      const start = first || log[reportsCut ? 'wantedStart' : 'startFor'](since, history, now)
+      const found = log.read(start, to, now, left)
+      const reason: GapReason = start <= log.expired ? 'expired' : isSlow ? 'slow' : 'evicted'
+      answers.push({ start, last: log.last, reason })
+      for (const message of found) {
+        left -= sizeOf(message)
+        messages.push(message)
+      }
+    }
+    return { now, clock, answers, messages: packMessages(origin?.incarnation ?? 0, messages, now) }
+  }
+
+  logOf(origin: Origin, topic: string, first = this.#floor + 1): Log {
+    const { logs } = origin
+    let log = logs.get(topic)
+    if (log !== undefined && logs.size < MAX_TOPICS / 2) return log
+    logs.delete(topic)
+    if (log === undefined) {
+      trim(logs, MAX_TOPICS, (oldest) => {
+        this.store.delete(oldest)
+        if (origin !== this.own) return
+        this.#floor = Math.max(this.#floor, oldest.last)
+        this.forgottenAt = Math.max(this.forgottenAt, oldest.lastAt)
+      })
+      log = new Log(topic, first)
+    }
+    logs.set(topic, log)
+    return log
+  }
+
+  #origin(publisher: string, incarnation: number): Origin {
+    const key = `${publisher} ${incarnation}`
+    let origin = this.#origins.get(key)
+    if (origin === undefined) {
+      origin = { publisher, incarnation, logs: new Map(), isGone: false }
+      this.#origins.set(key, origin)
+      trim(this.#origins, MAX_ORIGINS, (old) => {
+        if (!old.isGone) return false
+        for (const log of old.logs.values()) this.store.delete(log)
+        return true
+      })
+    }
+    return origin
+  }
+}
+
+export function copied({ type, bytes }: Body): Body {
+  return { type, bytes: new Uint8Array(bytes) }
+}

@@ -1,0 +1,140 @@
+/**
+ * Sends what was published in one turn: once to each peer with a matching filter, in the order of publishing
+ * (T1, T13). What a peer does not confirm is not sent again; the peer fetches it (T4).
+ */
+
+import type { Host } from '../../node/host.ts'
+import type { Listener, Track } from './listener.ts'
+import type { Listeners } from './listeners.ts'
+import { HEAD_BYTES, type Message, packMessages } from './message.ts'
+import { MESSAGES } from './messages.ts'
+import type { Origins } from './origins.ts'
+import type { Pace } from './pace.ts'
+
+/**
+ * Messages of one turn leave together, up to about this size or number. With larger
+ * batches, the subscribers would wait while the publisher still collects; smaller ones cost more for each
+ * message.
+ */
+const BATCH_BYTES = 128 * 1024
+const BATCH_MESSAGES = 400
+/** A peer with more unconfirmed bytes is slow: it gets no messages until it has confirmed some. */
+const MAX_UNCONFIRMED_BYTES = 8 * 1024 * 1024
+/** A peer that confirms nothing for this long fetches its messages later. */
+const CONFIRM_MS = 2000
+/** From this size on, a batch may travel in chunks, and later ones would overtake it. */
+const LARGE_BYTES = 512 * 1024
+
+export interface Batch {
+  readonly messages: Message[]
+  /** Who wants each message. */
+  readonly audiences: (readonly Track[])[]
+  /** Whether each peer has its messages, once they were sent. */
+  readonly sent: Map<Listener, Promise<boolean>>
+  bytes: number
+}
+
+export interface PublisherParts {
+  readonly host: Host
+  readonly origins: Origins
+  readonly listeners: Listeners
+  readonly pace: Pace
+  /** Gets each message of this node, for its own subscriptions. */
+  readonly deliver: (messages: readonly Message[]) => void
+}
+
+export class Outbox {
+  /** What was published since the end of the last turn. */
+  turnBytes = 0
+  readonly #parts: PublisherParts
+  #batch: Batch | undefined
+  #sent: Promise<void> | undefined
+  #onSent = (): void => {}
+
+  constructor(parts: PublisherParts) {
+    this.#parts = parts
+  }
+
+  add(message: Message, tracks: readonly Track[]): Batch {
+    if (this.turnBytes === 0) this.#parts.host.inNextTurn(() => this.flush())
+    this.#batch ??= { messages: [], audiences: [], sent: new Map(), bytes: 0 }
+    const batch = this.#batch
+    const sizeBytes =
+      message.body.bytes.length + (message.headers?.length ?? 0) + message.topic.length + HEAD_BYTES
+    batch.messages.push(message)
+    batch.audiences.push(tracks)
+    batch.bytes += sizeBytes
+    this.turnBytes += sizeBytes
+    if (batch.bytes >= BATCH_BYTES || batch.messages.length >= BATCH_MESSAGES) this.#send(batch)
+    return batch
+  }
+
+  flush(): void {
+    this.turnBytes = 0
+    this.#sent = undefined
+    this.#onSent()
+    if (this.#batch !== undefined) this.#send(this.#batch)
+  }
+
+  /** Resolves when what was published is sent: at the end of this turn, or when the node closes. */
+  sent(): Promise<void> | undefined {
+    if (this.turnBytes === 0) return undefined
+    this.#sent ??= new Promise((resolve) => {
+      this.#onSent = resolve
+    })
+    return this.#sent
+  }
+
+  #send({ messages, audiences, sent }: Batch): void {
+    const { host, pace, deliver } = this.#parts
+    const { incarnation, now } = host
+    this.#batch = undefined
+    const distinct = new Set(audiences)
+    const wanted = new Map<Listener, Set<readonly Track[]>>()
+    for (const tracks of distinct)
+      for (const { listener } of tracks) wanted.set(listener, (wanted.get(listener) ?? new Set()).add(tracks))
+    // Encoded once for all that want everything.
+    let whole: Uint8Array | undefined
+    let isWantedHere = false
+    for (const [listener, own] of wanted) {
+      isWantedHere ||= listener.name === host.name
+      if (listener.name === host.name) continue
+      const isWhole = own.size === distinct.size
+      const some = isWhole ? messages : messages.filter((_, index) => own.has(audiences[index] ?? []))
+      const bytes = (isWhole && whole) || packMessages(incarnation, some, now)
+      if (isWhole) whole = bytes
+      sent.set(listener, this.#pushInOrder(listener, bytes, messages[0]?.at ?? now))
+    }
+    if (isWantedHere) deliver(messages)
+    for (const tracks of distinct) pace.sent(tracks)
+  }
+
+  #pushInOrder(listener: Listener, bytes: Uint8Array, since: number): Promise<boolean> {
+    const isSlow = listener.unconfirmedBytes + bytes.length > MAX_UNCONFIRMED_BYTES
+    if (isSlow) listener.slowAt = this.#parts.host.now
+    if (isSlow || !listener.isAlive) {
+      listener.missed(this.#parts.origins.own, since)
+      return Promise.resolve(false)
+    }
+    const push = this.#push(listener, bytes, since)
+    listener.lastPush = push
+    if (bytes.length < LARGE_BYTES) return push
+    listener.largePush = push
+    void push.then(() => {
+      if (listener.largePush === push) listener.largePush = undefined
+    })
+    return push
+  }
+
+  async #push(listener: Listener, bytes: Uint8Array, since: number): Promise<boolean> {
+    const { host, origins, listeners } = this.#parts
+    listener.unconfirmedBytes += bytes.length
+    const mayFollow = listener.largePush === undefined || (await listener.largePush)
+    const options = { to: listener.name, timeout: CONFIRM_MS, whenDown: 'fail' } as const
+    const isThere = mayFollow && (await host.send(MESSAGES, bytes, options).then(Boolean, () => false))
+    if (!isThere) listener.missed(origins.own, since)
+    listener.unconfirmedBytes -= bytes.length
+    if (listener.unconfirmedBytes === 0) listeners.tell(listener)
+    return isThere
+  }
+}

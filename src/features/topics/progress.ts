@@ -1,0 +1,93 @@
+/**
+ * Answers a publisher that asks how far the handlers of this node are (T9).
+ */
+
+import type { Host } from '../../node/host.ts'
+import { type AskProgress, type Head, type Progress, Taken } from './messages.ts'
+import type { Source } from './source.ts'
+import type { Feed, Subscription } from './subscription.ts'
+
+/** An answer comes after this time at the latest, so that the publisher knows that this node is there. */
+const ANSWER_MS = 1000
+
+export interface Asked {
+  readonly host: Host
+  readonly source: Source
+  /** Those that get the messages of this publisher. */
+  subscriptionsTo(filter: string): readonly Subscription[]
+  /** These messages exist. */
+  know(heads: readonly Head[]): void
+}
+
+export function answerProgress(asked: Asked, { level, asks }: AskProgress): Progress | Promise<Progress> {
+  const { host, source } = asked
+  const answer = (): Progress => ({
+    answers: asks.map(({ filter, parts }) => {
+      const all = asked.subscriptionsTo(filter)
+      const levels = parts.map((heads) =>
+        levelOf(all, host.now, (each) => blockerOf(source, each, heads) === undefined),
+      )
+      return { levels, isReading: all.some((each) => isReading(each, host.now)) }
+    }),
+  })
+  const { filter = '', parts: [heads = []] = [] } = asks[0] ?? {}
+  const hasTaken = (subscription: Subscription): boolean => {
+    const { feed, last } = blockerOf(source, subscription, heads) ?? {}
+    if (feed !== undefined && last !== undefined) wakeAt(source, feed, last)
+    return last === undefined
+  }
+  const isReached = (): boolean => levelOf(asked.subscriptionsTo(filter), host.now, hasTaken) >= level
+  if (isReached()) return answer()
+  return new Promise((resolve) => {
+    const check = (isOver = false): void => {
+      if (!isOver && !isReached()) return
+      stop()
+      source.waits.delete(check)
+      resolve(answer())
+    }
+    const stop = host.after(ANSWER_MS, () => {
+      // Until now, they may have been on their way.
+      asked.know(heads)
+      check(true)
+    })
+    source.waits.add(check)
+  })
+}
+
+function isReading(subscription: Subscription, now: number): boolean {
+  return !subscription.settings.isKeeper && !subscription.isStuck(now)
+}
+
+function levelOf(
+  all: readonly Subscription[],
+  now: number,
+  hasTaken: (each: Subscription) => boolean,
+): number {
+  const lacking = new Set(all.filter((each) => !hasTaken(each)))
+  if (lacking.size === 0) return Taken.byAll
+  if ([...lacking].every((each) => each.isStuck(now))) return Taken.byAllButStuck
+  return all.some((each) => !lacking.has(each) && isReading(each, now)) ? Taken.byFastest : Taken.byNone
+}
+
+/** A stream in which the handler has not reached the head. The last ones are probably reached last. */
+function blockerOf(
+  source: Source,
+  subscription: Subscription,
+  heads: readonly Head[],
+): { readonly feed: Feed | undefined; readonly last: number } | undefined {
+  for (let index = heads.length - 1; index >= 0; index -= 1) {
+    const { topic, last } = heads[index] as Head
+    const feed = source.streams.get(topic)?.feeds.find((each) => each.subscription === subscription)
+    if (feed === undefined || (feed.queued > 0 ? feed.taken : feed.reader.next - 1) < last)
+      return { feed, last }
+  }
+  return undefined
+}
+
+function wakeAt(source: Source, feed: Feed, seq: number): void {
+  feed.mark = feed.onMark === undefined ? seq : Math.min(feed.mark, seq)
+  feed.onMark ??= () => {
+    feed.onMark = undefined
+    source.changed()
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * A publisher asks how far the handlers of its subscribers are (T9). The subscribers keep nothing for this,
+ * so a lost question or answer is only asked again.
+ */
+
+import type { Host } from '../../node/host.ts'
+import { PART_BYTES, type Part } from './backlog.ts'
+import type { Listener, Track } from './listener.ts'
+import { AskProgress, EFFORT, type Head, PROGRESS, Progress, Taken } from './messages.ts'
+
+/** The parts of one backlog in one question. */
+const MAX_PARTS = 4
+const MAX_TRACKS = 4096
+
+interface Ask {
+  readonly track: Track
+  readonly parts: readonly Part[]
+}
+
+export class Questions {
+  readonly #host: Host
+  readonly #onAnswer: () => void
+  readonly #closing = new AbortController()
+
+  constructor(host: Host, onAnswer: () => void) {
+    this.#host = host
+    this.#onAnswer = onAnswer
+  }
+
+  /** Keeps a question open while the backlog has `minBytes`: for its fastest and its slowest subscription. */
+  watch(track: Track, minBytes = PART_BYTES): void {
+    const { below, parts } = track.backlog
+    for (const level of [Taken.byFastest, Taken.byAllButStuck]) {
+      if (
+        below[level] < minBytes ||
+        below[level] === below[level - 1] ||
+        track.asking & level ||
+        !track.listener.isAlive
+      )
+        continue
+      track.asking |= level
+      void this.#ask(track.listener, level, [{ track, parts: partsBelow(parts, level) }]).then(
+        (isAnswered) => {
+          track.asking &= ~level
+          if (!isAnswered) return
+          this.watch(track)
+          this.#onAnswer()
+        },
+      )
+    }
+  }
+
+  /** Asks each node once about all these backlogs, however small. */
+  sweep(tracks: Iterable<Track>): void {
+    const byListener = new Map<Listener, Ask[]>()
+    for (const track of tracks) {
+      const { listener, backlog } = track
+      const asks = byListener.get(listener) ?? []
+      if (listener.isSwept || asks.length === MAX_TRACKS || backlog.bytes === 0) continue
+      const parts = new Set([
+        ...partsBelow(backlog.parts, Taken.byAll),
+        ...partsBelow(backlog.parts, Taken.byAllButStuck),
+      ])
+      asks.push({ track, parts: [...parts] })
+      byListener.set(listener, asks)
+    }
+    for (const [listener, asks] of byListener) {
+      listener.isSwept = true
+      void this.#ask(listener, Taken.byNone, asks).then((isAnswered) => {
+        listener.isSwept = false
+        if (isAnswered) this.#onAnswer()
+      })
+    }
+  }
+
+  close(): void {
+    this.#closing.abort()
+  }
+
+  async #ask(listener: Listener, level: number, asks: readonly Ask[]): Promise<boolean> {
+    listener.askedSince ??= this.#host.now
+    const answers = await this.#answersOf(listener, level, asks)
+    if (answers?.length !== asks.length) return false
+    listener.askedSince = undefined
+    listener.isSilent = false
+    for (const [index, { levels, isReading }] of answers.entries()) {
+      const { track, parts } = asks[index] as Ask
+      track.isReading = isReading
+      for (const [place, part] of parts.entries()) track.backlog.advance(part, levels[place] ?? Taken.byAll)
+    }
+    return true
+  }
+
+  async #answersOf(
+    listener: Listener,
+    level: number,
+    asks: readonly Ask[],
+  ): Promise<Progress['answers'] | undefined> {
+    const { incarnation } = this.#host
+    const question = {
+      incarnation,
+      level,
+      asks: asks.map(({ track, parts }) => ({ filter: track.filter, parts: parts.map(sealedHeads) })),
+    }
+    if (!listener.hasProgress) {
+      // Of a node of 0.2, only the arrival is known.
+      await listener.lastPush
+      return asks.map(() => ({ levels: [], isReading: false }))
+    }
+    const options = { ...EFFORT, timeout: 1500, to: listener.name, signal: this.#closing.signal }
+    return Progress.decode(
+      await this.#host.call(PROGRESS, AskProgress.encode(question), options).catch(() => {}),
+    )?.answers
+  }
+}
+
+function partsBelow(parts: readonly Part[], level: number): readonly Part[] {
+  return parts.filter((part) => part.level < level).slice(0, MAX_PARTS)
+}
+
+function sealedHeads(part: Part): readonly Head[] {
+  part.isSealed = true
+  return Array.from(part.holds, ([{ topic }, { last }]) => ({ topic, last }))
+}

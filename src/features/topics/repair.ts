@@ -1,0 +1,140 @@
+/**
+ * Fetches what subscriptions lack: from the publisher, else from the nodes that keep its messages (T3). What
+ * nobody has any more becomes a gap.
+ */
+
+import type { Host } from '../../node/host.ts'
+import { compareClocks, type Greetings, type PeerClock } from './greetings.ts'
+import type { Listeners } from './listeners.ts'
+import type { GapReason } from './log.ts'
+import { ownCopy, unpackMessages } from './message.ts'
+import { EFFORT, FETCH, Fetch, Fetched } from './messages.ts'
+import type { Origins } from './origins.ts'
+import { PATIENCE_MS, type Source } from './source.ts'
+import type { Feed } from './subscription.ts'
+
+/** The most streams in one fetch. */
+const MAX_WISHES = 500
+
+export interface RepairParts {
+  readonly host: Host
+  readonly origins: Origins
+  readonly listeners: Listeners
+  readonly greetings: Greetings
+}
+
+export class Repair {
+  readonly #parts: RepairParts
+
+  constructor(parts: RepairParts) {
+    this.#parts = parts
+  }
+
+  async catchUp(source: Source): Promise<void> {
+    if (source.isFetching || source.lacking.size === 0) return
+    source.isFetching = true
+    for (let feeds = lackingOf(source); feeds.length > 0; feeds = lackingOf(source)) {
+      const hasChanged = await this.#fetch(source, feeds)
+      for (const { subscription } of feeds) subscription.run()
+      source.changed()
+      if (!hasChanged) break
+    }
+    source.isFetching = false
+  }
+
+  /** Fetches a part of what is lacking. Gives whether that changed anything. */
+  async #fetch(source: Source, feeds: readonly Feed[]): Promise<boolean> {
+    const before = feeds.map(({ reader }) => ({ next: reader.next, last: reader.last }))
+    const hasMoved = ({ reader }: Feed, index: number): boolean => reader.next !== before[index]?.next
+    const providers = this.#providers(source)
+    const reasons = new Map<Feed, GapReason>()
+    let answers = 0
+    // An answer ends at its size, and then says nothing about the other feeds.
+    let answered = feeds.length
+    for (const provider of providers) {
+      const reply = await this.#ask(provider, source, feeds)
+      if (reply?.answers === undefined) continue
+      answers += 1
+      answered = Math.min(answered, reply.answers.length || answered)
+      this.#take(reply, feeds, reasons)
+      if (feeds.some(hasMoved)) return true
+    }
+    const { now } = this.#parts.host
+    // When nobody has the messages, somebody may still come back who has them.
+    const isSure = answers === providers.length && (answers > 0 || source.isOver(now))
+    let hasChanged = false
+    for (const [index, feed] of feeds.slice(0, answered).entries()) {
+      const { reader } = feed
+      if (hasMoved(feed, index)) continue
+      reader.lacksSince ??= now
+      if (!isSure && now - reader.lacksSince < PATIENCE_MS) continue
+      hasChanged = true
+      feed.subscription.skip(feed, before[index]?.last ?? 0, reasons.get(feed) ?? 'publisher-gone')
+    }
+    return hasChanged
+  }
+
+  /** Who may have the messages of this publisher. */
+  #providers({ publisher, goneSince }: Source): readonly string[] {
+    const { host, listeners, greetings } = this.#parts
+    const first = goneSince === undefined || publisher === host.name ? [publisher] : []
+    return [...new Set([...first, ...(greetings.isKeeper ? [host.name] : []), ...listeners.keepers])]
+  }
+
+  async #ask(
+    provider: string,
+    source: Source,
+    feeds: readonly Feed[],
+    learned?: PeerClock,
+  ): Promise<Fetched | undefined> {
+    const { host, origins, greetings } = this.#parts
+    const { publisher, incarnation, endedAt } = source
+    const isSelf = provider === host.name
+    const known = isSelf ? { aheadMs: 0, clock: host.incarnation } : (learned ?? greetings.clockOf(provider))
+    const wishes = feeds.map(({ reader, subscription: { since, settings } }) => ({
+      topic: reader.topic,
+      first: Math.min(reader.next, Number.MAX_SAFE_INTEGER),
+      to: reader.lacksUpTo,
+      since: Math.max(since, endedAt) + known.aheadMs,
+      history: since > endedAt ? settings.history : 0,
+      reportsCut: !settings.isKeeper,
+    }))
+    const body = { publisher, incarnation, wishes, clock: known.clock }
+    if (isSelf) return origins.read(body, false)
+    const reply = await host
+      .call(FETCH, Fetch.encode(body), { to: provider, ...EFFORT })
+      .then(Fetched.decode, () => undefined)
+    if (reply === undefined) return undefined
+    compareClocks(known, reply, host.now)
+    // When we did not know the clock of the peer, it has only said what its clock is.
+    return reply.answers === undefined && learned === undefined
+      ? this.#ask(provider, source, feeds, known)
+      : reply
+  }
+
+  #take({ answers = [], messages }: Fetched, feeds: readonly Feed[], reasons: Map<Feed, GapReason>): void {
+    const byTopic = new Map<string, Feed[]>()
+    for (const [index, feed] of feeds.entries()) {
+      const answer = answers[index]
+      if (!answer) continue
+      feed.reader.begin(answer.start)
+      feed.subscription.advance(feed)
+      if (!reasons.has(feed)) reasons.set(feed, answer.reason)
+      byTopic.set(feed.reader.topic, [...(byTopic.get(feed.reader.topic) ?? []), feed])
+    }
+    for (const message of unpackMessages(messages, this.#parts.host.now).messages) {
+      const wanting = byTopic.get(message.topic) ?? []
+      for (const feed of wanting)
+        feed.subscription.receive(feed, wanting.length > 1 ? ownCopy(message) : message)
+    }
+  }
+}
+
+function lackingOf({ lacking }: Source): readonly Feed[] {
+  const feeds: Feed[] = []
+  for (const feed of lacking) {
+    if (!feed.reader.lacks) lacking.delete(feed)
+    else if (feed.subscription.mayFetch() && feeds.push(feed) === MAX_WISHES) break
+  }
+  return feeds
+}

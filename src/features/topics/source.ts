@@ -1,0 +1,76 @@
+/**
+ * One incarnation of a publisher, as a subscriber knows it.
+ */
+
+import type { GapReason } from './log.ts'
+import type { Feed } from './subscription.ts'
+
+/** A gap is reported after this time, even if somebody who may have the messages has not answered. */
+export const PATIENCE_MS = 10_000
+
+/** What the subscriptions of this node get of one stream. */
+interface Stream {
+  /** The subscriptions for which `feeds` is right. */
+  readonly revision: number
+  feeds: readonly Feed[]
+}
+
+export class Source {
+  readonly publisher: string
+  readonly incarnation: number
+  readonly streams = new Map<string, Stream>()
+  /** The feeds that may lack something. */
+  readonly lacking = new Set<Feed>()
+  /** The questions of its publisher that wait for an answer. Each removes itself when it has one. */
+  readonly waits = new Set<(isOver?: boolean) => void>()
+  isFetching = false
+  /** Since when its publisher cannot be asked. */
+  goneSince: number | undefined
+  isGoneReported = false
+  /** Whether its publisher has said that no more messages will come. */
+  hasEnded = false
+  /** When its streams were forgotten. Earlier messages are only for later subscriptions. */
+  endedAt = Number.NEGATIVE_INFINITY
+
+  constructor(publisher: string, incarnation: number) {
+    this.publisher = publisher
+    this.incarnation = incarnation
+  }
+
+  get feeds(): Feed[] {
+    return [...this.streams.values()].flatMap(({ feeds }) => feeds)
+  }
+
+  /** Whether the publisher has been gone for so long that it will not come back. */
+  isOver(now: number): boolean {
+    return now - (this.goneSince ?? now) >= PATIENCE_MS
+  }
+
+  /** Whether all messages that are known to exist have arrived. */
+  get isWhole(): boolean {
+    for (const { reader } of this.lacking) if (reader.lacks) return false
+    return true
+  }
+
+  changed(): void {
+    for (const check of this.waits) check()
+  }
+
+  /** Reports to all subscriptions that got something from this publisher that they may lack more. */
+  reportAll(reason: GapReason): void {
+    for (const subscription of new Set(this.feeds.map((feed) => feed.subscription)))
+      subscription.gap({ from: this.publisher, incarnation: this.incarnation, reason })
+  }
+
+  close(feeds: readonly Feed[] = this.feeds): void {
+    for (const feed of feeds) {
+      const { reader, subscription } = feed
+      const stream = this.streams.get(reader.topic)
+      if (stream !== undefined) stream.feeds = stream.feeds.filter((each) => each !== feed)
+      if (stream?.feeds.length === 0) this.streams.delete(reader.topic)
+      reader.close()
+      subscription.feeds.delete(feed)
+      this.lacking.delete(feed)
+    }
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * Limits the bytes of all messages that a node keeps: as history, or held for subscribers (T10).
+ */
+
+import type { Hold, Log } from './log.ts'
+import { type Message, sizeOf } from './message.ts'
+
+/** The most bytes of kept messages. The newest message of a topic is evicted after all older ones. */
+export const MAX_KEPT_BYTES = 16 * 1024 * 1024
+/** When the limit is reached, messages are evicted down to this part of it. */
+const EVICT_TO = 0.95
+/** The part of its older messages that each log gives up; the next one applies when that was not enough. */
+const EVICTED_PARTS = [1 / 16, 1 / 2, 1]
+
+/** Holds, in the order in which a full store gives them up. `spare`: for no subscriber that is reading. */
+export type HoldKind = 'spare' | 'far behind' | 'any'
+
+export class Store {
+  /** Ends some holds of this kind. Returns false when there are none. */
+  giveUp: (kind: HoldKind) => boolean = () => false
+  /** The logs with messages, and those with messages that expire. */
+  readonly #logs = new Set<Log>()
+  readonly #expiring = new Set<Log>()
+  readonly #maxBytes: number
+  #bytes = 0
+
+  constructor(maxBytes = MAX_KEPT_BYTES) {
+    this.#maxBytes = maxBytes
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /**
+   * Adds a message that is newer than all others of its log, of which it keeps the newest `keep`. Nobody else
+   * may change the bytes of its body, and they are not a part of a larger buffer, which would stay in memory.
+   */
+  add(log: Log, message: Message, keep: number): void {
+    log.note(message.seq, message.at)
+    log.keep = keep
+    if (log.kept.push(message) === 1) this.#logs.add(log)
+    if (message.expiresAt !== Number.POSITIVE_INFINITY) this.#expiring.add(log)
+    this.#bytes += sizeOf(message)
+    // A long list is slow to shorten, so that happens only now and then.
+    if (log.kept.length > keep + keep / 16) this.#trim(log)
+    if (this.#bytes > this.#maxBytes) this.#evict()
+  }
+
+  release(log: Log, hold: Hold): void {
+    log.release(hold)
+    this.#trim(log)
+  }
+
+  /** Forgets all messages of a log. */
+  delete(log: Log): void {
+    this.#drop(log, log.kept.length)
+  }
+
+  /** Forgets what has expired. */
+  expire(now: number): void {
+    for (const log of this.#expiring) {
+      const expired = log.kept.filter(({ expiresAt }) => expiresAt <= now)
+      if (expired.length === 0) continue
+      log.expired = expired.at(-1)?.seq ?? 0
+      log.kept = log.kept.filter(({ expiresAt }) => expiresAt > now)
+      this.#removed(log, expired)
+    }
+  }
+
+  #trim(log: Log): void {
+    const surplus = log.kept.length - log.keep
+    this.#drop(log, log.isStrict ? surplus : Math.min(surplus, log.unheld))
+  }
+
+  get #isFull(): boolean {
+    return this.#bytes > EVICT_TO * this.#maxBytes
+  }
+
+  #evict(): void {
+    while (this.#isFull && this.giveUp('spare'));
+    do {
+      for (const part of EVICTED_PARTS)
+        this.#dropOfEach((log) => Math.floor(part * Math.min(log.unheld, log.kept.length - 1)))
+    } while (this.#isFull && this.giveUp('far behind'))
+    do this.#dropOfEach((log) => log.unheld)
+    while (this.#isFull && this.giveUp('any'))
+  }
+
+  #dropOfEach(countOf: (log: Log) => number): void {
+    for (const log of this.#logs) {
+      if (!this.#isFull) return
+      this.#drop(log, countOf(log))
+    }
+  }
+
+  /** Forgets the oldest messages of a log. */
+  #drop(log: Log, count: number): void {
+    if (count > 0) this.#removed(log, log.kept.splice(0, count))
+  }
+
+  #removed(log: Log, messages: readonly Message[]): void {
+    for (const message of messages) this.#bytes -= sizeOf(message)
+    if (log.kept.length > 0) return
+    this.#logs.delete(log)
+    this.#expiring.delete(log)
+  }
+}
