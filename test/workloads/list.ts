@@ -8,9 +8,11 @@ import { busyDay } from './applications/busy-day.ts'
 import { longList } from './applications/long-list.ts'
 import { overload } from './applications/overload.ts'
 import { rollingRestart } from './applications/rolling-restart.ts'
+import { telemetry } from './applications/telemetry.ts'
 import type { Workload } from './workload.ts'
 
 export const WORKLOADS: readonly Workload[] = [
+  telemetry,
   rollingRestart,
   busyDay,
   overload,
