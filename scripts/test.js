@@ -30,6 +30,7 @@ const SHARED = [
 const SIMULATIONS = [
   'sim/',
   'workloads/',
+  'features/channel/',
   'features/topics/filters.',
   'features/topics/keeping.',
   'features/topics/pace.',

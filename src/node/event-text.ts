@@ -80,6 +80,11 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
       'pass context.signal to what it awaits',
     verb,
   ],
+  'channel:lost': ({ channel, peer, direction, count, reason }) => [
+    'warn',
+    `messages of ${channel} ${direction === 'out' ? 'to' : 'from'} ${peer} are lost (${reason}): ${count}`,
+    `${peer} ${reason}`,
+  ],
   'provider:avoided': ({ verb, peer, avoided }) =>
     avoided
       ? ['warn', `${peer} keeps failing at "${verb}", and is avoided`, `${peer} ${verb}`]

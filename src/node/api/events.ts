@@ -94,6 +94,18 @@ export type NodeEvent =
       readonly from: string
       readonly overdueMs: number
     }
+  /**
+   * `count` messages to a peer (`out`) or from it (`in`) may be lost. `channel` says whose they are:
+   * "socket.io". docs/socket-io.md explains the reasons.
+   */
+  | {
+      readonly kind: 'channel:lost'
+      readonly channel: string
+      readonly peer: string
+      readonly direction: 'out' | 'in'
+      readonly count: number
+      readonly reason: 'overflow' | 'unsendable' | 'unreachable' | 'gone' | 'closed' | 'dropped'
+    }
   /** The calls of this node avoid a member whose handler of `verb` keeps failing, or use it again. */
   | {
       readonly kind: 'provider:avoided'

@@ -1,0 +1,153 @@
+/**
+ * The channels of one user of a node, to and from all members (F1 and F2 in README.md). Items are bytes, so
+ * one that goes to many members is encoded once, and is in memory once.
+ */
+
+import type { EventOf } from '../../node/api/events.ts'
+import type { Host } from '../../node/host.ts'
+import { BATCH } from './messages.ts'
+import { PATIENCE_MS, type Reason, Sender } from './sender.ts'
+
+/** Senders whose last batch is remembered. A forgotten member stays, because it may still repeat a batch. */
+const MAX_SOURCES = 4096
+const CHECK_MS = 5
+
+const CURES: Readonly<Record<Reason, string>> = {
+  overflow: 'send less at a time',
+  unsendable: 'send only what can be encoded and fits "maxBody"',
+  unreachable: 'check that node and the network',
+  gone: 'stop nodes with close() and enough "drain"',
+  closed: 'close the node last, with a longer "drain"',
+  dropped: 'the sender reports why',
+}
+
+export interface ChannelSettings {
+  /** The name in events. */
+  readonly name: string
+  readonly verb: string
+  /** It must be quick. When it throws, that is reported, and the next item follows. */
+  receive(item: Uint8Array, from: string): void
+}
+
+interface LastBatch {
+  readonly fromIncarnation: number
+  readonly sequence: number
+  waiting: number
+}
+
+export class Channels {
+  readonly #host: Host
+  readonly #settings: ChannelSettings
+  /** At most one for each member. */
+  readonly #senders = new Map<string, Sender>()
+  readonly #sources = new Map<string, LastBatch>()
+  #sequence = 0
+  #isClosed = false
+
+  constructor(host: Host, settings: ChannelSettings) {
+    this.#host = host
+    this.#settings = settings
+    host.handleReserved(settings.verb, (body, { from }) => this.#receive(body, from))
+    host.on('peer:alive', ({ peer }) => this.#senders.get(peer)?.resume())
+    host.on('peer:dead', ({ peer }) => this.#awaitRest(peer))
+    host.on('peer:left', ({ peer }) => this.#end(peer))
+    host.on('peer:restarted', ({ peer }) => this.#end(peer, 'gone'))
+    host.on('member:forgotten', ({ member }) => this.#end(member, 'gone'))
+    host.onClose({
+      deliver: (ms) => (this.#isDelivering() ? this.delivered(ms) : undefined),
+      end: () => {
+        this.#isClosed = true
+        for (const sender of this.#senders.values()) sender.end('closed')
+        this.#senders.clear()
+      },
+    })
+  }
+
+  /** The item is not copied. It goes to the incarnation that the member has now. */
+  write(peer: string, item: Uint8Array): void {
+    if (this.#isClosed) this.#report({ peer, direction: 'out', reason: 'closed', count: 1 })
+    else this.#senderTo(peer)?.write(item)
+  }
+
+  /** Tells both ends of items that the user could not write. */
+  drop(peer: string, reason: Reason, count: number): void {
+    if (!this.#isClosed && count > 0) this.#senderTo(peer)?.drop(reason, count)
+  }
+
+  /** Waits at most `ms`, until nothing is on its way to a member that may still take it. */
+  async delivered(ms = PATIENCE_MS): Promise<void> {
+    const dueAt = this.#host.now + ms
+    while (this.#isDelivering() && this.#host.now < dueAt)
+      await new Promise<void>((resolve) => this.#host.after(CHECK_MS, resolve))
+  }
+
+  #isDelivering(): boolean {
+    return [...this.#senders.values()].some((sender) => sender.isDelivering)
+  }
+
+  #senderTo(peer: string): Sender | undefined {
+    const known = this.#senders.get(peer)
+    if (known !== undefined) return known
+    const { incarnation, state } = this.#host.peer(peer) ?? {}
+    if (incarnation === undefined || state === 'left') return undefined
+    const sender = new Sender(this.#host, {
+      verb: this.#settings.verb,
+      peer,
+      incarnation,
+      nextSequence: () => ++this.#sequence,
+      report: (reason, count) => this.#report({ peer, direction: 'out', reason, count }),
+    })
+    this.#senders.set(peer, sender)
+    return sender
+  }
+
+  #receive(body: unknown, from: string): boolean {
+    const batch = BATCH.decode(body)
+    if (batch?.toIncarnation !== this.#host.incarnation) return false
+    const { fromIncarnation, sequence, waiting, dropped, items } = batch
+    const last = this.#sources.get(from)
+    if (last?.fromIncarnation === fromIncarnation && sequence <= last.sequence) return true
+    this.#sources.delete(from)
+    this.#sources.set(from, { fromIncarnation, sequence, waiting })
+    const [oldest = ''] = this.#sources.keys()
+    if (this.#sources.size > MAX_SOURCES) this.#sources.delete(oldest)
+    this.#report({ peer: from, direction: 'in', reason: 'dropped', count: dropped })
+    for (const item of items) {
+      try {
+        this.#settings.receive(item, from)
+      } catch (error) {
+        this.#host.handlerFailed({ verb: this.#settings.verb, from, kind: 'send' }, error)
+      }
+    }
+    return true
+  }
+
+  #end(peer: string, reason?: Reason): void {
+    const sender = this.#senders.get(peer)
+    this.#senders.delete(peer)
+    sender?.end(reason)
+    this.#reportRest(peer)
+  }
+
+  /** A dead sender may come back with its queue, but not after its own patience has ended. */
+  #awaitRest(peer: string): void {
+    const last = this.#sources.get(peer)
+    if (last === undefined || last.waiting === 0) return
+    this.#host.after(PATIENCE_MS, () => {
+      if (this.#sources.get(peer) === last) this.#reportRest(peer)
+    })
+  }
+
+  /** Reports the items that a sender has announced and not sent. */
+  #reportRest(peer: string): void {
+    const last = this.#sources.get(peer)
+    if (last === undefined) return
+    this.#report({ peer, direction: 'in', reason: 'gone', count: last.waiting })
+    last.waiting = 0
+  }
+
+  #report(loss: Omit<EventOf<'channel:lost'>, 'kind' | 'channel'>): void {
+    if (loss.count === 0) return
+    this.#host.reportLoss({ kind: 'channel:lost', channel: this.#settings.name, ...loss }, CURES[loss.reason])
+  }
+}

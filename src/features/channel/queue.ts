@@ -1,0 +1,46 @@
+/**
+ * The items that wait for one channel, already grouped into batches.
+ */
+
+/** Below the size at which a body travels in chunks, and below the lowest `maxBody` and `maxPerPeer`. */
+const BATCH_BYTES = 256 * 1024
+/** A loop that writes cannot be slowed down, so this has room for about 200,000 small items. */
+const MAX_QUEUE_BYTES = 64 * 1024 * 1024
+/** About the memory of an empty item. So the limit on bytes also limits their number. */
+const ITEM_BYTES = 128
+
+export class Queue {
+  readonly #batches: { readonly items: Uint8Array[]; sizeBytes: number }[] = []
+  #sizeBytes = 0
+  #count = 0
+
+  get count(): number {
+    return this.#count
+  }
+
+  get items(): readonly Uint8Array[] {
+    return this.#batches.flatMap(({ items }) => items)
+  }
+
+  /** False when there is no room. */
+  add(item: Uint8Array): boolean {
+    const sizeBytes = item.length + ITEM_BYTES
+    if (this.#count > 0 && this.#sizeBytes + sizeBytes > MAX_QUEUE_BYTES) return false
+    const last = this.#batches.at(-1)
+    if (last !== undefined && last.sizeBytes + sizeBytes <= BATCH_BYTES) {
+      last.items.push(item)
+      last.sizeBytes += sizeBytes
+    } else this.#batches.push({ items: [item], sizeBytes })
+    this.#sizeBytes += sizeBytes
+    this.#count += 1
+    return true
+  }
+
+  /** Removes the oldest batch. */
+  take(): readonly Uint8Array[] {
+    const { items = [], sizeBytes = 0 } = this.#batches.shift() ?? {}
+    this.#sizeBytes -= sizeBytes
+    this.#count -= items.length
+    return items
+  }
+}

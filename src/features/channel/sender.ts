@@ -1,0 +1,147 @@
+/**
+ * The sending end of one channel. Only one batch is on its way at a time, so none can overtake another, and
+ * the receiver needs no buffer. The price is a rate of one batch for each round trip.
+ */
+
+import type { ZmqnetError } from '../../errors.ts'
+import type { EventOf } from '../../node/api/events.ts'
+import type { Host } from '../../node/host.ts'
+import { BATCH } from './messages.ts'
+import { Queue } from './queue.ts'
+
+/** How long a batch is repeated. A peer that is frozen or cut off for less than this loses nothing. */
+export const PATIENCE_MS = 30_000
+/** The pause after a failed call, which may have failed at once. */
+const PAUSE_MS = 100
+
+export type Reason = EventOf<'channel:lost'>['reason']
+
+interface Settings {
+  readonly verb: string
+  readonly peer: string
+  readonly incarnation: number
+  nextSequence(): number
+  report(reason: Reason, count: number): void
+}
+
+export class Sender {
+  readonly #host: Host
+  readonly #settings: Settings
+  /** The losses of one turn make one report for each reason. */
+  readonly #unreported = new Map<Reason, number>()
+  /** An open call would hold up the goodbye of this node. */
+  readonly #ended = new AbortController()
+  #queue = new Queue()
+  /** `broken`: the peer has been dead for too long, so items are only counted. */
+  #state: 'idle' | 'sending' | 'broken' | 'ended' = 'idle'
+  #unconfirmedCount = 0
+  /** Dropped items of which the receiver does not know yet. */
+  #untoldCount = 0
+
+  constructor(host: Host, settings: Settings) {
+    this.#host = host
+    this.#settings = settings
+  }
+
+  /** Whether it is worth waiting for. */
+  get isDelivering(): boolean {
+    return this.#state === 'sending' && !this.#isPeerDead()
+  }
+
+  write(item: Uint8Array): void {
+    if (this.#state === 'broken') this.#count('unreachable', 1)
+    else if (this.#queue.add(item)) this.#start()
+    else this.drop('overflow', 1)
+  }
+
+  drop(reason: Reason, count: number): void {
+    if (this.#unreported.size === 0) this.#host.inNextTurn(() => this.#report())
+    this.#count(reason, count)
+    this.#start()
+  }
+
+  /** The peer is alive again. */
+  resume(): void {
+    if (this.#state === 'broken') this.#state = 'idle'
+    this.#report()
+    this.#start()
+  }
+
+  /** Without a reason, the rest is not a loss. */
+  end(reason?: Reason): void {
+    this.#state = 'ended'
+    this.#ended.abort()
+    if (reason !== undefined) this.#dropAll(reason)
+    this.#report()
+  }
+
+  #start(): void {
+    if (this.#state !== 'idle') return
+    this.#state = 'sending'
+    this.#host.inNextTurn(() => void this.#sendAll())
+  }
+
+  async #sendAll(): Promise<void> {
+    while (this.#state === 'sending' && this.#queue.count + this.#untoldCount > 0) {
+      const items = this.#queue.take()
+      const dropped = this.#untoldCount
+      this.#unconfirmedCount = items.length
+      const outcome = await this.#send(items, dropped)
+      if (this.#state !== 'sending') return
+      if (outcome === 'confirmed') this.#untoldCount -= dropped
+      else if (outcome === 'unsendable') this.drop(outcome, items.length)
+      else {
+        this.#state = this.#isPeerDead() ? 'broken' : 'idle'
+        this.#dropAll(outcome)
+        return this.#report()
+      }
+      this.#unconfirmedCount = 0
+    }
+    if (this.#state === 'sending') this.#state = 'idle'
+  }
+
+  async #send(items: readonly Uint8Array[], dropped: number): Promise<'confirmed' | Reason> {
+    const host = this.#host
+    const { verb, peer, incarnation, nextSequence } = this.#settings
+    const body = BATCH.encode({
+      fromIncarnation: host.incarnation,
+      toIncarnation: incarnation,
+      sequence: nextSequence(),
+      dropped,
+      waiting: this.#queue.count,
+      items,
+    })
+    const dueAt = host.now + PATIENCE_MS
+    while (this.#state === 'sending' && host.now < dueAt) {
+      try {
+        const options = { to: peer, timeout: 2000, deadline: dueAt - host.now, signal: this.#ended.signal }
+        if ((await host.call(verb, body, options)) === true) return 'confirmed'
+      } catch (error) {
+        if ((error as ZmqnetError).code === 'TOO_LARGE' && items.length > 0) return 'unsendable'
+      }
+      if (this.#state === 'sending') await new Promise<void>((resolve) => host.after(PAUSE_MS, resolve))
+    }
+    return 'unreachable'
+  }
+
+  #isPeerDead(): boolean {
+    return this.#host.peer(this.#settings.peer)?.state === 'dead'
+  }
+
+  #dropAll(reason: Reason): void {
+    this.#count(reason, this.#unconfirmedCount + this.#queue.count)
+    this.#unconfirmedCount = 0
+    this.#queue = new Queue()
+  }
+
+  #count(reason: Reason, count: number): void {
+    this.#untoldCount += count
+    this.#unreported.set(reason, (this.#unreported.get(reason) ?? 0) + count)
+  }
+
+  #report(): void {
+    const losses = [...this.#unreported]
+    this.#unreported.clear()
+    for (const [reason, count] of losses) this.#settings.report(reason, count)
+  }
+}
