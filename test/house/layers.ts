@@ -32,7 +32,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'assembly.ts': [...BELOW_NODE, 'node/', 'features/', 'compat/'],
   'integrations/http/page/': [],
   'integrations/http/': [...INTEGRATION, 'npm:prom-client'],
-  'integrations/socket.io/': [...INTEGRATION, 'npm:socket.io-adapter'],
+  'integrations/socket.io/': [...INTEGRATION, 'features/channel/', 'npm:socket.io-adapter'],
   'integrations/traces/': [...INTEGRATION, 'npm:@opentelemetry/api'],
   'integrations/yjs/': [...INTEGRATION, 'npm:yjs', 'npm:y-protocols'],
   'index.ts': [...BELOW_NODE, 'node/', 'features/', 'compat/', 'assembly.ts', 'integrations/traces/'],

@@ -54,7 +54,7 @@ function buildRelease(commit: string): Version {
   symlinkSync(resolve('node_modules'), join(folder, 'node_modules'))
   buildSync({
     absWorkingDir: folder,
-    entryPoints: { library: 'src/index.ts', command: 'src/cli/main.ts' },
+    entryPoints: { library: 'src/index.ts', command: 'src/cli/main.ts', adapter: 'src/socket.io/adapter.ts' },
     outdir: '.',
     outExtension: { '.js': '.cjs' },
     bundle: true,
@@ -63,6 +63,11 @@ function buildRelease(commit: string): Version {
     define: { 'import.meta.url': '__filename' },
   })
   return { folder, library: require(join(folder, 'library.cjs')), command: join(folder, 'command.cjs') }
+}
+
+/** The entry `zmqnet/socket.io` of a version. */
+export function socketIoOf(version: Version): typeof import('../../src/integrations/socket.io/adapter.ts') {
+  return require(version === today ? 'zmqnet/socket.io' : join(version.folder, 'adapter.cjs'))
 }
 
 /** The folder of a user, in which "zmqnet" is today's package, and our other packages are installed too. */

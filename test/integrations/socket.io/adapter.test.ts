@@ -225,17 +225,6 @@ test('nobody waits for a server that ends, and it takes part when it is back', a
   t.is((await sites[0].server.fetchSockets()).length, 3)
 })
 
-test('servers find each other although their first messages were lost', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  const nodes = [alpha, bravo]
-  const broadcasts = nodes.map((node) => node.broadcast.bind(node))
-  for (const node of nodes) node.broadcast = () => Promise.reject(new Error('It is lost'))
-  const sites = await Promise.all(nodes.map((node) => startSite(t, node)))
-  for (const [index, node] of nodes.entries()) node.broadcast = broadcasts[index] ?? node.broadcast
-  await meet(sites, '/')
-  t.is((await sites[0]?.server.fetchSockets())?.length, 2)
-})
-
 test('what the adapter cannot do is an error that says so', async (t) => {
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   const start = (options = {}) => new Server({ adapter: createAdapter(alpha), ...options })

@@ -1,0 +1,92 @@
+/**
+ * The servers of release 0.2, which have no channel. Their namespaces greet each other, and each message is a
+ * call of its own. They greet all members, so this node sends nothing until it has heard one of them.
+ */
+
+import { MessageType } from 'socket.io-adapter'
+import type { Host } from '../../node/host.ts'
+import { type Message, pack, unpack } from './message.ts'
+import type { Receiver } from './servers.ts'
+
+const VERB = 'zmqnet.socket.io'
+const GREET_MS = 1000
+/** A message that got lost with a connection is sent again. */
+const EFFORT = { timeout: 2000, retries: 2 }
+
+type Adapters = ReadonlyMap<string, Receiver & { greet(): void }>
+
+export class OldServers {
+  readonly #host: Host
+  readonly #adapters: Adapters
+  /** By member: the id of its server in each namespace that this node has, too. */
+  readonly #members = new Map<string, Map<string, string>>()
+
+  constructor(host: Host, adapters: Adapters) {
+    this.#host = host
+    this.#adapters = adapters
+    host.handleReserved(VERB, (body, { from }) => this.#receive(body, from))
+    const forget = (member: string): void => {
+      this.#loseAll(member)
+      this.#members.delete(member)
+    }
+    host.on('peer:dead', ({ peer }) => this.#loseAll(peer))
+    for (const kind of ['peer:left', 'peer:restarted'] as const) host.on(kind, ({ peer }) => forget(peer))
+    host.on('member:forgotten', ({ member }) => forget(member))
+    host.every(GREET_MS, () => {
+      if (this.#members.size > 0) for (const adapter of adapters.values()) adapter.greet()
+    })
+  }
+
+  /** Asks whether they have this namespace. */
+  greet(nsp: string, uid: string): void {
+    this.#send(
+      { type: MessageType.INITIAL_HEARTBEAT, uid, nsp },
+      (known, member) => known === undefined && this.#host.peer(member)?.state === 'alive',
+    )
+  }
+
+  closed(nsp: string): void {
+    for (const uids of this.#members.values()) uids.delete(nsp)
+  }
+
+  publish(message: Message): void {
+    this.#send(message, (known) => known !== undefined)
+  }
+
+  respond(uid: string, message: Message): void {
+    this.#send(message, (known) => known === uid)
+  }
+
+  #send(message: Message, isFor: (uid: string | undefined, member: string) => boolean): void {
+    const to: string[] = []
+    for (const [member, uids] of this.#members) if (isFor(uids.get(message.nsp), member)) to.push(member)
+    // As in 0.2, nobody learns who missed a message.
+    if (to.length > 0) this.#host.broadcast(VERB, pack(message), { to, ...EFFORT }).catch(() => {})
+  }
+
+  #receive(body: unknown, from: string): void {
+    const message = unpack(body)
+    if (message === undefined) return
+    const { nsp, uid, type } = message
+    const uids = this.#members.get(from) ?? new Map<string, string>()
+    this.#members.set(from, uids)
+    const adapter = this.#adapters.get(nsp)
+    if (adapter === undefined) return
+    if (uids.get(nsp) !== uid) this.#lose(from, nsp)
+    uids.set(nsp, uid)
+    adapter.onMessage(message)
+    if (type === MessageType.ADAPTER_CLOSE) uids.delete(nsp)
+  }
+
+  #loseAll(member: string): void {
+    for (const nsp of this.#members.get(member)?.keys() ?? []) this.#lose(member, nsp)
+  }
+
+  /** Nobody waits any longer for the answers of a server that is gone. */
+  #lose(member: string, nsp: string): void {
+    const uid = this.#members.get(member)?.get(nsp)
+    if (uid === undefined) return
+    this.#members.get(member)?.delete(nsp)
+    this.#adapters.get(nsp)?.onMessage({ type: MessageType.ADAPTER_CLOSE, uid, nsp })
+  }
+}

@@ -1,0 +1,104 @@
+/** What Socket.IO servers can rely on between each other (docs/socket-io.md), in the simulator. */
+
+import test, { type ExecutionContext } from 'ava'
+import { Server } from 'socket.io'
+import { createAdapter } from '../../../src/integrations/socket.io/adapter.ts'
+import { simulate } from '../../../src/sim/index.ts'
+
+async function start(t: ExecutionContext) {
+  const sim = await simulate({ seed: 1, nodes: ['here', 'there', 'other'], seeds: ['other'] })
+  t.teardown(() => sim.close())
+  const losses: string[] = []
+  const serve = (name: string): Server => {
+    sim.node(name).on('channel:lost', ({ reason }) => losses.push(`${name} ${reason}`))
+    return new Server({ adapter: createAdapter(sim.node(name)) })
+  }
+  const [here, there] = [serve('here'), serve('there')]
+  const heard: unknown[] = []
+  there.on('note', (value) => heard.push(value))
+  await sim.run(3000)
+  return { sim, here, there, heard, losses, serve }
+}
+
+test('100,000 emits of one loop arrive in order, although their server stops at once', async (t) => {
+  const { sim, here, heard, losses } = await start(t)
+  for (let index = 0; index < 100_000; index += 1) here.serverSideEmit('note', index)
+  await here.of('/').adapter.close()
+  await sim.stop('here')
+  t.deepEqual([heard.length, losses], [100_000, []])
+  t.true(heard.every((value, index) => value === index))
+})
+
+test('a small event does not overtake a large one, and has the bytes of the time of its emit', async (t) => {
+  const { sim, here, heard } = await start(t)
+  const bytes = Buffer.from('small')
+  here.serverSideEmit('note', 'large', 'x'.repeat(2_000_000))
+  here.serverSideEmit('note', bytes)
+  bytes.fill(0)
+  await sim.runUntil(() => heard.length === 2)
+  t.deepEqual(heard.map(String), ['large', 'small'])
+})
+
+test('a namespace works from its first event', async (t) => {
+  const { sim, here, there } = await start(t)
+  there.of('/team').on('question', (reply) => reply('answer'))
+  t.deepEqual(await sim.settle(here.of('/team').serverSideEmitWithAck('question')), ['answer'])
+})
+
+test('what a server emits before it has met the others arrives, also when it stops at once', async (t) => {
+  const { sim, heard, serve } = await start(t)
+  await sim.add('new')
+  serve('new').serverSideEmit('note', 'first')
+  await sim.stop('new')
+  t.deepEqual(heard, ['first'])
+})
+
+test('a server without the namespace adds nothing to the answers', async (t) => {
+  const { sim, here } = await start(t)
+  const team = here.of('/team')
+  const asked = [team.fetchSockets(), team.serverSideEmitWithAck('a'), team.timeout(5000).emitWithAck('b')]
+  t.deepEqual(await sim.settle(Promise.all(asked)), [[], [], []])
+})
+
+test('namespaces cost no messages', async (t) => {
+  const { sim, here } = await start(t)
+  const sent = () => sim.node('here').status().counters.sent
+  const before = sent()
+  for (let team = 0; team < 100; team += 1) here.of(`/team-${team}`)
+  await sim.run(3000)
+  t.true(sent() - before < 50)
+})
+
+test('the last answer of a server arrives, and then it is not counted', async (t) => {
+  const { sim, here, there } = await start(t)
+  there.on('stop', (reply) => {
+    there.emit('large', 'x'.repeat(600_000))
+    reply('done')
+    void there.of('/').adapter.close()
+  })
+  t.deepEqual(await sim.settle(here.serverSideEmitWithAck('stop')), ['done'])
+  await sim.run(1000)
+  t.is(await here.of('/').adapter.serverCount(), 1)
+})
+
+test('a server that is cut off is not awaited, and gets its events afterwards', async (t) => {
+  const { sim, here, heard } = await start(t)
+  sim.partition(['here'], ['there'])
+  await sim.run(10_000)
+  t.is(await here.of('/').adapter.serverCount(), 1)
+  here.serverSideEmit('note', 1)
+  sim.heal()
+  await sim.runUntil(() => heard.length === 1)
+  t.is(await here.of('/').adapter.serverCount(), 2)
+})
+
+test('an event that cannot be sent or whose listener throws is reported, and costs no other', async (t) => {
+  const { sim, here, there, heard, losses } = await start(t)
+  sim.node('there').on('handler:failed', () => losses.push('failed'))
+  there.on('parse', JSON.parse)
+  here.serverSideEmit('note', 1n)
+  here.serverSideEmit('parse', '{')
+  here.serverSideEmit('note', 2)
+  await sim.run(1000)
+  t.deepEqual([heard, losses], [[2], ['here unsendable', 'there dropped', 'failed']])
+})
