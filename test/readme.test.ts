@@ -135,6 +135,10 @@ test('the documents show peers files that are valid', async (t) => {
   }
 })
 
+test('docs/socket-io.md shows the example that the tests run', (t) => {
+  t.deepEqual(codeBlocks('docs/socket-io.md', 'js'), [readFileSync('examples/chat.mjs', 'utf8')])
+})
+
 test('docs/shared-state.md shows the examples that the tests run', (t) => {
   const files = ['settings', 'chat'].map((name) => readFileSync(`examples/${name}.mjs`, 'utf8'))
   t.deepEqual(codeBlocks('docs/shared-state.md', 'js'), files)
