@@ -5,6 +5,7 @@
 import { brokenWorker } from './applications/broken-worker.ts'
 import { burst } from './applications/burst.ts'
 import { busyDay } from './applications/busy-day.ts'
+import { chat } from './applications/chat.ts'
 import { longList } from './applications/long-list.ts'
 import { overload } from './applications/overload.ts'
 import { rollingRestart } from './applications/rolling-restart.ts'
@@ -19,4 +20,5 @@ export const WORKLOADS: readonly Workload[] = [
   brokenWorker,
   longList,
   burst,
+  chat,
 ].flat()
