@@ -14,6 +14,7 @@ import type { BodyValue } from '../../node/api/messages.ts'
 import type { Node } from '../../node/api/node.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import { type Host, hostOf } from '../../node/host.ts'
+import { hasArrived } from './arrival.ts'
 import { announceDocuments, documentsOf } from './documents.ts'
 import { Kinds } from './kinds.ts'
 import { Message, State, VERB } from './messages.ts'
@@ -28,7 +29,7 @@ const CALL = { timeout: 1000, retries: 9, deadline: 60_000, whenDown: 'fail' } a
 
 /** The events of a provider. */
 export interface ProviderEvents {
-  /** The document has what the others had when this provider began. */
+  /** The document has what all reachable members had when this provider began. */
   sync: [isSynced: true]
   /** The same event, under the name that some providers use. */
   synced: [isSynced: true]
@@ -40,12 +41,13 @@ export interface ProviderEvents {
 
 /** What this node knows about the document at one member. */
 interface Peer {
-  /** How many changes of this node it has; -1 when it may lack anything. */
+  /** How many changes of this node it has; -1 until both have exchanged their states. */
   has: number
   /** It does not share the document. When it begins to, it asks for ours. */
   isAbsent: boolean
   isBusy: boolean
-  problem: string
+  /** Why the last exchange failed. */
+  problem: string | undefined
 }
 
 /** Shares a document with all nodes that have a provider of the same name. */
@@ -53,6 +55,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   readonly doc: Y.Doc
   /** Who is here: states such as names and cursors. Those of a node end with the node. */
   readonly awareness: Awareness
+  readonly #node: Node
   readonly #host: Host
   readonly #name: string
   readonly #kinds: Kinds
@@ -69,7 +72,6 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   #countAtTick = 0
   #behind = ''
   #isScheduled = false
-  #isReady = false
   #isSynced = false
   #end: (() => void) | undefined
 
@@ -85,6 +87,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     if (typeof name !== 'string' || name === '') refuse('its name is a text that is not empty')
     if (documents.has(name)) refuse('this node already shares a document of this name')
     if (!(doc instanceof Y.Doc)) refuse('it is not a Y.Doc of the copy of Yjs that zmqnet/yjs uses')
+    this.#node = node
     this.#host = hostOf(node)
     this.#name = name
     this.doc = doc
@@ -114,15 +117,12 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
       this.#presence.end()
       if (options.awareness === undefined) this.awareness.destroy()
     }
-    const begin = (): void => {
-      this.#isReady = true
-      this.#refresh()
-    }
+    const begin = (): void => this.#checkSynced()
     node.ready().then(begin, begin)
     this.#refresh()
   }
 
-  /** Whether the document has what the others had when this provider began. */
+  /** Whether the document has what all reachable members had when this provider began. */
   get synced(): boolean {
     return this.#isSynced
   }
@@ -244,7 +244,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
 
   #tick(): void {
     const isQuiet = [...this.#peers.values()].every(({ has, isAbsent }) => isAbsent || has === this.#count)
-    if (isQuiet && this.#behind === '') return
+    if (isQuiet && this.#isSynced && this.#behind === '') return
     this.#refresh()
     const behind = this.#lacking(this.#countAtTick).filter(({ isAbsent }) => !isAbsent)
     this.#countAtTick = this.#count
@@ -260,31 +260,35 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   /** Begins an exchange with each member that may lack something. */
   #refresh(): void {
     if (this.#end === undefined) return
-    let isDone = this.#isReady
+    // Each member could send the whole document. So until one has, each tick or answer adds only one more.
+    const hasContent = !this.#isEmpty && [...this.#peers.values()].some(({ has }) => has >= 0)
     for (const { name, state } of this.#members()) {
       const peer = this.#peers.get(name) ?? this.#renew(name)
-      if (state !== 'alive' || peer.isAbsent || peer.has === this.#count) continue
-      isDone = false
-      if (peer.isBusy) continue
+      if (state !== 'alive' || peer.isAbsent || peer.isBusy || peer.has === this.#count) continue
       void this.#exchange(name, peer)
-      // Each member could send the whole document. So at first, one does it alone if it takes less than a
-      // tick.
-      if (!this.#isSynced) break
+      if (!this.#isSynced && !hasContent && peer.problem === undefined) break
     }
-    if (isDone) this.#becomeSynced()
+    // Later, because the caller of the constructor has no listener yet.
+    if (!this.#isSynced) queueMicrotask(() => this.#checkSynced())
   }
 
-  #becomeSynced(): void {
-    if (this.#isSynced) return
+  get #isEmpty(): boolean {
+    return this.doc.store.clients.size === 0
+  }
+
+  /** One answer is not enough: it may come from a member that has just begun, too. */
+  #checkSynced(): void {
+    if (this.#isSynced || this.#end === undefined) return
+    const unheard = this.#lacking(0, this.#members().filter(isReachable))
+    if (unheard.some(({ isAbsent }) => !isAbsent) || !hasArrived(this.#node)) return
     this.#isSynced = true
     this.emit('sync', true)
     this.emit('synced', true)
-    this.#refresh()
   }
 
   /** It is no longer known what a member has. An exchange that still runs cannot change this. */
   #renew(name: string): Peer {
-    const { problem = 'has not answered yet' } = this.#peers.get(name) ?? {}
+    const { problem } = this.#peers.get(name) ?? {}
     const peer = { has: -1, isAbsent: false, isBusy: false, problem }
     this.#peers.set(name, peer)
     return peer
@@ -299,6 +303,9 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
         const lacks = this.#count - peer.has
         if (lacks > this.#log.length) await this.#synchronize(name, peer)
         else await this.#send(name, peer, { updates: this.#log.slice(-lacks) })
+        peer.problem = undefined
+        // While the program keeps writing, this loop does not end.
+        if (!peer.isAbsent && peer.has < this.#count) this.#advance()
       }
     } catch (error) {
       // It is tried again with the next tick.
@@ -312,10 +319,13 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
       peer.isBusy = false
     }
     if ([...this.#peers.values()].every(({ has }) => has < 0 || has === this.#count)) this.#emptyLog()
+    this.#advance()
+  }
+
+  /** A member has answered. */
+  #advance(): void {
     this.#wake()
-    if (this.#isSynced) return
-    if (peer.isAbsent) this.#refresh()
-    else this.#becomeSynced()
+    if (!this.#isSynced) this.#refresh()
   }
 
   /** Gets what this node lacks, then sends what the member lacks. */
@@ -384,6 +394,10 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     this.#peers.clear()
     this.#refresh()
   }
+}
+
+function isReachable({ state, hung }: PeerView): boolean {
+  return state !== 'dead' && !hung
 }
 
 function checkUpdate(update: Uint8Array): void {

@@ -13,22 +13,26 @@ const NAMES = ['alpha', 'bravo', 'charlie'] as const
 interface Scene {
   readonly sim: Simulation
   /** Starts a provider, which ends with the test. */
-  share(name: string): ZmqnetProvider
+  share(name: string, document?: string): ZmqnetProvider
 }
 
 /** Nodes that know each other. */
-async function start(t: ExecutionContext, nodes: readonly string[] = NAMES): Promise<Scene> {
-  const sim = await simulate({ seed: 1, nodes })
+async function start(
+  t: ExecutionContext,
+  nodes: readonly string[] = NAMES,
+  seeds?: readonly string[],
+): Promise<Scene> {
+  const sim = await simulate({ seed: 1, nodes, seeds })
   const docs: Y.Doc[] = []
   t.teardown(async () => {
     for (const doc of docs) doc.destroy()
     await sim.close()
   })
   await sim.run(1000)
-  const share: Scene['share'] = (name) => {
+  const share: Scene['share'] = (name, document = 'settings') => {
     const doc = new Y.Doc()
     docs.push(doc)
-    return new ZmqnetProvider(sim.node(name), 'settings', doc)
+    return new ZmqnetProvider(sim.node(name), document, doc)
   }
   return { sim, share }
 }
@@ -285,4 +289,58 @@ test('wrong arguments are refused', async (t) => {
   t.is((await failure(sim, alpha.confirmed('most' as 'all'))).code, 'INVALID_ARGUMENT')
   alpha.destroy()
   t.notThrows(() => share('alpha'))
+})
+
+function atSync(provider: ZmqnetProvider): Promise<unknown> {
+  return new Promise((resolve) => provider.once('sync', () => resolve(limits(provider).toJSON())))
+}
+
+test('two nodes that open a document together have at "sync" what a third one had', async (t) => {
+  const { sim, share } = await start(t)
+  limits(share('charlie')).set('perMinute', 600)
+  await sim.run(200)
+  sim.setFaults({ delayMs: [100, 100] }, { from: 'charlie' })
+  const seen = await sim.settle(Promise.all([atSync(share('alpha')), atSync(share('bravo'))]))
+  t.deepEqual(seen, [{ perMinute: 600 }, { perMinute: 600 }])
+})
+
+test('a document is not synced until its node has reached a seed', async (t) => {
+  const { sim, share } = await start(t, ['alpha', 'bravo'], ['alpha'])
+  limits(share('alpha')).set('perMinute', 600)
+  sim.partition(['alpha'], ['bravo'])
+  sim.crash('bravo')
+  await sim.restart('bravo')
+  const bravo = share('bravo')
+  const seen = atSync(bravo)
+  await sim.run(15_000)
+  t.false(bravo.synced)
+  sim.heal()
+  t.deepEqual(await sim.settle(seen), { perMinute: 600 })
+})
+
+for (const seeds of [undefined, ['alpha'], NAMES]) {
+  test(`the document of the first node is synced, with ${seeds?.length ?? 0} of 3 as seeds`, async (t) => {
+    const { sim, share } = await start(t, NAMES, seeds)
+    for (const name of NAMES) sim.crash(name)
+    await sim.restart('alpha')
+    t.deepEqual(await sim.settle(atSync(share('alpha'))), {})
+  })
+}
+
+test('a listed member that is down does not hold up "sync"', async (t) => {
+  const { sim, share, bravo } = await startShared(t)
+  limits(bravo).set('perMinute', 600)
+  sim.crash('charlie')
+  sim.crash('alpha')
+  await sim.restart('alpha')
+  t.deepEqual(await sim.settle(atSync(share('alpha')), 5000), { perMinute: 600 })
+})
+
+test('a document that changes all the time is synced and confirmed', async (t) => {
+  const { sim, share } = await start(t, ['alpha', 'bravo'])
+  share('bravo')
+  await sim.run(100)
+  const alpha = share('alpha')
+  sim.node('alpha').every(1, () => limits(alpha).set('now', sim.now))
+  await t.notThrowsAsync(sim.settle(Promise.all([atSync(alpha), alpha.confirmed()]), 500))
 })

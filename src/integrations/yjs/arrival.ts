@@ -1,0 +1,25 @@
+/**
+ * Whether a node knows whom to ask for a document. This demands less than `ready()`, for which one listed
+ * member that is down is too many.
+ */
+
+import type { Node } from '../../node/api/node.ts'
+import { hostOf } from '../../node/host.ts'
+
+/** How long a node that may be the first of its mesh waits for the others. */
+const PATIENCE_MS = 10_000
+
+export function hasArrived(node: Node): boolean {
+  if (hostOf(node).hasMetAll) return true
+  const { problem, peers, introduced, seeds, uptimeMs } = node.status()
+  if (problem !== '') return false
+  // A node that is one of its own seeds answers itself: it may found the mesh.
+  const given = seeds.filter(({ source }) => source === 'settings')
+  const hasCompany = peers.some(({ link }) => link === 'open')
+  if (given.length > 0 && !hasCompany && given.every(({ answeredBy }) => answeredBy === '')) return false
+  if (uptimeMs >= PATIENCE_MS) return true
+  const hasTriedAll =
+    peers.every((peer) => peer.link === 'open' || peer.problem !== undefined) &&
+    introduced.every((other) => other.problem !== '')
+  return seeds.length === 0 && hasCompany && hasTriedAll
+}
