@@ -24,7 +24,8 @@ export class Presence {
   readonly #changed = new Set<number>()
   /** The member whose states are being applied. */
   #sender: string | undefined
-  readonly end: () => void
+  /** Also removes the states of all members, because the awareness may live on. */
+  readonly end: (origin: unknown) => void
 
   /** Calls `onChange` when `changes` has something to send. */
   constructor(awareness: Awareness, onChange: () => void) {
@@ -42,7 +43,10 @@ export class Presence {
       onChange()
     }
     awareness.on('update', note)
-    this.end = () => awareness.off('update', note)
+    this.end = (origin) => {
+      for (const member of new Set(this.#owners.values())) this.lose(member, origin)
+      awareness.off('update', note)
+    }
   }
 
   /** The states of this node that changed since the last call. */

@@ -114,7 +114,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
       announceDocuments(node, documents)
       doc.off('update', record)
       doc.off('destroy', destroy)
-      this.#presence.end()
+      this.#presence.end(this)
       if (options.awareness === undefined) this.awareness.destroy()
     }
     const begin = (): void => this.#checkSynced()
@@ -169,8 +169,10 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     if (this.#end === undefined) return
     this.#sendLast()
     this.#tell({ leaves: true })
-    this.#end()
+    const end = this.#end
     this.#end = undefined
+    this.#isSynced = false
+    end()
     this.#wake()
     this.removeAllListeners()
   }
@@ -299,7 +301,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     if (peer.isBusy) return
     peer.isBusy = true
     try {
-      while (!peer.isAbsent && peer.has < this.#count) {
+      while (this.#end !== undefined && !peer.isAbsent && peer.has < this.#count) {
         const lacks = this.#count - peer.has
         if (lacks > this.#log.length) await this.#synchronize(name, peer)
         else await this.#send(name, peer, { updates: this.#log.slice(-lacks) })
@@ -332,7 +334,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   async #synchronize(name: string, peer: Peer): Promise<void> {
     const vector = Y.encodeStateVector(this.doc)
     const body = await this.#call(name, peer, { vector, presence: this.#presence.own() })
-    if (body === undefined) return
+    if (body === undefined || this.#end === undefined) return
     const reply = State.decode(body)
     if (reply === undefined) throw new Error('This is not the state of a document')
     this.#accept(reply, name)

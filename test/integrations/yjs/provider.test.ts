@@ -344,3 +344,23 @@ test('a document that changes all the time is synced and confirmed', async (t) =
   sim.node('alpha').every(1, () => limits(alpha).set('now', sim.now))
   await t.notThrowsAsync(sim.settle(Promise.all([atSync(alpha), alpha.confirmed()]), 500))
 })
+
+test('a destroyed provider is not synced, and shows nobody else', async (t) => {
+  const { sim, alpha, bravo } = await startShared(t)
+  bravo.awareness.setLocalStateField('user', 'Bob')
+  await sim.runUntil(() => alpha.synced && alpha.awareness.getStates().has(bravo.doc.clientID))
+  alpha.destroy()
+  t.false(alpha.synced)
+  t.false(alpha.awareness.getStates().has(bravo.doc.clientID))
+})
+
+test('an answer that arrives after destroy() changes nothing', async (t) => {
+  const { sim, share } = await start(t, ['alpha', 'bravo'])
+  limits(share('bravo')).set('perMinute', 600)
+  await sim.run(1000)
+  const alpha = share('alpha')
+  await sim.run(0)
+  alpha.destroy()
+  await sim.run(100)
+  t.deepEqual([alpha.synced, limits(alpha).size], [false, 0])
+})
