@@ -3,8 +3,9 @@
  */
 
 import type { Node } from '../../node/api/node.ts'
-import { hostOf } from '../../node/host.ts'
-import { Message, VERB } from './messages.ts'
+import { type Host, hostOf } from '../../node/host.ts'
+import { Holders } from './holders.ts'
+import { ANY_DOCUMENT, Message, VERB } from './messages.ts'
 
 interface SharedDocument {
   receive(message: Message, from: string): unknown
@@ -15,34 +16,59 @@ interface SharedDocument {
 const MAX_SHOWN = 50
 const MAX_SHOWN_LENGTH = 100
 
-const documentsOfNodes = new WeakMap<Node, Map<string, SharedDocument>>()
+const documentsOfNodes = new WeakMap<Node, Documents>()
 
-/** The documents of a node, by name. */
-export function documentsOf(node: Node): Map<string, SharedDocument> {
-  const known = documentsOfNodes.get(node)
-  if (known !== undefined) return known
-  const documents = new Map<string, SharedDocument>()
+export function documentsOf(node: Node): Documents {
+  const documents = documentsOfNodes.get(node) ?? new Documents(node)
   documentsOfNodes.set(node, documents)
-  const host = hostOf(node)
-  host.handleReserved(VERB, (body, { from }) => {
-    const message = Message.decode(body)
-    if (message === undefined) throw new Error('This is not a message about a document')
-    return documents.get(message.name)?.receive(message, from)
-  })
-  host.onClose({
-    deliver(): undefined {
-      for (const document of documents.values()) document.destroy()
-    },
-  })
   return documents
 }
 
-/** Tells all members which documents this node shares, for people who look at the mesh. */
-export function announceDocuments(node: Node, documents: ReadonlyMap<string, unknown>): void {
-  const names = [...documents.keys()].slice(0, MAX_SHOWN).map((name) => name.slice(0, MAX_SHOWN_LENGTH))
-  try {
-    hostOf(node).announce('documents', names.length === 0 ? undefined : names)
-  } catch {
-    // This node announces too much already. The documents are shared all the same.
+export class Documents {
+  readonly holders: Holders
+  readonly #host: Host
+  readonly #byName = new Map<string, SharedDocument>()
+
+  constructor(node: Node) {
+    this.#host = hostOf(node)
+    this.holders = new Holders(this.#host)
+    this.#host.handleReserved(VERB, (body, { from }) => {
+      const message = Message.decode(body)
+      if (message === undefined) throw new Error('This is not a message about a document')
+      this.holders.forget(from)
+      if (message.name === ANY_DOCUMENT) return this.#byName.size > 0
+      return this.#byName.get(message.name)?.receive(message, from)
+    })
+    this.#host.onClose({
+      deliver: (): undefined => {
+        for (const document of this.#byName.values()) document.destroy()
+      },
+    })
+  }
+
+  has(name: string): boolean {
+    return this.#byName.has(name)
+  }
+
+  add(name: string, document: SharedDocument): void {
+    this.#byName.set(name, document)
+    // "sync" must not rest on an answer that is older than the provider.
+    this.holders.forgetAll()
+    this.#announce()
+  }
+
+  delete(name: string): void {
+    this.#byName.delete(name)
+    this.#announce()
+  }
+
+  /** Tells all members which documents this node shares. */
+  #announce(): void {
+    const names = [...this.#byName.keys()].slice(0, MAX_SHOWN).map((name) => name.slice(0, MAX_SHOWN_LENGTH))
+    try {
+      this.#host.announce('documents', names.length === 0 ? undefined : names)
+    } catch {
+      // This node announces too much already. The documents are shared all the same.
+    }
   }
 }

@@ -7,6 +7,13 @@ import * as shape from '../../base/shapes.ts'
 const { bytes, count, flag, listOf, optional, record, text, tuple, where } = shape
 
 export const VERB = 'zmqnet.yjs'
+/** A call may take 10 s without progress, and longer while a large document is on its way. */
+export const CALL = { timeout: 1000, retries: 9, deadline: 60_000, whenDown: 'fail' } as const
+/**
+ * No document has this name. A message with it asks whether a node has any. The reply is a flag; nodes of 0.2
+ * reply with nothing.
+ */
+export const ANY_DOCUMENT = ''
 
 /** So many changes of the provider with this id. */
 const Changes = tuple({ id: shape.number, count })

@@ -15,17 +15,15 @@ import type { Node } from '../../node/api/node.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import { type Host, hostOf } from '../../node/host.ts'
 import { hasArrived } from './arrival.ts'
-import { announceDocuments, documentsOf } from './documents.ts'
+import { type Documents, documentsOf } from './documents.ts'
 import { Kinds } from './kinds.ts'
-import { Message, State, VERB } from './messages.ts'
+import { CALL, Message, State, VERB } from './messages.ts'
 import { Presence } from './presence.ts'
 
 const TICK_MS = 1000
 const DEFAULT_CONFIRM_MS = 10_000
 /** The newest changes are kept for members that lack only these. */
 const MAX_LOG_BYTES = 1024 * 1024
-/** A call may take 10 s without progress, and longer while a large document is on its way. */
-const CALL = { timeout: 1000, retries: 9, deadline: 60_000, whenDown: 'fail' } as const
 
 /** The events of a provider. */
 export interface ProviderEvents {
@@ -57,10 +55,13 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   readonly awareness: Awareness
   readonly #node: Node
   readonly #host: Host
+  readonly #documents: Documents
   readonly #name: string
   readonly #kinds: Kinds
   readonly #presence: Presence
   readonly #peers = new Map<string, Peer>()
+  /** The members that have sent something of this document, until they end. */
+  readonly #sources = new Set<string>()
   /** A late answer may be about an earlier provider, which had other changes. */
   readonly #id = Math.random()
   /** How many changes this node has made, and the newest of them. */
@@ -89,6 +90,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     if (!(doc instanceof Y.Doc)) refuse('it is not a Y.Doc of the copy of Yjs that zmqnet/yjs uses')
     this.#node = node
     this.#host = hostOf(node)
+    this.#documents = documents
     this.#name = name
     this.doc = doc
     this.awareness = options.awareness ?? new Awareness(doc)
@@ -98,8 +100,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     const destroy = (): void => this.destroy()
     doc.on('update', record)
     doc.on('destroy', destroy)
-    documents.set(name, { receive: (message, from) => this.#receive(message, from), destroy })
-    announceDocuments(node, documents)
+    documents.add(name, { receive: (message, from) => this.#receive(message, from), destroy })
     const lose = ({ peer }: { readonly peer: string }): void => this.#lose(peer)
     const stops = [
       node.every(TICK_MS, () => this.#tick()),
@@ -111,7 +112,6 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     this.#end = () => {
       for (const stop of stops) stop()
       documents.delete(name)
-      announceDocuments(node, documents)
       doc.off('update', record)
       doc.off('destroy', destroy)
       this.#presence.end(this)
@@ -332,6 +332,8 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
 
   /** Gets what this node lacks, then sends what the member lacks. */
   async #synchronize(name: string, peer: Peer): Promise<void> {
+    peer.isAbsent = !(await this.#documents.holders.mayHold(name))
+    if (peer.isAbsent || this.#end === undefined) return
     const vector = Y.encodeStateVector(this.doc)
     const body = await this.#call(name, peer, { vector, presence: this.#presence.own() })
     if (body === undefined || this.#end === undefined) return
@@ -385,6 +387,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   #accept({ updates = [], kinds = [], presence }: Partial<Message>, from: string): void {
     for (const update of updates) checkUpdate(update)
     this.#kinds.learn(kinds)
+    this.#sources.add(from)
     // Not in one transaction: Yjs takes ten times as long for 10,000 changes then.
     for (const update of updates) Y.applyUpdate(this.doc, update, this)
     if (presence !== undefined) this.#presence.receive(presence, from, this)
@@ -393,7 +396,12 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   /** A member died, left, restarted or ended its provider. */
   #lose(member: string): void {
     this.#presence.lose(member, this)
-    this.#peers.clear()
+    this.#peers.delete(member)
+    // Only a member that had the document can have left changes with some nodes and not with others.
+    const wasSource = this.#sources.delete(member)
+    if (!this.#isSynced) this.#peers.clear()
+    for (const [name, { isAbsent }] of this.#peers)
+      if ((wasSource && !isAbsent) || this.#host.peer(name) === undefined) this.#peers.delete(name)
     this.#refresh()
   }
 }

@@ -364,3 +364,26 @@ test('an answer that arrives after destroy() changes nothing', async (t) => {
   await sim.run(100)
   t.deepEqual([alpha.synced, limits(alpha).size], [false, 0])
 })
+
+test('a node without documents costs one request, however many documents the others have', async (t) => {
+  const { sim, share } = await start(t)
+  for (let count = 0; count < 20; count += 1)
+    for (const name of ['alpha', 'bravo']) share(name, `page ${count}`)
+  const requests = async (action: () => unknown): Promise<string[]> => {
+    const before = sim.trace.length
+    await action()
+    await sim.run(3000)
+    const sent = sim.trace.slice(before).filter((line) => / alpha +send /.test(line))
+    return sent.flatMap((line) => (line.match(/\brequest /g) ?? []).map(() => line))
+  }
+  t.is((await requests(() => {})).filter((line) => line.includes('charlie')).length, 1)
+  t.is((await requests(() => sim.stop('charlie'))).length, 0)
+  t.is((await requests(() => sim.restart('charlie'))).length, 1)
+})
+
+test('"sync" waits for a member that has just opened its first document', async (t) => {
+  const { sim, share } = await start(t, ['alpha', 'bravo'])
+  await sim.settle(atSync(share('alpha', 'other')))
+  limits(share('bravo')).set('perMinute', 600)
+  t.deepEqual(await sim.settle(atSync(share('alpha'))), { perMinute: 600 })
+})
