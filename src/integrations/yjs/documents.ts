@@ -5,11 +5,11 @@
 import type { Node } from '../../node/api/node.ts'
 import { type Host, hostOf } from '../../node/host.ts'
 import { Holders } from './holders.ts'
+import { type EndingDocument, LastChanges } from './last-changes.ts'
 import { ANY_DOCUMENT, Message, VERB } from './messages.ts'
 
-interface SharedDocument {
+interface SharedDocument extends EndingDocument {
   receive(message: Message, from: string): unknown
-  destroy(): void
 }
 
 /** How many documents of a node the others can see, and how much of each name. */
@@ -26,6 +26,7 @@ export function documentsOf(node: Node): Documents {
 
 export class Documents {
   readonly holders: Holders
+  readonly lastChanges: LastChanges
   readonly #host: Host
   readonly #byName = new Map<string, SharedDocument>()
 
@@ -39,11 +40,7 @@ export class Documents {
       if (message.name === ANY_DOCUMENT) return this.#byName.size > 0
       return this.#byName.get(message.name)?.receive(message, from)
     })
-    this.#host.onClose({
-      deliver: (): undefined => {
-        for (const document of this.#byName.values()) document.destroy()
-      },
-    })
+    this.lastChanges = new LastChanges(node, this.#byName)
   }
 
   has(name: string): boolean {

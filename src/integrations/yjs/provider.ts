@@ -100,7 +100,11 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     const destroy = (): void => this.destroy()
     doc.on('update', record)
     doc.on('destroy', destroy)
-    documents.add(name, { receive: (message, from) => this.#receive(message, from), destroy })
+    documents.add(name, {
+      receive: (message, from) => this.#receive(message, from),
+      isUnshared: () => this.#isUnshared,
+      destroy,
+    })
     const lose = ({ peer }: { readonly peer: string }): void => this.#lose(peer)
     const stops = [
       node.every(TICK_MS, () => this.#tick()),
@@ -162,8 +166,8 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   }
 
   /**
-   * Ends the sharing, as the end of the node does. The document stays as it is. The last changes are still
-   * sent, but only once: await `confirmed` before if they matter.
+   * Ends the sharing, as the end of the node does. The document stays as it is, `synced` becomes false, and
+   * the presence of others is removed. The last changes still go to the members that can be reached.
    */
   destroy(): void {
     if (this.#end === undefined) return
@@ -226,15 +230,20 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     if (presence !== undefined) this.#tell({ presence })
   }
 
-  /** The node may close now, so this waits neither for exchanges that still run nor for answers. */
+  /** This does not wait for exchanges that still run: the document may be gone by then. */
   #sendLast(): void {
-    if (this.#count === 0) return
-    for (const { peer: to, isAbsent } of this.#lacking(this.#count)) {
+    if (this.#count === 0 && !this.#isUnshared) return
+    const { holders, lastChanges } = this.#documents
+    let whole: Uint8Array[] | undefined
+    for (const { peer: to, isAbsent } of this.#lacking(this.#count, this.#members().filter(isReachable))) {
       if (isAbsent) continue
-      const lacks = this.#count - Math.max(0, this.#peers.get(to)?.has ?? 0)
-      const updates = lacks > this.#log.length ? [Y.encodeStateAsUpdate(this.doc)] : this.#log.slice(-lacks)
-      const message = { name: this.#name, updates, kinds: this.#kinds.all() }
-      this.#host.call(VERB, message, { to, ...CALL }).catch(() => {})
+      const lacks = this.#count - (this.#peers.get(to)?.has ?? -1)
+      const isInLog = lacks <= this.#log.length
+      if (!isInLog) whole ??= [Y.encodeStateAsUpdate(this.doc)]
+      const updates = isInLog ? this.#log.slice(-lacks) : whole
+      const message = Message.encode({ name: this.#name, updates, kinds: this.#kinds.all() })
+      const send = (): Promise<unknown> => this.#host.call(VERB, message, { to, ...CALL })
+      lastChanges.add(this.#sources.has(to) ? send() : holders.mayHold(to).then((may) => may && send()))
     }
   }
 
@@ -276,6 +285,10 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
 
   get #isEmpty(): boolean {
     return this.doc.store.clients.size === 0
+  }
+
+  get #isUnshared(): boolean {
+    return !this.#isSynced && !this.#isEmpty
   }
 
   /** One answer is not enough: it may come from a member that has just begun, too. */

@@ -387,3 +387,32 @@ test('"sync" waits for a member that has just opened its first document', async 
   limits(share('bravo')).set('perMinute', 600)
   t.deepEqual(await sim.settle(atSync(share('alpha'))), { perMinute: 600 })
 })
+
+for (const state of ['open', 'destroyed']) {
+  test(`a planned stop delivers a large last change of a provider that is ${state}`, async (t) => {
+    const { sim, alpha, bravo } = await startShared(t)
+    alpha.doc.getText('book').insert(0, 'word '.repeat(400_000))
+    if (state === 'destroyed') alpha.destroy()
+    await sim.stop('alpha')
+    t.is(bravo.doc.getText('book').length, 2_000_000)
+  })
+}
+
+test('a node that stops right after its start delivers what its document had', async (t) => {
+  const { sim, share } = await start(t, ['alpha'], ['alpha'])
+  const alpha = share('alpha')
+  const doc = new Y.Doc()
+  doc.getMap('limits').set('stored', 1)
+  limits(new ZmqnetProvider(await sim.add('bravo'), 'settings', doc)).set('new', 2)
+  await sim.stop('bravo')
+  t.deepEqual(limits(alpha).toJSON(), { stored: 1, new: 2 })
+})
+
+test('last changes that the drain cuts off are reported', async (t) => {
+  const { sim, alpha } = await startShared(t)
+  await sim.settle(alpha.confirmed())
+  sim.pause('bravo')
+  limits(alpha).set('perMinute', 600)
+  await sim.stop('alpha', { drain: 300 })
+  t.true(sim.trace.some((line) => /Changes of documents .* cut off: 1/.test(line)))
+})

@@ -1,0 +1,55 @@
+/**
+ * The part of documents in a planned stop: the node stays until the others have their last changes, also
+ * those of providers that were destroyed just before.
+ */
+
+import type { Node } from '../../node/api/node.ts'
+import { type Host, hostOf } from '../../node/host.ts'
+import { hasArrived } from './arrival.ts'
+
+const CHECK_MS = 5
+/** How long a node that stops right after its start still looks for its mesh. */
+const ARRIVAL_MS = 1000
+
+export interface EndingDocument {
+  /** Whether it has content, and has not been synced. */
+  isUnshared(): boolean
+  destroy(): void
+}
+
+export class LastChanges {
+  readonly #host: Host
+  #underWay = 0
+
+  constructor(node: Node, documents: ReadonlyMap<string, EndingDocument>) {
+    this.#host = hostOf(node)
+    const isEarly = (): boolean =>
+      [...documents.values()].some((each) => each.isUnshared()) && !hasArrived(node)
+    this.#host.onClose({
+      deliver: (ms) => {
+        const endsAt = this.#host.now + ms
+        const send = (): Promise<void> | undefined => {
+          for (const document of documents.values()) document.destroy()
+          return this.#underWay > 0 ? this.#waitWhile(() => this.#underWay > 0, endsAt) : undefined
+        }
+        if (!isEarly()) return send()
+        return this.#waitWhile(isEarly, this.#host.now + Math.min(ms / 2, ARRIVAL_MS)).then(send)
+      },
+      end: (cutOff) => cutOff('Changes of documents that were still on their way', this.#underWay),
+    })
+  }
+
+  /** Keeps the node until this delivery has ended. */
+  add(delivery: Promise<unknown>): void {
+    this.#underWay += 1
+    const end = (): void => {
+      this.#underWay -= 1
+    }
+    delivery.then(end, end)
+  }
+
+  async #waitWhile(condition: () => boolean, endsAt: number): Promise<void> {
+    while (this.#host.now < endsAt && condition())
+      await new Promise<void>((resolve) => this.#host.after(CHECK_MS, resolve))
+  }
+}
