@@ -18,13 +18,18 @@ settings.observe(() => console.log(JSON.stringify(settings)))
 // First what this process knew, then what the others know.
 const store = new LeveldbPersistence(`settings-of-${name}`)
 Y.applyUpdate(doc, Y.encodeStateAsUpdate(await store.getYDoc('settings')))
-doc.on('update', (update) => store.storeUpdate('settings', update))
+let stored
+doc.on('update', (update) => {
+  stored = store.storeUpdate('settings', update)
+})
 const node = await createNode({ name, network: 'settings' })
 const provider = new ZmqnetProvider(node, 'settings', doc)
 
 for await (const line of createInterface(process.stdin)) {
   const [key, value] = line.split(' ')
   settings.set(key, value)
+  // confirmed() speaks only of the memory of the others. The store gives null when it could not write.
+  if ((await stored) === null) throw new Error('Cannot store the settings')
   await provider.confirmed('majority').then(
     () => console.log('a majority has it'),
     (error) => console.log(error.message),

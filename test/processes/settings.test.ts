@@ -4,7 +4,7 @@ import { readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { Example } from '../support/example.ts'
-import { peersOf, temporaryFolder } from '../support/mesh.ts'
+import { peersOf, temporaryFolder, until } from '../support/mesh.ts'
 
 /** Cuts the last record of a store in two, as a power failure does. */
 function tear(store: string): void {
@@ -41,4 +41,16 @@ test('three processes agree when one was killed, when all have ended, and when a
   start('charlie')
   await torn.shows('{"limit":"6"}')
   t.deepEqual(torn.lines, ['{"limit":"5"}', '{"limit":"6"}'])
+})
+
+test('a setting is in the store when the example confirms it', async (t) => {
+  const folder = temporaryFolder(t)
+  writeFileSync(join(folder, 'peers.json'), JSON.stringify(await peersOf(['alpha'])))
+  const alpha = new Example(t, 'settings.mjs', { folder, args: ['alpha'] })
+  // Many at once, so that the store falls behind a program that does not wait for it.
+  alpha.say(Array.from({ length: 200 }, (_, count) => `limit ${count}`).join('\n'))
+  await until(() => alpha.lines.length === 400 || undefined, 'each is shown and confirmed')
+  await alpha.kill()
+  const restarted = new Example(t, 'settings.mjs', { folder, args: ['alpha'] })
+  t.is(await until(() => restarted.lines[0], 'it has read its store'), '{"limit":"199"}')
 })
