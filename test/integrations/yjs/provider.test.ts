@@ -374,7 +374,7 @@ test('a node without documents costs one request, however many documents the oth
     await action()
     await sim.run(3000)
     const sent = sim.trace.slice(before).filter((line) => / alpha +send /.test(line))
-    return sent.flatMap((line) => (line.match(/\brequest /g) ?? []).map(() => line))
+    return sent.flatMap((line) => (line.match(/ zmqnet\.yjs /g) ?? []).map(() => line))
   }
   t.is((await requests(() => {})).filter((line) => line.includes('charlie')).length, 1)
   t.is((await requests(() => sim.stop('charlie'))).length, 0)
