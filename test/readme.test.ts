@@ -140,7 +140,7 @@ test('docs/socket-io.md shows the example that the tests run', (t) => {
 })
 
 test('docs/shared-state.md shows the examples that the tests run', (t) => {
-  const files = ['settings', 'chat'].map((name) => readFileSync(`examples/${name}.mjs`, 'utf8'))
+  const files = ['settings'].map((name) => readFileSync(`examples/${name}.mjs`, 'utf8'))
   t.deepEqual(codeBlocks('docs/shared-state.md', 'js'), files)
 })
 

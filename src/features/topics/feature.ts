@@ -40,7 +40,7 @@ function methodsOf(backend: TopicsBackend): object {
       return backend.subscribe(filter, onMessage, options)
     },
     publish: (topic: string, value: BodyValue, options: PublishOptions = NO_OPTIONS) => {
-      PUBLISH_OPTIONS.checkKeys(options)
+      if (options !== NO_OPTIONS) PUBLISH_OPTIONS.checkKeys(options)
       return backend.publish(topic, value, options)
     },
   }

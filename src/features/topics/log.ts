@@ -56,6 +56,8 @@ export class Log {
   keep = 0
   /** Whether the user has set `keep`. Then it also limits what is held. */
   isStrict = true
+  /** Up to this number, the kept messages have buffers of their own. */
+  compactUpTo: number
   #holds: Set<Hold> | undefined
   #heldFrom = Number.POSITIVE_INFINITY
   #times: Group[] = []
@@ -64,6 +66,7 @@ export class Log {
   constructor(topic: string, first = 1) {
     this.topic = topic
     this.first = first
+    this.compactUpTo = first - 1
     this.last = first - 1
   }
 

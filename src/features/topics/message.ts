@@ -91,3 +91,21 @@ export function isCount(value: unknown): value is number {
 export function ownCopy(message: Message): Message {
   return { ...message, body: { type: message.body.type, bytes: Buffer.from(message.body.bytes) } }
 }
+
+const SLAB_BYTES = 64 * 1024
+let slab = new ArrayBuffer(0)
+let slabEnd = 0
+
+/** Many copies share one buffer, because a buffer for each costs more than all else in `publish`. */
+export function copyOf(bytes: Uint8Array): Uint8Array {
+  const { length } = bytes
+  if (length > SLAB_BYTES / 4) return Buffer.from(bytes)
+  if (slabEnd + length > slab.byteLength) {
+    slab = Buffer.allocUnsafeSlow(SLAB_BYTES).buffer
+    slabEnd = 0
+  }
+  const copy = new Uint8Array(slab, slabEnd, length)
+  copy.set(bytes)
+  slabEnd += length
+  return copy
+}

@@ -3,9 +3,9 @@
  */
 
 import type { PeerView } from '../../node/api/views.ts'
-import type { Body, Host } from '../../node/host.ts'
+import type { Host } from '../../node/host.ts'
 import { type GapReason, Log } from './log.ts'
-import { type Message, packMessages, sizeOf } from './message.ts'
+import { type Message, ownCopy, packMessages, sizeOf } from './message.ts'
 import type { Fetch, FetchAnswer, Fetched } from './messages.ts'
 import { Store } from './store.ts'
 import { trim } from './trim.ts'
@@ -50,10 +50,7 @@ export class Origins {
   /** Keeps a message of another publisher. */
   keep(publisher: string, incarnation: number, message: Message, keep: number): void {
     const log = this.logOf(this.#origin(publisher, incarnation), message.topic, message.seq)
-    const { body, headers, seq } = message
-    // What arrived is part of a larger buffer, which must not stay in memory.
-    const own = { ...message, body: copied(body), headers: headers && new Uint8Array(headers) }
-    if (seq > log.last) this.store.add(log, own, keep)
+    if (message.seq > log.last) this.store.add(log, ownCopy(message), keep)
   }
 
   /**
@@ -66,6 +63,7 @@ export class Origins {
   /** Forgets the messages that have expired, and what is left of publishers that are gone. */
   expire(): void {
     this.store.expire(this.#host.now)
+    this.store.compact()
     for (const [key, { isGone, logs }] of this.#origins) {
       if (!isGone) continue
       for (const { topic, kept } of logs.values()) if (kept.length === 0) logs.delete(topic)
@@ -145,8 +143,4 @@ export class Origins {
     }
     return origin
   }
-}
-
-export function copied({ type, bytes }: Body): Body {
-  return { type, bytes: new Uint8Array(bytes) }
 }

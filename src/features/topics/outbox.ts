@@ -89,7 +89,9 @@ export class Outbox {
     const { host, pace, deliver } = this.#parts
     const { incarnation, now } = host
     this.#batch = undefined
-    const distinct = new Set(audiences)
+    const distinct = new Set(
+      audiences.filter((tracks, index) => index === 0 || tracks !== audiences[index - 1]),
+    )
     const wanted = new Map<Listener, Set<readonly Track[]>>()
     for (const tracks of distinct)
       for (const { listener } of tracks) wanted.set(listener, (wanted.get(listener) ?? new Set()).add(tracks))

@@ -57,10 +57,14 @@ export class Publisher {
   }
 
   publish(order: Order): Published | Promise<Published> {
-    const { topic, forSlowest, whenSlow, body } = order
+    const { topic, forSlowest, whenSlow } = order
     const isBehindOthers =
       this.hasQueue && (forSlowest || (whenSlow !== 'skip' && this.#queuedTopics.has(topic)))
-    if (!isBehindOthers && this.#mayBegin(order)) return this.#begin(order)
+    return !isBehindOthers && this.#mayBegin(order) ? this.#begin(order) : this.#enqueue(order)
+  }
+
+  #enqueue(order: Order): Promise<Published> {
+    const { topic, body } = order
     if (this.#queuedBytes >= MAX_QUEUED_BYTES) {
       const message = `Cannot publish on "${topic}": ${this.#queue.size} messages wait; await each one`
       throw new ZmqnetError({ code: 'QUEUE_FULL', message })
@@ -122,7 +126,12 @@ export class Publisher {
     if (wait === undefined && this.outbox.turnBytes < MAX_TURN_BYTES) return this.#resultOf(seq, tracks)
     // A burst would be evicted before the first subscriber is known.
     const pause = wait ?? (whenSlow === 'skip' ? undefined : this.#forming.wait()) ?? this.outbox.sent()
-    return this.#limited(pause, order).then(() => this.#resultOf(seq, tracks))
+    return this.#resultAfter(this.#limited(pause, order), seq, tracks)
+  }
+
+  /** A function of its own, so that a message that does not wait allocates no closure. */
+  #resultAfter(wait: Promise<void>, seq: number, tracks: readonly Track[]): Promise<Published> {
+    return wait.then(() => this.#resultOf(seq, tracks))
   }
 
   #limited(wait: Promise<void> | undefined, { maxWaitMs }: Order): Promise<void> {

@@ -21,6 +21,8 @@ export class Store {
   /** The logs with messages, and those with messages that expire. */
   readonly #logs = new Set<Log>()
   readonly #expiring = new Set<Log>()
+  /** The logs with new messages since the last `compact`. */
+  readonly #grown = new Set<Log>()
   readonly #maxBytes: number
   #bytes = 0
 
@@ -34,9 +36,10 @@ export class Store {
 
   /**
    * Adds a message that is newer than all others of its log, of which it keeps the newest `keep`. Nobody else
-   * may change the bytes of its body, and they are not a part of a larger buffer, which would stay in memory.
+   * may change the bytes of its body.
    */
   add(log: Log, message: Message, keep: number): void {
+    if (log.compactUpTo === log.last || log.kept.length === 0) this.#grown.add(log)
     log.note(message.seq, message.at)
     log.keep = keep
     if (log.kept.push(message) === 1) this.#logs.add(log)
@@ -55,6 +58,19 @@ export class Store {
   /** Forgets all messages of a log. */
   delete(log: Log): void {
     this.#drop(log, log.kept.length)
+  }
+
+  /**
+   * Small bodies are parts of larger buffers, because that is quick, and most are dropped at once. Those that
+   * stay get their own, or the larger ones would stay too. Call this every second.
+   */
+  compact(): void {
+    for (const log of this.#grown) {
+      for (let index = log.kept.length - 1; (log.kept[index]?.seq ?? 0) > log.compactUpTo; index -= 1)
+        log.kept[index] = compacted(log.kept[index] as Message)
+      log.compactUpTo = log.last
+    }
+    this.#grown.clear()
   }
 
   /** Forgets what has expired. */
@@ -104,5 +120,15 @@ export class Store {
     if (log.kept.length > 0) return
     this.#logs.delete(log)
     this.#expiring.delete(log)
+    this.#grown.delete(log)
   }
+}
+
+function compacted(message: Message): Message {
+  const {
+    body: { type, bytes },
+    headers,
+  } = message
+  const own = bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes)
+  return { ...message, body: { type, bytes: own }, headers: headers && new Uint8Array(headers) }
 }

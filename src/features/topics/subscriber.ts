@@ -110,6 +110,7 @@ export class Subscriber {
     const source = this.#source(publisher, incarnation)
     const isOwn = publisher === this.#host.name
     const touched = new Set<Subscription>()
+    let before: readonly Feed[] | undefined
     for (const message of messages) {
       this.#arrivals += 1
       const feeds = this.#feeds(source, message.topic, 0)
@@ -120,8 +121,9 @@ export class Subscriber {
           this.#arrivals,
         )
         if (feed.reader.lacks) noteLack(source, feed)
-        touched.add(feed.subscription)
+        if (feeds !== before) touched.add(feed.subscription)
       }
+      before = feeds
     }
     for (const subscription of touched) subscription.run()
     void this.#repair.catchUp(source)

@@ -22,6 +22,7 @@ import {
   listenTo,
   milliseconds,
   NO_HEADERS,
+  NO_OPTIONS,
   type StandardSchema,
   validate,
 } from '../../node/host.ts'
@@ -38,7 +39,7 @@ import { Filters, filterFault, topicFault } from './filters.ts'
 import { Forming } from './forming.ts'
 import { Greetings, isAwake } from './greetings.ts'
 import { Listeners } from './listeners.ts'
-import { isCount, type Message, unpackMessages } from './message.ts'
+import { copyOf, isCount, type Message, unpackMessages } from './message.ts'
 import {
   AskProgress,
   CHANGES,
@@ -57,7 +58,7 @@ import {
   WISHES,
   Wishes,
 } from './messages.ts'
-import { copied, Origins } from './origins.ts'
+import { Origins } from './origins.ts'
 import { Pace } from './pace.ts'
 import { Publisher } from './publisher.ts'
 import { ReceivedMessages } from './received-messages.ts'
@@ -86,6 +87,7 @@ export class Topics {
   readonly #open = new Set<ReceivedMessages>()
   /** The peers as of their last events, or the last second. Publisher and subscriber read it. */
   readonly #peers = new Map<string, PeerView>()
+  #met: Promise<void> | undefined
   #hasBegun = false
   #isClosed = false
 
@@ -172,16 +174,25 @@ export class Topics {
     this.#schemas.add(filter, { name: filter, schema })
   }
 
-  async publish(
+  /** It is not async, so that a message that waits makes no second promise. */
+  publish(topic: string, value: BodyValue, options: PublishOptions, maxWaitMs?: number): Promise<Published> {
+    try {
+      return Promise.resolve(this.#publish(topic, value, options, maxWaitMs))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #publish(
     topic: string,
     value: BodyValue,
     options: PublishOptions,
     maxWaitMs?: number,
-  ): Promise<Published> {
+  ): Published | Promise<Published> {
     if (this.#isClosed) throw closedError(`publish on "${topic}"`, this.#host.name)
     // A topic that was used before is right.
     if (!this.#origins.own.logs.has(topic)) check('publish on', topic, topicFault(topic))
-    checkOptions(`publish on "${topic}"`, options)
+    if (options !== NO_OPTIONS) checkOptions(`publish on "${topic}"`, options)
     const { keep = DEFAULT_KEEP, expiry, until, whenSlow, headers = NO_HEADERS } = options
     checkCount('keep', keep)
     if (until !== undefined && until !== 'all' && until !== 'majority' && !isCount(until))
@@ -198,7 +209,7 @@ export class Topics {
     this.#begin()
     return this.#publisher.publish({
       topic,
-      body: copied(message.body),
+      body: message.body,
       headers: message.headers,
       keep,
       isStrict: options.keep !== undefined,
@@ -212,7 +223,9 @@ export class Topics {
   }
 
   async ready(ms: number): Promise<void> {
-    await this.meet(ms)
+    // Members that come later send their filters by themselves.
+    this.#met ??= this.meet(ms)
+    await this.#met
     this.#forming.end()
   }
 
@@ -391,7 +404,10 @@ export class Topics {
 
 function encode(topic: string, value: BodyValue, headers: MessageHeaders): Pick<Message, 'body' | 'headers'> {
   try {
-    return { body: encodeBody(value), headers: headers === NO_HEADERS ? undefined : encodeHeaders(headers) }
+    // The user may change a Buffer after the call.
+    const body =
+      value instanceof Uint8Array ? ({ type: 'raw', bytes: copyOf(value) } as const) : encodeBody(value)
+    return { body, headers: headers === NO_HEADERS ? undefined : encodeHeaders(headers) }
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause)
     throw invalid(`Cannot publish on "${topic}": ${why}`, cause)
