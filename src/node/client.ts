@@ -52,7 +52,7 @@ class MeshClient implements RunningClient {
   readonly #operations: Operations
   readonly #reporter: Reporter
   /** What the features do when the client closes. */
-  readonly #ends: (() => void)[] = []
+  readonly #ends = new Set<() => void>()
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
   #refused = new AbortController()
@@ -177,9 +177,10 @@ class MeshClient implements RunningClient {
       // A feature may replace the method of the instance.
       call: MeshClient.prototype.call.bind(this),
       every: (ms, run) => this.#every(ms, run),
+      pause: (ms) => this.#pause(ms),
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
-      onClose: (end) => this.#ends.push(end),
+      onClose: (end) => this.#ends.add(end),
     }
   }
 
@@ -190,6 +191,18 @@ class MeshClient implements RunningClient {
     })
     this.#driver.schedule(task, this.#driver.now + ms)
     return () => this.#driver.schedule(task, Number.POSITIVE_INFINITY)
+  }
+
+  #pause(ms: number): Promise<void> {
+    if (this.#closing !== undefined) return Promise.resolve()
+    return new Promise((resolve) => {
+      const end = (): void => {
+        this.#ends.delete(end)
+        resolve()
+      }
+      this.#ends.add(end)
+      this.#driver.schedule(new Task(end), this.#driver.now + ms)
+    })
   }
 
   async close(options: CloseOptions = {}): Promise<void> {

@@ -68,6 +68,8 @@ export class Driver implements TransportListener {
   #isCutOff = false
   #alarmAt = Number.POSITIVE_INFINITY
   #handingOnSince = 0
+  #stalledMs = 0
+  #stalledUntil = 0
 
   /** `security` is set in secure mode. */
   constructor(world: World, owner: DriverOwner, security?: Security | undefined) {
@@ -150,6 +152,16 @@ export class Driver implements TransportListener {
   /** When the driver began to pass on the present events. */
   get handingOnSince(): number {
     return this.#handingOnSince
+  }
+
+  /** For how long the event loop was blocked in all, as far as late alarms show it. */
+  stalledMs(now: number): number {
+    const lateMs = now - Math.max(this.#alarmAt, this.#stalledUntil)
+    if (lateMs > STALL_MS) {
+      this.#stalledMs += lateMs
+      this.#stalledUntil = now
+    }
+    return this.#stalledMs
   }
 
   /** Whether nothing waits to be sent, to be answered or to be confirmed. */
@@ -436,6 +448,7 @@ export class Driver implements TransportListener {
 
   #ring(dueAt: number): void {
     if (this.#isClosed || dueAt !== this.#alarmAt) return
+    this.stalledMs(this.now)
     this.#alarmAt = Number.POSITIVE_INFINITY
     if (this.now - dueAt > STALL_MS) this.#world.clock.defer(() => this.#wake())
     else this.#wake()

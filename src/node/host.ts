@@ -33,7 +33,7 @@ export { HEADER_BLOCK_BYTES } from '../core/wire/limits.ts'
 export type { Body } from '../core/wire/messages.ts'
 export { NO_BYTES, Reader } from '../core/wire/reader.ts'
 export { Writer } from '../core/wire/writer.ts'
-export { answer, bodyAs, resultOf } from './answer.ts'
+export { type Answer, answer, bodyAs, resultOf } from './answer.ts'
 export { detached } from './detached.ts'
 export { Refusal } from './handlers.ts'
 export { closedError, type InHandler, type Observer, signalsOf } from './operations.ts'
@@ -71,6 +71,8 @@ export interface Host
   > {
   /** The node's monotonic clock, in whole milliseconds. */
   readonly now: number
+  /** For how long the event loop of this node was blocked in all, up to `now`. */
+  stalledMs(now: number): number
   readonly random: Random
   /** Whether `close()` was called. Timers run on until the node has closed. */
   readonly isClosing: boolean
@@ -116,6 +118,8 @@ export interface ClientHost extends Pick<Client, 'node' | 'call'> {
   readonly incarnation: number
   readonly now: number
   every(ms: number, task: () => void): () => void
+  /** Resolves after this time, or when the client closes. */
+  pause(ms: number): Promise<void>
   /** Reports an error of which the user would not learn otherwise. */
   failed(what: string, error: unknown): void
   /** Logs a loss. Without a log, the process gets one warning for each kind. */

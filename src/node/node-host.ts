@@ -50,6 +50,7 @@ export class NodeHost implements Host {
   readonly on: Host['on'] = (kind, listener) => this.#parts.reporter.events.on(kind, listener)
   readonly report: Host['report'] = (event) => this.#parts.reporter.report(event)
   readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
+  readonly stalledMs: Host['stalledMs'] = (now) => this.#parts.driver.stalledMs(now)
   readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)
   readonly onClose: Host['onClose'] = (part) => this.#parts.closing.add(part)
 

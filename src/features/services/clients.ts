@@ -8,6 +8,7 @@ import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions, Recipient } from '../../node/api/messages.ts'
 import type { Client } from '../../node/api/node.ts'
 import {
+  type Answer,
   answer,
   bodyAs,
   CALL_VERB,
@@ -15,17 +16,22 @@ import {
   type ClientHost,
   checkVerb,
   type Host,
+  REQUEST_EFFORT,
   RESERVED_PREFIX,
   type ReservedHandler,
   resultOf,
+  timesOf,
 } from '../../node/host.ts'
 import type { Calls } from './calls.ts'
+import type { Ordered } from './job.ts'
 import type { Farm } from './map.ts'
 import { ClientCall, Room } from './messages.ts'
 import type { Capacity } from './pool.ts'
 
 /** The time that is left for the answer to the client: a fifth of the call, but at most this. */
 const WAY_BACK_MS = 200
+/** The pause before a call goes again to a node that was closing. */
+const AGAIN_MS = 100
 /** Marks the calls of a `map`. */
 const MAP_HEADER = 'zmqnet.map'
 
@@ -68,7 +74,7 @@ export function farmThrough(client: ClientHost): Farm {
     clock: client,
     readsAhead: false,
     capacity: () => room,
-    call: (verb, body, options) => askNode(direct, verb, body, options),
+    call: (verb, body, options) => askNode(client, direct, { verb, body, options }),
   }
 }
 
@@ -80,22 +86,35 @@ export function callThrough(client: ClientHost): Client['call'] {
   const direct = client.call
   return (verb, body, options = {}) => {
     const isDirect = options.to === client.node || String(verb).startsWith(RESERVED_PREFIX)
-    return isDirect ? direct(verb, body, options) : askNode(direct, verb, body, options)
+    return isDirect ? direct(verb, body, options) : askNode(client, direct, { verb, body, options })
   }
 }
 
+/** A node that closes rejects the order. It is given again, to its successor or to another member. */
 async function askNode(
+  client: ClientHost,
   direct: Client['call'],
-  verb: string,
-  body: BodyValue,
-  options: CallOptions & Partial<Recipient>,
+  { verb, body, options }: Ordered,
 ): Promise<BodyValue> {
   checkVerb(`call ${JSON.stringify(verb)}`, verb)
   const order = ClientCall.encode({ verb, options, body })
-  const answered = await direct(CALL_VERB, order, options).catch((error: Error) => {
-    // The user does not know our verb.
-    error.message = error.message.replace(CALL_VERB, verb)
-    throw error
-  })
-  return resultOf(answered)
+  const startedAt = client.now
+  for (let given = options; ; ) {
+    let answered: Answer<BodyValue>
+    try {
+      answered = await direct(CALL_VERB, order, given)
+    } catch (cause) {
+      const error = cause as ZmqnetError
+      // The user does not know our verb.
+      error.message = error.message.replace(CALL_VERB, verb)
+      if (error.code !== 'REJECTED' || error.outcome !== 'rejected' || options.whenDown === 'fail')
+        throw error
+      const deadline = timesOf(startedAt, options, REQUEST_EFFORT).deadlineAt - client.now - AGAIN_MS
+      if (deadline <= AGAIN_MS) throw error
+      await client.pause(AGAIN_MS)
+      given = { ...options, deadline }
+      continue
+    }
+    return resultOf(answered)
+  }
 }

@@ -121,7 +121,13 @@ export class Dispatcher {
   }
 
   #start(now: number, job: Job, provider: Provider): void {
-    const routed: Try = { job, provider, startedAt: now, cancel: undefined }
+    const routed: Try = {
+      job,
+      provider,
+      startedAt: now,
+      stalledMs: this.#host.stalledMs(now),
+      cancel: undefined,
+    }
     if (job.options.idempotent === true && job.key === undefined) {
       job.tries = [...(job.tries ?? []), routed]
       this.#copyable.add(routed)
@@ -161,12 +167,12 @@ export class Dispatcher {
   }
 
   #failed(tried: Try, error: ZmqnetError): void {
-    const { job, provider, startedAt } = tried
+    const { job, provider } = tried
     const { code, outcome, safeToRetry } = error
     const { now } = this.#host
     if (code === 'HANDLER_FAILED' || code === 'TIMEOUT') this.pool.failed(now, tried)
     // It would have taken at least so long.
-    if (code === 'TIMEOUT' || code === 'EXPIRED') this.pool.durations.add(now - startedAt)
+    if (code === 'TIMEOUT' || code === 'EXPIRED') this.pool.measure(now, tried)
     const mayHaveRun = outcome === 'unknown'
     const hasOther = (job.tries?.length ?? 0) > 0
     const isOver = now >= job.deadlineAt || (job.lost?.length ?? 0) + Number(mayHaveRun) >= job.maxRuns

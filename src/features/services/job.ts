@@ -30,6 +30,8 @@ export interface Try {
   readonly job: Job
   readonly provider: Provider
   readonly startedAt: number
+  /** `stalledMs` of the host at its start. */
+  readonly stalledMs: number
   /** Set for an idempotent job. */
   cancel: (() => void) | undefined
 }

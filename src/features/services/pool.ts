@@ -112,12 +112,21 @@ export class Pool {
     return second.costMs(now, this.#usualMs) < first.costMs(now, this.#usualMs) ? second : first
   }
 
-  succeeded(now: number, { provider, startedAt }: Try): void {
-    const ms = Math.max(1, now - startedAt)
+  succeeded(now: number, tried: Try): void {
+    const { provider } = tried
+    const ms = this.measure(now, tried) ?? this.#usualMs
     if (provider.isFailing) this.#report(provider, false)
     provider.succeeded(now, ms)
     this.#usualMs = mean(this.#usualMs, ms)
+  }
+
+  /** Notes how long a try took. That is unknown when this node was too busy to read the answer. */
+  measure(now: number, { provider, startedAt, stalledMs }: Try): number | undefined {
+    const ms = Math.max(1, now - startedAt)
+    const wasBusy = 2 * (this.#host.stalledMs(now) - stalledMs) > ms
+    if (wasBusy && provider.view.name !== this.#host.name) return undefined
     this.durations.add(ms)
+    return ms
   }
 
   failed(now: number, { provider, job }: Try): void {

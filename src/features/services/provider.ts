@@ -19,7 +19,7 @@ const FIRST_PAUSE_MS = 1000
 const LONGEST_PAUSE_MS = 8000
 /** A member that has not succeeded for so long may have broken meanwhile. */
 const PROVEN_MS = 1000
-/** So it gets this part of a burst, and the rest after a success. A failure at once comes within TRIAL_MS. */
+/** So it gets this part of a burst, and the rest after a success. Most failures come within TRIAL_MS. */
 const TRIAL_CALLS = 16
 export const TRIAL_MS = 250
 
@@ -66,9 +66,13 @@ export class Provider {
     return this.calls < this.#room
   }
 
-  /** Whether it has all that it gets before it shows that it works, which may take `ms`. */
+  /**
+   * Whether it has all that it gets before it shows that it works. Its jobs may be long, or its machine busy,
+   * so it gets four times as many after each `ms`.
+   */
   isOnTrial(now: number, ms: number): boolean {
-    return this.calls >= TRIAL_CALLS && now - this.#doneAt >= PROVEN_MS && now - this.#wokenAt < ms
+    if (this.calls < TRIAL_CALLS || now - this.#doneAt < PROVEN_MS || ms === 0) return false
+    return this.calls >= TRIAL_CALLS * 4 ** Math.floor((now - this.#wokenAt) / ms)
   }
 
   /** Whether a member that is avoided gets another chance now. */

@@ -47,6 +47,14 @@ test('V7: a broken worker is avoided and reported, but not when all fail', async
   t.deepEqual(news.slice(0, 2), ['a true', 'a false'])
 })
 
+test('V7: a broken worker that is late with its failures still spoils little of a burst', async (t) => {
+  const { sim, calls } = await farm(t, ['a', 'b'], async (_, { name, work }) => {
+    await work(400)
+    if (name === 'a') throw new Error('no')
+  })
+  t.true((await sim.settle(calls(1000))).filter(Boolean).length <= 64)
+})
+
 test('V8: one very slow call does not have the next burst refused', async (t) => {
   const { sim, call, calls } = await farm(
     t,
@@ -201,4 +209,12 @@ test('V13: keys leave a hung worker, also for a caller that has calls there', as
   void calls(2, () => ({ deadline: 30_000 }))
   await sim.run(12_000)
   t.deepEqual(await sim.settle(calls(20, (key) => ({ key }))), Array(20).fill('b'))
+})
+
+test('V8: a caller that was blocked does not take its own delay for the time of the jobs', async (t) => {
+  const { sim, calls } = await farm(t, ['a', 'b'], (_, { work }) => work(20), { concurrency: 4 })
+  const all = calls(100)
+  await sim.run(5)
+  sim.stall('web', 6000)
+  t.deepEqual((await sim.settle(all)).filter(Boolean), [])
 })

@@ -67,3 +67,21 @@ test('a client cannot send a message to all members in the name of another clien
   const { acked } = await sim.settle(client.message('hello', { headers: { 'zmqnet.client': 'admin' } }))
   t.like(acked, [{ peer: 'bravo', reply: 'nobody' }])
 })
+
+test('the calls of a client outlast a planned restart of its node', async (t) => {
+  const runs: number[] = []
+  const work = (node: Node, name: string): void => {
+    if (name === 'bravo') node.handle('job', (job) => sim.sleep(300, name).then(() => runs.push(job)))
+  }
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, setup: work })
+  const client = await sim.client('alpha')
+  await sim.run(1000)
+  const first = client.call('job', 1)
+  await sim.run(50)
+  const stopped = sim.stop('alpha')
+  const second = client.call('job', 2)
+  await stopped
+  sim.launch('alpha')
+  await sim.settle(Promise.all([first, second]))
+  t.deepEqual(runs, [1, 2])
+})
