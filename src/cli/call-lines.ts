@@ -26,7 +26,10 @@ export async function callLines(
       line += 1
       if (text.trim() === '') continue
       lines.set(index++, line)
-      yield bodyOf(text, (warning) => io.stderr.write(`${clear}Warning: line ${line}: ${warning}\n`))
+      const warn = (warning: string) => io.stderr.write(`${clear}Warning: line ${line}: ${warning}\n`)
+      if (text.includes('\ufffd'))
+        warn('bytes that are not UTF-8 are sent as U+FFFD; convert the input with iconv')
+      yield bodyOf(text, warn)
     }
   }
   const startedAt = io.nowMs()

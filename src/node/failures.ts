@@ -61,7 +61,7 @@ function detailsOf(attempted: Attempted, failure: Failure): Details {
         return {
           code: 'PEER_DOWN',
           ...fate,
-          why: `"${peer}" ${hasLeft ? 'stopped' : 'died'} before it answered`,
+          why: `"${peer}" ${hasLeft ? 'stopped' : 'died, froze or was cut off'} before it answered`,
         }
       return { code: 'NOT_SENT', why: hasLeft ? `"${peer}" has left` : `"${peer}" is dead: ${text}` }
     }

@@ -29,7 +29,8 @@ const CLOSE_OPTIONS = new KnownNames('close()', 'drain')
 /** A duration in whole milliseconds, at least 1. Throws INVALID_ARGUMENT. */
 export function milliseconds(name: string, value: number): number {
   if (typeof value === 'number' && value > 0 && value <= MAX_MS) return Math.ceil(value)
-  throw invalid(`"${name}" is milliseconds above 0 and at most ${MAX_MS}, not ${String(value)}`)
+  const what = typeof value === 'string' ? 'milliseconds, as a number' : 'milliseconds'
+  throw invalid(`"${name}" is ${what} above 0 and at most ${MAX_MS}, not ${String(value)}`)
 }
 
 /** A whole number from 0 to 1000. Throws INVALID_ARGUMENT. */

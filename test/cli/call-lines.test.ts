@@ -49,3 +49,8 @@ test('the lines of the input are the same in each encoding, wherever a chunk end
   )
   await fc.assert(property, { seed: 1 })
 })
+
+test('call --lines warns of a line that was not UTF-8', async (t) => {
+  const { err } = await runFake(['call', 'x', '--lines'], { library, input: 'a\ncaf\ufffd' })
+  t.regex(err, /^Warning: line 2: .*not UTF-8/)
+})

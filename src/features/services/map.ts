@@ -20,10 +20,8 @@ import type { MapOptions, Mapped } from './api.ts'
 import { checkWhere } from './members.ts'
 import type { Capacity } from './pool.ts'
 
-const OPTIONS = new KnownNames(
-  'map()',
-  'ordered concurrency to headers timeout retries deadline signal idempotent id wait key where',
-)
+const OF_CALLS = 'to headers timeout retries deadline idempotent wait where'
+const OPTIONS = new KnownNames('map()', `ordered concurrency signal id key ${OF_CALLS}`)
 /** The most jobs at members without a limit, and the most results that wait for an earlier one. */
 const MAX_WINDOW = 1024
 /** New members and free places are noticed after this time, even when no job ends. */
@@ -63,6 +61,8 @@ export async function* map(
     throw invalid(`Cannot ${action}: the inputs are an array or another iterable, not ${String(inputs)}`)
   if (options.id !== undefined && typeof options.id !== 'function')
     throw invalid(`Cannot ${action}: "id" is a function that gives each input its own`)
+  if (typeof (options.ordered ?? false) !== 'boolean')
+    throw invalid(`Cannot ${action}: "ordered" is true or false, not ${JSON.stringify(options.ordered)}`)
   if (!((options.concurrency ?? 1) >= 1))
     throw invalid(`Cannot ${action}: "concurrency" is at least 1, not ${options.concurrency}`)
   const signals = signalsOf(action, undefined, options)
@@ -109,7 +109,9 @@ class MapJobs {
   readonly #sleepers: (() => void)[] = []
 
   constructor(farm: Farm, verb: string, options: MapOptions) {
-    const { ordered, concurrency, key, id, ...call } = options
+    const { key } = options
+    const names = OF_CALLS.split(' ')
+    const call = Object.fromEntries(Object.entries(options).filter(([name]) => names.includes(name)))
     this.#farm = farm
     this.#verb = verb
     this.#options = options

@@ -85,7 +85,13 @@ test('V14: leaving the loop, or the signal, cancels the jobs and closes the inpu
 
 test('V14: a reader that pauses stops the jobs, and wrong arguments start none', async (t) => {
   const { sim, web, runs } = await farm(t, ['a'], () => {})
-  for (const [inputs, options] of [['text'], [5], [[1], { id: 'x' }], [[1], { concurrency: 0 }]])
+  for (const [inputs, options] of [
+    ['text'],
+    [5],
+    [[1], { id: 'x' }],
+    [[1], { concurrency: 0 }],
+    [[1], { ordered: 'yes' }],
+  ])
     await t.throwsAsync(web.map('job', inputs, options).next(), { code: 'INVALID_ARGUMENT' })
   await sim.settle(web.map('job', Array(10_000).fill(1), { concurrency: 4 }).next())
   await sim.run(5000)
