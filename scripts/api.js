@@ -100,7 +100,7 @@ function membersOf(symbol, checker) {
   if (symbol.flags & SymbolFlags.Class) {
     const [{ members }] = declarationsOf(symbol)
     return members
-      .filter((one) => !/^(?:private|override|(?:readonly |async )?#)/.test(one.getText()))
+      .filter((one) => !/^(?:private|override|(?:readonly |async |get )?#)/.test(one.getText()))
       .map((one) => [one])
   }
   if (!(symbol.flags & SymbolFlags.Interface)) return []

@@ -96,8 +96,13 @@ export interface Host
   report(event: NodeEvent): void
   /** Like `report`, for a loss. Without a listener and a log, the process gets one warning for each cure. */
   reportLoss(event: NodeEvent, cure: string): void
-  /** Whether the node has met the listed members and those that its seeds know, as `ready()` wants. */
+  /**
+   * Whether the node has met the listed members and those that its seeds know. Unlike `ready()`, it needs the
+   * outcome of each seed, because the first to answer may be another newcomer.
+   */
   readonly hasMetAll: boolean
+  /** Whether first greetings are under way, so that more members may be known in a moment. */
+  readonly isMeeting: boolean
   /** Reports an error of the user's code. */
   handlerFailed(context: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void
   /** The counters of the features. */

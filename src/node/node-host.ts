@@ -63,7 +63,11 @@ export class NodeHost implements Host {
   }
 
   get hasMetAll(): boolean {
-    return this.#parts.readiness.isReady
+    return this.#parts.readiness.isReady && !this.isMeeting
+  }
+
+  get isMeeting(): boolean {
+    return this.#parts.driver.core.mesh?.membership.isMeeting === true
   }
 
   reportLoss(event: NodeEvent, cure: string): void {

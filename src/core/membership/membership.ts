@@ -209,6 +209,11 @@ export class Membership implements Known, Asker {
     return this.#knowsList && this.#introductions.areTried
   }
 
+  /** Whether this node awaits the first answer of a seed or an introduced node, or its first list. */
+  get isMeeting(): boolean {
+    return this.#search.isFirstDialOpen || (!this.isAlone && !this.hasMetAll)
+  }
+
   get isAlone(): boolean {
     return this.#liveCount === 0
   }

@@ -134,6 +134,14 @@ export class Search implements Timed {
     return this.#seeds
   }
 
+  /** Whether a seed of the settings is dialed for the first time, and has neither answered nor failed. */
+  get isFirstDialOpen(): boolean {
+    return this.#seeds.some(
+      ({ source, contact, answeredBy, problem }) =>
+        source === 'settings' && (this.#isFirst || (contact !== undefined && answeredBy + problem === '')),
+    )
+  }
+
   #due(now: number): void {
     if (this.#isFirst)
       for (const seed of this.#seeds.slice(0, FIRST_DIALS)) this.#dial(now, seed, seed.addresses)

@@ -224,7 +224,15 @@ export class ClientTopics {
 
   async publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published> {
     const order = ClientPublish.encode({ topic, options, value })
-    return resultOf(await this.#client.call(PUBLISH_VERB, order))
+    const answered = await this.#client.call(PUBLISH_VERB, order).catch((error: Error) => {
+      // The user knows neither our verb, nor the place of the value in its body.
+      error.message = error.message
+        .replace(`call "${PUBLISH_VERB}" on`, () => `publish on "${topic}" through`)
+        .replace(/ at \[2\](?=[.[])/, ' at ')
+        .replace(' at [2]', '')
+      throw error
+    })
+    return resultOf(answered)
   }
 
   async subscribe(

@@ -3,7 +3,7 @@
  */
 
 import type { BodyValue } from '../../node/api/messages.ts'
-import { checkOptions, type Feature, KnownNames, NO_OPTIONS, signalsOf } from '../../node/host.ts'
+import { checkOptions, type Feature, invalid, KnownNames, NO_OPTIONS, signalsOf } from '../../node/host.ts'
 import type { OnMessage, PublishOptions, SubscribeOptions, TopicsBackend } from './api.ts'
 import { ClientTopics } from './clients.ts'
 import { Topics } from './topics.ts'
@@ -34,6 +34,7 @@ function methodsOf(backend: TopicsBackend): object {
     ) => {
       const [onMessage, options] = typeof second === 'function' ? [second, third] : [undefined, second]
       const action = `subscribe to "${String(filter)}"`
+      if (typeof third === 'function') throw invalid(`Cannot ${action}: the handler comes before the options`)
       checkOptions(action, options)
       SUBSCRIBE_OPTIONS.checkKeys(options)
       signalsOf(action, undefined, options)

@@ -33,6 +33,18 @@ export class Forming {
     return this.#linkedAt === Number.NEGATIVE_INFINITY && !this.#host.hasMetAll
   }
 
+  /** Whether it has never known its mesh, and there may be subscribers among those that it has not met. */
+  get isUnfinished(): boolean {
+    return !this.#hasMetAll && (this.isAlone || this.#host.isMeeting)
+  }
+
+  /** For a node that closes. Resolves when no greeting is under way, or at `dueAt`. */
+  async greeted(dueAt: number): Promise<void> {
+    const host = this.#host
+    while (!this.#hasMetAll && host.isMeeting && host.now < dueAt)
+      await new Promise<void>((resolve) => host.after(CHECK_MS, resolve))
+  }
+
   isChanging(now: number): boolean {
     return !this.#hasMetAll || now - this.#linkedAt < JOINING_MS
   }
@@ -56,6 +68,12 @@ export class Forming {
       check()
     })
     return this.#wait
+  }
+
+  /** `ready()` has succeeded. */
+  confirm(): void {
+    this.#hasMetAll = true
+    this.end()
   }
 
   end(): void {

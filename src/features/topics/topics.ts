@@ -71,6 +71,8 @@ const MAX_KEEP = 65_536
 /** A message has to fit into what is kept (16 MiB), together with others. */
 const MAX_MESSAGE_BYTES = 4 * 1024 * 1024
 const REFRESH_MS = 1000
+/** The part of the drain that is kept for subscribers who were met at the last moment. */
+const LAST_MS = 500
 
 export class Topics {
   readonly #host: Host
@@ -156,6 +158,7 @@ export class Topics {
   }
 
   keepFor(filter: string, keep = DEFAULT_KEEP): void {
+    check('keep messages for', filter, filterFault(filter))
     checkCount('keep', keep)
     this.#subscribe({
       filter,
@@ -226,7 +229,7 @@ export class Topics {
     // Members that come later send their filters by themselves.
     this.#met ??= this.meet(ms)
     await this.#met
-    this.#forming.end()
+    this.#forming.confirm()
   }
 
   /** Asks the members for their filters that have not sent them yet. Takes at most `ms`. */
@@ -262,6 +265,8 @@ export class Topics {
 
   end(cutOff: (what: string, count: number) => void): void {
     cutOff('Messages on topics that still waited', this.#subscriber.cutOff())
+    if (this.#forming.isUnfinished)
+      cutOff('Published messages that still waited for this node to meet its mesh', this.#host.work.published)
     for (const messages of this.#open) messages.close()
     this.#clients.close()
     this.#forming.end()
@@ -279,7 +284,9 @@ export class Topics {
   async #finish(ms: number): Promise<void> {
     const dueAt = this.#host.now + ms
     this.#host.after(ms / 2, () => this.#forming.end())
-    await (this.#forming.wait() ?? this.meet(ms))
+    await this.#forming.wait()
+    await this.#forming.greeted(dueAt - Math.min(ms / 4, LAST_MS))
+    await this.meet(dueAt - this.#host.now)
     await this.#listeners.finish(Math.max(1, dueAt - this.#host.now))
   }
 

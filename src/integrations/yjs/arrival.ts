@@ -18,6 +18,7 @@ export function hasArrived(node: Node): boolean {
   const hasCompany = peers.some(({ link }) => link === 'open')
   if (given.length > 0 && !hasCompany && given.every(({ answeredBy }) => answeredBy === '')) return false
   if (uptimeMs >= PATIENCE_MS) return true
+  if (hostOf(node).isMeeting) return false
   const hasTriedAll =
     peers.every((peer) => peer.link === 'open' || peer.problem !== undefined) &&
     introduced.every((other) => other.problem !== '')

@@ -206,3 +206,27 @@ test('no handler changes what another one gets, and a thenable is awaited', asyn
   await sim.run(1000)
   t.deepEqual(seen, Array(6).fill('abcd'))
 })
+
+test('T7: newcomers that publish and close wait for a seed that is late, though they have met each other', async (t) => {
+  const sensors = ['b', 'c']
+  const { sim, listen } = await mesh(t, ['a', ...sensors], { seeds: ['a', ...sensors] })
+  const seen = await listen('a', 'x')
+  for (const name of sensors) await sim.stop(name)
+  sim.stall('a', 2500)
+  for (const name of sensors) await sim.restart(name)
+  const life = async (node) => {
+    await node.publish('x', node.name)
+    await node.close({ drain: 4000 })
+  }
+  await sim.settle(Promise.all(sensors.map((name) => life(sim.node(name)))))
+  await sim.run(3000)
+  t.deepEqual(seen.values.sort(), sensors)
+})
+
+test('a handler behind the options of subscribe is an error', async (t) => {
+  const { a } = await mesh(t, ['a'])
+  await t.throwsAsync(
+    a.subscribe('x', { history: 1 }, () => {}),
+    { code: 'INVALID_ARGUMENT' },
+  )
+})

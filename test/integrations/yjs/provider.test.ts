@@ -416,3 +416,18 @@ test('last changes that the drain cuts off are reported', async (t) => {
   await sim.stop('alpha', { drain: 300 })
   t.true(sim.trace.some((line) => /Changes of documents .* cut off: 1/.test(line)))
 })
+
+test('newcomers that have met each other still wait for a seed that is late', async (t) => {
+  const { sim, share } = await start(t, NAMES, NAMES)
+  for (const name of ['bravo', 'charlie']) await sim.stop(name)
+  share('alpha').doc.getMap('limits').set('x', 42)
+  sim.stall('alpha', 2500)
+  for (const name of ['bravo', 'charlie']) await sim.restart(name)
+  const atSync = ['bravo', 'charlie'].map((name) => {
+    const provider = share(name)
+    return new Promise((resolve) =>
+      provider.on('sync', () => resolve(provider.doc.getMap('limits').get('x'))),
+    )
+  })
+  t.deepEqual(await sim.settle(Promise.all(atSync)), [42, 42])
+})
