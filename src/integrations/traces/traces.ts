@@ -40,7 +40,13 @@ function inSpan<T>(
   work: (span: Span) => T | Promise<T>,
 ): Promise<T> {
   const given = Object.entries(attributes).filter(([, value]) => value !== undefined)
-  const options = { kind, attributes: { 'messaging.system': 'zmqnet', ...Object.fromEntries(given) } }
+  const isOutgoing = kind === SpanKind.CLIENT || kind === SpanKind.PRODUCER
+  const required = {
+    'messaging.system': 'zmqnet',
+    'messaging.operation.name': name.split(' ', 1)[0],
+    'messaging.operation.type': isOutgoing ? 'send' : 'process',
+  }
+  const options = { kind, attributes: { ...required, ...Object.fromEntries(given) } }
   return trace.getTracer('zmqnet').startActiveSpan(name, options, async (span) => {
     try {
       return await work(span)
@@ -49,11 +55,18 @@ function inSpan<T>(
       span.setStatus({ code: SpanStatusCode.ERROR, message })
       if (error instanceof ZmqnetError)
         span.setAttributes({ 'error.type': error.code, 'zmqnet.outcome': error.outcome })
+      else span.setAttribute('error.type', error instanceof Error ? error.name : '_OTHER')
       throw error
     } finally {
       span.end()
     }
   })
+}
+
+/** A broadcast or a publish has resolved, but did not reach all that its `until` asks for. */
+function markIncomplete(span: Span): void {
+  span.setStatus({ code: SpanStatusCode.ERROR, message: 'Not enough members replied' })
+  span.setAttribute('error.type', 'INCOMPLETE')
 }
 
 /** When a node makes a call for a client, the trace is only in the headers. */
@@ -71,7 +84,7 @@ const observe: Observer = ({ kind, verb, to }, headers, start) => {
       if (kind === 'broadcast') {
         const { ok, missing } = result as { readonly ok: boolean; readonly missing: readonly unknown[] }
         span.setAttribute('zmqnet.missing', missing.length)
-        if (!ok) span.setStatus({ code: SpanStatusCode.ERROR, message: 'Not enough members replied' })
+        if (!ok) markIncomplete(span)
       }
       return result
     }),
@@ -108,12 +121,14 @@ export function traceClient(client: Client): void {
 function traceTopics(party: Pick<Node, 'publish' | 'subscribe'>): void {
   const publish = party.publish.bind(party)
   party.publish = (topic, value, options = {}) =>
-    inSpan('publish', SpanKind.PRODUCER, { 'messaging.destination.name': topic }, () =>
-      publish(topic, value, { ...options, headers: carried(options.headers ?? {}) }),
-    )
+    inSpan('publish', SpanKind.PRODUCER, { 'messaging.destination.name': topic }, async (span) => {
+      const result = await publish(topic, value, { ...options, headers: carried(options.headers ?? {}) })
+      if (!result.ok) markIncomplete(span)
+      return result
+    })
   const subscribe = party.subscribe.bind(party) as (...args: unknown[]) => ReturnType<Node['subscribe']>
   party.subscribe = ((filter: string, second: unknown, options: unknown) => {
-    if (typeof second !== 'function') return subscribe(filter, second)
+    if (typeof second !== 'function') return subscribe(filter, second, options)
     const onMessage = (value: BodyValue, about: About): unknown => {
       const { headers, topic, from } = about
       return context.with(propagation.extract(ROOT_CONTEXT, headers), () =>

@@ -66,4 +66,14 @@ test('a span has the outcome of a call that failed', async (t) => {
   t.is(status?.code, SpanStatusCode.ERROR)
   t.like(attributes, { 'error.type': 'HANDLER_FAILED', 'zmqnet.outcome': 'handled', 'zmqnet.to': 'bravo' })
   t.like(spanOf('handle fail')?.status, { code: SpanStatusCode.ERROR, message: 'no paper' })
+  t.like(spanOf('handle fail')?.attributes, {
+    'error.type': 'Error',
+    'messaging.operation.name': 'handle',
+    'messaging.operation.type': 'process',
+  })
+  await alpha.broadcast('fail')
+  t.like(spanOf('broadcast fail')?.attributes, {
+    'error.type': 'INCOMPLETE',
+    'messaging.operation.type': 'send',
+  })
 })
