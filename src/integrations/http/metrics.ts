@@ -4,14 +4,19 @@
  * included.
  */
 
+import { createRequire } from 'node:module'
 import * as client from 'prom-client'
 import type { Node } from '../../assembly.ts'
 import { ZmqnetError } from '../../errors.ts'
+import type { BroadcastResult } from '../../node/api/messages.ts'
 import type { Counters } from '../../node/api/views.ts'
 import type { Observer } from '../../node/host.ts'
 import { hostOf } from '../../node/host.ts'
 
 const BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
+/** Series stay until the process ends. A few unknown verbs help to find a misspelt one. */
+const MAX_VERBS = { handled: 500, unknown: 10 }
+const OTHER_VERB = '(other)'
 
 /** The counters of a node, with their names and descriptions for Prometheus. */
 const COUNTERS: Readonly<Partial<Record<keyof Counters, readonly [name: string, help: string]>>> = {
@@ -30,12 +35,28 @@ export function createMetrics(node: Node): () => Promise<string> {
   const registry = new client.Registry()
   const update = [countersOf(node, registry), gaugesOf(node, registry)]
   measureWork(node, registry)
-  if (client.register.getSingleMetric('nodejs_eventloop_lag_seconds') === undefined)
-    client.collectDefaultMetrics({ register: registry })
+  const ofProcess = new client.Registry()
+  client.collectDefaultMetrics({ register: ofProcess })
   return async () => {
     for (const each of update) each()
-    return `${await registry.metrics()}\n${await client.register.metrics()}`
+    // Prometheus refuses an answer that has one metric twice.
+    const texts = new Map<string, Promise<string>>()
+    for (const each of [registry, ...registriesOfProgram(), ofProcess])
+      for (const { name } of each.getMetricsAsArray())
+        if (!texts.has(name)) texts.set(name, each.getSingleMetricAsString(name))
+    return `${(await Promise.all(texts.values())).join('\n\n')}\n`
   }
+}
+
+/** The program, or the module of `serve --load`, may have another copy of prom-client than zmqnet. */
+function registriesOfProgram(): ReadonlySet<client.Registry> {
+  const copies = Object.entries(createRequire(process.execPath).cache)
+    .filter(([path]) => /[\\/]prom-client[\\/]index\.js$/.test(path))
+    .map(([, copy]) => copy?.exports?.register as client.Registry | undefined)
+  return new Set([
+    client.register,
+    ...copies.filter((each) => each?.getSingleMetricAsString !== undefined),
+  ] as client.Registry[])
 }
 
 function countersOf(node: Node, registry: client.Registry): () => void {
@@ -91,20 +112,25 @@ function measureWork(node: Node, registry: client.Registry): void {
     })
   const calls = durations('call', 'How long calls, broadcasts and one-way messages took until their outcome')
   const handlers = durations('handler', 'How long handlers ran')
+  const labels = new VerbLabels(node)
   const observe: Observer = async ({ kind, verb }, headers, start) => {
-    const end = calls.startTimer({ verb, kind })
+    const stop = calls.startTimer()
+    // The verb may have become known while the call waited.
+    const end = (outcome: string): void => void stop({ verb: labels.of(String(verb)), kind, outcome })
     try {
       const result = await start(headers)
-      end({ outcome: kind === 'send' ? 'delivered' : 'handled' })
+      if (kind === 'broadcast') end((result as BroadcastResult).ok ? 'handled' : 'incomplete')
+      else end(kind === 'send' ? 'delivered' : 'handled')
       return result
     } catch (error) {
-      end({ outcome: error instanceof ZmqnetError ? error.outcome : 'not-sent' })
+      const outcome = error instanceof ZmqnetError ? error.outcome : 'not-sent'
+      end(outcome === 'handled' ? 'failed' : outcome)
       throw error
     }
   }
   hostOf(node).observe(observe)
   node.use(async ({ verb, kind }, next) => {
-    const end = handlers.startTimer({ verb, kind })
+    const end = handlers.startTimer({ verb: labels.of(verb), kind })
     try {
       const reply = await next()
       end({ outcome: 'done' })
@@ -114,4 +140,24 @@ function measureWork(node: Node, registry: client.Registry): void {
       throw error
     }
   })
+}
+
+/** Gives a limited number of verbs a series of their own. */
+class VerbLabels {
+  readonly #node: Node
+  readonly #verbs = new Set<string>()
+  readonly #room = { ...MAX_VERBS }
+
+  constructor(node: Node) {
+    this.#node = node
+  }
+
+  of(verb: string): string {
+    if (this.#verbs.has(verb)) return verb
+    const kind = this.#node.members().some(({ handles }) => handles.includes(verb)) ? 'handled' : 'unknown'
+    if (this.#room[kind] === 0) return OTHER_VERB
+    this.#room[kind] -= 1
+    this.#verbs.add(verb)
+    return verb
+  }
 }
