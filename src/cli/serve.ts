@@ -10,6 +10,7 @@ import { EXIT } from './exit-code.ts'
 import { blameApp, loadApp } from './load.ts'
 import { type Context, DURATION, FLAG, given, invite, labelsOf, TEXT, TEXTS } from './options.ts'
 import type { Output } from './output.ts'
+import { httpOptions, openHttp } from './serve-http.ts'
 
 /** In the order of the numbers that the peers file has for them. */
 const LEVELS = ['error', 'warn', 'info', 'debug'] as const
@@ -62,11 +63,7 @@ export const options = {
     ...TEXT,
     describe: 'Keep the messages on these topics for other nodes, also when their publisher is gone: site/#',
   },
-  http: {
-    ...TEXT,
-    coerce: httpAddressOf,
-    describe: 'Where to serve health, metrics and a live page of the mesh: 127.0.0.1:9100, or only a port',
-  },
+  ...httpOptions,
   drain: { ...DURATION, default: '1s', describe: 'How long running handlers may take when the node stops' },
   'log-level': {
     ...TEXT,
@@ -93,10 +90,9 @@ export async function run(context: ServeContext): Promise<number> {
   const level = values['log-level'] ?? LEVELS[peers?.logLevel ?? 2] ?? 'info'
   let { name } = values
   const log = createServeLog(io, () => name, level, values['log-json'] === true)
+  // The port may be in use, and the module may take long to load.
+  const servePages = await openHttp(context)
   const app = values.load === undefined ? undefined : await loadApp(values.load)
-  // Before the node joins the mesh, because the port may be in use.
-  const server =
-    values.http && (await (await import('../integrations/http/listen.ts')).listenHttp(values.http))
   const invitation = values.invite ?? io.env.ZMQNET_INVITE ?? ''
   if (await io.isPublic(invitation))
     log.warn(`All users of this machine can read the invitation: chmod 600 ${invitation}`)
@@ -119,8 +115,8 @@ export async function run(context: ServeContext): Promise<number> {
     out.json({ event: 'listening', node: name, address, endpoint, incarnation, pid: process.pid })
   // On a terminal, the log says the same.
   else if (!io.stdout.isTTY) out.lines(`${name} listens on ${address}`)
-  if (server !== undefined) {
-    const { url } = await (await import('../integrations/http/server.ts')).serveHttp(node, server)
+  if (servePages !== undefined) {
+    const url = await servePages(node)
     if (values.json) out.json({ event: 'http', url })
     else log.info(`The live page of the mesh is at ${url}`)
   }
@@ -138,14 +134,6 @@ async function untilEnd({ io, values: { uptime } }: ServeContext): Promise<void>
   if (uptime === undefined && !io.interrupt.aborted) await once(io.interrupt, 'abort')
   for (let leftMs = uptime ?? 0; leftMs > 0; leftMs -= MAX_TIMER_MS)
     await io.sleep(Math.min(leftMs, MAX_TIMER_MS))
-}
-
-/** Reads "host:port", or a port of this machine. */
-function httpAddressOf(text: string): { readonly host: string; readonly port: number } {
-  const [, host = '127.0.0.1', port] = /^(?:\[?([^[\]]+)\]?:)?(\d{1,5})$/.exec(text) ?? []
-  if (port === undefined || Number(port) > 65_535)
-    throw new RangeError(`"${text}" is not an address such as 127.0.0.1:9100`)
-  return { host, port: Number(port) }
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { once } from 'node:events'
-import { createServer, type Server } from 'node:http'
+import { createServer, type RequestListener, type Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { ZmqnetError } from '../../errors.ts'
 
@@ -14,8 +14,19 @@ const MAX_CONNECTIONS = 1024
 /** A client that neither sends nor reads for this long is gone. */
 const IDLE_MS = 10_000
 
+/** How the pages of a node are served, on any server. */
+export interface PageOptions {
+  /** Comes before each path, such as "/zmqnet". Default: none. */
+  readonly prefix?: string
+  /**
+   * On loopback, the live page answers only to IP addresses, `localhost` and these names, such as that of a
+   * reverse proxy.
+   */
+  readonly allowedHosts?: readonly string[]
+}
+
 /** Where the pages of a node are served. */
-export interface HttpOptions {
+export interface HttpOptions extends PageOptions {
   /** The port. Default 0: any free one, see `url`. */
   readonly port?: number
   /**
@@ -45,6 +56,20 @@ export async function listenHttp({ host = DEFAULT_HOST, port = 0 }: HttpOptions)
       cause,
     })
   }
+}
+
+/** Until the node serves its pages, the process lives and is not ready. Returns a function that ends this. */
+export function answerWhileStarting(server: Server): () => void {
+  const answer: RequestListener = ({ url = '' }, response) => {
+    const isLive = url.split('?', 1)[0] === '/livez'
+    response.writeHead(isLive ? 200 : 503, {
+      'content-type': 'text/plain; charset=utf-8',
+      connection: 'close',
+    })
+    response.end(isLive ? 'ok\n' : 'it is starting\n')
+  }
+  server.on('request', answer)
+  return () => server.off('request', answer)
 }
 
 function limitConnections(server: Server): void {

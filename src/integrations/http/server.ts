@@ -1,134 +1,105 @@
 /**
- * Shows a node and its mesh over HTTP: health for orchestrators, metrics for Prometheus, and a live page for
- * people. It only reads. Whatever its clients do, the mesh does not notice: answers are made once for all of
- * them, and a connection that stands still is closed.
+ * `serveHttp`: puts the pages of a node on an HTTP server of their own, or on that of the program.
  */
 
-import { type IncomingMessage, Server, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { once } from 'node:events'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { Server as NetServer } from 'node:net'
 import type { Node } from '../../assembly.ts'
-import { hostOf } from '../../node/host.ts'
-import { type HttpOptions, listenHttp } from './listen.ts'
-import { MeshView } from './mesh-view.ts'
-import { PAGE } from './page.js'
+import { hostOf, invalid, KnownNames } from '../../node/host.ts'
+import { AllowedHosts } from './hosts.ts'
+import { type HttpOptions, listenHttp, type PageOptions } from './listen.ts'
+import { PATHS, Routes } from './routes.ts'
 
-export type { HttpOptions } from './listen.ts'
+export type { HttpOptions, PageOptions } from './listen.ts'
 
-/** Whether the node can make calls is known at once, unless its event loop is blocked. */
-const SELF_CALL = { timeout: 1000, retries: 0 }
-const TEXT = 'text/plain; charset=utf-8'
+const OPTIONS = new KnownNames('serveHttp()', 'port host prefix allowedHosts')
+/** `listen` of a server may have to look up a name first. */
+const LISTEN_MS = 5000
 
 /** Serves the pages of a node. */
 export interface HttpServer {
-  /** Where it listens, such as "http://127.0.0.1:9100". */
+  /** Where it listens, with the prefix, such as "http://127.0.0.1:9100". */
   readonly url: string
-  /** Stops it. It also stops when the node closes. */
+  /** Stops it, as the end of the node does. A server with pages of the program goes on without ours. */
   close(): Promise<void>
 }
 
-interface Answer {
-  readonly status?: number
-  readonly type?: string
-  readonly body: string | Buffer
-}
-
 /**
- * Serves `/livez`, `/readyz`, `/metrics` and the live page `/` of a node. Instead of the options, it also
- * takes a server that listens already. Throws ADDRESS_IN_USE, or CONFIG when it cannot listen.
+ * Serves `/livez`, `/readyz`, `/metrics` and the live page `/` of a node. In place of a port, it also takes a
+ * server of the program that listens already. All other requests then still reach the program, and the live
+ * page is at `/mesh`. Throws ADDRESS_IN_USE, or CONFIG when it cannot listen.
  */
-export async function serveHttp(node: Node, options: HttpOptions | Server = {}): Promise<HttpServer> {
-  const server = options instanceof Server ? options : await listenHttp(options)
-  const answers = new Answers(node)
-  server.on('request', (request, response) => void answers.answer(request, response))
-  const { address, family, port: bound } = server.address() as AddressInfo
+export async function serveHttp(
+  node: Node,
+  where: HttpOptions | Server = {},
+  options: PageOptions = {},
+): Promise<HttpServer> {
+  hostOf(node)
+  const all = where instanceof NetServer ? options : { ...where, ...options }
+  OPTIONS.checkKeys(all)
+  const prefix = prefixOf(all)
+  const hosts = new AllowedHosts(all.allowedHosts)
+  const server = where instanceof NetServer ? await listening(where) : await listenHttp(where)
+  const { address, url } = placeOf(server)
+  const routes = new Routes(node, ({ headers }) => hosts.refusal(address, headers.host))
+  const isShared = (): boolean => server.listenerCount('request') > 0
+  const release = intercept(server, (request, response) => {
+    const { method, url: whole = '/' } = request
+    const rest = whole.startsWith(`${prefix}/`) ? whole.slice(prefix.length) : ''
+    const [path = ''] = rest.split('?', 1)
+    const isOurs =
+      (PATHS.includes(path) || (path === '/' && prefix !== '')) && /^(GET|HEAD)$/.test(`${method}`)
+    if (isShared() && !isOurs) return false
+    void routes.answer(rest, request, response)
+    return true
+  })
   const close = async (): Promise<void> => {
+    release()
+    if (isShared()) return
     server.closeAllConnections()
     if (server.listening) await new Promise((resolve) => server.close(resolve))
   }
   // It ends when the node has closed.
-  void answers.view.follow().then(close)
-  return { url: `http://${family === 'IPv6' ? `[${address}]` : address}:${bound}`, close }
+  void routes.view.follow().then(close)
+  return { url: `${url}${prefix}`, close }
 }
 
-/** Answers the requests for one node. */
-class Answers {
-  readonly view: MeshView
-  readonly #node: Node
-  #metrics: Promise<() => Promise<string>> | undefined
+function prefixOf({ prefix = '' }: PageOptions): string {
+  if (typeof prefix === 'string' && /^(?:\/[\w.~-]+)*\/?$/.test(prefix)) return prefix.replace(/\/$/, '')
+  throw invalid(`"prefix" is a path such as "/zmqnet", not ${JSON.stringify(prefix)}`)
+}
 
-  constructor(node: Node) {
-    this.#node = node
-    this.view = new MeshView(node)
-  }
+async function listening(server: Server): Promise<Server> {
+  if (server.listening) return server
+  await once(server, 'listening', { signal: AbortSignal.timeout(LISTEN_MS) }).catch((cause) => {
+    throw invalid('Cannot serve HTTP on a server that does not listen; call its listen() first', cause)
+  })
+  return server
+}
 
-  async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const {
-      status = 200,
-      type = TEXT,
-      body,
-    } = await this.#find(request).catch(
-      (error: Error): Answer => ({ status: 500, body: `${error.message}\n` }),
-    )
-    response.writeHead(status, {
-      'content-type': type,
-      'content-length': Buffer.byteLength(body),
-      'cache-control': 'no-store',
-      'x-content-type-options': 'nosniff',
-      'content-security-policy':
-        "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; " +
-        "img-src data:; connect-src 'self'; frame-ancestors 'none'",
-      // A viewer keeps no connection between two requests, so there is room for all.
-      connection: 'close',
-    })
-    response.end(request.method === 'HEAD' ? undefined : body)
-  }
+function placeOf(server: Server): { readonly address: string; readonly url: string } {
+  const place = server.address() ?? ''
+  if (typeof place === 'string') return { address: place, url: `unix:${place}:` }
+  const { address, family, port } = place
+  const scheme = 'setSecureContext' in server ? 'https' : 'http'
+  return { address, url: `${scheme}://${family === 'IPv6' ? `[${address}]` : address}:${port}` }
+}
 
-  async #find({ method, url = '/' }: IncomingMessage): Promise<Answer> {
-    if (method !== 'GET' && method !== 'HEAD') return { status: 405, body: 'Use GET\n' }
-    const [path, query] = url.split('?', 2)
-    switch (path) {
-      case '/':
-        return { type: 'text/html; charset=utf-8', body: PAGE }
-      case '/mesh.json':
-        return { type: 'application/json', body: await this.view.json() }
-      case '/livez':
-        return { body: 'ok\n' }
-      case '/readyz':
-        return await this.#ready(new URLSearchParams(query).get('peers') ?? '0')
-      case '/metrics':
-        return await this.#measure()
-      default:
-        return { status: 404, body: 'There are /, /livez, /readyz, /metrics and /mesh.json\n' }
-    }
-  }
-
-  /** Ready: the node is in the mesh, sees enough peers, and others offer what it needs. */
-  async #ready(wanted: string): Promise<Answer> {
-    if (!/^\d{1,4}$/.test(wanted)) return { status: 400, body: '"peers" is a number, such as ?peers=2\n' }
-    const node = this.#node
-    const peers = node.peers().filter(({ state, link }) => state === 'alive' && link === 'open').length
-    const faults = node
-      .services()
-      .filter(({ missing, neededBy }) => missing !== undefined && neededBy.includes(node.name))
-      .map(({ verb, missing }) => `"${verb}" is missing: ${missing}`)
-    if (peers < Number(wanted)) faults.push(`it sees ${peers} peers, and ${wanted} are wanted`)
-    if (hostOf(node).isClosing) return { status: 503, body: `"${node.name}" is closing or closed\n` }
-    // Fails when another process has its name.
-    await node
-      .call('zmqnet.echo', undefined, { to: node.name, ...SELF_CALL })
-      .catch((error: Error) => faults.push(error.message))
-    if (faults.length === 0) return { body: 'ok\n' }
-    return { status: 503, body: `${faults.join('\n')}\n` }
-  }
-
-  async #measure(): Promise<Answer> {
-    this.#metrics ??= import('./metrics.ts').then(({ createMetrics }) => createMetrics(this.#node))
-    try {
-      const measure = await this.#metrics
-      return { type: 'text/plain; version=0.0.4; charset=utf-8', body: await measure() }
-    } catch (error) {
-      this.#metrics = undefined
-      throw error
-    }
+/**
+ * Lets `take` see each request before the listeners of the server, also those that are added later. A
+ * listener could not keep a request from the others. Returns a function that ends this.
+ */
+function intercept(
+  server: Server,
+  take: (request: IncomingMessage, response: ServerResponse) => boolean,
+): () => void {
+  const emit = server.emit.bind(server) as (event: string | symbol, ...args: unknown[]) => boolean
+  let isActive = true
+  server.emit = (event: string | symbol, ...args: unknown[]): boolean =>
+    (isActive && event === 'request' && take(args[0] as IncomingMessage, args[1] as ServerResponse)) ||
+    emit(event, ...args)
+  return () => {
+    isActive = false
   }
 }
