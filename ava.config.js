@@ -2,7 +2,17 @@
  * How ava runs the compiled tests. Processes instead of worker threads: the ZeroMQ add-on does not survive a
  * worker thread that is torn down while a receive is pending, and the report would be lost with it.
  */
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+
+// No test may write into the state folder of the user.
+const stateDir = mkdtempSync(join(tmpdir(), 'zmqnet-state-'))
+process.once('exit', () => rmSync(stateDir, { recursive: true, force: true }))
+
 export default {
+  environmentVariables: { ZMQNET_STATE_DIR: stateDir },
   // What takes longest begins first, so that both cores have work until the end.
   sortTestFiles: (one, other) => Number(isLong(other)) - Number(isLong(one)) || one.localeCompare(other),
   files: ['dist/test/**/*.test.js'],

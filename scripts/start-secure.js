@@ -98,7 +98,7 @@ async function zmqnet(folder, args) {
 /** Starts a node that has only its invitation. */
 function serve(folder, name) {
   say(paint('dim', `$ ZMQNET_INVITE=${name}.invite zmqnet serve &`))
-  const env = { ...environment(), ZMQNET_INVITE: `${name}.invite` }
+  const env = { ...environment(), ZMQNET_INVITE: `${name}.invite`, ZMQNET_STATE_DIR: 'state' }
   const child = spawn(process.execPath, [PROGRAM, 'serve', '--json'], { cwd: folder, env })
   const events = []
   let check = () => undefined

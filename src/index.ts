@@ -117,7 +117,7 @@ export type {
   TopicSubscription,
   ValueOf,
 } from './features/topics/api.ts'
-export { Authority, type Invitee } from './keys/authority.ts'
+export { Authority, type Invited, type Invitee, type Roster } from './keys/authority.ts'
 export type { LanNode, LanView } from './lan/api.ts'
 export type { EventOf, ListenedKind, NodeEvent } from './node/api/events.ts'
 export type {
@@ -144,7 +144,9 @@ export type {
   PeerView,
   ProblemReason,
   RefusedView,
+  RevokeAnswer,
   RevokeResult,
+  SaveReceipt,
   SeedView,
 } from './node/api/views.ts'
 export type { StandardSchema } from './node/schema.ts'

@@ -13,6 +13,7 @@ import { UsageError } from './faults.ts'
 import * as forget from './forget.ts'
 import type { Io } from './io.ts'
 import * as keys from './keys.ts'
+import * as keysList from './keys-list.ts'
 import * as migrate from './migrate.ts'
 import { type Context, FLAG, globalOptions, type OptionTable } from './options.ts'
 import { createOutput } from './output.ts'
@@ -176,6 +177,12 @@ const KEYS: Readonly<Record<string, Command>> = {
     does: 'Put a node or client out of the mesh',
     words: 'NAME',
     examples: { '$0 keys revoke bravo': 'All invitations that bravo has had until now' },
+    notes: 'Exits with 4 when a member does not know the revocation yet, or could not save it.',
+  },
+  list: {
+    ...keysList,
+    does: 'Show who is invited and revoked, as far as the authority knows',
+    examples: { '$0 keys list': 'From zmqnet.authority; it asks no member' },
   },
   migrate: {
     ...migrate,
@@ -253,7 +260,7 @@ export function createParser(io: Io, start: (run: () => Promise<number>) => void
     .command('keys', 'Invite nodes and clients to a secure mesh, and revoke them', (parser) =>
       add(parser, KEYS, found, 'keys')
         .example('$0 keys invite alpha > alpha.invite', 'Invite the node alpha')
-        .demandCommand(2, 'The command keys needs an action: authority, invite, revoke or migrate'),
+        .demandCommand(2, 'The command keys needs an action: authority, invite, revoke, list or migrate'),
     )
     .completion('completion', 'Print a script for your shell: zmqnet completion >> ~/.bashrc', complete)
     .demandCommand(1, 'Missing command')

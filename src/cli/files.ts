@@ -25,13 +25,17 @@ export async function updateFile(path: string, change: (text: string | undefined
     await pause(20)
   }
   try {
-    const text = await readFile(path).then(decodeSettings, (error: NodeJS.ErrnoException) =>
-      error.code === 'ENOENT' ? undefined : fail('read', path, error),
-    )
-    await replaceFile(path, change(text))
+    await replaceFile(path, change(await readText(path)))
   } finally {
     await rm(lock, { force: true })
   }
+}
+
+/** The text of a file, or undefined when there is none. */
+export async function readText(path: string): Promise<string | undefined> {
+  return await readFile(path).then(decodeSettings, (error: NodeJS.ErrnoException) =>
+    error.code === 'ENOENT' ? undefined : fail('read', path, error),
+  )
 }
 
 /** Whether all users of this machine can read the file. On Windows, the mode does not say this. */

@@ -4,16 +4,16 @@
  */
 
 import { styleText } from 'node:util'
-import { foldName } from '../base/text.ts'
+import { foldName, printable } from '../base/text.ts'
 import { ZmqnetError } from '../errors.ts'
-import { Authority, type Client, type RevokeResult } from '../index.ts'
+import { Authority, type Client, type RevokeAnswer, type RevokeResult, type SaveReceipt } from '../index.ts'
 import { targetAt, withClient } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { configFault, UsageError } from './faults.ts'
 import type { Io } from './io.ts'
 import { type Context, callOf, FLAG, seed, TEXT, timeout } from './options.ts'
 
-const AUTHORITY = {
+export const AUTHORITY = {
   ...TEXT,
   default: 'zmqnet.authority',
   describe: 'The file of the authority. Do not keep it on the nodes',
@@ -105,12 +105,18 @@ export async function revoke(context: Context<typeof revokeOptions>): Promise<nu
   const { authority, statement } = await withAuthority(io, values.authority, (authority) => {
     return { authority, statement: authority.revoke(name, before) }
   })
-  const { wasMember, ...result } = await tell(context, authority, { name, statement })
+  const { wasMember, receipts, ...result } = await tell(context, authority, { name, statement })
+  // What a member that is out remembers does not matter.
+  const staying = result.told.filter((member) => values.before !== undefined || !isFor(name, member))
+  const unsaved = receipts.flatMap(({ peer, problem }) =>
+    problem !== undefined && staying.includes(peer) ? [{ peer, text: problem }] : [],
+  )
+  const unconfirmed = staying.filter((member) => receipts.every(({ peer }) => peer !== member))
   const stillIn = result.connected.filter(({ issued }) => issued <= before)
   // A node with a new key may have lost its mesh, which then still accepts the old key.
   const isAlone = result.told.every((member) => member === name)
-  const isOut = stillIn.length === 0 && result.missing.length === 0 && !isAlone
-  if (values.json) out.json({ name, isOut, wasMember, ...result })
+  const isOut = stillIn.length === 0 && result.missing.length === 0 && unsaved.length === 0 && !isAlone
+  if (values.json) out.json({ name, isOut, wasMember, ...result, unsaved, unconfirmed })
   else {
     if (!wasMember) {
       const text = `No member has the name ${name} now. Check its spelling, unless it is a client or was off`
@@ -118,7 +124,10 @@ export async function revoke(context: Context<typeof revokeOptions>): Promise<nu
     }
     const who = values.before === undefined ? name : `The earlier invitation of ${name}`
     if (isAlone) out.lines(`Only ${name} itself knows it. If there are other members, name one with --seed`)
-    else if (stillIn.length === 0) out.lines(`${who} is out: ${result.told.join(', ')} will not admit it`)
+    else if (stillIn.length === 0) {
+      const state = unsaved.length === 0 ? 'out' : 'out for now'
+      out.lines(`${who} is ${state}: ${result.told.join(', ')} will not admit it`)
+    }
     const reports = stillIn.map(({ name: party, invitation }) => {
       const advice = `revoke that: zmqnet keys revoke '${invitation}'`
       return styleText('red', `${party} is still in: its invitation is for "${invitation}"; ${advice}`)
@@ -127,6 +136,12 @@ export async function revoke(context: Context<typeof revokeOptions>): Promise<nu
     for (const report of new Set(reports)) out.lines(report)
     for (const { peer, text } of result.missing)
       out.lines(styleText('yellow', `${peer} does not know it yet (${text}), and learns it from the others`))
+    for (const { peer, text } of unsaved)
+      out.lines(
+        styleText('red', `${peer} could not save it, and forgets it at a restart: ${printable(text)}`),
+      )
+    if (unconfirmed.length > 0)
+      io.stderr.write(`Members of version 0.2 do not say whether they saved it: ${unconfirmed.join(', ')}\n`)
   }
   return isOut ? EXIT.done : EXIT.partial
 }
@@ -139,7 +154,7 @@ async function tell(
   context: Context<typeof revokeOptions>,
   authority: Authority,
   revocation: { readonly name: string; readonly statement: Uint8Array },
-): Promise<RevokeResult & { readonly wasMember: boolean }> {
+): Promise<RevokeResult & { readonly wasMember: boolean; readonly receipts: readonly SaveReceipt[] }> {
   const { io, values } = context
   const until = io.wallNowMs() + OWN_INVITATION_MS
   const { line } = authority.invite('keys-revoke', {
@@ -156,7 +171,11 @@ async function tell(
   const ask = async (client: Client) => {
     const status = await client.status(call)
     const wasMember = [status, ...status.peers].some((member) => isFor(revocation.name, member.name))
-    return { ...((await client.call('zmqnet.revoke', revocation, call)) as RevokeResult), wasMember }
+    const body = { ...revocation, wantsReceipt: true }
+    const answer = (await client.call('zmqnet.revoke', body, call)) as RevokeAnswer
+    const receipts = answer.connected.filter((item) => 'peer' in item)
+    const connected = answer.connected.filter((item) => 'invitation' in item)
+    return { ...answer, connected, receipts, wasMember }
   }
   return await withClient(
     { ...context, values: { ...values, invite: line } },
@@ -172,15 +191,17 @@ function isFor(pattern: string, name: string): boolean {
   return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
 }
 
+/** `text` is that of the file, if there is one. */
+export function authorityIn(path: string, text: string | undefined): Authority {
+  if (text !== undefined) return Authority.parse(text)
+  throw configFault(`There is no ${path}: make it with zmqnet keys authority, or name it with --authority`)
+}
+
 /** Reads the authority, lets `act` change it, and writes it again. */
 async function withAuthority<T>(io: Io, path: string, act: (authority: Authority) => T): Promise<T> {
   let result: T | undefined
   await io.updateFile(path, (text) => {
-    if (text === undefined)
-      throw configFault(
-        `There is no ${path}: make it with zmqnet keys authority, or name it with --authority`,
-      )
-    const authority = Authority.parse(text)
+    const authority = authorityIn(path, text)
     result = act(authority)
     return authority.toFile()
   })

@@ -79,6 +79,12 @@ export interface NodeOptions {
    */
   readonly invite?: string
   /**
+   * The folder for what must outlive the process, such as revocations. It is made when there is something to
+   * keep, and nodes may share it. Default: ZMQNET_STATE_DIR, else systemd's STATE_DIRECTORY, else the state
+   * folder of the user, such as ~/.local/state/zmqnet.
+   */
+  readonly stateDir?: string
+  /**
    * Allows a node without an invitation to listen on addresses that other machines can reach. Then anybody
    * who can connect can use any name and read everything, and each start logs a warning. Default false: in
    * plain mode, only loopback addresses and ipc are allowed.

@@ -29,6 +29,7 @@ import { covers } from '../core/security/certificate.ts'
 import { DEFAULT_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES, LOWEST_MAX_BODY_BYTES } from '../core/wire/limits.ts'
 import { isName, NAME_RULE } from '../core/wire/names.ts'
 import { readInvite, seedsOfInvite } from '../keys/invite.ts'
+import { locateState, type StateLocation } from '../state/location.ts'
 import type { ConnectOptions, LoadedPeer, LoadedPeers, NodeOptions, PeersConfig } from './api.ts'
 import { isFields, type Report, readList, readOneName } from './fields.ts'
 import { KnownNames, warnOnce } from './mistakes.ts'
@@ -41,7 +42,7 @@ import {
 } from './peers-file.ts'
 import type { ClientSettings, NodeSettings } from './settings.ts'
 
-/** The environment variables that are used: PEERS_PATH and ZMQNET_INVITE. */
+/** The environment variables that are used: PEERS_PATH, ZMQNET_INVITE and those of the state folder. */
 export type Environment = Readonly<Record<string, string | undefined>>
 
 export const DEFAULT_PEERS_PATH = './peers.json'
@@ -60,7 +61,7 @@ const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network'
 const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout`)
 const NODE_OPTIONS = new KnownNames(
   'createNode()',
-  `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch`,
+  `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch stateDir`,
 )
 const NODE_EXAMPLE = 'options such as { name: "alpha", network: "home" }'
 const CLIENT_EXAMPLE = 'the name of a node in the peers file, or options such as { seeds: ["10.0.0.7:7001"] }'
@@ -109,7 +110,8 @@ export function resolveNodeSettings(
   const config = loadPeersIfNamed(options.peers, env)
   const faults: Fault[] = []
   const report = (path: string, message: string) => faults.push({ path, message })
-  const security = readInvite('node', { ...options, network: options.network ?? config.network }, env)
+  const state = readState(options, env, report)
+  const security = readInvite('node', { ...options, state, network: options.network ?? config.network }, env)
   const invited = security?.certificate.name
   const wanted = foldName(options.name) ?? (invited === '*' ? undefined : invited)
   const { name, pattern } = chooseName(wanted, config, hostName, report)
@@ -278,6 +280,13 @@ function checkDiscover(
       'discover',
       `needs a node that listens on an IPv4 address or on all interfaces, not on ${addressOf(bind)}`,
     )
+}
+
+function readState({ stateDir }: NodeOptions, env: Environment, report: Report): StateLocation {
+  const isPath = typeof stateDir === 'string' && stateDir.trim() !== '' && !stateDir.includes('\0')
+  if (stateDir !== undefined && !isPath)
+    report('stateDir', `expected the path of a folder, ${found(stateDir)}`)
+  return locateState(isPath ? stateDir : undefined, env)
 }
 
 /** Reports wrong labels, and needs that are not a list. */

@@ -33,12 +33,34 @@ interface Seed {
   readonly address: string
 }
 
+/** An invitation that an authority has issued. Times are in milliseconds since 1970. */
+export interface Invited {
+  /** The name in it, such as "alpha" or "worker-*". */
+  readonly name: string
+  readonly role: 'node' | 'client'
+  readonly issued: number
+  readonly until?: number | undefined
+  readonly address?: string | undefined
+  /** The verbs of a client. */
+  readonly allow?: readonly string[] | undefined
+}
+
+/** Who is invited and revoked, as far as an authority knows. */
+export interface Roster {
+  /** By name, and then by age. Version 0.2 recorded only the nodes with an address. */
+  readonly invited: readonly (Invited & { readonly state: 'valid' | 'expired' | 'revoked' })[]
+  /** The invitations for `name` that were issued up to `before` are void. */
+  readonly revoked: readonly { readonly name: string; readonly before: number }[]
+}
+
 /** The content of the file. */
 interface Content {
   readonly network: string
   readonly secret: string
   readonly seeds: readonly Seed[]
   readonly revocations: readonly string[]
+  /** Files of 0.2 do not have it. */
+  readonly invited?: readonly Invited[]
 }
 
 /** Where an authority gets secrets and the time. Only the simulator uses another source than REAL. */
@@ -52,6 +74,8 @@ const REAL: Source = { secret: newSecret, now: Date.now }
 
 /** Longer invitations would not fit into an environment variable. */
 const MAX_SEEDS = 64
+/** Beyond this, the record of the oldest invitation is dropped. The invitation itself stays valid. */
+const MAX_INVITED = 10_000
 
 export const DEFAULT_CLIENT_ALLOW: readonly string[] = ['message', 'status', 'services']
 
@@ -63,8 +87,9 @@ export class Authority {
   readonly #revocations: Revocations
   readonly #source: Source
   #seeds: readonly Seed[]
+  #invited: readonly Invited[]
 
-  private constructor({ network, secret, seeds, revocations }: Content, source: Source) {
+  private constructor({ network, secret, seeds, revocations, invited = [] }: Content, source: Source) {
     this.#source = source
     this.network = network
     this.#secret = secret
@@ -76,6 +101,12 @@ export class Authority {
     })
     for (const text of revocations) this.#revocations.learn(Buffer.from(text, 'base64url'))
     this.#seeds = seeds
+    if (!invited.every(({ name, issued }) => typeof name === 'string' && Number.isFinite(issued)))
+      throw configError('The list of invitations is damaged')
+    const unrecorded = seeds
+      .filter((seed) => !invited.some(({ name, issued }) => name === seed.name && issued === seed.issued))
+      .map(({ name, issued, address }): Invited => ({ name, role: 'node', issued, address }))
+    this.#invited = [...unrecorded, ...invited]
   }
 
   /** A new authority. Throws a ZmqnetError of code CONFIG when the name of the network is not valid. */
@@ -98,13 +129,29 @@ export class Authority {
   /** The text of its file. It contains the secret. */
   toFile(): string {
     const revocations = this.#revocations.statements.map((each) => Buffer.from(each).toString('base64url'))
-    const content: Content = { network: this.network, secret: this.#secret, seeds: this.#seeds, revocations }
+    const content: Content = {
+      network: this.network,
+      secret: this.#secret,
+      seeds: this.#seeds,
+      revocations,
+      invited: this.#invited,
+    }
     return `${JSON.stringify(content, null, 2)}\n`
   }
 
   /** The addresses of invited nodes, as `KEY@host:port`. */
   get seeds(): readonly string[] {
     return this.#seeds.map(({ key, address }) => `${key}@${address}`)
+  }
+
+  /** Who is invited and revoked. `now` decides what has expired. It contains no secret. */
+  list(now: number = this.#source.now()): Roster {
+    const stateOf = ({ name, issued, until = Number.POSITIVE_INFINITY }: Invited) =>
+      issued <= this.#revocations.voidUntil(name) ? 'revoked' : now < until ? 'valid' : 'expired'
+    const invited = this.#invited
+      .map((each) => ({ ...each, state: stateOf(each) }) as const)
+      .sort((a, b) => (a.name === b.name ? a.issued - b.issued : a.name < b.name ? -1 : 1))
+    return { invited, revoked: this.#revocations.entries }
   }
 
   /**
@@ -142,6 +189,9 @@ export class Authority {
       },
       sign,
     )
+    const address = this.#seeds.find((seed) => seed.key === curveKey)?.address
+    const record: Invited = { name, role: certificate.role, issued, until, address, allow }
+    this.#invited = [...this.#invited, record].slice(-MAX_INVITED)
     return { line, issued }
   }
 

@@ -4,27 +4,25 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import type { Clock } from '../base/clock.ts'
 import { configError } from '../base/config-error.ts'
 import { addressOf } from '../base/endpoint.ts'
 import { decodeSettings, foldName, unquoted } from '../base/text.ts'
-import { type Certificate, type Issuer, readStatement, type Statement } from '../core/security/certificate.ts'
+import { type Certificate, type Issuer, readStatement } from '../core/security/certificate.ts'
 import { Credentials } from '../core/security/credentials.ts'
 import { type Invitation, isInvitation, readInvitation } from '../core/security/invitation.ts'
 import { NONCE_BYTES } from '../core/wire/limits.ts'
 import type { Role } from '../core/wire/messages.ts'
+import type { StateLocation } from '../state/location.ts'
 import type { TransportKeys } from '../transport/transport.ts'
 import { curvePairOf, derive, nonceMaker, signerOf, verifySignature } from './keys.ts'
+import { RevocationFiles, type RevocationStore } from './revocation-files.ts'
+
+export type { RevocationStore }
 
 /** Returns unpredictable random bytes. */
 export type Entropy = (sizeBytes: number) => Uint8Array
-
-/** Where a node keeps the revocations that it learns, so that it knows them after a restart. */
-export interface RevocationStore {
-  load(): readonly Statement[]
-  save(statements: readonly Statement[]): void
-}
 
 /** The keys and the certificate of one node or client. The secrets are in private fields. */
 export class Security {
@@ -33,10 +31,10 @@ export class Security {
   readonly seeds: readonly string[]
   readonly #invitation: Invitation
   readonly #issuer: Issuer
-  readonly #store: RevocationStore | undefined
+  readonly #store: RevocationStore
 
   /** Throws when the certificate does not belong to the secret. */
-  constructor(invitation: Invitation, store?: RevocationStore) {
+  constructor(invitation: Invitation, storeOf: (issuer: Issuer) => RevocationStore) {
     const { authority, certificate, secret, seeds } = invitation
     const content = readStatement('zmqnet certificate 1', certificate, authority, verifySignature)
     if ((content as Certificate | undefined)?.signingKey !== signerOf(derive(secret, 'sign')).publicKey)
@@ -45,7 +43,12 @@ export class Security {
     this.#issuer = { authority, network: this.certificate.network, verify: verifySignature }
     this.seeds = seeds
     this.#invitation = invitation
-    this.#store = store
+    this.#store = storeOf(this.#issuer)
+  }
+
+  /** Why the revocations of earlier starts could not be looked up. */
+  get storeProblem(): string | undefined {
+    return this.#store.problem
   }
 
   /** The address of this node, if the invitation has one. */
@@ -80,15 +83,14 @@ export class Security {
       nonceFor: nonceMaker(entropy(NONCE_BYTES)),
       now: () => clock.wallNow(),
     })
-    for (const statement of [...this.#invitation.revocations, ...(this.#store?.load() ?? [])])
+    for (const statement of [...this.#invitation.revocations, ...this.#store.load()])
       credentials.revocations.learn(statement)
     return credentials
   }
 
-  /** Keeps what this process knows. Other processes may share the file. Throws when it cannot be written. */
+  /** Keeps what this process knows. Throws when it cannot be written. */
   save({ revocations }: Credentials): void {
-    for (const statement of this.#store?.load() ?? []) revocations.learn(statement)
-    this.#store?.save(revocations.statements)
+    this.#store.save(revocations.statements)
   }
 }
 
@@ -98,9 +100,9 @@ export interface InviteOptions {
   readonly invite?: string | undefined
   readonly insecure?: boolean | undefined
   readonly network?: string | undefined
-  /**
-   * Where to keep revocations. Default: a file beside the one with the line. Only the simulator has another.
-   */
+  /** The state folder of a node. */
+  readonly state?: StateLocation | undefined
+  /** Where to keep revocations. Default: in files. Only the simulator has another store. */
   readonly store?: RevocationStore | undefined
 }
 
@@ -109,7 +111,7 @@ export interface InviteOptions {
  */
 export function readInvite(
   role: Role,
-  { invite, insecure, network, store }: InviteOptions,
+  { invite, insecure, network, state, store }: InviteOptions,
   env: Readonly<Record<string, string | undefined>>,
 ): Security | undefined {
   const given = invite ?? env.ZMQNET_INVITE
@@ -118,7 +120,7 @@ export function readInvite(
   if (insecure === true)
     throw configError(`${origin} makes this mesh secure, but "insecure" is set: remove one of them`)
   const { invitation, path } = read(given, origin)
-  const security = new Security(invitation, path === undefined ? store : fileStore(path))
+  const security = new Security(invitation, (issuer) => store ?? new RevocationFiles(issuer, state, path))
   const why = mismatchOf(security.certificate, role, foldName(network))
   if (why !== undefined) throw configError(`The invitation in ${path ?? origin} is for ${why}`)
   return security
@@ -155,21 +157,5 @@ function textOf(path: string, origin: string): string {
     const { code } = cause as NodeJS.ErrnoException
     const why = code === 'ENOENT' ? 'does not exist' : `cannot be read (${code})`
     throw configError(`${origin} names the file "${path}", which ${why}`)
-  }
-}
-
-/** The revocations are in a file beside the invitation, one in each line. */
-function fileStore(invitePath: string): RevocationStore {
-  const path = `${invitePath}.revoked`
-  return {
-    load() {
-      const text = existsSync(path) ? decodeSettings(readFileSync(path)) : ''
-      return text.split('\n').map((line) => Buffer.from(line, 'base64url'))
-    },
-    save(statements) {
-      const draft = `${path}.${process.pid}`
-      writeFileSync(draft, statements.map((each) => `${Buffer.from(each).toString('base64url')}\n`).join(''))
-      renameSync(draft, path)
-    },
   }
 }

@@ -18,7 +18,7 @@ import {
 } from '../core/wire/built-in-verbs.ts'
 import { CLIENT_HEADER } from '../core/wire/headers.ts'
 import type { BodyValue, BroadcastResult, Handler } from './api/messages.ts'
-import type { Connected, NodeStatus, RevokeResult } from './api/views.ts'
+import type { Connected, NodeStatus, RevokeAnswer, SaveReceipt } from './api/views.ts'
 import type { Context } from './handlers.ts'
 
 /** The longest time for the broadcast of one client message, in milliseconds. */
@@ -42,6 +42,8 @@ export interface BuiltInSettings {
   readonly forget: (name: string, isHereOnly: boolean) => boolean | string | Promise<boolean | string>
   /** Learns a revocation. Returns the parties with this name that are still connected. */
   readonly revoke: (name: string, statement: Uint8Array) => readonly Connected[]
+  /** Returns why they could not be saved, if so. */
+  readonly saveRevocations: () => string | undefined
   /** The current handler of `message`. */
   readonly messageHandler: () => Handler | undefined
 }
@@ -66,20 +68,28 @@ function statusFor(status: NodeStatus): NodeStatus {
 }
 
 /** The node learns the revocation itself, and then tells all other members. */
-async function revoke(settings: BuiltInSettings, body: BodyValue, context: Context): Promise<RevokeResult> {
+async function revoke(settings: BuiltInSettings, body: BodyValue, context: Context): Promise<RevokeAnswer> {
   const connected = learn(settings, body)
   const { name, peers } = settings.status()
   const to = peers.filter(({ link }) => link === 'open').map((peer) => peer.name)
   const { acked, missing } = await fanOut(context, REVOKED_VERB, body, to)
-  const others = acked.flatMap(({ reply }) => reply as readonly Connected[])
+  const others = acked.flatMap(({ reply }) => reply as RevokeAnswer['connected'])
   return { told: [name, ...acked.map(({ peer }) => peer)], missing, connected: [...connected, ...others] }
 }
 
-/** The statement is signed, so it does not matter who sends it. */
-function learn(settings: BuiltInSettings, body: BodyValue): readonly Connected[] {
-  const { name, statement } = (body ?? {}) as Record<string, unknown>
+/**
+ * The statement is signed, so it does not matter who sends it. The receipt is an item of the list, because
+ * that is all that a member of 0.2 passes back. The command of 0.2 does not ask for one.
+ */
+function learn(settings: BuiltInSettings, body: BodyValue): RevokeAnswer['connected'] {
+  const { name, statement, wantsReceipt } = (body ?? {}) as Record<string, unknown>
   if (typeof name !== 'string' || !(statement instanceof Uint8Array)) throw new Error('This is no revocation')
-  return settings.revoke(name, statement)
+  const connected = settings.revoke(name, statement)
+  if (wantsReceipt !== true) return connected
+  // Also when it knew the revocation: the last try to save it may have failed.
+  const problem = settings.saveRevocations()
+  const receipt: SaveReceipt = { peer: settings.status().name, ...(problem !== undefined && { problem }) }
+  return [...connected, receipt]
 }
 
 /** The node handles the message itself, and broadcasts it to all other nodes. */

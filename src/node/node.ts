@@ -29,7 +29,7 @@ import type { CloseOptions, Node } from './api/node.ts'
 import type { NodeStatus, PeerView } from './api/views.ts'
 import { builtInVerbs } from './built-in-verbs.ts'
 import { escapedKey, withUsersKeys } from './card-keys.ts'
-import { checkCertificate, DAY_MS, saveRevocations } from './certificates.ts'
+import { checkCertificate, DAY_MS, saveRevocations, trySavingRevocations } from './certificates.ts'
 import { Closing } from './closing.ts'
 import { Driver } from './driver.ts'
 import { forget, forgetHere } from './forgetting.ts'
@@ -137,6 +137,7 @@ class MeshNode implements RunningNode {
     return builtInVerbs({
       status: () => this.status(),
       revoke: (name, statement) => this.#driver.revoke(name, statement),
+      saveRevocations: () => trySavingRevocations(this.#parts),
       log: (text) => this.#reporter.info(text),
       forget: (member, isHereOnly) =>
         isHereOnly

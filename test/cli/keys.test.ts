@@ -3,10 +3,13 @@
  * revocation.
  */
 
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import test from 'ava'
-import type { RevokeResult } from '../../src/index.ts'
+import type { RevokeAnswer } from '../../src/index.ts'
 import { Authority, type Client } from '../../src/index.ts'
 import { readInvite } from '../../src/keys/invite.ts'
+import { folderFor } from '../support/secure-mesh.ts'
 import { createFakeClient, createFakeIo, jsonOf, nodeStatus, peerView, runFake } from './fake-io.ts'
 
 const PATH = 'zmqnet.authority'
@@ -79,7 +82,7 @@ test('a client is invited for its verbs', async (t) => {
 })
 
 /** Runs revoke. `answer` is what a member says; without it, nobody answers. */
-async function revoke(argv: readonly string[], answer?: Partial<RevokeResult>) {
+async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>) {
   const asked: string[] = []
   const library = {
     connect: async (
@@ -172,4 +175,39 @@ test('invite warns when it replaces the only key to which invitations lead', asy
 test('a seed may have a key that begins with a dash', async (t) => {
   const { exitCode, asked } = await revoke(['bravo', '--seed', `-${'A'.repeat(42)}@10.0.0.9:7001`], {})
   t.deepEqual([exitCode, asked], [0, ['10.0.0.9:7001']])
+})
+
+test('revoke names the members that could not save it, and those that do not say', async (t) => {
+  const told = ['alpha', 'bravo', 'charlie', 'old']
+  const connected = [
+    { peer: 'alpha' },
+    { peer: 'bravo', problem: 'EROFS' },
+    { peer: 'charlie', problem: 'ENOSPC' },
+  ]
+  const { exitCode, out, err } = await revoke(['bravo'], { told, connected })
+  t.is(exitCode, 4)
+  t.regex(out, /^bravo is out for now: .*\ncharlie could not save it, and forgets it at a restart: ENOSPC\n$/)
+  t.is(err, 'Members of version 0.2 do not say whether they saved it: old\n')
+  const report = jsonOf((await revoke(['bravo', '--json'], { told, connected })).out)
+  t.like(report, { isOut: false, unsaved: [{ peer: 'charlie', text: 'ENOSPC' }], unconfirmed: ['old'] })
+  t.deepEqual(report.connected, [])
+})
+
+test('list shows who is invited, expired and revoked, also from a file of 0.2', async (t) => {
+  const { invited: _, ...old } = JSON.parse(authority().toFile())
+  let now = Date.now() + 1000
+  const plant = Authority.parse(JSON.stringify(old), { secret: () => 'A'.repeat(43), now: () => now++ })
+  plant.revoke('bravo')
+  plant.invite('bravo')
+  plant.invite('ops', { client: true, allow: ['status'], until: NOW })
+  const path = join(folderFor(t), PATH)
+  writeFileSync(path, plant.toFile())
+  const { exitCode, out } = await runFake(['keys', 'list', '--authority', path])
+  t.is(exitCode, 0)
+  t.regex(out, /\nalpha +node +valid .* 10\.0\.0\.1:7001\nbravo +node +revoked .*\nbravo +node +valid /)
+  t.regex(out, /\nops +client +expired .* status\n\nREVOKED .*\nbravo +\d{4}-/)
+  const json = (await runFake(['keys', 'list', '--authority', path, '--json'])).out
+  t.like(jsonOf(json), { network: 'plant', revoked: [{ name: 'bravo' }] })
+  t.notRegex(out + json, /[\w-]{43}/)
+  t.regex((await runFake(['keys', 'list', '--authority', `${path}.not`])).err, /^There is no /)
 })

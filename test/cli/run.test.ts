@@ -79,8 +79,8 @@ const MESSAGES: readonly (readonly [readonly string[], string])[] = [
   [['ping', '-n'], 'Not enough arguments following: n'],
   [['ping', '-c', 'x'], '--count: "x" is not a whole number from 0 to 999999999'],
   [['serve', 'alpha'], 'Unexpected argument "alpha"'],
-  [['keys'], 'The command keys needs an action: authority, invite, revoke or migrate'],
-  [['keys', 'foo'], 'The command keys needs an action: authority, invite, revoke or migrate'],
+  [['keys'], 'The command keys needs an action: authority, invite, revoke, list or migrate'],
+  [['keys', 'foo'], 'The command keys needs an action: authority, invite, revoke, list or migrate'],
 ]
 
 for (const [argv, message] of MESSAGES) {

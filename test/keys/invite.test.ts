@@ -1,10 +1,10 @@
 /** How a node or client reads its invitation, and what it says when it cannot use one. */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { Authority } from '../../src/keys/authority.ts'
-import { type InviteOptions, readInvite, type Security, seedsOfInvite } from '../../src/keys/invite.ts'
+import { type InviteOptions, readInvite, seedsOfInvite } from '../../src/keys/invite.ts'
 import { folderFor } from '../support/secure-mesh.ts'
 
 const plant = Authority.create('plant')
@@ -91,22 +91,4 @@ test('J7: a client needs an invitation for a client', (t) => {
     faultOf({ invite: line }, {}, 'client'),
     /is for a node: a client needs one that .* made with --client$/,
   )
-})
-
-test('J6: revocations are kept in a file beside the invitation, which several nodes may share', (t) => {
-  const path = join(folderFor(t), 'cluster.invite')
-  writeFileSync(path, plant.invite('*').line)
-  const start = (): { security: Security; credentials: ReturnType<Security['credentials']> } => {
-    const security = readInvite('node', { invite: path }, {}) as Security
-    return { security, credentials: security.credentials({ clock: { wallNow: () => 1 } as never }) }
-  }
-  const [one, other] = [start(), start()]
-  one.credentials.revocations.learn(plant.revoke('delta', 5))
-  other.credentials.revocations.learn(plant.revoke('echo', 5))
-  one.security.save(one.credentials)
-  other.security.save(other.credentials)
-  t.true(existsSync(`${path}.revoked`))
-  const { revocations } = start().credentials
-  t.deepEqual([revocations.voidUntil('delta'), revocations.voidUntil('echo')], [5, 5])
-  t.is(readFileSync(`${path}.revoked`, 'utf8').trim().split('\n').length, 2)
 })

@@ -24,6 +24,11 @@ export class Revocations {
     return this.#known.map(({ statement }) => statement)
   }
 
+  /** What each of them says, ordered by name. */
+  get entries(): readonly Pick<Revocation, 'name' | 'before'>[] {
+    return this.#known.map(({ name, before }) => ({ name, before }))
+  }
+
   /** One text for each. They are equal in two nodes that know the same revocations. */
   get summary(): readonly string[] {
     return this.#known.map(({ name, before }) => `${name} ${before}`)
@@ -38,6 +43,12 @@ export class Revocations {
     if (others.length >= MAX_REVOCATIONS) return false
     this.#known = [...others, { ...revocation, statement }].sort((a, b) => (a.name < b.name ? -1 : 1))
     return true
+  }
+
+  /** Whether it is valid, and says nothing new. */
+  includes(statement: Statement): boolean {
+    const revocation = readRevocation(statement, this.#issuer)
+    return revocation !== undefined && this.#known.some((known) => includes(known, revocation))
   }
 
   /** Certificates for this name are void when they were issued up to this time. */

@@ -182,3 +182,15 @@ export interface RevokeResult {
   /** The parties with a revoked name that are still connected, because their invitations are valid. */
   readonly connected: readonly Connected[]
 }
+
+/** What a member says about saving a revocation for its next start. */
+export interface SaveReceipt {
+  readonly peer: string
+  /** Why it could not. Absent when it has saved it. */
+  readonly problem?: string
+}
+
+/** The reply to a revocation that asks for receipts. Members of 0.2 give none. */
+export interface RevokeAnswer extends Omit<RevokeResult, 'connected'> {
+  readonly connected: readonly (Connected | SaveReceipt)[]
+}

@@ -1,0 +1,46 @@
+/** What real nodes keep in their state folders, and what they say about it. */
+
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+import { Authority, createNode, type RevokeAnswer } from '../../src/index.ts'
+import { HANGS_MS, local, startNode, temporaryFolder, until } from '../support/mesh.ts'
+
+test('J6: members say whether they saved a revocation, and refuse its node after a restart', async (t) => {
+  const folder = temporaryFolder(t)
+  const [stateDir, blocked] = [join(folder, 'state'), join(folder, 'a-file')]
+  writeFileSync(blocked, '')
+  const plant = Authority.create('plant')
+  const lines = new Map(['alpha', 'bravo', 'charlie'].map((name) => [name, plant.invite(name).line]))
+  const log = { debug() {}, info() {}, warn() {}, error() {} }
+  const start = (name: string, options: object) =>
+    startNode(t, { name, invite: lines.get(name), bind: local(0), log, ...options })
+  const alpha = await start('alpha', { stateDir })
+  const charlie = await start('charlie', { stateDir: blocked, seeds: [alpha.address] })
+  await charlie.ready(HANGS_MS)
+  await until(() => alpha.peers().some(({ link }) => link === 'open'), 'alpha has a link to charlie')
+  t.false(existsSync(stateDir))
+
+  const body = { name: 'bravo', statement: plant.revoke('bravo') }
+  const ask = async (more: object) =>
+    (await charlie.call('zmqnet.revoke', { ...body, ...more }, { to: 'alpha' })) as RevokeAnswer
+  t.deepEqual((await ask({})).connected, [], 'the command of 0.2 gets no receipts')
+  const [saved, unsaved] = (await ask({ wantsReceipt: true })).connected
+  t.deepEqual(saved, { peer: 'alpha' })
+  t.regex(JSON.stringify(unsaved), /"charlie".*ENOTDIR.*--state-dir/)
+
+  await Promise.all([alpha.close({ drain: 0 }), charlie.close({ drain: 0 })])
+  const again = await start('alpha', { stateDir })
+  let refusal = ''
+  again.on('security:refused', (event) => {
+    refusal = JSON.stringify(event)
+  })
+  await start('bravo', { stateDir: join(folder, 'other'), seeds: [again.address] })
+  await until(() => refusal !== '', 'bravo is refused')
+  t.regex(refusal, /revoked/)
+})
+
+test('a stateDir that is no path is an error', async (t) => {
+  for (const stateDir of ['', 7 as never])
+    await t.throwsAsync(createNode({ stateDir }), { code: 'CONFIG', message: /stateDir: expected the path/ })
+})

@@ -1,0 +1,40 @@
+/** Where the state folder is, and what is written into it. */
+
+import { readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+import { StateFolder } from '../../src/state/folder.ts'
+import { locateState } from '../../src/state/location.ts'
+import { folderFor } from '../support/secure-mesh.ts'
+
+test('the state folder is that of the option, of the variables, or of the platform', (t) => {
+  const at = (env: Record<string, string>, platform: NodeJS.Platform = 'linux', home = '/home/u') =>
+    locateState(undefined, env, { platform, home: () => home }).path
+  const env = { ZMQNET_STATE_DIR: '"/b"', STATE_DIRECTORY: '/c:/d', XDG_STATE_HOME: '/e' }
+  t.deepEqual(locateState('/a', env), { path: '/a', isNamed: true })
+  t.is(at(env), '/b')
+  t.is(at({ ...env, ZMQNET_STATE_DIR: '' }), '/c')
+  t.is(at({ XDG_STATE_HOME: '/e' }), '/e/zmqnet')
+  t.is(at({ XDG_STATE_HOME: 'relative' }), '/home/u/.local/state/zmqnet')
+  t.is(at({}, 'darwin'), '/home/u/Library/Application Support/zmqnet')
+  t.is(at({ LOCALAPPDATA: 'D:\\local' }, 'win32'), 'D:\\local\\zmqnet')
+  t.is(at({}, 'win32', 'C:\\Users\\u'), 'C:\\Users\\u\\AppData\\Local\\zmqnet')
+  t.is(at({}, 'linux', ''), undefined)
+})
+
+test('a state folder is made by its first write, for its owner only', (t) => {
+  const root = folderFor(t)
+  const folder = new StateFolder(root).child('plant').ofNode('alpha')
+  t.deepEqual([folder.list(), folder.read('a'), readdirSync(root)], [[], undefined, []])
+  folder.write('a', 'one')
+  folder.write('a', 'two')
+  t.deepEqual([readdirSync(join(root, 'plant/nodes/alpha')), folder.read('a')], [['a'], 'two'])
+  t.is((statSync(folder.path).mode | statSync(join(folder.path, 'a')).mode) & 0o077, 0)
+})
+
+test('each valid name has a folder of its own in the state folder', (t) => {
+  const paths = ['..', '.', 'web.', 'web.1', 'con', 'nul.x'].map(
+    (name) => new StateFolder('s').child(name).path,
+  )
+  t.deepEqual(paths, ['s/%2e%2e', 's/%2e', 's/web%2e', 's/web.1', 's/%63on', 's/%6eul.x'])
+})
