@@ -6,6 +6,7 @@
  * A packet describes at most one node: its sender. It may come from anybody, so nothing in it is trusted.
  */
 
+import { createHash } from 'node:crypto'
 import { type Answer, AUTHORITATIVE_ANSWER, decode, encode, type Packet } from 'dns-packet'
 import { isName } from '../core/wire/names.ts'
 
@@ -41,8 +42,14 @@ const TTL_SECONDS = 120
 const MAX_PACKET_BYTES = 9000
 const MAX_LABEL_BYTES = 63
 const MAX_KEY_CHARACTERS = 64
+const DIGEST_CHARACTERS = 10
+/** Each name that a node answers for has one of these words. DNS ignores the case of letters. */
+const OUR_WORDS = /zmqnet|_dns-sd/i
 
-/** A name as one label. The record has the whole name beside it. */
+/**
+ * A name as one label. Nodes of all releases ask for their network by it, so it must not change. Networks may
+ * share a label, because the answer has the whole name.
+ */
 export function labelOf(name: string): string {
   return name
     .toLowerCase()
@@ -62,8 +69,25 @@ export function encodeBrowse(): Uint8Array {
 
 /** Describes a node that has this address in the network where the packet is sent. */
 export function encodeAnnouncement(self: Announcement, address: string, isLeaving = false): Uint8Array {
+  const { pointers, own } = recordsOf(self, [address], isLeaving ? 0 : TTL_SECONDS)
+  return encode({ type: 'response', flags: AUTHORITATIVE_ANSWER, answers: pointers, additionals: own })
+}
+
+/**
+ * Describes a node for a tool. It may have asked for any of the records, and for an address of either version
+ * of IP, and it looks for them among the answers (RFC 6762, sections 6 and 6.2).
+ */
+export function encodeAnswer(self: Announcement, addresses: readonly string[]): Uint8Array {
+  const { pointers, own } = recordsOf(self, addresses, TTL_SECONDS)
+  return encode({ type: 'response', flags: AUTHORITATIVE_ANSWER, answers: [...pointers, ...own] })
+}
+
+function recordsOf(
+  self: Announcement,
+  addresses: readonly string[],
+  ttl: number,
+): { readonly pointers: Answer[]; readonly own: Answer[] } {
   const { name, network, incarnation, hash, port, key } = self
-  const ttl = isLeaving ? 0 : TTL_SECONDS
   const instance = instanceOf(self)
   const target = hostOf(self)
   const facts = Object.entries({ name, network, incarnation, hash, ...(key === '' ? {} : { key }) })
@@ -73,26 +97,21 @@ export function encodeAnnouncement(self: Announcement, address: string, isLeavin
     [labelOf(network) + SUBTYPE, instance],
   ].map(([from = '', data = '']): Answer => ({ name: from, type: 'PTR', ttl, data }))
   // Only this node has the other records, so they replace what others know (`flush`).
-  const own = { ttl, flush: true }
-  const texts = facts.map(([field, value]) => `${field}=${value}`)
-  const host = address.replace(/%.*/, '')
-  return encode({
-    type: 'response',
-    flags: AUTHORITATIVE_ANSWER,
-    answers: pointers,
-    additionals: [
-      { ...own, name: instance, type: 'SRV', data: { port, target } },
-      { ...own, name: instance, type: 'TXT', data: texts },
-      { ...own, name: target, type: host.includes(':') ? 'AAAA' : 'A', data: host },
-    ],
-  })
+  const unique = { ttl, flush: true }
+  const own: Answer[] = [
+    { ...unique, name: instance, type: 'SRV', data: { port, target } },
+    { ...unique, name: instance, type: 'TXT', data: facts.map(([field, value]) => `${field}=${value}`) },
+  ]
+  for (const host of addresses.map((address) => address.replace(/%.*/, '')))
+    own.push({ ...unique, name: target, type: host.includes(':') ? 'AAAA' : 'A', data: host })
+  return { pointers, own }
 }
 
 /** Reads a packet. Others use the port, too: undefined for what does not concern nodes, or is malformed. */
 export function readLanPacket(bytes: Uint8Array): LanPacket | undefined {
   if (bytes.length > MAX_PACKET_BYTES) return undefined
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  if (!buffer.includes('_zmqnet') && !buffer.includes('_dns-sd')) return undefined
+  if (!OUR_WORDS.test(buffer.toString('latin1'))) return undefined
   try {
     const packet = decode(buffer)
     return packet.type === 'response' ? readAnnouncement(packet) : readQuestion(packet)
@@ -105,12 +124,21 @@ export function readLanPacket(bytes: Uint8Array): LanPacket | undefined {
 export function isWanted(self: Announcement, names: readonly string[], known: readonly string[]): boolean {
   const instance = instanceOf(self)
   if (names.includes(instance) || names.includes(hostOf(self))) return true
-  return (names.includes(SERVICE) || names.includes(ALL_SERVICES)) && !known.includes(instance)
+  const lists = [SERVICE, ALL_SERVICES, labelOf(self.network) + SUBTYPE]
+  return lists.some((list) => names.includes(list)) && !known.includes(instance)
 }
 
-/** The name in lists of tools. Nodes of different networks may have the same name. */
+/**
+ * The name in lists of tools. Nodes of different networks may have the same name. A label has no dots and is
+ * short, so it may not tell the name and the network. Then it ends with a digest of them, after a character
+ * that no name has.
+ */
 function instanceOf({ name, network }: Announcement): string {
-  return `${labelOf(`${name}--${network}`)}.${SERVICE}`
+  const whole = `${name}--${network}`
+  const label = labelOf(whole)
+  if (label === whole && whole.indexOf('--') === whole.lastIndexOf('--')) return `${label}.${SERVICE}`
+  const digest = createHash('sha256').update(`${name} ${network}`).digest('hex').slice(0, DIGEST_CHARACTERS)
+  return `${label.slice(0, MAX_LABEL_BYTES - DIGEST_CHARACTERS - 1)}~${digest}.${SERVICE}`
 }
 
 /** The name of the machine belongs to others, such as avahi: they would see a conflict. */
@@ -120,8 +148,10 @@ function hostOf({ incarnation }: Announcement): string {
 
 function readQuestion({ questions = [], answers = [] }: Packet): LanPacket {
   const names = questions.map(({ name }) => name.toLowerCase())
-  const subtype = names.find((name) => name.endsWith(SUBTYPE))
-  if (subtype !== undefined) return { kind: 'question', networkLabel: subtype.slice(0, -SUBTYPE.length) }
+  // A node asks one question. A tool may put several into a packet, and wants an answer to each.
+  const [subtype = ''] = names
+  if (names.length === 1 && subtype.endsWith(SUBTYPE))
+    return { kind: 'question', networkLabel: subtype.slice(0, -SUBTYPE.length) }
   const known = answers.flatMap((answer) => {
     // RFC 6762, section 7.1: a record that is soon too old does not count as known.
     return answer.type === 'PTR' && (answer.ttl ?? 0) > TTL_SECONDS / 2 ? [answer.data.toLowerCase()] : []

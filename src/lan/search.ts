@@ -21,7 +21,8 @@ export interface LanView {
 
 export interface LanOut {
   ask(): void
-  announce(): void
+  /** `isForTool`: it answers a tool, and not only nodes. */
+  announce(isForTool: boolean): void
 }
 
 /** The pause between questions doubles from the first to the second of these. */
@@ -76,9 +77,10 @@ export class LanSearch {
       this.#out.ask()
     }
     if (now < this.#announceAt) return
+    const isForTool = this.#isForTool
     this.#announcedAt = now
     this.#wait(now)
-    this.#out.announce()
+    this.#out.announce(isForTool)
   }
 
   /** This node can reach another network now, so its questions begin again. */

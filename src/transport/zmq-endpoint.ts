@@ -7,6 +7,7 @@
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { splitKey } from '../base/keys.ts'
+import { zoneOf } from './systems.ts'
 
 const TCP_ENDPOINT = /^tcp:\/\/(.+):(\d{1,5})$/
 
@@ -33,12 +34,16 @@ export function withHost(endpoint: string, address: string): string {
 }
 
 /** A link-local IPv6 address that names no interface may be behind any of them: one endpoint for each. */
-export function onEachInterface(endpoint: string, interfaces = networkInterfaces): readonly string[] {
+export function onEachInterface(
+  endpoint: string,
+  interfaces = networkInterfaces,
+  platform: NodeJS.Platform = process.platform,
+): readonly string[] {
   if (!/\[fe80:[^%]*\]/.test(endpoint)) return [endpoint]
   try {
     const endpoints = Object.entries(interfaces())
       .filter(([, infos = []]) => infos.some(({ address }) => address.startsWith('fe80:')))
-      .map(([name]) => endpoint.replace(']', `%${name}]`))
+      .map(([name, infos = []]) => endpoint.replace(']', `%${zoneOf(name, infos, platform)}]`))
     return endpoints.length > 0 ? endpoints : [endpoint]
   } catch {
     // No file descriptor is free. The dial fails too, and reports it.

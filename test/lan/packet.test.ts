@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import {
   type Announcement,
   encodeAnnouncement,
+  encodeAnswer,
   encodeBrowse,
   encodeQuestion,
   isWanted,
@@ -20,6 +21,8 @@ const ALPHA: Announcement = {
   port: 7001,
   key: '',
 }
+
+const INSTANCE = 'alpha-example--home~4540c382fb._zmqnet._tcp.local'
 
 function recordsOf(bytes: Uint8Array): Packet {
   return decode(Buffer.from(bytes))
@@ -42,7 +45,7 @@ test('DNS-SD tools find the records that they look for', (t) => {
   }
   t.is(find('_services._dns-sd._udp.local', 'PTR'), '_zmqnet._tcp.local')
   const instance = String(find('_zmqnet._tcp.local', 'PTR'))
-  t.is(instance, 'alpha-example--home._zmqnet._tcp.local')
+  t.is(instance, INSTANCE)
   const { port, target } = find(instance, 'SRV') as { port: number; target: string }
   t.is(port, 7001)
   t.is(find(target, 'A'), '10.0.0.1')
@@ -52,7 +55,7 @@ test('DNS-SD tools find the records that they look for', (t) => {
 })
 
 test('a tool may ask for a service, for one node, or for its host', (t) => {
-  const instance = 'alpha-example--home._zmqnet._tcp.local'
+  const instance = INSTANCE
   const service = ['_zmqnet._tcp.local']
   t.true(isWanted(ALPHA, service, []))
   t.false(isWanted(ALPHA, service, [instance]))
@@ -114,4 +117,32 @@ test('malformed packets are ignored', (t) => {
   ])
   t.is(readLanPacket(loop), undefined)
   t.pass()
+})
+
+function instanceOf(name: string, network: string): string {
+  const { additionals = [] } = recordsOf(encodeAnnouncement({ ...ALPHA, name, network }, '10.0.0.1'))
+  return additionals[0]?.name ?? ''
+}
+
+test('nodes that differ in name or network have different names in DNS-SD, of one label each', (t) => {
+  const long = 'x'.repeat(62)
+  const words = ['a', 'a-', '-a', 'a--a', 'a.a', 'a-a', 'web.1', 'web-1', `${long}1`, `${long}2`]
+  const instances = words.flatMap((name) => words.map((network) => instanceOf(name, network)))
+  t.is(new Set(instances).size, words.length ** 2)
+  for (const instance of instances) t.regex(instance, /^[^.]{1,63}\._zmqnet\._tcp\.local$/)
+  t.is(instanceOf('web-1', 'home'), 'web-1--home._zmqnet._tcp.local')
+})
+
+test('a question for the host is understood in any case of letters, also beside other questions', (t) => {
+  const host = `zmqnet-${ALPHA.incarnation.toString(36)}.local`
+  for (const names of [[host], [host.toUpperCase()], ['work._sub._zmqnet._tcp.local', host]]) {
+    const packet = readLanPacket(encode({ questions: names.map((name) => ({ name, type: 'A' })) }))
+    t.true(packet?.kind === 'browse' && isWanted(ALPHA, packet.names, packet.known), names.join())
+  }
+  const bytes = encodeAnswer(ALPHA, ['10.0.0.1', 'fe80::1'])
+  t.like(recordsOf(bytes).answers?.slice(-2), [
+    { name: host, type: 'A', data: '10.0.0.1' },
+    { name: host, type: 'AAAA', data: 'fe80::1' },
+  ])
+  t.deepEqual(readLanPacket(bytes), { kind: 'announcement', announcement: ALPHA })
 })
