@@ -37,8 +37,8 @@ export function parseAddress(text: unknown): AddressResult {
 }
 
 /**
- * Reads an address to listen on. It may also be "*:7001", ":7001" or "0.0.0.0:7001" (all interfaces), and
- * port 0 takes a free port.
+ * Reads an address to listen on. It may also be "*:7001" or ":7001" (all interfaces), or "0.0.0.0:7001"
+ * (all interfaces, IPv4 only). Port 0 takes a free port.
  */
 export function parseBindAddress(text: unknown): AddressResult {
   if (typeof text !== 'string' || text === '') return refuse(text, EXPECTED)

@@ -131,11 +131,11 @@ export class Listening {
   }
 
   /**
-   * A wildcard means IPv4 and IPv6, or IPv4 alone on a machine without IPv6. Returns the endpoint that was
-   * bound.
+   * "*" and "[::]" mean IPv4 and IPv6, or IPv4 alone on a machine without IPv6. "0.0.0.0" means IPv4 alone,
+   * as in other programs: a firewall may have no rules for IPv6. Returns the endpoint that was bound.
    */
   async #bindAnywhere(endpoint: string, patienceMs: number): Promise<string> {
-    if (isWildcard(endpoint)) {
+    if (isWildcard(endpoint) && !endpoint.startsWith('tcp://0.0.0.0:')) {
       try {
         return await this.#bind(withHost(endpoint, '::'), patienceMs)
       } catch (error) {

@@ -33,7 +33,7 @@ test('closing while listen still waits for the address ends the waiting', async 
 })
 
 test('all interfaces are those of IPv4 and of IPv6', async (t) => {
-  for (const all of ['tcp://*:0', 'tcp://0.0.0.0:0', 'tcp://[::]:0']) {
+  for (const all of ['tcp://*:0', 'tcp://[::]:0']) {
     const server = open(t)
     const port = (await server.transport.listen(all)).split(':').at(-1)
     for (const host of ['127.0.0.1', '[::1]', 'localhost']) {
@@ -42,6 +42,10 @@ test('all interfaces are those of IPv4 and of IPv6', async (t) => {
       t.is((await client.recorder.first(isUp)).kind, 'up')
     }
   }
+})
+
+test('0.0.0.0 means the interfaces of IPv4 alone', async (t) => {
+  t.regex(await open(t).transport.listen('tcp://0.0.0.0:0'), /^tcp:\/\/0\.0\.0\.0:\d+$/)
 })
 
 test('it listens on a path', async (t) => {
