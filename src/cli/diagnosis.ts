@@ -4,6 +4,7 @@
  */
 
 import type { LanNode, NodeStatus, PeerView, ProblemReason } from '../index.ts'
+import type { Knock } from './knock.ts'
 
 export type Cause =
   | 'name-taken'
@@ -54,6 +55,8 @@ export interface Reports {
   readonly lan: readonly LanNode[]
   /** Further nodes on this machine, which may have been refused by the others. */
   readonly neighbors?: readonly Answer[]
+  /** What this machine found at the addresses of `silentAddresses`. */
+  readonly knocks?: ReadonlyMap<string, Knock>
 }
 
 /** What each reason means for a user. */
@@ -120,12 +123,13 @@ interface Complaint {
 }
 
 /** All problems, each cause of a subject once. */
-export function diagnose({ answers, lan, neighbors = [] }: Reports): readonly Finding[] {
+export function diagnose({ answers, lan, neighbors = [], knocks = new Map() }: Reports): readonly Finding[] {
+  const hanging = hangingAddresses(answers, knocks)
   const nodes = answers.flatMap(({ status }) => status ?? [])
   const known = [...nodes, ...neighbors.flatMap(({ status }) => status ?? [])]
   const findings = [
     ...nodes.flatMap((status) => refusals(status, known)),
-    ...complaintsOf(answers).map((complaint) => explain(complaint, nodes)),
+    ...complaintsOf(answers).map((complaint) => explain(complaint, nodes, hanging)),
     ...answers.flatMap(measured),
     ...nodes.flatMap((status) => multicastOf(status, lan)),
   ]
@@ -135,6 +139,30 @@ export function diagnose({ answers, lan, neighbors = [] }: Reports): readonly Fi
     if (!unique.has(key)) unique.set(key, finding)
   }
   return [...unique.values()]
+}
+
+/** The addresses from which somebody gets no answer, and at which no node has answered this machine. */
+export function silentAddresses(answers: readonly Answer[]): readonly string[] {
+  const reached = new Set(answers.flatMap(({ address, status }) => (status === undefined ? [] : address)))
+  const silent = complaintsOf(answers).filter(
+    ({ text, address }) => text === 'no answer' && !reached.has(address),
+  )
+  return [...new Set(silent.map(({ address }) => address))]
+}
+
+/**
+ * Where a process is stopped, or its event loop is blocked. A process that greets hangs only if it did not
+ * answer this machine: a firewall may keep it from another node alone.
+ */
+function hangingAddresses(
+  answers: readonly Answer[],
+  knocks: ReadonlyMap<string, Knock>,
+): ReadonlySet<string> {
+  const asked = new Set(answers.flatMap(({ address, problem }) => (problem === 'no answer' ? address : [])))
+  const hanging = [...knocks].filter(
+    ([address, knock]) => knock === 'mute' || (knock === 'greets' && asked.has(address)),
+  )
+  return new Set(hanging.map(([address]) => address))
 }
 
 function causeOf(problem: string): Cause {
@@ -199,10 +227,15 @@ function complaintsOf(answers: readonly Answer[]): readonly Complaint[] {
 }
 
 /** Why a node or an address is not reached. */
-function explain({ by, subject, address, text }: Complaint, nodes: readonly NodeStatus[]): Finding {
+function explain(
+  { by, subject, address, text }: Complaint,
+  nodes: readonly NodeStatus[],
+  hanging: ReadonlySet<string>,
+): Finding {
   const views = nodes.flatMap(({ peers }) => peers.filter(({ name }) => name === subject))
   const runs = nodes.some(({ name }) => name === subject) || views.some(({ state }) => state === 'alive')
-  const hangs = text === 'no answer' && (LOCAL_ADDRESS.test(address) || views.some(({ hung }) => hung))
+  const isThere = hanging.has(address) || LOCAL_ADDRESS.test(address) || views.some(({ hung }) => hung)
+  const hangs = text === 'no answer' && isThere
   const cause = hangs ? 'hanging' : causeOf(text)
   const isUnreached = ['port-closed', 'packets-dropped', 'no-route'].includes(cause)
   const where = subject === address ? address : `${subject} at ${address}`

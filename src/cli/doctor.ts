@@ -7,11 +7,12 @@
 import { styleText } from 'node:util'
 import { ZmqnetError } from '../errors.ts'
 import type { LanNode } from '../index.ts'
-import { type Answer, diagnose } from './diagnosis.ts'
+import { type Answer, diagnose, silentAddresses } from './diagnosis.ts'
 import { findMesh, LOCAL_PORTS, type Target, targetAt, withClient } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { codeAndMessageOf } from './faults.ts'
 import type { Io } from './io.ts'
+import type { Knock } from './knock.ts'
 import { type Context, callOf, invite, seed, timeout } from './options.ts'
 import { layOut, plural, shown } from './output.ts'
 
@@ -49,7 +50,9 @@ export async function run(context: DoctorContext): Promise<number> {
   const found = others.map(({ name, address }): Place => {
     return { ...targetAt([address], values.peers, name), source: 'local network' }
   })
-  const answers = distinct(await askAll(context, found, first))
+  const asked = await askAll(context, found, first)
+  const knocks = await knockAll(io, silentAddresses(asked))
+  const answers = distinct(asked.map((answer) => withRefusal(answer, knocks)))
   // Only the refused node knows whether it was sent there, or looked at the ports of its machine.
   const refusals = answers.flatMap(({ status }) => status?.refused ?? [])
   const isPassedBy =
@@ -58,7 +61,7 @@ export async function run(context: DoctorContext): Promise<number> {
   const anyNetwork = { ...context, values: { ...values, network: undefined } }
   const neighbors = isPassedBy ? await askAll(anyNetwork, local) : []
   io.interrupt.throwIfAborted()
-  const findings = diagnose({ answers, lan, neighbors })
+  const findings = diagnose({ answers, lan, neighbors, knocks })
   const reached = answers.filter(({ status }) => status !== undefined)
   if (values.json) {
     const nodes = answers.map(({ source, name, address, status, problem }) => {
@@ -115,6 +118,18 @@ async function askAll(
   }
   if (next.size === 0 || answers.length >= MAX_NODES) return answers
   return await askAll(context, [...next.values()].slice(0, MAX_NODES), answers)
+}
+
+async function knockAll(io: Io, addresses: readonly string[]): Promise<ReadonlyMap<string, Knock>> {
+  io.interrupt.throwIfAborted()
+  const knocks = addresses.slice(0, MAX_NODES).map(async (each) => [each, await io.knock(each)] as const)
+  return new Map(await Promise.all(knocks))
+}
+
+/** A refusal may come after the time for an answer is over: Windows takes 2 s to report it. */
+function withRefusal(answer: PlacedAnswer, knocks: ReadonlyMap<string, Knock>): PlacedAnswer {
+  const isRefused = answer.problem === 'no answer' && knocks.get(answer.address) === 'refused'
+  return isRefused ? { ...answer, problem: 'refused' } : answer
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 
 import type { Client, ConnectOptions, LanNode, LoadedPeers, Node, NodeOptions } from '../index.ts'
+import type { Knock } from './knock.ts'
 
 /** An output stream for text. */
 export interface Sink {
@@ -46,6 +47,8 @@ export interface Io {
   readLines(): AsyncIterable<string>
   /** Resolves when stdout takes more. */
   drained(): Promise<void>
+  /** Connects to an address, to see what is there. Never rejects. */
+  knock(address: string): Promise<Knock>
   /** Whether all users of this machine can read the file. */
   isPublic(path: string): Promise<boolean>
   /**

@@ -45,6 +45,7 @@ export function createProcessIo(): Io {
     version: createRequire(import.meta.url)('zmqnet/package.json').version,
     nowMs: () => performance.now(),
     wallNowMs: () => Date.now(),
+    knock: async (address) => (await import('./knock.ts')).knock(address),
     sleep: (durationMs) => sleep(durationMs, undefined, { signal: interrupt.signal }).catch(() => {}),
     readInput: () => buffer(addAbortSignal(interrupt.signal, process.stdin)).then(decodeText),
     readLines: () => linesOf(addAbortSignal(interrupt.signal, process.stdin)),

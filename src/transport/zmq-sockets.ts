@@ -84,6 +84,9 @@ export class ZmqSockets {
       mandatory: true,
       sendTimeout: 0,
       handshakeInterval: this.#settings.handshakeMs,
+      // The dials of its peers pile up while a process is stopped. When this queue is full, the system drops
+      // further ones as a firewall does, and `zmqnet doctor` cannot tell the two apart. The default is 100.
+      backlog: 4096,
       ...(this.#keys && {
         curveServer: true,
         curveSecretKey: keyOption(this.#keys.own.secretKey),

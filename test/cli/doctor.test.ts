@@ -136,3 +136,21 @@ test('with a seed, other networks do not matter, and separate nodes of the same 
   t.regex(out, /^lonely +lonely:1 +local network +network zmqnet$/m)
   t.false(out.includes('stranger'))
 })
+
+test('a knock tells a stopped process from a firewall, and from a refusal that comes late', async (t) => {
+  const causes = async (node: Required<NodeStatus>, knock: 'mute' | 'greets' | 'refused' | 'nothing') => {
+    const settings = { library: mesh(node), knocks: { 'bravo:1': knock } }
+    const { out } = await runFake(['doctor', '--json', '--seed', 'alpha:1'], settings)
+    return (jsonOf(out).findings as { cause: string }[]).map(({ cause }) => cause).join()
+  }
+  const problem = { text: 'no answer', agoMs: 0 }
+  const lost = nodeStatus('alpha', [peerView('bravo', { state: 'dead', link: 'down', problem })])
+  t.is(await causes(lost, 'mute'), 'hanging')
+  t.is(await causes(lost, 'nothing'), 'packets-dropped')
+  t.is(await causes(lost, 'greets'), 'packets-dropped', 'it runs, and only alpha does not reach it')
+  // Alpha has noticed nothing yet, so the command asks bravo itself.
+  t.is(await causes(alpha, 'mute'), 'hanging')
+  t.is(await causes(alpha, 'greets'), 'hanging', 'its event loop is blocked')
+  const late = { library: mesh(), knocks: { [HANGING]: 'refused' } } as const
+  t.regex((await runFake(['doctor', '--seed', HANGING], late)).out, /^port-closed: /m)
+})

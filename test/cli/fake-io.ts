@@ -25,6 +25,8 @@ export const CONFIG: LoadedPeers = {
 
 /** What a test may set; everything else is a quiet default. */
 export interface FakeSettings {
+  /** What a knock finds at these addresses. */
+  readonly knocks?: Readonly<Record<string, Awaited<ReturnType<Io['knock']>>>>
   readonly env?: Readonly<Record<string, string | undefined>>
   readonly input?: string
   readonly files?: Readonly<Record<string, string>>
@@ -105,6 +107,7 @@ export function createFakeIo(argv: readonly string[], settings: FakeSettings = {
     readInput: async () => settings.input ?? '',
     readLines: () => linesOf(eventsOf([Buffer.from(settings.input ?? '')])),
     drained: async () => {},
+    knock: async (address) => settings.knocks?.[address] ?? 'nothing',
     ...fakeFiles(files),
     library: createFakeLibrary(settings.library),
     out: () => stdout.text,
