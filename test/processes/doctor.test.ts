@@ -107,6 +107,17 @@ test('a wrong address, dropped packets and an unknown host name are found', asyn
   t.deepEqual([...causes].sort(), expected, out)
 })
 
+test('a stopped process on another host is not taken for a firewall', async (t) => {
+  const network = hostsFor(t, ['alpha', 'user'], 'routed')
+  if (network === undefined) return
+  const seed = `${network.addressOf('alpha')}:7000`
+  const options = { ...PLAIN, name: 'alpha', bind: seed, insecure: true }
+  const alpha = await NodeProcess.start(t, options, network.prefixOf('alpha'))
+  alpha.signal('SIGSTOP')
+  const { causes, out } = await doctor(['--seed', seed, '-t', '1s'], network.prefixOf('user'))
+  t.deepEqual(causes, [`hanging ${seed}`], out)
+})
+
 test('a name server that does not answer is found within seconds', async (t) => {
   const network = hostsFor(t, ['alpha', 'server'], 'routed')
   if (network === undefined) return
