@@ -70,8 +70,9 @@ test('a client cannot send a message to all members in the name of another clien
 
 test('the calls of a client outlast a planned restart of its node', async (t) => {
   const runs: number[] = []
+  const workMs = 300
   const work = (node: Node, name: string): void => {
-    if (name === 'bravo') node.handle('job', (job) => sim.sleep(300, name).then(() => runs.push(job)))
+    if (name === 'bravo') node.handle('job', (job) => sim.sleep(workMs, name).then(() => runs.push(job)))
   }
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, setup: work })
   const client = await sim.client('alpha')
