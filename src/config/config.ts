@@ -61,7 +61,8 @@ const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network'
 const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout`)
 const NODE_OPTIONS = new KnownNames(
   'createNode()',
-  `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch stateDir`,
+  `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch ` +
+    'stateDir',
 )
 const NODE_EXAMPLE = 'options such as { name: "alpha", network: "home" }'
 const CLIENT_EXAMPLE = 'the name of a node in the peers file, or options such as { seeds: ["10.0.0.7:7001"] }'
@@ -93,7 +94,11 @@ export function loadPeers(source?: string | PeersConfig, env: Environment = proc
 
 /** The peers list of a client with seeds: empty, unless an option or PEERS_PATH names it. */
 function loadPeersIfNamed(source: string | PeersConfig | undefined, env: Environment): LoadedPeers {
-  return source !== undefined || (env.PEERS_PATH ?? '') !== '' ? loadPeers(source, env) : { peers: [] }
+  return namesList(source, env) ? loadPeers(source, env) : { peers: [] }
+}
+
+function namesList(source: string | PeersConfig | undefined, env: Environment): boolean {
+  return source !== undefined || (env.PEERS_PATH ?? '') !== ''
 }
 
 /**
@@ -106,12 +111,12 @@ export function resolveNodeSettings(
   hostName: string = hostname(),
 ): NodeSettings {
   checkOptions('the node options', options, NODE_OPTIONS, NODE_EXAMPLE)
-  const hasList = options.peers !== undefined || (env.PEERS_PATH ?? '') !== ''
+  const hasList = namesList(options.peers, env)
   const config = loadPeersIfNamed(options.peers, env)
   const faults: Fault[] = []
   const report = (path: string, message: string) => faults.push({ path, message })
-  const state = readState(options, env, report)
-  const security = readInvite('node', { ...options, state, network: options.network ?? config.network }, env)
+  const mesh = { network: options.network ?? config.network, state: readState(options, env, report) }
+  const security = readInvite('node', { ...options, ...mesh }, env)
   const invited = security?.certificate.name
   const wanted = foldName(options.name) ?? (invited === '*' ? undefined : invited)
   const { name, pattern } = chooseName(wanted, config, hostName, report)
@@ -127,17 +132,12 @@ export function resolveNodeSettings(
   const given = readSeeds(options.seeds ?? config.seeds ?? security?.seeds, 'seeds', report)
   const distant = isLocal(bind) && !isProtected ? given?.find((seed) => !isLocal(seed)) : undefined
   if (distant !== undefined) report('seeds', `${addressOf(distant)} ${OUT_OF_REACH}; ${HOW_TO_OPEN}`)
-  checkDiscover(options, { bind, network: options.network ?? config.network, isProtected }, report)
+  checkDiscover(options, { bind, network: mesh.network, isProtected }, report)
   const isOnOneMachine = options.network !== undefined && !hasList && given === undefined
   // An invitation for several nodes has the address of all of them.
   const own = invited?.endsWith('*') === true ? undefined : security?.address
   const advertise = readSeeds(toList(options.advertise ?? own), 'advertise', report)
-  const numbers = {
-    tickMs: readTickMs(options.tick, 'tick', report) ?? config.tickMs ?? DEFAULT_TICK_MS,
-    statusEveryMs: readSeconds(options.statusEvery ?? DEFAULT_STATUS_EVERY_MS, 'statusEvery', report),
-    forgetMs: readSeconds(options.forget ?? DEFAULT_FORGET_MS, 'forget', report),
-    ...readShared(options, report),
-  }
+  const numbers = { ...readTimes(options, config, report), ...readShared(options, report) }
   checkShown(options, report)
   if (faults.length > 0) throw configError(describeFaults('the node options', faults))
   return {
@@ -298,6 +298,14 @@ function checkShown({ labels = {}, needs }: NodeOptions, report: Report): void {
   }
   for (const [name, value] of Object.entries(labels))
     if (typeof value !== 'string') report(`labels.${name}`, `expected a text, ${found(value)}`)
+}
+
+function readTimes(options: NodeOptions, config: LoadedPeers, report: Report) {
+  return {
+    tickMs: readTickMs(options.tick, 'tick', report) ?? config.tickMs ?? DEFAULT_TICK_MS,
+    statusEveryMs: readSeconds(options.statusEvery ?? DEFAULT_STATUS_EVERY_MS, 'statusEvery', report),
+    forgetMs: readSeconds(options.forget ?? DEFAULT_FORGET_MS, 'forget', report),
+  }
 }
 
 /** A time of at least a second, in milliseconds. */

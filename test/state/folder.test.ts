@@ -8,15 +8,15 @@ import { locateState } from '../../src/state/location.ts'
 import { folderFor } from '../support/secure-mesh.ts'
 
 test('the state folder is that of the option, of the variables, or of the platform', (t) => {
-  const at = (env: Record<string, string>, platform: NodeJS.Platform = 'linux', home = '/home/u') =>
+  const at = (env: Record<string, string>, platform: NodeJS.Platform = 'linux', home = '/u') =>
     locateState(undefined, env, { platform, home: () => home }).path
   const env = { ZMQNET_STATE_DIR: '"/b"', STATE_DIRECTORY: '/c:/d', XDG_STATE_HOME: '/e' }
   t.deepEqual(locateState('/a', env), { path: '/a', isNamed: true })
   t.is(at(env), '/b')
   t.is(at({ ...env, ZMQNET_STATE_DIR: '' }), '/c')
   t.is(at({ XDG_STATE_HOME: '/e' }), '/e/zmqnet')
-  t.is(at({ XDG_STATE_HOME: 'relative' }), '/home/u/.local/state/zmqnet')
-  t.is(at({}, 'darwin'), '/home/u/Library/Application Support/zmqnet')
+  t.is(at({ XDG_STATE_HOME: 'relative' }), '/u/.local/state/zmqnet')
+  t.is(at({}, 'darwin'), '/u/Library/Application Support/zmqnet')
   t.is(at({ LOCALAPPDATA: 'D:\\local' }, 'win32'), 'D:\\local\\zmqnet')
   t.is(at({}, 'win32', 'C:\\Users\\u'), 'C:\\Users\\u\\AppData\\Local\\zmqnet')
   t.is(at({}, 'linux', ''), undefined)

@@ -3,8 +3,9 @@
  * same, and today's must show all that 0.2 shows. `doctor` is not run, because it searches the local network.
  */
 
+import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { freePorts, HANGS_MS, local, peersOf } from '../../support/mesh.ts'
+import { freePorts, HANGS_MS, local, peersOf, until } from '../../support/mesh.ts'
 import { hasEvent, loadRelease, Project, today, type Version } from '../../support/release.ts'
 
 const withRelease = loadRelease('ea8e56d')
@@ -152,3 +153,22 @@ test.serial(
     assertKept(t, keysIn(report, 'revoke'), keysIn(await keys(today, 'revoke kept --json'), 'revoke'))
   },
 )
+
+test.serial('a member of 0.2 passes on who could not save a revocation', withRelease, async (t, release) => {
+  const project = new Project(t)
+  const plant = today.library.Authority.create('plant')
+  const address = local((await freePorts(1))[0])
+  const old = await release.library.createNode({ invite: plant.invite('old', { address }).line })
+  t.teardown(() => old.close({ drain: 0 }))
+  const invite = plant.invite('new').line
+  project.write('zmqnet.authority', plant.toFile())
+  const stateDir = join(project.folder, 'zmqnet.authority', 'below-a-file')
+  const log = { debug() {}, info() {}, warn() {}, error() {} }
+  const node = await today.library.createNode({ invite, bind: local(0), stateDir, log })
+  t.teardown(() => node.close({ drain: 0 }))
+  await until(() => old.peers().some(({ link }) => link === 'open'), 'both have met')
+  const command = project.start([today.command, 'keys', 'revoke', 'gone', '--json'])
+  const { code, out } = await command.ended()
+  t.is(code, 4)
+  t.like(JSON.parse(out), { unsaved: [{ peer: 'new' }], unconfirmed: ['old'] })
+})
