@@ -5,6 +5,9 @@ WORKDIR /app
 COPY package.json package-lock.json zmqnet-*.tgz ./
 RUN npm ci --omit=dev
 COPY worker.mjs ./
+# Mount a volume here. A new volume of Docker gets the owner of this folder.
+RUN install -d -o node -g node /var/lib/zmqnet
+ENV ZMQNET_STATE_DIR=/var/lib/zmqnet
 USER node
 EXPOSE 7001 9100
 HEALTHCHECK --interval=10s --timeout=3s --start-period=10s \

@@ -12,24 +12,35 @@ spec:
     - { name: http, port: 9100 }
 ---
 apiVersion: apps/v1
-kind: Deployment
+kind: StatefulSet # not a Deployment, so that the state folder of each pod outlives it
 metadata: { name: workers }
 spec:
   replicas: 5
+  serviceName: workers
+  podManagementPolicy: Parallel # a pod that cannot start does not hold up the others
   selector: { matchLabels: { app: workers } }
-  strategy:
-    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } # a new pod is ready before an old one stops
+  updateStrategy: { type: RollingUpdate } # the next pod stops only when the last new one is ready
+  volumeClaimTemplates:
+    - metadata: { name: state }
+      spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
   template:
     metadata:
       labels: { app: workers }
       annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '9100' }
     spec:
       terminationGracePeriodSeconds: 30 # longer than the drain time of worker.mjs
-      securityContext: { runAsNonRoot: true, runAsUser: 1000, seccompProfile: { type: RuntimeDefault } }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        fsGroup: 1000 # may write to the volume
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: worker
           image: registry.example/worker
-          env: [{ name: SEED, value: 'workers:7001' }]
+          env:
+            - { name: SEED, value: 'workers:7001' }
+            - { name: ZMQNET_STATE_DIR, value: /var/lib/zmqnet }
+          volumeMounts: [{ name: state, mountPath: /var/lib/zmqnet }]
           ports: [{ containerPort: 7001 }, { containerPort: 9100 }]
           securityContext:
             readOnlyRootFilesystem: true
@@ -40,7 +51,7 @@ spec:
             httpGet: { path: /livez, port: 9100 }
             periodSeconds: 10
             timeoutSeconds: 5
-          # The first pod of a new mesh is alone, so this asks for no peers.
+          # The first pod of a new mesh is ready alone: the name of its seed has its own address, or none yet.
           readinessProbe:
             httpGet: { path: /readyz, port: 9100 }
             periodSeconds: 2

@@ -5,7 +5,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import test, { type ExecutionContext } from 'ava'
@@ -45,11 +45,11 @@ test('five workers that are replaced one by one lose no request', async (t) => {
     for (; !isOver; done += 1) t.is(await caller.call('square', number), number ** 2)
   })
   for (const { process: worker } of old) {
-    await startWorker(t, caller.address)
     const doneBefore = done
     worker.kill('SIGTERM')
     const [code] = await within(HANGS_MS, once(worker, 'exit'), 'the end of a worker')
     t.is(code, 0)
+    await startWorker(t, caller.address)
     t.true(done > doneBefore)
   }
   isOver = true
@@ -57,7 +57,7 @@ test('five workers that are replaced one by one lose no request', async (t) => {
   t.log(`${done} calls`)
 })
 
-test('the service finishes its work when it is stopped', async (t) => {
+test('the service keeps revocations in its state folder, and finishes its work when it is stopped', async (t) => {
   const folder = temporaryFolder(t)
   const [app, invitation] = [join(folder, 'app.mjs'), join(folder, 'invite')]
   writeFileSync(
@@ -71,19 +71,28 @@ test('the service finishes its work when it is stopped', async (t) => {
   writeFileSync(invitation, authority.invite('service').line)
 
   const unit = readFileSync('examples/deploy/zmqnet.service', 'utf8')
+  t.notRegex(unit, /^ExecReload=/m, 'SIGHUP stops the node')
+  t.notRegex(unit, /%d/, 'it needs systemd 251')
+  t.regex(unit, /^StateDirectory=/m)
   const [, , ...args] = /^ExecStart=(.*)$/m.exec(unit)?.[1]?.split(' ') ?? []
   const here = new Map([
+    [`\${CREDENTIALS_DIRECTORY}/invite`, invitation],
     ['*:7001', local(0)],
     ['/opt/app/app.mjs', app],
     ['127.0.0.1:9100', '0'],
   ])
   const service = spawn(process.execPath, ['bin/zmqnet.js', ...args.map((arg) => here.get(arg) ?? arg)], {
-    env: { ...cleanEnvironment(), ZMQNET_INVITE: invitation },
+    env: cleanEnvironment({ ZMQNET_STATE_DIR: '', STATE_DIRECTORY: join(folder, 'state') }),
     stdio: 'ignore',
   })
   t.teardown(() => service.kill('SIGKILL'))
   const ended = once(service, 'exit')
   caller.handle('part', async () => {
+    await caller.call(
+      'zmqnet.revoked',
+      { name: 'gone', statement: authority.revoke('gone') },
+      { to: 'service' },
+    )
     service.kill('SIGTERM')
     // It has left, so it takes no new work.
     await until(() => caller.services().every(({ verb }) => verb !== 'work'), 'the service is closing')
@@ -91,4 +100,5 @@ test('the service finishes its work when it is stopped', async (t) => {
   })
   t.is(await caller.call('work', undefined, { wait: HANGS_MS, timeout: 2 * HANGS_MS }), 'done')
   t.deepEqual(await within(HANGS_MS, ended, 'the end of the service'), [0, null])
+  t.true(existsSync(join(folder, 'state', 'plant', 'revocations')))
 })
