@@ -55,6 +55,11 @@ export const options = {
     describe: 'A text that all members see, such as zone=a; may be repeated',
   },
   invite,
+  'state-dir': {
+    ...TEXT,
+    describe:
+      'Where it keeps revocations. Default: ZMQNET_STATE_DIR, else STATE_DIRECTORY, else that of the user',
+  },
   insecure: {
     ...FLAG,
     describe: 'Listen beyond this machine without an invitation: whoever reaches the port can take part',
@@ -97,8 +102,8 @@ export async function run(context: ServeContext): Promise<number> {
   if (await io.isPublic(invitation))
     log.warn(`All users of this machine can read the invitation: chmod 600 ${invitation}`)
   const { label: labels, need: needs, seed: seeds, invite, tick } = values
-  const { bind, advertise, network, insecure, discover } = values
-  const where = { bind, advertise, network, seeds, discover, invite, insecure }
+  const { bind, advertise, network, insecure, discover, 'state-dir': stateDir } = values
+  const where = { bind, advertise, network, seeds, discover, invite, insecure, stateDir }
   const node = await io.library.createNode({ ...given({ name, peers, labels, needs, tick, ...where }), log })
   name = node.name
   if (values['keep-for'] !== undefined) node.keepFor(values['keep-for'])
