@@ -9,6 +9,7 @@
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
 import type { Random } from '../../base/random.ts'
 import { type Card, decodeCard, encodeCard, hashOf, hashOfText, replaceInHash } from './card.ts'
+import { Departures } from './departures.ts'
 import { type Asker, Exchanges, PeerHash } from './exchanges.ts'
 import { type Ignored, type Introduced, Introductions } from './introductions.ts'
 import { type Contact, type Dialer, type Known, Search, type Seed, type SeedSource } from './search.ts'
@@ -140,6 +141,7 @@ export class Membership implements Known, Asker {
   readonly #members = new Map<string, KnownMember>()
   /** Dead members that will be forgotten. */
   readonly #dead: Deadlines<KnownMember>
+  readonly #departures = new Departures()
   readonly #introductions: Introductions
   readonly #search: Search
   readonly #exchanges: Exchanges
@@ -244,6 +246,11 @@ export class Membership implements Known, Asker {
     }
     this.#introductions.remove(card.name)
     this.#search.forget(card.name)
+    if (this.#departures.has(now, card)) {
+      if (known === undefined)
+        this.#search.remember(now, card.name, card.addresses, card.pattern ?? card.name)
+      return
+    }
     const member = known ?? new KnownMember(card.name)
     this.#members.set(card.name, member)
     const isNew = isOther(card, member.card)
@@ -400,6 +407,7 @@ export class Membership implements Known, Asker {
 
   /** A list of `by` names a node secondhand. Returns whether that is news. */
   #named(now: number, card: Card, by: string): boolean {
+    if (this.#departures.has(now, card)) return false
     const member = this.#members.get(card.name)
     const known = card.name === this.#self.name ? this.#self : member?.card
     if (member?.state === 'dead' && !member.isListed) this.#dead.set(member, now + this.#forgetMs)
@@ -421,6 +429,7 @@ export class Membership implements Known, Asker {
     member.state = state
     this.#count(member)
     if (state === 'dead') this.#exchanges.lost(now, member.heard)
+    if (state === 'left' && member.card !== undefined) this.#departures.add(now, member.card)
     if (state === 'left' && !member.isListed) this.#forget(now, member, true)
     else if (state !== 'dead') this.#dead.remove(member)
     else if (!wasDead && !member.isListed) this.#dead.set(member, now + this.#forgetMs)

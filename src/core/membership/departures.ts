@@ -1,0 +1,33 @@
+/**
+ * The incarnations that said goodbye a moment ago (M6). Two nodes have two connections, so a greeting on one
+ * may arrive after the goodbye on the other. It must not make a member again: the failure detector has done
+ * with that incarnation, and would never report it as dead.
+ */
+
+import type { Card } from './card.ts'
+
+/**
+ * Longer than a peer is kept after its goodbye (RETURN_MS). An even later greeting makes a new peer, which is
+ * judged and forgotten like any other.
+ */
+const DEPARTED_MS = 10_000
+const MAX_DEPARTED = 4096
+
+export class Departures {
+  /** By name. The oldest is the first. */
+  readonly #all = new Map<string, { readonly incarnation: number; readonly until: number }>()
+
+  add(now: number, { name, incarnation }: Card): void {
+    this.#all.delete(name)
+    for (const [oldest, { until }] of this.#all) {
+      if (until > now && this.#all.size < MAX_DEPARTED) break
+      this.#all.delete(oldest)
+    }
+    this.#all.set(name, { incarnation, until: now + DEPARTED_MS })
+  }
+
+  has(now: number, { name, incarnation }: Card): boolean {
+    const departed = this.#all.get(name)
+    return departed?.incarnation === incarnation && now < departed.until
+  }
+}
