@@ -32,6 +32,19 @@ export async function ownAddresses(
   return hosts.slice(0, MAX_ADDRESSES).map((host) => endpointOf(host, port))
 }
 
+/**
+ * The addresses with which this machine reaches others; undefined when the system does not say. Link-local
+ * ones of IPv6 are left out, because they come and go with each container.
+ */
+export function machineAddresses(): readonly string[] | undefined {
+  try {
+    const all = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
+    return all.flatMap(({ internal, address }) => (internal || address.startsWith('fe80:') ? [] : address))
+  } catch {
+    return undefined
+  }
+}
+
 /** The local address of packets to a seed. Connecting a UDP socket sends nothing. */
 function sourceFor(seed: string): Promise<string | undefined> {
   const parsed = parseAddress(seed)
@@ -39,7 +52,10 @@ function sourceFor(seed: string): Promise<string | undefined> {
   const { host, port } = parsed.address
   return new Promise((resolve) => {
     const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4')
+    let isOver = false
     const end = (address: string | undefined): void => {
+      if (isOver) return
+      isOver = true
       clearTimeout(timer)
       socket.close()
       resolve(address)

@@ -5,7 +5,7 @@
 
 import type { Clock } from '../base/clock.ts'
 import type { Random } from '../base/random.ts'
-import { ownAddresses } from '../config/own-addresses.ts'
+import { machineAddresses, ownAddresses } from '../config/own-addresses.ts'
 import { MAX_FRAME_BYTES } from '../core/wire/limits.ts'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../transport/real-timers.ts'
 import { zmqTransport } from '../transport/zmq.ts'
@@ -21,6 +21,7 @@ export function realWorld(): World {
     random: realRandom(),
     transport: zmqTransport({ maxFrameBytes: MAX_FRAME_BYTES }),
     addressesOf: ownAddresses,
+    machineAddresses,
     // Few nodes search the local network, so its modules are loaded only when needed.
     joinLan: async (parts) => (await import('../lan/sockets.ts')).joinLan(parts),
   }

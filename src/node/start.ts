@@ -2,12 +2,13 @@
  * The start of a node: it listens, finds out where others reach it, and says so in the log.
  */
 
-import { addressOf } from '../base/endpoint.ts'
+import { addressOf, isLocal } from '../base/endpoint.ts'
 import { splitKey } from '../base/keys.ts'
 import { misspelt } from '../base/spelling.ts'
 import type { NodeSettings } from '../config/settings.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { LanConnection } from '../lan/sockets.ts'
+import { watchAddresses } from './address-watch.ts'
 import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
 
@@ -22,6 +23,8 @@ export async function listen(parts: NodeParts, card: OwnCard): Promise<string> {
     throw listenError(settings.name, settings.bind, cause)
   }
   await locate(parts, card, bound)
+  const warn = (error: unknown): void => parts.reporter.warn(`cannot find its new address: ${String(error)}`)
+  if (!isLocal(bound)) watchAddresses(driver, parts.world, () => locate(parts, card, bound).catch(warn))
   return bound
 }
 

@@ -21,6 +21,8 @@ export interface World {
   readonly addressesOf?:
     | ((bound: string, seeds: readonly string[], withLinkLocal: boolean) => Promise<readonly string[]>)
     | undefined
+  /** The IP addresses that the machine has now. Those of the simulator never change. */
+  readonly machineAddresses?: (() => readonly string[] | undefined) | undefined
   /** Searches the local network. The simulator has none. */
   readonly joinLan?: ((parts: LanParts) => Promise<LanConnection>) | undefined
   /**

@@ -1,0 +1,56 @@
+/**
+ * A machine gets another IP address while its node runs. Real processes in network namespaces.
+ */
+
+import test from 'ava'
+import { Authority } from '../../src/index.ts'
+import { startProgram } from '../cli/processes.ts'
+import { HANGS_MS } from '../support/mesh.ts'
+import { Namespaces } from '../support/namespaces.ts'
+
+/** The server changes the address of the device, and then each of them must reach the other. */
+const PROGRAM = `
+import { execSync } from 'node:child_process'
+import { createNode } from 'zmqnet'
+const { options, change } = JSON.parse(process.argv[1])
+const node = await createNode(options)
+const patient = { deadline: ${HANGS_MS} }
+node.handle(node.name, () => (change === undefined ? node.call('server', 0, { ...patient, to: 'server' }) : 21))
+if (change !== undefined) {
+  await node.call('device', 0, { ...patient, wait: ${HANGS_MS} })
+  execSync(change)
+  const startedAt = Date.now()
+  console.log(await node.call('device', 0, { ...patient, to: 'device' }), node.peers()[0].address)
+  console.error(Date.now() - startedAt, 'ms')
+  await node.close({ drain: 0 })
+}`
+
+for (const moving of ['device', 'server']) {
+  test(`in a secure mesh, the ${moving} is reached after its address has changed`, async (t) => {
+    const obstacle = Namespaces.obstacle()
+    if (obstacle !== undefined) {
+      t.log(`skipped: ${obstacle}`)
+      t.pass()
+      return
+    }
+    const network = Namespaces.open(['server', 'device'], 'lan')
+    t.teardown(() => network.end())
+    const invite = Authority.create('home').invite('*').line
+    const start = (name: string, more: object, change?: string) => {
+      const input = JSON.stringify({ options: { name, invite, bind: '*:3264', ...more }, change })
+      const [command = '', ...args] = network.prefixOf(name)
+      return startProgram(
+        t,
+        command,
+        [...args, process.execPath, '--input-type=module', '-e', PROGRAM, input],
+        { cwd: process.cwd() },
+      )
+    }
+    const ip = `${network.prefixOf(moving).join(' ')} ip addr`
+    const change = `${ip} del ${network.addressOf(moving)}/24 dev eth0; ${ip} add 10.78.0.9/24 dev eth0`
+    start('device', { seeds: [`${network.addressOf('server')}:3264`] })
+    const { out, err } = await start('server', {}, change).ended()
+    t.log(err)
+    t.regex(out, moving === 'device' ? /^21 \S+@10\.78\.0\.9:3264\n/ : /^21 /)
+  })
+}
