@@ -14,6 +14,7 @@ import type { RunningClient } from './node/client.ts'
 import type { Feature } from './node/host.ts'
 import { hostOf } from './node/host.ts'
 import type { RunningNode } from './node/node.ts'
+import { tellMembers } from './node/other-members.ts'
 
 const FEATURES: readonly Feature[] = [services, topics]
 
@@ -39,6 +40,7 @@ export function withFeatures<Contract = AnyTopics>(
   node: RunningNode,
   needs: readonly string[] = [],
 ): Node<Contract> {
+  tellMembers(hostOf(node))
   const methods = FEATURES.map((feature) => feature.forNode(hostOf(node), { needs }))
   return Object.assign(withFormerNode(node), ...methods)
 }

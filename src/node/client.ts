@@ -1,16 +1,23 @@
 /**
  * The implementation of a client, which talks to one node without being a member. It uses the same core as a
- * node, with one link and no listening socket.
+ * node, with one link and no listening socket. Without the name of a node, it moves on to another member when
+ * its node goes away (roaming.ts).
  */
 
 import { Task } from '../base/deadlines.ts'
-import { addressOf, describeEndpoints } from '../base/endpoint.ts'
+import { addressOf, describeEndpoints, isLocal } from '../base/endpoint.ts'
 import { type Incarnation, newIncarnation } from '../base/ids.ts'
+import { splitKey } from '../base/keys.ts'
 import type { ClientSettings } from '../config/settings.ts'
+import type { CoreEvent } from '../core/core.ts'
 import type { Link } from '../core/peers/links.ts'
+import type { Peer } from '../core/peers/peer.ts'
 import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../core/wire/built-in-verbs.ts'
+import { isName } from '../core/wire/names.ts'
 import { ZmqnetError } from '../errors.ts'
+import { watchAddresses } from './address-watch.ts'
 import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } from './api/messages.ts'
+import type { Moves } from './api/moves.ts'
 import type { Client, CloseOptions, MessageResult } from './api/node.ts'
 import type { NodeStatus } from './api/views.ts'
 import { Driver } from './driver.ts'
@@ -18,7 +25,9 @@ import type { ClientHost } from './host.ts'
 import { closedError, Operations, reportProgress } from './operations.ts'
 import { drainOf } from './options.ts'
 import { rejection } from './rejection.ts'
+import { changed, type Repeatable, repeating } from './repeating.ts'
 import { Reporter } from './reporter.ts'
+import { Roaming } from './roaming.ts'
 import type { World } from './world.ts'
 
 /**
@@ -29,7 +38,7 @@ const REFUSED_MS = 300
 
 /** A client with what is not part of the public API: it is for features above the client. */
 export interface RunningClient extends Client {
-  readonly host: ClientHost
+  readonly host: ClientHost & Moves
   /** The addresses of the node; undefined while the link is not open. */
   readonly openAddress: string | undefined
 }
@@ -42,9 +51,15 @@ export async function startClient(settings: ClientSettings, world: World): Promi
 }
 
 class MeshClient implements RunningClient {
-  /** The name of the node, or its address when the name is unknown. */
-  readonly #peer: string
-  readonly #address: string
+  /** The first node. Without a name, the peer is called by its addresses. */
+  readonly #first: Peer
+  readonly #firstAddress: string
+  /** Undefined for a client that was given the name of its node. */
+  readonly #roaming: Roaming | undefined
+  /** What waits for the next move, and what the features do before each move. */
+  readonly #waiting = new Set<() => void>()
+  readonly #leaves = new Set<() => void>()
+  #idCount = 0
   readonly name: string
   readonly incarnation: Incarnation
   readonly #world: World
@@ -64,8 +79,7 @@ class MeshClient implements RunningClient {
   constructor(settings: ClientSettings, world: World) {
     const { target, network, tickMs, log, maxBodyBytes, maxPeerBytes, pace } = settings
     this.#world = world
-    this.#peer = target.name
-    this.#address = describeEndpoints(target.addresses)
+    this.#firstAddress = describeEndpoints(target.addresses)
     // With 64 random bits, two clients never get the same name.
     const bits = [world.random.below(2 ** 32), world.random.below(2 ** 32)]
     const ending = bits.map((part) => part.toString(16).padStart(8, '0')).join('')
@@ -74,20 +88,9 @@ class MeshClient implements RunningClient {
     this.#driver = new Driver(
       world,
       {
-        onEvent: (event) => {
-          if (event.kind === 'progress') reportProgress(event)
-          // A node that closes may come back.
-          if (event.kind === 'link-refused' && event.refuse.reason !== 'closing')
-            this.#refusal = `${event.refuse.reason}: ${event.refuse.text}`
-          if (event.kind === 'link-opened') this.#reached()
-          this.#reporter.reportCore(event)
-        },
+        onEvent: (event) => this.#onEvent(event),
         onFault: (text) => this.#reporter.warn(text),
-        onAllFailed: (reason) => {
-          if (reason !== 'refused' || this.#isRefusing) return
-          this.#isRefusing = true
-          this.#driver.schedule(this.#refusing, this.#driver.now + REFUSED_MS)
-        },
+        onAllFailed: (reason) => this.#allFailed(reason),
       },
       security,
     )
@@ -100,27 +103,56 @@ class MeshClient implements RunningClient {
     })
     this.incarnation = newIncarnation(world.clock.wallNow(), world.random.below(2048))
     this.#driver.begin({
-      self: {
-        name: this.name,
-        role: 'client',
-        incarnation: this.incarnation,
-        network,
-        maxBodyBytes,
-      },
+      self: { name: this.name, role: 'client', incarnation: this.incarnation, network, maxBodyBytes },
       target,
       tickMs,
       pace,
       maxPeerBytes,
       hasVerb: () => false,
     })
+    this.#first = this.#driver.core.peers.get(target.name) as Peer
+    this.#roaming = isName(target.name) ? undefined : this.#roam(settings)
+    if (!target.addresses.every((address) => isLocal(splitKey(address).endpoint)))
+      watchAddresses(this.#driver, world)
+  }
+
+  #roam(settings: ClientSettings): Roaming {
+    const leaving = (): void => {
+      for (const leave of this.#leaves) leave()
+    }
+    const moved = (from: string): void => {
+      this.#reporter.info(`${this.name} moves from ${from} to ${this.node}`)
+      for (const end of this.#waiting) end()
+    }
+    const parts = { driver: this.#driver, operations: this.#operations, random: this.#world.random }
+    return new Roaming({ ...parts, settings, leaving, moved }, this.#first)
+  }
+
+  #onEvent(event: CoreEvent): void {
+    if (event.kind === 'progress') reportProgress(event)
+    this.#roaming?.onEvent(event)
+    // What happens to the other members that it dials, or has left, says nothing about its node.
+    if ('link' in event && event.link !== this.#link) return
+    if ('peer' in event && event.peer !== this.#peer.name) return
+    // A node that closes may come back.
+    if (event.kind === 'link-refused' && event.refuse.reason !== 'closing')
+      this.#refusal = `${event.refuse.reason}: ${event.refuse.text}`
+    if (event.kind === 'link-opened') this.#reached()
+    this.#reporter.reportCore(event)
+  }
+
+  #allFailed(reason: string): void {
+    if (reason !== 'refused' || this.#isRefusing || this.#link.problem?.text !== reason) return
+    this.#isRefusing = true
+    this.#driver.schedule(this.#refusing, this.#driver.now + REFUSED_MS)
   }
 
   get node(): string {
-    return this.#link?.name ?? this.#peer
+    return this.#link.name
   }
 
   get openAddress(): string | undefined {
-    return this.#link?.state === 'open' ? this.#address : undefined
+    return this.#link.state === 'open' ? this.#address : undefined
   }
 
   /** Resolves when the node is connected for the first time. */
@@ -142,11 +174,35 @@ class MeshClient implements RunningClient {
   }
 
   call(verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
-    return this.#attempt(options, (given) => this.#operations.call(this.#peer, verb, body, given))
+    const start = (given: CallOptions | undefined): Promise<BodyValue> =>
+      this.#attempt(given, (last) => this.#operations.call(this.#peer.name, verb, body, last))
+    if (this.#roaming === undefined) return start(options)
+    return this.#repeat(this.#roaming, { kind: 'call', verb, options: this.#identified(options), start })
   }
 
   send(verb: string, body?: BodyValue, options?: SendOptions): Promise<Receipt> {
-    return this.#operations.send(this.#peer, verb, body, options)
+    if (this.#roaming === undefined) return this.#operations.send(this.#peer.name, verb, body, options)
+    const start = async (given: SendOptions): Promise<Receipt> => {
+      const { name, link } = this.#peer
+      return { ...(await this.#operations.send(name, verb, body, given)), peer: link.name }
+    }
+    return this.#repeat(this.#roaming, {
+      kind: 'send',
+      verb,
+      options: options === undefined ? {} : options,
+      start,
+    })
+  }
+
+  /** A call that may run twice has the same id at each node. */
+  #identified(options: CallOptions = {}): CallOptions {
+    if (options?.idempotent !== true || options.id !== undefined) return options
+    this.#idCount += 1
+    return { ...options, id: `${this.name}/${this.incarnation}/${this.#idCount}` }
+  }
+
+  #repeat(roaming: Roaming, operation: Repeatable): Promise<BodyValue> {
+    return repeating({ roaming, now: () => this.#driver.now, pause: (ms) => this.#pause(ms) }, operation)
   }
 
   async message(body: BodyValue, options?: CallOptions): Promise<MessageResult> {
@@ -164,7 +220,7 @@ class MeshClient implements RunningClient {
     return this.#world.clock.preciseNow() - startedAt
   }
 
-  get host(): ClientHost {
+  get host(): ClientHost & Moves {
     const client = this
     return {
       get node() {
@@ -181,6 +237,12 @@ class MeshClient implements RunningClient {
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (end) => this.#ends.add(end),
+      onLeave:
+        this.#roaming &&
+        ((leave) => {
+          this.#leaves.add(leave)
+          return () => this.#leaves.delete(leave)
+        }),
     }
   }
 
@@ -197,10 +259,10 @@ class MeshClient implements RunningClient {
     if (this.#closing !== undefined) return Promise.resolve()
     return new Promise((resolve) => {
       const end = (): void => {
-        this.#ends.delete(end)
+        this.#waiting.delete(end)
         resolve()
       }
-      this.#ends.add(end)
+      this.#waiting.add(end)
       this.#driver.schedule(new Task(end), this.#driver.now + ms)
     })
   }
@@ -216,7 +278,8 @@ class MeshClient implements RunningClient {
   }
 
   async #close(drainMs: number): Promise<void> {
-    for (const end of this.#ends) end()
+    this.#roaming?.stop()
+    for (const end of [...this.#ends, ...this.#waiting]) end()
     this.#operations.refuse((action) => closedError(action, this.name))
     await this.#driver.shutDown(this.#driver.now + drainMs)
     this.#reporter.end()
@@ -232,20 +295,31 @@ class MeshClient implements RunningClient {
 
   /** Runs a call. With a single attempt, it does not wait for a node whose address refuses connections. */
   #attempt<T, O extends CallOptions | undefined>(options: O, run: (options: O) => Promise<T>): Promise<T> {
-    if (options?.retries !== 0 || this.#link?.state === 'open') return run(options)
+    if (options?.retries !== 0 || this.#link.state === 'open') return run(options)
     const refused = this.#refused.signal
     if (refused.aborted) return Promise.reject(this.#unreachable())
     const signals = options.signal === undefined ? [refused] : [refused, options.signal]
     return run({ ...options, signal: AbortSignal.any(signals) })
   }
 
-  get #link(): Link | undefined {
-    return this.#driver.core.peers.get(this.#peer)?.link
+  get #peer(): Peer {
+    return this.#roaming?.current ?? this.#first
+  }
+
+  get #link(): Link {
+    return this.#peer.link
+  }
+
+  get #address(): string {
+    const { name, connection } = this.#peer
+    return name === this.#first.name
+      ? this.#firstAddress
+      : addressOf(this.#driver.transport.describe(connection))
   }
 
   /** Why the node is not reached. It begins with the reason. */
   get #problem(): string {
-    return this.#refusal ?? (this.#isRefusing ? 'refused' : (this.#link?.problem?.text ?? 'no answer'))
+    return this.#refusal ?? (this.#isRefusing ? 'refused' : (this.#link.problem?.text ?? 'no answer'))
   }
 
   #unreachable(cause?: ZmqnetError): ZmqnetError {
@@ -255,13 +329,24 @@ class MeshClient implements RunningClient {
     return new ZmqnetError({ code: 'NOT_SENT', peer: node, message, cause, problem: 'refused' })
   }
 
+  /** Puts the name of a node into an error that has the addresses of the seeds. */
+  #named(error: ZmqnetError): ZmqnetError {
+    const { peer = '' } = error
+    const name = this.#roaming?.nameOf(peer) ?? peer
+    if (name === peer) return error
+    const message = error.message.replaceAll(`"${peer}"`, `"${name}"`)
+    return changed(error, { message, peer: name })
+  }
+
   /** Adds the reason to the error of a call that was never sent. */
-  #explain(error: ZmqnetError): ZmqnetError {
+  #explain(given: ZmqnetError): ZmqnetError {
+    const error = this.#named(given)
+    if (given.peer !== this.#peer.name) return error
     const { node } = this
     const { aborted, reason } = this.#refused.signal
     // Not when the signal of the caller aborted the call.
     if (aborted && error.code === 'ABORTED' && error.cause === reason) return this.#unreachable(error)
-    if (error.code !== 'NOT_SENT' || this.#link?.state === 'open') return error
+    if (error.code !== 'NOT_SENT' || this.#link.state === 'open') return error
     const problem = this.#problem
     const details = { peer: node, problem, cause: error }
     if (this.#refusal === undefined)

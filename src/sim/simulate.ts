@@ -8,6 +8,7 @@
 
 import { type Client, type Node, withClientFeatures, withFeatures } from '../assembly.ts'
 import { assert } from '../base/assert.ts'
+import { describeEndpoints } from '../base/endpoint.ts'
 import type { Logger } from '../config/api.ts'
 import type { NodeSettings } from '../config/settings.ts'
 import type { Authority } from '../keys/authority.ts'
@@ -140,14 +141,15 @@ export class Simulation implements AsyncDisposable {
 
   /**
    * Starts a client of a node. It runs on a host of its own, "client-1" and so on, which can be cut off like
-   * a node.
+   * a node. With `seeds`, which are names of nodes here, it gets only their addresses, and may move on.
    */
-  async client(nodeName: string): Promise<Client> {
+  async client(node: string | { readonly seeds: readonly string[] }): Promise<Client> {
     this.#clients += 1
     const member = new Member(this.#network, this.seed, `client-${this.#clients}`)
     this.#members.set(member.name, member)
     const { world, note } = member.boot()
-    const target = { name: nodeName, addresses: [this.#addressOf(nodeName)] }
+    const addresses = (typeof node === 'string' ? [node] : node.seeds).map((name) => this.#addressOf(name))
+    const target = { name: typeof node === 'string' ? node : describeEndpoints(addresses), addresses }
     const log = this.#logger(member.name, note)
     const security = this.#securityOf(CLIENT_NAME)
     const shared = sharedSettings(this.#options)

@@ -3,16 +3,17 @@
  * verbs.
  */
 
-import { CALL_VERB, ECHO_VERB, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
+import { CALL_VERB, ECHO_VERB, MEMBERS_VERB, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
 
 /** The check for each message. `allow` is the list of a certificate; without it, every verb is allowed. */
 export function rulesOf(allow: readonly string[] = ['*']): (verb: string) => boolean {
   const patterns = allow.filter((pattern) => pattern.endsWith('*')).map((pattern) => pattern.slice(0, -1))
-  // Every client may ask whether its node answers, and ask it to make a call. The node then checks the verb
-  // that is called.
+  // Every client may ask whether its node answers and where else it could go, and ask it to make a call. The
+  // node then checks the verb that is called.
   const verbs = new Set([
     ECHO_VERB,
     CALL_VERB,
+    MEMBERS_VERB,
     ...allow.flatMap((word) => [word, VERB_OF_WORD[word] ?? word]),
   ])
   return (verb) => verbs.has(verb) || patterns.some((start) => verb.startsWith(start))

@@ -14,6 +14,8 @@ export const ECHO_VERB = 'zmqnet.echo'
 export const CALL_VERB = 'zmqnet.call'
 /** Asks a node which members handle and need which verbs. */
 export const SERVICES_VERB = 'zmqnet.services'
+/** Asks a node for some other members, to which a client could move. */
+export const MEMBERS_VERB = 'zmqnet.members'
 export const SINK_VERB = 'zmqnet.sink'
 export const CAST_VERB = 'zmqnet.cast'
 export const STATUS_VERB = 'zmqnet.status'

@@ -6,6 +6,7 @@
 
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions, Recipient } from '../../node/api/messages.ts'
+import type { Moves } from '../../node/api/moves.ts'
 import type { Client } from '../../node/api/node.ts'
 import {
   type Answer,
@@ -82,11 +83,27 @@ export function farmThrough(client: ClientHost): Farm {
  * The method `call` of a client. A call to the node itself goes there directly. This function is not async,
  * so that such a call makes no second promise.
  */
-export function callThrough(client: ClientHost): Client['call'] {
+export function callThrough(client: ClientHost & Moves): Client['call'] {
   const direct = client.call
   return (verb, body, options = {}) => {
-    const isDirect = options.to === client.node || String(verb).startsWith(RESERVED_PREFIX)
-    return isDirect ? direct(verb, body, options) : askNode(client, direct, { verb, body, options })
+    if (String(verb).startsWith(RESERVED_PREFIX)) return direct(verb, body, options)
+    if (options.to !== client.node) return askNode(client, direct, { verb, body, options })
+    return client.onLeave ? callOwnNode(client, { verb, body, options }) : direct(verb, body, options)
+  }
+}
+
+/** When the client moves on before its node got the call, the next node makes the call. */
+async function callOwnNode(client: ClientHost, { verb, body, options }: Ordered): Promise<BodyValue> {
+  const { now: startedAt, node } = client
+  try {
+    return await client.call(verb, body, options)
+  } catch (cause) {
+    const { code, outcome } = cause as ZmqnetError
+    if (code !== 'NOT_SENT' || outcome !== 'not-sent' || client.node === node) throw cause
+    const deadline = timesOf(startedAt, options, REQUEST_EFFORT).deadlineAt - client.now
+    // Before the first answer, the node of a client is known only by its address.
+    if (deadline <= AGAIN_MS || node.includes(':')) throw cause
+    return askNode(client, client.call, { verb, body, options: { ...options, deadline } })
   }
 }
 

@@ -10,6 +10,7 @@
 
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import type { Moves } from '../../node/api/moves.ts'
 import type { Body } from '../../node/host.ts'
 import {
   answer,
@@ -212,13 +213,55 @@ export class Clients {
 
 const ASK: CallOptions = { timeout: 2 * ANSWER_MS, deadline: 2 * ANSWER_MS, idempotent: true }
 
+type Wish = Pick<ClientSubscribe, 'id' | 'filter' | 'history'>
+
+/** The desk of one subscription, as its client sees it. At each node, it is another one. */
+class RemoteDesk {
+  readonly #client: ClientHost
+  readonly #wish: Wish
+  readonly #ended: AbortSignal
+  #moves = 0
+  #left = new AbortController()
+  #options: CallOptions
+
+  constructor(client: ClientHost, wish: Wish, ended: AbortSignal) {
+    this.#client = client
+    this.#wish = wish
+    this.#ended = ended
+    this.#options = { ...ASK, signal: AbortSignal.any([ended, this.#left.signal]) }
+  }
+
+  async ask(next: number): Promise<Items> {
+    return resultOf(await this.#client.call(SUBSCRIBE_VERB, this.#order(next), this.#options))
+  }
+
+  tell(what: 'busy' | 'end', hasMoved = false): void {
+    this.#client.call(SUBSCRIBE_VERB, this.#order(what, hasMoved), { to: this.#client.node }).catch(() => {})
+  }
+
+  /** The client moves on. A node that closes need not wait until it has taken its messages. */
+  leave(): void {
+    this.#left.abort()
+    this.tell('end')
+    this.#moves += 1
+    this.#left = new AbortController()
+    this.#options = { ...ASK, signal: AbortSignal.any([this.#ended, this.#left.signal]) }
+  }
+
+  /** With another id after each move, a client that returns never gets messages that it had elsewhere. */
+  #order(next: ClientSubscribe['next'], hasMoved?: boolean): BodyValue {
+    const id = `${this.#wish.id} ${this.#moves}`
+    return ClientSubscribe.encode({ ...this.#wish, id, next, ...(hasMoved !== undefined && { hasMoved }) })
+  }
+}
+
 /** Topics of a client. */
 export class ClientTopics {
-  readonly #client: ClientHost
+  readonly #client: ClientHost & Moves
   readonly #closing = new AbortController()
   #subscriptions = 0
 
-  constructor(client: ClientHost) {
+  constructor(client: ClientHost & Moves) {
     this.#client = client
   }
 
@@ -241,31 +284,22 @@ export class ClientTopics {
     { history = 0, onGap = (gap) => this.#warn(filter, gap), signal }: SubscribeOptions,
   ): Promise<TopicSubscription> {
     this.#subscriptions += 1
-    const id = `${this.#client.incarnation} ${this.#subscriptions}`
     const ended = new AbortController()
     const signals = [ended.signal, this.#closing.signal, ...(signal === undefined ? [] : [signal])]
-    const options = { ...ASK, signal: AbortSignal.any(signals) }
-    const ask = async (next: number): Promise<Items> =>
-      resultOf(
-        await this.#client.call(
-          SUBSCRIBE_VERB,
-          ClientSubscribe.encode({ id, filter, history, next }),
-          options,
-        ),
-      )
-    const { next } = await ask(0)
-    const tell = (what: 'busy' | 'end', hasMoved = false): void =>
-      void this.#client
-        .call(SUBSCRIBE_VERB, ClientSubscribe.encode({ id, filter, history, next: what, hasMoved }))
-        .catch(() => {})
+    const anyEnd = AbortSignal.any(signals)
+    const id = `${this.#client.incarnation} ${this.#subscriptions}`
+    const desk = new RemoteDesk(this.#client, { id, filter, history }, anyEnd)
+    const { next } = await desk.ask(0)
+    const unfollow = this.#client.onLeave?.(() => desk.leave())
     // While a handler runs, the client does not ask for more.
-    const stop = this.#client.every(IDLE_MS / 3, () => tell('busy'))
+    const stop = this.#client.every(IDLE_MS / 3, () => desk.tell('busy'))
     const messages = new ReceivedMessages(() => {
       stop()
+      unfollow?.()
       ended.abort()
-      tell('end')
+      desk.tell('end')
     })
-    options.signal.addEventListener('abort', () => messages.close(), { once: true })
+    anyEnd.addEventListener('abort', () => messages.close(), { once: true })
     const failed = (from: string, error: unknown): void =>
       this.#client.failed(`the handler of "${filter}" failed on a message from ${from}`, error)
     const guard = guarded(onMessage ?? messages.handle, onGap, failed)
@@ -273,11 +307,11 @@ export class ClientTopics {
     const hand = (item: Item): Promise<void> => {
       if (this.#client.now - toldAt >= MOVED_MS) {
         toldAt = this.#client.now
-        tell('busy', true)
+        desk.tell('busy', true)
       }
       return guard(item)
     }
-    detached(() => this.#read(next, ask, hand, options.signal)).catch((error: unknown) => {
+    detached(() => this.#read(next, desk, hand, anyEnd)).catch((error: unknown) => {
       if (onMessage !== undefined) this.#client.failed(`the subscription to "${filter}" has ended`, error)
       messages.fail(error)
     })
@@ -297,15 +331,18 @@ export class ClientTopics {
 
   async #read(
     first: number,
-    ask: (next: number) => Promise<Items>,
+    desk: RemoteDesk,
     hand: (item: Item) => Promise<void>,
     signal: AbortSignal,
   ): Promise<void> {
+    let from = this.#client.node
     for (let next = first; !signal.aborted; ) {
-      const reply = await ask(next).catch((error) => this.#pauseAfter(error))
+      const reply = await desk.ask(next).catch((error) => this.#pauseAfter(error))
       if (reply === undefined) continue
+      const lost = from
+      from = this.#client.node
       // The node did not have the subscription for a while, and does not know what was published meanwhile.
-      if (reply.next !== next) await hand({ gap: { from: this.#client.node, reason: 'interrupted' } })
+      if (reply.next !== next) await hand({ gap: { from: lost, reason: 'interrupted' } })
       next = reply.next
       for (const item of reply.items) {
         if (signal.aborted) return
@@ -318,12 +355,8 @@ export class ClientTopics {
   /** Waits, because the node may come back. Throws the error of a node that is there, but does not serve. */
   async #pauseAfter(error: ZmqnetError): Promise<undefined> {
     if (error.code === 'REFUSED' || error.code === 'HANDLER_FAILED') throw error
-    await new Promise<void>((resolve) => {
-      const stop = this.#client.every(AGAIN_MS, () => {
-        stop()
-        resolve()
-      })
-    })
+    // The client has moved on, or the subscription has ended.
+    if (error.code !== 'ABORTED') await this.#client.pause(AGAIN_MS)
   }
 }
 

@@ -160,3 +160,22 @@ for (const [mode, enter] of Object.entries({ plain, secure })) {
     },
   )
 }
+
+for (const makeEntry of [plain, secure]) {
+  test(`a client moves on from its only seed of 0.2: ${makeEntry.name}`, withRelease, async (t, release) => {
+    const entry = makeEntry(release.library)
+    const seed = await join(t, release.library, { ...entry.node, name: 'seed' }, [])
+    const seeds = [seed.address]
+    const other = await join(t, release.library, { ...entry.node, name: 'other', seeds }, [])
+    await other.ready(HANGS_MS)
+    await seed.call('greet', 'hello', { to: 'other' })
+    const client = await today.library.connect({ ...entry.client, seeds, timeout: HANGS_MS })
+    t.teardown(() => client.close({ drain: 0 }))
+    // The client has asked two questions of its own when these are answered.
+    await client.ping()
+    await client.ping()
+    await seed.close()
+    t.is(await client.call('echo.other', 7, { idempotent: true, deadline: HANGS_MS }), 7)
+    t.is(client.node, 'other')
+  })
+}

@@ -1,0 +1,147 @@
+/**
+ * How a client without the name of a node learns where else it could go: the answer of a node, and the
+ * client that asks for it again and again. The node sets the pace, so many clients cost it no more than few.
+ */
+
+import { Task } from '../base/deadlines.ts'
+import { dialEndpoint, isLocal, parseAddress } from '../base/endpoint.ts'
+import { splitKey } from '../base/keys.ts'
+import type { Random } from '../base/random.ts'
+import { CLOSING, MAX_ADDRESSES } from '../core/membership/card.ts'
+import type { Listed } from '../core/membership/membership.ts'
+import { MEMBERS_VERB, STATUS_VERB } from '../core/wire/built-in-verbs.ts'
+import { isName } from '../core/wire/names.ts'
+import type { ZmqnetError } from '../errors.ts'
+import type { BodyValue } from './api/messages.ts'
+import type { PeerView } from './api/views.ts'
+import type { Driver } from './driver.ts'
+import type { Host } from './host.ts'
+
+/** How many members a client knows. They are chosen by chance, so the clients of a lost node spread. */
+const MAX_KNOWN = 8
+/** The time between two questions of one client. */
+const AGAIN_MS = { least: 1000, most: 30_000 }
+/** A node gives its clients turns this far apart: 100 answers in a second, each 20 s for 2,000 clients. */
+const TURN_MS = 10
+/** A node of 0.2 has only its status, which is larger: this time for each of its peers, and for itself. */
+const STATUS_MS_PER_MEMBER = 1000
+
+/** Lets a node answer. */
+export function tellMembers(host: Host): void {
+  let turnAt = 0
+  let usable: readonly Listed[] = []
+  let listedAt = Number.NEGATIVE_INFINITY
+  const answer = (): BodyValue => {
+    const { now, isClosing } = host
+    // The views of a large mesh take too long for each answer.
+    if (usable.length <= MAX_KNOWN || now - listedAt >= AGAIN_MS.least) {
+      usable = host.peers().filter(isUsable)
+      listedAt = now
+    }
+    turnAt = Math.min(Math.max(turnAt + TURN_MS, now + AGAIN_MS.least), now + AGAIN_MS.most)
+    const members = someOf(usable, host.random).map(({ name, addresses }) => ({ name, addresses }))
+    return { members, isClosing, againMs: turnAt - now }
+  }
+  host.handleReserved(MEMBERS_VERB, answer, { forClients: true })
+}
+
+/** What the knowledge needs from its client. */
+export interface Asking {
+  readonly driver: Driver
+  readonly random: Random
+  /** Calls the present node. */
+  call(verb: string, signal: AbortSignal): Promise<BodyValue>
+  /** Whether the present node is on this machine. */
+  isNear(): boolean
+  /** The node has answered. */
+  heard(isClosing: boolean): void
+}
+
+/** The members that a client knows. */
+export class OtherMembers {
+  /** Those of the last answer come first. The others may be back when these have gone. */
+  all: readonly Listed[] = []
+  readonly #client: Asking
+  readonly #next = new Task(() => void this.#ask())
+  #asking: AbortController | undefined
+  #verb = MEMBERS_VERB
+
+  constructor(client: Asking) {
+    this.#client = client
+  }
+
+  /** Asks a node that was just reached, now and from now on. */
+  begin(): void {
+    this.stop()
+    this.#verb = MEMBERS_VERB
+    void this.#ask()
+  }
+
+  stop(): void {
+    this.#asking?.abort()
+    this.#client.driver.schedule(this.#next, Number.POSITIVE_INFINITY)
+  }
+
+  forget(name: string): void {
+    this.all = this.all.filter((member) => member.name !== name)
+  }
+
+  async #ask(): Promise<void> {
+    const { driver } = this.#client
+    this.#asking = new AbortController()
+    const { signal } = this.#asking
+    let againMs = AGAIN_MS.least
+    try {
+      const reply = await this.#client.call(this.#verb, signal)
+      if (!signal.aborted) againMs = this.#learn(Object(reply))
+    } catch (error) {
+      if (signal.aborted) return
+      const { code } = error as ZmqnetError
+      if (code === 'UNKNOWN_VERB' || code === 'NOT_ALLOWED') {
+        // A node of 0.2 tells nothing to a client that may not see its status.
+        if (this.#verb === STATUS_VERB) return
+        this.#verb = STATUS_VERB
+        return this.#ask()
+      }
+    }
+    if (!signal.aborted) driver.schedule(this.#next, driver.now + againMs)
+  }
+
+  /** Takes an answer or a status, which may have any shape. Returns the time until the next question. */
+  #learn({ members, peers, isClosing, againMs }: Readonly<Record<string, unknown>>): number {
+    const views = Array.isArray(peers) ? peers : []
+    const named = Array.isArray(members) ? members : views.filter((view) => isUsable(Object(view)))
+    const isNear = this.#client.isNear()
+    const fresh = someOf(named, this.#client.random).flatMap((each) => memberOf(Object(each), isNear) ?? [])
+    const older = this.all.filter(({ name }) => !fresh.some((member) => member.name === name))
+    this.all = [...fresh, ...older].slice(0, MAX_KNOWN)
+    this.#client.heard(isClosing === true)
+    const wishMs = Number.isInteger(againMs) ? Number(againMs) : (views.length + 1) * STATUS_MS_PER_MEMBER
+    return Math.min(Math.max(wishMs, AGAIN_MS.least), AGAIN_MS.most)
+  }
+}
+
+function isUsable({ state, hung, announced }: Partial<PeerView>): boolean {
+  return state === 'alive' && hung !== true && announced?.[CLOSING] !== true
+}
+
+/** A member with the endpoints that this client can dial; undefined when it has none. */
+function memberOf({ name, addresses }: Record<string, unknown>, isNear: boolean): Listed | undefined {
+  if (typeof name !== 'string' || !isName(name) || !Array.isArray(addresses)) return undefined
+  const endpoints = addresses
+    .slice(0, MAX_ADDRESSES)
+    .map(parseAddress)
+    .flatMap((parsed) => (parsed.ok ? [dialEndpoint(parsed.address)] : []))
+    // The loopback of another machine is not ours.
+    .filter((endpoint) => isNear || !isLocal(splitKey(endpoint).endpoint))
+  return endpoints.length === 0 ? undefined : { name, addresses: endpoints }
+}
+
+/** At most MAX_KNOWN of the items, in random order. */
+function someOf<T>(items: readonly T[], random: Random): T[] {
+  const rest = [...items]
+  const chosen: T[] = []
+  while (rest.length > 0 && chosen.length < MAX_KNOWN)
+    chosen.push(...rest.splice(random.below(rest.length), 1))
+  return chosen
+}

@@ -1,0 +1,174 @@
+/**
+ * Which node a client without the name of a node talks to (R1 to R3 in README.md). Each node is a peer of the
+ * client's core, so a node that closes can finish its calls while the next one gets the new calls.
+ * repeating.ts decides what happens to the calls that a move ends.
+ */
+
+import { Task } from '../base/deadlines.ts'
+import { isLocal } from '../base/endpoint.ts'
+import type { Random } from '../base/random.ts'
+import type { ClientSettings } from '../config/settings.ts'
+import type { CoreEvent } from '../core/core.ts'
+import type { Listed } from '../core/membership/membership.ts'
+import { Link } from '../core/peers/links.ts'
+import type { Peer } from '../core/peers/peer.ts'
+import type { Driver } from './driver.ts'
+import type { Operations } from './operations.ts'
+import { OtherMembers } from './other-members.ts'
+
+/** The next member is dialed when the others have not answered in this time, as in RFC 8305. */
+const STEP_MS = 250
+
+export interface RoamingParts {
+  readonly settings: ClientSettings
+  readonly driver: Driver
+  readonly operations: Operations
+  readonly random: Random
+  /** The client is about to leave its node. */
+  leaving(): void
+  /** The client has another node. */
+  moved(from: string): void
+}
+
+export class Roaming {
+  /** The node that gets new calls. */
+  current: Peer
+  readonly #parts: RoamingParts
+  readonly #members: OtherMembers
+  /** The members that are dialed. The first one that answers is the next node. */
+  readonly #dialed = new Set<Peer>()
+  /** Nodes that close, and still have calls of this client. */
+  readonly #former = new Set<Peer>()
+  readonly #step = new Task(() => this.#advance())
+  /** The last link that was dialed at the seeds and led to a node of this client. */
+  #seedLink: Link
+  #dialedAt = Number.NEGATIVE_INFINITY
+  #isClosing = false
+  #isStopped = false
+
+  constructor(parts: RoamingParts, first: Peer) {
+    const { driver, operations, random } = parts
+    this.#parts = parts
+    this.current = first
+    this.#seedLink = first.link
+    this.#members = new OtherMembers({
+      driver,
+      random,
+      call: (verb, signal) => operations.call(this.current.name, verb, undefined, { signal }),
+      isNear: () => isLocal(driver.transport.describe(this.current.connection)),
+      heard: (isClosing) => {
+        this.#isClosing ||= isClosing
+        this.#advance()
+      },
+    })
+  }
+
+  /** Whether the client knows a member to which it could move. */
+  get hasChoice(): boolean {
+    return this.#members.all.some(({ name }) => name !== this.current.link.name)
+  }
+
+  /** The name of the node behind a peer. The peer at the seeds is called by their addresses. */
+  nameOf(peer: string): string {
+    return peer === this.#seedLink.peer ? this.#seedLink.name : peer
+  }
+
+  /** This node has refused work because it closes. */
+  closes(peer: Peer): void {
+    if (peer !== this.current || this.#isClosing || this.#isStopped) return
+    this.#isClosing = true
+    // Its answer may name members that came a moment ago, such as its successor.
+    this.#members.begin()
+    this.#advance()
+  }
+
+  onEvent(event: CoreEvent): void {
+    if (this.#isStopped) return
+    if (event.kind === 'link-opened') {
+      const next = [...this.#dialed].find(({ link }) => link === event.link)
+      if (next !== undefined) this.#moveTo(next)
+      if (event.link !== this.current.link) return
+      this.#isClosing = false
+      this.#members.begin()
+    } else if (event.kind !== 'peer-state' && event.kind !== 'peer-hung' && event.kind !== 'link-closed')
+      return
+    this.#advance()
+  }
+
+  /** The client closes, and stays where it is. */
+  stop(): void {
+    this.#isStopped = true
+    this.#members.stop()
+    for (const peer of this.#dialed) this.#remove(peer)
+  }
+
+  #advance(): void {
+    if (this.#isStopped) return
+    const { driver } = this.#parts
+    for (const peer of this.#former)
+      if (peer.operations.pending.size === 0 || !canAnswer(peer)) this.#remove(peer)
+    const { state, isHung } = this.current.life
+    // A link that only broke is no reason: the same node can still answer what it has got.
+    const mustMove = this.#isClosing || isHung || state === 'dead' || state === 'left'
+    if (!mustMove) for (const peer of this.#dialed) this.#remove(peer)
+    else if (driver.now >= this.#dialedAt + STEP_MS) this.#dialNext()
+    const isBusy = (mustMove && this.#nextMember() !== undefined) || this.#dialed.size + this.#former.size > 0
+    driver.schedule(this.#step, isBusy ? driver.now + STEP_MS : Number.POSITIVE_INFINITY)
+  }
+
+  #nextMember(): Listed | undefined {
+    const { peers } = this.#parts.driver.core
+    const { link } = this.current
+    // Two connections of one client to one node would replace each other, and a seed may be any node.
+    const isOpen = link.state === 'open'
+    const seeds = isOpen ? [] : [this.#parts.settings.target]
+    return [...this.#members.all, ...seeds].find(({ name }) => !peers.has(name) && name !== link.name)
+  }
+
+  #dialNext(): void {
+    const { driver, settings } = this.#parts
+    const member = this.#nextMember()
+    if (member === undefined) return
+    const { name } = member
+    const { outbound } = driver.core
+    const addresses = member.addresses.map((address) => settings.security?.withKey(address) ?? address)
+    this.#dialedAt = driver.now
+    try {
+      outbound.addPeer(driver.now, name, new Link(name, driver.transport.dial(addresses)))
+    } catch {
+      // The address came from another process, and can never work.
+      this.#members.forget(name)
+    }
+    const peer = outbound.peers.get(name)
+    if (peer !== undefined) this.#dialed.add(peer)
+  }
+
+  #moveTo(next: Peer): void {
+    const { driver } = this.#parts
+    const old = this.current
+    this.#members.stop()
+    this.#parts.leaving()
+    if (this.#isClosing) this.#members.forget(old.link.name)
+    this.#dialed.delete(next)
+    this.#former.add(old)
+    this.current = next
+    if (next.name === this.#seedLink.peer) this.#seedLink = next.link
+    // What still waits for the old node fails now, and can go to the new one.
+    driver.core.outbound.caller.peerGone(driver.now, old.operations)
+    this.#parts.moved(old.link.name)
+  }
+
+  #remove(peer: Peer): void {
+    const { driver } = this.#parts
+    this.#dialed.delete(peer)
+    this.#former.delete(peer)
+    driver.core.outbound.removePeer(driver.now, peer)
+    driver.transport.hangUp(peer.connection)
+    // This empties its send queue.
+    driver.down(peer.connection, 'closed', 'closed')
+  }
+}
+
+function canAnswer({ link, life }: Peer): boolean {
+  return link.state === 'open' && !life.isHung
+}
