@@ -11,7 +11,7 @@ import type { World } from './world.ts'
 
 /** Node.js has no event for this. A look takes about a tenth of a millisecond. */
 const LOOK_MS = 1000
-/** The routes of an address may come a moment after it, so a node locates itself this often after a change. */
+/** A route may come a moment after its address, so a node locates itself this often after a change. */
 const LOCATE_TIMES = 4
 
 /** Runs until the driver closes. `locate` puts the new addresses on the card of a node. */
