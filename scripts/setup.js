@@ -168,9 +168,10 @@ function removeOrphans(outputs) {
   }
 }
 
-/** Whether a file has one of its own in dist/. */
+/** Whether a file has one of its own in dist/. Of the live page, the server also uses the words. */
 function isCompiled(path) {
-  return path.endsWith('.ts') && !path.endsWith('.d.ts') && dirname(path) !== PAGE
+  if (dirname(path) === PAGE) return path === join(PAGE, 'words.ts')
+  return path.endsWith('.ts') && !path.endsWith('.d.ts')
 }
 
 function outputOf(source) {

@@ -43,6 +43,7 @@ import {
 } from './options.ts'
 import { packError } from './remote-error.ts'
 import type { Reporter } from './reporter.ts'
+import type { Tally } from './tally.ts'
 
 /**
  * How long handlers run before the event loop reads new messages, in milliseconds. Until messages are read,
@@ -97,6 +98,10 @@ export class Context implements HandlerContext {
   #headers: MessageHeaders | undefined
   #abort: AbortController | undefined
   #abortReason: AbortReason | undefined
+  /** Set while a handler of the user runs. */
+  #tally: Tally | undefined
+  #weight = 0
+  #startedAt = 0
 
   constructor(settings: HandlersSettings, call: Call, verb: string, kind: HandlerContext['kind']) {
     this.#settings = settings
@@ -188,6 +193,25 @@ export class Context implements HandlerContext {
     const inner = new Context(this.#settings, this.#call, verb, kind)
     this.signal.addEventListener('abort', () => inner.abort(this.#abortReason ?? 'cancelled'), { once: true })
     return inner
+  }
+
+  countBegin(tally: Tally): void {
+    this.#tally = tally
+    this.#weight = tally.begin()
+    if (this.#weight > 0) this.#startedAt = this.#settings.driver.now
+  }
+
+  /** A message that was refused for lack of a place is tried elsewhere. */
+  countEnd(end: 'done' | 'full' | 'HANDLER_FAILED' | 'REJECTED', error?: unknown): void {
+    const tally = this.#tally
+    if (tally === undefined) return
+    this.#tally = undefined
+    tally.running -= 1
+    if (end === 'full') return
+    const { driver } = this.#settings
+    if (this.#weight > 0) tally.took(driver.now - this.#startedAt, this.#weight)
+    if (end === 'done') tally.succeeded()
+    else if (!this.#isStop(error)) tally.failed(driver.now, end, error)
   }
 
   abort(reason: AbortReason): void {
@@ -316,7 +340,8 @@ export class Handlers {
     const context = new Context(this.#settings, call, message.verb, kind)
     call.ticket = context
     const { verb, body } = message
-    const handler = this.get(verb)
+    const ofUser = this.#handlers.get(verb)
+    const handler = ofUser ?? this.#builtIn.get(verb)
     if (handler === undefined) {
       this.#refuse(call, context, 'unknown-verb', `No handler for "${verb}"`)
       return
@@ -326,6 +351,7 @@ export class Handlers {
       this.#refuse(call, context, 'bad-body', decoded.error)
       return
     }
+    if (ofUser !== undefined) context.countBegin(this.#settings.operations.meter.ofHandler(verb))
     let result: BodyValue
     try {
       result = detached(handler, decoded.value, context)
@@ -363,6 +389,7 @@ export class Handlers {
 
   #returned(call: Call, context: Context, value: BodyValue): void {
     if (call.message.kind === 'send') {
+      context.countEnd('done')
       this.#end(call, NOTHING)
       return
     }
@@ -376,14 +403,17 @@ export class Handlers {
       this.#threw(call, context, error)
       return
     }
+    context.countEnd('done')
     this.#end(call, { kind: 'done', body })
   }
 
   #threw(call: Call, context: Context, error: unknown): void {
     if (error instanceof Refusal) {
+      context.countEnd(error.reason === 'overloaded' ? 'full' : 'REJECTED', error.message)
       this.#refuse(call, context, error.reason, error.message)
       return
     }
+    context.countEnd('HANDLER_FAILED', error)
     context.failed(error)
     this.#end(call, { kind: 'failed', reason: 'handler-failed', ...packError(error) })
   }

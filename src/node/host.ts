@@ -13,6 +13,7 @@ import type { Client, Node } from './api/node.ts'
 import type { PeerView } from './api/views.ts'
 import type { FeatureKey } from './card-keys.ts'
 import type { ClosingPart } from './closing.ts'
+import type { Meter } from './meter.ts'
 import type { Observer, Operations } from './operations.ts'
 
 export { KnownNames } from '../config/mistakes.ts'
@@ -35,6 +36,7 @@ export { NO_BYTES, Reader } from '../core/wire/reader.ts'
 export { Writer } from '../core/wire/writer.ts'
 export { type Answer, answer, bodyAs, resultOf } from './answer.ts'
 export { detached } from './detached.ts'
+export { FIGURES_VERB, Figures, LastError, OTHER_VERBS, type VerbCounts } from './figures.ts'
 export { Refusal } from './handlers.ts'
 export { closedError, type InHandler, type Observer, signalsOf } from './operations.ts'
 export {
@@ -107,6 +109,8 @@ export interface Host
   handlerFailed(context: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void
   /** The counters of the features. */
   readonly work: { handled: number; published: number }
+  /** The recent work of this node, for the live page. */
+  readonly meter: Pick<Meter, 'succeeded' | 'failed' | 'add' | 'figures'>
   /** Sets who makes the calls that name no peer. */
   routeCalls(call: NonNullable<Operations['callAnyone']>): void
   /** Runs a function around each call, broadcast and one-way message of the user. */

@@ -9,6 +9,7 @@ import type { Handler, HandlerContext } from './api/messages.ts'
 import type { Closing } from './closing.ts'
 import { detached } from './detached.ts'
 import { lineOf } from './event-text.ts'
+import { FIGURES_VERB, Figures } from './figures.ts'
 import { type Context, type Handlers, Refusal } from './handlers.ts'
 import type { Host, ReservedHandler } from './host.ts'
 import type { Operations } from './operations.ts'
@@ -29,12 +30,15 @@ export class NodeHost implements Host {
   readonly name: string
   readonly random: Random
   readonly work = { handled: 0, published: 0 }
+  readonly meter: Host['meter']
   readonly #parts: Parts
 
   constructor(parts: Parts) {
     this.#parts = parts
     this.name = parts.settings.name
     this.random = parts.world.random
+    this.meter = parts.operations.meter
+    this.handleReserved(FIGURES_VERB, () => Figures.encode(this.meter.figures()))
   }
 
   readonly call: Host['call'] = (verb, body, options) =>

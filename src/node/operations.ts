@@ -25,6 +25,7 @@ import type {
 } from './api/messages.ts'
 import type { Driver } from './driver.ts'
 import { errorOf } from './failures.ts'
+import { Meter } from './meter.ts'
 import {
   BROADCAST_EFFORT,
   BROADCAST_OPTIONS,
@@ -72,6 +73,7 @@ type Explain = (error: ZmqnetError) => ZmqnetError
 
 /** The operations of one node or client. */
 export class Operations {
+  readonly meter: Meter
   readonly #driver: Driver
   readonly #self: string
   readonly #explain: Explain
@@ -86,6 +88,7 @@ export class Operations {
   #refusesAll = true
 
   constructor(driver: Driver, self: string, explain: Explain = (error) => error) {
+    this.meter = new Meter(driver)
     this.#driver = driver
     this.#self = self
     this.#explain = explain
@@ -173,6 +176,7 @@ export class Operations {
 
   #start(ticket: Ticket, value: BodyValue, options: CallOptions & InHandler): Promise<BodyValue> {
     const promise = promiseOf(ticket)
+    if (options?.routed === undefined) ticket.meter = this.meter
     try {
       const { now, core } = this.#driver
       const { peer } = ticket
@@ -191,6 +195,7 @@ export class Operations {
       this.#driver.afterCommand()
       return promise
     } catch (error) {
+      if (error instanceof ZmqnetError) ticket.meter?.failed(ticket.verb, error)
       return Promise.reject(error)
     }
   }
@@ -235,6 +240,7 @@ export class Operations {
       const onOver = (at: number, result: Broadcast): void => {
         const { aborted } = ticket
         ticket.unlisten?.()
+        if (aborted === undefined) this.#countBroadcast(verb, result, at - now)
         if (aborted === undefined) resolve(resultOf(result, at - now))
         else resolve(rejection(() => abortedError(ticket, undefined, aborted)))
       }
@@ -247,6 +253,14 @@ export class Operations {
       if (signals.length > 0 && !broadcast.isOver) this.#cancelOn(signals, ticket, requests)
       this.#driver.afterCommand()
     })
+  }
+
+  #countBroadcast(verb: string, { isMet, missing: [first] }: Broadcast, ms: number): void {
+    if (isMet) this.meter.succeeded(verb, ms)
+    else {
+      const message = first === undefined ? 'Too few members' : `"${first.peer}" is missing: ${first.text}`
+      this.meter.failed(verb, { code: 'incomplete broadcast', message }, ms)
+    }
   }
 
   #checkRecipients(verb: string, to: readonly string[]): void {
@@ -337,6 +351,8 @@ class Ticket implements Order {
   onProgress: ((progress: Progress) => void) | undefined
   resolve!: (result: BodyValue) => void
   explain!: Explain
+  /** Not set for one try of a call without `to`, which its owner counts as a whole. */
+  meter: Meter | undefined
   /** Removes the listener from the signal, if there is one. */
   unlisten: (() => void) | undefined
   aborted: Aborted | undefined
@@ -386,11 +402,15 @@ class Ticket implements Order {
     const ms = now - operation.startedAt
     this.unlisten?.()
     if (outcome.kind === 'failed') this.#failed(operation, outcome.failure, ms)
-    else if (outcome.body === undefined) this.resolve({ peer: this.peer, outcome: 'delivered', ms })
-    else {
+    else if (outcome.body === undefined) {
+      this.meter?.succeeded(this.verb, undefined)
+      this.resolve({ peer: this.peer, outcome: 'delivered', ms })
+    } else {
       const decoded = decodeBody(outcome.body)
-      if (decoded.ok) this.resolve(decoded.value)
-      else this.#unreadable(operation.to.peer, decoded.error)
+      if (decoded.ok) {
+        this.meter?.succeeded(this.verb, ms)
+        this.resolve(decoded.value)
+      } else this.#unreadable(operation.to.peer, decoded.error)
     }
   }
 
@@ -405,12 +425,19 @@ class Ticket implements Order {
       mayHaveRunBefore: earlierRuns > 0,
       abortReason: this.aborted?.reason,
     }
-    this.resolve(rejection(() => this.explain(errorOf(attempted, failure))))
+    this.resolve(
+      rejection(() => {
+        const error = this.explain(errorOf(attempted, failure))
+        this.meter?.failed(this.verb, error, ms)
+        return error
+      }),
+    )
   }
 
   #unreadable(peer: string, why: string): void {
     const message = `Cannot read the reply of "${peer}" to "${this.verb}": ${why}`
     const details = { code: 'REJECTED', outcome: 'handled', safeToRetry: false, peer, message } as const
+    this.meter?.failed(this.verb, details)
     this.resolve(rejection(() => new ZmqnetError(details)))
   }
 }

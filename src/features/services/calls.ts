@@ -2,10 +2,11 @@
  * The calls of one node that name no peer. Each verb has a dispatcher, which follows the members.
  */
 
-import type { CallOptions } from '../../node/api/messages.ts'
-import { checkVerb, type Host } from '../../node/host.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import { checkVerb, type Figures, type Host } from '../../node/host.ts'
 import { Dispatcher } from './dispatcher.ts'
-import { Job } from './job.ts'
+import { Job, type Ordered } from './job.ts'
 import type { Members } from './members.ts'
 import { FREE } from './messages.ts'
 import type { Capacity } from './pool.ts'
@@ -13,6 +14,8 @@ import type { WaitingParts } from './waiting.ts'
 
 /** Beyond this number of verbs, those that nobody handles are forgotten. */
 const MAX_IDLE_VERBS = 1024
+/** The verbs whose queues the live page learns of. */
+const MAX_SHOWN_VERBS = 128
 
 export class Calls {
   readonly #parts: WaitingParts
@@ -21,9 +24,9 @@ export class Calls {
   constructor(host: Host, members: Members) {
     this.#parts = { host, members, startedAt: host.now, total: { jobs: 0, bytes: 0 } }
     host.routeCalls(
-      (verb, body, options) =>
-        new Promise((resolve) => this.#of(verb).add(new Job(host.now, { verb, body, options }, resolve))),
+      (verb, body, options) => new Promise((resolve) => this.#add({ verb, body, options }, resolve)),
     )
+    host.meter.add(() => ({ queues: this.#queues(host.now) }))
     members.onChange(() => {
       this.#forgetIdle()
       for (const [verb, dispatcher] of this.#dispatchers) dispatcher.update(members.handling(verb))
@@ -58,6 +61,31 @@ export class Calls {
   /** Fails all calls that wait. */
   end(): void {
     for (const dispatcher of this.#dispatchers.values()) dispatcher.close()
+  }
+
+  #add(ordered: Ordered, resolve: (result: BodyValue) => void): void {
+    const { host } = this.#parts
+    try {
+      this.#of(ordered.verb).add(new Job(host, ordered, resolve))
+    } catch (error) {
+      if (error instanceof ZmqnetError) host.meter.failed(ordered.verb, error)
+      throw error
+    }
+  }
+
+  /** Verbs that nobody handles are left out. Their calls soon fail, and count then. */
+  #queues(now: number): Figures['queues'] {
+    return [...this.#dispatchers]
+      .filter(([, { pool }]) => !pool.isEmpty)
+      .map(([verb, { pool, waiting }]) => {
+        // What `map` has read ahead is meant to wait.
+        const firsts = waiting.lines().map(({ first }) => (first?.isAhead === false ? first.madeAt : now))
+        const waitedMs = now - firsts.reduce((oldest, at) => Math.min(oldest, at), now)
+        return { verb, waiting: waiting.size, waitedMs, sent: pool.sent, avoided: pool.avoided }
+      })
+      .filter(({ waiting, sent, avoided }) => waiting + sent + avoided.length > 0)
+      .sort((one, other) => other.avoided.length - one.avoided.length || other.waiting - one.waiting)
+      .slice(0, MAX_SHOWN_VERBS)
   }
 
   #of(verb: string): Dispatcher {

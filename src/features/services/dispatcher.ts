@@ -146,8 +146,9 @@ export class Dispatcher {
     this.#host.call(job.verb, job.snapshot, options).then(
       (reply) => {
         this.#end(routed)
-        this.pool.succeeded(this.#host.now, routed)
-        job.settle(reply)
+        const endedAt = this.#host.now
+        this.pool.succeeded(endedAt, routed)
+        job.succeed(endedAt, reply)
         this.serve()
       },
       (error: ZmqnetError) => {

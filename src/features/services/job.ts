@@ -6,6 +6,7 @@ import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import {
   checkOptions,
+  type Host,
   type InHandler,
   invalid,
   maxRuns,
@@ -52,6 +53,7 @@ export class Job implements InLine<Job> {
   isAhead: boolean
   readonly waitMs: number
   readonly maxRuns: number
+  readonly #host: Host
   readonly #resolve: (result: BodyValue) => void
   isSettled = false
   /** The tries of an idempotent job that have not ended. */
@@ -65,7 +67,8 @@ export class Job implements InLine<Job> {
   stopWaiting: (() => void) | undefined
 
   /** Keeps the arguments as they are now (V15). Throws INVALID_ARGUMENT. */
-  constructor(now: number, { verb, body, options }: Ordered, resolve: (result: BodyValue) => void) {
+  constructor(host: Host, { verb, body, options }: Ordered, resolve: (result: BodyValue) => void) {
+    const { now } = host
     const action = `call "${verb}"`
     checkOptions(action, options)
     const { key, where, headers, wait = DEFAULT_WAIT_MS } = options
@@ -89,6 +92,7 @@ export class Job implements InLine<Job> {
     this.deadlineAt = deadlineAt
     this.waitMs = wait
     this.maxRuns = maxRuns(retries)
+    this.#host = host
     this.#resolve = resolve
   }
 
@@ -107,8 +111,13 @@ export class Job implements InLine<Job> {
     return RECORD_BYTES + (length < LARGE_BYTES ? length : LARGE_BYTES / 8)
   }
 
+  succeed(now: number, reply: BodyValue): void {
+    if (!this.isSettled) this.#host.meter.succeeded(this.verb, now - this.madeAt)
+    this.#settle(reply)
+  }
+
   /** The first outcome counts, and cancels a copy that still runs (V11). */
-  settle(result: BodyValue): void {
+  #settle(result: BodyValue): void {
     this.isSettled = true
     this.#resolve(result)
     if (this.tries !== undefined) for (const { cancel } of this.tries) cancel?.()
@@ -116,7 +125,13 @@ export class Job implements InLine<Job> {
 
   fail(makeError: () => ZmqnetError): void {
     const { lost } = this
-    this.settle(rejection(lost === undefined ? makeError : () => inDoubt(makeError(), lost)))
+    this.#settle(
+      rejection(() => {
+        const error = lost === undefined ? makeError() : inDoubt(makeError(), lost)
+        this.#host.meter.failed(this.verb, error, this.#host.now - this.madeAt)
+        return error
+      }),
+    )
   }
 
   /** It ends without another try. */

@@ -36,6 +36,17 @@ export class Pool {
     return this.#known.get(name)
   }
 
+  /** The calls of this node that members have now. */
+  get sent(): number {
+    return [...this.#known.values()].reduce((sum, { calls }) => sum + calls, 0)
+  }
+
+  /** The members that keep failing while others work (V7). */
+  get avoided(): readonly string[] {
+    if (!this.#providers.some(isWorking)) return []
+    return this.#providers.filter(({ isFailing }) => isFailing).map(({ view }) => view.name)
+  }
+
   get isEmpty(): boolean {
     return this.#known.size === 0
   }

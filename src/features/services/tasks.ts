@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import type { PeerView } from '../../node/api/views.ts'
-import { checkOptions, count, detached, type Host, invalid, KnownNames } from '../../node/host.ts'
+import { checkOptions, count, detached, type Host, invalid, KnownNames, LastError } from '../../node/host.ts'
 import type { RunOptions, Task } from './api.ts'
 import { checkWhere, hasLabels, statedBy } from './members.ts'
 
@@ -43,6 +43,7 @@ class OwnTask {
   /** The nodes that ran it, as last seen. */
   runners: readonly string[] = []
   failures = 0
+  readonly lastError = new LastError()
   /** It is not on the card of this node, because it keeps failing here. */
   isResting = false
   pausesUntil = 0
@@ -70,6 +71,13 @@ export class Tasks {
 
   constructor(host: Host) {
     this.#host = host
+    host.meter.add(() => ({
+      tasks: [...this.#tasks.values()].map(({ name, copies, lastError }) => ({
+        name,
+        copies,
+        lastError: lastError.figures(host.now),
+      })),
+    }))
   }
 
   run(name: string, run: Task, options: RunOptions = {}): () => void {
@@ -190,6 +198,7 @@ export class Tasks {
     if (now - task.startedAt >= LONGEST_PAUSE_MS) task.failures = 0
     task.pausesUntil = now + Math.min(FIRST_PAUSE_MS * 2 ** task.failures, LONGEST_PAUSE_MS)
     task.failures += 1
+    task.lastError.note(now, error)
     task.isResting = task.failures >= MAX_FAILURES && ableOf(task, this.#host.peers()).length >= task.copies
     this.#stop(task)
   }

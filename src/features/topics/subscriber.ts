@@ -4,7 +4,7 @@
  */
 
 import type { PeerView } from '../../node/api/views.ts'
-import { type Host, invalid } from '../../node/host.ts'
+import { type Figures, type Host, invalid } from '../../node/host.ts'
 import { Filters, matching, topicFault } from './filters.ts'
 import { type Message, ownCopy } from './message.ts'
 import type { AskProgress, Head, Heads, Progress } from './messages.ts'
@@ -25,6 +25,8 @@ const MAX_WAITING_BYTES = 64 * 1024 * 1024
 const MAX_STREAMS = 2 * MAX_TOPICS
 /** The incarnations of publishers that are remembered. Beyond, those that are gone are forgotten. */
 const MAX_SOURCES = 1024
+/** The subscriptions that the live page learns of. */
+const MAX_SHOWN = 64
 
 export class Subscriber {
   readonly #host: Host
@@ -43,6 +45,17 @@ export class Subscriber {
     this.#parts = { ...parts, room: new Room(MAX_WAITING_BYTES), onRoom: () => this.refresh() }
     this.#repair = new Repair(parts)
     this.#peers = peers
+    this.#host.meter.add(() => ({ subscriptions: this.#figures(this.#host.now) }))
+  }
+
+  /** Those that are furthest behind come first, and then those with the latest trouble. */
+  #figures(now: number): Figures['subscriptions'] {
+    const calmMs = ({ lastGap, lastError }: Figures['subscriptions'][number]): number =>
+      Math.min(lastGap?.agoMs ?? Number.MAX_VALUE, lastError?.agoMs ?? Number.MAX_VALUE)
+    return [...this.#subscriptions]
+      .map((subscription) => subscription.figures(now))
+      .sort((one, other) => other.behindMs - one.behindMs || calmMs(one) - calmMs(other))
+      .slice(0, MAX_SHOWN)
   }
 
   subscribe(settings: SubscriptionSettings): Subscription {

@@ -3,8 +3,8 @@
  */
 
 import { Fifo } from '../../base/fifo.ts'
-import type { Host } from '../../node/host.ts'
-import { detached } from '../../node/host.ts'
+import type { Figures, Host } from '../../node/host.ts'
+import { detached, LastError } from '../../node/host.ts'
 import type { GapReason } from './log.ts'
 import type { Message } from './message.ts'
 import { sizeOf } from './message.ts'
@@ -112,6 +112,11 @@ export class Subscription {
   #isRunning = false
   #wantsRoom = false
   #sliceAt = 0
+  /** When the handler was last idle. */
+  #idleAt = 0
+  readonly #counts = { gaps: 0, missed: 0, failures: 0 }
+  readonly #lastGap = new LastError()
+  readonly #lastError = new LastError()
 
   constructor({ host, room, onRoom }: SubscriptionParts, name: string, settings: SubscriptionSettings) {
     this.#host = host
@@ -128,6 +133,24 @@ export class Subscription {
 
   isStuck(now: number): boolean {
     return this.#isRunning && now - this.movedAt >= STUCK_MS
+  }
+
+  /** How it keeps up, for the live page. */
+  figures(now: number): Figures['subscriptions'][number] {
+    let waiting = this.#queue.size
+    for (const { reader } of this.feeds)
+      if (reader.next > 0) waiting += Math.max(0, reader.last + 1 - reader.next)
+    // History is old when it arrives, so it counts only from then on.
+    const since = Math.max(this.#idleAt, this.#queue.first?.message?.at ?? this.movedAt)
+    return {
+      filter: this.settings.filter,
+      waiting,
+      behindMs: this.#isRunning && waiting > 0 ? Math.max(0, Math.round(now - since)) : 0,
+      isStuck: waiting > 0 && this.isStuck(now),
+      ...this.#counts,
+      lastGap: this.#lastGap.figures(now),
+      lastError: this.#lastError.figures(now),
+    }
   }
 
   /** Whether what it lacks may be fetched now. If not, `onRoom` says when. */
@@ -185,6 +208,10 @@ export class Subscription {
 
   gap(gap: Gap): void {
     const { filter, onGap } = this.settings
+    this.#counts.gaps += 1
+    if (gap.first !== undefined) this.#counts.missed += (gap.last ?? gap.first) - gap.first + 1
+    // The publisher has asked for expiry, so that must not hide a loss.
+    if (gap.reason !== 'expired') this.#lastGap.note(this.#host.now, `${gap.reason}, from ${gap.from}`)
     const event = { kind: 'topic:gap', filter, ...gap } as const
     const cure = onGap === undefined ? CURES[gap.reason] : undefined
     if (cure === undefined) this.#host.report(event)
@@ -230,6 +257,7 @@ export class Subscription {
 
   readonly #runSlice = (): void => {
     this.#sliceAt = this.#host.now
+    if (!this.#isRunning) this.#idleAt = this.#sliceAt
     this.#isRunning = true
     this.#continue()
   }
@@ -278,6 +306,8 @@ export class Subscription {
 
   /** Errors of the user's code are reported, and the next message comes all the same. */
   #failed(from: string, error: unknown): void {
+    this.#counts.failures += 1
+    this.#lastError.note(this.#host.now, error)
     this.#host.handlerFailed({ verb: this.settings.filter, from, kind: 'message' }, error)
   }
 }

@@ -5,8 +5,10 @@
 
 import type { Node } from '../../assembly.ts'
 import type { NodeStatus, PeerView } from '../../node/api/views.ts'
-import { hostOf } from '../../node/host.ts'
-import type { Mesh } from './page/mesh.ts'
+import { FIGURES_VERB, Figures, hostOf } from '../../node/host.ts'
+import { findingsOf } from './findings.ts'
+import type { Mesh, Point } from './page/mesh.ts'
+import { subscriptionsOf, sum, tasksOf, verbsOf } from './work.ts'
 
 /**
  * The shortest time between two views. It grows with the members, whose answers grow with their number, too.
@@ -24,6 +26,9 @@ const ANSWER_MS = 1000
 /** So many members are asked at the same time. */
 const GROUP = 16
 const MAX_PROBLEMS = 500
+const MAX_FINDINGS = 200
+/** Of verbs, subscriptions and tasks each. Those with a finding are kept first. */
+const MAX_ROWS = 500
 const MAX_POINTS = 120
 /** After such a pause, the charts begin again. */
 const PAUSE_MS = 60_000
@@ -43,13 +48,11 @@ export interface Before {
   readonly published: number
 }
 
-type Rates = Readonly<Record<'calls' | 'messages', number>>
-
 export class MeshView {
   readonly #node: Node
   readonly #slow = new Set<string>()
   #before = new Map<string, Before>()
-  #points: (Rates & { readonly at: number })[] = []
+  #points: Point[] = []
   #json: Promise<Buffer> | undefined
   #madeAt = 0
   #everyMs = EVERY_MS
@@ -87,11 +90,26 @@ export class MeshView {
   async #make(): Promise<Buffer> {
     const node = this.#node
     const views = hostOf(node).members()
-    const { statuses, silent } = await this.#ask(views)
+    const { statuses, figures, silent } = await this.#ask(views)
     const problems = [...statuses].flatMap(([name, status]) => problemsOf(name, status, views))
-    const members = views.map((view) => this.#describe(view, statuses.get(view.name), silent.get(view.name)))
-    const sum = (of: (rates: Rates) => number) => members.reduce((total, member) => total + of(member), 0)
-    const point = { at: Date.now(), calls: sum(({ calls }) => calls), messages: sum((one) => one.messages) }
+    const members = views.map((view) => ({
+      ...this.#describe(view, statuses.get(view.name), silent.get(view.name)),
+      hasFigures: figures.has(view.name),
+    }))
+    const missing = node.services().filter((service) => service.missing !== undefined)
+    const [verbs, subscriptions, tasks] = [
+      verbsOf(views, figures),
+      subscriptionsOf(figures),
+      tasksOf(views, figures),
+    ]
+    const allFindings = findingsOf({ members, problems, missing, verbs, subscriptions, tasks })
+    const findings = allFindings.slice(0, MAX_FINDINGS)
+    const point = {
+      at: Date.now(),
+      calls: sum(members, ({ calls }) => calls),
+      messages: sum(members, ({ messages }) => messages),
+      errors: sum(verbs, ({ errors }) => errors),
+    }
     if (this.#before.size > 0) this.#points = [...this.#points, point].slice(-MAX_POINTS)
     this.#before = new Map([...statuses].map(([name, status]) => [name, countsOf(status)]))
     const { name, network, events } = node.status()
@@ -103,29 +121,44 @@ export class MeshView {
         members,
         problems: problems.slice(0, MAX_PROBLEMS),
         problemCount: problems.length,
-        missing: node.services().filter(({ missing }) => missing !== undefined),
+        missing,
         points: this.#points,
         events: events.map(({ text, agoMs }) => ({ text, at: Date.now() - agoMs })).reverse(),
+        findings,
+        findingCount: allFindings.length,
+        verbs: limited(verbs, ({ verb }) => findings.some((one) => one.verb === verb)),
+        subscriptions: limited(subscriptions, ({ filter, member }) =>
+          findings.some((one) => one.filter === filter && one.members?.[0] === member),
+        ),
+        tasks: limited(tasks, ({ name }) => findings.some(({ task }) => task === name)),
       } satisfies Mesh),
     )
   }
 
-  /** The status of each member that answers, and why the others do not. */
+  /** The status and the figures of each member that answers, and why the others do not. */
   async #ask(members: readonly PeerView[]) {
     const node = this.#node
     const statuses = new Map<string, NodeStatus>([[node.name, node.status()]])
+    const figures = new Map([[node.name, hostOf(node).meter.figures()]])
     const silent = new Map<string, string>()
+    const ask = (verb: string, to: readonly string[]) =>
+      node
+        .broadcast(verb, undefined, { to, timeout: ANSWER_MS })
+        // A member was forgotten meanwhile, or the node closes.
+        .catch(() => ({ acked: [], missing: [] }))
     const peers = members.filter(({ name, link }) => name !== node.name && link === 'open')
     for (let index = 0; index < peers.length; index += GROUP) {
       const to = peers.slice(index, index + GROUP).map(({ name }) => name)
-      const { acked, missing } = await node
-        .broadcast('zmqnet.status', undefined, { to, timeout: ANSWER_MS })
-        // A member was forgotten meanwhile, or the node closes.
-        .catch(() => ({ acked: [], missing: [] }))
+      const { acked, missing } = await ask('zmqnet.status', to)
       for (const { peer, reply } of acked) if (isStatus(reply)) statuses.set(peer, reply)
       for (const { peer, text } of missing) silent.set(peer, text)
+      const answering = to.filter((name) => statuses.has(name))
+      for (const { peer, reply } of (await ask(FIGURES_VERB, answering)).acked) {
+        const told = Figures.decode(reply)
+        if (told !== undefined) figures.set(peer, told)
+      }
     }
-    return { statuses, silent }
+    return { statuses, figures, silent }
   }
 
   #describe(view: PeerView, status: NodeStatus | undefined, silent: string | undefined) {
@@ -149,6 +182,11 @@ export class MeshView {
       messages: rateOf(status, before, 'published'),
     }
   }
+}
+
+function limited<T>(rows: readonly T[], hasFinding: (row: T) => boolean): readonly T[] {
+  if (rows.length <= MAX_ROWS) return rows
+  return [...rows.filter(hasFinding), ...rows.filter((row) => !hasFinding(row))].slice(0, MAX_ROWS)
 }
 
 /** Whether a reply can be shown. It comes from another process, so anything may be there. */

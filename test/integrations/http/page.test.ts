@@ -1,12 +1,13 @@
 /**
- * The live page in a real browser, with a mesh that is cut and healed. Without Chromium, the test says so.
+ * The live page in a real browser, with meshes in trouble. Without Chromium, the tests say so.
  */
 
 import { existsSync } from 'node:fs'
 import test from 'ava'
 import { chromium } from 'playwright-core'
+import type { Mesh } from '../../../src/integrations/http/page/mesh.ts'
 import { serveHttp } from '../../../src/integrations/http/server.ts'
-import { HANGS_MS, startNode } from '../../support/mesh.ts'
+import { HANGS_MS, startMesh, startNode } from '../../support/mesh.ts'
 import { NodeProcess } from '../../support/node-processes.ts'
 import { startCutMesh } from './cut-mesh.ts'
 
@@ -63,4 +64,54 @@ test('the page shows who is cut off, and that the mesh has healed', async (t) =>
     faults.filter((fault) => !/ERR_CONNECTION_REFUSED|ERR_EMPTY_RESPONSE|ERR_CONNECTION_RESET/.test(fault)),
     [],
   )
+})
+
+test('the page shows a broken worker and a slow subscriber, and 40 members fit two screens', async (t) => {
+  if (BROWSER === undefined) {
+    t.log('skipped: there is no Chromium on this machine')
+    t.pass()
+    return
+  }
+  const { page: own, web, good, broken } = await startMesh(t, ['page', 'web', 'good', 'broken'])
+  const hostile = '<img src=x onerror=alert(1)>'
+  good.handle('resize', () => 1)
+  broken.handle('resize', () => Promise.reject(new Error(hostile)))
+  let release = (): void => {}
+  const held = new Promise<void>((resolve) => {
+    release = resolve
+  })
+  t.teardown(() => release())
+  await good.subscribe('orders', () => held)
+  for (let count = 0; count < 5; count += 1) await web.publish('orders', count)
+  web.every(20, () => web.call('resize').catch(() => {}))
+  const { url } = await serveHttp(own)
+  const browser = await chromium.launch({ executablePath: BROWSER, args: ['--no-sandbox'] })
+  t.teardown(() => browser.close())
+  const page = await browser.newPage({ viewport: { width: 1280, height: 720 } })
+  page.setDefaultTimeout(HANGS_MS)
+  await page.goto(url)
+  const summary = page.getByRole('status')
+  await summary.locator('p').first().getByText('broken fails at "resize", and is avoided by web').waitFor()
+  await summary.getByText(`Error: ${hostile}`, { exact: true }).waitFor()
+  await summary.getByText(/good is (slow|stuck) on "orders"/).waitFor()
+  await page.getByRole('row', { name: /resize.*avoided: broken/ }).waitFor()
+  t.is(await page.locator('img').count(), 0)
+
+  // Real members would take long to start, and only the layout is tested here.
+  const json = (await (await fetch(`${url}/mesh.json`)).json()) as Mesh
+  const more = Array.from({ length: 36 }, (_, index) => ({
+    ...json.members[0],
+    name: index < 20 ? `worker-${index}` : 'x'.repeat(index - 19),
+  }))
+  await page.route('**/mesh.json', (route) =>
+    route.fulfill({ json: { ...json, members: [...more, ...json.members] } }),
+  )
+  await page.reload()
+  const rows = page.locator('#members tbody tr')
+  await rows.first().getByText('broken', { exact: true }).waitFor()
+  t.true(Number(await page.evaluate('document.documentElement.scrollHeight')) <= 2 * 720)
+  await page.getByRole('button', { name: 'worker-* (20)' }).click()
+  await rows.getByText('worker-19').waitFor()
+  await page.getByRole('searchbox').fill('W*-19')
+  t.is(await rows.count(), 1)
 })

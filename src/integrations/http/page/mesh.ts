@@ -16,8 +16,94 @@ export interface Mesh {
     readonly neededBy: readonly string[]
     readonly missing?: string | undefined
   }[]
-  readonly points: readonly (Rates & { readonly at: number })[]
+  readonly points: readonly Point[]
   readonly events: readonly { readonly at: number; readonly text: string }[]
+  /** What is wrong, the worst first: the first ones of `findingCount`. */
+  readonly findings: readonly Finding[]
+  readonly findingCount: number
+  readonly verbs: readonly Verb[]
+  readonly subscriptions: readonly Subscription[]
+  readonly tasks: readonly Task[]
+}
+
+export interface Point extends Rates {
+  readonly at: number
+  /** The calls that failed in a second, as a mean over the last 10 to 15 s. */
+  readonly errors: number
+}
+
+export interface Finding {
+  readonly level: 'bad' | 'warn'
+  /** Its kind, in one to three words. */
+  readonly label: string
+  readonly text: string
+  readonly detail?: string | undefined
+  /** What it is about. */
+  readonly members?: readonly string[]
+  readonly verb?: string
+  readonly filter?: string
+  readonly task?: string
+}
+
+interface Happened {
+  readonly text: string
+  readonly agoMs: number
+}
+
+type LastError = (Happened & { readonly member: string }) | undefined
+
+/** `calls` and `errors` are per second. They and the percentiles cover the last 10 to 15 s. */
+export interface Verb {
+  readonly verb: string
+  readonly calls: number
+  readonly errors: number
+  /** The codes of the errors, the most frequent first. */
+  readonly codes: readonly string[]
+  readonly p50Ms: number | undefined
+  readonly p99Ms: number | undefined
+  readonly waiting: number
+  readonly waitedMs: number
+  readonly inUse: number
+  /** Undefined without a limit. */
+  readonly places: number | undefined
+  readonly workers: readonly Worker[]
+  readonly lastError: LastError
+  /** Whether the last call failed, wherever it was counted. */
+  readonly isFailing: boolean
+}
+
+/** One verb at one member that handles it. */
+export interface Worker {
+  readonly name: string
+  readonly calls: number
+  readonly errors: number
+  readonly running: number
+  readonly places: number | undefined
+  readonly avoidedBy: readonly string[]
+  readonly lastError: LastError
+}
+
+/** The counts are those since it began. */
+export interface Subscription {
+  readonly member: string
+  readonly filter: string
+  readonly waiting: number
+  readonly behindMs: number
+  readonly isStuck: boolean
+  readonly gaps: number
+  /** The messages in the gaps, as far as their number is known. */
+  readonly missed: number
+  readonly failures: number
+  readonly lastGap?: Happened | undefined
+  readonly lastError?: Happened | undefined
+}
+
+export interface Task {
+  readonly name: string
+  readonly runsOn: readonly string[]
+  readonly standby: readonly string[]
+  readonly copies: number | undefined
+  readonly lastError: LastError
 }
 
 /** Per second. */
@@ -36,6 +122,8 @@ export interface Member extends Rates {
   readonly load: string
   /** Why the member did not answer, or empty. */
   readonly silent: string
+  /** False for a member of 0.2, and for one that did not answer. */
+  readonly hasFigures: boolean
   readonly handles: readonly string[]
   readonly documents: readonly string[]
   readonly pending: number | undefined

@@ -1,96 +1,53 @@
 /**
  * Runs the live page in the browser. It asks for /mesh.json again and again, and changes only what differs,
- * so that the page stays readable for eyes, screen readers and slow phones. All texts from the mesh are set
- * as text, never as HTML.
+ * so that the page stays readable for eyes, screen readers and slow phones.
  */
 
-import type { Member, Mesh, Rates } from './mesh.ts'
+import { fill, find, make, opened, opener } from './elements.ts'
+import type { Finding, Member, Mesh, Rates } from './mesh.ts'
+import { showTables } from './tables.ts'
+import { duration, groupedList, hasEnded, list, rate } from './words.ts'
 
-const MATRIX_MEMBERS = 30
-const OFFERS = 12
-const UNITS = [
-  [86_400_000, 'd'],
-  [3_600_000, 'h'],
-  [60_000, 'min'],
-  [1000, 's'],
-] as const
+/** With more members, the matrix opens only on request, and with still more not at all. */
+const MATRIX_MEMBERS = 8
+const MAX_MATRIX_MEMBERS = 64
+const FINDINGS = 5
+const SIGNS = { bad: '✕', warn: '!' } as const
 
-function find(selector: string): Element {
-  const element = document.querySelector(selector)
-  if (element === null) throw new Error(`The page has no ${selector}`)
-  return element
+function findingLine({ level, text, detail }: Finding): Element {
+  const sign = make('span', { class: `sign ${level}` }, SIGNS[level])
+  return make('p', {}, sign, text, detail ? make('small', { title: detail }, detail) : '')
 }
 
-/** Makes an element. Children are elements or texts. */
-function make(tag: string, attributes: Record<string, string>, ...children: (Element | string)[]): Element {
-  const isDrawing = ['svg', 'path'].includes(tag)
-  const element = isDrawing
-    ? document.createElementNS('http://www.w3.org/2000/svg', tag)
-    : document.createElement(tag)
-  for (const [name, value] of Object.entries(attributes)) if (value) element.setAttribute(name, value)
-  element.append(...children)
-  return element
-}
-
-/** Shows these children, and leaves those alone that are the same as before. */
-function fill(parent: Element, children: readonly Element[]): void {
-  children.forEach((child, index) => {
-    const old = parent.children[index]
-    if (old === undefined) parent.append(child)
-    else if (!old.isEqualNode(child)) old.replaceWith(child)
-  })
-  while (parent.children.length > children.length) parent.lastElementChild?.remove()
-}
-
-const rate = (value: number) =>
-  (value < 10 ? Math.round(value * 10) / 10 : Math.round(value)).toLocaleString('en')
-const list = (names: readonly string[]) =>
-  names.slice(0, 5).join(', ') + (names.length > 5 ? ` and ${names.length - 5} more` : '')
-
-function duration(ms: number | undefined): string {
-  if (ms === undefined) return '–'
-  const [size, unit] = UNITS.find(([least]) => ms >= least) ?? [1, 'ms']
-  return `${Math.floor(ms / size)} ${unit}`
-}
-
-/** The most important facts: who is cut off, who misses whom, and what nobody does. */
-function summarize({ members, problems, missing }: Mesh): readonly string[] {
-  // Nobody listens at the address of a process that was killed. That happens, and the others go on without
-  // it.
-  const ended = members.filter(({ state, silent }) => state === 'dead' && silent.startsWith('refused'))
-  const present = members.filter((member) => member.state !== 'left' && !ended.includes(member))
-  const answering = present.filter(({ silent }) => !silent)
-  const isCutOff = ({ name, silent }: Member) => {
-    const viewers = answering.filter((other) => other.name !== name).length
-    return silent && viewers > 0 && problems.filter(({ to }) => to === name).length >= viewers
+/** The headline is the worst finding. The filter hides none of them. */
+function showSummary({ members, findings, findingCount }: Mesh): void {
+  const isOpen = opened.has('findings')
+  const lines = (isOpen ? findings : findings.slice(0, FINDINGS)).map(findingLine)
+  const note = (text: string) => lines.push(make('p', { class: 'soft' }, text))
+  const ended = members.filter(hasEnded).map(({ name }) => name)
+  const present = members.filter((member) => member.state !== 'left' && !hasEnded(member))
+  if (findings.length === 0) {
+    const text =
+      present.length === 1
+        ? `${present[0]?.name} is the only member`
+        : `All ${present.length} members see each other`
+    lines.push(make('p', {}, make('span', { class: 'sign good' }, '✓'), text))
   }
-  const cutOff = present.filter(isCutOff)
-  const lines = cutOff.map(({ name, silent }) => `✕ ${name} is out of reach for all others: ${silent}`)
-  for (const { name, silent } of present) {
-    if (cutOff.some((other) => other.name === name)) continue
-    const blind = problems.filter(({ to }) => to === name).map(({ from }) => from)
-    if (blind.length > 0) lines.push(`✕ ${name} is not seen by ${list(blind)}`)
-    else if (silent) lines.push(`? ${name} does not answer: ${silent}`)
-  }
-  for (const { verb, neededBy } of missing) lines.push(`✕ ${list(neededBy)} needs "${verb}": it is missing`)
-  if (lines.length > 5) lines.splice(4, lines.length, `… and ${lines.length - 4} more problems`)
-  if (lines.length > 0) return lines
-  if (present.length === 1) lines.push(`✓ ${present[0]?.name} is the only member`)
-  else lines.push(`✓ All ${present.length} members see each other`)
-  if (ended.length > 0) lines.push(`Ended without a goodbye: ${list(ended.map(({ name }) => name))}`)
-  return lines
+  if (findings.length > FINDINGS)
+    lines.push(
+      make('p', {}, opener('findings', isOpen ? 'Show fewer' : `Show ${findingCount - FINDINGS} more`)),
+    )
+  if (ended.length > 0) note(`Ended without a goodbye: ${list(ended, 5)}`)
+  const blind = present.filter(({ silent, hasFigures }) => !silent && !hasFigures).map(({ name }) => name)
+  if (blind.length > 0)
+    note(
+      `No figures from ${groupedList(blind)}: calls among such members, and their subscriptions, are not shown`,
+    )
+  find('#summary').className = `is-${findings[0]?.level ?? 'good'}`
+  fill(find('#summary'), lines)
 }
 
-function say(lines: readonly string[], kind: '' | 'bad' | 'lost'): void {
-  const summary = find('#summary')
-  summary.className = kind
-  fill(
-    summary,
-    lines.map((line) => make('p', {}, line)),
-  )
-}
-
-function chart(title: string, points: Mesh['points'], key: keyof Rates): Element {
+function chart(title: string, points: Mesh['points'], key: keyof Rates | 'errors'): Element {
   const first = points[0]
   const last = points.at(-1)
   if (first === undefined || last === undefined || first === last)
@@ -107,7 +64,7 @@ function chart(title: string, points: Mesh['points'], key: keyof Rates): Element
   const label = `${title}: now ${now}, highest ${rate(highest)} in ${duration(span)}`
   return make(
     'section',
-    {},
+    { class: key === 'errors' && last.errors > 0 ? 'failing' : '' },
     make('h2', {}, title),
     make('span', { class: 'big' }, now),
     make('small', {}, ` highest ${rate(highest)} in ${duration(span)}`),
@@ -120,34 +77,12 @@ function chart(title: string, points: Mesh['points'], key: keyof Rates): Element
   )
 }
 
-function memberRow(member: Member): Element {
-  const { name, address, version, labels, state, load, silent, handles, documents } = member
-  const { calls, messages, pending, rttMs, uptimeMs } = member
-  const about = [address, version && `v${version}`, ...Object.entries(labels).map((pair) => pair.join('='))]
-  const isFine = state === 'alive' && !silent
-  const tags = [make('span', { class: `tag ${isFine ? 'good' : state === 'dead' ? 'bad' : 'warn'}` }, state)]
-  if (load) tags.push(make('span', { class: 'tag warn' }, load))
-  if (silent && state !== 'left') tags.push(make('small', {}, silent))
-  const offers = handles.slice(0, OFFERS).map((verb) => make('span', { class: 'tag' }, verb))
-  if (documents.length > 0) offers.push(make('small', {}, `shares ${list(documents)}`))
-  if (handles.length > OFFERS) offers.push(make('small', {}, `${handles.length - OFFERS} more`))
-  const number = (value: string, kind = '') => make('td', { class: `number ${kind}` }, value)
-  return make(
-    'tr',
-    {},
-    make('th', { scope: 'row' }, name, make('small', {}, about.filter(Boolean).join(' · '))),
-    make('td', {}, ...tags),
-    make('td', {}, ...offers),
-    number(rate(calls)),
-    number(rate(messages), 'wide'),
-    number(pending === undefined ? '–' : String(pending), 'wide'),
-    number(duration(rttMs), 'wide'),
-    number(duration(uptimeMs), 'wide'),
-  )
-}
-
 function showMatrix({ members, problems }: Mesh): void {
-  const shown = members.length > MATRIX_MEMBERS ? [] : members.filter(({ state }) => state !== 'left')
+  const present = members.filter(({ state }) => state !== 'left')
+  const isLarge = present.length > MATRIX_MEMBERS
+  const mayOpen = isLarge && present.length <= MAX_MATRIX_MEMBERS
+  fill(find('#matrix-button'), mayOpen ? [opener('matrix', 'All pairs')] : [])
+  const shown = !isLarge || (mayOpen && opened.has('matrix')) ? present : []
   const cells = new Map(problems.map(({ from, to, text }) => [`${from} ${to}`, text]))
   const cell = ({ name: from, silent }: Member, { name: to }: Member) => {
     if (from === to) return make('td', { class: 'self' })
@@ -176,60 +111,95 @@ function showMatrix({ members, problems }: Mesh): void {
   )
 }
 
-function showProblems({ problems, problemCount, members }: Mesh): void {
-  const lines = problems
-    .slice(0, 50)
-    .map(({ from, to, text }) =>
-      make('li', {}, make('b', {}, from), ' does not see ', make('b', {}, to), ` (${text})`),
-    )
-  if (problemCount > 50) lines.push(make('li', {}, `and ${problemCount - 50} more`))
-  if (problemCount === 0 && members.length > MATRIX_MEMBERS)
-    lines.push(make('li', {}, 'Everybody sees everybody.'))
+/** One line for each member that others do not see, and each reason. */
+function showProblems({ problems, problemCount }: Mesh): void {
+  const blind = new Map<string, { to: string; text: string; from: string[] }>()
+  for (const { from, to, text } of problems) {
+    const line = blind.get(`${to} ${text}`) ?? { to, text, from: [] }
+    blind.set(`${to} ${text}`, line)
+    line.from.push(from)
+  }
+  const lines = [...blind.values()].map(({ from, to, text }) =>
+    make('li', {}, make('b', {}, to), ` is not seen by ${groupedList(from)} (${text})`),
+  )
+  if (problemCount > problems.length)
+    lines.push(make('li', {}, `and ${problemCount - problems.length} more pairs`))
+  if (problemCount === 0) lines.push(make('li', { class: 'soft' }, 'No member misses another one.'))
   fill(find('#problems'), lines)
 }
 
-function show(mesh: Mesh): void {
-  const lines = summarize(mesh)
-  const isFine = lines[0]?.startsWith('✓')
-  document.title = `${(isFine ? '' : '✕ ') + mesh.network} – zmqnet`
+/** Whether one of the texts has what the filter says. A star stands for anything. */
+function matches(texts: readonly string[]): boolean {
+  const parts = (find('#filter') as HTMLInputElement).value.trim().toLowerCase().split('*')
+  return texts.some((text) => {
+    let from = 0
+    return parts.every((part) => {
+      const index = text.toLowerCase().indexOf(part, from)
+      from = index + part.length
+      return index >= 0
+    })
+  })
+}
+
+let latest: Mesh | undefined
+let isLost = false
+
+function show(): void {
+  if (latest !== undefined) showMesh(latest)
+  document.body.className = isLost ? 'lost' : ''
+  if (!isLost) return
+  const text = 'No answer from this node; trying again. What you see is old.'
+  document.title = '? zmqnet'
+  find('#summary').className = 'is-warn'
+  fill(find('#summary'), [findingLine({ level: 'warn', label: 'lost', text })])
+}
+
+function showMesh(mesh: Mesh): void {
+  const [worst] = mesh.findings
+  document.title = `${worst === undefined ? '' : `${SIGNS[worst.level]} `}${mesh.network} – zmqnet`
   find('#network').textContent = mesh.network
   find('#node').textContent = `as ${mesh.name} sees it`
-  say(lines, isFine ? '' : 'bad')
+  if (!isLost) showSummary(mesh)
   fill(find('#charts'), [
-    chart('Calls per second', mesh.points, 'calls'),
-    chart('Topic messages per second', mesh.points, 'messages'),
+    chart('Handled calls/s', mesh.points, 'calls'),
+    chart('Failed calls/s', mesh.points, 'errors'),
+    chart('Published/s', mesh.points, 'messages'),
   ])
-  fill(find('#members tbody'), mesh.members.map(memberRow))
-  fill(
-    find('#missing'),
-    mesh.missing.map(({ verb, neededBy, missing }) =>
-      make('li', {}, make('span', { class: 'tag bad' }, verb), `${list(neededBy)} needs it: ${missing}`),
-    ),
-  )
+  showTables(mesh, matches)
+  find('#nothing').hidden = document.querySelector('.rows tbody tr') !== null
   showMatrix(mesh)
   showProblems(mesh)
   fill(
     find('#events'),
-    mesh.events.map(({ at, text }) =>
-      make('li', {}, make('time', {}, new Date(at).toLocaleTimeString()), text),
-    ),
+    mesh.events
+      .filter(({ text }) => matches([text]))
+      .map(({ at, text }) => make('li', {}, make('time', {}, new Date(at).toLocaleTimeString()), text)),
   )
 }
 
-let everyMs = 2000
 async function update(): Promise<void> {
   try {
     const response = await fetch('mesh.json', { signal: AbortSignal.timeout(10000) })
     if (!response.ok) throw new Error(await response.text())
-    const mesh: Mesh = await response.json()
-    everyMs = mesh.everyMs
-    show(mesh)
+    latest = await response.json()
+    isLost = false
+    show()
   } catch {
-    say(['? No answer from this node; trying again. What you see is old.'], 'lost')
+    isLost = true
+    latest = undefined
+    show()
   }
   if (document.hidden)
     await new Promise((resolve) => document.addEventListener('visibilitychange', resolve, { once: true }))
   // Viewers that came at the same time spread.
-  setTimeout(update, everyMs * (0.9 + Math.random() / 5))
+  setTimeout(update, (latest?.everyMs ?? 2000) * (0.9 + Math.random() / 5))
 }
+
+find('#filter').addEventListener('input', show)
+document.addEventListener('click', ({ target }) => {
+  const key = (target as Element).getAttribute('data-opens')
+  if (key === null) return
+  if (!opened.delete(key)) opened.add(key)
+  show()
+})
 void update()

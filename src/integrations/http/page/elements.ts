@@ -1,0 +1,43 @@
+/**
+ * Makes and replaces the elements of the live page. All texts from the mesh are set as text, never as HTML.
+ */
+
+export type Child = Element | string
+
+export function find(selector: string): HTMLElement {
+  const element = document.querySelector<HTMLElement>(selector)
+  if (element === null) throw new Error(`The page has no ${selector}`)
+  return element
+}
+
+/** Makes an element. Children are elements or texts. */
+export function make(tag: string, attributes: Record<string, string>, ...children: Child[]): Element {
+  const isDrawing = ['svg', 'path'].includes(tag)
+  const element = isDrawing
+    ? document.createElementNS('http://www.w3.org/2000/svg', tag)
+    : document.createElement(tag)
+  for (const [name, value] of Object.entries(attributes)) if (value) element.setAttribute(name, value)
+  element.append(...children)
+  return element
+}
+
+/** Shows these children, and leaves those alone that are the same as before. */
+export function fill(parent: Element, children: readonly Element[]): void {
+  const focused = document.activeElement?.getAttribute('data-opens')
+  children.forEach((child, index) => {
+    const old = parent.children[index]
+    if (old === undefined) parent.append(child)
+    else if (!old.isEqualNode(child)) old.replaceWith(child)
+  })
+  while (parent.children.length > children.length) parent.lastElementChild?.remove()
+  // The keyboard keeps its place when the row of its button is replaced.
+  for (const button of parent.querySelectorAll('button'))
+    if (button.getAttribute('data-opens') === focused) button.focus({ preventScroll: true })
+}
+
+/** The keys of the groups and lists that the viewer has opened. */
+export const opened = new Set<string>()
+
+export function opener(key: string, text: string): Element {
+  return make('button', { type: 'button', 'data-opens': key, 'aria-expanded': `${opened.has(key)}` }, text)
+}

@@ -1,0 +1,197 @@
+/**
+ * The tables of the live page: verbs, subscriptions, tasks and members. Rows with a finding come first, those
+ * that are alike form a group, and a long table shows only its beginning.
+ */
+
+import { type Child, fill, find, make, opened, opener } from './elements.ts'
+import type { Finding, Member, Mesh, Subscription, Task, Verb } from './mesh.ts'
+import { duration, groupedList, groupOf, list, percent, rate } from './words.ts'
+
+const OFFERS = 4
+/** A table with more rows than this has groups. */
+const UNGROUPED_ROWS = 6
+
+type Level = Finding['level'] | ''
+
+interface Table<T> {
+  readonly id: string
+  readonly items: readonly T[]
+  readonly mostRows: number
+  /** The texts in which the filter looks. */
+  readonly words: (item: T) => readonly string[]
+  readonly concerns: (finding: Finding, item: T) => boolean
+  readonly groupOf?: (item: T) => string
+  /** The cells of one item, or of a group with its button. */
+  readonly cells: (items: readonly [T, ...T[]], level: Level, button?: Element) => Element[]
+}
+
+const sum = <T>(items: readonly T[], of: (item: T) => number) => items.reduce((all, one) => all + of(one), 0)
+const tag = (text: string, kind = '') => make('span', { class: `tag ${kind}` }, text)
+const small = (text: string) => make('small', { title: text }, text)
+const head = (...children: Child[]) => make('th', { scope: 'row' }, ...children)
+const cell = (...children: Child[]) => make('td', {}, ...children)
+
+/** A narrow window has no room for the heads of the columns, so each number has its label. */
+function number(label: string, value: string, level: Level = ''): Element {
+  const kind = value === '0' || value === '–' ? 'none' : ''
+  return make('td', { class: `number ${kind}`, 'data-label': label }, level ? tag(value, level) : value)
+}
+
+export function showTables(mesh: Mesh, matches: (words: readonly string[]) => boolean): void {
+  const show = <T>(table: Table<T>): void => {
+    const rows = rowsOf(
+      table,
+      table.items.filter((item) => matches(table.words(item))),
+      mesh.findings,
+    )
+    find(`#${table.id}`).hidden = rows.length === 0
+    fill(find(`#${table.id} tbody`), rows)
+  }
+  show<Verb>({
+    id: 'verbs',
+    items: [...mesh.verbs].sort((one, other) => Number(other.calls > 0) - Number(one.calls > 0)),
+    mostRows: 6,
+    words: ({ verb, workers, codes }) => [verb, ...codes, ...workers.map(({ name }) => name)],
+    concerns: (finding, { verb }) => finding.verb === verb,
+    cells: ([verb], level) => verbCells(verb, level),
+  })
+  show<Subscription>({
+    id: 'subscriptions',
+    items: mesh.subscriptions,
+    mostRows: 4,
+    words: ({ filter, member }) => [filter, member],
+    concerns: ({ filter, members }, one) => filter === one.filter && members?.[0] === one.member,
+    groupOf: ({ filter }) => filter,
+    cells: subscriptionCells,
+  })
+  show<Task>({
+    id: 'tasks',
+    items: mesh.tasks,
+    mostRows: 4,
+    words: ({ name, runsOn, standby }) => [name, ...runsOn, ...standby],
+    concerns: ({ task }, { name }) => task === name,
+    cells: ([task], level) => taskCells(task, level),
+  })
+  show<Member>({
+    id: 'members',
+    items: [...mesh.members].sort((one, other) =>
+      one.name.localeCompare(other.name, 'en', { numeric: true }),
+    ),
+    mostRows: 8,
+    words: (member) => [member.name, member.state, ...aboutOf(member), ...member.handles],
+    concerns: ({ members }, { name }) => members?.includes(name) === true,
+    groupOf: ({ name, state }) => groupOf(name) + (state === 'alive' ? '' : `, ${state}`),
+    cells: (members, level, button) => memberCells(members, level, button ?? members[0].name, mesh),
+  })
+}
+
+function rowsOf<T>(table: Table<T>, items: readonly T[], findings: readonly Finding[]): Element[] {
+  const ranked = items.map((item) => ({ item, rank: findings.findIndex((one) => table.concerns(one, item)) }))
+  const blocks = ranked
+    .filter(({ rank }) => rank >= 0)
+    .sort((one, other) => one.rank - other.rank)
+    .map(({ item, rank }) => {
+      const level = findings[rank]?.level ?? ''
+      return [make('tr', { class: `is-${level}` }, ...table.cells([item], level))]
+    })
+  const groups = new Map<unknown, [T, ...T[]]>()
+  for (const { item } of ranked.filter(({ rank }) => rank < 0)) {
+    const key = (items.length > UNGROUPED_ROWS && table.groupOf?.(item)) || item
+    if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
+  }
+  for (const [name, group] of groups) {
+    const key = `${table.id} ${name}`
+    const button = group.length > 1 ? opener(key, `${name} (${group.length})`) : undefined
+    const within = button !== undefined && opened.has(key) ? group : []
+    blocks.push([
+      make('tr', {}, ...table.cells(group, '', button)),
+      ...within.map((item) => make('tr', { class: 'within' }, ...table.cells([item], ''))),
+    ])
+  }
+  if (blocks.length <= table.mostRows + 1) return blocks.flat()
+  const isOpen = opened.has(table.id)
+  const more = opener(table.id, isOpen ? 'Show fewer' : `Show ${blocks.length - table.mostRows} more`)
+  const shown = isOpen ? blocks : blocks.slice(0, table.mostRows)
+  return [...shown.flat(), make('tr', {}, make('td', { colspan: '9' }, more))]
+}
+
+function verbCells(verb: Verb, level: Level): Element[] {
+  const { calls, errors, codes, waiting, inUse, places, workers } = verb
+  const avoided = workers.filter(({ avoidedBy }) => avoidedBy.length > 0).map(({ name }) => name)
+  const others = workers.map(({ name }) => name).filter((name) => !avoided.includes(name))
+  const isFull = waiting > 0 && inUse === places
+  return [
+    head(verb.verb, errors > 0 ? small(list(codes)) : ''),
+    number('Calls/s', rate(calls)),
+    number('Errors', errors > 0 ? percent(errors / calls) : '0', errors > 0 ? level : ''),
+    number('p50', duration(verb.p50Ms)),
+    number('p99', duration(verb.p99Ms)),
+    number('Waiting', rate(waiting), isFull ? 'warn' : ''),
+    number('In use', places === undefined ? rate(inUse) : `${inUse} of ${places}`, isFull ? 'warn' : ''),
+    cell(
+      avoided.length > 0 ? tag(`avoided: ${list(avoided)}`, 'bad') : '',
+      workers.length === 0 ? tag('nobody', level) : groupedList(others),
+    ),
+  ]
+}
+
+function subscriptionCells(all: readonly [Subscription, ...Subscription[]], level: Level, button?: Element) {
+  const behindMs = Math.max(...all.map((one) => one.behindMs))
+  const gaps = sum(all, (one) => one.gaps)
+  const failures = sum(all, (one) => one.failures)
+  return [
+    head(button ?? all[0].filter, small(groupedList([...new Set(all.map(({ member }) => member))]))),
+    number('Waiting', rate(sum(all, ({ waiting }) => waiting))),
+    number('Behind', behindMs === 0 ? '–' : duration(behindMs), behindMs >= 1000 ? level : ''),
+    number('Gaps', rate(gaps), gaps > 0 ? level : ''),
+    number('Errors', rate(failures), failures > 0 ? level : ''),
+  ]
+}
+
+function taskCells({ name, runsOn, standby }: Task, level: Level): Element[] {
+  return [
+    head(name),
+    cell(runsOn.length === 0 ? tag('nowhere', level) : tag(list(runsOn), level || 'good')),
+    cell(standby.length === 0 ? '' : small(`standby: ${groupedList(standby)}`)),
+  ]
+}
+
+function aboutOf({ address, version, labels }: Member): string[] {
+  const about = [address, version && `v${version}`, ...Object.entries(labels).map((pair) => pair.join('='))]
+  return about.filter((text): text is string => Boolean(text))
+}
+
+function memberCells(all: readonly [Member, ...Member[]], level: Level, title: Child, mesh: Mesh): Element[] {
+  const [{ state, silent }] = all
+  const each = (of: (member: Member) => readonly string[]) => [...new Set(all.flatMap(of))].filter(Boolean)
+  const isAlone = all.length === 1
+  const tags = [
+    tag(state, state === 'alive' && !silent ? (level ? '' : 'good') : state === 'dead' ? 'bad' : 'warn'),
+  ]
+  if (level && !silent) {
+    const found = mesh.findings.filter(({ members }) => members?.includes(all[0].name))
+    for (const label of new Set(found.map((one) => one.label))) tags.push(tag(label, level))
+  }
+  if (all.some(({ load }) => load === 'busy')) tags.push(tag('busy', 'warn'))
+  const blind = all.filter((member) => !member.silent && !member.hasFigures).length
+  if (blind > 0) tags.push(tag(isAlone ? 'no figures' : `${blind} without figures`))
+  if (silent && state !== 'left') tags.push(small(silent))
+  const handles = each((member) => member.handles)
+  const documents = each((member) => member.documents)
+  const offers = handles.slice(0, OFFERS).map((verb) => tag(verb))
+  if (handles.length > OFFERS) offers.push(small(`${handles.length - OFFERS} more`))
+  if (documents.length > 0) offers.push(small(`shares ${list(documents)}`))
+  const known = (of: (member: Member) => number | undefined) => all.flatMap((member) => of(member) ?? [])
+  const [times, uptimes] = [known(({ rttMs }) => rttMs), known(({ uptimeMs }) => uptimeMs)]
+  const about = isAlone ? aboutOf(all[0]) : each(({ version }) => [version ? `v${version}` : ''])
+  return [
+    head(title, small(about.join(' · '))),
+    cell(...tags),
+    cell(...offers),
+    number('Calls/s', rate(sum(all, ({ calls }) => calls))),
+    number('Published/s', rate(sum(all, ({ messages }) => messages))),
+    number('Open work', silent ? '–' : rate(sum(all, ({ pending }) => pending ?? 0))),
+    number('Round trip', duration(times.length === 0 ? undefined : Math.max(...times))),
+    number('Up', duration(uptimes.length === 0 ? undefined : Math.min(...uptimes))),
+  ]
+}

@@ -1,0 +1,53 @@
+/**
+ * How the live page puts numbers and names into words. The server uses it, too, for the findings.
+ */
+
+import type { Member } from './mesh.ts'
+
+const UNITS = [
+  [86_400_000, 'd'],
+  [3_600_000, 'h'],
+  [60_000, 'min'],
+  [1000, 's'],
+] as const
+
+export function rate(value: number): string {
+  if (value > 0 && value < 0.1) return '<0.1'
+  return (value < 10 ? Math.round(value * 10) / 10 : Math.round(value)).toLocaleString('en')
+}
+
+export function percent(part: number): string {
+  return `${rate(100 * part)}%`
+}
+
+export function duration(ms: number | undefined): string {
+  if (ms === undefined) return '–'
+  if (ms < 1) return '<1 ms'
+  const [size, unit] = UNITS.find(([least]) => ms >= least) ?? [1, 'ms']
+  return `${rate(ms / size)} ${unit}`
+}
+
+/** The group of a name: what comes before its first part with a digit, as in `worker-*`. */
+export function groupOf(name: string): string {
+  const stem = /^(.*?[-_.])[^-_.]*\d/.exec(name) ?? /^(\D+)\d/.exec(name)
+  return stem === null ? name : `${stem[1]}*`
+}
+
+export function list(names: readonly string[], most = 3): string {
+  return names.slice(0, most).join(', ') + (names.length > most ? ` and ${names.length - most} more` : '')
+}
+
+/** Like `list`, but many names become their groups, such as "worker-* (24)". */
+export function groupedList(names: readonly string[]): string {
+  if (names.length <= 3) return list(names)
+  const groups = [...new Set(names.map(groupOf))].map((group) => {
+    const within = names.filter((name) => groupOf(name) === group)
+    return within.length === 1 ? String(within[0]) : `${group} (${within.length})`
+  })
+  return list(groups)
+}
+
+/** Nobody listens at the address of a process that was killed. That happens, and the others go on. */
+export function hasEnded({ state, silent }: Member): boolean {
+  return state === 'dead' && silent.startsWith('refused')
+}
