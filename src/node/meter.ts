@@ -34,7 +34,7 @@ export class Meter {
     this.#sources.push(source)
   }
 
-  /** A call of this node has succeeded. A one-way message has no duration, because its handler comes later. */
+  /** A call of this node has succeeded. A one-way message has no duration: its handler runs later. */
   succeeded(verb: string, ms: number | undefined): void {
     const tally = this.#ofCall(verb, ms !== undefined)
     tally?.succeeded()

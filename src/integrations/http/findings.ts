@@ -3,7 +3,8 @@
  */
 
 import type { Finding, Member, Mesh, Subscription, Task, Verb } from './page/mesh.ts'
-import { duration, hasEnded, list, percent } from './page/words.ts'
+import { duration, groupedList, hasEnded, list, percent } from './page/words.ts'
+import { groupBy } from './work.ts'
 
 /** The kinds of findings, the worst first. Those before `task` are red, the others yellow. */
 const ORDER = [
@@ -29,6 +30,8 @@ const MANY_ERRORS = 0.05
 const LONG_WAIT_MS = 2000
 /** For so long, a gap or the error of a task or subscription is a finding. */
 const RECENT_MS = 60_000
+/** From so many members with the same problem on, they share one finding. */
+const MANY_MEMBERS = 3
 
 type Judged = Omit<Finding, 'level' | 'label'> & {
   readonly kind: (typeof ORDER)[number]
@@ -48,27 +51,42 @@ export function findingsOf(view: View): Finding[] {
     ...view.tasks.flatMap(ofTask),
   ]
   const rank = ({ kind }: Judged): number => ORDER.indexOf(kind)
-  return all
-    .sort((one, other) => rank(one) - rank(other) || (other.size ?? 0) - (one.size ?? 0))
-    .map(({ kind, size: _, ...finding }) => ({
-      level: ORDER.indexOf(kind) < ORDER.indexOf('task') ? 'bad' : 'warn',
-      label: kind,
-      ...finding,
-    }))
+  all.sort((one, other) => rank(one) - rank(other) || (other.size ?? 0) - (one.size ?? 0))
+  return merged(all).map(({ kind, size: _, ...finding }) => ({
+    level: ORDER.indexOf(kind) < ORDER.indexOf('task') ? 'bad' : 'warn',
+    label: kind,
+    ...finding,
+  }))
+}
+
+/** Thirty lines about workers that fail alike would hide all other problems. */
+function merged(all: readonly Judged[]): Judged[] {
+  const alike = groupBy(all, ({ text, members }) => {
+    const subject = `${members?.[0]} `
+    return text.startsWith(subject) ? text.slice(subject.length) : text
+  })
+  return [...alike.values()].flatMap((group) => {
+    const [worst] = group
+    const members = [...new Set(group.flatMap((one) => one.members ?? []))]
+    if (worst === undefined || group.length < MANY_MEMBERS || members.length < MANY_MEMBERS) return group
+    return [{ ...worst, members, text: `${worst.text}, and also ${groupedList(members.slice(1))}` }]
+  })
 }
 
 function ofMembers({ members, problems }: View): Judged[] {
   const present = members.filter((member) => member.state !== 'left' && !hasEnded(member))
   const answering = present.filter(({ silent }) => !silent).length
-  return present.flatMap(({ name, silent, load }: Member): Judged[] => {
+  return present.flatMap(({ name, silent, load, failure }: Member): Judged[] => {
     const blind = problems.filter(({ to }) => to === name).map(({ from }) => from)
-    const found = (kind: Judged['kind'], text: string): Judged[] => [
-      { kind, members: [name], text: `${name} ${text}`, detail: silent },
+    const found = (kind: Judged['kind'], text: string, detail = silent): Judged[] => [
+      { kind, members: [name], text: `${name} ${text}`, detail },
     ]
     if (silent && blind.length >= answering) return found('cut off', 'is out of reach for all others')
     if (blind.length > 0) return found('not seen', `is not seen by ${list(blind)}`)
     if (load === 'hangs') return found('hangs', 'hangs: its event loop is blocked')
     if (load === 'slow to read') return found('slow', 'is slow to read what it is sent')
+    if (failure !== undefined && failure.agoMs < RECENT_MS)
+      return found('some errors', 'reports that a handler failed', failure.text)
     return silent ? found('silent', 'does not answer') : []
   })
 }

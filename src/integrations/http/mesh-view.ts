@@ -7,7 +7,7 @@ import type { Node } from '../../assembly.ts'
 import type { NodeStatus, PeerView } from '../../node/api/views.ts'
 import { FIGURES_VERB, Figures, hostOf } from '../../node/host.ts'
 import { findingsOf } from './findings.ts'
-import type { Mesh, Point } from './page/mesh.ts'
+import type { Member, Mesh, Point } from './page/mesh.ts'
 import { subscriptionsOf, sum, tasksOf, verbsOf } from './work.ts'
 
 /**
@@ -95,6 +95,7 @@ export class MeshView {
     const members = views.map((view) => ({
       ...this.#describe(view, statuses.get(view.name), silent.get(view.name)),
       hasFigures: figures.has(view.name),
+      failure: figures.has(view.name) ? undefined : lastFailureOf(statuses.get(view.name)),
     }))
     const missing = node.services().filter((service) => service.missing !== undefined)
     const [verbs, subscriptions, tasks] = [
@@ -128,7 +129,7 @@ export class MeshView {
         findingCount: allFindings.length,
         verbs: limited(verbs, ({ verb }) => findings.some((one) => one.verb === verb)),
         subscriptions: limited(subscriptions, ({ filter, member }) =>
-          findings.some((one) => one.filter === filter && one.members?.[0] === member),
+          findings.some((one) => one.filter === filter && one.members?.includes(member)),
         ),
         tasks: limited(tasks, ({ name }) => findings.some(({ task }) => task === name)),
       } satisfies Mesh),
@@ -182,6 +183,15 @@ export class MeshView {
       messages: rateOf(status, before, 'published'),
     }
   }
+}
+
+/** The events of 0.2 are all that it tells about its handlers. */
+function lastFailureOf(status: NodeStatus | undefined): Member['failure'] {
+  const events: NodeStatus['events'] = Array.isArray(status?.events) ? status.events : []
+  const last = events.findLast((event) =>
+    /^the handler of ".*" failed/.test(String(event?.text).slice(0, 300)),
+  )
+  return last && { text: String(last.text).slice(0, 300), agoMs: Number(last.agoMs) }
 }
 
 function limited<T>(rows: readonly T[], hasFinding: (row: T) => boolean): readonly T[] {

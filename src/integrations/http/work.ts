@@ -20,7 +20,7 @@ export function sum<T>(items: readonly T[], of: (item: T) => number): number {
   return items.reduce((total, item) => total + of(item), 0)
 }
 
-function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
   const groups = new Map<string, T[]>()
   for (const item of items) {
     const group = groups.get(keyOf(item)) ?? []
@@ -115,7 +115,12 @@ function verbOf(verb: string, parts: VerbParts): Verb {
   }
 }
 
-function workerOf({ name, limit }: VerbParts['offers'][number], { handled, queues }: VerbParts): Worker {
+function workerOf(
+  { name, limit }: VerbParts['offers'][number],
+  { called, handled, queues }: VerbParts,
+): Worker {
+  // A caller that no longer calls would never learn that the worker has recovered.
+  const active = queues.filter((queue) => called.some(({ member }) => member === queue.member))
   const own = handled.filter(({ member }) => member === name)
   return {
     name,
@@ -124,7 +129,7 @@ function workerOf({ name, limit }: VerbParts['offers'][number], { handled, queue
     errors: ratesByCode(own).get('HANDLER_FAILED') ?? 0,
     running: sum(own, ({ running }) => running),
     places: typeof limit === 'number' && limit >= 1 ? limit : undefined,
-    avoidedBy: queues.filter(({ avoided }) => avoided.includes(name)).map(({ member }) => member),
+    avoidedBy: active.filter(({ avoided }) => avoided.includes(name)).map(({ member }) => member),
     lastError: latest(own),
   }
 }

@@ -108,7 +108,10 @@ test('the page shows a broken worker and a slow subscriber, and 40 members fit t
   )
   await page.reload()
   const rows = page.locator('#members tbody tr')
-  await rows.first().getByText('broken', { exact: true }).waitFor()
+  await rows
+    .first()
+    .getByRole('rowheader', { name: /^broken / })
+    .waitFor()
   t.true(Number(await page.evaluate('document.documentElement.scrollHeight')) <= 2 * 720)
   await page.getByRole('button', { name: 'worker-* (20)' }).click()
   await rows.getByText('worker-19').waitFor()

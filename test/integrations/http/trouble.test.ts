@@ -8,6 +8,9 @@ import { Figures, hostOf } from '../../../src/node/host.ts'
 import { Tally } from '../../../src/node/tally.ts'
 import { farm } from '../../support/farm.ts'
 
+/** In the time of the simulator. */
+const SLOW_HANDLER_MS = 1000
+
 /** The first look of a viewer at a member that does no work itself. */
 async function look(sim): Promise<Mesh> {
   const json = new MeshView(sim.node('idle')).json()
@@ -87,7 +90,7 @@ test('unknown verbs neither inflate the figures nor push out real ones', async (
 test('the view has slow subscriptions, gaps, and where tasks run', async (t) => {
   const { sim, web } = await scene(t, () => 1)
   const worker = sim.node('worker-1')
-  void worker.subscribe('news', () => sim.sleep(1000, 'worker-1'))
+  void worker.subscribe('news', () => sim.sleep(SLOW_HANDLER_MS, 'worker-1'))
   worker.run('report', () => new Promise(() => {}))
   await sim.run(5000)
   for (let count = 0; count < 30; count += 1) void web.publish('news', count)
@@ -124,4 +127,14 @@ test('a tally keeps each duration within 7 %, and its figures survive their shap
 test('names with a number or a hash form a group on the page', (t) => {
   const names = ['worker-12', 'worker7', 'web-7d9f8b-x2x4z', 'eu.db.1', 'alpha']
   t.deepEqual(names.map(groupOf), ['worker-*', 'worker*', 'web-*', 'eu.db.*', 'alpha'])
+})
+
+test('members with the same problem share one finding of the view', async (t) => {
+  const { sim, web } = await scene(t, () => 1)
+  for (const name of ['worker-1', 'worker-2', 'idle'])
+    void sim.node(name).subscribe('news', () => new Promise(() => {}))
+  await sim.run(500)
+  for (const count of [1, 2]) void web.publish('news', count)
+  await sim.run(11_000)
+  t.deepEqual(textsOf(await look(sim)), ['idle is stuck on "news", and also worker-1, worker-2'])
 })

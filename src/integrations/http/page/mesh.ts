@@ -124,6 +124,8 @@ export interface Member extends Rates {
   readonly silent: string
   /** False for a member of 0.2, and for one that did not answer. */
   readonly hasFigures: boolean
+  /** Without figures: the last failure of a handler, as its events tell. */
+  readonly failure: Happened | undefined
   readonly handles: readonly string[]
   readonly documents: readonly string[]
   readonly pending: number | undefined

@@ -6,7 +6,7 @@
 import { fill, find, make, opened, opener } from './elements.ts'
 import type { Finding, Member, Mesh, Rates } from './mesh.ts'
 import { showTables } from './tables.ts'
-import { duration, groupedList, hasEnded, list, rate } from './words.ts'
+import { byName, duration, groupedList, hasEnded, list, rate } from './words.ts'
 
 /** With more members, the matrix opens only on request, and with still more not at all. */
 const MATRIX_MEMBERS = 8
@@ -16,7 +16,7 @@ const SIGNS = { bad: '✕', warn: '!' } as const
 
 function findingLine({ level, text, detail }: Finding): Element {
   const sign = make('span', { class: `sign ${level}` }, SIGNS[level])
-  return make('p', {}, sign, text, detail ? make('small', { title: detail }, detail) : '')
+  return make('p', {}, sign, text, ' ', detail ? make('small', { title: detail }, detail) : '')
 }
 
 /** The headline is the worst finding. The filter hides none of them. */
@@ -31,7 +31,15 @@ function showSummary({ members, findings, findingCount }: Mesh): void {
       present.length === 1
         ? `${present[0]?.name} is the only member`
         : `All ${present.length} members see each other`
-    lines.push(make('p', {}, make('span', { class: 'sign good' }, '✓'), text))
+    lines.push(
+      make(
+        'p',
+        {},
+        make('span', { class: 'sign good' }, '✓'),
+        text,
+        make('small', {}, 'No call, subscription or task is known to be in trouble'),
+      ),
+    )
   }
   if (findings.length > FINDINGS)
     lines.push(
@@ -40,9 +48,7 @@ function showSummary({ members, findings, findingCount }: Mesh): void {
   if (ended.length > 0) note(`Ended without a goodbye: ${list(ended, 5)}`)
   const blind = present.filter(({ silent, hasFigures }) => !silent && !hasFigures).map(({ name }) => name)
   if (blind.length > 0)
-    note(
-      `No figures from ${groupedList(blind)}: calls among such members, and their subscriptions, are not shown`,
-    )
+    note(`No figures from ${groupedList(blind)}: calls among such members and their topics are not shown`)
   find('#summary').className = `is-${findings[0]?.level ?? 'good'}`
   fill(find('#summary'), lines)
 }
@@ -78,7 +84,9 @@ function chart(title: string, points: Mesh['points'], key: keyof Rates | 'errors
 }
 
 function showMatrix({ members, problems }: Mesh): void {
-  const present = members.filter(({ state }) => state !== 'left')
+  const present = members
+    .filter(({ state }) => state !== 'left')
+    .sort((one, other) => byName(one.name, other.name))
   const isLarge = present.length > MATRIX_MEMBERS
   const mayOpen = isLarge && present.length <= MAX_MATRIX_MEMBERS
   fill(find('#matrix-button'), mayOpen ? [opener('matrix', 'All pairs')] : [])
@@ -161,8 +169,8 @@ function showMesh(mesh: Mesh): void {
   find('#node').textContent = `as ${mesh.name} sees it`
   if (!isLost) showSummary(mesh)
   fill(find('#charts'), [
-    chart('Handled calls/s', mesh.points, 'calls'),
-    chart('Failed calls/s', mesh.points, 'errors'),
+    chart('Calls/s', mesh.points, 'calls'),
+    chart('Errors/s', mesh.points, 'errors'),
     chart('Published/s', mesh.points, 'messages'),
   ])
   showTables(mesh, matches)

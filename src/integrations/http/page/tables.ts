@@ -5,17 +5,16 @@
 
 import { type Child, fill, find, make, opened, opener } from './elements.ts'
 import type { Finding, Member, Mesh, Subscription, Task, Verb } from './mesh.ts'
-import { duration, groupedList, groupOf, list, percent, rate } from './words.ts'
+import { byName, duration, groupedList, groupOf, list, percent, rate } from './words.ts'
 
 const OFFERS = 4
-/** A table with more rows than this has groups. */
-const UNGROUPED_ROWS = 6
 
 type Level = Finding['level'] | ''
 
 interface Table<T> {
   readonly id: string
   readonly items: readonly T[]
+  /** With more items than this, it has groups. */
   readonly mostRows: number
   /** The texts in which the filter looks. */
   readonly words: (item: T) => readonly string[]
@@ -28,7 +27,7 @@ interface Table<T> {
 const sum = <T>(items: readonly T[], of: (item: T) => number) => items.reduce((all, one) => all + of(one), 0)
 const tag = (text: string, kind = '') => make('span', { class: `tag ${kind}` }, text)
 const small = (text: string) => make('small', { title: text }, text)
-const head = (...children: Child[]) => make('th', { scope: 'row' }, ...children)
+const head = (name: Child, about: Child = '') => make('th', { scope: 'row' }, name, ' ', about)
 const cell = (...children: Child[]) => make('td', {}, ...children)
 
 /** A narrow window has no room for the heads of the columns, so each number has its label. */
@@ -57,10 +56,12 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
   })
   show<Subscription>({
     id: 'subscriptions',
-    items: mesh.subscriptions,
+    items: [...mesh.subscriptions].sort(
+      (one, other) => byName(one.filter, other.filter) || byName(one.member, other.member),
+    ),
     mostRows: 4,
     words: ({ filter, member }) => [filter, member],
-    concerns: ({ filter, members }, one) => filter === one.filter && members?.[0] === one.member,
+    concerns: ({ filter, members }, one) => filter === one.filter && members?.includes(one.member) === true,
     groupOf: ({ filter }) => filter,
     cells: subscriptionCells,
   })
@@ -74,9 +75,7 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
   })
   show<Member>({
     id: 'members',
-    items: [...mesh.members].sort((one, other) =>
-      one.name.localeCompare(other.name, 'en', { numeric: true }),
-    ),
+    items: [...mesh.members].sort((one, other) => byName(one.name, other.name)),
     mostRows: 8,
     words: (member) => [member.name, member.state, ...aboutOf(member), ...member.handles],
     concerns: ({ members }, { name }) => members?.includes(name) === true,
@@ -96,7 +95,7 @@ function rowsOf<T>(table: Table<T>, items: readonly T[], findings: readonly Find
     })
   const groups = new Map<unknown, [T, ...T[]]>()
   for (const { item } of ranked.filter(({ rank }) => rank < 0)) {
-    const key = (items.length > UNGROUPED_ROWS && table.groupOf?.(item)) || item
+    const key = (items.length > table.mostRows && table.groupOf?.(item)) || item
     if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
   }
   for (const [name, group] of groups) {

@@ -33,14 +33,16 @@ export function groupOf(name: string): string {
   return stem === null ? name : `${stem[1]}*`
 }
 
+export const byName = new Intl.Collator('en', { numeric: true }).compare
+
 export function list(names: readonly string[], most = 3): string {
   return names.slice(0, most).join(', ') + (names.length > most ? ` and ${names.length - most} more` : '')
 }
 
 /** Like `list`, but many names become their groups, such as "worker-* (24)". */
 export function groupedList(names: readonly string[]): string {
-  if (names.length <= 3) return list(names)
-  const groups = [...new Set(names.map(groupOf))].map((group) => {
+  if (names.length <= 3) return list([...names].sort(byName))
+  const groups = [...new Set(names.map(groupOf))].sort(byName).map((group) => {
     const within = names.filter((name) => groupOf(name) === group)
     return within.length === 1 ? String(within[0]) : `${group} (${within.length})`
   })
