@@ -3,7 +3,7 @@
  */
 
 import type { Finding, Member, Mesh, Subscription, Task, Verb } from './page/mesh.ts'
-import { duration, groupedList, hasEnded, list, percent } from './page/words.ts'
+import { byName, duration, groupedList, hasEnded, list, percent } from './page/words.ts'
 import { groupBy } from './work.ts'
 
 /** The kinds of findings, the worst first. Those before `task` are red, the others yellow. */
@@ -66,10 +66,12 @@ function merged(all: readonly Judged[]): Judged[] {
     return text.startsWith(subject) ? text.slice(subject.length) : text
   })
   return [...alike.values()].flatMap((group) => {
-    const [worst] = group
-    const members = [...new Set(group.flatMap((one) => one.members ?? []))]
-    if (worst === undefined || group.length < MANY_MEMBERS || members.length < MANY_MEMBERS) return group
-    return [{ ...worst, members, text: `${worst.text}, and also ${groupedList(members.slice(1))}` }]
+    // By name, so that the headline does not change with each view.
+    const sorted = group.toSorted((one, other) => byName(one.text, other.text))
+    const [first] = sorted
+    const members = [...new Set(sorted.flatMap((one) => one.members ?? []))]
+    if (first === undefined || group.length < MANY_MEMBERS || members.length < MANY_MEMBERS) return group
+    return [{ ...first, members, text: `${first.text}, and also ${groupedList(members.slice(1))}` }]
   })
 }
 

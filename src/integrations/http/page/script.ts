@@ -169,7 +169,7 @@ function showMesh(mesh: Mesh): void {
   find('#node').textContent = `as ${mesh.name} sees it`
   if (!isLost) showSummary(mesh)
   fill(find('#charts'), [
-    chart('Calls/s', mesh.points, 'calls'),
+    chart('Handled/s', mesh.points, 'calls'),
     chart('Errors/s', mesh.points, 'errors'),
     chart('Published/s', mesh.points, 'messages'),
   ])
