@@ -51,7 +51,7 @@ spec:
             httpGet: { path: /livez, port: 9100 }
             periodSeconds: 10
             timeoutSeconds: 5
-          # The first pod of a new mesh is ready alone: the name of its seed has its own address, or none yet.
+          # The first pod of a new mesh is ready alone: the name of its seed has only its own address.
           readinessProbe:
             httpGet: { path: /readyz, port: 9100 }
             periodSeconds: 2

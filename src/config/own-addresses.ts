@@ -19,12 +19,17 @@ export async function ownAddresses(
 ): Promise<readonly string[]> {
   const port = /^tcp:\/\/(?:\*|0\.0\.0\.0|\[::\]):(\d+)$/.exec(bound)?.[1]
   if (port === undefined) return [bound]
+  // A node at 0.0.0.0 does not listen on its addresses of IPv6.
+  const isHeard = (address: string): boolean => !bound.startsWith('tcp://0.0.0.0:') || !address.includes(':')
   for (const seed of seeds) {
     const host = await sourceFor(seed)
-    if (host !== undefined) return [endpointOf(host, port)]
+    if (host !== undefined && isHeard(host)) return [endpointOf(host, port)]
   }
   const all = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
-  const outside = all.filter(({ internal }) => !internal).map(({ address }) => address)
+  const outside = all
+    .filter(({ internal }) => !internal)
+    .map(({ address }) => address)
+    .filter(isHeard)
   const routed = outside.filter((address) => !address.startsWith('fe80:'))
   const hosts = routed.length === 0 ? ['127.0.0.1'] : routed
   // These come last, because peers must try them on each of their interfaces.

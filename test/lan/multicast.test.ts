@@ -64,6 +64,17 @@ for (const [title, program, expected] of [
     console.log(await browse(10))`,
     /^\[\]$/,
   ],
+  [
+    'a node at 0.0.0.0 tells others no address of IPv6',
+    `const { execSync } = await import('node:child_process')
+    execSync('ip addr add fd00::1/64 dev eth0 nodad')
+    for (const seeds of [[], ['[fd00::2]:7000']]) {
+      const node = await createNode({ ...options, name: 'alpha', bind: '0.0.0.0:7000', seeds })
+      console.log(node.members()[0].addresses.join())
+      await node.close()
+    }`,
+    /^10\.78\.0\.1:7000\n10\.78\.0\.1:7000$/,
+  ],
   // Linux takes no number as the zone of an address, so the nodes meet by IPv4.
   ...['darwin', 'win32'].map((platform) => [
     `nodes find each other with the sockets that they would open on ${platform}`,
