@@ -237,7 +237,9 @@ export class Core {
     if (peer !== undefined) {
       this.outbound.receive(now, peer, messages)
       // Before the Welcome, only the address is known, not who is there.
-      if (peer.link.session !== undefined) this.detector.heard(now, peer.life)
+      if (peer.link.session === undefined) return
+      peer.life.flow.note(now, messages)
+      this.detector.heard(now, peer.life)
       return
     }
     if (this.mesh?.isContact(connection) === true) {
@@ -247,6 +249,7 @@ export class Core {
     this.inbound.receive(now, connection, messages)
     const member = this.#memberAt(connection)
     if (member === undefined) return
+    member.flow.note(now, messages)
     this.detector.heard(now, member)
     if (messages.some((message) => message.kind === 'goodbye')) this.detector.left(now, member)
   }

@@ -299,6 +299,7 @@ export class Inbound {
     this.#out.send(connection, welcomeOf(this.#settings.self, hello, caller.window))
     caller.memory.allows = rulesOf(session.certificate?.allow)
     if (known !== undefined) return
+    this.#settings.transfers.open(connection, bodyLimitOf(hello))
     this.responder.reconnected(now, caller.memory, connection)
   }
 

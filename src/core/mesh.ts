@@ -25,9 +25,11 @@ import type { Peer } from './peers/peer.ts'
 import type { AskList, Card as CardMessage, Hello, List, Message, Refuse, Welcome } from './wire/messages.ts'
 
 /**
- * A contact without an answer is given up after this time. A distant node needs up to six round trips, and a
- * name may have several addresses.
+ * A contact without an answer is given up after this time. A distant node needs up to six round trips for the
+ * connection, and a name may have several addresses. The transport gives up earlier where nobody answers.
  */
+const CONNECT_MS = 12_000
+/** From its first connection on, a contact has this time. A greeting with keys takes two round trips. */
 const ANSWER_MS = 5000
 
 /** One dial of a contact. */
@@ -38,6 +40,7 @@ class Dial implements Timed {
   problem = 'no answer'
   /** One of its addresses led to this node itself. */
   isSelf = false
+  wasUp = false
   readonly contact: Contact
   readonly link: Link
 
@@ -117,8 +120,11 @@ export class Mesh {
 
   /** The connection to a contact is up. */
   up(now: number, connection: ConnectionId, serverKey: PublicKey | undefined): void {
-    const link = this.#dials.get(connection)?.link
-    if (link !== undefined) this.#parts.outbound.links.up(now, link, serverKey)
+    const dial = this.#dials.get(connection)
+    if (dial === undefined) return
+    if (!dial.wasUp) this.#deadlines.set(dial, now + ANSWER_MS)
+    dial.wasUp = true
+    this.#parts.outbound.links.up(now, dial.link, serverKey)
   }
 
   /** The connection to a contact failed. The transport tries its other addresses. */
@@ -247,7 +253,7 @@ export class Mesh {
     )
     const dial = new Dial(contact, link)
     this.#dials.set(link.connection, dial)
-    this.#deadlines.set(dial, now + ANSWER_MS)
+    this.#deadlines.set(dial, now + CONNECT_MS)
   }
 
   #failed(now: number, dial: Dial): void {

@@ -389,9 +389,13 @@ export class Outbound {
       this.heartbeats.start(now, connection, {
         wantsReply: (nextAt) => this.#wantsReply(peer, nextAt),
         hearsNothing: (at) => detector.hearsNothing(at, life),
-        missesReply: (at) => detector.missesReply(at, life),
+        missesReply: (at) => {
+          // The reply may wait behind data for any peer. Silence still starts a probe.
+          if (!this.#settings.transfers.isLoaded(at)) detector.missesReply(at, life)
+        },
       })
     peer.operations.maxBodyBytes = link.maxBodyBytes
+    this.#settings.transfers.open(connection, link.maxBodyBytes)
     this.caller.linkOpened(now, peer.operations, session)
   }
 

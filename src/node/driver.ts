@@ -83,6 +83,7 @@ export class Driver implements TransportListener {
       gone: (connection) => this.#gone(connection),
       roomAgain: (connection) => this.#roomAgain(connection),
       pendingCount: (connection) => this.core.outbound.peerAt(connection)?.operations.pending.size ?? 0,
+      piecesOf: (connection) => this.core.transfers.piecesOf(connection),
       flushLater: () => this.#openTurn(),
     })
   }
@@ -256,6 +257,10 @@ export class Driver implements TransportListener {
 
   stranger(address: string): void {
     this.#owner.onStranger?.(address)
+  }
+
+  hasFlowed(connection: ConnectionId, withinMs: number, isDeaf: boolean): boolean {
+    return this.#core?.outbound.peerAt(connection)?.life.flow.isWithin(this.now, withinMs, isDeaf) === true
   }
 
   isMember(connection: ConnectionId): boolean {

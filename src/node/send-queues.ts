@@ -3,12 +3,15 @@
  * queued in one turn are sent together at its end, or earlier in portions. Messages that are queued while a
  * send is pending leave with the next one. There are no timers here.
  *
+ * Until a connection has proved fast, its frames are small, and larger messages leave in pieces.
+ *
  * A message that cannot be sent goes back to the owner with the reason. No message is dropped silently.
  */
 
 import type { Clock } from '../base/clock.ts'
 import type { ConnectionId } from '../base/ids.ts'
 import type { Waiting } from '../core/peers/slow-peers.ts'
+import type { Pieces } from '../core/transfer/pieces.ts'
 import { pack } from '../core/wire/batch.ts'
 import { FRAME_TARGET_BYTES } from '../core/wire/limits.ts'
 import type { Message } from '../core/wire/messages.ts'
@@ -50,6 +53,8 @@ export interface SendQueuesOwner {
   roomAgain(connection: ConnectionId): void
   /** The operations on this connection that have no answer yet, the queued ones included. */
   pendingCount(connection: ConnectionId): number
+  /** What keeps the frames of this connection small; undefined when they may have any size. */
+  piecesOf(connection: ConnectionId): Pieces | undefined
   /** Call `flush` at the end of this turn, or ask for the new deadline. */
   flushLater(): void
 }
@@ -61,6 +66,10 @@ interface Queue {
   readonly done: (result: SendResult) => void
   isDirty: boolean
   isSending: boolean
+  /** `#send` runs for this queue, and goes on by itself when a send ends at once. */
+  isLooping: boolean
+  /** Set while the connection has not proved fast. */
+  pieces: Pieces | undefined
   /** The messages that are being sent, or wait for a retry. */
   inFlight: readonly Message[]
   frames: readonly Uint8Array[]
@@ -172,7 +181,8 @@ export class SendQueues {
   clear(connection: ConnectionId): void {
     const queue = this.#queues.get(connection)
     if (queue === undefined) return
-    const unsent = queue.waiting.drain()
+    const unsent = [...(queue.pieces?.abandon() ?? []), ...queue.waiting.drain()]
+    queue.pieces = undefined
     // Messages in a running send are reported by the result of that send. Messages that wait for a retry are
     // reported here.
     if (queue.retryAt !== Number.POSITIVE_INFINITY) {
@@ -194,6 +204,8 @@ export class SendQueues {
       done: (result) => this.#done(queue, result),
       isDirty: false,
       isSending: false,
+      isLooping: false,
+      pieces: undefined,
       inFlight: [],
       frames: [],
       retryAt: Number.POSITIVE_INFINITY,
@@ -243,20 +255,62 @@ export class SendQueues {
 
   /** Sends until a send is pending or the queue is empty. */
   #send(queue: Queue): void {
-    while (!queue.isSending && queue.waiting.size > 0) {
-      const now = this.#clock.now()
-      if (queue.waiting.expiresAt <= now) {
-        this.#giveBack(queue.connection, queue.waiting.expire(now), 'expired')
-        continue
-      }
-      const items = queue.waiting.take()
-      queue.isSending = true
-      queue.since = now
-      queue.inFlight = items
-      queue.frames = pack(now, items)
-      this.#transport.send(queue.connection, queue.frames, queue.done)
+    if (queue.isLooping) return
+    queue.isLooping = true
+    try {
+      while (!queue.isSending && this.#sendFrame(queue));
+    } finally {
+      queue.isLooping = false
     }
     this.#reportRoom(queue)
+  }
+
+  /** Sends the next frame. Returns false when nothing is left. */
+  #sendFrame(queue: Queue): boolean {
+    const { waiting, connection } = queue
+    if (waiting.size === 0 && queue.pieces === undefined) return false
+    const now = this.#clock.now()
+    if (waiting.expiresAt <= now) {
+      this.#giveBack(connection, waiting.expire(now), 'expired')
+      return true
+    }
+    if (queue.pieces?.isCutting !== true) queue.pieces = this.#owner.piecesOf(connection)
+    const items = queue.pieces === undefined ? waiting.take() : this.#takeSmall(now, queue, queue.pieces)
+    if (items.length === 0) return false
+    if (queue.pieces === undefined) queue.inFlight = items
+    queue.isSending = true
+    queue.since = now
+    queue.frames = pack(now, items)
+    this.#transport.send(connection, queue.frames, queue.done)
+    return true
+  }
+
+  /**
+   * The next frame of a connection that has not proved fast. A message that is cut counts as in flight with
+   * its last piece. Before that, `clear` gets it from `pieces`.
+   */
+  #takeSmall(now: number, queue: Queue, pieces: Pieces): Message[] {
+    const { waiting } = queue
+    const { speed } = pieces
+    queue.inFlight = []
+    if (pieces.isCutting) {
+      const { unsent } = pieces
+      const piece = pieces.next()
+      if (!pieces.isCutting) queue.inFlight = unsent
+      return [piece]
+    }
+    const mark = speed.takeMark(now, waiting.size === 0)
+    if (mark !== undefined) return [mark]
+    const waitingBytes = waiting.bytes
+    const items = waiting.takeWithin(speed.frameBytes)
+    const [first] = items
+    if (first === undefined) return items
+    const isCut = pieces.mustCut(first)
+    const isFull = waiting.size > 0 && waitingBytes > speed.frameBytes
+    speed.sent(now, waitingBytes - waiting.bytes, isCut || isFull)
+    if (isCut) return [pieces.begin(first)]
+    queue.inFlight = items
+    return items
   }
 
   /** Reports free space when half of the queue is empty, so that the owner sends large portions. */
@@ -281,7 +335,7 @@ export class SendQueues {
     if (result === 'sent') {
       this.messagesSent += inFlight.length
       this.framesSent += 1
-      if (queue.waiting.bytes >= FRAME_TARGET_BYTES) this.#send(queue)
+      if (queue.waiting.bytes >= FRAME_TARGET_BYTES || queue.pieces?.isBehind === true) this.#send(queue)
       else if (queue.waiting.size > 0) this.#mark(queue)
       else if (this.isWatched) this.#owner.flushLater()
       this.#reportRoom(queue)

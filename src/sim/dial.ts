@@ -41,6 +41,8 @@ export interface DialListener {
   down(cause: DownCause, reason: DownReason): void
   allFailed(reason: DownReason): void
   receive(packet: Packet): void
+  /** Whether data of the peer arrived lately on any connection, which overrules a failed probe. */
+  hasFlowed(withinMs: number, isDeaf: boolean): boolean
 }
 
 /** A send that waits for free space. */
@@ -152,14 +154,16 @@ export class Dial implements ConnectionSide {
     const heard = this.#heard
     this.#isDeaf = isDeaf
     let isReachable = false
-    const dueMs = scheduler.nowMs + Math.max(PROBE_MS, 3 * this.#roundTripMs)
+    const timeoutMs = Math.max(PROBE_MS, 3 * this.#roundTripMs)
+    const dueMs = scheduler.nowMs + timeoutMs
     const end = scheduler.at(dueMs, () => {
       this.#probeEnd = undefined
       this.process.turn(() => {
         // When the probe ends late, this process itself was frozen. That says nothing about the other side.
         const isLate = scheduler.nowMs > dueMs + PROBE_LATE_MS
         const isQuiet = heard === this.#heard || (this.#isDeaf && !isReachable)
-        if (!isLate && connection === this.#connection && isQuiet)
+        if (isLate || connection !== this.#connection || !isQuiet) return
+        if (!this.#listener.hasFlowed(timeoutMs, this.#isDeaf))
           connection.silence(isReachable ? 'silent' : 'unreachable')
       })
     })

@@ -120,6 +120,8 @@ export class SimTransport implements Transport, Acceptor {
         this.#note(id, `down ${cause}`)
         this.#listener.down(id, cause, reason)
       },
+      hasFlowed: (withinMs: number, isDeaf: boolean): boolean =>
+        this.#listener.hasFlowed?.(id, withinMs, isDeaf) === true,
       allFailed: (reason: DownReason): void => this.#listener.allFailed?.(id, reason),
       receive: (packet: Packet): void => this.#receive(id, packet),
     }

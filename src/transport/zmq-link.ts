@@ -15,7 +15,7 @@
  * hints: each attempt also has a timer.
  *
  * After an attempt without an answer, the next one gets twice the time, so that distant peers can be reached:
- * a handshake takes up to six round trips.
+ * a handshake takes up to six round trips. An attempt whose TCP connection stands gets more time at once.
  */
 
 import { assert } from '../base/assert.ts'
@@ -79,6 +79,8 @@ const LAST_MESSAGE_TURNS = 16
 const MIN_PROBE_MS = 400
 /** A probe needs two round trips; the third is for jitter. */
 const ROUND_TRIPS_PER_PROBE = 3
+/** A dial with keys needs six round trips; the others are for jitter. */
+const ROUND_TRIPS_PER_DIAL = 8
 
 export class Link {
   readonly #options: LinkOptions
@@ -90,9 +92,11 @@ export class Link {
   #timeoutMs: number
   #connectingAt = 0
   /** When the TCP connection of the present attempt was made. */
-  #connectedAt = 0
+  #connectedAt: number | undefined
   /** An upper bound of the round trip to the peer, measured when the connection was made. */
   #roundTripMs = 0
+  /** The round trip is only guessed from the handshake, and the next answer to a probe corrects it. */
+  #isRoundTripGuessed = false
   /**
    * The peer does not receive our messages. Then messages that arrive during a probe do not save an
    * unreachable link.
@@ -196,9 +200,17 @@ export class Link {
     const heard = this.#heard
     this.#isDeaf = isDeaf
     const timeoutMs = Math.max(MIN_PROBE_MS, this.#roundTripMs * ROUND_TRIPS_PER_PROBE)
+    const { listener, connection } = this.#options
+    const startedAt = performance.now()
     this.#probe = this.#options.openProbe(endpoint, timeoutMs, (result) => {
       this.#probe = undefined
+      const tookMs = performance.now() - startedAt
+      if (result === 'lives' && this.#isRoundTripGuessed) {
+        this.#roundTripMs = Math.min(this.#roundTripMs, tookMs / 2)
+        this.#isRoundTripGuessed = false
+      }
       if (result === 'lives' || result === 'unknown') return
+      if (listener.hasFlowed?.(connection, tookMs, this.#isDeaf) === true) return
       if (this.#heard === heard || (this.#isDeaf && result === 'unreachable'))
         this.#broke(result, 'no answer')
     })
@@ -242,6 +254,7 @@ export class Link {
       void this.#watch(socket, socket.events)
       this.#read(socket)
       this.#connectingAt = performance.now()
+      this.#connectedAt = undefined
       socket.connect(endpoint)
     } catch (error) {
       this.#faultOnce(`Cannot dial ${endpoint}: ${describeError(error)}`)
@@ -293,13 +306,25 @@ export class Link {
     this.#state = 'up'
     this.#lastFault = ''
     this.#timeoutMs = this.#options.times.dialTimeoutMs
-    // Each part contains one round trip. If our event loop was blocked during one part, the other one is
-    // shorter.
-    const connectMs = this.#connectedAt - this.#connectingAt
-    this.#roundTripMs = Math.min(connectMs, performance.now() - this.#connectedAt)
+    this.#measureRoundTrip()
     this.#addresses.up(this.#address)
     this.#redial.up()
     this.#emit(() => listener.up(connection, serverKey))
+  }
+
+  #measureRoundTrip(): void {
+    const connectedAt = this.#connectedAt ?? this.#connectingAt
+    const handshakeMs = performance.now() - connectedAt
+    // Each part contains one round trip. If our event loop was blocked during one part, the other one is
+    // shorter.
+    this.#roundTripMs = Math.min(connectedAt - this.#connectingAt, handshakeMs)
+    // A proxy or a tunnel accepts at once, and only the handshake shows the distance. But a late event loop
+    // makes a handshake long too, so a probe, which needs no event loop at the peer, finds out which it was.
+    const guessMs = handshakeMs / 2
+    this.#isRoundTripGuessed = handshakeMs > MIN_PROBE_MS && guessMs > 2 * this.#roundTripMs
+    if (!this.#isRoundTripGuessed) return
+    this.#roundTripMs = guessMs
+    this.probe(false)
   }
 
   async #disconnected(socket: LinkSocket): Promise<void> {
@@ -347,8 +372,23 @@ export class Link {
 
   #dialIsSlow(): void {
     const leftMs = Math.max(0, this.#timeoutMs - this.#options.times.silentAfterMs)
-    this.#timer.set(leftMs, () => this.#dialTimedOut())
+    this.#timer.set(leftMs, () => {
+      const moreMs = this.#handshakeTimeoutMs - this.#timeoutMs
+      if (moreMs > 0) this.#timer.set(moreMs, () => this.#dialTimedOut())
+      else this.#dialTimedOut()
+    })
     this.#emitSilent('no answer')
+  }
+
+  /**
+   * How long an attempt may take whose TCP connection stands. A proxy hides the distance, so the last address
+   * of a round, which keeps no other one waiting, gets as long as a listener allows.
+   */
+  get #handshakeTimeoutMs(): number {
+    if (this.#connectedAt === undefined) return 0
+    const { handshakeMs, dialTimeoutMaxMs } = this.#options.times
+    const byDistanceMs = (this.#connectedAt - this.#connectingAt) * ROUND_TRIPS_PER_DIAL
+    return Math.min(Math.max(byDistanceMs, this.#addresses.isRoundOver ? handshakeMs : 0), dialTimeoutMaxMs)
   }
 
   #dialTimedOut(): void {

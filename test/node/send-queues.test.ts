@@ -40,6 +40,7 @@ class Wire {
         this.roomCount += 1
       },
       pendingCount: () => 0,
+      piecesOf: () => undefined,
       flushLater: () => {
         this.laterCount += 1
       },

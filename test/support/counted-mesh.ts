@@ -7,6 +7,7 @@
 import type { Clock } from '../../src/base/clock.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { decodeFrames } from '../../src/core/wire/batch.ts'
+import { TRANSFER_BODY_BYTES } from '../../src/core/wire/limits.ts'
 import type { Message } from '../../src/core/wire/messages.ts'
 import type { Node } from '../../src/node/api/node.ts'
 import { startNode } from '../../src/node/node.ts'
@@ -44,8 +45,22 @@ export class CountedMesh {
   readonly #parties = new Map<string, Party>()
   readonly #network = new MemoryNetwork((task) => this.#tasks.push(task))
 
-  /** Starts nodes that know each other and waits until all links are open. */
+  /** Starts nodes that know each other and waits until all links are open and have proved fast. */
   async start(...names: readonly string[]): Promise<Node[]> {
+    const nodes = await this.startCold(...names)
+    const body = Buffer.alloc(2 * TRANSFER_BODY_BYTES)
+    for (const node of nodes) node.handle('warm', (echoed) => echoed)
+    const replies = nodes.flatMap((node) =>
+      node.peers().map(({ name }) => node.call('warm', body, { to: name })),
+    )
+    await this.settle()
+    await Promise.all(replies)
+    this.takeSent()
+    return nodes
+  }
+
+  /** Starts nodes whose links are open, but have carried nothing yet. */
+  async startCold(...names: readonly string[]): Promise<Node[]> {
     const peers = names.map((name) => ({ name, address: name }))
     const times = { tickMs: 500, statusEveryMs: 1_000_000 }
     const settings = {

@@ -108,7 +108,7 @@ const TIMES = { ...ZMQ_SETTINGS, silentAfterMs: 1000, redialMs: 1, redialMaxMs: 
 /** A link whose first attempt fails at `failing` for want of file descriptors. */
 export function linked(
   t: ExecutionContext,
-  times: { dialTimeoutMs?: number; silentAfterMs?: number } = {},
+  times: { dialTimeoutMs?: number; silentAfterMs?: number; handshakeMs?: number } = {},
   failing?: Step,
   parts: Partial<LinkOptions> = {},
 ): Linked {

@@ -75,3 +75,31 @@ test('L20: what comes in from a peer that does not hear us keeps the link up, bu
     t.deepEqual(recorder.downs, result === 'silent' ? [] : [result], begin)
   }
 })
+
+test('L22: data of the peer on another connection overrules a failed probe', async (t) => {
+  const { link, recorder, probes, attempt } = linked(t)
+  let hasFlowed = true
+  Object.assign(recorder, { hasFlowed: () => hasFlowed })
+  const socket = await attempt(0)
+  socket.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  link.probe(false)
+  probes[0]?.over('unreachable')
+  t.deepEqual(recorder.downs, [])
+  hasFlowed = false
+  link.probe(false)
+  probes[1]?.over('unreachable')
+  t.deepEqual(recorder.downs, ['unreachable'])
+})
+
+test('a dial whose TCP connection stands outlasts the time of a dial without an answer', async (t) => {
+  const times = { silentAfterMs: 20, dialTimeoutMs: 40, handshakeMs: 15_000 }
+  const far = linked(t, times)
+  const socket = await far.attempt(0)
+  socket.emit('connect:delay', 'connect')
+  // This one begins later and gets no answer, so its second attempt shows that the usual time is over.
+  await linked(t, times).attempt(1)
+  t.false(socket.closed)
+  socket.emit('handshake')
+  await far.recorder.until(() => far.recorder.count('up') === 1)
+})

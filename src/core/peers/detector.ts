@@ -9,6 +9,7 @@
 
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
 import type { Incarnation } from '../../base/ids.ts'
+import { Flow } from './flow.ts'
 import { newStrain, type OwnHealth } from './own-health.ts'
 import {
   askAt,
@@ -79,6 +80,7 @@ export class Life implements Timed {
   isHung = false
   /** The loop delay that it reported in the last seconds. */
   readonly strain = newStrain()
+  readonly flow = new Flow()
   /** When its last silence on a link that was up ended. */
   silenceEndedAt = Number.NEGATIVE_INFINITY
   incarnation: Incarnation | undefined
@@ -201,7 +203,8 @@ export class Detector {
         this.#judgeCut(now, life)
         return
       }
-      if (now - life.askedDeafAt < life.times.askAgainMs) return
+      const { askAgainMs } = life.times
+      if (now - life.askedDeafAt < askAgainMs || life.flow.isWithin(now, askAgainMs, true)) return
       life.askedDeafAt = now
       this.#emit({ kind: 'probe-peer', now, peer: life.name, why: 'deaf' })
     } else if (life.deafAt !== Number.NEGATIVE_INFINITY) {
@@ -228,9 +231,10 @@ export class Detector {
 
   /**
    * A heartbeat reply is missing. While an event loop is late, here or at the peer, that says nothing, and
-   * probes would add to the load.
+   * probes would add to the load. While data arrives, the reply may wait behind it.
    */
   missesReply(now: number, life: Life): void {
+    if (life.flow.isWithin(now, life.times.askMs, false)) return
     if (!this.isLate(now, life)) this.#emit({ kind: 'probe-peer', now, peer: life.name, why: 'no-reply' })
   }
 

@@ -184,6 +184,9 @@ export class PeerOperations {
   heardAt = 0
   /** When `link-lifeless` was last reported. */
   lifelessAt = 0
+  /** The operation that was last answered or made progress, and when. */
+  servedSequence = 0
+  servedAt = Number.NEGATIVE_INFINITY
 
   /**
    * `firstSequence` is above 1 when the peer was known before. The earlier numbers must not be used again, or
@@ -267,6 +270,8 @@ export class Caller {
   progressed(now: number, to: PeerOperations, sequence: number): Operation | undefined {
     const operation = to.pending.get(sequence)
     if (operation === undefined || operation.phase === 'waiting') return operation
+    to.servedSequence = sequence
+    to.servedAt = now
     operation.phase = 'sent'
     this.#setTimer(operation, now + operation.order.timeoutMs)
     return operation
@@ -277,6 +282,8 @@ export class Caller {
     to.budget.answered()
     const operation = to.pending.get(message.sequence)
     if (operation === undefined) return message.sequence < to.nextSequence
+    to.servedSequence = message.sequence
+    to.servedAt = now
     if (message.kind === 'reply') this.#settle({ kind: 'done', operation, now, body: message.body })
     else this.#fail(now, operation, { kind: 'rejected', reject: message })
     return true
@@ -428,7 +435,7 @@ export class Caller {
     if (operation.attempt > order.retries) {
       if (order.isPatient === true) this.#setTimer(operation, now + order.timeoutMs)
       else this.#expire(now, operation)
-    } else if (operation.sentCount === 0 || to.budget.take()) {
+    } else if (operation.sentCount === 0 || (!isInLine(now, operation) && to.budget.take())) {
       operation.phase = 'pausing'
       this.#setTimer(operation, now + backoffMs(operation.attempt, this.#random, BACKOFF))
     } else {
@@ -517,6 +524,14 @@ export class Caller {
     const isUnsent = outcome.kind === 'failed' && unsentCount > 0 && unsentCount >= sentCount
     order.settle(isUnsent ? { ...outcome, failure: asUnsent(outcome.failure) } : outcome)
   }
+}
+
+/**
+ * Whether an operation only waits for its turn: the peer is still serving earlier ones. On a slow link, a copy
+ * would take the time that the others need.
+ */
+function isInLine(now: number, { to, sequence, order }: Operation): boolean {
+  return to.servedSequence < sequence && now - to.servedAt < order.timeoutMs / 2
 }
 
 /** The failure of an operation of whose large body no complete copy has left. No handler can have run. */

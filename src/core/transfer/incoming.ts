@@ -23,6 +23,9 @@ export const MAX_INCOMING_PER_CONNECTION = 16
  */
 export const MAX_INCOMING_BYTES = 256 * 1024 * 1024
 
+/** How often the progress of small pieces is reported to their sender. */
+const REPORT_EVERY_MS = 200
+
 export type IncomingEvent =
   /** A part of a reply has arrived, perhaps the last one. */
   | {
@@ -48,6 +51,8 @@ class Arriving implements Timed {
   /** The position of the gap for which the sender was last asked to go back. */
   missedAt = -1
   progressAt: number
+  /** When the sender last learned what has arrived. */
+  reportedAt: number
   head: BodyMessage
   readonly connection: ConnectionId
   readonly transfer: number
@@ -59,6 +64,7 @@ class Arriving implements Timed {
     this.totalBytes = totalBytes
     this.head = head
     this.progressAt = now
+    this.reportedAt = now
   }
 }
 
@@ -73,6 +79,8 @@ export class IncomingTransfers {
   readonly #waiting = new Set<Arriving>()
   readonly #deadlines: Deadlines<Arriving>
   #reservedBytes = 0
+  /** When a transfer in small pieces last took so long that its progress was reported. */
+  crawledAt = Number.NEGATIVE_INFINITY
 
   constructor(timers: Timers, pace: Pace, maxBodyBytes: number, out: Out<IncomingEvent>) {
     this.#deadlines = timers.add((now, arriving) => this.#checkProgress(now, arriving))
@@ -165,6 +173,7 @@ export class IncomingTransfers {
     arriving.receivedBytes = end
     arriving.progressAt = now
     this.#grown(now, arriving)
+    if (end < totalBytes && body.bytes.length < this.#pace.chunkBytes) this.#crawled(now, arriving)
     if (end < totalBytes) return undefined
     this.#forget(now, arriving)
     return { ...head, body: { type: head.body.type, bytes: buffer } }
@@ -204,17 +213,34 @@ export class IncomingTransfers {
     const isHalfUsed = arriving.limitBytes - receivedBytes <= this.#pace.windowBytes / 2
     if (receivedBytes === totalBytes || (isHalfUsed && arriving.limitBytes < totalBytes)) {
       arriving.limitBytes = Math.min(totalBytes, receivedBytes + this.#pace.windowBytes)
+      arriving.reportedAt = now
       this.#credit(arriving, false)
     }
     if (head.kind !== 'reply') return
     this.#out.emit({ kind: 'transfer-in', now, connection, head, bytes: receivedBytes, totalBytes })
   }
 
+  /**
+   * A small piece arrived, so the connection may be slow. Its other transfers wait behind this one, and the
+   * sender, whose heartbeats wait there too, needs a sign that its data arrives.
+   */
+  #crawled(now: number, arriving: Arriving): void {
+    for (const other of this.#byConnection.get(arriving.connection)?.values() ?? []) other.progressAt = now
+    if (now - arriving.reportedAt < REPORT_EVERY_MS) return
+    this.crawledAt = now
+    arriving.reportedAt = now
+    this.#credit(arriving, false)
+  }
+
   #hasRoom({ connection, totalBytes }: Arriving): boolean {
+    const others = [...(this.#byConnection.get(connection)?.values() ?? [])]
+    // A message that was cut into pieces must keep its place in the order. It would take this memory if it
+    // came whole, too.
+    const isCut = (bytes: number): boolean => bytes < this.#pace.fromBytes
+    if (isCut(totalBytes) && !others.some(({ buffer }) => buffer && isCut(buffer.length))) return true
     if (this.#reservedBytes + totalBytes > this.#maxBytes) return false
     let ownBytes = totalBytes
-    for (const { buffer } of this.#byConnection.get(connection)?.values() ?? [])
-      ownBytes += buffer?.length ?? 0
+    for (const { buffer } of others) ownBytes += buffer?.length ?? 0
     return ownBytes <= this.#maxBytesPerConnection
   }
 

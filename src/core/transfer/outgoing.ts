@@ -61,6 +61,8 @@ interface Queue {
   replyBytes: number
   /** A reply was not accepted, and `transfer-room` was not emitted since. */
   hasBlocked: boolean
+  /** When the receiver last confirmed small pieces, which shows that the connection is slow but works. */
+  crawledAt: number
 }
 
 /** All bodies that one node or client is sending. */
@@ -79,6 +81,8 @@ export class OutgoingTransfers {
    */
   readonly #lost = new Map<number, Leaving>()
   #lastTransfer = 0
+  /** When small pieces were last confirmed, on any connection. */
+  crawledAt = Number.NEGATIVE_INFINITY
   readonly #maxReplyBytes: number
 
   /** The replies on one connection may take as much as LARGE_BODIES_PER_PEER bodies of the largest size. */
@@ -119,12 +123,24 @@ export class OutgoingTransfers {
       }
       queue.replyBytes += bodyBytes
     }
-    this.#lastTransfer += 1
-    const leaving = new Leaving(connection, this.#lastTransfer, message)
+    const leaving = new Leaving(connection, this.newTransfer(), message)
     queue.waiting.add(leaving)
     this.#byKey.set(leaving.key, leaving)
     this.#byNumber.set(leaving.transfer, leaving)
     return true
+  }
+
+  /** A number that no transfer has had. */
+  newTransfer(): number {
+    this.#lastTransfer += 1
+    return this.#lastTransfer
+  }
+
+  /** The receiver has confirmed small pieces. Other transfers of the connection wait behind them. */
+  crawled(now: number, connection: ConnectionId): void {
+    this.crawledAt = now
+    const queue = this.#queues.get(connection)
+    if (queue !== undefined) queue.crawledAt = now
   }
 
   /**
@@ -156,6 +172,8 @@ export class OutgoingTransfers {
     }
     leaving.heardAt = now
     leaving.repeats = 0
+    const isReport = !credit.goBack && limitBytes <= leaving.limitBytes && receivedBytes < leaving.totalBytes
+    if (isReport && receivedBytes > leaving.confirmedBytes) this.crawled(now, connection)
     if (receivedBytes > leaving.confirmedBytes) this.#confirm(now, leaving, receivedBytes)
     if (leaving.confirmedBytes === leaving.totalBytes) {
       this.#end(leaving)
@@ -204,6 +222,15 @@ export class OutgoingTransfers {
   }
 
   #answerIsLate(now: number, leaving: Leaving): void {
+    // On a slow connection, a repeated Offer waits for seconds behind the chunks, and its late answer would
+    // make us send them again.
+    const crawledAt = this.#queues.get(leaving.connection)?.crawledAt ?? Number.NEGATIVE_INFINITY
+    const patientUntil = Math.min(crawledAt + this.#pace.stalledMs / 2, leaving.expiresAt)
+    if (now < patientUntil) {
+      leaving.heardAt = Math.max(leaving.heardAt, crawledAt)
+      this.#deadlines.set(leaving, patientUntil)
+      return
+    }
     const isGivenUp = leaving.message.kind === 'reply' && now - leaving.heardAt >= this.#pace.stalledMs
     if (now >= leaving.expiresAt || isGivenUp) this.#expire(now, leaving)
     else this.#repeat(now, leaving)
@@ -212,7 +239,8 @@ export class OutgoingTransfers {
   #queue(connection: ConnectionId): Queue {
     let queue = this.#queues.get(connection)
     if (queue === undefined) {
-      queue = { open: new Set(), waiting: new Set(), replyBytes: 0, hasBlocked: false }
+      const crawledAt = Number.NEGATIVE_INFINITY
+      queue = { open: new Set(), waiting: new Set(), replyBytes: 0, hasBlocked: false, crawledAt }
       this.#queues.set(connection, queue)
     }
     return queue

@@ -8,12 +8,25 @@
 
 import type { Timers } from '../../base/deadlines.ts'
 import type { ConnectionId } from '../../base/ids.ts'
-import type { BodyMessage, Chunk, Message, Offer, RejectReason, TransferMessage } from '../wire/messages.ts'
+import { TRANSFER_BODY_BYTES } from '../wire/limits.ts'
+import type {
+  BodyMessage,
+  Chunk,
+  Credit,
+  Message,
+  Offer,
+  RejectReason,
+  TransferMessage,
+} from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
 import { type IncomingEvent, IncomingTransfers } from './incoming.ts'
 import { checkPace, type OutgoingEvent, OutgoingTransfers, type Pace } from './outgoing.ts'
+import { Pieces } from './pieces.ts'
 
 export type TransferEvent = IncomingEvent | OutgoingEvent
+
+/** For this time after slow progress, the network of this node counts as full. */
+const LOADED_MS = 1000
 
 /** All transfers of one node or client. */
 export class Transfers {
@@ -22,6 +35,7 @@ export class Transfers {
   readonly #maxBodyBytes: number
   readonly #out: Out<TransferEvent>
   readonly #fromBytes: number
+  readonly #pieces = new Map<ConnectionId, Pieces>()
 
   /** `maxBodyBytes`: the largest body that this node or client accepts. */
   constructor(timers: Timers, pace: Pace, maxBodyBytes: number, out: Out<TransferEvent>) {
@@ -36,6 +50,25 @@ export class Transfers {
   /** The number of open and waiting transfers in both directions. */
   get count(): number {
     return this.incoming.count + this.outgoing.count
+  }
+
+  /** A connection has opened, to a peer that accepts bodies of up to `maxBodyBytes`. */
+  open(connection: ConnectionId, maxBodyBytes: number): void {
+    const takesTransfers = maxBodyBytes >= TRANSFER_BODY_BYTES
+    if (takesTransfers) this.#pieces.set(connection, new Pieces(() => this.outgoing.newTransfer()))
+  }
+
+  /** What keeps the frames of a connection small; undefined when they may have any size. */
+  piecesOf(connection: ConnectionId): Pieces | undefined {
+    const pieces = this.#pieces.get(connection)
+    return pieces?.speed.isFast === false ? pieces : undefined
+  }
+
+  /** Whether data of any connection may fill a slow network, which all connections of this node share. */
+  isLoaded(now: number): boolean {
+    if (now - Math.max(this.incoming.crawledAt, this.outgoing.crawledAt) < LOADED_MS) return true
+    for (const { speed } of this.#pieces.values()) if (speed.isLoaded(now)) return true
+    return false
   }
 
   /**
@@ -68,12 +101,14 @@ export class Transfers {
         this.#offer(now, connection, message, isWanted)
         return undefined
       case 'credit':
-        this.outgoing.credit(now, connection, message)
+        this.#credit(now, connection, message)
         return undefined
       case 'decline':
+        this.#pieces.get(connection)?.forget(message.transfer)
         this.outgoing.decline(connection, message.transfer)
         return undefined
       case 'withdraw':
+        this.#pieces.get(connection)?.speed.withdrawn(now, message.transfer)
         this.incoming.withdraw(now, connection, message.transfer)
         return undefined
     }
@@ -87,6 +122,29 @@ export class Transfers {
   drop(now: number, connection: ConnectionId): void {
     this.incoming.drop(now, connection)
     this.outgoing.drop(connection)
+    this.#pieces.delete(connection)
+  }
+
+  #credit(now: number, connection: ConnectionId, credit: Credit): void {
+    const { transfer, receivedBytes: bytes, goBack } = credit
+    const pieces = this.#pieces.get(connection)
+    const head = pieces?.find(transfer)
+    if (pieces === undefined || head === undefined) {
+      this.outgoing.credit(now, connection, credit)
+      return
+    }
+    const totalBytes = head.body.bytes.length
+    if (goBack || bytes >= totalBytes) pieces.forget(transfer)
+    if (goBack) {
+      // The receiver has dropped pieces, for lack of memory for transfers. A whole message needs none.
+      pieces.keepWhole(head)
+      this.#out.send(connection, { kind: 'withdraw', transfer })
+      this.#out.send(connection, head)
+      return
+    }
+    if (bytes < totalBytes) this.outgoing.crawled(now, connection)
+    if (head.kind !== 'reply' && bytes <= totalBytes)
+      this.#out.emit({ kind: 'transfer-out', now, connection, head, bytes, totalBytes })
   }
 
   #offer(

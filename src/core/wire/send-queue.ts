@@ -57,8 +57,13 @@ export class SendQueue {
 
   /** Removes the messages of the next frame: small ones until it is full, or a large one alone. */
   take(): Message[] {
+    return this.takeWithin(this.#limits.frameBytes)
+  }
+
+  /** The same for a frame that must be smaller than usual. */
+  takeWithin(frameBytes: number): Message[] {
     const taken: Message[] = []
-    let roomBytes = this.#limits.frameBytes
+    let roomBytes = Math.min(frameBytes, this.#limits.frameBytes)
     for (const lane of this.#lanes) {
       const { messages, sizes } = lane
       if (messages.length === 0) continue

@@ -1,0 +1,29 @@
+/** Which messages show that a link is slow and not dead, and for how long. */
+
+import test from 'ava'
+import { Flow } from '../../../src/core/peers/flow.ts'
+import type { Message } from '../../../src/core/wire/messages.ts'
+import { bodyOf, reply, request } from '../../support/samples.ts'
+
+test('L22: data counts and upkeep does not; against a deaf peer, requests do not count either', (t) => {
+  const counts = (message: Message): boolean[] => {
+    const flow = new Flow()
+    flow.note(1000, [message])
+    return [flow.isWithin(1399, 400, false), flow.isWithin(1399, 400, true), flow.isWithin(1400, 400, false)]
+  }
+  t.deepEqual(counts(reply(1)), [true, true, false])
+  t.deepEqual(counts(request(1)), [true, false, false])
+  t.deepEqual(counts({ kind: 'heartbeat-reply', number: 1, loopDelayMs: 0 }), [false, false, false])
+})
+
+test('L23: the slower a transfer is, the longer it may pause', (t) => {
+  const mayPause = (gapMs: number, pauseMs: number): boolean => {
+    const flow = new Flow()
+    for (const step of [0, 1, 2])
+      flow.note(step * gapMs, [{ kind: 'chunk', transfer: 1, offset: step * 2048, body: bodyOf(2048) }])
+    return flow.isWithin(2 * gapMs + pauseMs, 400, false)
+  }
+  t.false(mayPause(33, 1000), '500 kbit/s')
+  t.true(mayPause(165, 3000), '100 kbit/s')
+  t.false(mayPause(5000, 8000), 'the upper limit')
+})
