@@ -77,8 +77,8 @@ export interface TransportListener {
    */
   isMember?(connection: ConnectionId): boolean
   /**
-   * Whether data of the peer of this dialed connection has arrived lately, on any connection. That overrules a
-   * failed probe, whose packets wait behind the data on a slow link. With `isDeaf`, only data counts that
+   * Whether data of the peer of this dialed connection has arrived lately, on any connection. That overrules
+   * a failed probe, whose packets wait behind the data on a slow link. With `isDeaf`, only data counts that
    * shows that the peer receives ours.
    */
   hasFlowed?(connection: ConnectionId, withinMs: number, isDeaf: boolean): boolean

@@ -3,7 +3,7 @@
  * heartbeats and probes wait behind the data or are dropped, so the data itself is the sign of life (L22).
  */
 
-import type { Message } from '../wire/messages.ts'
+import type { Credit, Message } from '../wire/messages.ts'
 
 /**
  * While TCP repairs losses, nothing arrives for as long as about this many bytes take. From 400 kbit/s on,
@@ -11,6 +11,8 @@ import type { Message } from '../wire/messages.ts'
  */
 const REPAIR_BYTES = 48 * 1024
 const MAX_REPAIR_MS = 8000
+/** The first report of a transfer that has come less far shows that it is slow, but not yet how slow. */
+const FIRST_REPORT = { belowBytes: REPAIR_BYTES, repairMs: 3000 }
 
 /** Measures how fast a transfer moves. Its sender never pauses, so this is the speed of the link. */
 class Gauge {
@@ -43,8 +45,7 @@ export class Flow {
     for (const message of messages) {
       const { kind } = message
       if (kind === 'chunk') this.#wait(now, this.#incoming.repairMs(now, message.transfer, message.offset))
-      else if (kind === 'credit' && message.receivedBytes > 0)
-        this.#wait(now, this.#outgoing.repairMs(now, message.transfer, message.receivedBytes))
+      else if (kind === 'credit' && message.receivedBytes > 0) this.#credit(now, message)
       else if (kind === 'reply' || kind === 'ack') this.#answerAt = now
       else if (kind !== 'request' && kind !== 'send') continue
       this.#dataAt = now
@@ -58,6 +59,12 @@ export class Flow {
    */
   isWithin(now: number, withinMs: number, isDeaf: boolean): boolean {
     return now < this.#patientUntil || now - (isDeaf ? this.#answerAt : this.#dataAt) < withinMs
+  }
+
+  #credit(now: number, { transfer, receivedBytes, limitBytes }: Credit): void {
+    const repairMs = this.#outgoing.repairMs(now, transfer, receivedBytes)
+    const isSlowStart = repairMs === 0 && receivedBytes < Math.min(limitBytes, FIRST_REPORT.belowBytes)
+    this.#wait(now, isSlowStart ? FIRST_REPORT.repairMs : repairMs)
   }
 
   #wait(now: number, repairMs: number): void {

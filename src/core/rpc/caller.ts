@@ -527,8 +527,8 @@ export class Caller {
 }
 
 /**
- * Whether an operation only waits for its turn: the peer is still serving earlier ones. On a slow link, a copy
- * would take the time that the others need.
+ * Whether an operation only waits for its turn: the peer is still serving earlier ones. On a slow link, a
+ * copy would take the time that the others need.
  */
 function isInLine(now: number, { to, sequence, order }: Operation): boolean {
   return to.servedSequence < sequence && now - to.servedAt < order.timeoutMs / 2

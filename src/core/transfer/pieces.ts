@@ -1,5 +1,5 @@
 /**
- * Cuts what is too large for a slow connection into pieces (protocol.md, K18). A chunk becomes smaller chunks.
+ * Cuts what is too large for a slow link into pieces (protocol.md, K18). A chunk becomes smaller chunks.
  * A whole message becomes an Offer and chunks, which need no credit because the body is below the free bytes.
  *
  * The cut is made when the message leaves its send queue, and its pieces follow each other without a gap. So

@@ -11,7 +11,7 @@
 import { EXTERNAL_BODY_BYTES, TRANSFER_BODY_BYTES } from '../wire/limits.ts'
 import type { Credit } from '../wire/messages.ts'
 
-/** What arrives within this time may be sent in one frame. It is far below the silence that starts a probe. */
+/** What arrives within this time may be sent in one frame. A probe starts only much later. */
 const SPAN_MS = 100
 /** At 64 kbit/s, this takes a quarter of a second. The envelope and the encryption add 3 %. */
 const MIN_PIECE_BYTES = 2048
@@ -45,7 +45,7 @@ export class Speed {
     return Math.max(EXTERNAL_BODY_BYTES, this.#provedBytes)
   }
 
-  /** The size of the pieces of a larger one. It is cautious, because a short burst may have been the proof. */
+  /** The size of the pieces of a larger one. It is cautious, because the proof may be a short burst. */
   get pieceBytes(): number {
     return Math.max(MIN_PIECE_BYTES, Math.floor(this.#provedBytes / 4))
   }
