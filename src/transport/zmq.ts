@@ -12,6 +12,7 @@ import { assert } from '../base/assert.ts'
 import type { ConnectionId } from '../base/ids.ts'
 import { Probe, whyFailed } from './probe.ts'
 import { nextTurn } from './real-timers.ts'
+import { canProbe, dialTimeMs } from './systems.ts'
 import type {
   SendResult,
   Transport,
@@ -26,7 +27,7 @@ import { ZmqSockets } from './zmq-sockets.ts'
 
 /** Creates transports that use ZeroMQ; a transport with keys is secure. */
 export function zmqTransport(changes: Partial<ZmqSettings> = {}): TransportFactory {
-  const settings = { ...ZMQ_SETTINGS, ...changes }
+  const settings = { ...ZMQ_SETTINGS, dialTimeoutMs: dialTimeMs(ZMQ_SETTINGS.dialTimeoutMs), ...changes }
   return (listener, keys) => new ZmqTransport(settings, listener, keys)
 }
 
@@ -68,7 +69,8 @@ class ZmqTransport implements Transport {
       listener: this.#listener,
       ownKey: this.#keys?.own.publicKey,
       openSocket: (isIpv6, serverKey) => this.#sockets.dealer(isIpv6, serverKey),
-      openProbe: (at, timeoutMs, over) => new Probe(at, timeoutMs, over),
+      // A probe that cannot reach the socket would take a busy process for a dead one.
+      openProbe: (at, timeoutMs, over) => (canProbe(at) ? new Probe(at, timeoutMs, over) : { end: () => {} }),
       whyFailed,
     })
     this.#links.set(connection, link)

@@ -117,7 +117,7 @@ export interface MessageResult extends BroadcastResult {
 
 /** Talks to one node without being a member of the mesh. */
 export interface Client extends AsyncDisposable {
-  /** The node it talks to. */
+  /** The node it talks to. It may change, unless the client was given the name of a node. */
   readonly node: string
   /** The name of this client in the mesh. */
   readonly name: string
