@@ -40,6 +40,8 @@ class Dial implements Timed {
   problem = 'no answer'
   /** One of its addresses led to this node itself. */
   isSelf = false
+  /** Why an address at which somebody may listen did not lead to a member; empty when there was none. */
+  obstacle = ''
   wasUp = false
   readonly contact: Contact
   readonly link: Link
@@ -132,6 +134,7 @@ export class Mesh {
     const dial = this.#dials.get(connection)
     if (dial === undefined) return
     dial.problem = reason
+    if (reason !== 'refused' && reason !== 'closed') dial.obstacle = reason
     this.#parts.outbound.links.down(now, dial.link, 'closed')
   }
 
@@ -236,7 +239,10 @@ export class Mesh {
 
   #refused(now: number, dial: Dial, refuse: Refuse): void {
     if (refuse.reason === 'itself') dial.isSelf = true
-    else dial.problem = textOf(refuse)
+    else {
+      dial.problem = textOf(refuse)
+      dial.obstacle = dial.problem
+    }
     if (refuse.reason === 'name-taken' || isUnproven(refuse))
       this.#parts.emit({ kind: 'link-refused', now, link: dial.link, refuse })
     this.#parts.net.skip(dial.link.connection)
@@ -261,7 +267,7 @@ export class Mesh {
     this.#end(dial.link)
     const { contact, problem, isSelf } = dial
     if (isSelf) {
-      this.membership.isSelf(now, contact)
+      this.membership.isSelf(now, contact, dial.obstacle)
       return
     }
     const [address = ''] = contact.addresses

@@ -343,9 +343,9 @@ export class Membership implements Known, Asker {
    * A dial led to this node itself. For an introduced node, this is a fault that users should see: two
    * machines have the same private address.
    */
-  isSelf(now: number, contact: Contact): void {
+  isSelf(now: number, contact: Contact, obstacle = ''): void {
     this.#introductions.failed(now, contact, 'leads to this node itself')
-    this.#search.isSelf(now, contact, this.#self.name)
+    this.#search.isSelf(now, contact, { answeredBy: this.#self.name, problem: obstacle })
   }
 
   /**

@@ -202,11 +202,11 @@ export class Search implements Timed {
     place.problem = problem
   }
 
-  /** A dial led to this node itself. */
-  isSelf(now: number, contact: Contact, ownName: string): void {
+  /** A dial led to this node itself. `problem` says why another address of the seed led to nobody. */
+  isSelf(now: number, contact: Contact, { answeredBy, problem }: Pick<Seed, 'answeredBy' | 'problem'>): void {
     const place = this.#placeOf(contact)
     if (place !== undefined) place.restsUntil = now + SELF_PAUSE_MS
-    this.ended(contact, ownName, '')
+    this.ended(contact, answeredBy, problem)
   }
 
   #placeOf(contact: Contact): Place | undefined {
