@@ -47,7 +47,10 @@ test('a node that closed does not count as one that refuses its clients', async 
     .catch(() => {})
   void sim.node('alpha').close()
   const client = await sim.client('alpha')
-  t.like(await sim.settle(errorOf(t, client.call('x'))), { code: 'REJECTED', safeToRetry: true })
+  t.like(await sim.settle(errorOf(t, client.call('x', 1, { to: 'alpha' }))), {
+    code: 'REJECTED',
+    safeToRetry: true,
+  })
   await sim.run(2000)
   t.like(await sim.settle(errorOf(t, client.call('x'))), { code: 'NOT_SENT', problem: 'refused' })
 })
