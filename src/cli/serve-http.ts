@@ -3,6 +3,7 @@
  */
 
 import type { Node } from '../index.ts'
+import { UsageError } from './faults.ts'
 import { type Context, given, TEXT, TEXTS } from './options.ts'
 
 export const httpOptions = {
@@ -21,6 +22,8 @@ export const httpOptions = {
 export async function openHttp({
   values,
 }: Context<typeof httpOptions>): Promise<((node: Node) => Promise<string>) | undefined> {
+  if (values.http === undefined && values['http-allow-host'] !== undefined)
+    throw new UsageError('--http-allow-host needs --http, such as --http 9100')
   if (values.http === undefined) return undefined
   const { answerWhileStarting, listenHttp } = await import('../integrations/http/listen.ts')
   const { serveHttp } = await import('../integrations/http/server.ts')

@@ -8,6 +8,7 @@ import { groupBy } from './work.ts'
 
 /** The kinds of findings, the worst first. Those before `task` are red, the others yellow. */
 const ORDER = [
+  'outside',
   'most calls fail',
   'cut off',
   'missing',
@@ -39,12 +40,13 @@ type Judged = Omit<Finding, 'level' | 'label'> & {
 }
 type View = Pick<Mesh, 'members' | 'problems' | 'missing' | 'verbs' | 'subscriptions' | 'tasks'>
 
-export function findingsOf(view: View): Finding[] {
+/** `outside` says why the node that looks, the first of the members, is not part of its mesh. */
+export function findingsOf(view: View, outside: readonly string[] = []): Finding[] {
   const missing = view.missing.map(({ verb, neededBy, missing: detail }): Judged => {
     return { kind: 'missing', verb, text: `${list(neededBy)} needs "${verb}": it is missing`, detail }
   })
   const all = [
-    ...ofMembers(view),
+    ...(outside.length > 0 ? [ofOutsider(view, outside)] : ofMembers(view)),
     ...missing,
     ...view.verbs.flatMap((verb) => [...ofCalls(verb), ...ofWorkers(verb)]),
     ...view.subscriptions.flatMap(ofSubscription),
@@ -73,6 +75,11 @@ function merged(all: readonly Judged[]): Judged[] {
     if (first === undefined || group.length < MANY_MEMBERS || members.length < MANY_MEMBERS) return group
     return [{ ...first, members, text: `${first.text}, and also ${groupedList(members.slice(1))}` }]
   })
+}
+
+function ofOutsider({ members: [own] }: View, reasons: readonly string[]): Judged {
+  const name = own?.name ?? ''
+  return { kind: 'outside', members: [name], text: `${name} is not in its mesh`, detail: reasons.join('; ') }
 }
 
 function ofMembers({ members, problems }: View): Judged[] {

@@ -32,8 +32,9 @@ export class Health {
       .services()
       .filter(({ missing, neededBy }) => missing !== undefined && neededBy.includes(node.name))
       .map(({ verb, missing }) => `"${verb}" is missing: ${missing}`)
-    if (wanted === undefined) faults.push(...this.#whyAlone())
-    else if (peers < wanted) faults.push(`it sees ${peers} peers, and ${wanted} are wanted`)
+    faults.push(...(wanted === undefined ? this.whyOutside() : this.#whyRevoked()))
+    if (wanted !== undefined && peers < wanted)
+      faults.push(`it sees ${peers} peers, and ${wanted} are wanted`)
     // Fails when another process has its name.
     await node
       .call('zmqnet.echo', undefined, { to: node.name, ...SELF_CALL })
@@ -41,8 +42,21 @@ export class Health {
     return faults
   }
 
-  #whyAlone(): readonly string[] {
-    if (this.#hasHadCompany) return []
+  #whyRevoked(): readonly string[] {
+    const peers = this.#node.peers()
+    if (peers.some(({ link }) => link === 'open')) return []
+    const refusal = peers.find(({ problem, state }) => {
+      // The problem of a peer that was revoked itself begins alike, but names its own invitation.
+      const [, name, pattern] = /^revoked: [^"]*"([^"*]*)(\*?)"/.exec(problem?.text ?? '') ?? []
+      const isOwn = pattern ? this.#node.name.startsWith(name ?? '') : name === this.#node.name
+      return isOwn && state === 'alive'
+    })
+    return refusal === undefined ? [] : [`it is refused by ${refusal.name}: ${refusal.problem?.text}`]
+  }
+
+  /** Why the node is not part of its mesh; empty when it is. */
+  whyOutside(): readonly string[] {
+    if (this.#hasHadCompany) return this.#whyRevoked()
     const { name, seeds, peers } = this.#node.status()
     const given = seeds.filter(({ source }) => source === 'settings')
     const { hasMetAll, isMeeting } = hostOf(this.#node)

@@ -7,6 +7,7 @@ import type { Node } from '../../assembly.ts'
 import type { NodeStatus, PeerView } from '../../node/api/views.ts'
 import { FIGURES_VERB, Figures, hostOf } from '../../node/host.ts'
 import { findingsOf } from './findings.ts'
+import { Health } from './health.ts'
 import type { Member, Mesh, Point } from './page/mesh.ts'
 import { subscriptionsOf, sum, tasksOf, verbsOf } from './work.ts'
 
@@ -50,6 +51,7 @@ export interface Before {
 
 export class MeshView {
   readonly #node: Node
+  readonly #health: Health
   readonly #slow = new Set<string>()
   #before = new Map<string, Before>()
   #points: Point[] = []
@@ -59,7 +61,8 @@ export class MeshView {
   /** The requests since the last view. */
   #viewers = 0
 
-  constructor(node: Node) {
+  constructor(node: Node, health = new Health(node)) {
+    this.#health = health
     this.#node = node
   }
 
@@ -103,7 +106,10 @@ export class MeshView {
       subscriptionsOf(figures),
       tasksOf(views, figures),
     ]
-    const allFindings = findingsOf({ members, problems, missing, verbs, subscriptions, tasks })
+    const allFindings = findingsOf(
+      { members, problems, missing, verbs, subscriptions, tasks },
+      this.#health.whyOutside(),
+    )
     const findings = allFindings.slice(0, MAX_FINDINGS)
     const point = {
       at: Date.now(),

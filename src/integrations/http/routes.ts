@@ -33,7 +33,7 @@ export class Routes {
     this.#node = node
     this.#guard = guard
     this.#health = new Health(node)
-    this.view = new MeshView(node)
+    this.view = new MeshView(node, this.#health)
   }
 
   /** `url` is that of the request, without the prefix. */

@@ -4,14 +4,17 @@ import { once } from 'node:events'
 import { createServer, get as httpGet } from 'node:http'
 import { createRequire } from 'node:module'
 import { text as textOf } from 'node:stream/consumers'
+import { setInterval } from 'node:timers/promises'
 import test from 'ava'
 import fc from 'fast-check'
 import { Health } from '../../../src/integrations/http/health.ts'
 import { AllowedHosts } from '../../../src/integrations/http/hosts.ts'
 import { answerWhileStarting, listenHttp } from '../../../src/integrations/http/listen.ts'
+import { MeshView } from '../../../src/integrations/http/mesh-view.ts'
 import { serveHttp } from '../../../src/integrations/http/server.ts'
 import { simulate } from '../../../src/sim/index.ts'
-import { startMesh, startNode } from '../../support/mesh.ts'
+import { HANGS_MS, startClient, startMesh, startNode } from '../../support/mesh.ts'
+import { secureFiles } from '../../support/secure-mesh.ts'
 
 const alone = (t) => startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
 
@@ -87,6 +90,28 @@ test('a node is ready once it has reached its mesh, or when it is its own seed',
   await using sim = await simulate({ seed: 1, nodes: ['alpha'], seeds: ['alpha'] })
   await sim.run(1000)
   t.deepEqual(await sim.settle(new Health(sim.node('alpha')).faults(undefined)), [])
+})
+
+test('a node without its mesh, or a revoked one, is not ready, and its page says so first', async (t) => {
+  const { authority, peers, invite } = await secureFiles(t, ['alpha', 'bravo'])
+  const start = (name) => startNode(t, { name, peers, invite: invite(name) })
+  const bravo = await start('bravo')
+  const health = new Health(bravo)
+  const headline = async () => JSON.parse(await new MeshView(bravo, health).json()).findings[0]
+  t.like(await headline(), { level: 'bad', text: 'bravo is not in its mesh' })
+  const alpha = await start('alpha')
+  await Promise.all([alpha.ready(HANGS_MS), bravo.ready(HANGS_MS)])
+  t.deepEqual(await health.faults(undefined), [])
+  const ofAlpha = new Health(alpha)
+  const client = await startClient(t, 'alpha', {
+    peers,
+    invite: authority.invite('ops', { client: true, allow: ['*'] }).line,
+  })
+  await client.call('zmqnet.revoke', { name: 'bravo', statement: authority.revoke('bravo') })
+  for await (const _ of setInterval(20)) if (bravo.peers()[0].link === 'refused') break
+  t.regex(String(await health.faults(0)), /refused by alpha: revoked/)
+  t.regex((await headline()).detail, /revoked/)
+  t.deepEqual(await ofAlpha.faults(undefined), [])
 })
 
 test('the metrics tell failures from successes, and unknown verbs make few series', async (t) => {
