@@ -50,7 +50,9 @@ function count() {
 }
 
 const build = fileURLToPath(new URL('..', import.meta.url))
-const others = chooseOthers((text) => console.error(text)).filter(({ file }) => file !== 'raw')
+const others = chooseOthers((text) => console.error(text)).filter(
+  ({ file }) => !['raw', 'http'].includes(file),
+)
 console.log('| | jobs done | unknown | other errors | ran twice |')
 console.log('|---|---:|---:|---:|---:|')
 for (const side of [{ name: 'zmqnet', file: 'zmqnet', build }, ...others]) {

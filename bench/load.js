@@ -39,18 +39,41 @@ export async function measure(operation, { inFlight, batch = 1, everyMs }, ms) {
     }
   }
   await Promise.all(Array.from({ length: inFlight }, work))
-  timesMs.sort((left, right) => left - right)
-  return {
-    allCount: allCount * batch,
-    perSecond: (count * batch * 1000) / (endedAt - beganAt),
-    p50Ms: timesMs[Math.floor(timesMs.length * 0.5)],
-    p99Ms: timesMs[Math.floor(timesMs.length * 0.99)],
-  }
+  const perSecond = (count * batch * 1000) / (endedAt - beganAt)
+  return { allCount: allCount * batch, perSecond, ...percentilesOf(timesMs) }
 }
 
 /**
- * One-way messages for a side that does not report their arrival: sends a batch, then asks the server how
- * many have arrived until all have. The server also counts what it got in earlier laps.
+ * An open loop: begins `perSecond` operations each second, whether or not the earlier ones have ended. A time
+ * counts from the real beginning, because the timers of Node.js are less exact than a call is long.
+ */
+export async function measureOpen(operation, { perSecond }, ms) {
+  const beganAt = performance.now()
+  const count = Math.ceil((perSecond * ms * 1.25) / 1000)
+  const timed = async () => {
+    const at = performance.now()
+    await operation()
+    return performance.now() - at
+  }
+  const all = []
+  while (all.length < count) {
+    const due = Math.min(count, ((performance.now() - beganAt) * perSecond) / 1000)
+    while (all.length < due) all.push(timed())
+    await pause(1)
+  }
+  const timesMs = (await Promise.all(all)).slice(Math.floor(count / 5))
+  return { allCount: count, ...percentilesOf(timesMs) }
+}
+
+function percentilesOf(timesMs) {
+  timesMs.sort((left, right) => left - right)
+  const at = (share) => timesMs[Math.floor(timesMs.length * share)]
+  return { p50Ms: at(0.5), p99Ms: at(0.99) }
+}
+
+/**
+ * One-way messages and topics: sends a batch, then asks the server how many its handler has counted, until it
+ * has all. The server also counts what it got in earlier laps.
  */
 export async function oneWay(send, askArrived, batch) {
   let sent = await askArrived()
@@ -84,9 +107,4 @@ export function numbered(call) {
 /** A file, because a server that is killed says nothing more. */
 function note(what, job) {
   appendFileSync(process.env.ZMQNET_BENCH_LEDGER, `${what} ${job}\n`)
-}
-
-/** Throws unless a reply has the length of the request: a wrong reply must not count as a fast one. */
-export function check(reply, body) {
-  if (reply?.length !== body.length) throw new Error(`A reply of ${reply?.length} instead of ${body.length}`)
 }

@@ -7,17 +7,19 @@ import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { record } from './record.js'
 import { IDLE_PEERS, SCENARIOS } from './scenarios.js'
-import { chooseAdapters, chooseOthers } from './sides.js'
+import { chooseAdapters, chooseOthers, install } from './sides.js'
 import { Results } from './table.js'
 import { Team } from './team.js'
 
 const HELP = `Usage: npm run bench -- [options]
 
-Compares zmqnet with raw zeromq.js, NATS and Moleculer, and its adapters with y-websocket and Redis.
+Compares zmqnet with raw zeromq.js, NATS, Moleculer and undici, and its adapters with y-websocket and Redis.
 
   --against DIR  compare with another checkout of zmqnet instead, which must be built
-  --only TEXT    only the figures whose title contains this text
+  --only TEXT    only the figures whose title contains this text; may be given several times
+  --json FILE    also write the results to this file, with versions and hardware
   --laps N       laps (default 5)
   --ms N         milliseconds for each figure in each lap (default 400)
 `
@@ -42,24 +44,27 @@ const say = (text) => process.stderr.write(`${text}\n`)
 const inTurn = (sides, lap) => sides.map((_, index) => sides[(index + lap) % sides.length])
 
 async function startAll(sides, serverCount, options) {
-  const teams = new Map()
-  for (const side of sides) {
-    try {
-      teams.set(side, await Team.start(side, serverCount, options))
-    } catch (error) {
-      say(`${side.name} did not start with ${serverCount} servers: ${error.message}`)
-    }
-  }
-  return teams
+  const start = (side) =>
+    Team.start(side, serverCount, options).then(
+      (team) => [[side, team]],
+      (error) => {
+        say(`${side.name} did not start with ${serverCount} servers: ${error.message}`)
+        return []
+      },
+    )
+  // All at once, because Moleculer needs seconds to find its nodes.
+  return new Map((await Promise.all(sides.map(start))).flat())
 }
 
 const endAll = (teams) => Promise.all([...teams.values()].map((team) => team.end()))
 
 /** The scenarios that share their processes. Lap 0 is the warm-up. */
 async function runScenarios(results, sides, scenarios, { laps, ms, isOfBuilds }) {
-  const [{ servers }] = scenarios
-  const able = sides.filter(({ maxServers = servers }) => maxServers >= servers)
-  const teams = await startAll(able, servers)
+  const [{ servers, isSecure }] = scenarios
+  const able = sides
+    .filter(({ maxServers = servers }) => maxServers >= servers)
+    .filter(({ canEncrypt }) => canEncrypt || !isSecure)
+  const teams = await startAll(able, servers, { isSecure })
   const failed = new Set()
   for (let lap = 0; lap <= laps; lap += 1) {
     for (const given of scenarios) {
@@ -89,7 +94,7 @@ async function runScenarios(results, sides, scenarios, { laps, ms, isOfBuilds })
 async function withLoad(scenario, teams, ms) {
   const { halfOf, everyMs } = scenario
   if (halfOf === undefined) return { scenario, taking: [...teams.keys()] }
-  const taking = [...teams.keys()].filter(({ file }) => file !== 'raw')
+  const taking = [...teams.keys()].filter(({ isFloor }) => !isFloor)
   const rates = []
   for (const side of taking) rates.push((await teams.get(side).measure(halfOf, ms))?.perSecond ?? Infinity)
   const batch = Math.ceil((Math.min(...rates) / 2) * (everyMs / 1000))
@@ -98,9 +103,11 @@ async function withLoad(scenario, teams, ms) {
 
 const cost = (unit) => ({ unit, lessIsBetter: true })
 
-function addTo(results, { title, kind, inFlight, everyMs }, side, { perSecond, p50Ms, p99Ms }) {
-  if (everyMs === undefined) results.add(title, side, perSecond)
-  if (everyMs === undefined && (inFlight > 1 || kind !== 'request')) return
+function addTo(results, scenario, side, { perSecond, p50Ms, p99Ms }) {
+  const { title, kind, inFlight } = scenario
+  const isPaced = scenario.everyMs !== undefined || scenario.perSecond !== undefined
+  if (!isPaced) results.add(title, side, perSecond)
+  if (!isPaced && (inFlight > 1 || kind !== 'request')) return
   results.add(`${title}, p50`, side, p50Ms, cost('ms'))
   results.add(`${title}, p99`, side, p99Ms, cost('ms'))
 }
@@ -132,7 +139,8 @@ async function main() {
   const { values } = parseArgs({
     options: {
       against: { type: 'string' },
-      only: { type: 'string', default: '' },
+      only: { type: 'string', multiple: true, default: [''] },
+      json: { type: 'string' },
       laps: { type: 'string', default: '5' },
       ms: { type: 'string', default: '400' },
       help: { type: 'boolean', short: 'h' },
@@ -141,18 +149,20 @@ async function main() {
   if (values.help) return process.stdout.write(HELP)
   const isOfBuilds = values.against !== undefined
   const plan = { laps: wholeNumber('laps', values.laps), ms: wholeNumber('ms', values.ms), isOfBuilds }
-  const scenarios = SCENARIOS.filter(({ title }) => title.includes(values.only))
   const idle = IDLE_PEERS.map((peers) => ({ title: `CPU time of an idle node with ${peers} peers`, peers }))
-  const chosenIdle = idle.filter(({ title }) => title.includes(values.only))
-  const adapters = isOfBuilds ? [] : chooseAdapters(say).filter(({ title }) => title.includes(values.only))
-  if (scenarios.length + chosenIdle.length + adapters.length === 0)
-    throw new Error(`No figure contains "${values.only}"`)
+  const [scenarios, chosenIdle, adapters] = choose(
+    [SCENARIOS, idle, isOfBuilds ? [] : chooseAdapters(say)],
+    values.only,
+  )
+  // The visitors of a gateway need undici, also when only builds are compared.
+  if (scenarios.some(({ isBehindGateway }) => isBehindGateway)) install(say)
 
-  const own = { name: 'zmqnet', file: 'zmqnet', build: ROOT }
+  const own = { name: 'zmqnet', file: 'zmqnet', build: ROOT, canEncrypt: true }
   const sides = [own, ...(isOfBuilds ? [otherBuild(values.against)] : chooseOthers(say))]
   const results = new Results(sides)
-  for (const count of new Set(scenarios.map(({ servers }) => servers))) {
-    const group = scenarios.filter(({ servers }) => servers === count)
+  const teamOf = ({ servers, isSecure }) => `${servers} ${isSecure}`
+  for (const team of new Set(scenarios.map(teamOf))) {
+    const group = scenarios.filter((scenario) => teamOf(scenario) === team)
     await runScenarios(results, sides, group, plan)
   }
   for (const { title, peers } of chosenIdle) await runIdle(results, sides, title, peers, plan)
@@ -163,6 +173,14 @@ async function main() {
     tables.push(own)
   }
   process.stdout.write(`\n${tables.join('\n\n')}\n\n${LEGEND}\n`)
+  if (values.json !== undefined) record(resolve(process.env.INIT_CWD ?? '.', values.json), tables, plan)
+}
+
+/** Keeps in each list the figures whose title contains one of the texts. */
+function choose(lists, texts) {
+  const unknown = texts.find((text) => !lists.flat().some(({ title }) => title.includes(text)))
+  if (unknown !== undefined) throw new Error(`No figure contains "${unknown}"`)
+  return lists.map((list) => list.filter(({ title }) => texts.some((text) => title.includes(text))))
 }
 
 function otherBuild(folder) {
@@ -170,7 +188,7 @@ function otherBuild(folder) {
   if (!existsSync(join(build, 'dist', 'library', 'index.js'))) {
     throw new Error(`${build} is no checkout of zmqnet that is built (npm run build)`)
   }
-  return { name: 'the other build', file: 'zmqnet', build }
+  return { name: 'the other build', file: 'zmqnet', build, canEncrypt: true }
 }
 
 process.once('SIGINT', () => process.exit(130))

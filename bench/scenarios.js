@@ -7,21 +7,25 @@
  *   800 jobs/s
  * - `numbered`: the same with fast servers, for killed.js
  * - `client`: the same as `request`, from a program that is connected to one node and is no member of the mesh
- * - `one-way`: messages without a reply, which count when the server has them
+ * - `one-way`: messages without a reply, which count when the handler of the server has them
  * - `broadcast`: ask all servers and wait for all replies
- * - `publish`: messages on one topic to which all servers subscribe, which count when all have them
+ * - `publish`: messages on one topic to which all servers subscribe, which count when all handlers have them
  */
 
 /**
  * @typedef {object} Scenario
  * @property {string} title
  * @property {string} kind One of those above.
- * @property {number} bytes Size of the body.
+ * @property {number} [bytes] Size of the body, when it is bytes.
+ * @property {string} [object] Else the name of an object in bodies.js.
  * @property {number} inFlight Operations that are under way at the same time.
  * @property {number} servers Scenarios with the same number of servers share their processes.
  * @property {number} [batch] Messages in one operation.
  * @property {number} [everyMs] Only the times are measured, at this pace.
  * @property {Scenario} [halfOf] The load is half of what the slowest side reaches in this scenario.
+ * @property {number} [perSecond] An open loop at this rate. Only the times are measured.
+ * @property {boolean} [isBehindGateway] The client is an HTTP server that makes one call for each request.
+ * @property {boolean} [isSecure] All sides encrypt; those that cannot are left out.
  * @property {number} [leastMs] The figure means nothing when it is taken for a shorter time.
  */
 
@@ -33,6 +37,8 @@ const BATCH = 500
 const request = (size, bytes, inFlight) => {
   return { title: `request ${size}, ${inFlight} in flight`, kind: 'request', bytes, inFlight, servers: 1 }
 }
+
+const ORDER = { object: 'order' }
 
 const service = (servers) => {
   const title = `request 64 B, 100 in flight, to any of ${servers}`
@@ -68,13 +74,29 @@ export const SCENARIOS = [
   request('4 KiB', 4 * KIB, 1),
   request('4 KiB', 4 * KIB, 100),
   request('64 KiB', 64 * KIB, 8),
+  { ...request('1 KB object', undefined, 100), ...ORDER },
+  { ...request('100 KB of records', undefined, 8), object: 'records' },
   request('1 MiB', KIB * KIB, 2),
+  request('4 MiB', 4 * KIB * KIB, 2),
+  {
+    title: 'open loop of 1,000 calls/s, 1 KB object',
+    ...{ kind: 'request', ...ORDER, perSecond: 1000, servers: 1, leastMs: 1000 },
+  },
   service(1),
   { title: 'client request 64 B, 100 in flight', kind: 'client', bytes: 64, inFlight: 100, servers: 1 },
   { title: 'one-way 64 B', kind: 'one-way', bytes: 64, inFlight: 2, servers: 1, batch: BATCH },
   publish('64 B', 64, 1),
   publish('4 KiB', 4 * KIB, 1),
+  { ...publish('1 KB object', KIB, 1), ...ORDER },
   paced(1),
+  {
+    title: 'secure mesh, 1 KB object, 100 in flight',
+    ...{ kind: 'request', ...ORDER, inFlight: 100, servers: 1, isSecure: true },
+  },
+  {
+    title: 'HTTP gateway to 4 workers, 64 connections',
+    ...{ kind: 'service', ...ORDER, inFlight: 64, servers: 4, isBehindGateway: true, leastMs: 600 },
+  },
   {
     title: 'jobs at 4 fast servers and a slow one',
     kind: 'jobs',

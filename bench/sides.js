@@ -11,10 +11,12 @@ const HERE = new URL('./', import.meta.url)
 
 export function chooseOthers(say) {
   install(say)
-  const others = [{ name: 'raw zeromq.js', file: 'raw' }]
-  if (spawnSync('nats-server', ['--version']).status === 0) others.push({ name: 'NATS', file: 'nats' })
+  const others = [{ name: 'raw zeromq.js', file: 'raw', isFloor: true }]
+  if (spawnSync('nats-server', ['--version']).status === 0)
+    others.push({ name: 'NATS', file: 'nats', canEncrypt: true })
   else say('NATS is left out: there is no nats-server on this machine (Debian: apt install nats-server)')
   others.push({ name: 'Moleculer', file: 'moleculer', maxServers: 7 })
+  others.push({ name: 'undici', file: 'http', maxServers: 7, canEncrypt: true })
   return others
 }
 
@@ -46,7 +48,7 @@ export function chooseAdapters(say) {
 }
 
 /** Installs the versions that bench/package.json names, unless they are there. */
-function install(say) {
+export function install(say) {
   const { dependencies } = read('package.json')
   const isThere = ([name, version]) => read(`node_modules/${name}/package.json`)?.version === version
   if (Object.entries(dependencies).every(isThere)) return

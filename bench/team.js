@@ -6,6 +6,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '../examples/free-port.js'
+import { secretsOf } from './secrets.js'
 
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
 /** Many processes start at the same time, on few cores. */
@@ -82,13 +83,17 @@ export class Team {
   /** What each server was told at its start. */
   #orders
   #restarted
+  /** The process that sends HTTP requests when the client is a gateway, and where it sends them. */
+  #visitors
+  #url
 
   /**
    * Each server has a process of its own and knows all others, as in a real mesh. With `idle`, one process
    * has several of them: what is measured then is the client.
    */
-  static async start(side, serverCount, { idle = false } = {}) {
+  static async start(side, serverCount, { idle = false, isSecure = false } = {}) {
     const places = { client: await freeAddress(), servers: [], idle }
+    if (isSecure) places.secrets = secretsOf(side)
     for (let index = 0; index < serverCount; index += 1) {
       places.servers.push({ name: `server-${index + 1}`, address: await freeAddress() })
     }
@@ -109,10 +114,17 @@ export class Team {
     }
   }
 
-  /** Undefined when this side does not offer the scenario. The CPU time is that of all processes. */
+  /** Undefined when this side does not offer the scenario. The CPU time is that of client and servers. */
   async measure(scenario, ms) {
+    const { isBehindGateway } = scenario
+    if (isBehindGateway) {
+      this.#url ??= await this.#client.ask({ kind: 'gateway', scenario }, PATIENCE_MS)
+      if (this.#url === undefined) return undefined
+      this.#visitors ??= new Worker()
+    }
+    const [worker, kind] = isBehindGateway ? [this.#visitors, 'visit'] : [this.#client, 'measure']
     const before = await this.#cpuMs()
-    const result = await this.#client.ask({ kind: 'measure', scenario, ms }, ms + PATIENCE_MS)
+    const result = await worker.ask({ kind, scenario, ms, url: this.#url }, ms + PATIENCE_MS)
     return result && { ...result, cpuUs: (((await this.#cpuMs()) - before) * 1000) / result.allCount }
   }
 
@@ -142,6 +154,6 @@ export class Team {
   }
 
   async end() {
-    await Promise.all(this.#all.map((worker) => worker.end()))
+    await Promise.all([...this.#all, this.#visitors].map((worker) => worker?.end()))
   }
 }

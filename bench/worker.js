@@ -3,11 +3,12 @@
  * the other.
  */
 
-import { measure } from './load.js'
+import { measure, measureOpen } from './load.js'
 
 let operationOf
+let visit
 
-async function obey({ kind, side, servers, places, scenario, ms }) {
+async function obey({ kind, side, servers, places, scenario, ms, url }) {
   switch (kind) {
     case 'serve': {
       const { startServer } = await import(`./sides/${side.file}.js`)
@@ -21,8 +22,16 @@ async function obey({ kind, side, servers, places, scenario, ms }) {
     }
     case 'measure': {
       const operation = await operationOf(scenario)
-      return operation && measure(operation, scenario, ms)
+      return operation && (scenario.perSecond ? measureOpen : measure)(operation, scenario, ms)
     }
+    case 'gateway': {
+      const { openGateway } = await import('./gateway.js')
+      const call = await operationOf(scenario)
+      return call && openGateway(call)
+    }
+    case 'visit':
+      visit ??= (await import('./gateway.js')).visitor(url)
+      return measure(visit, scenario, ms)
     case 'usage': {
       const { user, system } = process.cpuUsage()
       return { cpuMs: (user + system) / 1000, atMs: performance.now() }

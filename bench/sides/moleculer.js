@@ -1,11 +1,13 @@
 /**
  * Moleculer with its TCP transporter, which needs no broker either. The nodes know each other from a list of
- * addresses. Bodies are texts, because its default serializer is JSON. Its broadcasts have no replies, so
+ * addresses. Bytes travel as texts, because its default serializer is JSON. Its broadcasts have no replies, so
  * they are left out.
  */
 
+import { setTimeout as pause } from 'node:timers/promises'
 import { ServiceBroker } from 'moleculer'
-import { check, numbered, oneWay, work } from '../load.js'
+import { bodyOf, check } from '../bodies.js'
+import { numbered, oneWay, work } from '../load.js'
 
 const CLIENT = 'bench'
 /** The default of zmqnet. */
@@ -13,7 +15,13 @@ const JOB_MS = 2500
 
 async function start({ client, servers }, nodeID, services = []) {
   const urls = [`${client}/${CLIENT}`, ...servers.map(({ name, address }) => `${address}/${name}`)]
-  const options = { udpDiscovery: false, urls, useHostname: false, maxPacketSize: 8 * 1024 * 1024 }
+  const options = {
+    udpDiscovery: false,
+    urls,
+    useHostname: false,
+    gossipPeriod: 1,
+    maxPacketSize: 8 * 1024 * 1024,
+  }
   // Without this, it ignores `retries`.
   const retryPolicy = { enabled: true, retries: 0 }
   const transporter = { type: 'TCP', options }
@@ -43,9 +51,12 @@ export async function startServer(places, index) {
 
 export async function startClient(places) {
   const broker = await start(places, CLIENT)
-  await broker.waitForServices('bench')
-  return ({ kind, bytes, batch, idempotent }) => {
-    const body = Buffer.alloc(bytes, 'zmqnet').toString('latin1')
+  const known = () => broker.registry.getActionEndpoints('bench.echo')?.count() ?? 0
+  while (known() < places.servers.length) await pause(50)
+  const countOf = ({ name }) => broker.call('bench.count', {}, { nodeID: name })
+  const askArrived = async () => Math.min(...(await Promise.all(places.servers.map(countOf))))
+  return ({ kind, bytes, object, batch, idempotent }) => {
+    const body = object ? bodyOf({ object }) : bodyOf({ bytes }).toString('latin1')
     switch (kind) {
       case 'request':
       case 'service':
@@ -56,10 +67,10 @@ export async function startClient(places) {
         const options = { timeout: JOB_MS, retries: idempotent ? 3 : 0 }
         return numbered((job) => broker.call('bench.job', { job }, options))
       }
-      case 'one-way': {
-        const send = () => broker.emit('bench.sink', { body })
-        return oneWay(send, () => broker.call('bench.count'), batch)
-      }
+      case 'one-way':
+        return oneWay(() => broker.emit('bench.sink', { body }), askArrived, batch)
+      case 'publish':
+        return oneWay(() => broker.broadcast('bench.sink', { body }), askArrived, batch)
     }
   }
 }

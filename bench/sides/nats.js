@@ -1,6 +1,7 @@
 /**
  * NATS: a nats-server of our own, which the first server process starts, and its Node.js client at both ends.
  * A broadcast is one request to a subject that all servers listen to, and ends when all have replied.
+ * Objects travel as JSON, on subjects of their own.
  */
 
 import { spawn } from 'node:child_process'
@@ -8,18 +9,20 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '@nats-io/transport-node'
-import { check, numbered, oneWay, work } from '../load.js'
+import { bodyOf, check } from '../bodies.js'
+import { numbered, oneWay, work } from '../load.js'
 
 const TIMEOUT_MS = 10_000
 /** The default of zmqnet. */
 const JOB_MS = 2500
 
 /** Ends with this process. */
-function startBroker(address) {
+function startBroker({ client: address, secrets }) {
   const folder = mkdtempSync(join(tmpdir(), 'zmqnet-bench-'))
   const config = join(folder, 'nats.conf')
+  const tls = secrets ? `tls { cert_file: '${secrets.certFile}', key_file: '${secrets.keyFile}' }` : ''
   // By default a body has at most 1 MB.
-  writeFileSync(config, 'max_payload: 8MB\n')
+  writeFileSync(config, `max_payload: 8MB\n${tls}\n`)
   const [host, port] = address.split(':')
   const broker = spawn('nats-server', ['-a', host, '-p', port, '-c', config], { stdio: 'ignore' })
   process.on('exit', () => {
@@ -29,28 +32,31 @@ function startBroker(address) {
 }
 
 /** Waits for the broker, which may still be starting. `noAsyncTraces` saves the cost of stack traces. */
-function open({ client: address }) {
+function open({ client: address, secrets }) {
   const patience = { waitOnFirstConnect: true, maxReconnectAttempts: 200, reconnectTimeWait: 100 }
-  return connect({ servers: address, noAsyncTraces: true, ...patience })
+  const tls = secrets && { tls: { caFile: secrets.certFile } }
+  return connect({ servers: address, ...tls, noAsyncTraces: true, ...patience })
 }
 
 export async function startServer(places, index) {
-  if (index === 0) startBroker(places.client)
+  if (index === 0) startBroker(places)
   const connection = await open(places)
   let arrived = 0
-  const reply = (subject, bodyOf) => {
-    connection.subscribe(subject, { callback: (_, message) => message.respond(bodyOf(message)) })
+  const reply = (subject, replyTo, queue) => {
+    connection.subscribe(subject, { queue, callback: (_, message) => message.respond(replyTo(message)) })
   }
   reply('echo', ({ data }) => data)
   reply('count', () => String(arrived))
-  const answer = { queue: 'all', callback: (_, message) => message.respond(message.data) }
-  connection.subscribe('any', answer)
+  reply('any', ({ data }) => data, 'all')
+  reply('echo.json', (message) => JSON.stringify(message.json()))
+  reply('any.json', (message) => JSON.stringify(message.json()), 'all')
   const callbackOfJob = (_, message) => work(index, message.string()).then(() => message.respond())
   connection.subscribe('job', { queue: 'all', callback: callbackOfJob })
   const callback = () => {
     arrived += 1
   }
   connection.subscribe('sink', { callback })
+  connection.subscribe('sink.json', { callback: (_, message) => callback(message.json()) })
   await connection.flush()
 }
 
@@ -65,13 +71,16 @@ export async function startClient(places) {
     if (replies.length !== count) throw new Error(`Only ${replies.length} replies`)
     return replies
   }
-  return ({ kind, bytes, batch, idempotent }) => {
-    const body = Buffer.alloc(bytes, 'zmqnet')
+  const ask = (subject, body) => connection.request(subject, body, { timeout: TIMEOUT_MS })
+  return ({ kind, bytes, object, batch, idempotent }) => {
+    const body = bodyOf({ bytes, object })
     switch (kind) {
       case 'request':
-        return async () => check((await connection.request('echo', body, { timeout: TIMEOUT_MS })).data, body)
-      case 'service':
-        return async () => check((await connection.request('any', body, { timeout: TIMEOUT_MS })).data, body)
+      case 'service': {
+        const subject = `${kind === 'request' ? 'echo' : 'any'}${object ? '.json' : ''}`
+        if (object) return async () => check((await ask(subject, JSON.stringify(body))).json(), body)
+        return async () => check((await ask(subject, body)).data, body)
+      }
       case 'jobs':
         return () => connection.request('job', '', { timeout: TIMEOUT_MS })
       case 'numbered':
@@ -82,6 +91,8 @@ export async function startClient(places) {
       case 'publish': {
         const askArrived = async () =>
           Math.min(...(await askAll('count')).map((reply) => Number(reply.string())))
+        if (object)
+          return oneWay(() => connection.publish('sink.json', JSON.stringify(body)), askArrived, batch)
         return oneWay(() => connection.publish('sink', body), askArrived, batch)
       }
       case 'broadcast':

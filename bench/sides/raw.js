@@ -5,7 +5,8 @@
  */
 
 import { Dealer, Router } from 'zeromq'
-import { check, oneWay } from '../load.js'
+import { check } from '../bodies.js'
+import { oneWay } from '../load.js'
 
 /** Room for every message of a scenario, so that nothing is dropped. */
 const ROOM = { sendHighWaterMark: 10_000, receiveHighWaterMark: 10_000, linger: 0 }
@@ -65,7 +66,9 @@ class Connection {
 export async function startClient({ servers }) {
   const connections = servers.map(({ address }) => new Connection(address))
   const [first] = connections
-  return async ({ kind, bytes, batch }) => {
+  return async ({ kind, bytes, batch, object }) => {
+    // It has no usual way to encode an object.
+    if (object) return undefined
     const body = Buffer.alloc(bytes, 'zmqnet')
     switch (kind) {
       case 'request':

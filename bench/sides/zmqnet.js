@@ -5,13 +5,15 @@
 
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { check, numbered, work } from '../load.js'
+import { bodyOf, check } from '../bodies.js'
+import { numbered, oneWay, work } from '../load.js'
 
 const CLIENT = 'bench'
 
 const load = (build) => import(pathToFileURL(join(build, 'dist', 'library', 'index.js')).href)
 
-const optionsOf = ({ client, servers }) => ({
+const optionsOf = ({ client, servers, secrets }) => ({
+  ...(secrets && { network: 'bench', ...secrets }),
   peers: { peers: [{ name: CLIENT, address: client }, ...servers] },
 })
 
@@ -19,10 +21,17 @@ export async function startServer(places, index, build) {
   const { createNode } = await load(build)
   const node = await createNode({ name: places.servers[index].name, ...optionsOf(places) })
   node.handle('echo', (body) => body)
-  node.handle('sink', () => {})
+  let arrived = 0
+  const count = () => {
+    arrived += 1
+  }
+  node.handle('sink', count)
+  node.handle('count', () => arrived)
   node.handle('job', (job) => work(index, job))
   // Older builds have no topics, and idle nodes of two builds must do the same.
-  if (!places.idle) await node.subscribe?.('topic', () => {})
+  if (places.idle) return
+  await node.subscribe?.('topic', count)
+  await node.subscribe?.('greeting', () => {})
 }
 
 export async function startClient(places, build) {
@@ -32,15 +41,17 @@ export async function startClient(places, build) {
   const [{ name: to }] = places.servers
   const verbFirst = typeof node.call === 'function'
   const request = verbFirst
-    ? (body) => node.call('echo', body, { to })
-    : (body) => node.request(to, 'echo', body)
+    ? (verb, body, to) => node.call(verb, body, { to })
+    : (verb, body, to) => node.request(to, verb, body)
+  const countOf = ({ name }) => request('count', null, name)
+  const askArrived = async () => Math.min(...(await Promise.all(places.servers.map(countOf))))
   const send = verbFirst ? (body) => node.send('sink', body, { to }) : (body) => node.send(to, 'sink', body)
   let client
-  return async ({ kind, bytes, batch, idempotent }) => {
-    const body = Buffer.alloc(bytes, 'zmqnet')
+  return async ({ kind, bytes, object, batch, idempotent }) => {
+    const body = bodyOf({ bytes, object })
     switch (kind) {
       case 'request':
-        return async () => check(await request(body), body)
+        return async () => check(await request('echo', body, to), body)
       case 'service':
         // Older builds need the name of a server.
         if (typeof node.services !== 'function') return undefined
@@ -55,17 +66,12 @@ export async function startClient(places, build) {
         return async () => check(await ask(), body)
       }
       case 'one-way':
-        // Each promise resolves when the peer has the message.
-        return () => Promise.all(Array.from({ length: batch }, () => send(body)))
+        return oneWay(() => send(body), askArrived, batch)
       case 'publish':
         if (node.publish === undefined) return
         // Until all servers have said what they subscribe to.
-        while ((await node.publish('topic', body, { until: 'all' })).acked.length < places.servers.length);
-        return async () => {
-          for (let index = 1; index < batch; index += 1) void node.publish('topic', body)
-          const { ok } = await node.publish('topic', body, { until: 'all' })
-          if (!ok) throw new Error('A subscriber is behind')
-        }
+        while ((await node.publish('greeting', body, { until: 'all' })).acked.length < places.servers.length);
+        return oneWay(() => node.publish('topic', body), askArrived, batch)
       case 'broadcast':
         return async () => {
           const { ok, acked } = await node.broadcast('echo', body, { timeout: 10_000 })
