@@ -231,8 +231,9 @@ export class Driver implements TransportListener {
     this.#isTurnOpen = true
     try {
       this.#receive(connection, frames)
-      // Requests that arrived in one frame are answered in one frame, immediately.
-      this.#endTurn()
+      // Requests that arrived in one frame are answered in one frame, immediately. But when the end of this
+      // turn is scheduled, a flush now would send what is collected for other peers in many small frames.
+      if (!wasTurnOpen) this.#endTurn()
     } finally {
       this.#isTurnOpen = wasTurnOpen
     }
