@@ -4,6 +4,7 @@
 
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import type { PeerView } from '../../node/api/views.ts'
 import { checkVerb, type Figures, type Host } from '../../node/host.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { Job, type Ordered } from './job.ts'
@@ -20,6 +21,8 @@ const MAX_SHOWN_VERBS = 128
 export class Calls {
   readonly #parts: WaitingParts
   readonly #dispatchers = new Map<string, Dispatcher>()
+  /** Idle dispatchers that have missed a change. Their next call updates them, once for all changes. */
+  readonly #outdated = new Set<Dispatcher>()
 
   constructor(host: Host, members: Members) {
     this.#parts = { host, members, startedAt: host.now, total: { jobs: 0, bytes: 0 } }
@@ -27,10 +30,7 @@ export class Calls {
       (verb, body, options) => new Promise((resolve) => this.#add({ verb, body, options }, resolve)),
     )
     host.meter.add(() => ({ queues: this.#queues(host.now) }))
-    members.onChange(() => {
-      this.#forgetIdle()
-      for (const [verb, dispatcher] of this.#dispatchers) dispatcher.update(members.handling(verb))
-    })
+    members.onChange(() => this.#membersChanged())
     host.handleReserved(FREE, (verb, { from }) => {
       const dispatcher = this.#dispatchers.get(String(verb))
       const provider = dispatcher?.pool.get(from)
@@ -63,6 +63,20 @@ export class Calls {
     for (const dispatcher of this.#dispatchers.values()) dispatcher.close()
   }
 
+  #membersChanged(): void {
+    const { host, members } = this.#parts
+    this.#forgetIdle()
+    let all: readonly PeerView[] | undefined
+    for (const [verb, dispatcher] of this.#dispatchers) {
+      if (this.#outdated.has(dispatcher)) continue
+      if (dispatcher.waiting.size === 0 && dispatcher.pool.isAtRest) this.#outdated.add(dispatcher)
+      else {
+        all ??= host.members()
+        dispatcher.update(members.handling(verb, all))
+      }
+    }
+  }
+
   #add(ordered: Ordered, resolve: (result: BodyValue) => void): void {
     const { host } = this.#parts
     try {
@@ -90,9 +104,16 @@ export class Calls {
 
   #of(verb: string): Dispatcher {
     const known = this.#dispatchers.get(verb)
-    if (known !== undefined) return known
+    if (known !== undefined) {
+      if (this.#outdated.delete(known)) known.update(this.#parts.members.handling(verb))
+      return known
+    }
     checkVerb(`call ${JSON.stringify(verb)}`, verb)
-    if (this.#dispatchers.size % MAX_IDLE_VERBS === 0) this.#forgetIdle()
+    if (this.#dispatchers.size % MAX_IDLE_VERBS === 0) {
+      // Only a dispatcher that is up to date knows whether anybody still handles its verb.
+      for (const each of this.#dispatchers.keys()) this.#of(each)
+      this.#forgetIdle()
+    }
     const dispatcher = new Dispatcher(this.#parts, verb)
     this.#dispatchers.set(verb, dispatcher)
     dispatcher.update(this.#parts.members.handling(verb))
@@ -100,7 +121,10 @@ export class Calls {
   }
 
   #forgetIdle(): void {
-    for (const [verb, { pool, waiting }] of this.#dispatchers)
-      if (pool.isEmpty && waiting.size === 0) this.#dispatchers.delete(verb)
+    for (const [verb, dispatcher] of this.#dispatchers) {
+      if (!dispatcher.pool.isEmpty || dispatcher.waiting.size > 0) continue
+      this.#dispatchers.delete(verb)
+      this.#outdated.delete(dispatcher)
+    }
   }
 }

@@ -6,7 +6,7 @@
 import { ZmqnetError } from '../../errors.ts'
 import { checkVerb, closedError, type Host, SERVICES_VERB } from '../../node/host.ts'
 import type { ServiceView } from './api.ts'
-import type { Members } from './members.ts'
+import { isAble, type Members } from './members.ts'
 
 /** The key of the needs of a node, on its card. */
 const NEEDS = 'needs'
@@ -19,6 +19,8 @@ export class Directory {
   readonly #needs: readonly string[]
   /** The needs that were reported as missing. */
   readonly #reported = new Set<string>()
+  /** For each need, the member that met it when it was last checked. */
+  readonly #metBy = new Map<string, string>()
   readonly #waits = new Set<() => void>()
   #hasBegun = false
   #isClosed = false
@@ -53,7 +55,7 @@ export class Directory {
     return [...services]
       .sort(([one], [other]) => (one < other ? -1 : 1))
       .map(([verb, view]) => {
-        const isMissing = view.neededBy.length > 0 && this.#members.able(verb).length === 0
+        const isMissing = view.neededBy.length > 0 && !live.some((member) => isAble(member, verb))
         return { verb, ...view, missing: isMissing ? this.#members.whyNone(verb) : undefined }
       })
   }
@@ -87,8 +89,19 @@ export class Directory {
     for (const check of this.#waits) check()
   }
 
+  /** It runs at each change of any member, so it looks at all members only for needs that are in doubt. */
   #missing(): readonly string[] {
-    return this.#needs.filter((verb) => this.#members.able(verb).length === 0)
+    const doubtful = this.#needs.filter((verb) => {
+      const name = this.#metBy.get(verb)
+      return name === undefined || !isAble(this.#host.peer(name), verb)
+    })
+    if (doubtful.length === 0) return doubtful
+    const all = this.#host.members()
+    return doubtful.filter((verb) => {
+      const able = all.find((member) => isAble(member, verb))
+      if (able !== undefined) this.#metBy.set(verb, able.name)
+      return able === undefined
+    })
   }
 
   #check(): void {

@@ -40,11 +40,6 @@ export class Members {
     for (const listener of this.#listeners) listener()
   }
 
-  /** The members that get new work with this verb, this node included. */
-  able(verb: string): readonly PeerView[] {
-    return this.handling(verb).filter((member) => whyNot(member) === undefined)
-  }
-
   /** Why no member gets new work with this verb. */
   whyNone(verb: string): string {
     const [first, ...others] = this.handling(verb)
@@ -54,8 +49,8 @@ export class Members {
   }
 
   /** A node that closes does its own calls only when nobody else can. */
-  handling(verb: string): readonly PeerView[] {
-    const all = this.#host.members().filter(({ handles }) => handles.includes(verb))
+  handling(verb: string, members = this.#host.members()): readonly PeerView[] {
+    const all = members.filter(({ handles }) => handles.includes(verb))
     const staying = all.filter(({ announced }) => announced[CLOSING] !== true)
     return staying.some((member) => whyNot(member) === undefined) ? staying : all
   }
@@ -88,6 +83,11 @@ export function checkWhere(action: string, where: Labels): void {
 
 export function hasLabels(labels: Labels, where: Labels): boolean {
   return Object.entries(where).every(([key, value]) => labels[key] === value)
+}
+
+/** Whether a member gets new work with this verb. */
+export function isAble(member: PeerView | undefined, verb: string): boolean {
+  return member !== undefined && whyNot(member) === undefined && member.handles.includes(verb)
 }
 
 function whyNot({ state, hung, link }: PeerView): string | undefined {

@@ -47,6 +47,12 @@ export class Pool {
     return this.#providers.filter(({ isFailing }) => isFailing).map(({ view }) => view.name)
   }
 
+  /** Whether no member has a call of this node or is avoided, so that a change of members ends nothing. */
+  get isAtRest(): boolean {
+    for (const { calls, isFailing } of this.#known.values()) if (calls > 0 || isFailing) return false
+    return true
+  }
+
   get isEmpty(): boolean {
     return this.#known.size === 0
   }
