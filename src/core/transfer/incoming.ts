@@ -172,7 +172,7 @@ export class IncomingTransfers {
     buffer.set(body.bytes.subarray(receivedBytes - offset), receivedBytes)
     arriving.receivedBytes = end
     arriving.progressAt = now
-    this.#grown(now, arriving)
+    this.#grown(now, arriving, body.bytes.length)
     if (end < totalBytes && body.bytes.length < this.#pace.chunkBytes) this.#crawled(now, arriving)
     if (end < totalBytes) return undefined
     this.#forget(now, arriving)
@@ -208,11 +208,13 @@ export class IncomingTransfers {
     return head.kind === 'request' ? Math.min(head.deadlineAt, stalledAt) : stalledAt
   }
 
-  #grown(now: number, arriving: Arriving): void {
+  #grown(now: number, arriving: Arriving, chunkBytes: number): void {
     const { connection, head, totalBytes, receivedBytes } = arriving
-    const isHalfUsed = arriving.limitBytes - receivedBytes <= this.#pace.windowBytes / 2
+    const { fast = this.#pace } = this.#pace
+    const { windowBytes } = chunkBytes > this.#pace.chunkBytes ? fast : this.#pace
+    const isHalfUsed = arriving.limitBytes - receivedBytes <= windowBytes / 2
     if (receivedBytes === totalBytes || (isHalfUsed && arriving.limitBytes < totalBytes)) {
-      arriving.limitBytes = Math.min(totalBytes, receivedBytes + this.#pace.windowBytes)
+      arriving.limitBytes = Math.min(totalBytes, receivedBytes + windowBytes)
       arriving.reportedAt = now
       this.#credit(arriving, false)
     }

@@ -14,6 +14,9 @@ import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
 import type { ConnectionId } from '../../base/ids.ts'
 import {
   DEFAULT_MAX_BODY_BYTES,
+  FAST_BYTES_PER_MS,
+  FAST_CHUNK_BYTES,
+  FAST_WINDOW_BYTES,
   LARGE_BODIES_PER_PEER,
   TRANSFER_BODY_BYTES,
   TRANSFER_CHUNK_BYTES,
@@ -80,6 +83,8 @@ export class OutgoingTransfers {
    * back until the end of the turn.
    */
   readonly #lost = new Map<number, Leaving>()
+  /** The connections whose last credit showed that they are fast enough for large chunks. */
+  readonly #fast = new Set<ConnectionId>()
   #lastTransfer = 0
   /** When small pieces were last confirmed, on any connection. */
   crawledAt = Number.NEGATIVE_INFINITY
@@ -212,6 +217,7 @@ export class OutgoingTransfers {
 
   /** The connection is closed. The next `begin` reports the messages that certainly did not arrive. */
   drop(connection: ConnectionId): void {
+    this.#fast.delete(connection)
     const queue = this.#queues.get(connection)
     if (queue === undefined) return
     for (const leaving of [...queue.open, ...queue.waiting]) {
@@ -262,6 +268,7 @@ export class OutgoingTransfers {
       queue.open.add(leaving)
       leaving.state = 'open'
       leaving.mustRepeatOffer = false
+      leaving.openedAt = now
       leaving.heardAt = now
       // The receiver has probably seen an earlier attempt. So a later attempt sends only the Offer first, and
       // the body when the receiver wants it.
@@ -285,6 +292,8 @@ export class OutgoingTransfers {
   #confirm(now: number, leaving: Leaving, receivedBytes: number): void {
     const { connection, message: head, totalBytes } = leaving
     leaving.confirmedBytes = receivedBytes
+    if (receivedBytes >= (now - leaving.openedAt) * FAST_BYTES_PER_MS) this.#fast.add(connection)
+    else this.#fast.delete(connection)
     this.#out.emit({ kind: 'transfer-out', now, connection, head, bytes: receivedBytes, totalBytes })
   }
 
@@ -306,7 +315,9 @@ export class OutgoingTransfers {
     const { bytes } = leaving.message.body
     // Whatever the receiver allows, at most one window is sent ahead, so that a peer cannot fill our send
     // queue.
-    const { windowBytes, freeBytes, chunkBytes } = this.#pace
+    const { fast = this.#pace, freeBytes } = this.#pace
+    const { windowBytes } = fast
+    const { chunkBytes } = this.#fast.has(connection) ? fast : this.#pace
     const allowedBytes = leaving.confirmedBytes + Math.max(windowBytes, freeBytes)
     const end = Math.min(leaving.limitBytes, allowedBytes, totalBytes)
     while (leaving.position < end) {
@@ -382,6 +393,7 @@ export class Leaving implements Timed {
   /** The position when the Offer was last repeated; undefined after its answer. */
   repeatedAtBytes: number | undefined
   repeats = 0
+  openedAt = 0
   heardAt = 0
   message: BodyMessage
   readonly connection: ConnectionId
@@ -429,6 +441,8 @@ export interface Pace {
   readonly chunkBytes: number
   /** The bytes that may be in flight for each transfer. */
   readonly windowBytes: number
+  /** Larger sizes for a fast connection. The sender chooses the chunks, and the receiver's window follows. */
+  readonly fast?: Pick<Pace, 'chunkBytes' | 'windowBytes'>
   /** The bytes that may follow an Offer before the first credit. Both sides must use the same value. */
   readonly freeBytes: number
   /**
@@ -445,6 +459,7 @@ export const DEFAULT_PACE: Pace = {
   fromBytes: TRANSFER_BODY_BYTES,
   chunkBytes: TRANSFER_CHUNK_BYTES,
   windowBytes: TRANSFER_WINDOW_BYTES,
+  fast: { chunkBytes: FAST_CHUNK_BYTES, windowBytes: FAST_WINDOW_BYTES },
   freeBytes: TRANSFER_FREE_BYTES,
   againMs: 500,
   stalledMs: 10_000,

@@ -46,6 +46,13 @@ export const TRANSFER_CHUNK_BYTES = 128 * 1024
  */
 export const TRANSFER_WINDOW_BYTES = 512 * 1024
 /**
+ * The size of a chunk on a connection whose transfers reach FAST_BYTES_PER_MS (160 Mbit/s). There, the cost
+ * of each chunk and credit limits the speed, and a window of this size is gone within some milliseconds.
+ */
+export const FAST_CHUNK_BYTES = 512 * 1024
+export const FAST_WINDOW_BYTES = 1024 * 1024
+export const FAST_BYTES_PER_MS = 20_000
+/**
  * The bytes that may follow an Offer before the first credit. They save a round trip. When an offer is
  * declined, these bytes are wasted on the network, but take no memory. It is a constant of the protocol.
  */
