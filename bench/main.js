@@ -74,7 +74,8 @@ async function runScenarios(results, sides, scenarios, { laps, ms, isOfBuilds })
         const key = `${scenario.title}: ${side.name}`
         if (failed.has(key)) continue
         try {
-          const lapMs = Math.max(lap === 0 ? ms * WARM_UP_FACTOR : ms, scenario.leastMs ?? 0)
+          const warmUpMs = Math.max(ms * WARM_UP_FACTOR, scenario.warmUpMs ?? 0)
+          const lapMs = Math.max(lap === 0 ? warmUpMs : ms, scenario.leastMs ?? 0)
           const result = await teams.get(side).measure(scenario, lapMs)
           if (lap === 0 || result === undefined) continue
           addTo(results, scenario, side, result)
@@ -176,11 +177,15 @@ async function main() {
   if (values.json !== undefined) record(resolve(process.env.INIT_CWD ?? '.', values.json), tables, plan)
 }
 
-/** Keeps in each list the figures whose title contains one of the texts. */
+/** Keeps in each list the figures whose title contains one of the texts. A whole title names only itself. */
 function choose(lists, texts) {
-  const unknown = texts.find((text) => !lists.flat().some(({ title }) => title.includes(text)))
-  if (unknown !== undefined) throw new Error(`No figure contains "${unknown}"`)
-  return lists.map((list) => list.filter(({ title }) => texts.some((text) => title.includes(text))))
+  const titles = lists.flat().map(({ title }) => title)
+  const chosen = texts.flatMap((text) => {
+    const found = titles.includes(text) ? [text] : titles.filter((title) => title.includes(text))
+    if (found.length === 0) throw new Error(`No figure contains "${text}"`)
+    return found
+  })
+  return lists.map((list) => list.filter(({ title }) => chosen.includes(title)))
 }
 
 function otherBuild(folder) {

@@ -26,6 +26,7 @@
  * @property {number} [perSecond] An open loop at this rate. Only the times are measured.
  * @property {boolean} [isBehindGateway] The client is an HTTP server that makes one call for each request.
  * @property {boolean} [isSecure] All sides encrypt; those that cannot are left out.
+ * @property {number} [warmUpMs] Many processes on few cores need longer until V8 has compiled them all.
  * @property {number} [leastMs] The figure means nothing when it is taken for a shorter time.
  */
 
@@ -95,7 +96,9 @@ export const SCENARIOS = [
   },
   {
     title: 'HTTP gateway to 4 workers, 64 connections',
-    ...{ kind: 'service', ...ORDER, inFlight: 64, servers: 4, isBehindGateway: true, leastMs: 600 },
+    ...{ kind: 'service', ...ORDER, inFlight: 64, servers: 4, isBehindGateway: true },
+    leastMs: 800,
+    warmUpMs: 3000,
   },
   {
     title: 'jobs at 4 fast servers and a slow one',
@@ -105,7 +108,7 @@ export const SCENARIOS = [
     servers: 5,
     leastMs: 3000,
   },
-  service(7),
+  { ...service(7), warmUpMs: 2000 },
   broadcast(7, 1),
   broadcast(7, 100),
   broadcast(15, 1),
