@@ -254,3 +254,22 @@ test('the first 48 requests also leave early after one frame has answered many',
   for (let count = 0; count < 100; count += 1) void alpha.call('wait', count, { to: 'bravo' })
   t.is(carrying(mesh.takeSent(), 'alpha', 'request')[0]?.messages.length, 48)
 })
+
+test('frames that arrive from several peers do not split the requests that one turn collects', async (t) => {
+  const mesh = new CountedMesh()
+  const [alpha, target, ...others] = await mesh.start('alpha', 'target', 'bravo', 'charlie')
+  if (alpha === undefined || target === undefined) return t.fail('not started')
+  target.handle('work', () => {})
+  const work = () => alpha.call('work', null, { to: 'target' })
+  alpha.handle('relay', work)
+  const relayed = others.map((node) => node.call('relay', null, { to: 'alpha' }))
+  await mesh.turn()
+  const own = work()
+  await mesh.settle()
+  await Promise.all([own, ...relayed])
+  const requests = carrying(mesh.takeSent(), 'alpha', 'request')
+  t.deepEqual(
+    requests.map(({ messages }) => messages.length),
+    [3],
+  )
+})
