@@ -21,6 +21,7 @@ import type { Identity } from './peers/identity.ts'
 import { Link } from './peers/links.ts'
 import { OwnHealth } from './peers/own-health.ts'
 import type { Peer } from './peers/peer.ts'
+import { RestingClients } from './peers/resting-clients.ts'
 import type { LivenessEvent } from './peers/slow-peers.ts'
 import { suspicionTimes } from './peers/suspicion.ts'
 import type { Statement } from './security/certificate.ts'
@@ -60,6 +61,7 @@ export class Core {
    */
   readonly #meshTimers = new Timers()
   readonly #health = new OwnHealth()
+  readonly #resting: RestingClients
   readonly #settings: CoreSettings
   readonly #out: Out<CoreEvent> & { readonly net: Net }
 
@@ -89,6 +91,8 @@ export class Core {
       send,
       emit: (event) => this.#onInbound(event),
     })
+    const loopDelayMs = (at: number): number => this.#health.delayMs(at)
+    this.#resting = new RestingClients(this.#timers, { tickMs: settings.tickMs, loopDelayMs }, { send })
     if (target !== undefined) {
       const { name, addresses } = target
       this.outbound.addPeer(now, name, new Link(name, out.net.dial(addresses, name)))
@@ -278,6 +282,7 @@ export class Core {
   drain(why?: string): void {
     this.inbound.drain(why)
     this.outbound.drain()
+    this.#resting.stop()
   }
 
   /** Ends all connections that this node dialed, after `close`. */
@@ -290,6 +295,7 @@ export class Core {
   close(now: number): void {
     this.inbound.close()
     this.outbound.close(now)
+    this.#resting.stop()
     this.loopback?.close(now)
   }
 
@@ -356,7 +362,8 @@ export class Core {
       this.detector.beatsEvery(member, heartbeat.tickMs)
       this.detector.load(now, member, heartbeat.loopDelayMs)
       this.mesh?.membership.heardHash(now, member.name, heartbeat.hash)
-    }
+    } else if (this.inbound.sessions.get(connection)?.role === 'client')
+      this.#resting.heard(now, connection, heartbeat.tickMs)
     const life = member ?? (heartbeat.hearsNothing ? this.outbound.peerAt(connection)?.life : undefined)
     if (life !== undefined) this.detector.hears(now, life, !heartbeat.hearsNothing)
     if (heartbeat.wantsReply)
@@ -368,6 +375,7 @@ export class Core {
   }
 
   #onInbound(event: InboundEvent): void {
+    if (event.kind === 'session-closed') this.#resting.remove(event.session.connection)
     if (event.kind === 'session-closed' && event.session.role === 'node') {
       const link = this.peers.get(event.session.name)?.link
       if (link !== undefined) this.outbound.links.nameFree(event.now, link)

@@ -269,6 +269,10 @@ export class Outbound {
         detector.load(now, life, message.loopDelayMs)
         return
       case 'heartbeat':
+        if (this.#settings.self.role === 'client' && !message.wantsReply) {
+          this.heartbeats.relieved(now, link.connection, message)
+          detector.load(now, life, message.loopDelayMs)
+        }
         this.#settings.answerHeartbeat(now, link.connection, message)
         return
       case 'welcome':
@@ -387,7 +391,8 @@ export class Outbound {
     if (this.#isDraining) this.#out.send(connection, { kind: 'goodbye' })
     else
       this.heartbeats.start(now, connection, {
-        wantsReply: (nextAt) => this.#wantsReply(peer, nextAt),
+        wantsReply: (at, nextAt) => this.#wantsReply(at, peer, nextAt),
+        mayRest: () => this.#settings.self.role === 'client' && peer.operations.pending.size === 0,
         hearsNothing: (at) => detector.hearsNothing(at, life),
         missesReply: (at) => {
           // The reply may wait behind data for any peer. Silence still starts a probe.
@@ -413,8 +418,10 @@ export class Outbound {
    * Whether the next heartbeat must ask for a reply: when an answer is pending, or when the peer would
    * otherwise become suspect. Silence for 2.5 ticks is suspicious, and a reply may take a quarter of a tick.
    */
-  #wantsReply({ operations, life }: Peer, nextAt: number): boolean {
+  #wantsReply(now: number, { operations, life }: Peer, nextAt: number): boolean {
     if (operations.pending.size > 0) return true
+    // While its own heartbeats arrive, the next one comes in time.
+    if (now - life.beatAt < life.times.askMs) return false
     return nextAt - life.quietSince >= life.times.suspectMs * 0.9
   }
 

@@ -31,6 +31,17 @@ test('L2: a link on which nothing is awaited asks with the first heartbeat and e
   t.deepEqual(asking(startPair(), 24), [1, 9, 17])
 })
 
+test('L2: between idle members, only every eighth heartbeat wants a reply', (t) => {
+  const { mesh, alpha } = startPair()
+  mesh.pass(5000)
+  alpha.sent.length = 0
+  mesh.pass(60_000)
+  const asked = alpha.sent.flatMap(({ message }) =>
+    message.kind === 'heartbeat' && message.wantsReply ? [message.number % 8] : [],
+  )
+  t.deepEqual([...new Set(asked)], [1])
+})
+
 test('L2: a link on which an answer is awaited asks with each heartbeat, and no more once it came', (t) => {
   const all = startPair()
   const { mesh, alpha, bravo } = all

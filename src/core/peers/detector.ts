@@ -95,6 +95,8 @@ export class Life implements Timed {
   refusesUs = false
   /** When its process was last probed, or showed without a probe that it runs. */
   askedAt = Number.NEGATIVE_INFINITY
+  /** When it last reported, in a heartbeat on its own link, that it hears this node. */
+  beatAt = Number.NEGATIVE_INFINITY
   /** When it last reported that it receives nothing from this node. */
   deafAt = Number.NEGATIVE_INFINITY
   /** When its process was last probed for that reason. */
@@ -197,6 +199,7 @@ export class Detector {
 
   /** The peer reported whether it receives our messages. Call `heard` first. */
   hears(now: number, life: Life, hearsUs: boolean): void {
+    if (hearsUs) life.beatAt = now
     if (!hearsUs) {
       life.deafAt = now
       if (!life.linkIsUp) {

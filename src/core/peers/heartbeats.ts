@@ -1,7 +1,8 @@
 /**
  * Sends heartbeats on every open link. All links of a node send at the same time, and the interval is random
  * within limits, so that nodes do not synchronize. A heartbeat asks for a reply when the link waits for
- * something, when the peer might seem silent, and regularly to measure the round trip.
+ * something, when the peer might seem silent, and regularly to measure the round trip. A client that waits
+ * for nothing rests, and lets its node send the heartbeats (resting-clients.ts).
  */
 
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
@@ -12,11 +13,18 @@ import type { Out } from '../wire/out.ts'
 
 /** One of this many heartbeats always asks for a reply. */
 const REPLY_EVERY = 8
+/** The time between two heartbeats, in ticks. It is near the 2 ticks that L1 allows, as each costs CPU time. */
+const SHORTEST_TICKS = 1.7
+export const LONGEST_TICKS = 1.9
+/** The tick that a client states while it rests. Its session outlasts three of them. */
+export const RESTING_TICK_MS = 10_000
 
 /** What the heartbeats need from the owner of a link. */
 export interface HeartbeatLink {
   /** Whether a heartbeat must ask for a reply. Called before each one, with the time of the next one. */
-  wantsReply(nextAt: number): boolean
+  wantsReply(now: number, nextAt: number): boolean
+  /** Whether this is the link of a client that waits for nothing. */
+  mayRest?(): boolean
   /** Whether a heartbeat must report that the peer has been silent for long. Called before each one. */
   hearsNothing(now: number): boolean
   /** The next heartbeat is due, and the last requested reply is missing. */
@@ -43,6 +51,10 @@ class OpenLink {
   isAnswered = true
   /** What the last heartbeat reported. */
   hearsNothing = false
+  /** Whether the last heartbeat asked the node to send the next ones. */
+  isResting = false
+  /** Until when the last such heartbeat of the node replaces ours. */
+  relievedUntil = Number.NEGATIVE_INFINITY
   rttMs: number | undefined
   readonly connection: ConnectionId
   readonly owner: HeartbeatLink
@@ -100,6 +112,13 @@ export class Heartbeats {
     link.isAnswered = true
   }
 
+  /** The node has sent a heartbeat to this resting client. With a longer tick than ours, they are too rare. */
+  relieved(now: number, connection: ConnectionId, { tickMs }: Heartbeat): void {
+    const link = this.#links.get(connection)
+    const ownTickMs = this.#settings.tickMs()
+    if (link !== undefined && tickMs <= ownTickMs) link.relievedUntil = now + 2 * ownTickMs
+  }
+
   rttMs(connection: ConnectionId): number | undefined {
     return this.#links.get(connection)?.rttMs
   }
@@ -111,14 +130,21 @@ export class Heartbeats {
 
   #schedule(now: number): void {
     const tickMs = this.#settings.tickMs()
-    this.#deadlines.set(this.#next, now + tickMs + this.#settings.random.below(tickMs + 1))
+    const chanceMs = this.#settings.random.below(Math.round((LONGEST_TICKS - SHORTEST_TICKS) * tickMs) + 1)
+    this.#deadlines.set(this.#next, now + Math.round(SHORTEST_TICKS * tickMs) + chanceMs)
   }
 
   #heartbeat(now: number, link: OpenLink): void {
     // The reply of a distant peer may take longer than the interval of heartbeats.
     const isLate = now - link.askedAt >= 2 * (link.rttMs ?? 0)
     if (!link.isAnswered && isLate) link.owner.missesReply(now)
-    const wantsReply = link.number % REPLY_EVERY === 0 || link.owner.wantsReply(this.#next.dueAt)
+    // The first heartbeat does not rest, because most clients have only just come to make a call.
+    const mayRest = link.number > 0 && link.owner.mayRest?.() === true
+    const isRelieved = link.isResting && now < link.relievedUntil
+    if (mayRest && isRelieved && link.isAnswered && now - link.askedAt < RESTING_TICK_MS) return
+    link.isResting = mayRest
+    const wantsReply =
+      mayRest || link.number % REPLY_EVERY === 0 || link.owner.wantsReply(now, this.#next.dueAt)
     link.number += 1
     if (wantsReply) {
       link.askedNumber = link.number
@@ -137,7 +163,7 @@ export class Heartbeats {
       wantsReply,
       hearsNothing,
       loopDelayMs: loopDelayMs(now),
-      tickMs: tickMs(),
+      tickMs: link.isResting ? RESTING_TICK_MS : tickMs(),
       hash: hash(),
     })
   }

@@ -69,7 +69,7 @@ test('L1: a link that opens heartbeats at once, with the load of this node', (t)
   t.deepEqual(out.sentTo(), [{ to: LINE, message: heartbeat }])
 })
 
-test('L1: the time between two heartbeats is uniform between 1 and 2 ticks', (t) => {
+test('L1: the time between two heartbeats is uniform between 1.7 and 1.9 ticks', (t) => {
   const { heartbeats, out } = scene()
   heartbeats.start(0, LINE, owner())
   out.sent()
@@ -82,9 +82,9 @@ test('L1: the time between two heartbeats is uniform between 1 and 2 ticks', (t)
     sum += gapMs
     return gapMs
   })
-  t.true(gaps.every((gapMs) => gapMs >= 500 && gapMs <= 1000))
-  t.true(Math.min(...gaps) < 505 && Math.max(...gaps) > 995)
-  t.true(Math.abs(sum / gaps.length - 750) < 10, `${sum / gaps.length}`)
+  t.true(gaps.every((gapMs) => gapMs >= 850 && gapMs <= 950))
+  t.true(Math.min(...gaps) < 855 && Math.max(...gaps) > 945)
+  t.true(Math.abs(sum / gaps.length - 900) < 10, `${sum / gaps.length}`)
 })
 
 test('L2: an echo is wanted by the first beat, by every eighth, and when the owner says so', (t) => {
@@ -96,7 +96,7 @@ test('L2: an echo is wanted by the first beat, by every eighth, and when the own
     owner(() => isOwed),
   )
   out.sent()
-  const wanting = heartbeatsUntil(heartbeats, out, 20_000).filter(([, , wantsReply]) => wantsReply)
+  const wanting = heartbeatsUntil(heartbeats, out, 25_000).filter(([, , wantsReply]) => wantsReply)
   t.deepEqual(wanting.map(([, number]) => number).slice(0, 3), [9, 17, 25])
   isOwed = true
   t.true(heartbeatsUntil(heartbeats, out, 30_000).every(([, , wantsReply]) => wantsReply))
