@@ -109,6 +109,11 @@ export interface ConnectOptions {
    * tried in turn, and a host name stands for all its addresses.
    */
   readonly seeds?: readonly string[]
+  /**
+   * Whether the client chooses its node at random among all members, so that many clients with the same seeds
+   * share the mesh evenly. `connect` then waits up to 3 s for that member. Not with a name. Default false.
+   */
+  readonly spread?: boolean
   /** Only a node of this network is accepted. Default: as in the peers list; with `seeds`, any. */
   readonly network?: string
   /** Milliseconds to wait for the connection. Default 0: `connect` does not wait, but calls do. */

@@ -58,7 +58,7 @@ const LOCAL_SEEDS = Array.from({ length: 16 }, (_, index) => `tcp://127.0.0.1:${
 
 /** The names of all options. */
 const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network'
-const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout`)
+const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout spread`)
 const NODE_OPTIONS = new KnownNames(
   'createNode()',
   `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch ` +
@@ -230,7 +230,10 @@ export function resolveClientSettings(
   if (given?.length === 0) report('seeds', 'expected at least one address, found none')
   const network = readOneName(options.network, 'network', report)
   const limits = readShared(options, report)
-  const { timeout: timeoutMs = 0 } = options
+  const { timeout: timeoutMs = 0, spread = false } = options
+  if (typeof spread !== 'boolean') report('spread', `expected true or false, ${found(spread)}`)
+  else if (spread && name !== undefined)
+    report('spread', 'a client with the name of a node stays with it; use connect({ seeds, spread: true })')
   if (!(timeoutMs >= 0)) report('timeout', `expected milliseconds, ${found(timeoutMs)}`)
   if (faults.length > 0) throw configError(describeFaults('the client options', faults))
   // With a seed, the peers list may be that of another mesh, which is in the working directory by chance.
@@ -245,6 +248,7 @@ export function resolveClientSettings(
     ...limits,
     security,
     timeoutMs,
+    ...(spread && { spread }),
     logLevel: config.logLevel,
     log: undefined,
   }

@@ -53,6 +53,8 @@ export interface NodeSettings {
 export interface ClientSettings {
   /** The node: its name, or its addresses when the name is unknown. The addresses are dialed in turn. */
   readonly target: Listed
+  /** Whether it goes on from the target to a member that it chooses at random. */
+  readonly spread?: boolean | undefined
   readonly network: string
   readonly tickMs: number
   /** The largest body that it sends and receives, in bytes. */

@@ -27,7 +27,7 @@ import { drainOf } from './options.ts'
 import { rejection } from './rejection.ts'
 import { changed, type Repeatable, repeating } from './repeating.ts'
 import { Reporter } from './reporter.ts'
-import { Roaming } from './roaming.ts'
+import { Roaming, SPREAD_MS } from './roaming.ts'
 import type { World } from './world.ts'
 
 /**
@@ -47,6 +47,7 @@ export interface RunningClient extends Client {
 export async function startClient(settings: ClientSettings, world: World): Promise<RunningClient> {
   const client = new MeshClient(settings, world)
   if (settings.timeoutMs > 0) await client.contact(settings.timeoutMs)
+  if (settings.spread === true) await client.spread()
   return client
 }
 
@@ -120,12 +121,15 @@ class MeshClient implements RunningClient {
     const leaving = (): void => {
       for (const leave of this.#leaves) leave()
     }
-    const moved = (from: string): void => {
-      this.#reporter.info(`${this.name} moves from ${from} to ${this.node}`)
+    const settled = (): void => {
       for (const end of this.#waiting) end()
     }
+    const moved = (from: string): void => {
+      this.#reporter.info(`${this.name} moves from ${from} to ${this.node}`)
+      settled()
+    }
     const parts = { driver: this.#driver, operations: this.#operations, random: this.#world.random }
-    return new Roaming({ ...parts, settings, leaving, moved }, this.#first)
+    return new Roaming({ ...parts, settings, leaving, moved, settled }, this.#first)
   }
 
   #onEvent(event: CoreEvent): void {
@@ -171,6 +175,11 @@ class MeshClient implements RunningClient {
       }
       this.#driver.schedule(task, this.#driver.now + timeoutMs)
     })
+  }
+
+  /** Waits for the member that the client chooses, so that its subscriptions do not begin with a move. */
+  async spread(): Promise<void> {
+    if (this.#roaming?.isSpreading === true) await this.#pause(SPREAD_MS)
   }
 
   call(verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {

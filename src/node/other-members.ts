@@ -21,8 +21,8 @@ import type { Host } from './host.ts'
 const MAX_KNOWN = 8
 /** The time between two questions of one client. */
 const AGAIN_MS = { least: 1000, most: 30_000 }
-/** A node gives its clients turns this far apart: 100 answers in a second, each 20 s for 2,000 clients. */
-const TURN_MS = 10
+/** A node gives its clients turns this far apart: 40 answers in a second, each 25 s for 1,000 clients. */
+const TURN_MS = 25
 /** A node of 0.2 has only its status, which is larger: this time for each of its peers, and for itself. */
 const STATUS_MS_PER_MEMBER = 1000
 
@@ -40,7 +40,7 @@ export function tellMembers(host: Host): void {
     }
     turnAt = Math.min(Math.max(turnAt + TURN_MS, now + AGAIN_MS.least), now + AGAIN_MS.most)
     const members = someOf(usable, host.random).map(({ name, addresses }) => ({ name, addresses }))
-    return { members, isClosing, againMs: turnAt - now }
+    return { members, count: usable.length, isClosing, againMs: turnAt - now }
   }
   host.handleReserved(MEMBERS_VERB, answer, { forClients: true })
 }
@@ -53,8 +53,8 @@ export interface Asking {
   call(verb: string, signal: AbortSignal): Promise<BodyValue>
   /** Whether the present node is on this machine. */
   isNear(): boolean
-  /** The node has answered. */
-  heard(isClosing: boolean): void
+  /** The node has answered. It has `count` other members, of which the client may know only some. */
+  heard(isClosing: boolean, count: number): void
 }
 
 /** The members that a client knows. */
@@ -99,7 +99,7 @@ export class OtherMembers {
       const { code } = error as ZmqnetError
       if (code === 'UNKNOWN_VERB' || code === 'NOT_ALLOWED') {
         // A node of 0.2 tells nothing to a client that may not see its status.
-        if (this.#verb === STATUS_VERB) return
+        if (this.#verb === STATUS_VERB) return this.#client.heard(false, 0)
         this.#verb = STATUS_VERB
         return this.#ask()
       }
@@ -108,17 +108,21 @@ export class OtherMembers {
   }
 
   /** Takes an answer or a status, which may have any shape. Returns the time until the next question. */
-  #learn({ members, peers, isClosing, againMs }: Readonly<Record<string, unknown>>): number {
+  #learn({ members, count, peers, isClosing, againMs }: Readonly<Record<string, unknown>>): number {
     const views = Array.isArray(peers) ? peers : []
     const named = Array.isArray(members) ? members : views.filter((view) => isUsable(Object(view)))
     const isNear = this.#client.isNear()
     const fresh = someOf(named, this.#client.random).flatMap((each) => memberOf(Object(each), isNear) ?? [])
     const older = this.all.filter(({ name }) => !fresh.some((member) => member.name === name))
     this.all = [...fresh, ...older].slice(0, MAX_KNOWN)
-    this.#client.heard(isClosing === true)
+    this.#client.heard(isClosing === true, isCount(count) ? count : named.length)
     const wishMs = Number.isInteger(againMs) ? Number(againMs) : (views.length + 1) * STATUS_MS_PER_MEMBER
     return Math.min(Math.max(wishMs, AGAIN_MS.least), AGAIN_MS.most)
   }
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 2 ** 31
 }
 
 function isUsable({ state, hung, announced }: Partial<PeerView>): boolean {

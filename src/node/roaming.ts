@@ -1,6 +1,6 @@
 /**
- * Which node a client without the name of a node talks to (R1 to R3 in README.md). Each node is a peer of the
- * client's core, so a node that closes can finish its calls while the next one gets the new calls.
+ * Which node a client without the name of a node talks to (R1 to R3 and R5 in README.md). Each node is a peer
+ * of the client's core, so a node that closes can finish its calls while the next one gets the new calls.
  * repeating.ts decides what happens to the calls that a move ends.
  */
 
@@ -18,6 +18,8 @@ import { OtherMembers } from './other-members.ts'
 
 /** The next member is dialed when the others have not answered in this time, as in RFC 8305. */
 const STEP_MS = 250
+/** A client that spreads stays with its seed when no other member has answered in this time. */
+export const SPREAD_MS = 3000
 
 export interface RoamingParts {
   readonly settings: ClientSettings
@@ -28,6 +30,8 @@ export interface RoamingParts {
   leaving(): void
   /** The client has another node. */
   moved(from: string): void
+  /** A client that spreads has found its member, which may be its seed. */
+  settled(): void
 }
 
 export class Roaming {
@@ -43,6 +47,9 @@ export class Roaming {
   /** The last link that was dialed at the seeds and led to a node of this client. */
   #seedLink: Link
   #dialedAt = Number.NEGATIVE_INFINITY
+  /** With `spread`: whether the choice is still to be made, and until when it tries to reach its choice. */
+  #mustChoose: boolean
+  #spreadsUntil: number | undefined
   #isClosing = false
   #isStopped = false
 
@@ -50,17 +57,24 @@ export class Roaming {
     const { driver, operations, random } = parts
     this.#parts = parts
     this.current = first
+    this.#mustChoose = parts.settings.spread === true
     this.#seedLink = first.link
     this.#members = new OtherMembers({
       driver,
       random,
       call: (verb, signal) => operations.call(this.current.name, verb, undefined, { signal }),
       isNear: () => isLocal(driver.transport.describe(this.current.connection)),
-      heard: (isClosing) => {
+      heard: (isClosing, count) => {
         this.#isClosing ||= isClosing
+        if (this.#mustChoose) this.#choose(count)
         this.#advance()
       },
     })
+  }
+
+  /** Whether the client has yet to find the member that it chooses at random. */
+  get isSpreading(): boolean {
+    return this.#mustChoose || this.#spreadsUntil !== undefined
   }
 
   /** Whether the client knows a member to which it could move. */
@@ -102,14 +116,29 @@ export class Roaming {
     for (const peer of this.#dialed) this.#remove(peer)
   }
 
+  /** The seed has the same chance as each of the others. Those are already in random order. */
+  #choose(others: number): void {
+    const { driver, random } = this.#parts
+    this.#mustChoose = false
+    if (this.hasChoice && random.below(others + 1) > 0) this.#spreadsUntil = driver.now + SPREAD_MS
+    else this.#settle()
+  }
+
+  #settle(): void {
+    this.#spreadsUntil = undefined
+    this.#parts.settled()
+  }
+
   #advance(): void {
     if (this.#isStopped) return
     const { driver } = this.#parts
     for (const peer of this.#former)
       if (peer.operations.pending.size === 0 || !canAnswer(peer)) this.#remove(peer)
+    if (this.#spreadsUntil !== undefined && driver.now >= this.#spreadsUntil) this.#settle()
     const { state, isHung } = this.current.life
     // A link that only broke is no reason: the same node can still answer what it has got.
-    const mustMove = this.#isClosing || isHung || state === 'dead' || state === 'left'
+    const isLost = this.#isClosing || isHung || state === 'dead' || state === 'left'
+    const mustMove = isLost || this.#spreadsUntil !== undefined
     if (!mustMove) for (const peer of this.#dialed) this.#remove(peer)
     else if (driver.now >= this.#dialedAt + STEP_MS) this.#dialNext()
     const isBusy = (mustMove && this.#nextMember() !== undefined) || this.#dialed.size + this.#former.size > 0
@@ -156,6 +185,10 @@ export class Roaming {
     // What still waits for the old node fails now, and can go to the new one.
     driver.core.outbound.caller.peerGone(driver.now, old.operations)
     this.#parts.moved(old.link.name)
+    if (this.#spreadsUntil === undefined) return
+    this.#settle()
+    // If this member ends at once, the next one is dialed without a pause.
+    this.#dialedAt = Number.NEGATIVE_INFINITY
   }
 
   #remove(peer: Peer): void {

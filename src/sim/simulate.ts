@@ -142,8 +142,11 @@ export class Simulation implements AsyncDisposable {
   /**
    * Starts a client of a node. It runs on a host of its own, "client-1" and so on, which can be cut off like
    * a node. With `seeds`, which are names of nodes here, it gets only their addresses, and may move on.
+   * With `spread`, it waits for its member, so give the promise to `settle`.
    */
-  async client(node: string | { readonly seeds: readonly string[] }): Promise<Client> {
+  async client(
+    node: string | { readonly seeds: readonly string[]; readonly spread?: boolean },
+  ): Promise<Client> {
     this.#clients += 1
     const member = new Member(this.#network, this.seed, `client-${this.#clients}`)
     this.#members.set(member.name, member)
@@ -152,7 +155,7 @@ export class Simulation implements AsyncDisposable {
     const target = { name: typeof node === 'string' ? node : describeEndpoints(addresses), addresses }
     const log = this.#logger(member.name, note)
     const security = this.#securityOf(CLIENT_NAME)
-    const shared = sharedSettings(this.#options)
+    const shared = { ...sharedSettings(this.#options), spread: typeof node !== 'string' && node.spread }
     return withClientFeatures(await startClient({ ...shared, security, target, log, timeoutMs: 0 }, world))
   }
 

@@ -3,6 +3,7 @@
  */
 
 import test, { type ExecutionContext } from 'ava'
+import { connect } from '../../src/index.ts'
 import { simulate } from '../../src/sim/index.ts'
 
 /** The client begins at "seed". "worker" handles jobs, which take as many milliseconds as their body says. */
@@ -105,6 +106,66 @@ test('R3: a client goes back to its seed, and a map goes on through both moves',
   sim.partition(['worker'], ['client-1'])
   t.is(await sim.settle(count), 40)
   t.is(client.node, 'seed')
+})
+
+test('R5: clients spread over all members without a gap, and so do those of a dead one', async (t) => {
+  const nodes = ['a', 'b', 'c', 'd']
+  await using sim = await simulate({ seed: 1, nodes, seeds: ['a'] })
+  await sim.run(1000)
+  const starts = Array.from({ length: 80 }, () => sim.client({ seeds: ['a'], spread: true }))
+  const clients = await sim.settle(Promise.all(starts), 1000)
+  const at = (name: string) => clients.filter(({ node }) => node === name)
+  for (const name of nodes) t.true(at(name).length >= 10 && at(name).length <= 30, name)
+  const gaps: unknown[] = []
+  const onGap = (gap: unknown) => gaps.push(gap)
+  await sim.settle(Promise.all(clients.map((client) => client.subscribe('news', () => {}, { onGap }))))
+  await sim.run(1500)
+  t.deepEqual(gaps, [])
+  const orphans = at('b')
+  sim.crash('b')
+  await sim.runUntil(() => at('b').length === 0, 5000)
+  t.deepEqual([...new Set(orphans.map(({ node }) => node))].sort(), ['a', 'c', 'd'])
+})
+
+test('R5: a client that reaches no other member stays with its seed', async (t) => {
+  const { sim } = await scene(t)
+  const starts = Array.from({ length: 8 }, () => sim.client({ seeds: ['seed'], spread: true }))
+  sim.partition(
+    ['worker'],
+    starts.map((_, index) => `client-${index + 2}`),
+  )
+  const clients = await sim.settle(Promise.all(starts), 3500)
+  await sim.run(1000)
+  sim.heal()
+  await sim.run(5000)
+  t.true(clients.every(({ node }) => node === 'seed'))
+})
+
+test('R5: spread is true or false, and not for a client with the name of a node', async (t) => {
+  const seeds = ['127.0.0.1:1']
+  await t.throwsAsync(connect('alpha', { seeds, spread: true }), { code: 'CONFIG', message: /stays with it/ })
+  await t.throwsAsync(connect({ seeds, spread: 'yes' as never }), {
+    code: 'CONFIG',
+    message: /true or false/,
+  })
+})
+
+test('L24: an idle client sends few heartbeats, and still leaves a silent node within 2.5 s', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['seed', 'worker'], seeds: ['seed'] })
+  await sim.run(1000)
+  const received = (): number => sim.node('seed').status().counters.received
+  const count = async (): Promise<number> => {
+    const before = received()
+    await sim.run(40_000)
+    return received() - before
+  }
+  const alone = await count()
+  const client = await sim.client({ seeds: ['seed'] })
+  // It asks for the members 40 times. With each heartbeat of its own, there would be 44 more.
+  t.true((await count()) - alone < 60)
+  t.is(client.node, 'seed')
+  sim.partition(['seed'], ['worker', 'client-1'])
+  await sim.runUntil(() => client.node === 'worker', 2500)
 })
 
 test('a client with the name of a node stays with it', async (t) => {
