@@ -1,0 +1,187 @@
+/**
+ * Many clients around a few members, each member in a process of its own.
+ *
+ * `node bench/clients.js [MEMBERS CLIENTS]`: the clients spread, call and subscribe. Then one member is
+ * killed, and handlers note when each of its clients has called and received again. Default: 8 and 2000.
+ *
+ * `node bench/clients.js idle [CLIENTS [CHECKOUT]]`: the CPU time of one node with idle clients, 1000 by
+ * default. CHECKOUT is another checkout that is built.
+ */
+
+import { fork } from 'node:child_process'
+import { resolve } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+
+/** A client has about ten descriptors and two threads. */
+const CLIENTS_PER_PROCESS = 250
+/** How many clients of one process connect at the same time. */
+const STARTING = 10
+/** Each client calls, and one member publishes, at this interval. */
+const EVERY_MS = 1000
+const AIM_MS = 5000
+const REST_MS = 3000
+const IDLE_MS = 10_000
+const MAX_WAIT_MS = 60_000
+
+/** What a child process can be told to do. */
+function orders({ connect, createNode }) {
+  const clients = []
+  /** By the name of a client: when a handler first saw a call or message that began after `markedAt`. */
+  const seen = {}
+  let markedAt = Number.POSITIVE_INFINITY
+  let node
+  const note = (name, sentAt) => {
+    if (sentAt >= markedAt) seen[name] ??= Date.now()
+  }
+  return {
+    async serve(options) {
+      node = await createNode({ ...options, network: 'bench', bind: '127.0.0.1:0' })
+      node.handle('work', ({ name, sentAt }) => note(name, sentAt))
+      return node.address
+    },
+    async meet(count) {
+      while (node.peers().filter(({ link }) => link === 'open').length < count) await pause(20)
+    },
+    publish() {
+      setInterval(() => node.publish('news', { sentAt: Date.now() }).catch(() => {}), EVERY_MS)
+    },
+    async connect({ count, options }) {
+      while (clients.length < count) {
+        const length = Math.min(STARTING, count - clients.length)
+        clients.push(...(await Promise.all(Array.from({ length }, () => connect(options)))))
+      }
+    },
+    async work() {
+      for (const client of clients) {
+        const { name } = client
+        await client.subscribe('news', ({ sentAt }) => note(name, sentAt), { onGap: () => {} })
+        const call = () => client.call('work', { name, sentAt: Date.now() }).catch(() => {})
+        setTimeout(() => setInterval(call, EVERY_MS), Math.random() * EVERY_MS)
+      }
+    },
+    mark(at) {
+      markedAt = at
+    },
+    seen: () => seen,
+    places: () => clients.map(({ name, node }) => ({ name, node })),
+    cpuMs: () => (process.cpuUsage().user + process.cpuUsage().system) / 1000,
+  }
+}
+
+async function child(checkout) {
+  const known = orders(await import(pathToFileURL(resolve(checkout, 'dist/library/index.js'))))
+  process.on('message', async ({ kind, given }) => process.send({ result: await known[kind](given) }))
+  process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
+  process.send({})
+}
+
+const children = []
+
+function answerOf(one, what) {
+  return new Promise((done, fail) => {
+    const timer = setTimeout(() => fail(new Error(`No answer to "${what}" in time`)), MAX_WAIT_MS)
+    one.once('message', ({ result }) => {
+      clearTimeout(timer)
+      done(result)
+    })
+  })
+}
+
+function ask(one, kind, given) {
+  one.send({ kind, given })
+  return answerOf(one, kind)
+}
+
+const askAll = (some, kind, given) => Promise.all(some.map((one) => ask(one, kind, given)))
+
+async function start(count, checkout = fileURLToPath(new URL('..', import.meta.url))) {
+  const some = Array.from({ length: count }, () => fork(fileURLToPath(import.meta.url), ['child', checkout]))
+  children.push(...some)
+  await Promise.all(some.map((one) => answerOf(one, 'start')))
+  return some
+}
+
+async function startClients(total, options, checkout) {
+  const some = await start(Math.ceil(total / CLIENTS_PER_PROCESS), checkout)
+  const share = (index) => Math.min(CLIENTS_PER_PROCESS, total - index * CLIENTS_PER_PROCESS)
+  const waiting = { ...options, timeout: MAX_WAIT_MS }
+  await Promise.all(some.map((one, index) => ask(one, 'connect', { count: share(index), options: waiting })))
+  return some
+}
+
+async function idle(total, checkout) {
+  const [member] = await start(1, checkout)
+  await startClients(total, { seeds: [await ask(member, 'serve', { name: 'member', seeds: [] })] }, checkout)
+  await pause(REST_MS)
+  const before = await ask(member, 'cpuMs')
+  await pause(IDLE_MS)
+  const percent = (((await ask(member, 'cpuMs')) - before) / IDLE_MS) * 100
+  console.log(`A node with ${total} idle clients uses ${percent.toFixed(2)} % of a core`)
+}
+
+function describe(places) {
+  const counts = {}
+  for (const { node } of places) counts[node] = (counts[node] ?? 0) + 1
+  return Object.keys(counts)
+    .sort()
+    .map((node) => `${node}: ${counts[node]}`)
+    .join(', ')
+}
+
+/** Prints how long after `since` the handlers saw these clients. Returns whether all were seen in time. */
+function report(what, places, lists, since) {
+  const timeOf = ({ name }) =>
+    Math.min(...lists.map((seen) => seen[name] ?? Number.POSITIVE_INFINITY)) - since
+  const times = places.map(timeOf).sort((one, other) => one - other)
+  const inTime = times.filter((ms) => ms <= AIM_MS).length
+  const spread = `median ${times[Math.floor(times.length / 2)]} ms, worst ${times.at(-1)} ms`
+  console.log(`${what} within ${AIM_MS} ms: ${inTime} of ${places.length} (${spread})`)
+  return inTime === places.length
+}
+
+async function failover(memberCount, total) {
+  const members = await start(memberCount)
+  const [first, ...others] = members
+  const seeds = [await ask(first, 'serve', { name: 'member-1', seeds: [] })]
+  await Promise.all(others.map((one, index) => ask(one, 'serve', { name: `member-${index + 2}`, seeds })))
+  await askAll(members, 'meet', memberCount - 1)
+  const startedAt = Date.now()
+  const hosts = await startClients(total, { seeds, spread: true })
+  console.log(`${total} clients in ${hosts.length} processes connected in ${Date.now() - startedAt} ms`)
+  await askAll(hosts, 'work')
+  await ask(others.at(-1), 'publish')
+  await pause(REST_MS)
+  const places = (await askAll(hosts, 'places')).flat()
+  console.log(`Before: ${describe(places)}`)
+  // The seed is killed, because its clients have no address but those that they have learned.
+  const killedAt = Date.now() + EVERY_MS
+  await askAll([...others, ...hosts], 'mark', killedAt)
+  await pause(killedAt - Date.now())
+  first.kill('SIGKILL')
+  await pause(AIM_MS + EVERY_MS)
+  const [calls, messages] = [await askAll(others, 'seen'), await askAll(hosts, 'seen')]
+  const orphans = places.filter(({ node }) => node === 'member-1')
+  const rest = places.filter(({ node }) => node !== 'member-1')
+  const names = new Set(orphans.map(({ name }) => name))
+  const after = (await askAll(hosts, 'places')).flat().filter(({ name }) => names.has(name))
+  console.log(`The clients of member-1 went to: ${describe(after)}`)
+  const results = [
+    report('Its clients, a new call handled', orphans, calls, killedAt),
+    report('Its clients, a new message handled', orphans, messages, killedAt),
+    report('The other clients, a new call handled', rest, calls, killedAt),
+    report('The other clients, a new message handled', rest, messages, killedAt),
+  ]
+  if (results.includes(false)) process.exitCode = 1
+}
+
+const [mode, second, third] = process.argv.slice(2)
+if (mode === 'child') await child(second)
+else {
+  try {
+    if (mode === 'idle') await idle(Number(second ?? 1000), third)
+    else await failover(Number(mode ?? 8), Number(second ?? 2000))
+  } finally {
+    for (const one of children) one.kill('SIGKILL')
+  }
+}
