@@ -13,7 +13,7 @@ import type { Out } from '../wire/out.ts'
 
 /** One of this many heartbeats always asks for a reply. */
 const REPLY_EVERY = 8
-/** The time between two heartbeats, in ticks. It is near the 2 ticks that L1 allows, as each costs CPU time. */
+/** The time between two heartbeats, in ticks. It is near the 2 that L1 allows, to save CPU time. */
 const SHORTEST_TICKS = 1.7
 export const LONGEST_TICKS = 1.9
 /** The tick that a client states while it rests. Its session outlasts three of them. */
@@ -112,7 +112,7 @@ export class Heartbeats {
     link.isAnswered = true
   }
 
-  /** The node has sent a heartbeat to this resting client. With a longer tick than ours, they are too rare. */
+  /** The node has sent a heartbeat to this resting client. With a longer tick, they are too rare. */
   relieved(now: number, connection: ConnectionId, { tickMs }: Heartbeat): void {
     const link = this.#links.get(connection)
     const ownTickMs = this.#settings.tickMs()
