@@ -4,7 +4,7 @@
  * off, so that any msgpack library in any language can read the bodies.
  *
  * A value is checked before it is encoded: a value that would arrive changed is an error at the sender.
- * Received bytes are checked before they are decoded: msgpackr gets only valid input.
+ * Received bytes are checked before they are decoded: the decoder gets only valid input.
  *
  * `msgpackr/pack` is the entry point without the native add-on. Its import takes 9 ms instead of 28.
  */
@@ -13,8 +13,10 @@ import { Packr } from 'msgpackr/pack'
 import { BodyCheck } from './body-check.ts'
 import { NO_BODY } from './frequent-messages.ts'
 import type { Body } from './messages.ts'
-import { decodeInParts, scanMsgpack } from './msgpack.ts'
+import { scanMsgpack } from './msgpack.ts'
+import { PlainPacker } from './pack-plain.ts'
 import { asBuffer } from './reader.ts'
+import { unpackChecked } from './unpack-checked.ts'
 
 /** The result of decoding a body. */
 export type DecodedBody =
@@ -44,6 +46,7 @@ const options = {
 }
 
 const packr = new Packr(options as object)
+const plainPacker = new PlainPacker(packLeaf)
 
 /**
  * Encodes a user's value. A Uint8Array is not copied, so it must not change until the message is sent. Throws
@@ -54,11 +57,30 @@ export function encodeBody(value: unknown): Body {
   if (value === undefined) return NO_BODY
   if (value instanceof Snapshot) return value.body
   if (value instanceof Uint8Array) return { type: 'raw', bytes: value }
+  const bytes = plainPacker.pack(value)
+  return bytes === undefined ? encodeAnyValue(value) : { type: 'msgpack', bytes }
+}
+
+/** The general way, in two passes. It converts what is not plain data, and names the place of a fault. */
+export function encodeAnyValue(value: unknown): Body {
   const data = new BodyCheck().check(value)
   if (data === undefined) return NO_BODY
   const bytes = packr.pack(data)
   if (bytes.buffer.byteLength > MAX_BUFFER_BYTES) packr.useBuffer(Buffer.allocUnsafeSlow(NEW_BUFFER_BYTES))
   return { type: 'msgpack', bytes }
+}
+
+/** Valid dates and bigints are plain enough: they contain no other values. */
+function packLeaf(value: object | bigint): Uint8Array | undefined {
+  const isValid =
+    typeof value === 'bigint'
+      ? value >= -(2n ** 63n) && value < 2n ** 64n
+      : value instanceof Date && value.constructor === Date && !Number.isNaN(value.getTime())
+  return isValid ? packr.pack(value) : undefined
+}
+
+function unpackLeaf(bytes: Buffer, start: number, end: number): unknown {
+  return packr.unpack(bytes, { start, end })
 }
 
 /** A value as it is now, for a message that is sent later. `encodeBody` takes it in place of the value. */
@@ -86,11 +108,10 @@ export function decodeBody(body: Body): DecodedBody {
 }
 
 function decodeMsgpack(bytes: Buffer): DecodedBody {
-  const { fault, hasMarkedText } = scanMsgpack(bytes)
+  const { fault } = scanMsgpack(bytes)
   if (fault !== undefined) return { ok: false, error: fault }
   try {
-    const value = hasMarkedText ? decodeInParts(bytes, (part) => packr.unpack(part)) : packr.unpack(bytes)
-    return { ok: true, value }
+    return { ok: true, value: unpackChecked(bytes, unpackLeaf) }
   } catch (error) {
     // The check above should find every fault. If it missed one, bytes of a peer still must not throw.
     return {

@@ -1,5 +1,5 @@
 /**
- * Checks the structure of received msgpack before msgpackr decodes it.
+ * Checks the structure of received msgpack before it is decoded.
  *
  * It allocates nothing for each value, so a refused body costs only the time to read it.
  */
@@ -19,11 +19,16 @@ const SIZES = [
   1, 2, 4, 8, 1, 2, 4, 8, 16, -1, -2, -4, -2, -4, -2, -4,
 ]
 
+/** The size of a value by its first byte, or 0 where more must be read. Most values are skipped with it. */
+const WHOLE_SIZES = Uint8Array.from({ length: 256 }, (_, first) => {
+  if (first < 0x80 || first >= 0xe0) return 1
+  if (first < 0xc0) return first < 0xa0 ? 0 : first - 0xa0 + 1
+  return isExtension(first) ? 0 : Math.max(0, (SIZES[first - 0xc0] as number) + 1)
+})
+
 export interface Scanned {
   /** What is wrong with the bytes as the msgpack of one value, as a sentence; undefined when nothing is. */
   readonly fault: string | undefined
-  /** Whether a long text begins with U+FEFF. msgpackr takes this for a byte order mark, and drops it. */
-  readonly hasMarkedText: boolean
 }
 
 export function scanMsgpack(bytes: Buffer): Scanned {
@@ -34,15 +39,9 @@ export function scanMsgpack(bytes: Buffer): Scanned {
   return scan
 }
 
-/** Decodes valid bytes that have a marked text. `unpack` gets each value that cannot contain a text. */
-export function decodeInParts(bytes: Buffer, unpack: (part: Buffer) => unknown): unknown {
-  return new Scan(bytes).decode(unpack)
-}
-
 class Scan {
   position = 0
   fault: string | undefined
-  hasMarkedText = false
   readonly #bytes: Buffer
   #values = 1
 
@@ -60,37 +59,10 @@ class Scan {
       if (first < 0xa0 || first >= 0xdc) this.#items(size, depth, first < 0x90 || first >= 0xde)
       else {
         if (isExtension(first)) this.#extension(size)
-        else if (first >= 0xd9 && this.#isAtMark()) this.hasMarkedText = true
         this.position += size
       }
     }
     if (this.position > this.#bytes.length) this.fault ??= 'The body ends inside a value'
-  }
-
-  decode(unpack: (part: Buffer) => unknown): unknown {
-    const start = this.position
-    const first = this.#bytes[start] as number
-    this.position += 1
-    if (first < 0x80 || first >= 0xe0) return this.#bytes.readInt8(start)
-    const length = this.#sizeOf(first)
-    if (first < 0x90 || first >= 0xde)
-      return Object.fromEntries(
-        Array.from({ length }, () => [safeKey(this.decode(unpack)), this.decode(unpack)]),
-      )
-    if (first < 0xa0 || first >= 0xdc) return Array.from({ length }, () => this.decode(unpack))
-    this.position += length + (isExtension(first) ? 1 : 0)
-    if (first < 0xc0 || first >= 0xd9)
-      return this.#bytes.toString('utf8', this.position - length, this.position)
-    return unpack(this.#bytes.subarray(start, this.position))
-  }
-
-  #isAtMark(): boolean {
-    const { position } = this
-    return (
-      this.#bytes[position] === 0xef &&
-      this.#bytes[position + 1] === 0xbb &&
-      this.#bytes[position + 2] === 0xbf
-    )
   }
 
   /** The number of bytes, items or entries that follow. */
@@ -108,14 +80,20 @@ class Scan {
     this.#values += count
     if (depth === MAX_BODY_DEPTH) this.fault ??= `The body is nested deeper than ${MAX_BODY_DEPTH} levels`
     if (this.#values > MAX_BODY_VALUES) this.fault ??= `The body has more than ${MAX_BODY_VALUES} values`
-    for (let left = count; left > 0 && this.fault === undefined; left -= 1) {
-      if (isMap) {
-        if (!isKey(this.#bytes[this.position] ?? 0))
-          this.fault = 'A key of a map is neither a string nor an integer'
-        this.value(depth + 1)
-      }
+    const bytes = this.#bytes
+    let { position } = this
+    for (let left = isMap ? count * 2 : count; left > 0 && this.fault === undefined; left -= 1) {
+      const first = bytes[position] ?? 0
+      const isAtKey = isMap && (left & 1) === 0
+      if (isAtKey && !isKey(first)) this.fault = 'A key of a map is neither a string nor an integer'
+      const size = WHOLE_SIZES[first] as number
+      position += size
+      if (size > 0 && position <= bytes.length) continue
+      this.position = position - size
       this.value(depth + 1)
+      position = this.position
     }
+    this.position = position
   }
 
   #extension(size: number): void {
@@ -123,11 +101,6 @@ class Scan {
     if (!isTimestamp) this.fault ??= 'The body has an extension other than a timestamp'
     this.position += 1
   }
-}
-
-/** Renames the same key as msgpackr (B58). */
-function safeKey(key: unknown): unknown {
-  return key === '__proto__' ? '__proto_' : key
 }
 
 function isExtension(first: number): boolean {

@@ -56,6 +56,8 @@ async function talk(t: ExecutionContext, from: Node, to: Node): Promise<void> {
   // Without `to`: the caller must have understood who offers this service.
   const body = { at: new Date(1e12), bytes: Buffer.from('ab'), list: [1.5, null, 'größer'] }
   t.deepEqual(await from.call(`echo.${to.name}`, body, { wait: HANGS_MS }), body)
+  const records = Array.from({ length: 600 }, (_, id) => ({ id: id - 300, name: `item ${id}`, ...body }))
+  t.deepEqual(await from.call(`echo.${to.name}`, records, { to: to.name }), records)
   const error = await t.throwsAsync(from.call('fail', undefined, { to: to.name }), { message: /no stock/ })
   t.like(error, { remoteCode: 'E_STOCK' })
 }

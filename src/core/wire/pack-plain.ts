@@ -1,0 +1,220 @@
+/**
+ * Writes plain data as msgpack, and checks it in the same pass. The bytes are those that msgpackr writes.
+ *
+ * This is only a short cut for what most bodies are. It gives up at anything else, such as an instance of a
+ * class or a value that cannot be sent. Then BodyCheck converts the value or names its fault.
+ */
+
+import { isWellFormed } from './body-check.ts'
+import { MAX_BODY_DEPTH, MAX_BODY_VALUES } from './limits.ts'
+
+/**
+ * Many bodies share one buffer. One that grew beyond the maximum is not shared, so that a small body that is
+ * kept for long, such as a reply, does not keep a large buffer in memory.
+ */
+const NEW_BUFFER_BYTES = 8 * 1024
+const MAX_BUFFER_BYTES = 64 * 1024
+/** A buffer that has to grow takes the size of the last large body at once, up to this size. */
+const MAX_GUESS_BYTES = 1024 * 1024
+/** From this length on, a call of Node.js writes a text faster than a loop. */
+const LONG_TEXT = 64
+/** The largest number or header. */
+const HEAD_BYTES = 9
+
+const isOwn = Object.prototype.hasOwnProperty
+
+/** Writes one body after the other. */
+export class PlainPacker {
+  readonly #packLeaf: (value: object | bigint) => Uint8Array | undefined
+  #bytes = Buffer.allocUnsafeSlow(0)
+  #view = new DataView(this.#bytes.buffer)
+  /** Where the current body begins. Positions behind it change when the buffer grows. */
+  #start = 0
+  #position = 0
+  #values = 0
+  #lastLargeBytes = 0
+  #isBusy = false
+
+  /** `packLeaf` gets bigints and objects that are not plain. It returns their msgpack, or gives up. */
+  constructor(packLeaf: (value: object | bigint) => Uint8Array | undefined) {
+    this.#packLeaf = packLeaf
+  }
+
+  /** The msgpack of `value`, or undefined when it is not plain data within the limits. */
+  pack(value: unknown): Buffer | undefined {
+    // A getter in the value may send a message itself.
+    if (this.#isBusy) return undefined
+    this.#isBusy = true
+    this.#values = 1
+    try {
+      if (!this.#value(value, 0)) return undefined
+      const size = this.#position - this.#start
+      // After a guess that was far too high, the body must not keep that buffer in memory.
+      if (this.#bytes.length > Math.max(MAX_BUFFER_BYTES, 4 * size)) {
+        this.#lastLargeBytes = 0
+        this.#moveTo(size)
+      }
+      return this.#bytes.subarray(this.#start, this.#position)
+    } finally {
+      this.#isBusy = false
+      if (this.#bytes.length > MAX_BUFFER_BYTES) {
+        this.#lastLargeBytes = Math.min(this.#position - this.#start, MAX_GUESS_BYTES)
+        this.#start = this.#position
+        this.#moveTo(NEW_BUFFER_BYTES)
+      }
+      this.#start = this.#position
+    }
+  }
+
+  #value(value: unknown, depth: number): boolean {
+    if (typeof value === 'string') return this.#text(value)
+    this.#reserve(HEAD_BYTES)
+    if (typeof value === 'number') this.#number(value)
+    else if (typeof value === 'boolean') this.#bytes[this.#position++] = value ? 0xc3 : 0xc2
+    else if (value === null) this.#bytes[this.#position++] = 0xc0
+    else if (typeof value === 'object') return depth < MAX_BODY_DEPTH && this.#object(value, depth + 1)
+    else return typeof value === 'bigint' && this.#leaf(value)
+    return true
+  }
+
+  #object(value: object, depth: number): boolean {
+    if (Array.isArray(value)) return this.#items(value, depth)
+    if (Object.getPrototypeOf(value) !== Object.prototype) return this.#leaf(value)
+    const fields = value as Record<string, unknown>
+    return typeof fields.toJSON !== 'function' && this.#fields(fields, depth)
+  }
+
+  #items(items: readonly unknown[], depth: number): boolean {
+    const { length } = items
+    this.#values += length
+    if (this.#values > MAX_BODY_VALUES) return false
+    if (length < 16) this.#bytes[this.#position++] = 0x90 | length
+    else this.#wideHead(0xdc, length)
+    for (let index = 0; index < length; index += 1) if (!this.#value(items[index], depth)) return false
+    return true
+  }
+
+  #fields(fields: Record<string, unknown>, depth: number): boolean {
+    const offset = this.#position++ - this.#start
+    let count = 0
+    // V8 reads the fields in this form of loop without looking up their names.
+    for (const key in fields) {
+      if (!isOwn.call(fields, key)) continue
+      const item = fields[key]
+      if (item === undefined) continue
+      if (key === '__proto__' || !this.#text(key) || !this.#value(item, depth)) return false
+      count += 1
+    }
+    if (count < 16) this.#bytes[this.#start + offset] = 0x80 | count
+    else this.#widenMap(offset, count)
+    this.#values += count
+    return this.#values <= MAX_BODY_VALUES
+  }
+
+  /** The number of entries is known only behind them. Few maps need more than one byte for it. */
+  #widenMap(offset: number, count: number): void {
+    const extraBytes = count < 0x10000 ? 2 : 4
+    this.#reserve(extraBytes)
+    const head = this.#start + offset
+    const end = this.#position
+    this.#bytes.copyWithin(head + 1 + extraBytes, head + 1, end)
+    this.#position = head
+    this.#wideHead(0xde, count)
+    this.#position = end + extraBytes
+  }
+
+  #text(text: string): boolean {
+    const { length } = text
+    if (length >= LONG_TEXT) return this.#anyText(text)
+    this.#reserve(LONG_TEXT + 2)
+    const bytes = this.#bytes
+    let at = this.#position
+    if (length < 32) bytes[at++] = 0xa0 | length
+    else {
+      bytes[at++] = 0xd9
+      bytes[at++] = length
+    }
+    let bits = 0
+    for (let index = 0; index < length; index += 1) {
+      const code = text.charCodeAt(index)
+      bits |= code
+      bytes[at + index] = code
+    }
+    if (bits >= 0x80) return this.#anyText(text)
+    this.#position = at + length
+    return true
+  }
+
+  #anyText(text: string): boolean {
+    if (!isWellFormed(text)) return false
+    const size = Buffer.byteLength(text)
+    this.#reserve(HEAD_BYTES + size)
+    if (size < 32) this.#bytes[this.#position++] = 0xa0 | size
+    else if (size < 0x100) this.#byteHead(0xd9, size)
+    else this.#wideHead(0xda, size)
+    this.#position += this.#bytes.write(text, this.#position)
+    return true
+  }
+
+  #number(value: number): void {
+    if (value >>> 0 === value) {
+      if (value < 0x80) this.#bytes[this.#position++] = value
+      else if (value < 0x100) this.#byteHead(0xcc, value)
+      else this.#wideHead(0xcd, value)
+    } else if (value >> 0 === value) {
+      if (value >= -0x20) this.#bytes[this.#position++] = value
+      else if (value >= -0x80) this.#byteHead(0xd0, value)
+      else this.#wideHead(0xd1, value)
+    } else {
+      this.#bytes[this.#position] = 0xcb
+      this.#view.setFloat64(this.#position + 1, value)
+      this.#position += 9
+    }
+  }
+
+  #leaf(value: object | bigint): boolean {
+    const isBinary = value instanceof Uint8Array
+    const bytes = isBinary ? value : this.#packLeaf(value)
+    if (bytes === undefined) return false
+    this.#reserve(HEAD_BYTES + bytes.length)
+    if (isBinary && bytes.length < 0x100) this.#byteHead(0xc4, bytes.length)
+    else if (isBinary) this.#wideHead(0xc5, bytes.length)
+    this.#bytes.set(bytes, this.#position)
+    this.#position += bytes.length
+    return true
+  }
+
+  #byteHead(first: number, number: number): void {
+    this.#bytes[this.#position++] = first
+    this.#bytes[this.#position++] = number
+  }
+
+  /** In msgpack, the form with 32 bits always has the first byte after that of the form with 16 bits. */
+  #wideHead(first: number, number: number): void {
+    const isShort = number < 0x10000 && number >= -0x8000
+    this.#bytes[this.#position] = isShort ? first : first + 1
+    if (isShort) this.#view.setUint16(this.#position + 1, number)
+    else this.#view.setUint32(this.#position + 1, number)
+    this.#position += isShort ? 3 : 5
+  }
+
+  #reserve(size: number): void {
+    if (this.#position + size > this.#bytes.length) this.#grow(size)
+  }
+
+  #grow(size: number): void {
+    const used = this.#position - this.#start
+    const needed = used * 2 + size + LONG_TEXT
+    if (needed <= NEW_BUFFER_BYTES) this.#moveTo(NEW_BUFFER_BYTES)
+    else this.#moveTo(Math.max(needed, this.#lastLargeBytes + 2 * LONG_TEXT))
+  }
+
+  /** Goes on in a new buffer. Earlier bodies keep the old one. */
+  #moveTo(size: number): void {
+    const bytes = Buffer.allocUnsafeSlow(size)
+    this.#position = this.#bytes.copy(bytes, 0, this.#start, this.#position)
+    this.#start = 0
+    this.#bytes = bytes
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, size)
+  }
+}

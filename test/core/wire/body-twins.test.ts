@@ -1,0 +1,131 @@
+/** The quick ways to encode and decode, beside their simple twins: BodyCheck and msgpackr. */
+
+import { isDeepStrictEqual } from 'node:util'
+import test from 'ava'
+import fc from 'fast-check'
+import { Unpackr } from 'msgpackr/unpack'
+import { decodeBody, encodeAnyValue, encodeBody } from '../../../src/core/wire/body.ts'
+import { scanMsgpack } from '../../../src/core/wire/msgpack.ts'
+import { bytesOf } from './vectors.ts'
+
+const twin = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'auto' } as object)
+
+function decoded(bytes: Uint8Array): unknown {
+  const result = decodeBody({ type: 'msgpack', bytes })
+  if (!result.ok) throw new Error(result.error)
+  return result.value
+}
+
+function outcomeOf(encode: typeof encodeBody, value: unknown): string {
+  try {
+    return Buffer.from(encode(value).bytes).toString('hex')
+  } catch (error) {
+    return `${error}`
+  }
+}
+
+const edges = [5, 7, 8, 15, 16, 31, 32, 53].flatMap((bits) => [2 ** bits - 1, 2 ** bits, 2 ** bits + 1])
+const sizes = [0, 15, 16, 31, 32, 47, 48, 63, 64, 65, 255, 256]
+const key = fc.oneof(fc.constantFrom('id', 'toJSON', '7', ''), fc.string({ unit: 'grapheme', maxLength: 40 }))
+const leaf = fc.oneof(
+  fc.constantFrom<unknown>(null, true, false, -0, ...edges, ...edges.map((edge) => -edge)),
+  fc.constantFrom(...sizes).chain((size) => fc.constantFrom<unknown>('a'.repeat(size), 'é'.repeat(size))),
+  fc.constantFrom(...sizes).map((size) => Buffer.alloc(size, 1)),
+  fc.string({ unit: 'grapheme' }),
+  fc.double(),
+  fc.date({ noInvalidDate: true }),
+  fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }),
+)
+const unusual = fc.constantFrom<unknown>(
+  ...[undefined, () => 1, new Map(), new Date(Number.NaN), 2n ** 64n, 'a\ud800', { '\udc00': 1 }],
+  ...[new URL('http://a/'), { toJSON: () => 1 }, JSON.parse('{"__proto__": 1}'), Object.create({ a: 1 })],
+)
+
+function treeOf(leaves: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> {
+  return fc.letrec((tie) => ({
+    tree: fc.oneof(
+      { maxDepth: 2 },
+      leaves,
+      fc.array(tie('tree'), { maxLength: 18, size: 'max' }),
+      fc.dictionary(key, tie('tree'), { maxKeys: 20, size: 'max', noNullPrototype: true }),
+    ),
+  })).tree
+}
+
+test('B53: both ways to encode give the same bytes, or the same error', (t) => {
+  const tree = treeOf(fc.oneof({ arbitrary: leaf, weight: 60 }, { arbitrary: unusual, weight: 1 }))
+  fc.assert(
+    fc.property(fc.array(tree, { maxLength: 2 }), (value) => {
+      t.is(outcomeOf(encodeBody, value), outcomeOf(encodeAnyValue, value))
+    }),
+    { seed: 1, numRuns: 120 },
+  )
+})
+
+test('B53: a body is the same wherever its buffer ends, and stays so', (t) => {
+  const wide = Object.fromEntries(Array.from({ length: 70 }, (_, index) => [`k${index}`, index / 2]))
+  const lengths = [...Array.from({ length: 400 }, (_, index) => index * 7), 65_535, 65_536, 9, 200_000, 9]
+  const values = lengths.map((length) => ({
+    ...wide,
+    text: 'x'.repeat(length),
+    wide,
+    b: Buffer.alloc(length),
+  }))
+  const bodies = values.map(encodeBody)
+  for (const [index, { bytes }] of bodies.entries()) {
+    t.is(Buffer.compare(bytes, encodeAnyValue(values[index]).bytes), 0)
+    t.true(isDeepStrictEqual(decoded(bytes), values[index]), `body ${index}`)
+  }
+})
+
+test('a body of medium size does not hold the room that a large one needed', (t) => {
+  encodeBody('x'.repeat(900_000))
+  t.true(encodeBody('x'.repeat(20_000)).bytes.buffer.byteLength <= 80_000)
+})
+
+test('B53: a getter may encode another body, or throw', (t) => {
+  const withGetter = (get: () => unknown) => Object.defineProperty({ a: 1 }, 'b', { get, enumerable: true })
+  t.throws(() => encodeBody(withGetter(() => JSON.parse('{'))), { instanceOf: SyntaxError })
+  const value = withGetter(() => decoded(encodeBody({ c: 2 }).bytes))
+  t.deepEqual(decoded(encodeBody(value).bytes), { a: 1, b: { c: 2 } })
+})
+
+test('B54: values are decoded as msgpackr decodes them', (t) => {
+  fc.assert(
+    fc.property(treeOf(leaf), (value) => {
+      const bytes = Buffer.from(encodeAnyValue([value]).bytes)
+      t.deepEqual(decoded(bytes), twin.unpack(bytes))
+    }),
+    { seed: 2, numRuns: 80 },
+  )
+})
+
+test('B54: so are other forms, and every corruption that the scan accepts', (t) => {
+  const forms = bytesOf(
+    `dc 0009 ca 3fc00000 d3 ff*8 c7 04 ff 00000001 c8 0008 ff 00*8 c5 0001 61 db 00000002 c3a9 d1 8000
+     df 00000003 01 c0 d0 80 c2 cf ff*8 c3 82 a161 01 d9 01 61 02`.replace(/\s+/g, ' '),
+  )
+  t.is(scanMsgpack(forms).fault, undefined)
+  for (let at = 0; at < forms.length; at += 1) {
+    for (let byte = 0; byte < 256; byte += 1) {
+      const bytes = Buffer.from(forms).fill(byte, at, at + 1)
+      if (scanMsgpack(bytes).fault !== undefined) continue
+      const [ours, theirs] = [decoded(bytes), twin.unpack(bytes)]
+      // The comparison of ava is slow, but it takes two invalid dates as equal.
+      if (!isDeepStrictEqual(ours, theirs)) t.deepEqual(ours, theirs)
+    }
+  }
+})
+
+test('B58: keys that were seen before, or share a slot with those, arrive as they are', (t) => {
+  const names = ['a', '__proto__', '__proto_', 'constructor', '1', '01', '"', '\\', 'a\n', 'abxc', 'abyc', '']
+  fc.assert(
+    fc.property(fc.array(fc.constantFrom(...names), { maxLength: 4 }), (keys) => {
+      const entries = keys.flatMap((name, index) => [encodeBody(name).bytes, encodeBody({ index }).bytes])
+      const bytes = Buffer.concat([Buffer.of(0x80 + keys.length), ...entries])
+      t.is(Object.getPrototypeOf(decoded(bytes)), Object.prototype)
+      t.is(JSON.stringify(decoded(bytes)), JSON.stringify(twin.unpack(bytes)))
+    }),
+    { seed: 3, numRuns: 150 },
+  )
+})
