@@ -124,9 +124,9 @@ export interface CallOptions {
    */
   readonly whenDown?: 'wait' | 'fail'
   /**
-   * Called with the progress of a body that is sent in chunks. These are bodies of more than 1 MiB, and
-   * bodies of 512 KiB or more on a connection that is slow or busy. While chunks make progress, the timeout
-   * of an attempt starts again with each of them. Errors that this function throws are ignored.
+   * Called with the progress of a body that is sent in chunks. These are bodies of 512 KiB or more, and
+   * smaller ones on a connection that is new or slow. While chunks make progress, the timeout of an attempt
+   * starts again with each of them. Errors that this function throws are ignored.
    */
   readonly onProgress?: (progress: Progress) => void
 }
