@@ -19,13 +19,16 @@ const CLIENTS_PER_PROCESS = 250
 const STARTING = 10
 /** Two cores carry this load. The clients of the killed member also call at the moment of its end. */
 const CALL_EVERY_MS = 20_000
-const PUBLISH_EVERY_MS = 2000
+/** Each client subscribes to the topic of its first member. Those of the killed one get a message this often. */
+const PUBLISH_EVERY_MS = 1000
+/** The clients need some seconds until they rest, and until V8 has compiled their code. */
+const SETTLE_MS = 10_000
 /** The time in which all processes learn when the member will be killed. */
 const NOTICE_MS = 1000
 const AIM_MS = 5000
 const REST_MS = 3000
 const IDLE_MS = 10_000
-const MAX_WAIT_MS = 60_000
+const MAX_WAIT_MS = 120_000
 
 /** What a child process can be told to do. */
 function orders({ connect, createNode }) {
@@ -48,8 +51,10 @@ function orders({ connect, createNode }) {
     async meet(count) {
       while (node.peers().filter(({ link }) => link === 'open').length < count) await pause(20)
     },
-    publish() {
-      setInterval(() => node.publish('news', { sentAt: Date.now() }).catch(() => {}), PUBLISH_EVERY_MS)
+    publish(names) {
+      const publish = (name) => node.publish(`news/${name}`, { sentAt: Date.now() }).catch(() => {})
+      setInterval(publish, PUBLISH_EVERY_MS, names[0])
+      setTimeout(() => names.slice(1).map(publish), markedAt + AIM_MS - PUBLISH_EVERY_MS - Date.now())
     },
     async connect({ count, options }) {
       let left = count
@@ -60,7 +65,8 @@ function orders({ connect, createNode }) {
     },
     async work() {
       for (const client of clients) {
-        await client.subscribe('news', ({ sentAt }) => note(client.name, sentAt), { onGap: () => {} })
+        const heard = ({ sentAt }) => note(client.name, sentAt)
+        await client.subscribe(`news/${client.node}`, heard, { onGap: () => {} })
         const again = () => void call(client).then(() => setTimeout(again, CALL_EVERY_MS))
         setTimeout(again, Math.random() * CALL_EVERY_MS)
       }
@@ -157,16 +163,20 @@ async function failover(memberCount, total) {
   const hosts = await startClients(total, { seeds, spread: true })
   console.log(`${total} clients in ${hosts.length} processes connected in ${Date.now() - startedAt} ms`)
   await askAll(hosts, 'work')
-  await ask(others.at(-1), 'publish')
-  await pause(PUBLISH_EVERY_MS)
+  await pause(SETTLE_MS)
   const places = (await askAll(hosts, 'places')).flat()
   console.log(`Before: ${describe(places)}`)
   // The seed is killed, because its clients have no address but those that they have learned.
   const killedAt = Date.now() + NOTICE_MS
   await askAll([...others, ...hosts], 'mark', killedAt)
+  await ask(
+    others.at(-1),
+    'publish',
+    members.map((_, index) => `member-${index + 1}`),
+  )
   await pause(killedAt - Date.now())
   first.kill('SIGKILL')
-  await pause(AIM_MS + NOTICE_MS)
+  await pause(2 * AIM_MS)
   const [calls, messages] = [await askAll(others, 'seen'), await askAll(hosts, 'seen')]
   const orphans = places.filter(({ node }) => node === 'member-1')
   const rest = places.filter(({ node }) => node !== 'member-1')

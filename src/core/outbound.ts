@@ -25,6 +25,7 @@ import {
 } from './rpc/caller.ts'
 import type { Credentials } from './security/credentials.ts'
 import type { TransferEvent, Transfers } from './transfer/transfers.ts'
+import { SUBSCRIBE_VERB } from './wire/built-in-verbs.ts'
 import { LARGE_BODIES_PER_PEER, TRANSFER_BODY_BYTES } from './wire/limits.ts'
 import type { BodyMessage, Heartbeat, Hello, Message, Refuse, TransferMessage } from './wire/messages.ts'
 import type { Out, UnsentCause } from './wire/out.ts'
@@ -392,7 +393,7 @@ export class Outbound {
     else
       this.heartbeats.start(now, connection, {
         wantsReply: (at, nextAt) => this.#wantsReply(at, peer, nextAt),
-        mayRest: () => this.#settings.self.role === 'client' && peer.operations.pending.size === 0,
+        mayRest: () => this.#settings.self.role === 'client' && onlyListens(peer),
         hearsNothing: (at) => detector.hearsNothing(at, life),
         missesReply: (at) => {
           // The reply may wait behind data for any peer. Silence still starts a probe.
@@ -435,4 +436,9 @@ export class Outbound {
  */
 function isFromPeer({ reason }: Refuse): boolean {
   return !['closing', 'version', 'network', 'itself', 'wrong-node'].includes(reason)
+}
+
+/** The request of a subscription is always open, and says nothing about how urgent an answer is. */
+function onlyListens({ operations }: Peer): boolean {
+  return operations.pending.first(({ order }) => order.verb !== SUBSCRIBE_VERB) === undefined
 }

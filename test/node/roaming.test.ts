@@ -161,6 +161,7 @@ test('L24: an idle client sends few heartbeats, and still leaves a silent node w
   }
   const alone = await count()
   const client = await sim.client({ seeds: ['seed'] })
+  await sim.settle(client.subscribe('news', () => {}, { onGap: () => {} }))
   // It asks for the members 40 times. With each heartbeat of its own, there would be 44 more.
   t.true((await count()) - alone < 60)
   t.is(client.node, 'seed')
