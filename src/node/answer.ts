@@ -29,6 +29,14 @@ export function resultOf<Result>(answered: Answer<Result>): Result {
   return answered.result
 }
 
+/** Rewords the error of an order. The user knows neither its verb, nor that the value is its third item. */
+export function inUsersTerms(error: Error, verb: string, action: string): void {
+  error.message = error.message
+    .replace(`call "${verb}" on`, () => `${action} through`)
+    .replace(/ at \[2\]\.?(?=[\w[])/, ' at ')
+    .replace(/ at \[2\]$/, '')
+}
+
 /** The body of a reserved verb. Refuses the message when it has another shape. */
 export function bodyAs<T>(shape: MessageShape<T>, body: unknown): T {
   const message = shape.decode(body)

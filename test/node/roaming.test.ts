@@ -53,7 +53,7 @@ test('R4: after a move, only what is idempotent or was not sent runs, and errors
   t.is(await sim.settle(twice, 5000), 500)
   const error = await once
   t.like(error, { code: 'PEER_DOWN', outcome: 'unknown', safeToRetry: false, peer: 'seed' })
-  t.regex(error.message, /^Cannot call "job" on "seed": "seed" /)
+  t.regex(error.message, /^Cannot call "job" through "seed": "seed" /)
   t.deepEqual(runs, ['once', runs[1], runs[1]])
 })
 

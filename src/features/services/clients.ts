@@ -17,6 +17,7 @@ import {
   type ClientHost,
   checkVerb,
   type Host,
+  inUsersTerms,
   REQUEST_EFFORT,
   RESERVED_PREFIX,
   type ReservedHandler,
@@ -122,8 +123,7 @@ async function askNode(
       answered = await direct(CALL_VERB, order, given)
     } catch (cause) {
       const error = cause as ZmqnetError
-      // The user does not know our verb.
-      error.message = error.message.replace(CALL_VERB, verb)
+      inUsersTerms(error, CALL_VERB, `call "${verb}"`)
       if (error.code !== 'REJECTED' || error.outcome !== 'rejected' || options.whenDown === 'fail')
         throw error
       const deadline = timesOf(startedAt, options, REQUEST_EFFORT).deadlineAt - client.now - AGAIN_MS

@@ -19,6 +19,7 @@ import {
   decodeBody,
   detached,
   type Host,
+  inUsersTerms,
   PUBLISH_VERB,
   type ReservedHandler,
   resultOf,
@@ -268,11 +269,7 @@ export class ClientTopics {
   async publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published> {
     const order = ClientPublish.encode({ topic, options, value })
     const answered = await this.#client.call(PUBLISH_VERB, order).catch((error: Error) => {
-      // The user knows neither our verb, nor the place of the value in its body.
-      error.message = error.message
-        .replace(`call "${PUBLISH_VERB}" on`, () => `publish on "${topic}" through`)
-        .replace(/ at \[2\](?=[.[])/, ' at ')
-        .replace(' at [2]', '')
+      inUsersTerms(error, PUBLISH_VERB, `publish on "${topic}"`)
       throw error
     })
     return resultOf(answered)

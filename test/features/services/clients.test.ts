@@ -31,7 +31,9 @@ test('V2: a client reaches any member through its node', async (t) => {
   t.regex(await sim.settle(direct.call('who', 1, { to: 'bravo', headers })), honest)
   sim.crash('alpha')
   const { message } = (await fateOf(client.call('who', 1, { timeout: 100, retries: 0 }))) as Error
-  t.regex(message, /^Cannot call "who" on "alpha"/)
+  t.regex(message, /^Cannot call "who" through "alpha"/)
+  t.like(await fateOf(client.call('who', { m: new Map() })), { code: 'INVALID_ARGUMENT' })
+  t.regex(String(await fateOf(client.call('who', [new Map()]))), / at \[0\]$/)
 })
 
 test('V2: a client calls only verbs that its node allows', async (t) => {
