@@ -8,7 +8,7 @@ import type { Timers } from '../base/deadlines.ts'
 import type { ConnectionId, Incarnation } from '../base/ids.ts'
 import { Quota } from '../base/quota.ts'
 import { type CallerMemory, Callers, callerLimits, replyLimits } from './peers/callers.ts'
-import { bodyLimitOf, type Identity, type Refusal, welcomeOf } from './peers/identity.ts'
+import { bodyLimitOf, type Identity, type Refusal, replyLimitOf, welcomeOf } from './peers/identity.ts'
 import { type Session, type SessionEvent, Sessions } from './peers/sessions.ts'
 import { RemoteCaller, Responder, type ResponderEvent } from './rpc/responder.ts'
 import { rulesOf } from './security/allow.ts'
@@ -87,7 +87,7 @@ export class Inbound {
       (hello) => {
         const caller = this.newCaller(hello.name)
         caller.isClient = hello.role === 'client'
-        caller.maxBodyBytes = bodyLimitOf(hello)
+        caller.maxBodyBytes = replyLimitOf(hello)
         return caller
       },
       (caller) => this.responder.forget(caller),

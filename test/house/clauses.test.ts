@@ -31,7 +31,7 @@ test('each clause that the name of a test begins with is defined, in docs/ or be
 })
 
 test('docs/protocol.md refers only to clauses that it has', (t) => {
-  const named = [...page.matchAll(/\b[BCJKLMORSX]\d{1,2}\b/g)].map(([clause]) => clause)
+  const named = [...page.matchAll(/\b[BCJKLMORSUX]\d{1,2}\b/g)].map(([clause]) => clause)
   t.true(named.length > 100)
   t.deepEqual(unknown(named), [])
 })

@@ -3,7 +3,7 @@
  */
 
 import type { Incarnation } from '../../base/ids.ts'
-import { CAPABILITY_TRANSFERS, TRANSFER_BODY_BYTES } from '../wire/limits.ts'
+import { CAPABILITY_TRANSFERS, TRANSFER_BODY_BYTES, WHOLE_BODY_BYTES } from '../wire/limits.ts'
 import type { Hello, RefuseReason, Role, Welcome } from '../wire/messages.ts'
 
 /** The protocol versions that this code supports. */
@@ -64,6 +64,11 @@ export function welcomeOf(self: Identity, hello: Hello, window: number): Welcome
 export function bodyLimitOf({ capabilities, maxBodyBytes }: Hello | Welcome): number {
   const takesTransfers = (capabilities & CAPABILITY_TRANSFERS) !== 0
   return takesTransfers ? maxBodyBytes : Math.min(maxBodyBytes, TRANSFER_BODY_BYTES - 1)
+}
+
+/** The largest reply that a caller accepts. A simple one gets all that fits into one ZeroMQ message (K1). */
+export function replyLimitOf(hello: Hello): number {
+  return Math.max(bodyLimitOf(hello), Math.min(hello.maxBodyBytes, WHOLE_BODY_BYTES))
 }
 
 /** Checks whether `self` accepts the Hello; returns the refusal if it does not. */

@@ -36,6 +36,8 @@ export class Transfers {
   readonly #out: Out<TransferEvent>
   readonly #fromBytes: number
   readonly #pieces = new Map<ConnectionId, Pieces>()
+  /** The open connections whose peer takes no transfers. */
+  readonly #wholeOnly = new Set<ConnectionId>()
 
   /** `maxBodyBytes`: the largest body that this node or client accepts. */
   constructor(timers: Timers, pace: Pace, maxBodyBytes: number, out: Out<TransferEvent>) {
@@ -56,6 +58,7 @@ export class Transfers {
   open(connection: ConnectionId, maxBodyBytes: number): void {
     const takesTransfers = maxBodyBytes >= TRANSFER_BODY_BYTES
     if (takesTransfers) this.#pieces.set(connection, new Pieces(() => this.outgoing.newTransfer()))
+    else this.#wholeOnly.add(connection)
   }
 
   /** What keeps the frames of a connection small; undefined when they may have any size. */
@@ -79,7 +82,7 @@ export class Transfers {
   readonly send = (connection: ConnectionId, message: Message): boolean => {
     const { kind } = message
     const hasBody = kind === 'request' || kind === 'reply' || kind === 'send'
-    return hasBody && message.body.bytes.length >= this.#fromBytes
+    return hasBody && message.body.bytes.length >= this.#fromBytes && !this.#wholeOnly.has(connection)
       ? this.outgoing.add(connection, message)
       : this.#out.send(connection, message)
   }
@@ -123,6 +126,7 @@ export class Transfers {
     this.incoming.drop(now, connection)
     this.outgoing.drop(connection)
     this.#pieces.delete(connection)
+    this.#wholeOnly.delete(connection)
   }
 
   #credit(now: number, connection: ConnectionId, credit: Credit): void {

@@ -49,13 +49,12 @@ const AGAIN_MS = 1000
 /** How often a client says that its handler gets on. It is well below STUCK_MS. */
 const MOVED_MS = 2000
 const MAX_DESKS = 4096
-/**
- * When the items of a subscription have this size, the next message waits for the client. One reply has all
- * of them, so this is far below the largest reply.
- */
+/** When the items of a subscription have this size, the next message waits for the client. */
 const MAX_BYTES = 512 * 1024
 /** Each item counts as its body and this, so there are at most 1024 messages. */
 const ITEM_BYTES = 512
+/** Every client takes a reply of this size (protocol.md, B61). A larger one has only one item. */
+const MAX_REPLY_BYTES = 1024 * 1024
 
 /** The value is encoded on its own, because it may be nested as deeply as a body allows. */
 type Item = { readonly body: Body; readonly about: About } | { readonly gap: Gap }
@@ -118,7 +117,7 @@ class Desk {
         this.#answer = resolve
       })
     }
-    return { next: this.#next, items: [...this.#items] }
+    return { next: this.#next, items: fitting(this.#items) }
   }
 
   /** Answers a request that has waited for long. Gives whether the client still asks. */
@@ -136,6 +135,19 @@ class Desk {
 
 function sizeOf(item: Item): number {
   return ITEM_BYTES + ('gap' in item ? 0 : item.body.bytes.length)
+}
+
+/** The first items, as many as fit into one reply. */
+function fitting(items: readonly Item[]): Item[] {
+  let bytes = 0
+  const end = items.findIndex((item) => {
+    const texts =
+      'gap' in item ? (item.gap.topic ?? '') : item.about.topic + JSON.stringify(item.about.headers)
+    // A character has up to three bytes in UTF-8.
+    bytes += sizeOf(item) + 3 * texts.length
+    return bytes > MAX_REPLY_BYTES
+  })
+  return items.slice(0, end === -1 ? items.length : Math.max(1, end))
 }
 
 /** The clients of a node. */

@@ -2,7 +2,8 @@
 
 import { once } from 'node:events'
 import test, { type ExecutionContext } from 'ava'
-import { HANGS_MS, local, until } from '../../support/mesh.ts'
+import { dial, valueIn } from '../../support/foreign-client.ts'
+import { HANGS_MS, local, peersOf, portOf, until } from '../../support/mesh.ts'
 import { type Library, loadRelease, type Node, type NodeOptions, today } from '../../support/release.ts'
 
 const withRelease = loadRelease('ea8e56d')
@@ -181,3 +182,21 @@ for (const makeEntry of [plain, secure]) {
     t.is(client.node, 'other')
   })
 }
+
+test(
+  'the simple client of docs/protocol.md also works at a node of 0.2',
+  withRelease,
+  async (t, { library }) => {
+    const peers = await peersOf(['old'])
+    const node = await library.createNode({ name: 'old', peers })
+    t.teardown(() => node.close({ drain: 0 }))
+    node.handle('bytes', (count) => Buffer.alloc(count))
+    const client = dial(local(portOf(peers, 'old')))
+    t.teardown(() => client.close())
+    t.is((await client.order('call', 'bytes', {}, 100_000)).length, 100_000)
+    const { next } = await client.order('subscribe', 'id', 'news/#', 0, 0)
+    t.like(await client.order('publish', 'news/eu', {}, 'hello'), { seq: 1, ok: true })
+    const { items } = await client.order('subscribe', 'id', 'news/#', 0, next)
+    t.deepEqual(items.map(valueIn), ['hello'])
+  },
+)
