@@ -289,9 +289,12 @@ test('a caller that reuses, skips and repeats numbers runs nothing twice', async
   await dealer.say(hello())
   const last = Number.MAX_SAFE_INTEGER
   const sequences = [1, 1, 1, 5, 5, 3, 2 ** 31, 2 ** 31, last, last, 1, 5]
-  for (const sequence of sequences) await dealer.say(request(sequence, 'count'))
+  for (const [index, sequence] of sequences.entries()) {
+    await dealer.say(request(sequence, 'count'))
+    // Repeats that arrive before the handler has run share one answer (R4), so each waits for the last one.
+    await until(() => dealer.heard.length >= 2 + index, 'an answer')
+  }
   const distinct = new Set(sequences).size
-  await until(() => dealer.heard.length >= 1 + sequences.length - 1, 'answers')
   t.true(runs <= distinct, `${runs} runs for ${distinct} numbers`)
   t.true(runs >= 4)
 })
