@@ -39,7 +39,7 @@ export class TapCounter {
       this.#write(`test: skipped "${this.#title}": ${obstacle[1]}\n`)
     }
     if (result !== null) this.#inFailure = this.#count(line, result[1] !== undefined)
-    else if (/^(\d+\.\.\d+|# |Bail out!)/.test(line)) this.#inFailure = false
+    else if (/^(\d+\.\.\d+|# \S|Bail out!)/.test(line)) this.#inFailure = false
     if (this.#inFailure) this.#write(`${line}\n`)
   }
 

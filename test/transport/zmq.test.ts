@@ -119,7 +119,7 @@ test('a listener that never answers is silent, not refused', async (t) => {
     for (const socket of sockets) socket.destroy()
     mute.close()
   })
-  const client = open(t, { silentAfterMs: 50, dialTimeoutMs: 100, handshakeMs: 100, redialMs: 20 })
+  const client = open(t, { silentAfterMs: 50, dialTimeoutMs: 100, dialTimeoutMaxMs: 200, redialMs: 20 })
   client.transport.dial([await tcpEndpoint(mute)])
   await client.recorder.until(() => client.recorder.downs.length >= 2)
   t.deepEqual(client.recorder.downs, ['silent', 'silent'])
