@@ -31,6 +31,7 @@ const SIMULATIONS = [
   'sim/',
   'workloads/',
   'features/channel/',
+  'features/streams/',
   'features/topics/filters.',
   'features/topics/keeping.',
   'features/topics/pace.',

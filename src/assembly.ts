@@ -6,6 +6,8 @@
 import { type FormerClient, type FormerNode, withFormerClient, withFormerNode } from './compat/methods.ts'
 import type { ServicesOfClient, ServicesOfNode, ServiceView } from './features/services/api.ts'
 import { services } from './features/services/feature.ts'
+import type { StreamsOfParty } from './features/streams/api.ts'
+import { streams } from './features/streams/feature.ts'
 import type { AnyTopics, TopicsOfClient, TopicsOfNode } from './features/topics/api.ts'
 import { topics } from './features/topics/feature.ts'
 import type { CallOptions } from './node/api/messages.ts'
@@ -16,13 +18,14 @@ import { hostOf } from './node/host.ts'
 import type { RunningNode } from './node/node.ts'
 import { tellMembers } from './node/other-members.ts'
 
-const FEATURES: readonly Feature[] = [services, topics]
+const FEATURES: readonly Feature[] = [services, topics, streams]
 
 /** A member of the mesh. A contract gives the types of its verbs and topics. */
 export interface Node<Contract = AnyTopics>
   extends Omit<PlainNode, keyof ServicesOfNode | keyof FormerNode>,
     FormerNode,
     ServicesOfNode<Contract>,
+    StreamsOfParty<Contract>,
     TopicsOfNode<Contract> {}
 
 /** Talks to one node without being a member of the mesh. */
@@ -30,6 +33,7 @@ export interface Client<Contract = AnyTopics>
   extends Omit<PlainClient, keyof ServicesOfClient | keyof FormerClient>,
     FormerClient,
     ServicesOfClient<Contract>,
+    StreamsOfParty<Contract>,
     TopicsOfClient<Contract> {
   /** The verbs that members of the mesh handle or need, sorted. */
   services(options?: CallOptions): Promise<readonly ServiceView[]>
@@ -47,5 +51,7 @@ export function withFeatures<Contract = AnyTopics>(
 
 /** Adds the features to a client. */
 export function withClientFeatures(client: RunningClient): Client {
-  return Object.assign(withFormerClient(client), ...FEATURES.map((feature) => feature.forClient(client.host)))
+  const whole = withFormerClient(client)
+  for (const feature of FEATURES) Object.assign(whole, feature.forClient(client.host, whole))
+  return whole as unknown as Client
 }

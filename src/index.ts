@@ -106,6 +106,7 @@ export type {
   Task,
   VerbOf,
 } from './features/services/api.ts'
+export type { ItemOf } from './features/streams/api.ts'
 export type {
   About,
   AnyTopics,
@@ -134,6 +135,7 @@ export type {
   Receipt,
   Recipient,
   SendOptions,
+  StreamOptions,
 } from './node/api/messages.ts'
 export type { CloseOptions, MessageResult } from './node/api/node.ts'
 export type {

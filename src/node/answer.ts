@@ -4,8 +4,10 @@
  */
 
 import type { MessageShape } from '../base/shapes.ts'
+import { RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
 import { ZmqnetError } from '../errors.ts'
 import { Refusal } from './handlers.ts'
+import type { InnerContext } from './streaming.ts'
 
 export type Answer<Result> =
   | { readonly result: Result }
@@ -21,6 +23,15 @@ export async function answer<Result>(work: () => Promise<Result>): Promise<Answe
     const where = { ...(peer && { peer }), ...(remoteCode && { remoteCode }), ...(remote && { remote }) }
     return { error: { code, message, outcome, safeToRetry, ...where } }
   }
+}
+
+/** Throws NOT_ALLOWED unless the client may have `node` call this verb. */
+export function checkAllowed(node: string, verb: string, context: InnerContext): void {
+  const isReserved = verb.startsWith(RESERVED_PREFIX)
+  if (!isReserved && context.allows(verb)) return
+  const help = isReserved ? '' : `; to permit it, invite it again with "${verb}" in --allow`
+  const message = `Cannot call "${verb}": "${node}" does not allow it to "${context.from}"${help}`
+  throw new ZmqnetError({ code: 'NOT_ALLOWED', outcome: 'rejected', message })
 }
 
 /** Reads the answer at the client. */

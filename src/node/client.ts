@@ -17,11 +17,10 @@ import { isName } from '../core/wire/names.ts'
 import { ZmqnetError } from '../errors.ts'
 import { watchAddresses } from './address-watch.ts'
 import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } from './api/messages.ts'
-import type { Moves } from './api/moves.ts'
 import type { Client, CloseOptions, MessageResult } from './api/node.ts'
 import type { NodeStatus } from './api/views.ts'
 import { Driver } from './driver.ts'
-import type { ClientHost } from './host.ts'
+import type { ClientHost, Pinned } from './host.ts'
 import { closedError, Operations, reportProgress } from './operations.ts'
 import { drainOf } from './options.ts'
 import { rejection } from './rejection.ts'
@@ -38,7 +37,7 @@ const REFUSED_MS = 300
 
 /** A client with what is not part of the public API: it is for features above the client. */
 export interface RunningClient extends Client {
-  readonly host: ClientHost & Moves
+  readonly host: ClientHost
   /** The addresses of the node; undefined while the link is not open. */
   readonly openAddress: string | undefined
 }
@@ -60,6 +59,7 @@ class MeshClient implements RunningClient {
   /** What waits for the next move, and what the features do before each move. */
   readonly #waiting = new Set<() => void>()
   readonly #leaves = new Set<() => void>()
+  readonly #pinned = new WeakMap<Peer, Pinned>()
   #idCount = 0
   readonly name: string
   readonly incarnation: Incarnation
@@ -229,7 +229,7 @@ class MeshClient implements RunningClient {
     return this.#world.clock.preciseNow() - startedAt
   }
 
-  get host(): ClientHost & Moves {
+  get host(): ClientHost {
     const client = this
     return {
       get node() {
@@ -242,6 +242,9 @@ class MeshClient implements RunningClient {
       // A feature may replace the method of the instance.
       call: MeshClient.prototype.call.bind(this),
       every: (ms, run) => this.#every(ms, run),
+      after: (ms, run) => this.#driver.after(ms, run),
+      inNextTurn: (task) => this.#driver.inNextTurn(task),
+      pin: () => this.#pin(),
       pause: (ms) => this.#pause(ms),
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
@@ -253,6 +256,20 @@ class MeshClient implements RunningClient {
           return () => this.#leaves.delete(leave)
         }),
     }
+  }
+
+  #pin(): Pinned {
+    const peer = this.#peer
+    const pinned = this.#pinned.get(peer) ?? {
+      maxBodyBytes: () => Math.min(this.#driver.core.self.maxBodyBytes, peer.operations.maxBodyBytes),
+      call: (verb, body, options) =>
+        this.#operations.call(peer.name, verb, body, { ...options, whenDown: 'fail' }).catch((error) => {
+          if (error.code === 'REJECTED' && error.outcome === 'rejected') this.#roaming?.closes(peer)
+          throw error
+        }),
+    }
+    this.#pinned.set(peer, pinned)
+    return pinned
   }
 
   #every(ms: number, run: () => void): () => void {

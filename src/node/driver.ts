@@ -204,6 +204,13 @@ export class Driver implements TransportListener {
     this.#openTurn()
   }
 
+  /** Runs a function once. Returns one that cancels it. */
+  after(ms: number, run: () => void): () => void {
+    const task = new Task(run)
+    this.schedule(task, this.now + Math.max(1, Math.ceil(ms)))
+    return () => this.schedule(task, Number.POSITIVE_INFINITY)
+  }
+
   up(connection: ConnectionId, serverKey?: PublicKey): void {
     if (this.#isDeaf) return
     this.core.linkUp(this.now, connection, serverKey)

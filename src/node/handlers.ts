@@ -15,6 +15,7 @@ import {
   ID_HEADER,
   type MessageHeaders,
   NO_HEADERS,
+  STREAM_HEADER,
 } from '../core/wire/headers.ts'
 import { MAX_TEXT_BYTES } from '../core/wire/limits.ts'
 import type { Body } from '../core/wire/messages.ts'
@@ -29,6 +30,7 @@ import type {
   Receipt,
   Recipient,
   SendOptions,
+  StreamOptions,
 } from './api/messages.ts'
 import { detached } from './detached.ts'
 import type { Driver } from './driver.ts'
@@ -39,10 +41,12 @@ import {
   DEFAULT_SEND_TIMEOUT_MS,
   type Effort,
   invalid,
+  MAX_MS,
   REQUEST_EFFORT,
 } from './options.ts'
 import { packError } from './remote-error.ts'
 import type { Reporter } from './reporter.ts'
+import { type InnerContext, isStreamed, NO_INPUT, STREAMS } from './streaming.ts'
 import type { Tally } from './tally.ts'
 
 /**
@@ -64,6 +68,7 @@ export interface HandlersSettings {
   readonly onFailure: (context: HandlerContext, error: unknown) => void
 }
 
+type Reason = AbortReason | 'unreachable'
 type Failed = Extract<CallOutcome, { kind: 'failed' }>
 
 /** The outcome of a one-way message, for which nobody waits. */
@@ -88,7 +93,9 @@ export class Refusal extends Error {
 }
 
 /** The context of a handler. The signal is created on first use, because most handlers do not need it. */
-export class Context implements HandlerContext {
+export class Context implements InnerContext {
+  input: HandlerContext['input'] = NO_INPUT
+  isStream = false
   readonly #settings: HandlersSettings
   readonly #call: Call
   readonly verb: string
@@ -96,8 +103,9 @@ export class Context implements HandlerContext {
   /** The core that gets the outcome. A node that lost its name has a new one meanwhile. */
   readonly core: Core
   #headers: MessageHeaders | undefined
+  #streamHeader: string | undefined
   #abort: AbortController | undefined
-  #abortReason: AbortReason | undefined
+  #abortReason: Reason | undefined
   /** Set while a handler of the user runs. */
   #tally: Tally | undefined
   #weight = 0
@@ -116,10 +124,27 @@ export class Context implements HandlerContext {
   }
 
   get headers(): MessageHeaders {
+    return this.#headers ?? this.#readHeaders()
+  }
+
+  get streamHeader(): string | undefined {
+    if (this.#headers === undefined) this.#readHeaders()
+    return this.#streamHeader
+  }
+
+  /** Handlers may pass their headers on, and that of a stream would mislead the next call. */
+  #readHeaders(): MessageHeaders {
     const { headers } = this.#call.message
-    if (headers === undefined) return NO_HEADERS
-    this.#headers ??= decodeHeaders(headers)
+    this.#headers = headers === undefined ? NO_HEADERS : decodeHeaders(headers)
+    if (this.#headers[STREAM_HEADER] === undefined) return this.#headers
+    const { [STREAM_HEADER]: ofStream, ...others } = this.#headers
+    this.#streamHeader = ofStream
+    this.#headers = Object.freeze(others)
     return this.#headers
+  }
+
+  get isConnected(): boolean {
+    return this.#call.caller.connection !== undefined
   }
 
   get id(): string | undefined {
@@ -164,8 +189,18 @@ export class Context implements HandlerContext {
   call(verb: string, body: BodyValue, options: CallOptions & Partial<Recipient> = {}): Promise<BodyValue> {
     return this.#settings.operations.call(options.to, verb, body, {
       ...options,
-      ...this.#inherited(options, REQUEST_EFFORT),
+      ...(options.input === undefined ? this.#inherited(options, REQUEST_EFFORT) : this.#bounds(options)),
     })
+  }
+
+  stream(verb: string, body?: BodyValue, options: StreamOptions = {}): AsyncIterableIterator<BodyValue> {
+    const { streaming } = this.#settings.operations
+    assert(streaming !== undefined, 'a node has its features')
+    return streaming.stream(verb, body, { ...options, ...this.#bounds(options) })
+  }
+
+  #bounds({ deadline = MAX_MS }: StreamOptions) {
+    return { deadline: Math.max(1, Math.min(deadline, this.remainingMs)), handlerSignal: this.signal }
   }
 
   request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
@@ -214,7 +249,7 @@ export class Context implements HandlerContext {
     else if (!this.#isStop(error)) tally.failed(driver.now, end, error)
   }
 
-  abort(reason: AbortReason): void {
+  abort(reason: Reason): void {
     this.#abortReason = reason
     this.#abort?.abort(abortError(this, reason))
   }
@@ -395,6 +430,10 @@ export class Handlers {
     }
     let body: Body
     try {
+      if (isStreamed(value)) {
+        if ('destroy' in value && typeof value.destroy === 'function') value.destroy()
+        throw withoutStack(`"${context.verb}" ${STREAMS}`)
+      }
       body = encodeBody(value)
       const limitBytes = Math.min(this.#settings.driver.core.self.maxBodyBytes, call.caller.maxBodyBytes)
       if (body.bytes.length > limitBytes)
@@ -454,11 +493,12 @@ function isThenable(value: unknown): value is PromiseLike<BodyValue> {
   return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function'
 }
 
-function abortError({ verb, from }: Context, reason: AbortReason): ZmqnetError {
+function abortError({ verb, from }: Context, reason: Reason): ZmqnetError {
   const why = {
     cancelled: 'its caller cancelled it',
     expired: 'its deadline passed',
     closing: 'this node is closing',
+    unreachable: 'its caller is out of reach',
     orphaned: 'the process of its caller has ended',
   }
   return new ZmqnetError({

@@ -8,13 +8,14 @@ import type { Random } from '../base/random.ts'
 import type { NodeOptions } from '../config/api.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { NodeEvent } from './api/events.ts'
-import type { BodyValue, HandlerContext } from './api/messages.ts'
+import type { BodyValue, CallOptions, Handler, HandlerContext } from './api/messages.ts'
 import type { Client, Node } from './api/node.ts'
 import type { PeerView } from './api/views.ts'
 import type { FeatureKey } from './card-keys.ts'
 import type { ClosingPart } from './closing.ts'
 import type { Meter } from './meter.ts'
 import type { Observer, Operations } from './operations.ts'
+import type { InnerContext, Streaming } from './streaming.ts'
 
 export { KnownNames } from '../config/mistakes.ts'
 export { CLOSING } from '../core/membership/card.ts'
@@ -23,18 +24,26 @@ export { decodeBody, encodeBody, Snapshot } from '../core/wire/body.ts'
 export { isWellFormed } from '../core/wire/body-check.ts'
 export {
   CALL_VERB,
+  FRAMES_VERB,
   PUBLISH_VERB,
   RESERVED_PREFIX,
   SERVICES_VERB,
+  STREAM_VERB,
   SUBSCRIBE_VERB,
 } from '../core/wire/built-in-verbs.ts'
 export { bodyType } from '../core/wire/frequent-messages.ts'
-export { CLIENT_HEADER, decodeHeaders, encodeHeaders, NO_HEADERS } from '../core/wire/headers.ts'
+export {
+  CLIENT_HEADER,
+  decodeHeaders,
+  encodeHeaders,
+  NO_HEADERS,
+  STREAM_HEADER,
+} from '../core/wire/headers.ts'
 export { HEADER_BLOCK_BYTES } from '../core/wire/limits.ts'
 export type { Body } from '../core/wire/messages.ts'
 export { NO_BYTES, Reader } from '../core/wire/reader.ts'
 export { Writer } from '../core/wire/writer.ts'
-export { type Answer, answer, bodyAs, inUsersTerms, resultOf } from './answer.ts'
+export { type Answer, answer, bodyAs, checkAllowed, inUsersTerms, resultOf } from './answer.ts'
 export { detached } from './detached.ts'
 export { FIGURES_VERB, Figures, LastError, OTHER_VERBS, type VerbCounts } from './figures.ts'
 export { Refusal } from './handlers.ts'
@@ -44,6 +53,7 @@ export {
   checkVerb,
   count,
   invalid,
+  MAX_MS,
   milliseconds,
   NO_OPTIONS,
   REQUEST_EFFORT,
@@ -52,18 +62,17 @@ export {
 export { rejection } from './rejection.ts'
 export { checkSchema, type StandardSchema, validate } from './schema.ts'
 export { listenTo } from './signals.ts'
+export { type InnerContext, isStreamed, STREAMS, type Streaming } from './streaming.ts'
 
 /** A part of every node. assembly.ts adds the methods that it returns to nodes and clients. */
 export interface Feature {
   forNode(host: Host, options: Pick<NodeOptions, 'needs'>): object
-  forClient(host: ClientHost): object
+  /** `client` has the methods of the features before this one. */
+  forClient(host: ClientHost, client: Pick<Client, 'call'>): object
 }
 
 /** The handler of a reserved verb. Another process wrote its body, so that may be anything. */
-export type ReservedHandler = (
-  body: unknown,
-  context: HandlerContext & { allows(verb: string): boolean },
-) => BodyValue
+export type ReservedHandler = (body: unknown, context: InnerContext) => BodyValue
 
 /** What a node gives to its features. Any number of them can take part in each `on...`. */
 export interface Host
@@ -113,6 +122,14 @@ export interface Host
   readonly meter: Pick<Meter, 'succeeded' | 'failed' | 'add' | 'figures'>
   /** Sets who makes the calls that name no peer. */
   routeCalls(call: NonNullable<Operations['callAnyone']>): void
+  /** Sets who makes and provides streams. */
+  routeStreams(streaming: Streaming): void
+  /** Runs a handler of the user, and streams its result when the caller wants that. */
+  invoke(handler: Handler, body: BodyValue, context: HandlerContext): BodyValue
+  /** A handler throws this when it certainly did nothing. A call without `to` then goes to another member. */
+  refusal(text: string): Error
+  /** The largest body that this node can send to a member. */
+  maxBodyBytes(peer: string): number
   /** Runs a function around each call, broadcast and one-way message of the user. */
   observe(observer: Observer): void
   /** Adds a wait to `ready()`, after the mesh was found. It may take `ms`. */
@@ -121,8 +138,14 @@ export interface Host
   onClose(part: ClosingPart): void
 }
 
+/** One node of a client, also after the client has moved on. Its calls fail at once while it is down. */
+export interface Pinned {
+  call(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue>
+  maxBodyBytes(): number
+}
+
 /** What a client gives to its features. `call` goes to its own node. */
-export interface ClientHost extends Pick<Client, 'node' | 'call'> {
+export interface ClientHost extends Pick<Client, 'node' | 'call'>, Pick<Host, 'after' | 'inNextTurn'> {
   /** Tells clients apart that have the same name. */
   readonly incarnation: number
   readonly now: number
@@ -134,6 +157,13 @@ export interface ClientHost extends Pick<Client, 'node' | 'call'> {
   /** Logs a loss. Without a log, the process gets one warning for each kind. */
   lost(kind: string, text: string): void
   onClose(end: () => void): void
+  /**
+   * Adds a function that runs just before the client moves to another node, and returns one that removes it.
+   * Undefined for a client that stays with its node.
+   */
+  readonly onLeave?: ((leave: () => void) => () => void) | undefined
+  /** The present node. It is the same object until the client moves. */
+  pin(): Pinned
 }
 
 /** A registered symbol, because each integration is bundled with its own copy of this file. */

@@ -5,7 +5,7 @@
 import { Task } from '../base/deadlines.ts'
 import type { Random } from '../base/random.ts'
 import type { NodeEvent } from './api/events.ts'
-import type { Handler, HandlerContext } from './api/messages.ts'
+import type { BodyValue, Handler, HandlerContext } from './api/messages.ts'
 import type { Closing } from './closing.ts'
 import { detached } from './detached.ts'
 import { lineOf } from './event-text.ts'
@@ -17,6 +17,7 @@ import { milliseconds } from './options.ts'
 import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
 import type { Readiness } from './readiness.ts'
+import { STREAMS, type Streaming } from './streaming.ts'
 import { HANDLES, peerView, peerViews } from './views.ts'
 
 interface Parts extends NodeParts {
@@ -86,10 +87,7 @@ export class NodeHost implements Host {
   }
 
   after(ms: number, run: () => void): () => void {
-    const { driver } = this.#parts
-    const task = new Task(run)
-    driver.schedule(task, driver.now + Math.max(1, Math.ceil(ms)))
-    return () => driver.schedule(task, Number.POSITIVE_INFINITY)
+    return this.#parts.driver.after(ms, run)
   }
 
   every(ms: number, run: () => unknown): () => void {
@@ -132,6 +130,30 @@ export class NodeHost implements Host {
       if (context.isFromClient && !forClients) throw new Refusal('not-allowed', `Only members use "${verb}"`)
       return handler(body, context)
     })
+  }
+
+  routeStreams(streaming: Streaming): void {
+    this.#parts.operations.streaming = streaming
+  }
+
+  invoke(handler: Handler, body: BodyValue, given: HandlerContext): BodyValue {
+    const context = given as Context
+    const { streaming } = this.#parts.operations
+    const isGenerator =
+      (handler as { [Symbol.toStringTag]?: string })[Symbol.toStringTag] === 'AsyncGeneratorFunction'
+    if (context.streamHeader !== undefined && streaming !== undefined)
+      return streaming.provide(handler, body, context)
+    if (isGenerator) throw new Refusal('bad-body', `"${context.verb}" ${STREAMS}`)
+    return handler(body, context)
+  }
+
+  refusal(text: string): Error {
+    return new Refusal('overloaded', text)
+  }
+
+  maxBodyBytes(peer: string): number {
+    const { self, peers } = this.#parts.driver.core
+    return Math.min(self.maxBodyBytes, peers.get(peer)?.operations.maxBodyBytes ?? self.maxBodyBytes)
   }
 
   routeCalls(call: NonNullable<Operations['callAnyone']>): void {

@@ -42,6 +42,7 @@ import {
 } from './options.ts'
 import { rejection } from './rejection.ts'
 import { listenTo } from './signals.ts'
+import type { Streaming } from './streaming.ts'
 
 const NO_SIGNALS: readonly AbortSignal[] = []
 
@@ -52,11 +53,13 @@ export interface InHandler {
   readonly isInner?: boolean
   /** One try of a call without `to`. Its owner repeats it elsewhere, and gets the means to cancel it here. */
   readonly routed?: { cancel: (() => void) | undefined }
+  /** The call of a stream or an upload. It may wait only `startMs` for a member. */
+  readonly stream?: { readonly startMs: number; readonly wantsItems: boolean }
 }
 
 /** What an observer learns about an operation. */
 export interface Observed {
-  readonly kind: 'call' | 'send' | 'broadcast'
+  readonly kind: 'call' | 'send' | 'broadcast' | 'stream'
   readonly verb: string
   readonly to: string | undefined
 }
@@ -82,6 +85,8 @@ export class Operations {
   callAnyone:
     | ((verb: string, value: BodyValue, options: CallOptions & InHandler) => Promise<BodyValue>)
     | undefined
+  /** Makes streams and uploads. A feature above the node sets it. */
+  streaming: Streaming | undefined
   #observer: Observer | undefined
   /** Makes the error of every new operation, while the node cannot have any. */
   #refusal: ((action: string) => ZmqnetError) | undefined
@@ -127,9 +132,12 @@ export class Operations {
     body: BodyValue,
     given: CallOptions & InHandler = NO_OPTIONS,
   ): Promise<BodyValue> {
+    if (given?.input !== undefined && this.streaming !== undefined)
+      return this.streaming.upload(verb, body, given)
     const observer = this.#observerOf(verb, given)
     if (observer !== undefined) {
-      return observer({ kind: 'call', verb, to: peer }, given?.headers ?? NO_HEADERS, (headers) =>
+      const kind = given?.stream?.wantsItems === true ? 'stream' : 'call'
+      return observer({ kind, verb, to: peer }, given?.headers ?? NO_HEADERS, (headers) =>
         this.call(peer, verb, body, { ...given, headers, isInner: true }),
       )
     }

@@ -9,13 +9,13 @@ import { ZmqnetError } from '../errors.ts'
 import type { CloseOptions } from './api/node.ts'
 
 /** A longer duration is probably a mistake. The limit is one week. */
-const MAX_MS = 7 * 24 * 3600 * 1000
+export const MAX_MS = 7 * 24 * 3600 * 1000
 const MAX_COUNT = 1000
 
-const INNER = { inner: 'handlerSignal isInner routed isAhead' }
+const INNER = { inner: 'handlerSignal isInner routed isAhead stream' }
 export const CALL_OPTIONS = new KnownNames(
   'call()',
-  'to headers timeout retries deadline signal idempotent id wait key where whenDown onProgress',
+  'to headers timeout retries deadline signal idempotent id wait key where whenDown onProgress input idle',
   INNER,
 )
 export const SEND_OPTIONS = new KnownNames('send()', 'to headers timeout whenDown signal onProgress', INNER)

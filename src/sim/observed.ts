@@ -14,7 +14,7 @@ export type Note = (what: string) => void
 /** Returns the node with handlers that write to the trace. */
 export function observedNode(node: Node, note: Note): Node {
   const handle = (verb: string, handler: Handler, options?: HandleOptions): void =>
-    node.handle(verb, observedHandler(handler, note), options)
+    node.handle(verb, typeof handler === 'function' ? observedHandler(handler, note) : handler, options)
   return new Proxy(node, {
     get(target, key) {
       if (key === 'handle') return handle
@@ -48,7 +48,7 @@ export function notingLogger(note: Note, onError: (message: string) => void): Lo
 }
 
 function observedHandler(handler: Handler, note: Note): Handler {
-  return (body: BodyValue, context: HandlerContext) => {
+  const observed = (body: BodyValue, context: HandlerContext): BodyValue => {
     const what = `${context.kind} ${context.verb} from ${context.from}`
     note(`handler runs: ${what} attempt ${context.attempt}`)
     try {
@@ -67,4 +67,6 @@ function observedHandler(handler: Handler, note: Note): Handler {
       throw error
     }
   }
+  // The node must still recognize an async generator function.
+  return Object.setPrototypeOf(observed, Object.getPrototypeOf(handler))
 }

@@ -28,6 +28,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'config/': [...BASE, 'core/', 'transport/', 'state/', 'keys/', 'node:*'],
   'lan/': [...BASE, 'core/', 'transport/', 'keys/', 'config/', 'node:*', 'npm:dns-packet'],
   'node/': [...BELOW_NODE, 'node:*', 'npm:winston'],
+  'features/streams/': [...HOST, 'features/channel/', 'type features/services/api.ts'],
   'features/*/': HOST,
   'compat/': [...BELOW_NODE, 'node/', 'features/', 'node:*'],
   'assembly.ts': [...BELOW_NODE, 'node/', 'features/', 'compat/'],

@@ -3,7 +3,14 @@
  * verbs.
  */
 
-import { CALL_VERB, ECHO_VERB, MEMBERS_VERB, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
+import {
+  CALL_VERB,
+  ECHO_VERB,
+  FRAMES_VERB,
+  MEMBERS_VERB,
+  STREAM_VERB,
+  VERB_OF_WORD,
+} from '../wire/built-in-verbs.ts'
 
 /** The check for each message. `allow` is the list of a certificate; without it, every verb is allowed. */
 export function rulesOf(allow: readonly string[] = ['*']): (verb: string) => boolean {
@@ -13,6 +20,8 @@ export function rulesOf(allow: readonly string[] = ['*']): (verb: string) => boo
   const verbs = new Set([
     ECHO_VERB,
     CALL_VERB,
+    STREAM_VERB,
+    FRAMES_VERB,
     MEMBERS_VERB,
     ...allow.flatMap((word) => [word, VERB_OF_WORD[word] ?? word]),
   ])

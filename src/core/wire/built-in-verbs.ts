@@ -12,6 +12,9 @@ export const RELAY_VERB = 'zmqnet.message'
 export const ECHO_VERB = 'zmqnet.echo'
 /** Asks a node to make a call for a client. */
 export const CALL_VERB = 'zmqnet.call'
+/** Asks a node to make the call of a stream for a client, and to exchange the frames of its streams. */
+export const STREAM_VERB = 'zmqnet.stream'
+export const FRAMES_VERB = 'zmqnet.frames'
 /** Asks a node which members handle and need which verbs. */
 export const SERVICES_VERB = 'zmqnet.services'
 /** Asks a node for some other members, to which a client could move. */
@@ -41,5 +44,7 @@ export const VERB_OF_WORD: Readonly<Record<string, string>> = {
 
 /** Whether a message is work of a user, also one that a client gives to its node. */
 export function isUsersVerb(verb: string): boolean {
-  return !verb.startsWith(RESERVED_PREFIX) || verb === RELAY_VERB || verb === CALL_VERB
+  return (
+    !verb.startsWith(RESERVED_PREFIX) || verb === RELAY_VERB || verb === CALL_VERB || verb === STREAM_VERB
+  )
 }

@@ -15,6 +15,8 @@ export interface MessageHeaders {
 /** The headers with the id of a call, and with the client for which a node makes it. */
 export const ID_HEADER = 'zmqnet.id'
 export const CLIENT_HEADER = 'zmqnet.client'
+/** Says that a call is a stream, and where its items go. Handlers do not see it. */
+export const STREAM_HEADER = 'zmqnet.stream'
 
 export const NO_HEADERS: MessageHeaders = Object.freeze({})
 

@@ -27,6 +27,11 @@ export interface ChannelSettings {
   readonly verb: string
   /** It must be quick. When it throws, that is reported, and the next item follows. */
   receive(item: Uint8Array, from: string): void
+  /**
+   * For a user with flow control of its own. It gets the losses in place of the event, and its queues have no
+   * limit: it waits for `room`.
+   */
+  onLoss?(peer: string, reason: Reason): void
 }
 
 interface LastBatch {
@@ -69,6 +74,11 @@ export class Channels {
     else this.#senderTo(peer)?.write(item)
   }
 
+  /** Resolves when little waits for this peer. Undefined when that is so now. */
+  room(peer: string): Promise<void> | undefined {
+    return this.#senders.get(peer)?.room()
+  }
+
   /** Tells both ends of items that the user could not write. */
   drop(peer: string, reason: Reason, count: number): void {
     if (!this.#isClosed && count > 0) this.#senderTo(peer)?.drop(reason, count)
@@ -94,6 +104,7 @@ export class Channels {
       verb: this.#settings.verb,
       peer,
       incarnation,
+      maxQueueBytes: this.#settings.onLoss && Number.POSITIVE_INFINITY,
       nextSequence: () => ++this.#sequence,
       report: (reason, count) => this.#report({ peer, direction: 'out', reason, count }),
     })
@@ -148,6 +159,8 @@ export class Channels {
 
   #report(loss: Omit<EventOf<'channel:lost'>, 'kind' | 'channel'>): void {
     if (loss.count === 0) return
-    this.#host.reportLoss({ kind: 'channel:lost', channel: this.#settings.name, ...loss }, CURES[loss.reason])
+    const { name: channel, onLoss } = this.#settings
+    if (onLoss !== undefined) onLoss(loss.peer, loss.reason)
+    else this.#host.reportLoss({ kind: 'channel:lost', channel, ...loss }, CURES[loss.reason])
   }
 }

@@ -13,6 +13,15 @@ export class Queue {
   readonly #batches: { readonly items: Uint8Array[]; sizeBytes: number }[] = []
   #sizeBytes = 0
   #count = 0
+  readonly #maxBytes: number
+
+  constructor(maxBytes = MAX_QUEUE_BYTES) {
+    this.#maxBytes = maxBytes
+  }
+
+  get sizeBytes(): number {
+    return this.#sizeBytes
+  }
 
   get count(): number {
     return this.#count
@@ -25,7 +34,7 @@ export class Queue {
   /** False when there is no room. */
   add(item: Uint8Array): boolean {
     const sizeBytes = item.length + ITEM_BYTES
-    if (this.#count > 0 && this.#sizeBytes + sizeBytes > MAX_QUEUE_BYTES) return false
+    if (this.#count > 0 && this.#sizeBytes + sizeBytes > this.#maxBytes) return false
     const last = this.#batches.at(-1)
     if (last !== undefined && last.sizeBytes + sizeBytes <= BATCH_BYTES) {
       last.items.push(item)

@@ -13,6 +13,8 @@ import { Queue } from './queue.ts'
 export const PATIENCE_MS = 30_000
 /** The pause after a failed call, which may have failed at once. */
 const PAUSE_MS = 100
+/** Writers that can wait do so while the queue has this much. More would only delay the items of others. */
+const ROOM_BYTES = 2 * 1024 * 1024
 
 export type Reason = EventOf<'channel:lost'>['reason']
 
@@ -20,6 +22,7 @@ interface Settings {
   readonly verb: string
   readonly peer: string
   readonly incarnation: number
+  readonly maxQueueBytes: number | undefined
   nextSequence(): number
   report(reason: Reason, count: number): void
 }
@@ -31,7 +34,8 @@ export class Sender {
   readonly #unreported = new Map<Reason, number>()
   /** An open call would hold up the goodbye of this node. */
   readonly #ended = new AbortController()
-  #queue = new Queue()
+  #queue: Queue
+  #room: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
   /** `broken`: the peer has been dead for too long, so items are only counted. */
   #state: 'idle' | 'sending' | 'broken' | 'ended' = 'idle'
   #unconfirmedCount = 0
@@ -41,6 +45,7 @@ export class Sender {
   constructor(host: Host, settings: Settings) {
     this.#host = host
     this.#settings = settings
+    this.#queue = new Queue(settings.maxQueueBytes)
   }
 
   /** Whether it is worth waiting for. */
@@ -52,6 +57,23 @@ export class Sender {
     if (this.#state === 'broken') this.#count('unreachable', 1)
     else if (this.#queue.add(item)) this.#start()
     else this.drop('overflow', 1)
+  }
+
+  room(): Promise<void> | undefined {
+    if (this.#queue.sizeBytes < ROOM_BYTES) return undefined
+    if (this.#room === undefined) {
+      let resolve = (): void => {}
+      const promise = new Promise<void>((given) => {
+        resolve = given
+      })
+      this.#room = { promise, resolve }
+    }
+    return this.#room.promise
+  }
+
+  #makeRoom(): void {
+    this.#room?.resolve()
+    this.#room = undefined
   }
 
   drop(reason: Reason, count: number): void {
@@ -72,6 +94,7 @@ export class Sender {
     this.#state = 'ended'
     this.#ended.abort()
     if (reason !== undefined) this.#dropAll(reason)
+    this.#makeRoom()
     this.#report()
   }
 
@@ -84,6 +107,7 @@ export class Sender {
   async #sendAll(): Promise<void> {
     while (this.#state === 'sending' && this.#queue.count + this.#untoldCount > 0) {
       const items = this.#queue.take()
+      if (this.#queue.sizeBytes < ROOM_BYTES) this.#makeRoom()
       const dropped = this.#untoldCount
       this.#unconfirmedCount = items.length
       const outcome = await this.#send(items, dropped)
@@ -131,7 +155,8 @@ export class Sender {
   #dropAll(reason: Reason): void {
     this.#count(reason, this.#unconfirmedCount + this.#queue.count)
     this.#unconfirmedCount = 0
-    this.#queue = new Queue()
+    this.#queue = new Queue(this.#settings.maxQueueBytes)
+    this.#makeRoom()
   }
 
   #count(reason: Reason, count: number): void {

@@ -91,7 +91,7 @@ export type Task = (signal: AbortSignal) => unknown
 
 /** The options of `map`. Those of a call apply to each job, whose deadline starts when its input is taken. */
 export interface MapOptions<Input = BodyValue>
-  extends Omit<CallOptions, 'key' | 'id' | 'whenDown' | 'onProgress'>,
+  extends Omit<CallOptions, 'key' | 'id' | 'whenDown' | 'onProgress' | 'input' | 'idle'>,
     Partial<Recipient> {
   /** Whether the results come in the order of the inputs. Default false: as the jobs end. */
   readonly ordered?: boolean

@@ -4,9 +4,8 @@
  * `context.client`.
  */
 
-import { ZmqnetError } from '../../errors.ts'
+import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions, Recipient } from '../../node/api/messages.ts'
-import type { Moves } from '../../node/api/moves.ts'
 import type { Client } from '../../node/api/node.ts'
 import {
   type Answer,
@@ -15,6 +14,7 @@ import {
   CALL_VERB,
   CLIENT_HEADER,
   type ClientHost,
+  checkAllowed,
   checkVerb,
   type Host,
   inUsersTerms,
@@ -44,12 +44,7 @@ export function callForClients(host: Host, calls: Calls): void {
     const options = given as CallOptions & Recipient
     const answered = await answer(async () => {
       const { from, remainingMs, signal } = context
-      const isReserved = verb.startsWith(RESERVED_PREFIX)
-      if (isReserved || !context.allows(verb)) {
-        const help = isReserved ? '' : `; to permit it, invite it again with "${verb}" in --allow`
-        const message = `Cannot call "${verb}": "${host.name}" does not allow it to "${from}"${help}`
-        throw new ZmqnetError({ code: 'NOT_ALLOWED', outcome: 'rejected', message })
-      }
+      checkAllowed(host.name, verb, context)
       const deadline = Math.max(1, remainingMs - Math.min(WAY_BACK_MS, remainingMs / 5))
       const headers = { ...context.headers, [CLIENT_HEADER]: from }
       return host.call(verb, body, { ...options, headers, deadline, signal })
@@ -84,7 +79,7 @@ export function farmThrough(client: ClientHost): Farm {
  * The method `call` of a client. A call to the node itself goes there directly. This function is not async,
  * so that such a call makes no second promise.
  */
-export function callThrough(client: ClientHost & Moves): Client['call'] {
+export function callThrough(client: ClientHost): Client['call'] {
   const direct = client.call
   return (verb, body, options = {}) => {
     if (String(verb).startsWith(RESERVED_PREFIX)) return direct(verb, body, options)

@@ -134,7 +134,7 @@ export class Dispatcher {
     }
     provider.began(now, job.weightBytes)
     job.aloneSince = undefined
-    const deadline = Math.max(1, job.deadlineAt - now)
+    const deadline = Math.max(1, (job.endsAt ?? job.deadlineAt) - now)
     const options = {
       ...job.options,
       to: provider.view.name,

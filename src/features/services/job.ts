@@ -49,6 +49,8 @@ export class Job implements InLine<Job> {
   readonly where: Labels | undefined
   madeAt: number
   deadlineAt: number
+  /** Set for a stream, whose `deadlineAt` limits only its start (F6). */
+  readonly endsAt: number | undefined
   /** `map` has read it ahead. Its time starts anew as long as its member gets other jobs done. */
   isAhead: boolean
   readonly waitMs: number
@@ -89,7 +91,8 @@ export class Job implements InLine<Job> {
     this.where = where && { ...where }
     this.madeAt = now
     this.isAhead = options.isAhead === true
-    this.deadlineAt = deadlineAt
+    this.deadlineAt = Math.min(deadlineAt, now + (options.stream?.startMs ?? Number.POSITIVE_INFINITY))
+    this.endsAt = options.stream && deadlineAt
     this.waitMs = wait
     this.maxRuns = maxRuns(retries)
     this.#host = host

@@ -83,8 +83,8 @@ export class Offers {
     let wrapped: Handler = (body, context) => {
       this.#host.work.handled += 1
       const middleware = this.#middleware
-      if (middleware === undefined) return handler(body, context)
-      return middleware(context, () => handler(body, context), body)
+      if (middleware === undefined) return this.#host.invoke(handler, body, context)
+      return middleware(context, () => this.#host.invoke(handler, body, context), body)
     }
     if (concurrency !== undefined) wrapped = this.#limited(verb, wrapped, count('concurrency', concurrency))
     if (schema === undefined) return wrapped

@@ -138,7 +138,9 @@ export class Pool {
   }
 
   /** Notes how long a try took. That is unknown when this node was too busy to read the answer. */
-  measure(now: number, { provider, startedAt, stalledMs }: Try): number | undefined {
+  measure(now: number, { job, provider, startedAt, stalledMs }: Try): number | undefined {
+    // A stream lasts as long as its reader likes (F6).
+    if (job.endsAt !== undefined) return undefined
     const ms = Math.max(1, now - startedAt)
     const wasBusy = 2 * (this.#host.stalledMs(now) - stalledMs) > ms
     if (wasBusy && provider.view.name !== this.#host.name) return undefined

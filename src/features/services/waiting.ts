@@ -109,7 +109,8 @@ export class Waiting {
       return
     }
     const who = length === 1 ? 'the member that handles it is' : `all ${length} members that handle it are`
-    job.refuse('OVERLOADED', `${who} full; start more, or allow more time with "deadline"`)
+    const option = job.endsAt === undefined ? 'deadline' : 'timeout'
+    job.refuse('OVERLOADED', `${who} full; start more, or allow more time with "${option}"`)
   }
 
   #listen(job: Job, signals: readonly AbortSignal[]): void {

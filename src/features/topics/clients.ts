@@ -10,7 +10,6 @@
 
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
-import type { Moves } from '../../node/api/moves.ts'
 import type { Body } from '../../node/host.ts'
 import {
   answer,
@@ -270,11 +269,11 @@ class RemoteDesk {
 
 /** Topics of a client. */
 export class ClientTopics {
-  readonly #client: ClientHost & Moves
+  readonly #client: ClientHost
   readonly #closing = new AbortController()
   #subscriptions = 0
 
-  constructor(client: ClientHost & Moves) {
+  constructor(client: ClientHost) {
     this.#client = client
   }
 

@@ -114,6 +114,10 @@ export function traceClient(client: Client): void {
       : observe({ kind: 'call', verb, to: options.to }, options.headers ?? {}, (headers) =>
           call(verb, body, { ...options, headers }),
         )
+  // The node of the client makes the span of a stream.
+  const stream = client.stream.bind(client)
+  client.stream = (verb: string, body?: unknown, options = {}) =>
+    stream(verb, body, { ...options, headers: carried(options.headers ?? {}) })
   traceTopics(client)
 }
 

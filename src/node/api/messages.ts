@@ -47,6 +47,12 @@ export interface HandlerContext {
   readonly signal: AbortSignal
   /** Like the method of the node, but the deadline and the signal of this message also limit the new call. */
   call(verb: string, body?: BodyValue, options?: CallOptions & Partial<Recipient>): Promise<BodyValue>
+  /** Like the method of the node, but the deadline and the signal of this message also limit the stream. */
+  stream(verb: string, body?: BodyValue, options?: StreamOptions): AsyncIterableIterator<BodyValue>
+  /** The items of the caller's `input`; none when it gave none. It throws when the upload breaks. */
+  readonly input: AsyncIterable<BodyValue>
+  /** Whether the caller uses `stream`, so that the handler may return an async iterable or a Readable. */
+  readonly isStream: boolean
   /** @deprecated Use `call(verb, body, { to: peer })`. */
   request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue>
   /** Like the method of the node, but the deadline and the signal of this message also limit the new one. */
@@ -57,7 +63,10 @@ export interface HandlerContext {
   broadcast(verb: string, body?: BodyValue, options?: BroadcastOptions): Promise<BroadcastResult>
 }
 
-/** Handles a message. Its return value is the reply. When it throws, the caller gets HANDLER_FAILED. */
+/**
+ * Handles a message. Its return value is the reply; an async iterable or a Readable is a stream. When it
+ * throws, the caller gets HANDLER_FAILED.
+ */
 export type Handler = (body: BodyValue, context: HandlerContext) => BodyValue | Promise<BodyValue>
 
 /** The progress of a large body. */
@@ -129,6 +138,29 @@ export interface CallOptions {
    * starts again with each of them. Errors that this function throws are ignored.
    */
   readonly onProgress?: (progress: Progress) => void
+  /**
+   * An upload, which the handler reads from `context.input`. The call then has the limits of a stream
+   * (`StreamOptions`), and is never repeated.
+   */
+  readonly input?: Iterable<BodyValue> | AsyncIterable<BodyValue>
+  /** With `input`: milliseconds in which nothing moves before the call fails. Default 60000. */
+  readonly idle?: number
+}
+
+/** The options of a stream. It is routed like a call, and never repeated once it has started. */
+export interface StreamOptions
+  extends Pick<CallOptions, 'headers' | 'signal' | 'id' | 'wait' | 'key' | 'where'>,
+    Partial<Recipient> {
+  /** Milliseconds until a handler must have begun, with the wait for a free place. Default 10000. */
+  readonly timeout?: number
+  /** Milliseconds in which nothing comes while the reader waits. Default 60000. */
+  readonly idle?: number
+  /** Milliseconds in which the reader asks for nothing while the handler runs. Default 300000. */
+  readonly maxPause?: number
+  /** Milliseconds for the whole stream. Default: a week, the longest time of any operation. */
+  readonly deadline?: number
+  /** An upload: a Readable or another iterable. It is read only as fast as the handler reads `context.input`. */
+  readonly input?: Iterable<BodyValue> | AsyncIterable<BodyValue>
 }
 
 /** The options of a one-way message. */

@@ -1,0 +1,50 @@
+/**
+ * Adds streams and uploads to nodes and clients. docs/streams.md explains them to users.
+ */
+
+import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import { type Feature, NO_OPTIONS, type Streaming } from '../../node/host.ts'
+import { ClientStreams } from './client.ts'
+import { type Asked, orderOf } from './order.ts'
+import { type Carrier, Reading } from './reading.ts'
+import { Relay } from './relay.ts'
+import { Streams } from './streams.ts'
+
+export const streams: Feature = {
+  forNode(host) {
+    const own = new Streams(host)
+    const { stream, upload } = methodsOf(own)
+    new Relay(host, own)
+    host.routeStreams({ stream, upload, provide: own.provide.bind(own) })
+    return { stream }
+  },
+  forClient(host, client) {
+    const { call } = client
+    const { stream, upload } = methodsOf(new ClientStreams(host, call))
+    return {
+      stream,
+      call: (verb: string, body?: BodyValue, options?: CallOptions) =>
+        options?.input === undefined ? call(verb, body, options) : upload(verb, body, options),
+    }
+  },
+}
+
+function methodsOf(carrier: Carrier): Pick<Streaming, 'stream' | 'upload'> {
+  const read = (asked: Asked): AsyncIterableIterator<BodyValue> => {
+    try {
+      return new Reading(carrier, orderOf(asked))
+    } catch (error) {
+      return failing(error)
+    }
+  }
+  return {
+    stream: (verb, body, options = NO_OPTIONS) => read({ verb, body, options, wantsItems: true }),
+    upload: async (verb, body, options) =>
+      (await read({ verb, body, options, wantsItems: false }).next()).value,
+  }
+}
+
+/** Wrong arguments throw in the loop, like every other error of a stream. */
+async function* failing(error: unknown): AsyncGenerator<never> {
+  yield await Promise.reject(error)
+}

@@ -1,0 +1,84 @@
+/**
+ * What the two ends of a stream say to each other. A frame is one item of the channel: its kind (one byte),
+ * the id of the stream (six bytes), and a payload. The frames of one stream arrive in order and once.
+ */
+
+import type { Body } from '../../node/host.ts'
+
+/** `chunk`, `credit` and `end` go both ways: for the items, and for the upload. */
+const KINDS = ['start', 'chunk', 'credit', 'end', 'ack', 'stop', 'ping'] as const
+const TO_PROVIDER = 0x80
+const ID_BYTES = 6
+const HEAD_BYTES = 1 + ID_BYTES
+const BODY_TYPES = ['none', 'raw', 'msgpack'] as const
+/** An item in a chunk begins with the type of its body (one byte) and its length (four bytes). */
+const ITEM_HEAD_BYTES = 5
+
+export type Side = 'reader' | 'provider'
+
+/** Names one stream at one of its ends. */
+export interface Address {
+  readonly to: Side
+  readonly id: number
+}
+
+export interface Frame extends Address {
+  readonly kind: (typeof KINDS)[number]
+  /** start: the name of the provider. chunk: items. credit: a number as text. end: an `Ending`, or a reason. */
+  readonly payload: Buffer
+}
+
+/** How a handler ended. With `reply` it did not stream, and with `refused` it did nothing. */
+export type Ending = 'done' | 'failed' | 'reply' | 'refused'
+
+export function textFrame(address: Address, kind: Frame['kind'], text = ''): Buffer {
+  const frame = newFrame(address, kind, Buffer.byteLength(text))
+  frame.write(text, HEAD_BYTES)
+  return frame
+}
+
+export function chunkFrame(address: Address, bodies: readonly Body[]): Buffer {
+  const sizeBytes = bodies.reduce((sum, { bytes }) => sum + ITEM_HEAD_BYTES + bytes.length, 0)
+  const frame = newFrame(address, 'chunk', sizeBytes)
+  let position = HEAD_BYTES
+  for (const { type, bytes } of bodies) {
+    frame[position] = BODY_TYPES.indexOf(type)
+    frame.writeUInt32BE(bytes.length, position + 1)
+    frame.set(bytes, position + ITEM_HEAD_BYTES)
+    position += ITEM_HEAD_BYTES + bytes.length
+  }
+  return frame
+}
+
+/** The same frame with another id, for a node that stands between a client and a provider. */
+export function relayed({ to, kind, payload }: Frame, id: number): Buffer {
+  const frame = newFrame({ to, id }, kind, payload.length)
+  frame.set(payload, HEAD_BYTES)
+  return frame
+}
+
+/** Undefined for anything else, also for a kind of a later version. */
+export function readFrame(bytes: Uint8Array): Frame | undefined {
+  const [first = 0] = bytes
+  const kind = KINDS[first & ~TO_PROVIDER]
+  if (kind === undefined || bytes.length < HEAD_BYTES) return undefined
+  const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const to = first & TO_PROVIDER ? 'provider' : 'reader'
+  return { kind, to, id: frame.readUIntBE(1, ID_BYTES), payload: frame.subarray(HEAD_BYTES) }
+}
+
+/** The item at this place of a chunk, and where the next one begins. Undefined when it is malformed. */
+export function readItem(chunk: Buffer, position: number): (Body & { readonly end: number }) | undefined {
+  const type = BODY_TYPES[chunk[position] ?? -1]
+  const start = position + ITEM_HEAD_BYTES
+  if (type === undefined || start > chunk.length) return undefined
+  const end = start + chunk.readUInt32BE(position + 1)
+  return end > chunk.length ? undefined : { type, bytes: chunk.subarray(start, end), end }
+}
+
+function newFrame({ to, id }: Address, kind: Frame['kind'], payloadBytes: number): Buffer {
+  const frame = Buffer.allocUnsafe(HEAD_BYTES + payloadBytes)
+  frame[0] = KINDS.indexOf(kind) | (to === 'provider' ? TO_PROVIDER : 0)
+  frame.writeUIntBE(id, 1, ID_BYTES)
+  return frame
+}

@@ -1,0 +1,106 @@
+/**
+ * What a user asks for with `stream`, or with `call` and an `input`, checked and kept as it is now.
+ */
+
+import type { BodyValue, StreamOptions } from '../../node/api/messages.ts'
+import {
+  checkOptions,
+  checkVerb,
+  type InHandler,
+  invalid,
+  KnownNames,
+  MAX_MS,
+  milliseconds,
+  Snapshot,
+} from '../../node/host.ts'
+import type { Source } from './outlet.ts'
+
+const START_MS = 10_000
+const IDLE_MS = 60_000
+const PAUSE_MS = 300_000
+
+const OPTIONS = new KnownNames(
+  'stream()',
+  'to headers timeout idle maxPause deadline signal input id wait key where',
+  // A stream is never repeated, so the options for that have no effect.
+  { inner: 'handlerSignal onKind idempotent retries whenDown onProgress' },
+)
+
+export interface GivenOptions extends StreamOptions, Pick<InHandler, 'handlerSignal'> {
+  /** Called once before the first item or the end, for a reader that shows a reply in another way. */
+  readonly onKind?: (kind: 'items' | 'reply') => void
+}
+
+/** Where the call of a stream goes, as in `call`. */
+export type Route = Pick<StreamOptions, 'to' | 'headers' | 'id' | 'wait' | 'key' | 'where'>
+
+export interface Order {
+  readonly action: string
+  readonly verb: string
+  readonly body: Snapshot
+  /** False for a call, which has one reply. */
+  readonly wantsItems: boolean
+  readonly input: Source | undefined
+  readonly route: Route
+  readonly signals: readonly AbortSignal[]
+  readonly onKind: GivenOptions['onKind']
+  readonly startMs: number
+  readonly idleMs: number
+  readonly pauseMs: number
+  readonly deadlineMs: number
+}
+
+export interface Asked {
+  readonly verb: string
+  readonly body: BodyValue
+  readonly options: GivenOptions
+  readonly wantsItems: boolean
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function orderOf({ verb, body, options, wantsItems }: Asked): Order {
+  const action = `${wantsItems ? 'stream' : 'call'} "${String(verb)}"`
+  checkVerb(action, verb)
+  checkOptions(action, options)
+  OPTIONS.checkKeys(options)
+  const { timeout = START_MS, idle = IDLE_MS, maxPause = PAUSE_MS, deadline = MAX_MS } = options
+  const { to, headers, id, wait, key, where } = options
+  const route = Object.entries({ to, headers: headers && { ...headers }, id, wait, key, where })
+  return {
+    action,
+    verb,
+    body: snapshotOf(action, body),
+    wantsItems,
+    input: sourceOf(action, options.input),
+    route: Object.fromEntries(route.filter(([, value]) => value !== undefined)),
+    signals: [options.signal, options.handlerSignal].filter((signal) => signal !== undefined),
+    onKind: options.onKind,
+    startMs: milliseconds('timeout', timeout),
+    idleMs: milliseconds('idle', idle),
+    pauseMs: milliseconds('maxPause', maxPause),
+    deadlineMs: milliseconds('deadline', deadline),
+  }
+}
+
+function snapshotOf(action: string, body: BodyValue): Snapshot {
+  try {
+    return new Snapshot(body)
+  } catch (cause) {
+    throw invalid(`Cannot ${action}: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
+  }
+}
+
+function sourceOf(action: string, input: unknown): Source | undefined {
+  if (input === undefined) return undefined
+  // Nobody means their single characters or bytes.
+  if (typeof input === 'string' || input instanceof Uint8Array) return [input]
+  if (
+    typeof input !== 'object' ||
+    input === null ||
+    !(Symbol.iterator in input || Symbol.asyncIterator in input)
+  )
+    throw invalid(`Cannot ${action}: "input" is a Readable or another iterable, not ${String(input)}`)
+  // A Readable that fails before it is read would end the process. Its iterator still throws the error.
+  if ('pipe' in input && 'on' in input && typeof input.on === 'function') input.on('error', () => {})
+  return input as Source
+}

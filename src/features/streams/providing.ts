@@ -1,0 +1,147 @@
+/**
+ * The provider's end of one stream. It runs inside the middleware and the place of its verb, and lasts until
+ * the reader has all items. So whatever holds for a call holds for the whole stream.
+ */
+
+import { ZmqnetError } from '../../errors.ts'
+import type { BodyValue, Handler } from '../../node/api/messages.ts'
+import { type InnerContext, isStreamed, Refusal, STREAMS } from '../../node/host.ts'
+import { type Ending, type Frame, textFrame } from './frames.ts'
+import { Inlet } from './inlet.ts'
+import type { Opening } from './messages.ts'
+import { destroy, Outlet } from './outlet.ts'
+import type { Clock, Wire } from './wire.ts'
+
+/**
+ * A generator cannot be ended while it awaits something. After its signal, it has this time to run its
+ * `finally`. Then its place is free.
+ */
+const GRACE_MS = 1000
+
+export interface ProvidingParts {
+  /** The name of this node. */
+  readonly name: string
+  readonly clock: Clock
+  readonly wire: Wire
+  readonly opening: Opening
+  readonly context: InnerContext
+}
+
+export class Providing {
+  readonly #parts: ProvidingParts
+  readonly #outlet: Outlet
+  readonly #inlet = new Inlet((limit) => this.say('credit', String(limit)))
+  readonly #aborted: Promise<void>
+  #hasReadInput = false
+  /** Empty when the upload is complete, else why it is not. */
+  #inputEnd: string | undefined
+  #wakeInput = (): void => {}
+  #onAck = (): void => {}
+  #hasReaderLeft = false
+
+  constructor(parts: ProvidingParts) {
+    const { clock, wire, opening, context } = parts
+    this.#parts = parts
+    this.#outlet = new Outlet(clock, wire, { to: 'reader', id: opening.id })
+    context.isStream = opening.wantsItems
+    if (opening.hasInput) context.input = this.#readInput()
+    this.#aborted = new Promise((resolve) => {
+      const stop = (): void => {
+        this.#outlet.stop()
+        this.#wakeInput()
+        resolve()
+      }
+      if (context.signal.aborted) stop()
+      else context.signal.addEventListener('abort', stop, { once: true })
+    })
+  }
+
+  async run(handler: Handler, body: BodyValue): Promise<BodyValue> {
+    const { name, context } = this.#parts
+    let ending: Ending = 'failed'
+    this.say('start', name)
+    try {
+      const result = await handler(body, context)
+      const isItems = isStreamed(result)
+      if (isItems) await this.#give(result)
+      ending = isItems ? 'done' : 'reply'
+      return isItems ? undefined : result
+    } catch (error) {
+      if (this.#hasReaderLeft) return undefined
+      if (!(error instanceof Refusal)) throw error
+      // Another member could not begin anew.
+      if (this.#hasReadInput || this.#outlet.isUsed) throw new Error(error.message)
+      ending = 'refused'
+      throw error
+    } finally {
+      await this.#end(ending)
+    }
+  }
+
+  receive({ kind, payload }: Frame): void {
+    if (kind === 'credit') this.#outlet.credit(Number(payload.toString()))
+    else if (kind === 'ack') this.#onAck()
+    else if (kind === 'stop') {
+      this.#hasReaderLeft = true
+      this.#parts.context.abort('cancelled')
+    } else if (kind === 'end') this.#inputEnd ??= payload.toString()
+    else if (kind === 'chunk' && this.#inputEnd === undefined && !this.#inlet.add(payload))
+      this.#inputEnd = 'it sent more than it had credit for'
+    this.#wakeInput()
+  }
+
+  /** Frames are lost, or the reader is gone. */
+  broke(): void {
+    this.#parts.context.abort('unreachable')
+  }
+
+  say(kind: Frame['kind'], text?: string): void {
+    const { wire, opening } = this.#parts
+    wire.write(textFrame({ to: 'reader', id: opening.id }, kind, text))
+  }
+
+  async #give(items: AsyncIterable<unknown>): Promise<void> {
+    const { clock, opening, context } = this.#parts
+    if (!opening.wantsItems) {
+      destroy(items)
+      throw new Error(`"${context.verb}" ${STREAMS}`)
+    }
+    const graceOver = this.#aborted.then(() => new Promise<void>((resolve) => clock.after(GRACE_MS, resolve)))
+    await Promise.race([this.#outlet.pump(items), graceOver]).catch((error: unknown) => {
+      if (!context.signal.aborted) throw error
+    })
+    // A generator that returns because of its signal has not given everything.
+    context.signal.throwIfAborted()
+  }
+
+  async #end(ending: Ending): Promise<void> {
+    this.#inputEnd ??= 'its handler has ended'
+    this.#wakeInput()
+    const { signal } = this.#parts.context
+    if (signal.aborted) return
+    const acked = new Promise<void>((resolve) => {
+      this.#onAck = resolve
+    })
+    this.say('end', ending)
+    await Promise.race([acked, this.#aborted])
+  }
+
+  async *#readInput(): AsyncGenerator<BodyValue> {
+    const { context } = this.#parts
+    this.#hasReadInput = true
+    this.say('credit', '0')
+    for (;;) {
+      context.signal.throwIfAborted()
+      const item = this.#inlet.take()
+      if (item !== undefined) yield item.value
+      else if (this.#inputEnd === '') return
+      else if (this.#inputEnd !== undefined) {
+        const message = `The upload to "${context.verb}" is not complete: ${this.#inputEnd}`
+        throw new ZmqnetError({ code: 'ABORTED', outcome: 'unknown', message })
+      } else
+        await new Promise<void>((resolve) => {
+          this.#wakeInput = resolve
+        })
+    }
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * The streams of one node. It makes their calls, runs their handlers, and gives each frame of the channel to
+ * its end.
+ */
+
+import type { BodyValue, CallOptions, Handler, Recipient } from '../../node/api/messages.ts'
+import { type Host, type InnerContext, STREAM_HEADER } from '../../node/host.ts'
+import { Channels } from '../channel/channels.ts'
+import { readFrame, textFrame } from './frames.ts'
+import { CHANNEL, decodeOpening, encodeOpening, type Opening } from './messages.ts'
+import type { Order } from './order.ts'
+import { Providing } from './providing.ts'
+import type { Carrier, ReaderEnd } from './reading.ts'
+import type { Wire } from './wire.ts'
+
+/** How often a provider asks whether its readers still read. A cancellation may have been lost. */
+const PING_MS = 5000
+/** A reader that is silent for so long is gone. One whose process has ended is gone at once (V12). */
+const GONE_MS = 10_000
+const MEET_MS = 10
+
+/** What the call of a stream needs. */
+export type Call = Pick<Order, 'verb' | 'body' | 'wantsItems' | 'route' | 'startMs' | 'deadlineMs'> & {
+  readonly input: unknown
+}
+
+export class Streams implements Carrier {
+  readonly clock: Host
+  readonly #host: Host
+  readonly #channels: Channels
+  /** By id, and by reader and id. Each has an open call, so the limits of calls bound them. */
+  readonly #readers = new Map<number, { readonly end: ReaderEnd; provider: string | undefined }>()
+  readonly #providers = new Map<string, Map<number, Providing>>()
+  #lastId = 0
+  #isPinging = false
+
+  constructor(host: Host) {
+    this.clock = host
+    this.#host = host
+    this.#channels = new Channels(host, {
+      name: 'streams',
+      verb: CHANNEL,
+      receive: (item, from) => this.#receive(item, from),
+      onLoss: (peer, reason) => this.#break(peer, `items between the two nodes are lost (${reason})`),
+    })
+    host.on('peer:dead', ({ peer }) => this.#breakReaders(peer, 'it died, froze or was cut off'))
+    host.on('peer:left', ({ peer }) => this.#breakProviders(peer))
+  }
+
+  nextId(): number {
+    // A successor of this process must not use the ids of streams that are still ending.
+    this.#lastId ||= this.#host.random.below(2 ** 32) * 1024
+    this.#lastId += 1
+    return this.#lastId
+  }
+
+  async open(call: Call, { id, end, signal }: Parameters<Carrier['open']>[1]): Promise<BodyValue> {
+    const { name: reader, incarnation } = this.#host
+    const { verb, body, route, wantsItems, startMs, deadlineMs: deadline } = call
+    const opening = encodeOpening({ reader, incarnation, id, wantsItems, hasInput: call.input !== undefined })
+    const headers = { ...route.headers, [STREAM_HEADER]: opening }
+    const options = { ...route, headers, deadline, signal, stream: { startMs, wantsItems } }
+    this.#readers.set(id, { end, provider: undefined })
+    try {
+      return await this.#host.call(verb, body, options as CallOptions & Recipient)
+    } finally {
+      this.#readers.delete(id)
+    }
+  }
+
+  /** Runs a handler whose call has the header of a stream. */
+  async provide(handler: Handler, body: BodyValue, context: InnerContext): Promise<BodyValue> {
+    const host = this.#host
+    const { from } = context
+    const opening = decodeOpening(context.streamHeader ?? '')
+    // A node of 0.2 shows the header to its handlers, which may pass it on.
+    if (opening?.reader !== from || context.isFromClient) return handler(body, context)
+    if (!this.#knows(opening)) await this.#meet(opening, context.signal)
+    const providing = new Providing({
+      name: host.name,
+      clock: host,
+      wire: this.#wireTo(from),
+      opening,
+      context,
+    })
+    const ofReader = this.#providers.get(from) ?? new Map<number, Providing>()
+    this.#providers.set(from, ofReader.set(opening.id, providing))
+    this.#planPing()
+    try {
+      return await providing.run(handler, body)
+    } finally {
+      ofReader.delete(opening.id)
+      if (ofReader.size === 0) this.#providers.delete(from)
+    }
+  }
+
+  #knows({ reader, incarnation }: Opening): boolean {
+    return reader === this.#host.name || this.#host.peer(reader)?.incarnation === incarnation
+  }
+
+  /** The call of a newcomer may come before this node knows it. Until then, no channel leads there. */
+  async #meet(opening: Opening, signal: AbortSignal): Promise<void> {
+    const host = this.#host
+    for (const dueAt = host.now + GONE_MS; !this.#knows(opening); signal.throwIfAborted()) {
+      if (host.now >= dueAt)
+        throw host.refusal(`"${host.name}" has no link to "${opening.reader}" for the items`)
+      await new Promise<void>((resolve) => host.after(MEET_MS, resolve))
+    }
+  }
+
+  #wireTo(peer: string): Wire {
+    const host = this.#host
+    const maxBodyBytes = host.maxBodyBytes(peer)
+    if (peer === host.name)
+      return {
+        maxBodyBytes,
+        room: () => undefined,
+        write: (frame) => host.inNextTurn(() => this.#receive(frame, peer)),
+      }
+    const channels = this.#channels
+    return { maxBodyBytes, room: () => channels.room(peer), write: (frame) => channels.write(peer, frame) }
+  }
+
+  #receive(bytes: Uint8Array, from: string): void {
+    const frame = readFrame(bytes)
+    if (frame === undefined) return
+    const { to, kind, id } = frame
+    if (to === 'provider') {
+      this.#providers.get(from)?.get(id)?.receive(frame)
+      return
+    }
+    const reader = this.#readers.get(id)
+    if (reader !== undefined && kind === 'start') reader.provider = from
+    if (reader?.provider !== from) {
+      this.#wireTo(from).write(textFrame({ to: 'provider', id }, 'stop'))
+      return
+    }
+    // From here on, the call alone says how it ended.
+    if (kind === 'end') reader.provider = undefined
+    reader.end.receive(frame, this.#wireTo(from))
+  }
+
+  #planPing(): void {
+    if (this.#isPinging) return
+    this.#isPinging = true
+    this.#host.after(PING_MS, () => {
+      this.#isPinging = false
+      for (const [reader, streams] of this.#providers) {
+        const { state, lastSeenMs = GONE_MS } = this.#host.peer(reader) ?? { state: 'dead' }
+        if (reader !== this.#host.name && state === 'dead' && lastSeenMs >= GONE_MS)
+          this.#breakProviders(reader)
+        else for (const providing of streams.values()) providing.say('ping')
+      }
+      if (this.#providers.size > 0) this.#planPing()
+    })
+  }
+
+  #break(peer: string, why: string): void {
+    this.#breakReaders(peer, why)
+    this.#breakProviders(peer)
+  }
+
+  #breakReaders(peer: string, why: string): void {
+    for (const { end, provider } of this.#readers.values()) if (provider === peer) end.broke(why)
+  }
+
+  #breakProviders(peer: string): void {
+    for (const providing of this.#providers.get(peer)?.values() ?? []) providing.broke()
+  }
+}

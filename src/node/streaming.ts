@@ -1,0 +1,34 @@
+/**
+ * What the node knows of streams: how to recognize one, and what the feature that carries them must offer.
+ */
+
+import type { BodyValue, CallOptions, Handler, HandlerContext, StreamOptions } from './api/messages.ts'
+
+/** Completes a sentence about a verb that was called in the wrong way. */
+export const STREAMS = 'streams; read it with stream()'
+
+/** The context of a handler as features see it. */
+export interface InnerContext extends HandlerContext {
+  input: HandlerContext['input']
+  isStream: boolean
+  readonly streamHeader: string | undefined
+  readonly isFromClient: boolean
+  /** Whether the caller has a connection to this node now. */
+  readonly isConnected: boolean
+  allows(verb: string): boolean
+  abort(reason: 'cancelled' | 'unreachable'): void
+}
+
+export interface Streaming {
+  stream(verb: string, body?: BodyValue, options?: StreamOptions): AsyncIterableIterator<BodyValue>
+  /** A call with an `input`. */
+  upload(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue>
+  /** Runs a handler whose call has a `streamHeader`. */
+  provide(handler: Handler, body: BodyValue, context: InnerContext): Promise<BodyValue>
+}
+
+export const NO_INPUT: AsyncIterable<never> = Object.freeze({ async *[Symbol.asyncIterator]() {} })
+
+export function isStreamed(result: unknown): result is AsyncIterable<unknown> {
+  return typeof result === 'object' && result !== null && Symbol.asyncIterator in result
+}

@@ -1,0 +1,47 @@
+/** The frames of streams: what is written is read again, and no bytes make the readers throw. */
+
+import test from 'ava'
+import fc from 'fast-check'
+import { chunkFrame, readFrame, readItem } from '../../../src/features/streams/frames.ts'
+import { Inlet } from '../../../src/features/streams/inlet.ts'
+import { decodeOpening, encodeOpening } from '../../../src/features/streams/messages.ts'
+
+const id = fc.integer({ min: 0, max: 2 ** 46 })
+
+test('the items of a chunk are read as they were written, and a cut one is malformed', (t) => {
+  const address = fc.record({ to: fc.constantFrom('reader', 'provider'), id })
+  const bodies = fc.array(fc.uint8Array(), { minLength: 1 })
+  const property = fc.property(address, bodies, (given, all) => {
+    const frame = readFrame(
+      chunkFrame(
+        given,
+        all.map((bytes) => ({ type: 'raw', bytes })),
+      ),
+    )
+    t.like(frame, { ...given, kind: 'chunk' })
+    let position = 0
+    for (const bytes of all) {
+      const item = readItem(frame.payload, position)
+      t.deepEqual([...item.bytes], [...bytes])
+      t.is(readItem(frame.payload.subarray(0, item.end - 1), position), undefined)
+      position = item.end
+    }
+    t.is(position, frame.payload.length)
+  })
+  fc.assert(property, { seed: 1, numRuns: 50 })
+})
+
+test('any bytes are a frame or none, and any text is an opening or none', (t) => {
+  const property = fc.property(fc.uint8Array(), fc.string(), id, (bytes, text, number) => {
+    readItem(readFrame(bytes)?.payload ?? Buffer.alloc(0), 0)
+    decodeOpening(text)
+    const opening = { reader: 'a', incarnation: number, id: number, wantsItems: true, hasInput: false }
+    t.deepEqual(decodeOpening(encodeOpening(opening)), opening)
+  })
+  fc.assert(property, { seed: 1 })
+})
+
+test('an inlet refuses a chunk beyond its credit', (t) => {
+  const inlet = new Inlet(() => {})
+  t.deepEqual([inlet.add(Buffer.alloc(70_000)), inlet.add(Buffer.alloc(1))], [true, false])
+})
