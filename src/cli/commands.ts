@@ -11,6 +11,7 @@ import * as call from './call.ts'
 import * as doctor from './doctor.ts'
 import { UsageError } from './faults.ts'
 import * as forget from './forget.ts'
+import * as handle from './handle.ts'
 import type { Io } from './io.ts'
 import * as keys from './keys.ts'
 import * as keysList from './keys-list.ts'
@@ -57,6 +58,19 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       'with --json, one line for each event of the mesh. ' +
       'Ctrl-C or SIGTERM drains and exits with 0; a second one exits at once.',
   },
+  handle: {
+    ...handle,
+    does: 'Run a node whose verb a web server or a command handles',
+    words: 'VERB [-- COMMAND...]',
+    examples: {
+      '$0 handle embed --url http://127.0.0.1:8000/embed -c 2': 'Each call is a POST, two at a time',
+      '$0 handle thumbnail -- convert - -resize 64x64 -': 'The body is stdin, and the reply is stdout',
+    },
+    notes:
+      'JSON is a value, and anything else is bytes. ' +
+      'With --url, the verb is offered only while the server accepts connections. ' +
+      'Ctrl-C or SIGTERM lets calls and streams finish; a second one exits at once.',
+  },
   send: {
     ...send,
     does: 'Send a text to a node, which passes it on to all others',
@@ -76,9 +90,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     examples: {
       '$0 call greet \'{"name":"x"}\'': 'Any node that handles "greet" does the work',
       '$0 call resize --lines < files.txt': 'One call for each line, as fast as the nodes have room',
+      '$0 call store --input big.tar': 'Upload a file, which the handler reads in context.input',
       '$0 call -n bravo zmqnet.echo hello': 'Every node answers zmqnet.echo',
     },
-    notes: INPUT,
+    notes: `${INPUT} The items of a streaming verb are printed as they come.`,
   },
   request: {
     ...request,
@@ -223,9 +238,9 @@ function add(parser: Argv, commands: Readonly<Record<string, Command>>, found: F
       for (const [line, meaning] of Object.entries(examples)) own.example(line, meaning)
       return own.epilogue(notes === undefined ? EXIT_CODES : `${notes}\n${EXIT_CODES}`)
     }
-    const handle = (values: unknown): void => found(command, values, path.length)
-    if (command.isDeprecated) parser.command(name, false, build, handle)
-    else parser.command(name, does, build, handle)
+    const onFound = (values: unknown): void => found(command, values, path.length)
+    if (command.isDeprecated) parser.command(name, false, build, onFound)
+    else parser.command(name, does, build, onFound)
   }
   return parser
 }
@@ -296,7 +311,7 @@ function contextOf(io: Io, command: Command, values: unknown, depth: number): Co
   const expected = command.words?.split(' ') ?? []
   const missing = expected[words.length]
   if (missing !== undefined && !missing.startsWith('[')) throw new UsageError(`Missing argument: ${missing}`)
-  const surplus = expected[0]?.endsWith('...') ? undefined : words[expected.length]
+  const surplus = command.words?.includes('...') ? undefined : words[expected.length]
   if (surplus !== undefined) throw new UsageError(`Unexpected argument "${surplus}"`)
   // yargs turns an option that is given twice into a list.
   const twice = Object.entries({ ...globalOptions, ...command.options }).find(

@@ -1,0 +1,123 @@
+/**
+ * One run of the command of `handleCommand`, with all processes that it starts.
+ *
+ * The command leads a process group of its own. So one signal reaches its children too, and Ctrl-C at the
+ * terminal reaches only the node, which lets the command finish.
+ */
+
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import type { Writable } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { failure } from './worker.ts'
+
+/** The end of stderr that an error shows. The whole message of a handler has at most 1 KiB. */
+const STDERR_BYTES = 700
+/** No event tells that a process group is empty, so it is asked this often. */
+const POLL_MS = 20
+const HAS_GROUPS = process.platform !== 'win32'
+
+export interface Launch {
+  readonly program: string
+  readonly args: readonly string[]
+  readonly cwd: string | undefined
+  readonly env: NodeJS.ProcessEnv
+  readonly graceMs: number
+}
+
+export class CommandProcess {
+  readonly #launch: Launch
+  readonly #child: ChildProcessWithoutNullStreams
+  /** Resolves when the command has ended and its pipes are closed, with an error if it has failed. */
+  readonly #ended: Promise<Error | undefined>
+  #stderr = Buffer.alloc(0)
+  #isOver = false
+  #stopping: Promise<void> | undefined
+  #stopReason: unknown
+
+  /** Resolves when the command runs. */
+  static async start(launch: Launch): Promise<CommandProcess> {
+    const { program, args, cwd, env } = launch
+    try {
+      const child = spawn(program, args, { cwd, env, detached: HAS_GROUPS, windowsHide: true })
+      await new Promise((resolve, reject) => child.once('spawn', resolve).on('error', reject))
+      return new CommandProcess(launch, child)
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException
+      const why = code === 'ENOENT' ? 'it does not exist, or its interpreter or folder does not' : message
+      throw failure(`Cannot start "${program}": ${why}`, { code })
+    }
+  }
+
+  private constructor(launch: Launch, child: ChildProcessWithoutNullStreams) {
+    this.#launch = launch
+    this.#child = child
+    // A command need not read its input.
+    child.stdin.on('error', () => {})
+    child.stderr.on('data', (bytes: Buffer) => {
+      this.#stderr = Buffer.concat([this.#stderr, bytes.subarray(-STDERR_BYTES)]).subarray(-STDERR_BYTES)
+    })
+    this.#ended = new Promise((resolve) => {
+      child.once('close', (code, signal) => {
+        this.#isOver = true
+        resolve(code === 0 ? undefined : this.#failure(code, signal))
+      })
+    })
+  }
+
+  get stdin(): Writable {
+    return this.#child.stdin
+  }
+
+  /** Its stdout, as it is written. The loop ends normally only after the exit code 0. */
+  async *output(): AsyncGenerator<Buffer> {
+    try {
+      yield* this.#child.stdout.iterator({ destroyOnReturn: false })
+    } catch (error) {
+      throw this.#stopReason ?? error
+    }
+    const error = await this.#ended
+    if (this.#stopReason !== undefined || error !== undefined) throw this.#stopReason ?? error
+  }
+
+  /** Ends what still runs: SIGTERM, and SIGKILL after the grace. `output` then throws the reason. */
+  stop(reason?: unknown): Promise<void> {
+    this.#stopReason ??= reason
+    this.#stopping ??= this.#isOver ? Promise.resolve() : this.#stop()
+    return this.#stopping
+  }
+
+  /** Ends it at once. */
+  kill(): void {
+    this.#signal('SIGKILL')
+  }
+
+  async #stop(): Promise<void> {
+    const { stdin, stdout, stderr } = this.#child
+    const dueAt = performance.now() + this.#launch.graceMs
+    let isThere = this.#signal('SIGTERM')
+    while (isThere && performance.now() < dueAt) {
+      await sleep(POLL_MS)
+      isThere = this.#signal(0)
+    }
+    if (isThere) this.kill()
+    // Only now, or the command would take a broken upload for a whole one.
+    for (const pipe of [stdin, stdout, stderr]) pipe.destroy()
+  }
+
+  /** Whether a process got the signal. */
+  #signal(signal: NodeJS.Signals | 0): boolean {
+    const { pid } = this.#child
+    if (!HAS_GROUPS || pid === undefined) return this.#child.kill(signal)
+    try {
+      return process.kill(-pid, signal)
+    } catch {
+      return false
+    }
+  }
+
+  #failure(code: number | null, signal: NodeJS.Signals | null): Error {
+    const how = code === null ? `was ended by ${signal}` : `exited with ${code}`
+    const stderr = this.#stderr.toString().trim()
+    return failure(`"${this.#launch.program}" ${how}${stderr && `: ${stderr}`}`, { code: code ?? signal })
+  }
+}

@@ -1,0 +1,22 @@
+/** The arguments of `zmqnet handle`. */
+
+import test from 'ava'
+import { runFake } from './fake-io.ts'
+
+test('handle refuses wrong arguments before it starts a node', async (t) => {
+  const cases: [string, RegExp][] = [
+    ['', /Missing argument: VERB/],
+    ['a', /either --url URL, or -- COMMAND/],
+    ['a --url http://127.0.0.1:1 -- cat', /either --url URL, or -- COMMAND/],
+    ['a cat', /the command after it/],
+    ['-- cat -', /The verb goes before --/],
+    ['a --url 8000', /"8000" is not a URL such as/],
+    ['a -c 0 -- cat', /"concurrency" is at least 1/],
+    ['a -- no-such-program --help', /Cannot run "no-such-program": there is no such program in PATH/],
+  ]
+  for (const [line, expected] of cases) {
+    const { exitCode, err } = await runFake(['handle', ...line.split(' ').filter(Boolean)])
+    t.regex(err, expected)
+    t.is(exitCode, 2)
+  }
+})

@@ -1,0 +1,107 @@
+/** A command handles a verb, with real nodes and processes. */
+
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import { type CommandWorkerOptions, handleCommand } from '../../../src/integrations/http/command-worker.ts'
+import { errorOf, HANGS_MS, startMesh, temporaryFolder, until } from '../../support/mesh.ts'
+import { drain, textOf } from './worker-scene.ts'
+
+const PATIENT = { timeout: HANGS_MS, deadline: HANGS_MS, wait: HANGS_MS }
+
+/** Bravo has one place for "work", so each further call shows that the one before has freed it. */
+async function scene(t: ExecutionContext, command: string[], options: CommandWorkerOptions = {}) {
+  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  await handleCommand(bravo, 'work', command, { concurrency: 1, grace: 50, ...options })
+  const call = (body?: unknown, more = {}) => alpha.call('work', body, { ...PATIENT, ...more })
+  const stream = (body?: unknown, more = {}) => alpha.stream('work', body, { ...PATIENT, ...more })
+  return { bravo, call, stream }
+}
+
+/** A process that has ended stays a zombie where nobody collects orphans. */
+function isRunning(pid: number): boolean {
+  try {
+    process.kill(pid, 0)
+    return process.platform !== 'linux' || !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ')
+  } catch {
+    return false
+  }
+}
+
+test('JSON is a value and anything else is bytes, to a command and back', async (t) => {
+  const { call } = await scene(t, ['cat'])
+  for (const value of [{ a: [1, 'é'] }, '$(date)', '42', null]) t.deepEqual(await call(value), value)
+  for (const bytes of [[], [0x22, 0xff, 0x22]]) t.deepEqual([...(await call(Buffer.from(bytes)))], bytes)
+})
+
+test('an exit code other than 0 fails a call and a stream, with the end of stderr', async (t) => {
+  const { call, stream } = await scene(t, ['sh', '-c', 'echo half; seq 5000 >&2; echo why >&2; exit 3'])
+  const { code, remote } = await errorOf(t, call())
+  t.deepEqual([code, remote?.code], ['HANDLER_FAILED', 3])
+  t.regex(remote?.message ?? '', /^"sh" exited with 3: .*5000\nwhy$/s)
+  const { items, error } = await drain(stream())
+  t.deepEqual([textOf(items), error?.code], ['half\n', 'HANDLER_FAILED'])
+})
+
+test('a command that writes without end fails its call, and frees its place', async (t) => {
+  const { call } = await scene(t, ['yes'], { maxReply: 100_000 })
+  for (const _ of [1, 2]) t.regex((await errorOf(t, call())).message, /"yes" gave more than 100000 bytes/)
+})
+
+test('a command need not read its input, also when that has no end', async (t) => {
+  const { call } = await scene(t, ['echo', '1'])
+  function* input() {
+    for (;;) yield Buffer.alloc(65_536)
+  }
+  t.is(await call(Buffer.alloc(300_000)), 1)
+  t.is(await call(undefined, { input: input() }), 1)
+})
+
+test('a command that does not exist is a clear error, at the start and later', async (t) => {
+  const path = join(temporaryFolder(t), 'tool')
+  writeFileSync(path, '#!/bin/sh\n', { mode: 0o755 })
+  const { bravo, call } = await scene(t, [path])
+  rmSync(path)
+  for (const _ of [1, 2]) t.regex((await errorOf(t, call())).message, /Cannot start .*does not exist/)
+  for (const command of [[path], ['wc -c'], [], 'cat'])
+    t.is((await errorOf(t, handleCommand(bravo, 'other', command))).code, 'INVALID_ARGUMENT')
+})
+
+test('an upload is the stdin of a command, whose stdout comes as it is written', async (t) => {
+  const { stream } = await scene(t, ['sh', '-c', 'cat; printf %s "$ZMQNET_BODY"'])
+  const items: unknown[] = []
+  async function* input() {
+    yield 'a'
+    await until(() => items.length > 0, 'the first output')
+    yield Buffer.from('b')
+  }
+  for await (const item of stream({ n: 1 }, { input: input() })) items.push(item)
+  t.is(textOf(items), 'ab{"n":1}')
+})
+
+test('a command never sees the end of an upload that broke', async (t) => {
+  const cwd = temporaryFolder(t)
+  const script = 'trap "" TERM; echo $$ > new; mv new pid; cat; touch whole'
+  const { call } = await scene(t, ['sh', '-c', script], { cwd })
+  async function* input() {
+    yield 'a'
+    await until(() => existsSync(join(cwd, 'pid')), 'the start')
+    throw new Error('The disk is gone')
+  }
+  await t.throwsAsync(call(undefined, { input: input() }))
+  await until(() => !isRunning(Number(readFileSync(join(cwd, 'pid'), 'utf8'))), 'the end of the command')
+  t.false(existsSync(join(cwd, 'whole')))
+})
+
+test('cancelling and closing end a command and its children, also those that ignore SIGTERM', async (t) => {
+  const script = `sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`
+  const { bravo, stream } = await scene(t, ['sh', '-c', script])
+  for (const how of ['cancel', 'close']) {
+    const output = stream()
+    const pid = Number(textOf((await output.next()).value))
+    t.true(isRunning(pid))
+    await (how === 'cancel' ? output.return?.() : bravo.close({ drain: 0 }))
+    await until(() => !isRunning(pid), 'the end of the child')
+    if (how === 'close') t.truthy((await drain(output)).error)
+  }
+})
