@@ -78,7 +78,7 @@ async function* run(
   { launch, own }: { readonly launch: Launch; readonly own: Set<CommandProcess> },
 ): AsyncGenerator<Buffer> {
   const { signal, id } = context
-  const upload = await uploadOf(context)
+  const upload = uploadOf(context)
   const beside = upload === undefined || body === undefined ? undefined : besideUpload(body)
   signal.throwIfAborted()
   const env = { ...launch.env, ZMQNET_BODY: beside, ZMQNET_ID: id }

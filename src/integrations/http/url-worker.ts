@@ -157,15 +157,16 @@ class UrlWorker {
     }
   }
 
-  async #post(socket: Socket, body: BodyValue, context: HandlerContext): Promise<IncomingMessage> {
-    const upload = await uploadOf(context)
+  #post(socket: Socket, body: BodyValue, context: HandlerContext): Promise<IncomingMessage> {
+    const upload = uploadOf(context)
     context.signal.throwIfAborted()
-    if (socket.destroyed) throw failure(`${this.#server} closed the connection before the request began`)
     const { url } = this.#settings
     const headers = { ...headersOf(body, context, upload !== undefined), host: url.host }
     // The socket has done TLS already.
     const options = { protocol: 'http:', method: 'POST', headers, createConnection: () => socket }
     const posting = request(url, options)
+    // The server may have something to say before the first item of an upload.
+    if (upload !== undefined) posting.flushHeaders()
     return new Promise((resolve, reject) => {
       posting.once('response', resolve).on('error', ({ message }) => {
         reject(failure(`${this.#server} gave no answer, and may have done the work: ${message}`))

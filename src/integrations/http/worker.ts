@@ -80,24 +80,19 @@ export function besideUpload(body: BodyValue): string {
   )
 }
 
-/** The bytes of the upload; undefined without one. Bytes and texts stay, and other items are JSON lines. */
-export async function uploadOf({ input }: HandlerContext): Promise<AsyncIterable<Uint8Array> | undefined> {
-  const items = input[Symbol.asyncIterator]()
-  const first = await items.next()
-  if (first.done) return undefined
-  return (async function* () {
-    for (let next: IteratorResult<BodyValue> = first; !next.done; next = await items.next()) {
-      const { value } = next
-      if (value instanceof Uint8Array) yield value
-      else yield Buffer.from(typeof value === 'string' ? value : `${jsonOf(value)}\n`)
-    }
-  })()
+/**
+ * The upload; undefined without one. Only an upload is an iterator. To look for a first item instead would
+ * take an empty file for no upload, and the program would get the body of the call as its content.
+ */
+export function uploadOf({ input }: HandlerContext): AsyncIterable<BodyValue> | undefined {
+  return 'next' in input ? input : undefined
 }
 
 /** Writes an upload as fast as the program reads it. When it breaks, this rejects and `sink` stays open. */
-export async function writeUpload(upload: AsyncIterable<Uint8Array>, sink: Writable): Promise<void> {
-  for await (const bytes of upload) {
-    const error = await new Promise((resolve) => sink.write(bytes, resolve))
+export async function writeUpload(upload: AsyncIterable<BodyValue>, sink: Writable): Promise<void> {
+  for await (const item of upload) {
+    const piece = item instanceof Uint8Array || typeof item === 'string' ? item : `${jsonOf(item)}\n`
+    const error = await new Promise((resolve) => sink.write(piece, resolve))
     // A program need not read all of its input. Its status or exit code tells whether it has failed.
     if (error) return
   }

@@ -31,6 +31,7 @@ function isRunning(pid: number): boolean {
 test('JSON is a value and anything else is bytes, to a command and back', async (t) => {
   const { call } = await scene(t, ['cat'])
   for (const value of [{ a: [1, 'é'] }, '$(date)', '42', null]) t.deepEqual(await call(value), value)
+  t.is(textOf(await call('an empty upload', { input: [] })), '')
   for (const bytes of [[], [0x22, 0xff, 0x22]]) t.deepEqual([...(await call(Buffer.from(bytes)))], bytes)
 })
 

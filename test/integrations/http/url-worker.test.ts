@@ -113,9 +113,10 @@ test('an upload is the body of the request, and a broken one does not look whole
     )
   })
   t.is(textOf(await call('é€', { input: [Buffer.from('a'), 'b', { c: 1 }] })), 'é€ ab{"c":1}\n')
+  t.is(textOf(await call('empty', { input: [] })), 'empty ')
   async function* input() {
     yield 'a'
-    await until(() => ends.length === 2, 'the second request')
+    await until(() => ends.length === 3, 'the third request')
     throw new Error('The disk is gone')
   }
   await t.throwsAsync(call('x', { input: input() }))
