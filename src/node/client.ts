@@ -34,6 +34,7 @@ import type { World } from './world.ts'
  * is there.
  */
 const REFUSED_MS = 300
+const CHECK_MS = 5
 
 /** A client with what is not part of the public API: it is for features above the client. */
 export interface RunningClient extends Client {
@@ -69,6 +70,7 @@ class MeshClient implements RunningClient {
   readonly #reporter: Reporter
   /** What the features do when the client closes. */
   readonly #ends = new Set<() => void>()
+  readonly #work: (() => boolean)[] = []
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
   #refused = new AbortController()
@@ -183,6 +185,8 @@ class MeshClient implements RunningClient {
   }
 
   call(verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
+    if (this.#closing !== undefined)
+      return Promise.reject(closedError(`call "${verb}" on "${this.node}"`, this.name))
     const start = (given: CallOptions | undefined): Promise<BodyValue> =>
       this.#attempt(given, (last) => this.#operations.call(this.#peer.name, verb, body, last))
     if (this.#roaming === undefined) return start(options)
@@ -249,6 +253,7 @@ class MeshClient implements RunningClient {
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (end) => this.#ends.add(end),
+      finishFirst: (hasWork) => this.#work.push(hasWork),
       onLeave:
         this.#roaming &&
         ((leave) => {
@@ -306,8 +311,13 @@ class MeshClient implements RunningClient {
   async #close(drainMs: number): Promise<void> {
     this.#roaming?.stop()
     for (const end of [...this.#ends, ...this.#waiting]) end()
-    this.#operations.refuse((action) => closedError(action, this.name))
-    await this.#driver.shutDown(this.#driver.now + drainMs)
+    const dueAt = this.#driver.now + drainMs
+    const closed = (action: string): ZmqnetError => closedError(action, this.name)
+    this.#operations.refuse(closed, 'user')
+    while (this.#driver.now < dueAt && this.#work.some((hasWork) => hasWork()))
+      await new Promise<void>((resolve) => this.#driver.after(CHECK_MS, resolve))
+    this.#operations.refuse(closed)
+    await this.#driver.shutDown(dueAt)
     this.#reporter.end()
   }
 

@@ -157,6 +157,8 @@ export interface ClientHost extends Pick<Client, 'node' | 'call'>, Pick<Host, 'a
   /** Logs a loss. Without a log, the process gets one warning for each kind. */
   lost(kind: string, text: string): void
   onClose(end: () => void): void
+  /** `close()` waits within its `drain` while this has work. Meanwhile, the calls of `pin` still go out. */
+  finishFirst(hasWork: () => boolean): void
   /**
    * Adds a function that runs just before the client moves to another node, and returns one that removes it.
    * Undefined for a client that stays with its node.

@@ -29,6 +29,11 @@ export interface Streaming {
 
 export const NO_INPUT: AsyncIterable<never> = Object.freeze({ async *[Symbol.asyncIterator]() {} })
 
-export function isStreamed(result: unknown): result is AsyncIterable<unknown> {
-  return typeof result === 'object' && result !== null && Symbol.asyncIterator in result
+/** An array is a reply. But whoever writes `function*` means a stream. */
+export function isStreamed(result: unknown): result is AsyncIterable<unknown> | Generator<unknown> {
+  if (typeof result !== 'object' || result === null) return false
+  return (
+    Symbol.asyncIterator in result ||
+    (Symbol.toStringTag in result && result[Symbol.toStringTag] === 'Generator')
+  )
 }

@@ -5,7 +5,7 @@
 import type { BodyValue, StreamOptions } from '../../node/api/messages.ts'
 import type { AnyContract, BodyOf, ReplyOf, VerbOf } from '../services/api.ts'
 
-/** What the reader of a verb gets: the items of `tokens(prompt: string): AsyncIterable<string>`, or the reply. */
+/** What the reader of a verb gets: the items of the async iterable that it returns, or its reply. */
 export type ItemOf<Contract, Verb extends keyof Contract> = 0 extends 1 & ReplyOf<Contract, Verb>
   ? BodyValue
   : ReplyOf<Contract, Verb> extends AsyncIterable<infer Item>

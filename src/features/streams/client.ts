@@ -33,8 +33,10 @@ export class ClientStreams implements Carrier {
   readonly #plainCall: Call
   readonly #links = new WeakMap<Pinned, NodeLink>()
   #lastId = 0
+  #openCount = 0
 
   constructor(client: ClientHost, plainCall: Call) {
+    client.finishFirst(() => this.#openCount > 0)
     this.clock = client
     this.#plainCall = plainCall
   }
@@ -44,8 +46,15 @@ export class ClientStreams implements Carrier {
     return this.#lastId
   }
 
+  open(order: Order, stream: Opened): Promise<BodyValue> {
+    this.#openCount += 1
+    return this.#open(order, stream).finally(() => {
+      this.#openCount -= 1
+    })
+  }
+
   /** It tries until the signal aborts, which the limit for the start of the stream sees to. */
-  async open(order: Order, stream: Opened): Promise<BodyValue> {
+  async #open(order: Order, stream: Opened): Promise<BodyValue> {
     const client = this.clock
     const dueAt = client.now + order.deadlineMs
     for (;;) {
@@ -93,7 +102,7 @@ class NodeLink implements Wire {
   /** The windows of the streams bound it. */
   #outgoing = new Queue(Number.POSITIVE_INFINITY)
   #isGiving = false
-  #asking: AbortController | undefined
+  #isAsking = false
 
   constructor(client: ClientHost, node: Pinned) {
     this.#client = client
@@ -115,12 +124,11 @@ class NodeLink implements Wire {
       deadline,
       signal,
     })
-    if (this.#asking === undefined) void this.#ask()
+    if (!this.#isAsking) void this.#ask()
     try {
       return await answered
     } finally {
       this.#ends.delete(id)
-      if (this.#ends.size === 0) this.#stopAsking()
     }
   }
 
@@ -145,31 +153,24 @@ class NodeLink implements Wire {
     this.#isGiving = false
   }
 
+  /** A request is never cancelled, because its answer may already have the frames of a new stream. */
   async #ask(): Promise<void> {
-    const asking = new AbortController()
-    this.#asking = asking
+    this.#isAsking = true
     try {
-      while (!asking.signal.aborted) {
-        const frames: unknown = await this.#exchange([], asking.signal)
+      while (this.#ends.size > 0) {
+        const frames: unknown = await this.#exchange([])
         for (const frame of Array.isArray(frames) ? frames : [])
           if (frame instanceof Uint8Array) this.#receive(frame)
       }
     } catch (error) {
-      if (asking.signal.aborted) return
-      this.#asking = undefined
       this.#break(error)
     }
+    this.#isAsking = false
   }
 
-  /** An open request would hold up `close`. Frames that it loses belong to streams that are over. */
-  #stopAsking(): void {
-    this.#asking?.abort()
-    this.#asking = undefined
-  }
-
-  #exchange(frames: readonly Uint8Array[], signal?: AbortSignal): Promise<BodyValue> {
+  #exchange(frames: readonly Uint8Array[]): Promise<BodyValue> {
     const order = ClientFrames.encode({ incarnation: this.#client.incarnation, frames })
-    return this.#node.call(FRAMES_VERB, order, { ...EXCHANGE, ...(signal && { signal }) })
+    return this.#node.call(FRAMES_VERB, order, EXCHANGE)
   }
 
   #receive(bytes: Uint8Array): void {
@@ -180,7 +181,7 @@ class NodeLink implements Wire {
     else end.receive(frame, this)
   }
 
-  /** When the node is gone, the calls of the streams fail too, and their errors say more. So they go first. */
+  /** When the node is gone, the calls of the streams fail too. Their errors say more, so they go first. */
   #break(error: unknown): void {
     const ends = [...this.#ends]
     const why = `its items do not pass the node of this client: ${(error as ZmqnetError).code}`

@@ -24,7 +24,7 @@ export interface Address {
 
 export interface Frame extends Address {
   readonly kind: (typeof KINDS)[number]
-  /** start: the name of the provider. chunk: items. credit: a number as text. end: an `Ending`, or a reason. */
+  /** start: the name of the provider. chunk: items. credit: a number as text. end: how it ended. */
   readonly payload: Buffer
 }
 

@@ -9,7 +9,7 @@ import { type InnerContext, isStreamed, Refusal, STREAMS } from '../../node/host
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import { Inlet } from './inlet.ts'
 import type { Opening } from './messages.ts'
-import { destroy, Outlet } from './outlet.ts'
+import { destroy, Outlet, type Source } from './outlet.ts'
 import type { Clock, Wire } from './wire.ts'
 
 /**
@@ -100,7 +100,7 @@ export class Providing {
     wire.write(textFrame({ to: 'reader', id: opening.id }, kind, text))
   }
 
-  async #give(items: AsyncIterable<unknown>): Promise<void> {
+  async #give(items: Source): Promise<void> {
     const { clock, opening, context } = this.#parts
     if (!opening.wantsItems) {
       destroy(items)

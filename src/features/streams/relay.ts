@@ -30,6 +30,8 @@ import type { Wire } from './wire.ts'
 
 /** A request for frames is answered after this time, also without any. That shows a broken connection. */
 const ANSWER_MS = 1000
+/** The same without an open stream. An open request would hold up a client that closes. */
+const LAST_ANSWER_MS = 10
 /** A client is gone when it has not asked for so long: without a connection, and with one. */
 const GONE_MS = { disconnected: 3000, connected: 30_000 }
 
@@ -107,6 +109,7 @@ export class Relay {
         throw new ZmqnetError({ code: 'PEER_DOWN', outcome: 'unknown', message, ...(peer && { peer }) })
       } finally {
         mailbox.streams.delete(stream.id)
+        if (mailbox.streams.size === 0) mailbox.answer()
       }
     })
   }
@@ -120,6 +123,7 @@ export class Relay {
       if (mailbox.frames.count === 0)
         await new Promise<void>((resolve) => {
           mailbox.answer = resolve
+          if (mailbox.streams.size === 0) this.#host.after(LAST_ANSWER_MS, resolve)
         })
       return mailbox.frames.take()
     }

@@ -159,7 +159,7 @@ export interface StreamOptions
   readonly maxPause?: number
   /** Milliseconds for the whole stream. Default: a week, the longest time of any operation. */
   readonly deadline?: number
-  /** An upload: a Readable or another iterable. It is read only as fast as the handler reads `context.input`. */
+  /** An upload: a Readable or another iterable. It is read as fast as the handler reads `context.input`. */
   readonly input?: Iterable<BodyValue> | AsyncIterable<BodyValue>
 }
 

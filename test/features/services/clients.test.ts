@@ -47,6 +47,8 @@ test('V2: a client calls only verbs that its node allows', async (t) => {
   t.is(await client.call('who', 1, { wait: HANGS_MS }), 'bravo for ops of alpha with undefined')
   const error = await errorOf(t, client.call('fail'))
   t.like(error, { code: 'NOT_ALLOWED', outcome: 'rejected' })
+  t.regex((await client.stream('who').next()).value, /^bravo for ops /)
+  t.like(await errorOf(t, client.stream('fail').next()), { code: 'NOT_ALLOWED' })
 })
 
 test('R4: a call that a node makes for a client runs once, also in one frame with a direct call', async (t) => {

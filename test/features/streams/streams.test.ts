@@ -307,16 +307,29 @@ test('the stream of a client stays at its closing node, and its next one starts 
   t.is(client.node, 'a')
 })
 
+test('a client that closes lets its stream finish, and starts nothing new', async (t) => {
+  const { sim, reader, collect } = await scene(t, 'client', function* () {
+    for (let count = 0; count < 5000; count += 1) yield count
+  })
+  const reading = collect(reader.stream('job'))
+  const closed = reader.close({ drain: 5000 })
+  await t.throwsAsync(reader.publish('x', 1), { code: 'CLOSED' })
+  t.is((await sim.settle(collect(reader.stream('job')))).error.code, 'CLOSED')
+  t.deepEqual(await sim.settle(reading), { items: [...Array(5000).keys()] })
+  await sim.settle(closed)
+})
+
 test('streams are whole on a network that loses, doubles and delays', async (t) => {
-  for (let seed = 1; seed <= 3; seed += 1) {
+  for (let seed = 1; seed <= 6; seed += 1) {
     const network = { loss: 0.03, duplicate: 0.03, delayMs: [1, 30] }
     const setup = (node) => node.handle('echo', (_, { input }) => input)
     await using sim = await simulate({ nodes: ['a', 'b'], seed, network, setup })
+    const reader = seed % 2 === 0 ? await sim.client('a') : sim.node('a')
     await sim.run(3000)
     const input = Array.from({ length: 3000 }, (_, index) => index)
     const items = []
     const read = async () => {
-      for await (const item of sim.node('a').stream('echo', 1, { to: 'b', input })) items.push(item)
+      for await (const item of reader.stream('echo', 1, { to: 'b', input })) items.push(item)
     }
     await sim.settle(read(), 120_000)
     t.deepEqual(items, input)

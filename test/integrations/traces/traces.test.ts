@@ -1,5 +1,6 @@
 /** Traces of OpenTelemetry across nodes, with its real SDK, which keeps the spans in memory. */
 
+import { Readable } from 'node:stream'
 import { context, SpanStatusCode, trace } from '@opentelemetry/api'
 import {
   InMemorySpanExporter,
@@ -76,4 +77,15 @@ test('a span has the outcome of a call that failed', async (t) => {
     'error.type': 'INCOMPLETE',
     'messaging.operation.type': 'send',
   })
+})
+
+test('a stream has one span at each end, also that of a client', async (t) => {
+  const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
+  bravo.handle('count', async function* () {
+    yield* [1, 2, 3]
+  })
+  for (const reader of [alpha, await startClient(t, 'alpha', { peers })]) {
+    const spans = await traced(() => Readable.from(reader.stream('count', 1, { to: 'bravo' })).toArray())
+    t.deepEqual(spans(), ['root > stream count', 'stream count > handle count'])
+  }
 })

@@ -1,0 +1,30 @@
+/** Streams in a mesh that still has nodes of release 0.2. */
+
+import { Readable } from 'node:stream'
+import test from 'ava'
+import { HANGS_MS, local } from '../../support/mesh.ts'
+import { loadRelease, today } from '../../support/release.ts'
+
+const withRelease = loadRelease('ea8e56d')
+
+test(
+  'F7: a handler of 0.2 gives one item, and what it cannot do is an error',
+  withRelease,
+  async (t, release) => {
+    const old = await release.createNode({ name: 'old', bind: local(0), seeds: [] })
+    const node = await today.createNode({ name: 'new', bind: local(0), seeds: [old.address] })
+    const client = await today.connect('old', { seeds: [old.address] })
+    t.teardown(() => Promise.all([client, node, old].map((each) => each.close({ drain: 0 }))))
+    old.handle('greet', (name) => `hello ${name}`)
+    node.handle('count', async function* () {
+      yield 1
+    })
+    await Promise.all([node.ready(HANGS_MS), old.ready(HANGS_MS)])
+    const options = { wait: HANGS_MS }
+    for (const reader of [node, client]) {
+      t.deepEqual(await Readable.from(reader.stream('greet', 'you', options)).toArray(), ['hello you'])
+      await t.throwsAsync(reader.call('greet', 'you', { ...options, input: [1] }), { message: /0\.[23]/ })
+    }
+    await t.throwsAsync(old.call('count', 1, options), { message: /read it with stream\(\)/ })
+  },
+)
