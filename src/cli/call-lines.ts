@@ -8,9 +8,7 @@ import type { BodyValue, Mapped } from '../index.ts'
 import { EXIT } from './exit-code.ts'
 import { bodyOf } from './input.ts'
 import type { Context, raw } from './options.ts'
-
-const PROGRESS_MS = 100
-const CLEAR_LINE = '\r\u001b[K'
+import { CLEAR_LINE, PROGRESS_MS } from './output.ts'
 
 /** Returns 4 when a call has failed. */
 export async function callLines(

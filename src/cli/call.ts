@@ -1,14 +1,18 @@
 /**
- * `zmqnet call`: calls a verb and prints the reply. A body that is JSON is parsed, and the reply is printed
- * as JSON, so that the output can be the input of the next command.
+ * `zmqnet call`: calls a verb and prints the reply, or the items of its stream. A body that is JSON is parsed,
+ * and the reply is printed as JSON, so that the output can be the input of the next command.
  */
 
-import type { CallOptions } from '../index.ts'
+import type { CallOptions, Client } from '../index.ts'
+import { ItemPrinter } from './call-items.ts'
 import { callLines } from './call-lines.ts'
+import { type Job, resultsOf } from './call-results.ts'
+import { Upload } from './call-upload.ts'
 import { withNode } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { UsageError } from './faults.ts'
 import { readBody } from './input.ts'
+import type { Source } from './io.ts'
 import {
   type Context,
   DURATION,
@@ -38,6 +42,8 @@ export const options = {
     coerce: labelsOf,
     describe: 'A label that the node must have, such as gpu=yes; may be repeated',
   },
+  input: { ...TEXT, describe: 'A file to upload to the handler, or - for standard input' },
+  idle: { ...DURATION, describe: 'How long a stream or an upload may be silent. Default: 1m' },
   lines: { ...FLAG, describe: 'Make one call for each line of standard input' },
   ordered: { ...FLAG, describe: 'With --lines: print the replies in the order of the lines' },
   invite,
@@ -50,9 +56,10 @@ export const options = {
 
 /** Makes the call and prints the reply. Throws the errors of the node or its handler. */
 export async function run(context: Context<typeof options>): Promise<number> {
-  const { io, out, values, words } = context
+  const { io, values, words } = context
   const [verb = ''] = words
   if (verb === '') throw new UsageError('The verb is empty')
+  checkInput(context)
   const { name: to, idempotent, wait, deadline, where, 'route-key': key, ordered } = values
   const optionsOf = ({ timeout: attemptMs, ...call }: CallOptions): Omit<CallOptions, 'id'> => ({
     ...call,
@@ -79,12 +86,49 @@ export async function run(context: Context<typeof options>): Promise<number> {
     })
   }
   const body = await readBody(io, words[1])
-  const { reply, node, ms } = await withNode(context, async (client, call) => {
-    const startedAt = io.nowMs()
-    const reply = await client.call(verb, body, optionsOf(call))
-    return { reply, node: client.node, ms: io.nowMs() - startedAt }
+  const source = values.input === undefined ? undefined : await io.openSource(values.input)
+  const answerMs = deadline ?? values.timeout * (values.retries + 1)
+  await withNode(context, (client, call) => {
+    const options = { ...optionsOf(call), ...given({ idle: values.idle }) }
+    return print(context, client, { verb, body, options, answerMs, source })
   })
-  if (values.json) out.json({ ok: true, node, verb, reply, ms })
-  else if (reply !== undefined) out.value(reply, { raw: values.raw, indent: 2 })
   return EXIT.done
+}
+
+function checkInput({ values, words }: Context<typeof options>): void {
+  if (values.input === undefined) return
+  if (values.input === '') throw new UsageError('--input needs a file, or - for standard input')
+  if (values.lines) throw new UsageError('--input uploads for one call; leave out --lines')
+  if (values.idempotent) throw new UsageError('--input cannot be repeated; leave out --idempotent')
+  if (values.input === '-' && words[1] === '-')
+    throw new UsageError('The body and --input cannot both be standard input; give the body as an argument')
+}
+
+async function print(
+  context: Context<typeof options>,
+  client: Client,
+  { source, ...job }: Job & { readonly source: Source | undefined },
+): Promise<void> {
+  const { io, out, values } = context
+  const items = new ItemPrinter(context, job.verb)
+  const upload = source && new Upload(io, source, () => !items.isLineOpen)
+  const options = { ...job.options, ...given({ input: upload?.chunks() }) }
+  const startedAt = io.nowMs()
+  try {
+    for await (const { kind, value } of resultsOf(io, client, { ...job, options })) {
+      if (kind === 'items') {
+        upload?.hide()
+        items.print(value, client.node)
+        await io.drained()
+        continue
+      }
+      upload?.end()
+      const ms = io.nowMs() - startedAt
+      if (values.json) out.json({ ok: true, node: client.node, verb: job.verb, reply: value, ms })
+      else if (value !== undefined) out.value(value, { raw: values.raw, indent: 2 })
+    }
+  } finally {
+    upload?.end()
+    items.end()
+  }
 }

@@ -4,11 +4,13 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { chmod, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { createReadStream } from 'node:fs'
+import { access, chmod, constants, readFile, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { decodeSettings } from '../base/text.ts'
 import { configFault } from './faults.ts'
+import type { Source } from './io.ts'
 
 /** How long a command waits for others that change the same file. */
 const LOCK_MS = 10_000
@@ -36,6 +38,18 @@ export async function readText(path: string): Promise<string | undefined> {
   return await readFile(path).then(decodeSettings, (error: NodeJS.ErrnoException) =>
     error.code === 'ENOENT' ? undefined : fail('read', path, error),
   )
+}
+
+/** Checks at once that the file can be read, so that no handler starts in vain. It is opened when it is read. */
+export async function openSource(path: string): Promise<Source> {
+  const found = await access(path, constants.R_OK)
+    .then(() => stat(path))
+    .catch((error: unknown) => fail('read', path, error))
+  if (found.isDirectory()) throw configFault(`${path} cannot be read: it is a folder; pack it with tar`)
+  return {
+    chunks: { [Symbol.asyncIterator]: () => createReadStream(path)[Symbol.asyncIterator]() },
+    sizeBytes: found.isFile() ? found.size : undefined,
+  }
 }
 
 /** Whether all users of this machine can read the file. On Windows, the mode does not say this. */

@@ -12,6 +12,13 @@ export interface Sink {
   readonly isTTY?: boolean
 }
 
+/** A file or standard input, read as fast as its bytes are asked for. */
+export interface Source {
+  readonly chunks: AsyncIterable<Uint8Array>
+  /** Only a regular file has a size. */
+  readonly sizeBytes?: number | undefined
+}
+
 /** The part of the library that the commands use. */
 export interface Library {
   createNode(options: NodeOptions): Promise<Node>
@@ -45,6 +52,8 @@ export interface Io {
   readInput(): Promise<string>
   /** The lines of standard input, as fast as they are asked for. */
   readLines(): AsyncIterable<string>
+  /** Opens a file, or standard input for "-". Rejects with code CONFIG when it cannot be read. */
+  openSource(path: string): Promise<Source>
   /** Resolves when stdout takes more. */
   drained(): Promise<void>
   /** Connects to an address, to see what is there. Never rejects. */

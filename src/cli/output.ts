@@ -7,6 +7,10 @@ import { stripVTControlCharacters } from 'node:util'
 import { printable, printableLines } from '../base/text.ts'
 import type { Io } from './io.ts'
 
+/** The shortest time between two states of a progress line. */
+export const PROGRESS_MS = 100
+export const CLEAR_LINE = '\r\u001b[K'
+
 /** A number or a duration, such as "1,204", "2m30s" or "72ms ago". */
 const NUMBER = /^\d[\d.,]*\w*(?: ago)?$/
 /** In a secure mesh, an address is KEY@host:port. Only programs need the key. */

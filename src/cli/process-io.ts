@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { decodeText } from '../base/text.ts'
 import { browse, connect, createNode, loadPeers } from '../index.ts'
 import { exitCodeOfInterrupt } from './exit-code.ts'
-import { isPublic, updateFile } from './files.ts'
+import { isPublic, openSource, updateFile } from './files.ts'
 import { linesOf } from './input.ts'
 import type { Io } from './io.ts'
 
@@ -49,6 +49,7 @@ export function createProcessIo(): Io {
     sleep: (durationMs) => sleep(durationMs, undefined, { signal: interrupt.signal }).catch(() => {}),
     readInput: () => buffer(addAbortSignal(interrupt.signal, process.stdin)).then(decodeText),
     readLines: () => linesOf(addAbortSignal(interrupt.signal, process.stdin)),
+    openSource: async (path) => (path === '-' ? { chunks: process.stdin } : await openSource(path)),
     async drained() {
       if (process.stdout.writableNeedDrain) await once(process.stdout, 'drain', { signal: interrupt.signal })
     },

@@ -106,6 +106,10 @@ export function createFakeIo(argv: readonly string[], settings: FakeSettings = {
     },
     readInput: async () => settings.input ?? '',
     readLines: () => linesOf(eventsOf([Buffer.from(settings.input ?? '')])),
+    async openSource(path) {
+      const bytes = Buffer.from((path === '-' ? settings.input : files.get(path)) ?? '')
+      return { chunks: eventsOf([bytes]), sizeBytes: path === '-' ? undefined : bytes.length }
+    },
     drained: async () => {},
     knock: async (address) => settings.knocks?.[address] ?? 'nothing',
     ...fakeFiles(files),
@@ -151,6 +155,13 @@ export function createFakeClient(node: string, parts: Partial<Client>): Client {
     publish: refuse,
     close: async () => {},
     [Symbol.asyncDispose]: async () => {},
+    // As in the library, an ordinary handler gives one item.
+    async *stream(verb, body, { onKind, ...options }) {
+      const reply = await client.call(verb, body, options)
+      onKind?.('reply')
+      yield reply
+    },
+    ...(parts.call && { ping: async () => 1 }),
     ...parts,
   }
   return client
