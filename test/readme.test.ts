@@ -222,6 +222,7 @@ test('each example has a test here and a line in its README', (t) => {
     'replicated-counter.test.js',
     'settings.mjs',
     'topics.js',
+    'transfer.mjs',
     'worker.mjs',
   ])
   for (const name of names) t.true(readme.includes(`node examples/${name}`))
