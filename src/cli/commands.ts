@@ -308,7 +308,7 @@ function contextOf(io: Io, command: Command, values: unknown, depth: number): Co
     readonly invite?: string
   }
   const words = [..._.slice(depth), ...literals]
-  const expected = command.words?.split(' ') ?? []
+  const expected = command.words?.match(/\[.*?\]|\S+/g) ?? []
   const missing = expected[words.length]
   if (missing !== undefined && !missing.startsWith('[')) throw new UsageError(`Missing argument: ${missing}`)
   const surplus = command.words?.includes('...') ? undefined : words[expected.length]

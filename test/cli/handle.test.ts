@@ -12,6 +12,7 @@ test('handle refuses wrong arguments before it starts a node', async (t) => {
     ['-- cat -', /The verb goes before --/],
     ['a --url 8000', /"8000" is not a URL such as/],
     ['a -c 0 -- cat', /"concurrency" is at least 1/],
+    ['a -- no-such-program', /Cannot run "no-such-program"/],
     ['a -- no-such-program --help', /Cannot run "no-such-program": there is no such program in PATH/],
   ]
   for (const [line, expected] of cases) {
