@@ -2,8 +2,11 @@
  * The items that wait for one channel, already grouped into batches.
  */
 
-/** Below the size at which a body travels in chunks, and below the lowest `maxBody` and `maxPerPeer`. */
-const BATCH_BYTES = 256 * 1024
+/**
+ * Below the size at which a body travels in chunks, and below the lowest `maxBody` and `maxPerPeer`. It is
+ * close to the first, because each batch costs a round trip.
+ */
+const BATCH_BYTES = 480 * 1024
 /** A loop that writes cannot be slowed down, so this has room for about 200,000 small items. */
 const MAX_QUEUE_BYTES = 64 * 1024 * 1024
 /** About the memory of an empty item. So the limit on bytes also limits their number. */
