@@ -1,6 +1,6 @@
 /**
- * `zmqnet call`: calls a verb and prints the reply, or the items of its stream. A body that is JSON is parsed,
- * and the reply is printed as JSON, so that the output can be the input of the next command.
+ * `zmqnet call`: calls a verb and prints the reply, or the items of its stream. A body that is JSON is
+ * parsed, and the reply is printed as JSON, so that the output can be the input of the next command.
  */
 
 import type { CallOptions, Client } from '../index.ts'

@@ -40,7 +40,7 @@ export async function readText(path: string): Promise<string | undefined> {
   )
 }
 
-/** Checks at once that the file can be read, so that no handler starts in vain. It is opened when it is read. */
+/** Checks at once that the file can be read, so that no handler starts in vain. It is opened later. */
 export async function openSource(path: string): Promise<Source> {
   const found = await access(path, constants.R_OK)
     .then(() => stat(path))
