@@ -10,6 +10,7 @@ import { longList } from './applications/long-list.ts'
 import { overload } from './applications/overload.ts'
 import { rollingRestart } from './applications/rolling-restart.ts'
 import { telemetry } from './applications/telemetry.ts'
+import { tokens } from './applications/tokens.ts'
 import type { Workload } from './workload.ts'
 
 export const WORKLOADS: readonly Workload[] = [
@@ -21,4 +22,5 @@ export const WORKLOADS: readonly Workload[] = [
   longList,
   burst,
   chat,
+  tokens,
 ].flat()

@@ -1,6 +1,6 @@
 /**
  * An HTTP server that listens, and that nobody can block: a connection that stands still ends, and so does
- * the oldest one when there are too many.
+ * the oldest one when there are too many. Those with an open call are spared; gateway.ts bounds them.
  */
 
 import { once } from 'node:events'
@@ -13,6 +13,11 @@ const DEFAULT_HOST = '127.0.0.1'
 const MAX_CONNECTIONS = 1024
 /** A client that neither sends nor reads for this long is gone. */
 const IDLE_MS = 10_000
+/** For a whole request, with its body. */
+export const REQUEST_MS = 60_000
+
+/** What ends the open calls of a connection. There are several when a client sends requests ahead. */
+const held = new WeakMap<Socket, Set<() => void>>()
 
 /** How the pages of a node are served, on any server. */
 export interface PageOptions {
@@ -23,6 +28,12 @@ export interface PageOptions {
    * reverse proxy.
    */
   readonly allowedHosts?: readonly string[]
+  /** The verbs that `POST /call/VERB` calls in the mesh, for whoever has the token. Default: none. */
+  readonly call?: readonly string[]
+  /** The bearer token of these calls. Default: ZMQNET_HTTP_TOKEN. `call` needs one, also on loopback. */
+  readonly token?: string
+  /** The largest body of such a call, in bytes. Default 16 MiB. A larger one gets the status 413. */
+  readonly maxBody?: number
 }
 
 /** Where the pages of a node are served. */
@@ -40,7 +51,8 @@ export interface HttpOptions extends PageOptions {
 export async function listenHttp({ host = DEFAULT_HOST, port = 0 }: HttpOptions): Promise<Server> {
   const server = createServer()
   server.setTimeout(IDLE_MS)
-  server.requestTimeout = IDLE_MS
+  server.headersTimeout = IDLE_MS
+  server.requestTimeout = REQUEST_MS
   limitConnections(server)
   try {
     server.listen({ host, port, backlog: MAX_CONNECTIONS })
@@ -72,12 +84,26 @@ export function answerWhileStarting(server: Server): () => void {
   return () => server.off('request', answer)
 }
 
+/** Keeps a connection from making room for newer ones. Returns a function that ends this. */
+export function holdConnection(socket: Socket, onClose: () => void): () => void {
+  const ends = held.get(socket) ?? new Set()
+  if (!held.has(socket)) {
+    held.set(socket, ends)
+    socket.once('close', () => {
+      for (const end of ends) end()
+    })
+  }
+  ends.add(onClose)
+  return () => ends.delete(onClose)
+}
+
 function limitConnections(server: Server): void {
   const open = new Set<Socket>()
   server.on('connection', (socket) => {
     open.add(socket)
     socket.on('close', () => open.delete(socket))
-    const [oldest] = open
-    if (open.size > MAX_CONNECTIONS) oldest?.destroy()
+    if (open.size <= MAX_CONNECTIONS) return
+    const others = [...open].filter((each) => !held.get(each)?.size)
+    if (others.length > MAX_CONNECTIONS) others[0]?.destroy()
   })
 }

@@ -1,5 +1,6 @@
 /**
- * `serveHttp`: puts the pages of a node on an HTTP server of their own, or on that of the program.
+ * `serveHttp`: puts the pages of a node, and calls of the listed verbs, on an HTTP server of their own or on
+ * that of the program.
  */
 
 import { once } from 'node:events'
@@ -7,28 +8,37 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { Server as NetServer } from 'node:net'
 import type { Node } from '../../assembly.ts'
 import { hostOf, invalid, KnownNames } from '../../node/host.ts'
+import { CALL_PATH, Gateway, gatewaySettings } from './gateway.ts'
 import { AllowedHosts } from './hosts.ts'
 import { type HttpOptions, listenHttp, type PageOptions } from './listen.ts'
 import { PATHS, Routes } from './routes.ts'
 
+export { type CommandWorkerOptions, handleCommand } from './command-worker.ts'
 export type { HttpOptions, PageOptions } from './listen.ts'
+export { handleUrl, type UrlWorkerOptions } from './url-worker.ts'
+export type { Worker, WorkerOptions } from './worker.ts'
 
-const OPTIONS = new KnownNames('serveHttp()', 'port host prefix allowedHosts')
+const OPTIONS = new KnownNames('serveHttp()', 'port host prefix allowedHosts call token maxBody')
 /** `listen` of a server may have to look up a name first. */
 const LISTEN_MS = 5000
+const DRAIN_MS = 10_000
 
 /** Serves the pages of a node. */
 export interface HttpServer {
   /** Where it listens, with the prefix, such as "http://127.0.0.1:9100". */
   readonly url: string
-  /** Stops it, as the end of the node does. A server with pages of the program goes on without ours. */
-  close(): Promise<void>
+  /**
+   * Stops it, as the end of the node does. A server with pages of the program goes on without ours. Open
+   * calls may take `drain` milliseconds to finish (default 10,000); then they end with an error.
+   */
+  close(options?: { readonly drain?: number }): Promise<void>
 }
 
 /**
  * Serves `/livez`, `/readyz`, `/metrics` and the live page `/` of a node. In place of a port, it also takes a
  * server of the program that listens already. All other requests then still reach the program, and the live
- * page is at `/mesh`. Throws ADDRESS_IN_USE, or CONFIG when it cannot listen.
+ * page is at `/mesh`. With `call`, it also serves `POST /call/VERB`. Throws ADDRESS_IN_USE, or CONFIG when it
+ * cannot listen.
  */
 export async function serveHttp(
   node: Node,
@@ -40,28 +50,38 @@ export async function serveHttp(
   OPTIONS.checkKeys(all)
   const prefix = prefixOf(all)
   const hosts = new AllowedHosts(all.allowedHosts)
+  const settings = gatewaySettings(all)
   const server = where instanceof NetServer ? await listening(where) : await listenHttp(where)
   const { address, url } = placeOf(server)
   const routes = new Routes(node, ({ headers }) => hosts.refusal(address, headers.host))
+  const gateway = settings && new Gateway(node, settings)
   const isShared = (): boolean => server.listenerCount('request') > 0
   const release = intercept(server, (request, response) => {
     const { method, url: whole = '/' } = request
     const rest = whole.startsWith(`${prefix}/`) ? whole.slice(prefix.length) : ''
     const [path = ''] = rest.split('?', 1)
+    if (gateway !== undefined && path.startsWith(CALL_PATH)) {
+      if (isShared() && !(method === 'POST' && gateway.lists(path))) return false
+      gateway.answer(rest, request, response)
+      return true
+    }
     const isOurs =
       (PATHS.includes(path) || (path === '/' && prefix !== '')) && /^(GET|HEAD)$/.test(`${method}`)
     if (isShared() && !isOurs) return false
     void routes.answer(rest, request, response)
     return true
   })
-  const close = async (): Promise<void> => {
+  const close = async ({ drain = DRAIN_MS } = {}): Promise<void> => {
+    if (typeof drain !== 'number' || !(drain >= 0))
+      throw invalid(`"drain" is a number of milliseconds, not ${String(drain)}`)
+    if (gateway !== undefined) await gateway.close(drain)
     release()
     if (isShared()) return
     server.closeAllConnections()
     if (server.listening) await new Promise((resolve) => server.close(resolve))
   }
   // It ends when the node has closed.
-  void routes.view.follow().then(close)
+  void routes.view.follow().then(() => close({ drain: 0 }))
   return { url: `${url}${prefix}`, close }
 }
 

@@ -1,0 +1,202 @@
+/** Calls and streams over HTTP, with real nodes and sockets. */
+
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, request } from 'node:http'
+import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
+import test, { type ExecutionContext } from 'ava'
+import { seededRandom } from '../../../src/base/random.ts'
+import { readQuery } from '../../../src/integrations/http/call-request.ts'
+import { type HttpOptions, serveHttp } from '../../../src/integrations/http/server.ts'
+import { errorOf, HeldHandler, signal, startMesh, startNode, until } from '../../support/mesh.ts'
+
+const token = 'secret'
+const JSON_TYPE = { 'content-type': 'application/json' }
+const EVENTS = { accept: 'text/event-stream' }
+const END = 'event: end\ndata: null\n\n'
+
+/** Resolves with the head of the response. Its body stays unread until the test reads it. */
+async function post(url: string, headers = {}, body: string | Buffer = ''): Promise<IncomingMessage> {
+  const all = { authorization: `Bearer ${token}`, ...headers }
+  const [response] = await once(
+    request(url, { method: 'POST', headers: all, agent: false }).end(body),
+    'response',
+  )
+  return response
+}
+
+async function outcome(posted: Promise<IncomingMessage>): Promise<string> {
+  const response = await posted
+  const body = await text(response)
+  return `${response.statusCode} ${response.statusCode === 200 ? body.trim() : JSON.parse(body).code}`
+}
+
+async function scene(t: ExecutionContext, options: HttpOptions = {}) {
+  const { gateway, worker } = await startMesh(t, ['gateway', 'worker'])
+  const server = await serveHttp(gateway, { call: ['work', 'absent'], token, ...options })
+  return { gateway, worker, server, url: `${server.url}/call/work` }
+}
+
+/** A stream that gives one item, and a second one when the test says so. */
+function twoSteps() {
+  const second = signal<string>()
+  async function* handler() {
+    yield 'first'
+    yield await second.promise
+  }
+  return { handler, second }
+}
+
+test('JSON is a value, and anything else is bytes', async (t) => {
+  const { worker, url } = await scene(t)
+  worker.handle('work', (body) => (Buffer.isBuffer(body) ? body : { body, bytes: Buffer.from('a') }))
+  t.is(await outcome(post(url, JSON_TYPE, '["ü"]')), '200 {"body":["ü"],"bytes":{"base64":"YQ=="}}')
+  t.is(await outcome(post(url)), '200 {"bytes":{"base64":"YQ=="}}')
+  const bytes = await post(url, { 'content-type': 'text/plain' }, '[1')
+  t.deepEqual([bytes.headers['content-type'], await text(bytes)], ['application/octet-stream', '[1'])
+})
+
+test('bad requests get their status, and run nothing', async (t) => {
+  const { worker, server, url } = await scene(t, { maxBody: 100 })
+  const held = new HeldHandler()
+  worker.handle('work', held.handle)
+  worker.handle('private', held.handle)
+  for (const authorization of ['', 'Bearer', 'Bearer secre', 'Bearer secrets', 'Basic secret'])
+    t.is(await outcome(post(url, { authorization })), '401 UNAUTHORIZED')
+  for (const verb of ['private', '%ff', ''])
+    t.is(await outcome(post(`${server.url}/call/${verb}`)), '404 NOT_FOUND')
+  t.is((await fetch(url, { headers: { authorization: `Bearer ${token}` } })).status, 405)
+  for (const body of ['{', Buffer.from([34, 255, 34])])
+    t.is(await outcome(post(url, JSON_TYPE, body)), '400 INVALID_BODY')
+  for (const query of ['dedline=1s', 'deadline=soon', 'deadline=0', 'where=a', 'key=a&key=b', 'idle=1s'])
+    t.is(await outcome(post(`${url}?${query}`)), '400 INVALID_ARGUMENT')
+  for (const headers of [{}, { 'transfer-encoding': 'chunked' }])
+    for (const size of [101, 8_000_000])
+      t.is(await outcome(post(url, headers, Buffer.alloc(size))), '413 TOO_LARGE')
+  t.is(held.runs, 0)
+  held.answer('done')
+  t.is(await outcome(post(url, {}, Buffer.alloc(100))), '200 "done"')
+})
+
+test('the route is off by default, and never on without a token', async (t) => {
+  const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
+  t.is((await post(`${(await serveHttp(node, { token })).url}/call/work`)).resume().statusCode, 405)
+  t.regex((await errorOf(t, serveHttp(node, { call: ['work'], token: '' }))).message, /ZMQNET_HTTP_TOKEN/)
+})
+
+test('the status says whether a handler ran', async (t) => {
+  const { gateway, worker, server, url } = await scene(t)
+  const held = new HeldHandler()
+  worker.handle('work', (body) => (body === undefined ? held.handle() : Promise.reject(new Error('no'))))
+  t.is(await outcome(post(url, JSON_TYPE, '1')), '500 HANDLER_FAILED')
+  for (const headers of [{}, EVENTS])
+    t.is(await outcome(post(`${server.url}/call/absent?wait=0`, headers)), '503 NO_PROVIDER')
+  t.is(await outcome(post(`${url}?where=zone=b&wait=0`)), '503 NO_PROVIDER')
+  const cut = outcome(post(url))
+  await until(() => held.runs === 1, 'the call')
+  await gateway.close({ drain: 0 })
+  t.regex(await cut, /^504 /)
+})
+
+test('a query gives options, or an error that says what is wrong', (t) => {
+  t.deepEqual(readQuery('?key=a%20b&where=zone=a&where=x==&deadline=1.5s&wait=20', false), {
+    ...{ key: 'a b', where: { zone: 'a', x: '=' } },
+    ...{ deadline: 1500, wait: 20, maxPause: 300_000 },
+  })
+  const random = seededRandom(1)
+  const pieces = ['idle=', 'where=', 'key=', '__proto__', '&', '=', '%', '9', '99999999999', 'h', '.', '-']
+  for (let round = 0; round < 2000; round += 1) {
+    const query = Array.from({ length: 4 }, () => pieces[random.below(pieces.length)]).join('')
+    try {
+      const { idle = 1 } = readQuery(query, true)
+      t.true(idle > 0 && idle < 2 ** 31, query)
+    } catch (error) {
+      t.like(error, { code: 'INVALID_ARGUMENT' }, query)
+    }
+  }
+})
+
+test('a closed connection cancels its calls, also those that were sent ahead', async (t) => {
+  const { worker, url } = await scene(t)
+  const signals: AbortSignal[] = []
+  worker.handle('work', (_, { signal }) => {
+    signals.push(signal)
+    return once(signal, 'abort').then(() => null)
+  })
+  const socket = connect(Number(new URL(url).port), '127.0.0.1')
+  socket.write(`POST /call/work HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer ${token}\r\n\r\n`.repeat(2))
+  await until(() => signals.length === 2, 'both calls')
+  socket.destroy()
+  t.true(await until(() => signals.every(({ aborted }) => aborted), 'both are cancelled'))
+})
+
+test('a shared server keeps its own routes, and its idle timeout spares a slow call', async (t) => {
+  const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
+  const server = createServer((_, response) => response.end('ours')).listen(0, '127.0.0.1')
+  t.teardown(() => server.close())
+  const { url } = await serveHttp(node, server, { call: ['work'], token, prefix: '/mesh' })
+  const connected = once(server, 'connection')
+  node.handle('work', async () => {
+    const [socket] = await connected
+    await once(socket.setTimeout(1), 'timeout')
+    socket.setTimeout(0)
+    return 'late'
+  })
+  t.is(await outcome(post(`${url}/call/work`)), '200 "late"')
+  t.is(await outcome(post(`${url}/call/other`)), '200 ours')
+})
+
+test('each item is one line of JSON, and the last event says how the stream ended', async (t) => {
+  const { worker, url } = await scene(t)
+  worker.handle('work', async function* (fails) {
+    yield* ['', 'a\n\nevent: end\r\u2028', undefined, Buffer.from('a')]
+    if (fails) throw new Error('broken')
+  })
+  const lines = ['""', '"a\\n\\nevent: end\\r\\u2028"', 'null', '{"base64":"YQ=="}']
+  const items = lines.map((line) => `data: ${line}\n\n`).join('')
+  t.is(await text(await post(url, EVENTS)), items + END)
+  const failed = await text(await post(url, { ...EVENTS, ...JSON_TYPE }, 'true'))
+  t.is(failed.slice(0, items.length), items)
+  t.regex(failed.slice(items.length), /^event: error\ndata: \{"code":"HANDLER_FAILED".*broken.*\n\n$/)
+  t.regex(await text(await post(url)), /Accept: text\/event-stream/)
+})
+
+test('a client that never reads holds up the generator, and then loses its place', async (t) => {
+  const { worker, url } = await scene(t)
+  const ended = signal<number>()
+  worker.handle('work', async function* () {
+    let count = 0
+    try {
+      for (; count < 2000; count += 1) yield 'x'.repeat(65_536)
+    } finally {
+      ended.resolve(count)
+    }
+  })
+  const response = await post(`${url}?maxPause=200ms`, EVENTS)
+  t.true((await ended.promise) < 1000)
+  t.regex((await text(response)).slice(-500), /\n\nevent: error\ndata: .*maxPause.*\n\n$/)
+})
+
+for (const what of ['gateway', 'server'] as const) {
+  test(`a planned stop of the ${what} refuses new calls, and lets an open stream finish`, async (t) => {
+    const parts = await scene(t)
+    const { handler, second } = twoSteps()
+    parts.worker.handle('work', handler)
+    const response = await post(parts.url, EVENTS)
+    const closed = parts[what].close({ drain: 60_000 })
+    t.is(await outcome(post(parts.url, EVENTS)), '503 CLOSED')
+    second.resolve('second')
+    t.is(await text(response), `data: "first"\n\ndata: "second"\n\n${END}`)
+    await closed
+  })
+}
+
+for (const what of ['gateway', 'server', 'worker'] as const) {
+  test(`a stream that the end of the ${what} cuts off ends with an error`, async (t) => {
+    const parts = await scene(t)
+    parts.worker.handle('work', twoSteps().handler)
+    const received = text(await post(parts.url, EVENTS))
+    await parts[what].close({ drain: 0 })
+    t.regex(await received, /^data: "first"\n\nevent: error\ndata: .*\n\n$/)
+  })
+}
