@@ -59,6 +59,7 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
   /** Set while a handler runs. */
   #provider: { readonly name: string; readonly wire: Wire } | undefined
   #hasStarted = false
+  #hasFailed = false
   #upload: Outlet | undefined
   #ending: Ending | undefined
   /** Why this end has failed the stream. It replaces the outcome of the call. */
@@ -204,6 +205,9 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
 
   #fail(fault: Fault): void {
     this.#fault ??= fault
+    // Writing to a broken wire reports the break again, at once.
+    if (this.#hasFailed) return
+    this.#hasFailed = true
     this.#say('stop')
     this.#cancel.abort()
     this.#upload?.stop()
