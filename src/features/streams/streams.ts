@@ -24,12 +24,19 @@ export type Call = Pick<Order, 'verb' | 'body' | 'wantsItems' | 'route' | 'start
   readonly input: unknown
 }
 
+interface Reader {
+  readonly end: ReaderEnd
+  provider: string | undefined
+  /** Whether items are still to come. Afterwards, the call alone says how the stream ended. */
+  isFlowing: boolean
+}
+
 export class Streams implements Carrier {
   readonly clock: Host
   readonly #host: Host
   readonly #channels: Channels
   /** By id, and by reader and id. Each has an open call, so the limits of calls bound them. */
-  readonly #readers = new Map<number, { readonly end: ReaderEnd; provider: string | undefined }>()
+  readonly #readers = new Map<number, Reader>()
   readonly #providers = new Map<string, Map<number, Providing>>()
   #lastId = 0
   #isPinging = false
@@ -60,7 +67,7 @@ export class Streams implements Carrier {
     const opening = encodeOpening({ reader, incarnation, id, wantsItems, hasInput: call.input !== undefined })
     const headers = { ...route.headers, [STREAM_HEADER]: opening }
     const options = { ...route, headers, deadline, signal, stream: { startMs, wantsItems } }
-    this.#readers.set(id, { end, provider: undefined })
+    this.#readers.set(id, { end, provider: undefined, isFlowing: false })
     try {
       return await this.#host.call(verb, body, options as CallOptions & Recipient)
     } finally {
@@ -135,8 +142,7 @@ export class Streams implements Carrier {
       this.#wireTo(from).write(textFrame({ to: 'provider', id }, 'stop'))
       return
     }
-    // From here on, the call alone says how it ended.
-    if (kind === 'end') reader.provider = undefined
+    if (kind === 'start' || kind === 'end') reader.isFlowing = kind === 'start'
     reader.end.receive(frame, this.#wireTo(from))
   }
 
@@ -161,7 +167,8 @@ export class Streams implements Carrier {
   }
 
   #breakReaders(peer: string, why: string): void {
-    for (const { end, provider } of this.#readers.values()) if (provider === peer) end.broke(why)
+    for (const { end, provider, isFlowing } of this.#readers.values())
+      if (isFlowing && provider === peer) end.broke(why)
   }
 
   #breakProviders(peer: string): void {

@@ -319,6 +319,15 @@ test('a client that closes lets its stream finish, and starts nothing new', asyn
   await sim.settle(closed)
 })
 
+test('F4: a question of the provider between its end and the ack loses no item of a client', async (t) => {
+  const { sim, read } = await scene(t, 'client', async function* (workMs) {
+    await sim.sleep(workMs)
+    for (let count = 0; count < 3; count += 1) yield count
+  })
+  sim.after(200, () => sim.stall('client-1', 7000))
+  t.deepEqual(await read(2500), { items: [0, 1, 2] })
+})
+
 test('streams are whole on a network that loses, doubles and delays', async (t) => {
   for (let seed = 1; seed <= 6; seed += 1) {
     const network = { loss: 0.03, duplicate: 0.03, delayMs: [1, 30] }

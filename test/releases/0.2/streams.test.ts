@@ -11,9 +11,9 @@ test(
   'F7: a handler of 0.2 gives one item, and what it cannot do is an error',
   withRelease,
   async (t, release) => {
-    const old = await release.createNode({ name: 'old', bind: local(0), seeds: [] })
-    const node = await today.createNode({ name: 'new', bind: local(0), seeds: [old.address] })
-    const client = await today.connect('old', { seeds: [old.address] })
+    const old = await release.library.createNode({ name: 'old', bind: local(0), seeds: [] })
+    const node = await today.library.createNode({ name: 'new', bind: local(0), seeds: [old.address] })
+    const client = await today.library.connect('old', { seeds: [old.address] })
     t.teardown(() => Promise.all([client, node, old].map((each) => each.close({ drain: 0 }))))
     old.handle('greet', (name) => `hello ${name}`)
     node.handle('count', async function* () {
