@@ -27,6 +27,7 @@ const SHORT_TYPES = [
   [/^(\w+)<(?:Verb|Filter|Topic) extends .+?>(?=\()/, '$1'],
   [/BodyOf<Contract, Verb>/g, 'Body'],
   [/ReplyOf<Contract, Verb>/g, 'Reply'],
+  [/ItemOf<Contract, Verb>/g, 'Item'],
   [/ValueOf<Topics, Filter>|Topics\[Topic\]/g, 'Value'],
   [/: (?:Verb|Filter|Topic)\b/g, ': string'],
   [/\.\.\.rest: Arguments<Body, (.+?)>(?=\))/, 'body?: Body, options?: $1'],

@@ -46,7 +46,7 @@ export type ReplyOf<Contract, Verb extends keyof Contract> =
       : never
 
 /** The body may be left out when it may be undefined. */
-type Arguments<Body, Options> = undefined extends Body
+export type Arguments<Body, Options> = undefined extends Body
   ? [body?: Body, options?: Options]
   : [body: Body, options?: Options]
 

@@ -3,7 +3,7 @@
  */
 
 import type { BodyValue, StreamOptions } from '../../node/api/messages.ts'
-import type { AnyContract, BodyOf, ReplyOf, VerbOf } from '../services/api.ts'
+import type { AnyContract, Arguments, BodyOf, ReplyOf, VerbOf } from '../services/api.ts'
 
 /** What the reader of a verb gets: the items of the async iterable that it returns, or its reply. */
 export type ItemOf<Contract, Verb extends keyof Contract> = 0 extends 1 & ReplyOf<Contract, Verb>
@@ -21,8 +21,6 @@ export interface StreamsOfParty<Contract = AnyContract> {
    */
   stream<Verb extends VerbOf<Contract>>(
     verb: Verb,
-    ...rest: undefined extends BodyOf<Contract, Verb>
-      ? [body?: BodyOf<Contract, Verb>, options?: StreamOptions]
-      : [body: BodyOf<Contract, Verb>, options?: StreamOptions]
+    ...rest: Arguments<BodyOf<Contract, Verb>, StreamOptions>
   ): AsyncIterableIterator<ItemOf<Contract, Verb>>
 }
