@@ -10,6 +10,7 @@ import { addAbortSignal } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { decodeText } from '../base/text.ts'
+import { ZmqnetError } from '../errors.ts'
 import { browse, connect, createNode, loadPeers } from '../index.ts'
 import { exitCodeOfInterrupt } from './exit-code.ts'
 import { isPublic, openSource, updateFile } from './files.ts'
@@ -31,6 +32,10 @@ export function createProcessIo(): Io {
   // Its terminal was closed. The signal may come twice, from the terminal and from the shell.
   process.on('SIGHUP', () => interrupt.abort('SIGHUP'))
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOSPC') {
+      const message = 'Cannot write the output: the disk is full'
+      throw new ZmqnetError({ code: 'ABORTED', outcome: 'unknown', message, cause: error })
+    }
     if (error.code !== 'EPIPE') throw error
     interrupt.abort('EPIPE')
   })
