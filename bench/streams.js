@@ -3,7 +3,7 @@
  *
  * - rates: beside server streaming of @grpc/grpc-js, in turns. Both carry plain bytes from the same generator,
  *   and the reader counts them.
- * - memory: 5 GB go to a slower reader. How much does the resident memory of each process grow?
+ * - memory: 5 GB go to a slower reader, or what fits into 55 s. How much does each process grow?
  * - paused: 1,000 readers take one item and no more. Do other calls still work?
  *
  * Each takes less than a minute. The exit code is 1 when an aim is missed.
@@ -125,11 +125,11 @@ async function memory(node) {
   let read = 0
   const grownMb = await growthOf(node, async () => {
     const startedAt = performance.now()
-    for await (const _ of node.stream('items', { bytes: LARGE_BYTES, count })) {
+    for await (const _ of node.stream('items', { bytes: LARGE_BYTES, count, ms: 55_000 })) {
       read += 1
       // In a long pause, a provider that is not held back would make hundreds of megabytes.
-      if (read % 20_000 === 0) await sleep(2000)
-      else if (read % 16 === 0) await sleep(1)
+      if (read % 20_000 === 0) await sleep(1000)
+      else if (read % 64 === 0) await sleep(1)
     }
     const seconds = (performance.now() - startedAt) / 1000
     console.log(`${rounded((read * LARGE_BYTES) / 1e9)} GB in ${seconds.toFixed(1)} s`)
