@@ -1,7 +1,7 @@
 /**
  * Streams between two processes: node bench/streams.js [rates | memory | paused]
  *
- * - rates: beside server streaming of @grpc/grpc-js, in turns. Both carry plain bytes from the same generator,
+ * - rates: beside server streaming of @grpc/grpc-js, in turns. Both carry plain bytes from one generator,
  *   and the reader counts them.
  * - memory: 5 GB go to a slower reader, or what fits into 55 s. How much does each process grow?
  * - paused: 1,000 readers take one item and no more. Do other calls still work?
