@@ -45,6 +45,12 @@ const options = {
   useToJSON: false,
 }
 
+/**
+ * The reply that confirms a batch of a channel. While the call of a stream is open, a node keeps thousands of
+ * them. Encoded anew, each would keep a buffer in memory that it shares with large bodies.
+ */
+const TRUE: Body = { type: 'msgpack', bytes: Buffer.alloc(1, 0xc3) }
+
 const packr = new Packr(options as object)
 const plainPacker = new PlainPacker(packLeaf)
 
@@ -55,6 +61,7 @@ const plainPacker = new PlainPacker(packLeaf)
  */
 export function encodeBody(value: unknown): Body {
   if (value === undefined) return NO_BODY
+  if (value === true) return TRUE
   if (value instanceof Snapshot) return value.body
   if (value instanceof Uint8Array) return { type: 'raw', bytes: value }
   const bytes = plainPacker.pack(value)

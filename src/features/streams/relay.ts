@@ -114,7 +114,7 @@ export class Relay {
     })
   }
 
-  async #exchange(order: unknown, client: string): Promise<readonly Uint8Array[]> {
+  async #exchange(order: unknown, client: string): Promise<readonly Uint8Array[] | undefined> {
     const { incarnation, frames } = bodyAs(ClientFrames, order)
     const mailbox = this.#mailboxOf(client, incarnation)
     mailbox.askedAt = this.#host.now
@@ -133,7 +133,7 @@ export class Relay {
       await stream.wire.room()
       stream.wire.write(relayed(frame, stream.id))
     }
-    return []
+    return undefined
   }
 
   #mailboxOf(client: string, incarnation: number): Mailbox {

@@ -213,3 +213,9 @@ test('B54: random bytes as msgpack give a value or a sentence, never a throw', (
   )
   t.true(values > 100)
 })
+
+test('confirmations between large bodies keep no buffers in memory', (t) => {
+  const kept = Array.from({ length: 10 }, () => encodeBody([Buffer.alloc(100_000)]) && encodeBody(true))
+  t.is(new Set(kept.map(({ bytes }) => bytes.buffer)).size, 1)
+  t.deepEqual(decodeBody(kept[0]), { ok: true, value: true })
+})
