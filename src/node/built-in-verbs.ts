@@ -19,7 +19,7 @@ import {
 import { CLIENT_HEADER } from '../core/wire/headers.ts'
 import type { BodyValue, BroadcastResult, Handler } from './api/messages.ts'
 import type { Connected, NodeStatus, RevokeAnswer, SaveReceipt } from './api/views.ts'
-import type { Context } from './handlers.ts'
+import type { Context } from './context.ts'
 
 /** The longest time for the broadcast of one client message, in milliseconds. */
 const FAN_OUT_MS = 2000
