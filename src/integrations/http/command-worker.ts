@@ -47,7 +47,7 @@ function killAll(): void {
  * INVALID_ARGUMENT, also when there is no such program.
  */
 export async function handleCommand(
-  node: Node,
+  node: Node<BodyValue>,
   verb: string,
   command: readonly string[],
   options: CommandWorkerOptions = {},

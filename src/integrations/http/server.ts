@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { Server as NetServer } from 'node:net'
 import type { Node } from '../../assembly.ts'
+import type { BodyValue } from '../../node/api/messages.ts'
 import { hostOf, invalid, KnownNames } from '../../node/host.ts'
 import { CALL_PATH, Gateway, gatewaySettings } from './gateway.ts'
 import { AllowedHosts } from './hosts.ts'
@@ -41,7 +42,7 @@ export interface HttpServer {
  * cannot listen.
  */
 export async function serveHttp(
-  node: Node,
+  node: Node<BodyValue>,
   where: HttpOptions | Server = {},
   options: PageOptions = {},
 ): Promise<HttpServer> {

@@ -42,7 +42,7 @@ export interface UrlWorkerOptions extends WorkerOptions {
  * Resolves after the first try to connect, also when that has failed. Rejects with INVALID_ARGUMENT.
  */
 export async function handleUrl(
-  node: Node,
+  node: Node<BodyValue>,
   verb: string,
   url: string | URL,
   options: UrlWorkerOptions = {},

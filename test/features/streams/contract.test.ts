@@ -3,6 +3,7 @@
 import { Readable } from 'node:stream'
 import test from 'ava'
 import type { Client, Node } from '../../../src/index.ts'
+import { handleCommand, handleUrl, serveHttp } from '../../../src/integrations/http/server.ts'
 
 interface Contract {
   tokens(prompt: string): AsyncIterable<string>
@@ -15,6 +16,9 @@ async function typed(node: Node<Contract>, client: Client<Contract>, untyped: No
   node.handle('tokens', async function* (prompt) {
     yield prompt.trim()
   })
+  await serveHttp(node)
+  await handleUrl(node, 'tokens', 'http://127.0.0.1:8000')
+  await handleCommand(node, 'now', ['date'])
   node.handle('download', () => Readable.from([]))
   // @ts-expect-error: the items are strings
   node.handle('tokens', async function* () {
