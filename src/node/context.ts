@@ -94,8 +94,11 @@ export class Context implements InnerContext {
     return this.#headers
   }
 
-  get isConnected(): boolean {
-    return this.#call.caller.connection !== undefined
+  checkConnection(): boolean {
+    const { connection } = this.#call.caller
+    if (connection === undefined) return false
+    this.core.inbound.sessions.ask(connection, 0)
+    return true
   }
 
   get id(): string | undefined {

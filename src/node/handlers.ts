@@ -15,7 +15,7 @@ import { Context, type HandlersSettings } from './context.ts'
 import { detached } from './detached.ts'
 import { checkVerb, invalid } from './options.ts'
 import { packError } from './remote-error.ts'
-import { isStreamed, STREAMS } from './streaming.ts'
+import { destroy, isStreamed, STREAMS } from './streaming.ts'
 
 /**
  * How long handlers run before the event loop reads new messages, in milliseconds. Until messages are read,
@@ -201,7 +201,7 @@ export class Handlers {
     let body: Body
     try {
       if (isStreamed(value)) {
-        if ('destroy' in value && typeof value.destroy === 'function') value.destroy()
+        destroy(value)
         throw withoutStack(`"${context.verb}" ${STREAMS}`)
       }
       body = encodeBody(value)

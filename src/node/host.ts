@@ -62,7 +62,7 @@ export {
 export { rejection } from './rejection.ts'
 export { checkSchema, type StandardSchema, validate } from './schema.ts'
 export { listenTo } from './signals.ts'
-export { type InnerContext, isStreamed, STREAMS, type Streaming } from './streaming.ts'
+export { destroy, type InnerContext, isStreamed, STREAMS, type Streaming } from './streaming.ts'
 
 /** A part of every node. assembly.ts adds the methods that it returns to nodes and clients. */
 export interface Feature {

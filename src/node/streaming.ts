@@ -2,6 +2,7 @@
  * What the node knows of streams: how to recognize one, and what the feature that carries them must offer.
  */
 
+import type { Readable } from 'node:stream'
 import type { BodyValue, CallOptions, Handler, HandlerContext, StreamOptions } from './api/messages.ts'
 
 /** Completes a sentence about a verb that was called in the wrong way. */
@@ -13,8 +14,8 @@ export interface InnerContext extends HandlerContext {
   isStream: boolean
   readonly streamHeader: string | undefined
   readonly isFromClient: boolean
-  /** Whether the caller has a connection to this node now. */
-  readonly isConnected: boolean
+  /** Whether the caller has a connection. Only a message shows that it has ended, so this sends one. */
+  checkConnection(): boolean
   allows(verb: string): boolean
   abort(reason: 'cancelled' | 'unreachable'): void
 }
@@ -36,4 +37,13 @@ export function isStreamed(result: unknown): result is AsyncIterable<unknown> | 
     Symbol.asyncIterator in result ||
     (Symbol.toStringTag in result && result[Symbol.toStringTag] === 'Generator')
   )
+}
+
+/** Frees what a Readable holds. Other sources hold nothing before they are read. */
+export function destroy(source: unknown): void {
+  const readable = source as Partial<Readable>
+  if (typeof readable.pipe !== 'function') return
+  // It may still fail, as when its file is missing. Without a listener, that would end the process.
+  readable.on?.('error', () => {})
+  readable.destroy?.()
 }

@@ -4,7 +4,7 @@
  */
 
 import { ZmqnetError } from '../../errors.ts'
-import { type Body, encodeBody } from '../../node/host.ts'
+import { type Body, destroy, encodeBody } from '../../node/host.ts'
 import { type Address, chunkFrame } from './frames.ts'
 import { type Clock, costOf, FIRST_WINDOW_BYTES, type Wire } from './wire.ts'
 
@@ -131,10 +131,4 @@ export class Outlet {
     this.#bodies = []
     this.#waitingBytes = 0
   }
-}
-
-/** Frees what a Readable holds. Other sources hold nothing before they are read. */
-export function destroy(source: unknown): void {
-  const readable = source as { readonly destroy?: unknown; readonly pipe?: unknown }
-  if (typeof readable.destroy === 'function' && typeof readable.pipe === 'function') readable.destroy()
 }

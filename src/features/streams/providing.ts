@@ -5,11 +5,11 @@
 
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, Handler } from '../../node/api/messages.ts'
-import { type InnerContext, isStreamed, Refusal, STREAMS } from '../../node/host.ts'
+import { destroy, type InnerContext, isStreamed, Refusal, STREAMS } from '../../node/host.ts'
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import { Inlet } from './inlet.ts'
 import type { Opening } from './messages.ts'
-import { destroy, Outlet, type Source } from './outlet.ts'
+import { Outlet, type Source } from './outlet.ts'
 import type { Clock, Wire } from './wire.ts'
 
 /**

@@ -7,11 +7,11 @@
 import { Fifo } from '../../base/fifo.ts'
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
-import { listenTo } from '../../node/host.ts'
+import { destroy, listenTo } from '../../node/host.ts'
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import { Inlet } from './inlet.ts'
 import type { Order } from './order.ts'
-import { destroy, Outlet } from './outlet.ts'
+import { Outlet } from './outlet.ts'
 import type { Clock, Wire } from './wire.ts'
 
 /** A call that waits for a member fails by itself, with a better error. It gets this time for it. */

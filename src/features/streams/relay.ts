@@ -145,9 +145,10 @@ export class Relay {
     const stop = this.#host.every(ANSWER_MS, () => {
       mailbox.answer()
       const quietMs = this.#host.now - mailbox.askedAt
-      for (const { context } of mailbox.streams.values())
-        if (quietMs >= GONE_MS[context.isConnected ? 'connected' : 'disconnected'])
-          context.abort('unreachable')
+      const [first] = mailbox.streams.values()
+      const isConnected = quietMs < ANSWER_MS || first?.context.checkConnection() === true
+      if (quietMs >= GONE_MS[isConnected ? 'connected' : 'disconnected'])
+        for (const { context } of mailbox.streams.values()) context.abort('unreachable')
       if (mailbox.streams.size > 0 || quietMs < GONE_MS.disconnected) return
       this.#mailboxes.delete(key)
       stop()

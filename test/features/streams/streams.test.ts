@@ -141,6 +141,7 @@ both('F5: a reader that is killed or cut off frees the place', async (t, party) 
   const name = party === 'member' ? 'web' : 'client-1'
   for (const [fault, withinMs] of [
     [(sim) => sim.crash('web'), 2500],
+    [(sim) => sim.crash(name), 6000],
     [(sim) => sim.partition([name], party === 'member' ? ['a'] : ['a', 'web']), 35_000],
   ]) {
     const { sim, reader, pending } = await scene(t, party, async function* () {
@@ -183,7 +184,7 @@ both(
 both('F7: an ordinary handler gives one item, and call on a stream names the cure', async (t, party) => {
   const { sim, reader, collect, read } = await scene(t, party, (body, { isStream }) => [body, isStream])
   t.deepEqual(await read(1), { items: [[1, true]] })
-  const file = new Readable({ read() {} })
+  const file = new Readable({ read() {}, destroy: (_, done) => done(new Error('no such file')) })
   sim.node('a').handle('file', async () => file)
   sim.node('a').handle('none', async function* () {})
   const failure = (verb) => sim.settle(reader.call(verb).catch((error) => error))
