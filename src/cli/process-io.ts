@@ -33,7 +33,7 @@ export function createProcessIo(): Io {
   process.on('SIGHUP', () => interrupt.abort('SIGHUP'))
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOSPC') {
-      const message = 'Cannot write the output: the disk is full'
+      const message = 'Cannot write the output: the disk is full (ENOSPC)'
       throw new ZmqnetError({ code: 'ABORTED', outcome: 'unknown', message, cause: error })
     }
     if (error.code !== 'EPIPE') throw error
