@@ -3,10 +3,10 @@
  *
  * - rates: beside server streaming of @grpc/grpc-js, in turns. Both carry plain bytes from one generator,
  *   and the reader counts them.
- * - memory: 5 GB go to a slower reader, or what fits into 55 s. How much does each process grow?
+ * - memory: 5 GB go to a slower reader, or what fits into 100 s. How much does each process grow?
  * - paused: 1,000 readers take one item and no more. Do other calls still work?
  *
- * Each takes less than a minute. The exit code is 1 when an aim is missed.
+ * Each takes less than two minutes. The exit code is 1 when an aim is missed.
  */
 
 import { fork } from 'node:child_process'
@@ -125,7 +125,7 @@ async function memory(node) {
   let read = 0
   const grownMb = await growthOf(node, async () => {
     const startedAt = performance.now()
-    for await (const _ of node.stream('items', { bytes: LARGE_BYTES, count, ms: 55_000 })) {
+    for await (const _ of node.stream('items', { bytes: LARGE_BYTES, count, ms: 100_000 })) {
       read += 1
       // In a long pause, a provider that is not held back would make hundreds of megabytes.
       if (read % 20_000 === 0) await sleep(1000)
