@@ -37,8 +37,9 @@ export class Provider {
   #isRefusing = false
   #meanMs: number | undefined
   #doneAt = Number.NEGATIVE_INFINITY
-  /** When it got a call after it had none. */
-  #wokenAt = 0
+  /** How many calls it gets on trial, and since when. */
+  #trialCalls = TRIAL_CALLS
+  #grownAt = 0
   #failures = 0
   #pauseMs = FIRST_PAUSE_MS
   #pausesUntil = 0
@@ -72,7 +73,12 @@ export class Provider {
    */
   isOnTrial(now: number, ms: number): boolean {
     if (this.calls < TRIAL_CALLS || now - this.#doneAt < PROVEN_MS || ms === 0) return false
-    return this.calls >= TRIAL_CALLS * 4 ** Math.floor((now - this.#wokenAt) / ms)
+    // One step at a time: the time may have passed at this node, before the first calls had left.
+    if (this.calls >= this.#trialCalls && now - this.#grownAt >= ms) {
+      this.#trialCalls *= 4
+      this.#grownAt = now
+    }
+    return this.calls >= this.#trialCalls
   }
 
   /** Whether a member that is avoided gets another chance now. */
@@ -87,7 +93,10 @@ export class Provider {
   }
 
   began(now: number, sizeBytes: number): void {
-    if (this.calls === 0) this.#wokenAt = now
+    if (this.calls === 0) {
+      this.#trialCalls = TRIAL_CALLS
+      this.#grownAt = now
+    }
     this.calls += 1
     this.#bytes += sizeBytes
   }

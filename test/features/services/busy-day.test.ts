@@ -55,6 +55,17 @@ test('V7: a broken worker that is late with its failures still spoils little of 
   t.true((await sim.settle(calls(1000))).filter(Boolean).length <= 64)
 })
 
+test('V7: the time that a caller needs for its burst does not end the trial of a worker', async (t) => {
+  const { sim, calls } = await farm(t, ['a', 'b'], async (_, { name, work }) => {
+    await work(100)
+    if (name === 'a') throw new Error('no')
+  })
+  const all = calls(1000)
+  sim.stall('web', 1000)
+  const { length } = (await sim.settle(all)).filter(Boolean)
+  t.true(length <= 64 + 4, `${length} failed; the first four failures free their places`)
+})
+
 test('V8: one very slow call does not have the next burst refused', async (t) => {
   const { sim, call, calls } = await farm(
     t,
