@@ -21,7 +21,7 @@ export class DialAddresses {
   /** The addresses of the present endpoint that were not tried. */
   #untried: string[] = []
   #endpoint: string
-  /** The last address with a successful connection. */
+  /** The last address with a successful connection. It is dialed when a lookup is slow or fails. */
   #worked: string | undefined
   #endLookup: (() => void) | undefined
   #use: ((found: string | Error) => void) | undefined
@@ -42,11 +42,10 @@ export class DialAddresses {
     return this.#untried.length === 0 && this.#round.length === 0
   }
 
-  /** The next dial begins with these endpoints. */
+  /** The next dial begins with these endpoints. Each new card of a peer brings them, so `#worked` stays. */
   replace(endpoints: readonly string[]): void {
     this.#endpoints = endpoints
     this.#untried = []
-    this.#worked = undefined
     this.begin()
   }
 

@@ -98,6 +98,14 @@ test('while a lookup is slow, the last address that worked is dialed; its answer
   addresses.end()
 })
 
+test('the address that worked is still dialed after a new card has brought the endpoints again', async (t) => {
+  const addresses = new DialAddresses([ENDPOINT], new Server().names)
+  addresses.up('tcp://10.0.0.2:7000')
+  addresses.replace([ENDPOINT, 'tcp://other.example:7000'])
+  t.is(await next(addresses), 'tcp://10.0.0.2:7000')
+  addresses.end()
+})
+
 test('several endpoints of one peer are tried in turn; the next round begins with the one that worked', async (t) => {
   const server = new Server()
   const addresses = new DialAddresses(['tcp://10.0.0.1:7000', ENDPOINT, 'tcp://10.0.0.9:7000'], server.names)
