@@ -86,7 +86,13 @@ export class Core {
     }
     const times = suspicionTimes(settings.tickMs)
     this.detector = new Detector(this.#timers, times, (event) => this.#onDetector(event), this.#health)
-    this.outbound = new Outbound(this.#timers, this.#outboundSettings(random), { send, emit: out.emit })
+    this.outbound = new Outbound(this.#timers, this.#outboundSettings(random), {
+      send,
+      emit: (event) => {
+        if (event.kind === 'link-opened') this.mesh?.membership.linkOpened(event.link.peer)
+        out.emit(event)
+      },
+    })
     this.inbound = new Inbound(this.#timers, this.#inboundSettings(), {
       send,
       emit: (event) => this.#onInbound(event),

@@ -98,6 +98,8 @@ class KnownMember implements Member, Timed {
   state: MemberState = 'suspect'
   /** The addresses in the peers file; undefined when it is not there. */
   listed: readonly string[] | undefined
+  /** Its line in the peers file was deleted while it ran, so nobody expects it back. */
+  isRetired = false
   /** What it adds to the hash of this node now. */
   part = 0
   #bytes: Uint8Array | undefined
@@ -357,20 +359,28 @@ export class Membership implements Known, Asker {
     this.#selfBytes = encodeCard(card)
     this.#hash = replaceInHash(this.#hash, hashOf(this.#self), hashOf(card))
     this.#self = card
-    for (const member of this.#members.values()) {
-      if (member.isLive) this.#out.send(member.name, { kind: 'card', card: this.#selfBytes })
-    }
+    for (const { name } of this.#members.values()) this.#sendCard(name)
+  }
+
+  /** The link to a member has opened. The card may have changed since the greeting left (M3). */
+  linkOpened(name: string): void {
+    if (this.#self.revision > 1) this.#sendCard(name)
+  }
+
+  #sendCard(name: string): void {
+    this.#out.send(name, { kind: 'card', card: this.#selfBytes })
   }
 
   /**
    * The peers file changed: it names these members now. A member that it names no longer is forgotten at
-   * once, unless it runs.
+   * once, or at its death if it runs.
    */
   setListed(now: number, listed: readonly Listed[]): void {
     const names = new Set(listed.map(({ name }) => name))
     for (const member of [...this.#members.values()]) {
       if (!member.isListed || names.has(member.name)) continue
       member.listed = undefined
+      member.isRetired = true
       if (member.isLive) this.#out.emit({ kind: 'member-changed', now, member })
       else this.#forget(now, member, false)
     }
@@ -401,6 +411,7 @@ export class Membership implements Known, Asker {
     }
     const before = known.listed
     known.listed = addresses
+    known.isRetired = false
     this.#dead.remove(known)
     if (before?.join() !== addresses.join()) this.#out.emit({ kind: 'member-changed', now, member: known })
   }
@@ -432,7 +443,8 @@ export class Membership implements Known, Asker {
     if (state === 'left' && member.card !== undefined) this.#departures.add(now, member.card)
     if (state === 'left' && !member.isListed) this.#forget(now, member, true)
     else if (state !== 'dead') this.#dead.remove(member)
-    else if (!wasDead && !member.isListed) this.#dead.set(member, now + this.#forgetMs)
+    else if (!wasDead && !member.isListed)
+      this.#dead.set(member, member.isRetired ? now : now + this.#forgetMs)
     if (this.isAlone && !wasAlone) this.#search.hurry(now)
     if (!this.isAlone && wasAlone) this.#exchanges.metFirst(now)
   }

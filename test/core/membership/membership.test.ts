@@ -139,6 +139,17 @@ test('M1: the peers file may change while the node runs', (t) => {
   t.deepEqual(scene.members, ['charlie', 'delta'], 'charlie runs')
 })
 
+test('M6: a member whose line was deleted while it ran is forgotten at its death', (t) => {
+  const listed = ['bravo', 'charlie'].map((name) => ({ name, addresses: [`${name}:1`] }))
+  const scene = new Scene({ listed })
+  scene.greet('bravo', 'charlie', 'delta')
+  scene.own.setListed(0, [])
+  scene.own.setListed(0, listed.slice(1))
+  for (const name of scene.members) scene.own.stateChanged(0, name, 'dead')
+  scene.pass(1)
+  t.deepEqual(scene.members, ['charlie', 'delta'])
+})
+
 test('M2: the hash covers this node and the members that are alive or suspect', (t) => {
   const scene = new Scene()
   scene.greet('bravo', 'charlie')
