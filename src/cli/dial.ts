@@ -103,13 +103,15 @@ export async function findTarget(context: DialContext): Promise<Target> {
 
 /**
  * Runs `work` with a client of the node that -n selects, else of any member, and with the options of its
- * calls.
+ * calls. Without -n, the client moves to another member when its node goes away.
  */
 export async function withNode<R>(
   context: DialContext,
   work: (client: Client, call: CallOptions) => Promise<R>,
 ): Promise<R> {
-  return await withClient(context, await findTarget(context), (client) => work(client, callOf(context)))
+  const target = await findTarget(context)
+  const moving = { ...target, options: { ...target.options, move: true } }
+  return await withClient(context, moving, (client) => work(client, callOf(context)))
 }
 
 /** All members: the nodes of the peers file, and those that a member knows beside them. */
@@ -131,13 +133,14 @@ export async function findAll(context: DialContext): Promise<readonly Target[]> 
   return [...listed, ...others.filter(({ name }) => listed.every((target) => target.name !== name))]
 }
 
-/** Connects to a node, runs `work` with the client, and always closes the client. */
+/** Runs `work` with a client, which is always closed. Only the target answers it, unless it may move. */
 export async function withClient<R>(
   { io, values }: DialContext,
   { name, options }: Target,
   work: (client: Client) => Promise<R>,
 ): Promise<R> {
   const client = await io.library.connect(name, {
+    move: false,
     ...options,
     ...given({ invite: values.invite, network: values.network }),
   })

@@ -137,6 +137,11 @@ export interface ConnectOptions {
    */
   readonly spread?: boolean
   /**
+   * Whether a client without the name of a node moves to another member when its node goes away. With false,
+   * it dials only its seeds, so `ping`, `status` and `send` reach no other node. Default true.
+   */
+  readonly move?: boolean
+  /**
    * Only a node of this network is accepted. Default: as in the invitation; else any with `seeds`; else as in
    * the peers list, or "zmqnet".
    */

@@ -59,7 +59,7 @@ const LOCAL_SEEDS = Array.from({ length: 16 }, (_, index) => `tcp://127.0.0.1:${
 
 /** The names of all options. */
 const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network'
-const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout spread`)
+const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout spread move`)
 const NODE_OPTIONS = new KnownNames(
   'createNode()',
   `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch ` +
@@ -235,7 +235,9 @@ export function resolveClientSettings(
   if (given?.length === 0) report('seeds', 'expected at least one address, found none')
   const network = readOneName(options.network, 'network', report)
   const limits = readShared(options, report)
-  const { timeout: timeoutMs = 0, spread = false } = options
+  const { timeout: timeoutMs = 0, spread = false, move = true } = options
+  if (typeof move !== 'boolean') report('move', `expected true or false, ${found(move)}`)
+  else if (spread === true && !move) report('spread', 'a client with "move: false" stays with its seeds')
   if (typeof spread !== 'boolean') report('spread', `expected true or false, ${found(spread)}`)
   else if (spread && name !== undefined)
     report('spread', 'a client with the name of a node stays with it; use connect({ seeds, spread: true })')
@@ -254,6 +256,7 @@ export function resolveClientSettings(
     security,
     timeoutMs,
     ...(spread && { spread }),
+    ...(!move && { move }),
     logLevel: config.logLevel,
     log: undefined,
   }

@@ -59,6 +59,8 @@ export interface ClientSettings {
   readonly target: Listed
   /** Whether it goes on from the target to a member that it chooses at random. */
   readonly spread?: boolean | undefined
+  /** With false, it dials only the target. */
+  readonly move?: boolean | undefined
   readonly network: string
   readonly tickMs: number
   /** The largest body that it sends and receives, in bytes. */

@@ -5,7 +5,6 @@
 import { unreachable } from '../base/assert.ts'
 import { Broadcast, type Missing, type StopRule } from './broadcast.ts'
 import type { Core } from './core.ts'
-import { CLOSING } from './membership/card.ts'
 import type { Failure, Operation, Order } from './rpc/caller.ts'
 import { isUsersVerb } from './wire/built-in-verbs.ts'
 import type { Body } from './wire/messages.ts'
@@ -29,8 +28,7 @@ export function startBroadcast(
   core: Core,
   { request, to, until, onOver }: BroadcastOrder,
 ): { broadcast: Broadcast; requests: readonly Operation[] } {
-  const isClosing = (name: string): boolean =>
-    core.mesh?.membership.members.get(name)?.card?.announced[CLOSING] === true && isUsersVerb(request.verb)
+  const isClosing = (name: string): boolean => core.isClosing(name) && isUsersVerb(request.verb)
   const peers = [...core.peers.values()].filter(
     ({ name, life }) => to?.includes(name) ?? (life.state !== 'left' && !isClosing(name)),
   )

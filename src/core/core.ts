@@ -13,6 +13,7 @@ import type { PublicKey } from '../base/keys.ts'
 import type { Random } from '../base/random.ts'
 import { Inbound, type InboundEvent, type InboundSettings } from './inbound.ts'
 import { LOOPBACK, Loopback } from './loopback.ts'
+import { CLOSING } from './membership/card.ts'
 import type { Listed, MembershipEvent, MembershipSettings } from './membership/membership.ts'
 import { Mesh, type Net, type SeedFailed } from './mesh.ts'
 import { Outbound, type OutboundEvent, type OutboundSettings } from './outbound.ts'
@@ -184,6 +185,11 @@ export class Core {
     return [...this.peers.values()].some(({ operations }) =>
       operations.pending.first(({ order }) => isUsersVerb(order.verb)),
     )
+  }
+
+  /** Whether a member says that it is closing. */
+  isClosing(name: string): boolean {
+    return this.mesh?.membership.members.get(name)?.card?.announced[CLOSING] === true
   }
 
   /** Whether this node dialed the connection. */

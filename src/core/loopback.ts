@@ -32,6 +32,7 @@ export class Loopback {
     this.#ends = ends
     this.operations = new PeerOperations(name, LOOPBACK, ends.quota)
     this.operations.session = { incarnation, window: 1 }
+    this.operations.mayRestart = false
     // Silence says nothing here.
     this.operations.heardAt = Number.POSITIVE_INFINITY
     ends.remote.connection = LOOPBACK

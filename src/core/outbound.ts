@@ -401,6 +401,7 @@ export class Outbound {
         },
       })
     peer.operations.maxBodyBytes = link.maxBodyBytes
+    peer.operations.answeredAs = link.name
     this.#settings.transfers.open(connection, link.maxBodyBytes)
     this.caller.linkOpened(now, peer.operations, session)
   }

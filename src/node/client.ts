@@ -56,7 +56,7 @@ class MeshClient implements RunningClient {
   /** The first node. Without a name, the peer is called by its addresses. */
   readonly #first: Peer
   readonly #firstAddress: string
-  /** Undefined for a client that was given the name of its node. */
+  /** Undefined for a client that stays with the nodes that it named. */
   readonly #roaming: Roaming | undefined
   /** What waits for the next move, and what the features do before each move. */
   readonly #waiting = new Set<() => void>()
@@ -116,7 +116,7 @@ class MeshClient implements RunningClient {
       hasVerb: () => false,
     })
     this.#first = this.#driver.core.peers.get(target.name) as Peer
-    this.#roaming = isName(target.name) ? undefined : this.#roam(settings)
+    this.#roaming = isName(target.name) || settings.move === false ? undefined : this.#roam(settings)
     if (!target.addresses.every((address) => isLocal(splitKey(address).endpoint)))
       watchAddresses(this.#driver, world)
   }
@@ -196,11 +196,11 @@ class MeshClient implements RunningClient {
   }
 
   send(verb: string, body?: BodyValue, options?: SendOptions): Promise<Receipt> {
-    if (this.#roaming === undefined) return this.#operations.send(this.#peer.name, verb, body, options)
-    const start = async (given: SendOptions): Promise<Receipt> => {
+    const start = async (given: SendOptions | undefined): Promise<Receipt> => {
       const { name, link } = this.#peer
       return { ...(await this.#operations.send(name, verb, body, given)), peer: link.name }
     }
+    if (this.#roaming === undefined) return start(options)
     return this.#repeat(this.#roaming, {
       kind: 'send',
       verb,
@@ -252,6 +252,7 @@ class MeshClient implements RunningClient {
       incarnation: this.incarnation,
       // A feature may replace the method of the instance.
       call: MeshClient.prototype.call.bind(this),
+      send: MeshClient.prototype.send.bind(this),
       every: (ms, run) => this.#every(ms, run),
       after: (ms, run) => this.#driver.after(ms, run),
       inNextTurn: (task) => this.#driver.inNextTurn(task),
@@ -276,10 +277,7 @@ class MeshClient implements RunningClient {
     const pinned = this.#pinned.get(peer) ?? {
       maxBodyBytes: () => Math.min(this.#driver.core.self.maxBodyBytes, peer.operations.maxBodyBytes),
       call: (verb, body, options) =>
-        this.#operations.call(peer.name, verb, body, { ...options, whenDown: 'fail' }).catch((error) => {
-          if (error.code === 'REJECTED' && error.outcome === 'rejected') this.#roaming?.closes(peer)
-          throw error
-        }),
+        this.#operations.call(peer.name, verb, body, { ...options, whenDown: 'fail' }),
     }
     this.#pinned.set(peer, pinned)
     return pinned
@@ -378,7 +376,7 @@ class MeshClient implements RunningClient {
   /** Puts the name of a node into an error that has the addresses of the seeds. */
   #named(error: ZmqnetError): ZmqnetError {
     const { peer = '' } = error
-    const name = this.#roaming?.nameOf(peer) ?? peer
+    const name = this.#roaming?.nameOf(peer) ?? this.node
     if (name === peer) return error
     const message = error.message.replaceAll(`"${peer}"`, `"${name}"`)
     return changed(error, { message, peer: name })

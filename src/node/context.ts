@@ -154,7 +154,8 @@ export class Context implements InnerContext {
   }
 
   #bounds({ deadline = MAX_MS }: StreamOptions) {
-    return { deadline: Math.max(1, Math.min(deadline, this.remainingMs)), handlerSignal: this.signal }
+    const leftMs = Math.max(1, Math.min(deadline, this.remainingMs))
+    return { deadline: leftMs, handlerSignal: this.signal, servedCall: this.#call }
   }
 
   request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
@@ -167,6 +168,7 @@ export class Context implements InnerContext {
       ...options,
       timeout: Math.max(1, Math.min(timeout, this.remainingMs)),
       handlerSignal: this.signal,
+      servedCall: this.#call,
     })
   }
 
@@ -230,6 +232,7 @@ export class Context implements InnerContext {
     return {
       deadline: Math.max(1, Math.min(wholeMs, this.remainingMs)),
       handlerSignal: this.signal,
+      servedCall: this.#call,
     }
   }
 }

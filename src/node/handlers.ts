@@ -13,6 +13,7 @@ import type { Body } from '../core/wire/messages.ts'
 import type { BodyValue, Handler } from './api/messages.ts'
 import { Context, type HandlersSettings } from './context.ts'
 import { detached } from './detached.ts'
+import { runForDrainingCaller } from './draining-work.ts'
 import { checkVerb, invalid } from './options.ts'
 import { packError } from './remote-error.ts'
 import { destroy, isStreamed, STREAMS } from './streaming.ts'
@@ -159,7 +160,10 @@ export class Handlers {
     if (ofUser !== undefined) context.countBegin(this.#settings.operations.meter.ofHandler(verb))
     let result: BodyValue
     try {
-      result = detached(handler, decoded.value, context)
+      result =
+        ofUser !== undefined && context.core.isClosing(call.caller.name)
+          ? detached(runForDrainingCaller, call, () => handler(decoded.value, context))
+          : detached(handler, decoded.value, context)
       if (isThenable(result)) {
         this.#await(call, context, result)
         return

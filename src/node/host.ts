@@ -28,6 +28,7 @@ export {
   PUBLISH_VERB,
   RESERVED_PREFIX,
   RETAINED_VERB,
+  SEND_VERB,
   SERVICES_VERB,
   STORE_READ_VERB,
   STORE_STATUS_VERB,
@@ -45,6 +46,7 @@ export {
 } from '../core/wire/headers.ts'
 export { HEADER_BLOCK_BYTES } from '../core/wire/limits.ts'
 export type { Body } from '../core/wire/messages.ts'
+export { isName } from '../core/wire/names.ts'
 export { NO_BYTES, Reader } from '../core/wire/reader.ts'
 export { Writer } from '../core/wire/writer.ts'
 export { type Answer, answer, bodyAs, checkAllowed, inUsersTerms, resultOf } from './answer.ts'
@@ -56,6 +58,7 @@ export {
   checkOptions,
   checkVerb,
   count,
+  DEFAULT_SEND_TIMEOUT_MS,
   invalid,
   MAX_MS,
   milliseconds,
@@ -179,7 +182,7 @@ export interface Pinned {
 
 /** What a client gives to its features. `call` goes to its own node. */
 export interface ClientHost
-  extends Pick<Client, 'name' | 'node' | 'call'>,
+  extends Pick<Client, 'name' | 'node' | 'call' | 'send'>,
     Pick<Host, 'after' | 'inNextTurn' | 'wallNow' | 'random'> {
   /** Tells clients apart that have the same name. */
   readonly incarnation: number

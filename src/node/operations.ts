@@ -9,6 +9,7 @@ import { startBroadcast } from '../core/broadcasts.ts'
 import type { CoreEvent } from '../core/core.ts'
 import type { Peer } from '../core/peers/peer.ts'
 import type { Failure, Operation, OperationOutcome, Order, WhenDown } from '../core/rpc/caller.ts'
+import type { Call } from '../core/rpc/responder.ts'
 import { decodeBody, encodeBody } from '../core/wire/body.ts'
 import { isUsersVerb, RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
 import { NO_BODY } from '../core/wire/frequent-messages.ts'
@@ -23,6 +24,7 @@ import type {
   Receipt,
   SendOptions,
 } from './api/messages.ts'
+import { drainingCall, isAwaitedBy } from './draining-work.ts'
 import type { Driver } from './driver.ts'
 import { errorOf } from './failures.ts'
 import { Meter } from './meter.ts'
@@ -49,6 +51,10 @@ const NO_SIGNALS: readonly AbortSignal[] = []
 /** Set when a handler makes the call: the signal of its context, which also cancels the call. */
 export interface InHandler {
   readonly handlerSignal?: AbortSignal
+  /** The call that the handler serves. */
+  readonly servedCall?: Call
+  /** For a client: only the node with this name may get it. */
+  readonly onlyAt?: string
   /** Part of an operation that is already observed. */
   readonly isInner?: boolean
   /** One try of a call without `to`. Its owner repeats it elsewhere, and gets the means to cancel it here. */
@@ -195,6 +201,7 @@ export class Operations {
         core.peers.get(peer) || (foldName(peer) === this.#self && core.loopback) || this.#peer(ticket, peer)
       ticket.fill(now, value, options, Math.min(core.self.maxBodyBytes, operations.maxBodyBytes))
       ticket.explain = this.#explain
+      ticket.isOfClient = core.self.role === 'client'
       const signals = signalsOf(ticket, peer, options)
       const operation = core.outbound.caller.start(now, operations, ticket)
       if (options.routed !== undefined && ticket.isRepeatable)
@@ -356,6 +363,9 @@ class Ticket implements Order {
   idempotent = false
   isPatient = false
   whenDown: WhenDown | undefined
+  onlyAt: string | undefined
+  servedCall: Call | undefined
+  isOfClient = false
   onProgress: ((progress: Progress) => void) | undefined
   resolve!: (result: BodyValue) => void
   explain!: Explain
@@ -402,7 +412,14 @@ class Ticket implements Order {
     this.idempotent = this.isRepeatable && options.routed === undefined
     this.isPatient = options.deadline !== undefined && options.timeout === undefined
     this.whenDown = options.whenDown
+    this.onlyAt = options.onlyAt
+    this.servedCall = options.servedCall ?? drainingCall()
     this.onProgress = options.onProgress
+  }
+
+  /** E5. What members ask each other for zmqnet's own features concerns one incarnation. */
+  awaitsRestart(): boolean {
+    return (this.isOfClient || isUsersVerb(this.verb)) && !isAwaitedBy(this.servedCall, this.peer)
   }
 
   settle(outcome: OperationOutcome): void {

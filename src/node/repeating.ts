@@ -7,7 +7,8 @@ import type { Peer } from '../core/peers/peer.ts'
 import { maxRuns } from '../core/rpc/caller.ts'
 import { CALL_VERB, PUBLISH_VERB, SUBSCRIBE_VERB } from '../core/wire/built-in-verbs.ts'
 import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../errors.ts'
-import type { BodyValue, CallOptions, Recipient } from './api/messages.ts'
+import type { BodyValue, CallOptions } from './api/messages.ts'
+import type { InHandler } from './operations.ts'
 import { DEFAULT_SEND_TIMEOUT_MS, REQUEST_EFFORT, timesOf } from './options.ts'
 import type { Roaming } from './roaming.ts'
 
@@ -27,7 +28,7 @@ export interface Repeater {
 export interface Repeatable {
   readonly kind: 'call' | 'send'
   readonly verb: string
-  readonly options: CallOptions & Partial<Recipient>
+  readonly options: CallOptions & InHandler
   /** Makes one try at the present node. */
   start(options: CallOptions): Promise<BodyValue>
 }
@@ -51,7 +52,7 @@ export async function repeating(client: Repeater, operation: Repeatable): Promis
     } catch (cause) {
       if (!(cause instanceof ZmqnetError)) throw cause
       error = cause
-      isRefused = error.code === 'REJECTED' && error.outcome === 'rejected'
+      isRefused = false
     }
     if (isRefused) roaming.closes(peer)
     if (!didNotRun(error)) runs += 1
@@ -77,9 +78,9 @@ function honestAnswer(verb: string, reply: BodyValue, runs: number): BodyValue {
   return reply
 }
 
-function mayGoOn(roaming: Roaming, peer: Peer, { verb, options }: Repeatable): boolean {
+function mayGoOn(roaming: Roaming, peer: Peer, { options }: Repeatable): boolean {
   // It is meant for this node, and for no other.
-  if (verb !== CALL_VERB && options.to === peer.link.name) return false
+  if (options.onlyAt !== undefined) return false
   return peer !== roaming.current || (roaming.hasChoice && options.whenDown !== 'fail')
 }
 

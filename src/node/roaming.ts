@@ -98,6 +98,7 @@ export class Roaming {
 
   onEvent(event: CoreEvent): void {
     if (this.#isStopped) return
+    if (event.kind === 'peer-closing' && event.peer === this.current.name) this.closes(this.current)
     if (event.kind === 'link-opened') {
       const next = [...this.#dialed].find(({ link }) => link === event.link)
       if (next !== undefined) this.#moveTo(next)
@@ -183,7 +184,7 @@ export class Roaming {
     this.current = next
     if (next.name === this.#seedLink.peer) this.#seedLink = next.link
     // What still waits for the old node fails now, and can go to the new one.
-    driver.core.outbound.caller.peerGone(driver.now, old.operations)
+    driver.core.outbound.caller.movedOn(driver.now, old.operations)
     this.#parts.moved(old.link.name)
     if (this.#spreadsUntil === undefined) return
     this.#settle()

@@ -152,7 +152,7 @@ export class Simulation implements AsyncDisposable {
    * With `spread`, it waits for its member, so give the promise to `settle`.
    */
   async client(
-    node: string | { readonly seeds: readonly string[]; readonly spread?: boolean },
+    node: string | { readonly seeds: readonly string[]; readonly spread?: boolean; readonly move?: boolean },
   ): Promise<Client> {
     this.#clients += 1
     const member = new Member(this.#network, this.seed, `client-${this.#clients}`)
@@ -162,7 +162,8 @@ export class Simulation implements AsyncDisposable {
     const target = { name: typeof node === 'string' ? node : describeEndpoints(addresses), addresses }
     const log = this.#logger(member.name, note)
     const security = this.#securityOf(CLIENT_NAME)
-    const shared = { ...sharedSettings(this.#options), spread: typeof node !== 'string' && node.spread }
+    const { spread = false, move = true } = typeof node === 'string' ? {} : node
+    const shared = { ...sharedSettings(this.#options), spread, move }
     return withClientFeatures(await startClient({ ...shared, security, target, log, timeoutMs: 0 }, world))
   }
 

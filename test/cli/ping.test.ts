@@ -38,6 +38,18 @@ async function ping(
   return { exitCode, out: io.out(), io }
 }
 
+test('ping and status take no answer from a node that was not asked', async (t) => {
+  for (const command of ['ping', 'status']) {
+    const moves = []
+    const connect = async (_name, { move }) => {
+      moves.push(move)
+      return createFakeClient('alpha', {})
+    }
+    await run(createFakeIo([command, '--seed', '127.0.0.1:3001'], { library: { connect } }))
+    t.deepEqual([...new Set(moves)], [false], command)
+  }
+})
+
 test('each answer is a line, and the summary is that of ping(8)', async (t) => {
   const { out, exitCode } = await ping(['-n', 'bravo', '-c', '3'], { bravo: [1, 2, 3] })
   t.is(exitCode, 0)

@@ -268,7 +268,10 @@ test('close waits for the handlers that run, tells the others goodbye, and refus
   const running = alpha.call('work', undefined, { to: 'bravo' })
   await started.promise
   const closing = bravo.close({ drain: 5000 })
-  t.like(await errorOf(t, alpha.call('work', 1, { to: 'bravo' })), { code: 'REJECTED', safeToRetry: true })
+  t.like(await errorOf(t, alpha.call('work', 1, { to: 'bravo', whenDown: 'fail' })), {
+    code: 'REJECTED',
+    safeToRetry: true,
+  })
   go.resolve()
   t.is(await running, 'done')
   await within(1000, closing, 'the close, once nothing runs any more')

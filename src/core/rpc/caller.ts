@@ -6,15 +6,18 @@
  * no answer, and everything is sent again on a new connection. The peer recognizes repeated numbers, so no
  * handler runs twice. Each operation settles exactly once: with a reply or receipt, a rejection, or the
  * reason why none of them arrived.
+ *
+ * What a closing peer rejects has not run, so it may wait for the next incarnation of that peer (E5).
  */
 
 import { assert } from '../../base/assert.ts'
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
-import { type ConnectionId, isSameWindow, type WindowId } from '../../base/ids.ts'
+import { type ConnectionId, type Incarnation, isSameWindow, type WindowId } from '../../base/ids.ts'
 import { type Fullness, Quota } from '../../base/quota.ts'
 import type { Random } from '../../base/random.ts'
 import { SequenceMap } from '../../base/sequence-map.ts'
 import { mayHave, type SequenceReport } from '../../base/sequence-set.ts'
+import { RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
 import { MAX_ENVELOPES_PER_FRAME } from '../wire/limits.ts'
 import type { Ack, Body, Reject, RejectReason, Reply, Request, RequestKind, Send } from '../wire/messages.ts'
 import type { Out, UnsentCause } from '../wire/out.ts'
@@ -46,6 +49,9 @@ const MAX_OPERATIONS = 65_536
  * How long a peer is expected to return after its goodbye, in milliseconds. A restart takes about as long.
  */
 export const RETURN_MS = 5000
+
+/** How often a call asks again whether a peer that has just restarted has set its handler. */
+const STARTING_MS = 100
 
 const BACKOFF: BackoffOptions = { baseMs: 50, capMs: 1000 }
 
@@ -86,6 +92,10 @@ export interface Order {
   readonly isPatient?: boolean | undefined
   /** Default: wait. */
   readonly whenDown?: WhenDown | undefined
+  /** Only the node with this name may get it. A client's link leads to whoever answers at its seeds. */
+  readonly onlyAt?: string | undefined
+  /** Asked when a closing peer rejects it: whether it waits for the next incarnation. Default: no. */
+  awaitsRestart?(): boolean
   /** Called exactly once for each operation. It must not call the caller again. */
   settle(outcome: OperationOutcome): void
 }
@@ -127,6 +137,8 @@ export type CallerEvent =
    */
   | { readonly kind: 'link-lifeless'; readonly peer: string; readonly now: number }
   | { readonly kind: 'request-retried'; readonly peer: string }
+  /** The peer has rejected an operation because it closes. */
+  | { readonly kind: 'peer-closing'; readonly peer: string }
 
 export interface CallerOut extends Out<CallerEvent> {
   /** The rest of a large body need not be sent. Returns how many copies of it have not left completely. */
@@ -149,6 +161,8 @@ export class Operation implements Timed {
   sentTo: WindowId | undefined
   /** How many earlier incarnations of the peer may have run it. Only idempotent requests have any. */
   earlierRuns = 0
+  /** Set while it waits after a rejection. `by`: an incarnation that closes, and must not get it again. */
+  rejected: { readonly by: Incarnation | undefined; readonly reject: Reject } | undefined = undefined
   /** 0 when it was refused at the start. */
   sequence = 0
   readonly to: PeerOperations
@@ -179,8 +193,15 @@ export class PeerOperations {
    * The incarnation of the peer, and the window that it keeps for us; undefined while the link is not open.
    */
   session: WindowId | undefined
+  /** The incarnation in the last Welcome, and when it took the place of another one. */
+  incarnation: Incarnation | undefined
+  restartedAt = Number.NEGATIVE_INFINITY
+  /** The name in the last Welcome. */
+  answeredAs: string | undefined
   /** Set while the peer is known to be down. */
   absence: Absence | undefined
+  /** False for this node itself, and for a node that a client has left: nothing waits for their restart. */
+  mayRestart = true
   heardAt = 0
   /** When `link-lifeless` was last reported. */
   lifelessAt = 0
@@ -285,6 +306,9 @@ export class Caller {
     to.servedSequence = message.sequence
     to.servedAt = now
     if (message.kind === 'reply') this.#settle({ kind: 'done', operation, now, body: message.body })
+    else if (message.reason === 'closing') this.#peerCloses(now, operation, message)
+    else if (message.reason === 'unknown-verb' && mayGetHandler(now, operation))
+      this.#askAgain(now, operation, message)
     else this.#fail(now, operation, { kind: 'rejected', reject: message })
     return true
   }
@@ -304,6 +328,8 @@ export class Caller {
 
   /** The link is open to this incarnation of the peer, which keeps this dedupe window for us. */
   linkOpened(now: number, to: PeerOperations, session: WindowId): void {
+    if (session.incarnation !== (to.incarnation ?? session.incarnation)) to.restartedAt = now
+    to.incarnation = session.incarnation
     to.session = session
     to.absence = undefined
     to.heardAt = now
@@ -320,7 +346,7 @@ export class Caller {
       if (forgotten && !mayRunAgain) this.#fail(now, operation, { kind: 'restarted' })
       // It may have been lost with the former connection. Sending it again costs no budget: the peer has just
       // said Welcome, so it is not dead, and it knows what it has seen.
-      else if (operation.phase !== 'pausing') this.#transmit(now, operation)
+      else if (operation.phase !== 'pausing') this.#sendOrWait(now, operation)
     }
   }
 
@@ -372,6 +398,14 @@ export class Caller {
     }
   }
 
+  /** A client has moved to another node, which can do what waits for this one. */
+  movedOn(now: number, to: PeerOperations): void {
+    to.mayRestart = false
+    this.peerGone(now, to)
+    for (const operation of to.pending.all())
+      if (operation.rejected !== undefined) this.#fail(now, operation, { kind: 'not-sent' })
+  }
+
   /** The peer stops. `accepted` says what it has accepted. Everything else never runs there. */
   stopped(now: number, to: PeerOperations, accepted: SequenceReport): void {
     for (const operation of to.pending.all()) {
@@ -379,7 +413,11 @@ export class Caller {
       // A GOODBYE may overtake its WELCOME. An incarnation knows nothing of what an earlier one has accepted.
       if (sentCount === 0 || !isSameWindow(sentTo, to.session)) continue
       if (!mayHave(accepted, sequence)) {
-        this.#reject(now, operation, 'closing', 'It is closing, and did not accept it')
+        this.#peerCloses(
+          now,
+          operation,
+          rejectOf(operation, 'closing', 'It is closing, and did not accept it'),
+        )
       } else if (order.kind === 'send' && sequence >= accepted.from) {
         this.#settle({ kind: 'done', operation, now, body: undefined })
       }
@@ -399,11 +437,34 @@ export class Caller {
       this.#fail(now, operation, { kind: 'closed', sent: operation.sentCount > 0 })
   }
 
+  /** This incarnation of the peer has not run the operation, and never will. */
+  #peerCloses(now: number, operation: Operation, reject: Reject): void {
+    const { to, order, sequence } = operation
+    this.#out.emit({ kind: 'peer-closing', peer: to.peer })
+    if (!awaitsRestart(operation)) {
+      this.#fail(now, operation, { kind: 'rejected', reject })
+      return
+    }
+    this.#out.withdraw(to.connection, order.kind === 'send' ? 'send' : 'request', sequence)
+    operation.rejected = { by: operation.sentTo?.incarnation, reject }
+    operation.sentCount = 0
+    this.#sendOrWait(now, operation)
+  }
+
+  #askAgain(now: number, operation: Operation, reject: Reject): void {
+    operation.sentCount = Math.max(0, operation.sentCount - 1)
+    if (operation.sentCount > 0) return
+    this.#out.withdraw(operation.to.connection, 'request', operation.sequence)
+    operation.rejected = { by: undefined, reject }
+    operation.phase = 'waiting'
+    this.#setTimer(operation, now + STARTING_MS)
+  }
+
   #due(now: number, operation: Operation): void {
     if (now >= operation.order.deadlineAt) {
       this.#expire(now, operation)
-    } else if (operation.phase === 'pausing') {
-      operation.attempt += 1
+    } else if (operation.phase !== 'sent') {
+      if (operation.phase === 'pausing') operation.attempt += 1
       this.#sendOrWait(now, operation)
     } else {
       this.#endAttempt(now, operation)
@@ -415,7 +476,7 @@ export class Caller {
     const { session, absence } = operation.to
     // A peer that said goodbye accepts nothing new.
     const isAccepted = absence?.state !== 'left' || operation.sentCount > 0
-    if (session !== undefined && isAccepted) {
+    if (session !== undefined && isAccepted && session.incarnation !== operation.rejected?.by) {
       this.#transmit(now, operation)
       return
     }
@@ -455,9 +516,14 @@ export class Caller {
     const { verb, headers, body, deadlineAt } = order
     if (body.bytes.length > to.maxBodyBytes) {
       const text = `The body has ${body.bytes.length} bytes, the limit of "${to.peer}" is ${to.maxBodyBytes}`
-      this.#reject(now, operation, 'too-large', text)
+      this.#fail(now, operation, { kind: 'rejected', reject: rejectOf(operation, 'too-large', text) })
       return
     }
+    if (order.onlyAt !== undefined && order.onlyAt !== to.answeredAs) {
+      this.#fail(now, operation, operation.sentCount > 0 ? { kind: 'restarted' } : { kind: 'not-sent' })
+      return
+    }
+    operation.rejected = undefined
     operation.phase = 'sent'
     operation.sentAt = now
     operation.sentTo = to.session
@@ -496,17 +562,12 @@ export class Caller {
     this.#fail(now, operation, { kind: operation.sentCount > 0 ? 'timeout' : 'not-sent' })
   }
 
-  /** The operation ends as if the peer had rejected it. */
-  #reject(now: number, operation: Operation, reason: RejectReason, text: string): void {
-    const { sequence } = operation
-    this.#fail(now, operation, {
-      kind: 'rejected',
-      reject: { kind: 'reject', sequence, reason, code: '', text },
-    })
-  }
-
   #fail(now: number, operation: Operation, failure: Failure): void {
-    this.#settle({ kind: 'failed', operation, now, failure })
+    const { rejected } = operation
+    // When no successor comes, the rejection is the reason.
+    if (rejected !== undefined && (failure.kind === 'not-sent' || failure.kind === 'down'))
+      this.#settle({ kind: 'failed', operation, now, failure: { kind: 'rejected', reject: rejected.reject } })
+    else this.#settle({ kind: 'failed', operation, now, failure })
   }
 
   #settle(outcome: OperationOutcome): void {
@@ -524,6 +585,27 @@ export class Caller {
     const isUnsent = outcome.kind === 'failed' && unsentCount > 0 && unsentCount >= sentCount
     order.settle(isUnsent ? { ...outcome, failure: asUnsent(outcome.failure) } : outcome)
   }
+}
+
+function awaitsRestart({ to, order }: Operation): boolean {
+  return to.mayRestart && order.whenDown !== 'fail' && order.awaitsRestart?.() === true
+}
+
+/**
+ * A program listens before it has set all its handlers, so a restart is not over when the link opens. One-way
+ * messages are not sent again, because later ones could overtake them.
+ */
+function mayGetHandler(now: number, operation: Operation): boolean {
+  const { to, order } = operation
+  if (order.kind === 'send' || order.verb.startsWith(RESERVED_PREFIX)) return false
+  return (
+    now + 2 * STARTING_MS < Math.min(to.restartedAt + RETURN_MS, order.deadlineAt) && awaitsRestart(operation)
+  )
+}
+
+/** A rejection that the peer has not sent, but would. */
+function rejectOf({ sequence }: Operation, reason: RejectReason, text: string): Reject {
+  return { kind: 'reject', sequence, reason, code: '', text }
 }
 
 /**

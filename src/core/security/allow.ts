@@ -9,6 +9,7 @@ import {
   FRAMES_VERB,
   MEMBERS_VERB,
   RETAINED_VERB,
+  SEND_VERB,
   STATUS_VERB,
   STORE_READ_VERB,
   STORE_STATUS_VERB,
@@ -26,6 +27,7 @@ export function rulesOf(allow: readonly string[] = ['*']): (verb: string) => boo
   const verbs = new Set([
     ECHO_VERB,
     CALL_VERB,
+    SEND_VERB,
     STREAM_VERB,
     FRAMES_VERB,
     MEMBERS_VERB,

@@ -12,6 +12,8 @@ export const RELAY_VERB = 'zmqnet.message'
 export const ECHO_VERB = 'zmqnet.echo'
 /** Asks a node to make a call for a client. */
 export const CALL_VERB = 'zmqnet.call'
+/** Asks a node to send a one-way message to another member for a client. */
+export const SEND_VERB = 'zmqnet.send'
 /** Asks a node to make the call of a stream for a client, and to exchange the frames of its streams. */
 export const STREAM_VERB = 'zmqnet.stream'
 export const FRAMES_VERB = 'zmqnet.frames'
@@ -50,9 +52,9 @@ export const VERB_OF_WORD: Readonly<Record<string, string>> = {
   'store.write': STORE_WRITE_VERB,
 }
 
+const CLIENT_WORK: ReadonlySet<string> = new Set([RELAY_VERB, CALL_VERB, SEND_VERB, STREAM_VERB])
+
 /** Whether a message is work of a user, also one that a client gives to its node. */
 export function isUsersVerb(verb: string): boolean {
-  return (
-    !verb.startsWith(RESERVED_PREFIX) || verb === RELAY_VERB || verb === CALL_VERB || verb === STREAM_VERB
-  )
+  return !verb.startsWith(RESERVED_PREFIX) || CLIENT_WORK.has(verb)
 }

@@ -4,11 +4,11 @@
  * `context.client`.
  */
 
+import { foldName } from '../../base/text.ts'
 import type { ZmqnetError } from '../../errors.ts'
-import type { BodyValue, CallOptions, Recipient } from '../../node/api/messages.ts'
+import type { BodyValue, CallOptions, Receipt, Recipient, SendOptions } from '../../node/api/messages.ts'
 import type { Client } from '../../node/api/node.ts'
 import {
-  type Answer,
   answer,
   bodyAs,
   CALL_VERB,
@@ -16,24 +16,27 @@ import {
   type ClientHost,
   checkAllowed,
   checkVerb,
+  DEFAULT_SEND_TIMEOUT_MS,
   type Host,
+  type InHandler,
+  type InnerContext,
   inUsersTerms,
+  isName,
   REQUEST_EFFORT,
   RESERVED_PREFIX,
   type ReservedHandler,
   resultOf,
+  SEND_VERB,
   timesOf,
 } from '../../node/host.ts'
 import type { Calls } from './calls.ts'
 import type { Ordered } from './job.ts'
 import type { Farm } from './map.ts'
-import { ClientCall, Room } from './messages.ts'
+import { ClientCall, ClientSend, Room } from './messages.ts'
 import type { Capacity } from './pool.ts'
 
 /** The time that is left for the answer to the client: a fifth of the call, but at most this. */
 const WAY_BACK_MS = 200
-/** The pause before a call goes again to a node that was closing. */
-const AGAIN_MS = 100
 /** Marks the calls of a `map`. */
 const MAP_HEADER = 'zmqnet.map'
 
@@ -43,16 +46,32 @@ export function callForClients(host: Host, calls: Calls): void {
     const { verb, body, options: given } = bodyAs(ClientCall, order)
     const options = given as CallOptions & Recipient
     const answered = await answer(async () => {
-      const { from, remainingMs, signal } = context
       checkAllowed(host.name, verb, context)
-      const deadline = Math.max(1, remainingMs - Math.min(WAY_BACK_MS, remainingMs / 5))
-      const headers = { ...context.headers, [CLIENT_HEADER]: from }
-      return host.call(verb, body, { ...options, headers, deadline, signal })
+      const headers = { ...context.headers, [CLIENT_HEADER]: context.from }
+      return host.call(verb, body, {
+        ...options,
+        headers,
+        deadline: timeFor(context),
+        signal: context.signal,
+      })
     })
     if (context.headers[MAP_HEADER] === undefined || 'error' in answered) return answered
     return { ...answered, room: Room.encode(calls.capacity(verb, options)) }
   }
+  const send: ReservedHandler = (order, context) => {
+    const { verb, body, options } = bodyAs(ClientSend, order)
+    return answer(async () => {
+      checkAllowed(host.name, verb, context)
+      const headers = { ...context.headers, [CLIENT_HEADER]: context.from }
+      return host.send(verb, body, { ...(options as Recipient), headers, timeout: timeFor(context) })
+    })
+  }
   host.handleReserved(CALL_VERB, handler, { forClients: true })
+  host.handleReserved(SEND_VERB, send, { forClients: true })
+}
+
+function timeFor({ remainingMs }: InnerContext): number {
+  return Math.max(1, remainingMs - Math.min(WAY_BACK_MS, remainingMs / 5))
 }
 
 /** For one `map` of a client. It learns the capacity of the members with each answer. */
@@ -71,7 +90,7 @@ export function farmThrough(client: ClientHost): Farm {
     clock: client,
     readsAhead: false,
     capacity: () => room,
-    call: (verb, body, options) => askNode(client, direct, { verb, body, options }),
+    call: (verb, body, options) => askNode(direct, { verb, body, options }),
   }
 }
 
@@ -83,50 +102,64 @@ export function callThrough(client: ClientHost): Client['call'] {
   const direct = client.call
   return (verb, body, options = {}) => {
     if (String(verb).startsWith(RESERVED_PREFIX)) return direct(verb, body, options)
-    if (options.to !== client.node) return askNode(client, direct, { verb, body, options })
-    return client.onLeave ? callOwnNode(client, { verb, body, options }) : direct(verb, body, options)
+    if (options.to !== client.node) return askNode(direct, { verb, body, options })
+    return isName(client.node) ? callOwnNode(client, { verb, body, options }) : direct(verb, body, options)
   }
 }
 
-/** When the client moves on before its node got the call, the next node makes the call. */
+/** When the client has another node before this one has run the call, the next node makes the call. */
 async function callOwnNode(client: ClientHost, { verb, body, options }: Ordered): Promise<BodyValue> {
   const { now: startedAt, node } = client
   try {
-    return await client.call(verb, body, options)
-  } catch (cause) {
-    const { code, outcome } = cause as ZmqnetError
-    if (code !== 'NOT_SENT' || outcome !== 'not-sent' || client.node === node) throw cause
+    return await client.call(verb, body, { ...options, onlyAt: node } as CallOptions & InHandler)
+  } catch (error) {
+    if (client.node === node || !hasNotRun(error)) throw error
     const deadline = timesOf(startedAt, options, REQUEST_EFFORT).deadlineAt - client.now
-    // Before the first answer, the node of a client is known only by its address.
-    if (deadline <= AGAIN_MS || node.includes(':')) throw cause
-    return askNode(client, client.call, { verb, body, options: { ...options, deadline } })
+    if (deadline <= 0) throw error
+    return askNode(client.call, { verb, body, options: { ...options, deadline } })
   }
 }
 
-/** A node that closes rejects the order. It is given again, to its successor or to another member. */
-async function askNode(
-  client: ClientHost,
-  direct: Client['call'],
-  { verb, body, options }: Ordered,
-): Promise<BodyValue> {
+async function askNode(direct: Client['call'], { verb, body, options }: Ordered): Promise<BodyValue> {
   checkVerb(`call ${JSON.stringify(verb)}`, verb)
-  const order = ClientCall.encode({ verb, options, body })
-  const startedAt = client.now
-  for (let given = options; ; ) {
-    let answered: Answer<BodyValue>
-    try {
-      answered = await direct(CALL_VERB, order, given)
-    } catch (cause) {
-      const error = cause as ZmqnetError
+  const answered = await direct(CALL_VERB, ClientCall.encode({ verb, options, body }), options).catch(
+    (error) => {
       inUsersTerms(error, CALL_VERB, `call "${verb}"`)
-      if (error.code !== 'REJECTED' || error.outcome !== 'rejected' || options.whenDown === 'fail')
-        throw error
-      const deadline = timesOf(startedAt, options, REQUEST_EFFORT).deadlineAt - client.now - AGAIN_MS
-      if (deadline <= AGAIN_MS) throw error
-      await client.pause(AGAIN_MS)
-      given = { ...options, deadline }
-      continue
+      throw error
+    },
+  )
+  return resultOf(answered)
+}
+
+/** The method `send` of a client. Its node passes on what is meant for another member. */
+export function sendThrough(client: ClientHost): Client['send'] {
+  return async (verb, body, options) => {
+    if (options?.to === undefined) return client.send(verb, body, options)
+    const to = foldName(options.to)
+    let { timeout = DEFAULT_SEND_TIMEOUT_MS } = options
+    // Before the first answer, the node of a client is known only by its address.
+    if (to === client.node || !isName(client.node)) {
+      const dueAt = client.now + timeout
+      try {
+        return await client.send(verb, body, { ...options, onlyAt: to } as SendOptions & InHandler)
+      } catch (error) {
+        timeout = dueAt - client.now
+        if (to === client.node || !hasNotRun(error) || timeout <= 0) throw error
+      }
     }
-    return resultOf(answered)
+    checkVerb(`send ${JSON.stringify(verb)}`, verb)
+    const order = ClientSend.encode({ verb, options, body })
+    const answered = await client
+      .call(SEND_VERB, order, { ...options, timeout, deadline: timeout })
+      .catch((error) => {
+        inUsersTerms(error, SEND_VERB, `send "${verb}"`)
+        throw error
+      })
+    return resultOf<Receipt>(answered)
   }
+}
+
+function hasNotRun(error: unknown): boolean {
+  const { code, outcome } = error as ZmqnetError
+  return (code === 'NOT_SENT' && outcome === 'not-sent') || (code === 'REJECTED' && outcome === 'rejected')
 }

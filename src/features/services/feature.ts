@@ -8,7 +8,7 @@ import { type Feature, SERVICES_VERB } from '../../node/host.ts'
 import type { StoreOfParty } from '../store/api.ts'
 import type { MapOptions } from './api.ts'
 import { Calls } from './calls.ts'
-import { callForClients, callThrough, farmThrough } from './clients.ts'
+import { callForClients, callThrough, farmThrough, sendThrough } from './clients.ts'
 import { Directory } from './directory.ts'
 import { type Farm, map } from './map.ts'
 import { Members } from './members.ts'
@@ -49,6 +49,7 @@ export const services: Feature = {
   },
   forClient: (host) => ({
     call: callThrough(host),
+    send: sendThrough(host),
     map: (verb: string, inputs: Iterable<unknown>, options?: MapOptions) =>
       map(farmThrough(host), verb, inputs, options),
     services: (options?: CallOptions) => host.call(SERVICES_VERB, undefined, options),

@@ -21,7 +21,15 @@ export const ClientCall = shape.tuple({
     idempotent: shape.anything,
     key: shape.anything,
     where: shape.anything,
+    whenDown: shape.anything,
   }),
+  body: shape.anything,
+})
+
+/** A client asks its node to send a one-way message. */
+export const ClientSend = shape.tuple({
+  verb: shape.text,
+  options: shape.record({ to: shape.anything, whenDown: shape.anything }),
   body: shape.anything,
 })
 

@@ -23,16 +23,16 @@ const OPTIONS = new KnownNames(
   'stream()',
   'to headers timeout idle maxPause deadline signal input id wait key where',
   // A stream is never repeated, so the options for that have no effect.
-  { inner: 'handlerSignal onKind idempotent retries whenDown onProgress' },
+  { inner: 'handlerSignal servedCall onKind idempotent retries whenDown onProgress' },
 )
 
-export interface GivenOptions extends StreamOptions, Pick<InHandler, 'handlerSignal'> {
+export interface GivenOptions extends StreamOptions, Pick<InHandler, 'handlerSignal' | 'servedCall'> {
   /** Called once before the first item or the end, for a reader that shows a reply in another way. */
   readonly onKind?: (kind: 'items' | 'reply') => void
 }
 
 /** Where the call of a stream goes, as in `call`. */
-export type Route = Pick<StreamOptions, 'to' | 'headers' | 'id' | 'wait' | 'key' | 'where'>
+export type Route = Pick<GivenOptions, 'to' | 'headers' | 'id' | 'wait' | 'key' | 'where' | 'servedCall'>
 
 export interface Order {
   readonly action: string
@@ -64,8 +64,8 @@ export function orderOf({ verb, body, options, wantsItems }: Asked): Order {
   checkOptions(action, options)
   OPTIONS.checkKeys(options)
   const { timeout = START_MS, idle = IDLE_MS, maxPause = PAUSE_MS, deadline = MAX_MS } = options
-  const { to, headers, id, wait, key, where } = options
-  const route = Object.entries({ to, headers: headers && { ...headers }, id, wait, key, where })
+  const { to, headers, id, wait, key, where, servedCall } = options
+  const route = Object.entries({ to, headers: headers && { ...headers }, id, wait, key, where, servedCall })
   return {
     action,
     verb,

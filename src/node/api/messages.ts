@@ -127,9 +127,9 @@ export interface CallOptions {
   /** Without `to`: only members with these labels do the work. */
   readonly where?: Readonly<Record<string, string>>
   /**
-   * What to do while the peer is known to be down. `wait` (default): wait until it returns or the deadline
-   * passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with NOT_SENT, or with
-   * PEER_DOWN when the message was already sent.
+   * What to do while the peer is closing or known to be down. `wait` (default): wait until it returns or the
+   * deadline passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with REJECTED or
+   * NOT_SENT, or with PEER_DOWN when the message was already sent.
    */
   readonly whenDown?: 'wait' | 'fail'
   /**
@@ -176,9 +176,9 @@ export interface SendOptions {
    */
   readonly timeout?: number
   /**
-   * What to do while the peer is known to be down. `wait` (default): wait until it returns or the deadline
-   * passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with NOT_SENT, or with
-   * PEER_DOWN when the message was already sent.
+   * What to do while the peer is closing or known to be down. `wait` (default): wait until it returns or the
+   * deadline passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with REJECTED or
+   * NOT_SENT, or with PEER_DOWN when the message was already sent.
    */
   readonly whenDown?: 'wait' | 'fail'
   /**

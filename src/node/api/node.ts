@@ -117,14 +117,14 @@ export interface MessageResult extends BroadcastResult {
 
 /** Talks to one node without being a member of the mesh. */
 export interface Client extends AsyncDisposable {
-  /** The node it talks to. It may change, unless the client was given the name of a node. */
+  /** The node it talks to. It may change, unless the client was given a name or `move: false`. */
   readonly node: string
   /** The name of this client in the mesh. */
   readonly name: string
   /** Calls the handler of `verb` at the node, and returns its reply. */
   call(verb: string, body?: BodyValue, options?: CallOptions & Partial<Recipient>): Promise<BodyValue>
-  /** Sends a one-way message to the node; resolves when the node has it. */
-  send(verb: string, body?: BodyValue, options?: SendOptions): Promise<Receipt>
+  /** Sends a one-way message to the member in `to`, or else to its node. Resolves when that one has it. */
+  send(verb: string, body?: BodyValue, options?: SendOptions & Partial<Recipient>): Promise<Receipt>
   /**
    * The node broadcasts `body` to all its peers with the verb `message`. Returns the result of the broadcast.
    */

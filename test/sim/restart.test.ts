@@ -1,0 +1,175 @@
+/**
+ * What is addressed to a node by name gets done through its planned restart (E5).
+ */
+
+import test from 'ava'
+import { simulate } from '../../src/sim/index.ts'
+import { errorOf } from '../support/mesh.ts'
+
+const TO = { to: 'bravo' }
+const CALLERS = {
+  'a member': async (sim) => sim.node('alpha'),
+  'a client of another node': (sim) => sim.client('alpha'),
+  'a client of that node': (sim) => sim.client('bravo'),
+  'a client that moves away': (sim) => sim.client({ seeds: ['bravo'] }),
+  'a client that may not move': (sim) => sim.client({ seeds: ['bravo'], move: false }),
+}
+
+/** bravo has a job of 3 s, and has just begun to close. */
+async function closingBravo(t, { callerOf = CALLERS['a member'], comesBack = true, ...options } = {}) {
+  const notes = []
+  let starts = 0
+  const sim = await simulate({
+    seed: 1,
+    nodes: options.nodes ?? ['alpha', 'bravo', 'charlie'],
+    setup(node, name) {
+      starts += Number(name === 'bravo')
+      const place = name === 'bravo' ? `bravo ${starts}` : name
+      const note = () =>
+        node.handle('note', (body) => void notes.push(`${place}: ${body.length > 9 ? 'large' : body}`))
+      if (place === 'bravo 2' && options.loadsMs) sim.after(options.loadsMs, note, name)
+      else note()
+      node.handle('job', () => sim.sleep(3000, name))
+    },
+  })
+  t.teardown(() => sim.close())
+  const caller = await callerOf(sim)
+  await sim.run(2000)
+  const bravo = sim.node('bravo')
+  const job = bravo.call('job', 0, { to: 'bravo', deadline: 9000 })
+  sim.after(10, async () => {
+    await sim.stop('bravo', { drain: 9000 })
+    if (comesBack) sim.after(500, () => sim.launch('bravo'))
+  })
+  await sim.run(options.closingMs ?? 11)
+  return { sim, caller, notes, job, bravo }
+}
+
+for (const [who, callerOf] of Object.entries(CALLERS)) {
+  test(`E5: calls and messages of ${who} run once, in order, at the next incarnation`, async (t) => {
+    const { sim, caller, notes } = await closingBravo(t, { callerOf })
+    const all = [caller.call('note', 'call', TO), caller.call('note', Buffer.alloc(2 ** 20), TO)]
+    for (let number = 1; number <= 40; number += 1) {
+      all.push(caller.send('note', number, TO))
+      await sim.run(100)
+    }
+    await sim.settle(Promise.all(all))
+    const numbers = Array.from({ length: 40 }, (_, index) => `bravo 2: ${index + 1}`)
+    t.deepEqual(
+      notes.filter((note) => /\d$/.test(note)),
+      numbers,
+    )
+    t.deepEqual(notes.filter((note) => !/\d$/.test(note)).sort(), ['bravo 2: call', 'bravo 2: large'])
+  })
+
+  test(`E5: ${who} gets REJECTED when the node does not come back`, async (t) => {
+    const { sim, caller, notes } = await closingBravo(t, { callerOf, comesBack: false })
+    const operations = [
+      caller.call('note', 1, TO),
+      caller.send('note', 2, TO),
+      caller.call('note', 3, { ...TO, deadline: 60_000 }),
+    ]
+    const errors = await sim.settle(Promise.all(operations.map((each) => errorOf(t, each))), 9000)
+    for (const error of errors)
+      t.like(error, { code: 'REJECTED', outcome: 'rejected', safeToRetry: true, peer: 'bravo' })
+    t.deepEqual(notes, [])
+  })
+
+  test(`E5: ${who} gets REJECTED at once with whenDown: fail`, async (t) => {
+    const { sim, caller } = await closingBravo(t, { callerOf })
+    const options = { ...TO, whenDown: 'fail' }
+    const operations = [caller.call('note', 1, options), caller.send('note', 2, options)]
+    for (const error of await sim.settle(Promise.all(operations.map((each) => errorOf(t, each))), 200))
+      t.is(error.code, 'REJECTED')
+  })
+}
+
+test('E5: a client without another member waits for its only node', async (t) => {
+  const callerOf = CALLERS['a client that moves away']
+  const { sim, caller, notes } = await closingBravo(t, { callerOf, nodes: ['bravo'] })
+  await sim.settle(
+    Promise.all([caller.send('note', 'send'), caller.call('note', 'call'), caller.message('text')]),
+  )
+  t.deepEqual(notes, ['bravo 2: send', 'bravo 2: call'])
+})
+
+test('E5: what is meant for one seed never runs at the next one', async (t) => {
+  const callerOf = (sim) => sim.client({ seeds: ['bravo', 'charlie'], move: false })
+  const { sim, caller, notes } = await closingBravo(t, { callerOf })
+  await sim.settle(Promise.all([caller.send('note', 'send', TO), caller.call('note', 'call', TO)]))
+  t.deepEqual(notes.sort(), ['bravo 2: call', 'bravo 2: send'])
+})
+
+test('E5: a call waits until the new process has set its handler, but not for long', async (t) => {
+  const { sim, caller, notes } = await closingBravo(t, { loadsMs: 1500 })
+  const unknown = errorOf(t, caller.call('no such verb', 1, TO))
+  await sim.settle(caller.call('note', 'call', TO))
+  t.deepEqual(notes, ['bravo 2: call'])
+  t.like(await sim.settle(unknown), { code: 'UNKNOWN_VERB', outcome: 'rejected' })
+  await sim.run(1000)
+  t.is((await sim.settle(errorOf(t, caller.call('no such verb', 1, TO)), 50)).code, 'UNKNOWN_VERB')
+})
+
+test('E5: a call that waits for a restart can be aborted, and has not run', async (t) => {
+  const { sim, caller, notes } = await closingBravo(t)
+  const abort = new AbortController()
+  const failure = errorOf(t, caller.call('note', 1, { ...TO, signal: abort.signal }))
+  sim.after(1000, () => abort.abort())
+  t.like(await sim.settle(failure), { code: 'ABORTED', outcome: 'not-sent' })
+  await sim.run(5000)
+  t.deepEqual(notes, [])
+})
+
+for (const way of ['context', 'node']) {
+  test(`E5: a ${way} call back to the node that drains for it is rejected at once, and others wait`, async (t) => {
+    const { sim, caller, notes, bravo } = await closingBravo(t, { closingMs: 100 })
+    caller.handle('step', async (_body, context) => {
+      await sim.sleep(100, 'alpha')
+      const error = await errorOf(t, { context, node: caller }[way].call('note', 'back', TO))
+      await sim.sleep(100, 'alpha')
+      return error.code
+    })
+    const step = bravo.call('step', 0, { to: 'alpha' })
+    await sim.run(50)
+    const other = caller.call('note', 'other', TO)
+    t.is(await sim.settle(step, 500), 'REJECTED')
+    await sim.settle(other)
+    t.deepEqual(notes, ['bravo 2: other'])
+  })
+}
+
+test('a client with move: false reaches no other node when its own has stopped', async (t) => {
+  const callerOf = CALLERS['a client that may not move']
+  const { sim, caller, notes } = await closingBravo(t, { callerOf, comesBack: false })
+  await sim.run(4000)
+  const operations = [caller.ping(), caller.status(), caller.send('note', 1)]
+  for (const error of await sim.settle(Promise.all(operations.map((each) => errorOf(t, each)))))
+    t.like(error, { code: 'NOT_SENT', peer: 'bravo' })
+  t.deepEqual(notes, [])
+})
+
+test('M3: a verb that is offered while the greetings are on their way is known a round trip later', async (t) => {
+  for (let offeredAtMs = 0; offeredAtMs <= 240; offeredAtMs += 20) {
+    await using sim = await simulate({
+      seed: 1,
+      nodes: ['alpha', 'bravo', 'charlie'],
+      network: { delayMs: [30, 30] },
+    })
+    await sim.run(1000)
+    await sim.stop('charlie')
+    await sim.restart('charlie')
+    await sim.run(offeredAtMs)
+    sim.node('charlie').handle('late', () => 1)
+    await sim.settle(sim.node('charlie').ready())
+    await sim.run(61)
+    for (const name of ['alpha', 'bravo'])
+      t.deepEqual(
+        sim
+          .node(name)
+          .peers()
+          .find((peer) => peer.name === 'charlie').handles,
+        ['late'],
+        `${offeredAtMs} ms`,
+      )
+  }
+})
