@@ -16,6 +16,7 @@ export default {
   // What takes longest begins first, so that both cores have work until the end.
   sortTestFiles: (one, other) => Number(isLong(other)) - Number(isLong(one)) || one.localeCompare(other),
   files: ['dist/test/**/*.test.js'],
+  require: ['./scripts/test-times.js'],
   workerThreads: false,
   // A test with thousands of seeds reports nothing for a long time.
   timeout: process.env.ZMQNET_SEEDS === undefined ? '2m' : '4h',
@@ -23,5 +24,5 @@ export default {
 }
 
 function isLong(path) {
-  return /[\\/](one-process|simulations)\.js$/.test(path)
+  return /[\\/](one-process|simulations|install\.test|real\.test)\.js$/.test(path)
 }

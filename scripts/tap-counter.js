@@ -4,10 +4,11 @@
  * exit code of its writer says so.
  */
 
-/** Fed with pieces of text, it keeps `passed` and `failed` up to date. */
+/** Fed with pieces of text, it keeps its counts up to date. */
 export class TapCounter {
   passed = 0
   failed = 0
+  skipped = 0
   #rest = ''
   #title = ''
   #inFailure = false
@@ -29,15 +30,18 @@ export class TapCounter {
     this.#rest = ''
   }
 
+  skip(title, reason) {
+    this.skipped += 1
+    this.#write(`test: skipped "${title}": ${reason}\n`)
+  }
+
   #line(line) {
     const result = /^(not )?ok \d+(?: - )?(.*)/.exec(line)
     this.#title = result?.[2] ?? this.#title
     // A test finds out only while it runs that the machine lacks something. Then it logs this line.
     const obstacle = /^#\s+skipped: (.*)/.exec(line)
-    if (obstacle !== null) {
-      this.passed -= 1
-      this.#write(`test: skipped "${this.#title}": ${obstacle[1]}\n`)
-    }
+    if (obstacle !== null || /^#\s+left to --all$/.test(line)) this.passed -= 1
+    if (obstacle !== null) this.skip(this.#title, obstacle[1])
     if (result !== null) this.#inFailure = this.#count(line, result[1] !== undefined)
     else if (/^(\d+\.\.\d+|# \S|Bail out!)/.test(line)) this.#inFailure = false
     if (this.#inFailure) this.#write(`${line}\n`)
@@ -45,7 +49,10 @@ export class TapCounter {
 
   /** Gives whether it is a failure. What is skipped or still to do neither passed nor failed. */
   #count(line, not) {
-    if (/ # (SKIP|TODO)\b/.test(line)) return false
+    if (/ # (SKIP|TODO)\b/.test(line)) {
+      this.skip(this.#title, 'it is marked so')
+      return false
+    }
     if (not) this.failed += 1
     else this.passed += 1
     return not

@@ -3,98 +3,125 @@
  * tests (ava). Every step runs, also after one that failed, so that one run shows every fault. The last line
  * is always `N passed, N failed`: the tests of ava, plus each other step that failed.
  *
- * Usage: npm test                      everything
- *        npm test -- test/core/wire ...     only the tests below these paths, without lint
+ * Usage: npm test                          the quick gate, without servers and long runs (test-plan.js)
+ *        npm test -- --all                 the whole gate. With CI in the environment, a skipped test fails
+ *        npm test -- test/core/wire ...    all tests below these paths, without lint
  */
 
 import { spawn, spawnSync } from 'node:child_process'
-import { availableParallelism } from 'node:os'
-import { join, relative } from 'node:path'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { availableParallelism, tmpdir } from 'node:os'
+import { join, relative, sep } from 'node:path'
 import { build, filesUnder, ROOT } from './setup.js'
 import { TapCounter } from './tap-counter.js'
+import { isIn, LONG, MULTICAST, PURE, SIMULATED } from './test-plan.js'
 
 const STDERR_KEPT = 64 * 1024
-/**
- * Folders whose tests share one process in the whole gate (test/one-process.ts), because they are quick and a
- * process costs half a second. They start no processes and open no sockets. Of the other folders, ava gives
- * each file a process of its own.
- */
-const SHARED = [
-  ...['base', 'cli', 'core', 'features/services', 'house', 'keys'].map((folder) => `${folder}/`),
-  ...['config/duration.', 'config/peers-file.', 'config/schema.', 'lan/packet.', 'lan/search.'],
-  ...'default-log driver event-stream failures options remote-error send-queues status-line warnings'
-    .split(' ')
-    .map((name) => `node/${name}.`),
-]
-/** These share another process (test/simulations.ts). They use no real time. */
-const SIMULATIONS = [
-  'sim/',
-  'workloads/',
-  'store-proof/check.',
-  'store-proof/simulated.',
-  'features/channel/',
-  'features/store/simulated/',
-  'features/streams/',
-  'features/topics/filters.',
-  'features/topics/keeping.',
-  'features/topics/pace.',
-  'features/topics/promise.',
-  'features/topics/retained/',
-  'integrations/yjs/promise.',
-]
+const SLOWEST_SHOWN = 10
+const TESTS = join(ROOT, 'dist', 'test')
 
-const paths = process.argv.slice(2)
-const whole = paths.length === 0
+const paths = process.argv.slice(2).filter((word) => word !== '--all')
+const isGate = paths.length === 0
+const isAll = process.argv.includes('--all')
+const isQuick = isGate && !isAll
 const startedAt = performance.now()
+const scratch = mkdtempSync(join(tmpdir(), 'zmqnet-gate-'))
+const timesPath = join(scratch, 'times')
+process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))
+const counter = new TapCounter((text) => process.stdout.write(text))
 
 let failedSteps = 0
 
 step('build', build())
-if (whole) step('biome check', run('@biomejs/biome/bin/biome', ['check', '--error-on-warnings']))
-const tests = await runAva()
+if (isGate) step('biome check', run('@biomejs/biome/bin/biome', ['check', '--error-on-warnings']))
+await runTests(chosenFiles())
+step('no test ran', counter.passed + counter.failed > 0)
+if (isAll && process.env.CI) step(`${counter.skipped} tests or files were skipped`, counter.skipped === 0)
+if (isGate) showSlowest()
 
-const failed = tests.failed + failedSteps
-say(`all in ${seconds(startedAt)} s`)
-process.stdout.write(`${tests.passed} passed, ${failed} failed\n`)
+const failed = counter.failed + failedSteps
+say(`all in ${seconds(startedAt)} s${isQuick ? '; "npm test -- --all" adds servers and long runs' : ''}`)
+process.stdout.write(`${counter.passed} passed, ${failed} failed\n`)
 process.exitCode = failed === 0 ? 0 : 1
 
-/** Runs the tests; a crash, and a run without a single test, counts as one failure. */
-async function runAva() {
-  const since = performance.now()
-  const ava = spawn(
-    process.execPath,
-    [modulePath('ava/entrypoints/cli.mjs'), '--tap', ...(whole ? everything() : paths.map(compiled))],
-    {
-      cwd: ROOT,
-      env: testEnvironment(),
-      stdio: ['ignore', 'pipe', 'pipe'],
-    },
+/** The compiled files to run, as paths below dist/test. */
+function chosenFiles() {
+  const all = filesUnder(TESTS)
+    .filter((path) => path.endsWith('.test.js'))
+    .map(belowTests)
+  if (isGate) return all.filter((file) => isAll || !isIn(LONG, file))
+  const chosen = paths.flatMap((path) => {
+    const wanted = belowTests(join(ROOT, 'dist', path)).replace(/\.ts$/, '.js')
+    const found = all.filter((file) => wanted === '' || file === wanted || file.startsWith(`${wanted}/`))
+    step(`there are no tests at ${path}`, found.length > 0)
+    return found
+  })
+  return [...new Set(chosen)]
+}
+
+function belowTests(path) {
+  return relative(TESTS, path).replaceAll(sep, '/')
+}
+
+async function runTests(files) {
+  const [pure, simulated] = [PURE, SIMULATED].map((list) =>
+    files.filter((file) => isGate && isIn(list, file)),
   )
-  const counter = new TapCounter((text) => process.stdout.write(text))
+  const multicast = files.filter((file) => isIn(MULTICAST, file))
+  const alone = files.filter((file) => ![pure, simulated, multicast].some((group) => group.includes(file)))
+  const env = {
+    ...testEnvironment(),
+    ZMQNET_ONE_PROCESS: pure.join(),
+    ZMQNET_SIMULATIONS: simulated.join(),
+  }
+  writeFileSync(timesPath, '')
+  await runAva(isGate ? ['simulations.js', 'one-process.js', ...alone] : alone, env)
+  if (multicast.length === 0) return
+  const prefix = ownNetwork()
+  if (prefix !== undefined) await runAva(multicast, env, prefix)
+  else for (const file of multicast) counter.skip(file, 'it sends multicast, and needs a network namespace')
+}
+
+/** What stands before a command to give it a network of its own; undefined when this machine cannot. */
+function ownNetwork() {
+  const asRoot = process.getuid?.() === 0 ? [] : ['--map-root-user']
+  const script = 'PATH="$PATH:/usr/sbin" ip link set lo up && exec "$@"'
+  const prefix = ['unshare', '--net', ...asRoot, 'sh', '-c', script, 'sh']
+  return spawnSync(prefix[0], [...prefix.slice(1), 'true']).status === 0 ? prefix : undefined
+}
+
+/** A crash of ava counts as one failure. */
+async function runAva(files, env, prefix = []) {
+  if (files.length === 0) return
+  // Many tests wait, and the simulations need no core of their own.
+  const options = ['--tap', `--concurrency=${availableParallelism() + 2}`]
+  const program = [process.execPath, modulePath('ava/entrypoints/cli.mjs'), ...options]
+  const [command, ...args] = [...prefix, ...program, ...files.map((file) => `dist/test/${file}`)]
+  const ava = spawn(command, args, { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] })
+  const failedBefore = counter.failed
   let stderr = ''
   ava.stdout.setEncoding('utf8').on('data', (text) => counter.push(text))
   ava.stderr.setEncoding('utf8').on('data', (text) => {
     stderr = (stderr + text).slice(-STDERR_KEPT)
   })
-  const stopShowing = showProgress(counter)
+  const stopShowing = showProgress()
   const [code, signal] = await new Promise((resolve) => ava.on('close', (...how) => resolve(how)))
   stopShowing()
   counter.end()
-  let { passed, failed } = counter
-  if (passed + failed === 0) complain('no test ran')
-  else if (code !== 0 && failed === 0) complain(`ava ended with ${signal ?? `code ${code}`}`)
-  if (failed > 0 && stderr !== '') process.stdout.write(`--- what the tests wrote to stderr ---\n${stderr}\n`)
-  say(`ava: ${passed} passed, ${failed} failed, in ${seconds(since)} s`)
-  return { passed, failed }
+  step(`ava ended with ${signal ?? `code ${code}`}`, code === 0 || counter.failed > failedBefore)
+  if (code !== 0 && stderr !== '') process.stdout.write(`--- what the tests wrote to stderr ---\n${stderr}\n`)
+}
 
-  function complain(text) {
-    failed += 1
-    say(`FAILED ${text}`)
-  }
+function showSlowest() {
+  const lines = readFileSync(timesPath, 'utf8').split('\n').slice(0, -1)
+  const times = lines.map((line) => JSON.parse(line)).sort((one, other) => other.seconds - one.seconds)
+  say('the slowest files:')
+  for (const { file, seconds } of times.slice(0, SLOWEST_SHOWN))
+    say(`${seconds.toFixed(1).padStart(7)} s  test/${belowTests(file).replace(/\.js$/, '.ts')}`)
 }
 
 /** A line that counts, for somebody who waits at a terminal. Gives a function that takes it away. */
-function showProgress(counter) {
+function showProgress() {
   if (!process.stdout.isTTY) return () => undefined
   const clear = '\r\u001b[K'
   const show = () =>
@@ -110,34 +137,14 @@ function testEnvironment() {
   const env = {
     ...process.env,
     NODE_ENV: 'test',
-    ZMQNET_ONE_PROCESS: SHARED.join(),
-    ZMQNET_SIMULATIONS: SIMULATIONS.join(),
+    ZMQNET_TEST_TIMES: timesPath,
+    ...(isQuick && { ZMQNET_QUICK: '1' }),
   }
   // Node.js reads these certificates at every start, which costs each of our processes a tenth of a second.
   delete env.NODE_EXTRA_CA_CERTS
   // The environment of the user must not decide what a test sees.
   for (const name of ['PEERS_PATH', 'NO_COLOR', 'FORCE_COLOR']) delete env[name]
   return env
-}
-
-/** What ava is to run for the whole gate. */
-function everything() {
-  const folder = join(ROOT, 'dist', 'test')
-  const isShared = (path) => [...SHARED, ...SIMULATIONS].some((start) => path.startsWith(join(folder, start)))
-  const alone = filesUnder(folder).filter((path) => path.endsWith('.test.js') && !isShared(path))
-  // The simulations need no core of their own.
-  const concurrency = `--concurrency=${availableParallelism() + 1}`
-  const shared = ['dist/test/simulations.js', 'dist/test/one-process.js']
-  return [concurrency, ...shared, ...alone.map((path) => relative(ROOT, path))]
-}
-
-/**
- * From a path among the sources to what ava is to run: "test/core/wire" or "test/core/wire/batch.test.ts".
- */
-function compiled(path) {
-  const clean = path.replace(/^\.\//, '').replace(/\/$/, '')
-  if (clean.endsWith('.ts')) return `dist/${clean.replace(/\.ts$/, '.js')}`
-  return `dist/${clean}/**/*.test.js`
 }
 
 function run(module, moduleArgs) {

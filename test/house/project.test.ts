@@ -76,4 +76,20 @@ test('the gate names a test that cannot run on this machine, and does not count 
   const counter = new TapCounter((line: string) => lines.push(line))
   counter.push('ok 1 - the page\n#   skipped: no browser\nok 2 - a call\n#   took 3 ms\n')
   t.deepEqual([counter.passed, lines], [1, ['test: skipped "the page": no browser\n']])
+  counter.push('ok 3 - etcd\n#   left to --all\nok 4 - later # SKIP\n')
+  t.like(counter, { passed: 1, failed: 0, skipped: 2 })
+})
+
+test('each entry of the plan of the gate names a test, and no file runs in two places', async (t) => {
+  const { isIn, LONG, ...places } = await import(pathToFileURL('scripts/test-plan.js').href)
+  const files = pathsUnder('test', '.test.ts').map((path) => path.slice('test/'.length))
+  const lists = Object.values(places)
+  t.deepEqual(
+    [LONG, ...lists].flat().filter((start) => !files.some((file) => file.startsWith(start))),
+    [],
+  )
+  t.deepEqual(
+    files.filter((file) => lists.filter((list) => isIn(list, file)).length > 1),
+    [],
+  )
 })

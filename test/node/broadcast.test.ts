@@ -17,6 +17,7 @@ import {
   startNode,
   until,
 } from '../support/mesh.ts'
+import { stopwatch } from '../support/stopwatch.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
 
 const names = ['alpha', 'bravo', 'charlie', 'delta'] as const
@@ -50,6 +51,7 @@ test.serial(
       throw new Error('It broke')
     })
     mesh.delta.handle('who', () => new Promise(() => {}))
+    const elapsedMs = stopwatch(t)
     const result = await mesh.alpha.broadcast('who', 1, { timeout: 800 })
     t.like(result, { ok: false, expected: 3, acked: [] })
     t.deepEqual(missingOf(result), ['bravo refused', 'charlie refused', 'delta timeout'])
@@ -58,7 +60,7 @@ test.serial(
       'It did not answer in time',
       'No handler for "who"',
     ])
-    t.true(result.ms >= 799 && result.ms < 2000)
+    t.true(result.ms >= 799 && elapsedMs() < 2000)
   },
 )
 
@@ -81,10 +83,11 @@ test.serial('a dead peer costs its line in the result and no time', async (t) =>
     () => alpha.peers()[1]?.state === 'dead' && alpha.peers()[0]?.state === 'alive',
     'charlie is dead',
   )
+  const elapsedMs = stopwatch(t)
   const result = await alpha.broadcast('who')
   t.deepEqual([ackedOf(result), missingOf(result)], [['bravo'], ['charlie dead']])
   t.false(result.ok)
-  t.true(result.ms < 500, `${result.ms} ms`)
+  t.true(elapsedMs() < 500, `${result.ms} ms`)
 })
 
 test('a peer that left is not expected', async (t) => {
@@ -101,13 +104,14 @@ test.serial('the rule says when it is enough: a majority or a number', async (t)
   mesh.bravo.handle('who', () => 'bravo')
   mesh.charlie.handle('who', () => 'charlie')
   mesh.delta.handle('who', () => new Promise(() => {}))
+  const elapsedMs = stopwatch(t)
   const majority = await mesh.alpha.broadcast('who', 1, { until: 'majority' })
   t.deepEqual([ackedOf(majority), missingOf(majority)], [['bravo', 'charlie'], ['delta not-awaited']])
   t.like(majority, { ok: true, expected: 3 })
   const one = await mesh.alpha.broadcast('who', 1, { until: 1 })
   t.like(one, { ok: true, expected: 3 })
   t.is(one.acked.length, 1)
-  t.true(one.ms < 1000 && majority.ms < 1000)
+  t.true(elapsedMs() < 1000)
   const three = await mesh.alpha.broadcast('who', 1, { until: 3, timeout: 500 })
   t.false(three.ok)
   t.deepEqual([ackedOf(three), missingOf(three)], [['bravo', 'charlie'], ['delta timeout']])

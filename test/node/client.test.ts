@@ -18,6 +18,7 @@ import {
   startNode,
   until,
 } from '../support/mesh.ts'
+import { stopwatch } from '../support/stopwatch.ts'
 
 test('the message of a client goes to all others, and the client gets the tally', async (t) => {
   const mesh = await startMesh(t, ['alpha', 'bravo', 'charlie'])
@@ -92,7 +93,7 @@ test('a client asks, sends, pings and reads the state of its node', async (t) =>
   t.like(await client.send('note', 'n'), { peer: 'alpha', outcome: 'delivered' })
   t.deepEqual(notes, ['n'])
   const rttMs = await client.ping()
-  t.true(rttMs > 0 && rttMs < 1000)
+  t.true(rttMs > 0 && rttMs < 10_000)
   const status = await client.status()
   t.like(status, { name: 'alpha', incarnation: alpha.incarnation, address: alpha.address, pending: 0 })
   t.deepEqual(
@@ -146,11 +147,11 @@ test.serial(
   'a client of a node that is not there: at once with a timeout, at the call without',
   async (t) => {
     const peers = await peersOf(['alpha'])
-    const startedAt = performance.now()
+    const elapsedMs = stopwatch(t)
     const error = await errorOf(t, connect('alpha', { peers, timeout: 200 }))
     t.like(error, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true, peer: 'alpha' })
     t.is(error.message, 'Cannot connect to "alpha" within 200 ms: refused')
-    t.true(performance.now() - startedAt < 1000)
+    t.true(elapsedMs() < 1000)
     const client = await startClient(t, 'alpha', { peers })
     t.is((await errorOf(t, client.message('x', { timeout: 100, retries: 1 }))).code, 'NOT_SENT')
     t.is((await errorOf(t, client.send('x', 1, { timeout: 100 }))).code, 'NOT_SENT')

@@ -25,6 +25,7 @@ import {
   within,
 } from '../support/mesh.ts'
 import { folderFor } from '../support/secure-mesh.ts'
+import { stopwatch } from '../support/stopwatch.ts'
 
 /** With such ticks, silence makes nobody dead before a test is over. */
 const PATIENT_TICK_MS = 20_000
@@ -58,9 +59,9 @@ test.serial('a node that starts three seconds later is linked both ways at once'
   await events.first('peer:dead bravo')
   await quiet(1500)
   const bravo = await startNode(t, { name: 'bravo', peers })
-  const startedAt = performance.now()
+  const elapsedMs = stopwatch(t)
   await Promise.all([alpha.ready(), bravo.ready()])
-  const tookMs = performance.now() - startedAt
+  const tookMs = elapsedMs()
   t.log(`ready after ${tookMs.toFixed(0)} ms`)
   t.true(tookMs < 1000, `${tookMs} ms`)
   t.deepEqual(events.changes, ['peer:dead bravo', 'peer:alive bravo', 'link:up bravo'])
@@ -241,7 +242,7 @@ test('a reader that stops reading gets no more, and the others do', async (t) =>
     }
   })()
   await startNode(t, { name: 'bravo', peers })
-  await within(3000, reading, 'the reader that breaks off')
+  await within(HANGS_MS, reading, 'the reader that breaks off')
   await until(() => other.lines.length >= 2, 'the other reader')
   t.is(seen.length, 1)
 })
@@ -267,14 +268,14 @@ test('close waits for the handlers that run, tells the others goodbye, and refus
   })
   const running = alpha.call('work', undefined, { to: 'bravo' })
   await started.promise
-  const closing = bravo.close({ drain: 5000 })
+  const closing = bravo.close({ drain: 2 * HANGS_MS })
   t.like(await errorOf(t, alpha.call('work', 1, { to: 'bravo', whenDown: 'fail' })), {
     code: 'REJECTED',
     safeToRetry: true,
   })
   go.resolve()
   t.is(await running, 'done')
-  await within(1000, closing, 'the close, once nothing runs any more')
+  await within(HANGS_MS, closing, 'the close, once nothing runs any more')
   const mine = await errorOf(t, bravo.call('x', undefined, { to: 'alpha' }))
   t.like(mine, { code: 'CLOSED', outcome: 'not-sent', safeToRetry: true })
   t.is(mine.message, 'Cannot call "x" on "alpha": "bravo" is closing or closed')
@@ -330,9 +331,10 @@ test.serial('close gives up at the end of its budget, and aborts the handlers th
   const running = errorOf(t, alpha.call('never', 1, { to: 'bravo', timeout: 60_000, retries: 0 }))
   await started.promise
   const startedAt = performance.now()
+  const elapsedMs = stopwatch(t)
   await bravo.close({ drain: 150 })
   const tookMs = performance.now() - startedAt
-  t.true(tookMs >= 145 && tookMs < 600, `${tookMs} ms`)
+  t.true(tookMs >= 145 && elapsedMs() < 600, `${tookMs} ms`)
   t.is(await reason.promise, 'CLOSED')
   t.like(await running, { code: 'PEER_DOWN', outcome: 'unknown' })
   t.deepEqual(log.matching(/^warn/), [
@@ -345,10 +347,10 @@ test.serial('close with nothing to wait for is quick, also when a peer is not th
   const alpha = await startNode(t, { name: 'alpha', peers })
   const bravo = await startNode(t, { name: 'bravo', peers })
   await until(() => alpha.peers()[0]?.link === 'open' && bravo.peers()[0]?.link === 'open', 'both are linked')
-  const startedAt = performance.now()
+  const elapsedMs = stopwatch(t)
   await alpha.close()
   await bravo.close()
-  t.true(performance.now() - startedAt < 500, `${performance.now() - startedAt} ms`)
+  t.true(elapsedMs() < 500, `${elapsedMs()} ms`)
 })
 
 test('what is pending when a node closes settles with an honest outcome', async (t) => {

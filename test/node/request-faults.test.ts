@@ -7,6 +7,7 @@ import test from 'ava'
 import {
   EventLog,
   errorOf,
+  HANGS_MS,
   peersOf,
   portOf,
   rerouted,
@@ -16,16 +17,17 @@ import {
   until,
   within,
 } from '../support/mesh.ts'
+import { stopwatch } from '../support/stopwatch.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
 
 test('a request to a node that never comes is not sent, says so, and is safe to retry', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
-  const startedAt = performance.now()
+  const elapsedMs = stopwatch(t)
   const error = await errorOf(t, alpha.call('x', 1, { to: 'bravo', timeout: 100, retries: 2 }))
   t.like(error, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true, peer: 'bravo' })
   t.regex(error.message, /^Cannot call "x" on "bravo": not reached within \d+ ms, nothing was sent$/)
-  t.true(performance.now() - startedAt < 1000)
+  t.true(elapsedMs() < 1000)
   t.is(alpha.status().counters.retries, 0)
 })
 
@@ -34,7 +36,7 @@ test('a node that comes during the retries answers', async (t) => {
   const alpha = await startNode(t, { name: 'alpha', peers })
   const reply = alpha.call('who', 1, { to: 'bravo', timeout: 300, retries: 20 })
   const early = alpha.send('note', 1, { to: 'bravo' })
-  await until(() => alpha.peers()[0]?.state === 'dead', 'alpha gives bravo up', 4000)
+  await until(() => alpha.peers()[0]?.state === 'dead', 'alpha gives bravo up')
   const bravo = await startNode(t, { name: 'bravo', peers })
   bravo.handle('who', () => 'bravo is here')
   bravo.handle('note', () => {})
@@ -95,7 +97,7 @@ test('a link that swallows everything is reset, and the request is answered on t
   await until(() => ends.some((line) => events.count(line) > 0), 'the link ends')
   proxy.drop()
   proxy.resume()
-  t.is(await within(6000, reply, 'the request'), 'bravo')
+  t.is(await within(HANGS_MS, reply, 'the request'), 'bravo')
 })
 
 test('all requests in flight on a link that is lost are asked again on the next one, and run once', async (t) => {
@@ -146,6 +148,6 @@ test('a slow network makes round trips long and nothing else', async (t) => {
   const startedAt = performance.now()
   t.is(await alpha.call('who', undefined, { to: 'bravo' }), 'bravo')
   t.true(performance.now() - startedAt >= 115)
-  await until(() => (alpha.peers()[0]?.rttMs ?? 0) >= 115, 'the round trip of 120 ms is measured', 12_000)
+  await until(() => (alpha.peers()[0]?.rttMs ?? 0) >= 115, 'the round trip of 120 ms is measured')
   t.deepEqual(events.changes, [])
 })

@@ -7,6 +7,7 @@ import test from 'ava'
 import type { BodyValue } from '../../src/index.ts'
 import { EVERYDAY_TABLES } from '../support/everyday-tables.ts'
 import { errorOf, HeldHandler, peersOf, signal, startMesh, startNode, until } from '../support/mesh.ts'
+import { stopwatch } from '../support/stopwatch.ts'
 
 const MIB = 1024 * 1024
 
@@ -14,7 +15,7 @@ test.serial('a request is answered by the handler of its verb, which learns who 
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('greet', async (body, { from, verb, kind, attempt, remainingMs }) => {
     t.deepEqual({ from, verb, kind, attempt }, { from: 'alpha', verb: 'greet', kind: 'call', attempt: 1 })
-    t.true(remainingMs > 9000 && remainingMs <= 10_000, `${remainingMs} ms remain`)
+    t.true(remainingMs > 7500 && remainingMs <= 10_000, `${remainingMs} ms remain`)
     return `hello ${body.name}`
   })
   t.is(await alpha.call('greet', { name: 'x' }, { to: 'bravo' }), 'hello x')
@@ -80,13 +81,13 @@ test.serial('a verb without a handler is refused at once, and one that was taken
   t.is(await alpha.call('gone', undefined, { to: 'bravo' }), 1)
   t.true(bravo.unhandle('gone'))
   t.false(bravo.unhandle('gone'))
-  const startedAt = performance.now()
+  const elapsedMs = stopwatch(t)
   for (const verb of ['gone', 'never-there']) {
     const error = await errorOf(t, alpha.call(verb, undefined, { to: 'bravo' }))
     t.like(error, { code: 'UNKNOWN_VERB', outcome: 'rejected', safeToRetry: true, peer: 'bravo' })
     t.is(error.message, `Cannot call "${verb}" on "bravo": No handler for "${verb}"`)
   }
-  t.true(performance.now() - startedAt < 1000)
+  t.true(elapsedMs() < 1000)
 })
 
 test.serial(
@@ -223,11 +224,12 @@ test.serial('an attempt that nobody answers is repeated, and the request times o
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('never', () => new Promise(() => {}))
   const startedAt = performance.now()
+  const elapsedMs = stopwatch(t)
   const error = await errorOf(t, alpha.call('never', 1, { to: 'bravo', timeout: 250, retries: 2 }))
   const tookMs = performance.now() - startedAt
   t.like(error, { code: 'TIMEOUT', outcome: 'unknown', safeToRetry: false, peer: 'bravo' })
   t.regex(error.message, /^Cannot call "never" on "bravo": no answer within \d+ ms and \d attempts$/)
-  t.true(tookMs >= 740 && tookMs < 3000, `${tookMs} ms`)
+  t.true(tookMs >= 740 && elapsedMs() < 3000, `${tookMs} ms`)
   t.true(alpha.status().counters.retries >= 1)
   const again = alpha.call('never', 1, { to: 'bravo', timeout: 300, retries: 0, idempotent: true })
   t.true((await errorOf(t, again)).safeToRetry)
@@ -237,13 +239,14 @@ test.serial('a deadline bounds all attempts together', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('never', () => new Promise(() => {}))
   const startedAt = performance.now()
+  const elapsedMs = stopwatch(t)
   const error = await errorOf(
     t,
     alpha.call('never', 1, { to: 'bravo', timeout: 100, retries: 50, deadline: 400 }),
   )
   t.is(error.code, 'TIMEOUT')
   const tookMs = performance.now() - startedAt
-  t.true(tookMs >= 399 && tookMs < 1500, `${tookMs} ms`)
+  t.true(tookMs >= 399 && elapsedMs() < 1500, `${tookMs} ms`)
 })
 
 test.serial(

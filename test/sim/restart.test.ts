@@ -4,7 +4,6 @@
 
 import test from 'ava'
 import { simulate } from '../../src/sim/index.ts'
-import { errorOf } from '../support/mesh.ts'
 
 const TO = { to: 'bravo' }
 const CALLERS = {
@@ -69,7 +68,7 @@ for (const [who, callerOf] of Object.entries(CALLERS)) {
       caller.send('note', 2, TO),
       caller.call('note', 3, { ...TO, deadline: 60_000 }),
     ]
-    const errors = await sim.settle(Promise.all(operations.map((each) => errorOf(t, each))), 9000)
+    const errors = await sim.settle(Promise.all(operations.map((each) => t.throwsAsync(each))), 9000)
     for (const error of errors)
       t.like(error, { code: 'REJECTED', outcome: 'rejected', safeToRetry: true, peer: 'bravo' })
     t.deepEqual(notes, [])
@@ -79,7 +78,7 @@ for (const [who, callerOf] of Object.entries(CALLERS)) {
     const { sim, caller } = await closingBravo(t, { callerOf })
     const options = { ...TO, whenDown: 'fail' }
     const operations = [caller.call('note', 1, options), caller.send('note', 2, options)]
-    for (const error of await sim.settle(Promise.all(operations.map((each) => errorOf(t, each))), 200))
+    for (const error of await sim.settle(Promise.all(operations.map((each) => t.throwsAsync(each))), 200))
       t.is(error.code, 'REJECTED')
   })
 }
@@ -102,18 +101,18 @@ test('E5: what is meant for one seed never runs at the next one', async (t) => {
 
 test('E5: a call waits until the new process has set its handler, but not for long', async (t) => {
   const { sim, caller, notes } = await closingBravo(t, { loadsMs: 1500 })
-  const unknown = errorOf(t, caller.call('no such verb', 1, TO))
+  const unknown = t.throwsAsync(caller.call('no such verb', 1, TO))
   await sim.settle(caller.call('note', 'call', TO))
   t.deepEqual(notes, ['bravo 2: call'])
   t.like(await sim.settle(unknown), { code: 'UNKNOWN_VERB', outcome: 'rejected' })
   await sim.run(1000)
-  t.is((await sim.settle(errorOf(t, caller.call('no such verb', 1, TO)), 50)).code, 'UNKNOWN_VERB')
+  t.is((await sim.settle(t.throwsAsync(caller.call('no such verb', 1, TO)), 50)).code, 'UNKNOWN_VERB')
 })
 
 test('E5: a call that waits for a restart can be aborted, and has not run', async (t) => {
   const { sim, caller, notes } = await closingBravo(t)
   const abort = new AbortController()
-  const failure = errorOf(t, caller.call('note', 1, { ...TO, signal: abort.signal }))
+  const failure = t.throwsAsync(caller.call('note', 1, { ...TO, signal: abort.signal }))
   sim.after(1000, () => abort.abort())
   t.like(await sim.settle(failure), { code: 'ABORTED', outcome: 'not-sent' })
   await sim.run(5000)
@@ -125,7 +124,7 @@ for (const way of ['context', 'node']) {
     const { sim, caller, notes, bravo } = await closingBravo(t, { closingMs: 100 })
     caller.handle('step', async (_body, context) => {
       await sim.sleep(100, 'alpha')
-      const error = await errorOf(t, { context, node: caller }[way].call('note', 'back', TO))
+      const error = await t.throwsAsync({ context, node: caller }[way].call('note', 'back', TO))
       await sim.sleep(100, 'alpha')
       return error.code
     })
@@ -143,7 +142,7 @@ test('a client with move: false reaches no other node when its own has stopped',
   const { sim, caller, notes } = await closingBravo(t, { callerOf, comesBack: false })
   await sim.run(4000)
   const operations = [caller.ping(), caller.status(), caller.send('note', 1)]
-  for (const error of await sim.settle(Promise.all(operations.map((each) => errorOf(t, each)))))
+  for (const error of await sim.settle(Promise.all(operations.map((each) => t.throwsAsync(each)))))
     t.like(error, { code: 'NOT_SENT', peer: 'bravo' })
   t.deepEqual(notes, [])
 })

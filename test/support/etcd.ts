@@ -16,6 +16,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
 import { freePorts } from './mesh.ts'
+import { skipsWithoutServer } from './skip.ts'
 
 const PROGRAM = process.env.ETCD_PROGRAM ?? 'etcd'
 const WAIT_MS = 60_000
@@ -27,10 +28,11 @@ export const hasEtcd = [
 
 /** Gives true, and marks the test as skipped, on a machine without etcd. */
 export function skipsWithoutEtcd(t: ExecutionContext): boolean {
-  if (hasEtcd) return false
-  t.log('skipped: there is no etcd on this machine (Debian: apt-get install etcd-server etcd-client)')
-  t.pass()
-  return true
+  return skipsWithoutServer(
+    t,
+    hasEtcd,
+    'there is no etcd on this machine (Debian: apt-get install etcd-server etcd-client)',
+  )
 }
 
 export interface ClusterOptions {

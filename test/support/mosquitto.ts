@@ -10,6 +10,7 @@ import { tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { freePorts, HANGS_MS, until } from './mesh.ts'
+import { skipsWithoutServer } from './skip.ts'
 
 /** Debian puts the broker into /usr/sbin, which is not in the PATH of ordinary users. */
 const env = { PATH: `${process.env.PATH}:/usr/sbin` }
@@ -20,12 +21,8 @@ export const hasMosquitto = ['mosquitto', 'mosquitto_pub', 'mosquitto_sub'].ever
 
 /** Gives true, and marks the test as skipped, on a machine without mosquitto. */
 export function skipsWithoutMosquitto(t: ExecutionContext): boolean {
-  if (hasMosquitto) return false
-  t.log(
-    'skipped: there is no mosquitto on this machine (Debian: apt-get install mosquitto mosquitto-clients)',
-  )
-  t.pass()
-  return true
+  const cure = 'Debian: apt-get install mosquitto mosquitto-clients'
+  return skipsWithoutServer(t, hasMosquitto, `there is no mosquitto on this machine (${cure})`)
 }
 
 /** The paths of a certificate for 127.0.0.1 that signs itself, so it is its own authority. */

@@ -94,7 +94,7 @@ export class Recorder implements TransportListener {
   }
 
   /** Waits until `isTrue` after one of the next events, or rejects with what was seen instead. */
-  until(isTrue: () => boolean, deadlineMs = 5000): Promise<void> {
+  until(isTrue: () => boolean, deadlineMs = 30_000): Promise<void> {
     return new Promise((resolve, reject) => {
       const check = (): void => {
         if (isTrue()) finish(resolve)

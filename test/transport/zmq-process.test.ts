@@ -11,6 +11,7 @@ import test, { type ExecutionContext } from 'ava'
 import type { ConnectionId } from '../../src/base/ids.ts'
 import type { Transport } from '../../src/transport/transport.ts'
 import { cleanEnvironment } from '../support/environment.ts'
+import { stopwatch } from '../support/stopwatch.ts'
 import { open, type Recorder, send } from './recorder.ts'
 
 const script = fileURLToPath(new URL('./peer-process.js', import.meta.url))
@@ -58,11 +59,12 @@ test.serial(
     await client.recorder.first(isUp)
     await talk(client.transport, client.recorder, link)
     const killedAt = performance.now()
+    const elapsedMs = stopwatch(t)
     peer.child.kill('SIGKILL')
     const closedMs = (await down(client.recorder, 'closed')) - killedAt
     const refusedMs = (await down(client.recorder, 'refused')) - killedAt
     t.log(`closed after ${closedMs.toFixed(1)} ms, refused after ${refusedMs.toFixed(1)} ms`)
-    t.true(refusedMs < 500, `refused after ${refusedMs} ms`)
+    t.true(elapsedMs() < 500, `refused after ${refusedMs} ms`)
     t.is(await send(client.transport, link, ['anybody?']), 'gone')
     const from = client.recorder.seen.length
     await listening(t, peer.endpoint)
@@ -79,6 +81,7 @@ test.serial('a stopped process is noticed without a word from it, and is silent,
   const link = client.transport.dial([peer.endpoint])
   await client.recorder.first(isUp)
   await talk(client.transport, client.recorder, link)
+  const elapsedMs = stopwatch(t)
   const stoppedAt = performance.now()
   peer.child.kill('SIGSTOP')
   // The signal may come later than a first question, which one of the threads of the process then answers.
@@ -86,7 +89,7 @@ test.serial('a stopped process is noticed without a word from it, and is silent,
   t.teardown(() => clearInterval(asking))
   const silentMs = (await down(client.recorder, 'silent')) - stoppedAt
   t.log(`silent after ${silentMs.toFixed(0)} ms`)
-  t.true(silentMs < 1500, `silent after ${silentMs} ms`)
+  t.true(elapsedMs() < 1500, `silent after ${silentMs} ms`)
   const from = client.recorder.seen.length
   peer.child.kill('SIGCONT')
   await client.recorder.first(isUp, from)
@@ -128,10 +131,11 @@ test.serial('a process that closes its transport ends by itself, and its last me
   t.teardown(() => child.kill('SIGKILL'))
   const ended = new Promise((resolve) => child.once('exit', (code, signal) => resolve(code ?? signal)))
   const { atMs } = await server.recorder.first((seen) => seen.kind === 'receive')
+  const elapsedMs = stopwatch(t)
   t.is(server.recorder.texts[0]?.[0], 'goodbye')
   t.is(await Promise.race([ended, new Promise((resolve) => setTimeout(resolve, 5000, 'still running'))]), 0)
   t.log(`ended ${(performance.now() - atMs).toFixed(0)} ms after its goodbye`)
-  t.true(performance.now() - atMs < 2000)
+  t.true(elapsedMs() < 2000)
 })
 
 const descriptors = '/proc/self/fd'

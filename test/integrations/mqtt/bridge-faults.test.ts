@@ -20,6 +20,7 @@ import {
   until,
 } from '../../support/mesh.ts'
 import { certificateIn, Mosquitto } from '../../support/mosquitto.ts'
+import { skip } from '../../support/skip.ts'
 import { brokerTest, deviceAt, has, heardBy, lone, reportsOf } from './bridge-scene.ts'
 
 test('wrong arguments of a bridge are refused with the cure, and without the password', async (t) => {
@@ -140,7 +141,7 @@ brokerTest('each kind of message that is refused is reported once, and the other
 })
 
 brokerTest('a bridge checks the certificate of its broker, and shows its own', async (t) => {
-  if (spawnSync('openssl', ['version']).status !== 0) return t.pass('skipped: there is no openssl')
+  if (spawnSync('openssl', ['version']).status !== 0) return skip(t, 'there is no openssl')
   const folder = temporaryFolder(t)
   const [tls, other] = [certificateIn(folder), certificateIn(folder, 'other')]
   const [broker, node] = await Promise.all([
