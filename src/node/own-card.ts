@@ -12,7 +12,7 @@ import type { NodeParts } from './parts.ts'
 import { HANDLES } from './views.ts'
 
 /** The version of zmqnet that a node reports to the others; the same as in package.json. */
-export const VERSION = '0.3.0'
+export const VERSION = '0.4.0'
 
 export class OwnCard {
   readonly name: string
