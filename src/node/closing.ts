@@ -5,6 +5,7 @@
 
 import { Task } from '../base/deadlines.ts'
 import type { ZmqnetError } from '../errors.ts'
+import { type Awaiter, awaiters } from './awaiters.ts'
 import { closedError } from './operations.ts'
 import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
@@ -17,8 +18,11 @@ export const GRACE_MS = 200
 export interface ClosingPart {
   /** It takes no new work. */
   stop?(): void
-  /** Whether accepted work still runs. Meanwhile, the node can call, send and publish. */
-  hasWork?(): boolean
+  /**
+   * Whether accepted work still runs. Meanwhile, the node can call, send and publish. `closers` await
+   * `close()`, so their work cannot end before it.
+   */
+  hasWork?(closers: ReadonlySet<Awaiter>): boolean
   /** The work has ended, or the drain is over. From now on, the user starts no new operation. */
   refuse?(): void
   /** Whether operations that the user has started wait to be sent. */
@@ -34,6 +38,10 @@ export class Closing {
   readonly #node: NodeParts
   readonly #card: OwnCard
   readonly #parts: ClosingPart[] = []
+  /** Who was seen to await `close()` since the last pause. */
+  readonly #closers = new Set<Awaiter>()
+  /** The present pause, while the node waits for its work. */
+  #paused: Promise<void> | undefined
 
   constructor(node: NodeParts, card: OwnCard) {
     this.#node = node
@@ -55,13 +63,14 @@ export class Closing {
     this.#card.withdraw()
     for (const part of parts) part.stop?.()
 
-    const hasWork = (): boolean => driver.core.hasWork || parts.some((part) => part.hasWork?.())
+    const hasWork = (): boolean => driver.core.hasWork || parts.some((part) => part.hasWork?.(this.#closers))
     while (driver.now < dueAt && hasWork()) await this.#pause()
     operations.refuse(closed, 'user')
     for (const part of parts) part.refuse?.()
     const hasOperations = (): boolean =>
       driver.core.hasOperations || parts.some((part) => part.hasOperations?.())
     while (driver.now < dueAt && (hasOperations() || hasWork())) await this.#pause()
+    this.#paused = undefined
 
     const lastAt = Math.max(dueAt, driver.now + Math.min(GRACE_MS, drainMs))
     const deliveries = parts.flatMap((part) => part.deliver?.(lastAt - driver.now) ?? [])
@@ -77,8 +86,18 @@ export class Closing {
     cutOff('Handlers that still ran', running)
   }
 
+  /** Each call of `close()` awaits this, which notes who awaits that call. */
+  async noteClosers(): Promise<void> {
+    while (this.#paused !== undefined) {
+      await this.#paused
+      for (const awaiter of awaiters()) this.#closers.add(awaiter)
+    }
+  }
+
   #pause(): Promise<void> {
     const { driver } = this.#node
-    return new Promise((resolve) => driver.schedule(new Task(resolve), driver.now + CHECK_MS))
+    this.#closers.clear()
+    this.#paused = new Promise((resolve) => driver.schedule(new Task(resolve), driver.now + CHECK_MS))
+    return this.#paused
   }
 }

@@ -325,7 +325,7 @@ class MeshNode implements RunningNode {
     const drainMs = drainOf(options)
     // A listener to the signal of a task may call this while the first call has not returned.
     if (!this.#closing.hasBegun) this.#closed = this.#close(drainMs)
-    await this.#closed
+    await Promise.all([this.#closed, this.#closing.noteClosers()])
   }
 
   [Symbol.asyncDispose](): Promise<void> {

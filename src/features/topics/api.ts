@@ -210,6 +210,8 @@ export interface ForClient {
    * The handler gets encoded bodies. `moved` says that the client is not stuck, although the handler waits.
    */
   readonly forClient?: (moved: () => void) => void
+  /** Whether the client has an iterator that it has not begun to read. */
+  readonly isUnread?: () => boolean
 }
 
 /** Publishing and subscribing with checked options, at a node or through one. */

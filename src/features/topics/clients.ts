@@ -78,6 +78,7 @@ class Desk {
   #answer = (): void => {}
   subscription: TopicSubscription | undefined
   moved = (): void => {}
+  isUnread = false
 
   /** Each desk begins with another number, so that it notices a client that comes from an earlier desk. */
   constructor(next: number, now: number) {
@@ -86,7 +87,7 @@ class Desk {
   }
 
   get hasItems(): boolean {
-    return this.#items.length > 0
+    return this.#items.length > 0 && !this.isUnread
   }
 
   add(item: Item): void {
@@ -179,10 +180,11 @@ export class Clients {
   async #serve(
     host: Host,
     client: string,
-    { id, filter, history, next, hasMoved, retained = false }: ClientSubscribe,
+    { id, filter, history, next, hasMoved, retained = false, isUnread = false }: ClientSubscribe,
   ): Promise<Items | undefined> {
     const key = `${client} ${id}`
     const known = this.#desks.get(key)
+    if (known !== undefined) known.isUnread &&= isUnread
     if (next === 'end') {
       known?.close()
       this.#desks.delete(key)
@@ -195,6 +197,7 @@ export class Clients {
     }
     if (known !== undefined) return known.read(next, host.now)
     const desk = new Desk(1 + host.random.below(2 ** 32), host.now)
+    desk.isUnread = isUnread
     const onMessage: OnMessage = (body, about) => {
       desk.add({ body, about })
       return desk.room()
@@ -205,6 +208,7 @@ export class Clients {
       retained,
       onGap,
       forClient: (moved) => Object.assign(desk, { moved }),
+      isUnread: () => desk.isUnread,
     })
     this.#desks.set(key, desk)
     trim(this.#desks, MAX_DESKS, (oldest) => oldest.close())
@@ -236,6 +240,7 @@ type Wish = Pick<ClientSubscribe, 'id' | 'filter' | 'history' | 'retained'>
 
 /** The desk of one subscription, as its client sees it. At each node, it is another one. */
 class RemoteDesk {
+  isUnread = false
   readonly #client: ClientHost
   readonly #wish: Wish
   readonly #ended: AbortSignal
@@ -275,6 +280,7 @@ class RemoteDesk {
       id,
       next,
       hasMoved: hasMoved ?? (this.#wish.retained === undefined ? undefined : false),
+      ...(this.isUnread && { hasMoved: false, retained: this.#wish.retained ?? false, isUnread: true }),
     })
   }
 }
@@ -330,6 +336,7 @@ export class ClientTopics {
     const anyEnd = AbortSignal.any(signals)
     const id = `${this.#client.incarnation} ${this.#subscriptions}`
     const desk = new RemoteDesk(this.#client, { id, filter, history, retained }, anyEnd)
+    desk.isUnread = onMessage === undefined
     const { next } = await desk.ask(0)
     const unfollow = this.#client.onLeave?.(() => desk.leave())
     // While a handler runs, the client does not ask for more.
@@ -340,6 +347,10 @@ export class ClientTopics {
       ended.abort()
       desk.tell('end')
     })
+    messages.onBegin = () => {
+      desk.isUnread = false
+      desk.tell('busy', true)
+    }
     anyEnd.addEventListener('abort', () => messages.close(), { once: true })
     const failed = (from: string, error: unknown): void =>
       this.#client.failed(`the handler of "${filter}" failed on a message from ${from}`, error)

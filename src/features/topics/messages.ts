@@ -133,6 +133,8 @@ export const ClientSubscribe = tuple({
   /** With `busy`: its handler has taken more items. */
   hasMoved: optional(flag),
   retained: optional(anything as shape.Shape<boolean>),
+  /** It is an iterator that nobody has begun to read. The first request without this ends that state. */
+  isUnread: optional(flag),
 })
 export type ClientSubscribe = shape.TypeOf<typeof ClientSubscribe>
 

@@ -56,7 +56,7 @@ export function answerProgress(asked: Asked, { level, asks }: AskProgress): Prog
 
 function isReading(subscription: Subscription, now: number): boolean {
   const { isKeeper, isPassive } = subscription.settings
-  return !isKeeper && isPassive !== true && !subscription.isStuck(now)
+  return !isKeeper && isPassive !== true && !subscription.isUnread && !subscription.isStuck(now)
 }
 
 function levelOf(
@@ -67,7 +67,9 @@ function levelOf(
   const lacking = new Set(all.filter((each) => !hasTaken(each)))
   if (lacking.size === 0) return Taken.byAll
   if ([...lacking].every((each) => each.isStuck(now))) return Taken.byAllButStuck
-  return all.some((each) => !lacking.has(each) && isReading(each, now)) ? Taken.byFastest : Taken.byNone
+  const readers = all.filter((each) => isReading(each, now))
+  const leaders = readers.length > 0 ? readers : all.filter(({ isUnread }) => isUnread)
+  return leaders.some((each) => !lacking.has(each)) ? Taken.byFastest : Taken.byNone
 }
 
 /** A stream in which the handler has not reached the head. The last ones are probably reached last. */
@@ -79,10 +81,14 @@ function blockerOf(
   for (let index = heads.length - 1; index >= 0; index -= 1) {
     const { topic, last } = heads[index] as Head
     const feed = source.streams.get(topic)?.feeds.find((each) => each.subscription === subscription)
-    if (feed === undefined || (feed.queued > 0 ? feed.taken : feed.reader.next - 1) < last)
-      return { feed, last }
+    if (feed === undefined || lastTaken(feed) < last) return { feed, last }
   }
   return undefined
+}
+
+/** An iterator that nobody has begun to read takes what fits into its room (T11). */
+function lastTaken({ queued, taken, reader, subscription }: Feed): number {
+  return queued > 0 && !subscription.isUnread ? taken : reader.next - 1
 }
 
 function wakeAt(source: Source, feed: Feed, seq: number): void {

@@ -4,11 +4,17 @@
  */
 
 import type { BodyValue } from '../../node/api/messages.ts'
+import { type Awaiter, callerOf } from '../../node/host.ts'
 import type { About, Received, TopicSubscription } from './api.ts'
 
 type Result = IteratorResult<Received, undefined>
 
 export class ReceivedMessages implements TopicSubscription {
+  /** Whether the program has ever asked for a message. */
+  hasBegun = false
+  onBegin = (): void => {}
+  /** Called with the function that begins a `for await`. */
+  onLoop: ((loop: Awaiter | undefined) => void) | undefined
   readonly #onClose: () => void
   #item: Received | undefined
   /** Ends the handler of the last message. */
@@ -35,6 +41,10 @@ export class ReceivedMessages implements TopicSubscription {
   }
 
   next(): Promise<Result> {
+    if (!this.hasBegun) {
+      this.hasBegun = true
+      if (!this.#isClosed) this.onBegin()
+    }
     const item = this.#item
     this.#item = undefined
     if (item !== undefined) return Promise.resolve({ done: false, value: item })
@@ -67,6 +77,7 @@ export class ReceivedMessages implements TopicSubscription {
   }
 
   [Symbol.asyncIterator](): this {
+    this.onLoop?.(callerOf(this[Symbol.asyncIterator]))
     return this
   }
 }

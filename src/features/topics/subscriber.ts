@@ -4,7 +4,7 @@
  */
 
 import type { PeerView } from '../../node/api/views.ts'
-import { type Figures, type Host, invalid } from '../../node/host.ts'
+import { type Awaiter, type Figures, type Host, invalid } from '../../node/host.ts'
 import { Filters, matching, topicFault } from './filters.ts'
 import { type Message, ownCopy } from './message.ts'
 import type { AskProgress, Head, Heads, Progress } from './messages.ts'
@@ -27,6 +27,9 @@ const MAX_STREAMS = 2 * MAX_TOPICS
 const MAX_SOURCES = 1024
 /** The subscriptions that the live page learns of. */
 const MAX_SHOWN = 64
+/** A program may begin to read an iterator just after it has called `close()`. */
+const UNREAD_MS = 100
+const MAX_LOOPS = 4096
 
 export class Subscriber {
   readonly #host: Host
@@ -39,6 +42,9 @@ export class Subscriber {
   /** Grows with each change of the subscriptions. */
   #revision = 0
   #arrivals = 0
+  /** By function: the subscription of its `for await`, as long as it has begun only one. */
+  readonly #loops = new Map<Awaiter, Subscription | undefined>()
+  #withdrawnAt = Number.POSITIVE_INFINITY
 
   constructor(parts: RepairParts, peers: ReadonlyMap<string, PeerView>) {
     this.#host = parts.host
@@ -98,21 +104,39 @@ export class Subscriber {
     void greetings.announce()
   }
 
+  /** A stack trace cannot tell two runs of one function apart, so only a function with one loop counts. */
+  noteLoop(subscription: Subscription, loop: Awaiter | undefined): void {
+    subscription.loop = undefined
+    if (loop === undefined) return
+    if (this.#loops.has(loop)) {
+      const first = this.#loops.get(loop)
+      if (first?.loop === loop) first.loop = undefined
+      this.#loops.set(loop, undefined)
+    } else if (this.#loops.size < MAX_LOOPS) {
+      this.#loops.set(loop, subscription)
+      subscription.loop = loop
+    }
+  }
+
   /** Tells the peers that the present subscriptions want nothing more. */
   withdraw(): void {
+    this.#withdrawnAt = this.#host.now
     for (const subscription of this.#subscriptions) this.#parts.greetings.delete(subscription)
     void this.#parts.greetings.announce()
   }
 
-  /** Whether messages are being handled or fetched. */
-  get isBusy(): boolean {
+  /** Whether messages are being fetched, or handled by somebody who can finish before `close()` does. */
+  hasWork(closers: ReadonlySet<Awaiter>): boolean {
+    const busy = [...this.#subscriptions].filter(({ isBusy }) => isBusy)
+    const isLate = this.#host.now - this.#withdrawnAt >= UNREAD_MS
+    for (const each of busy) each.isAbandoned = each.isUnread ? isLate : each.isAmong(closers)
     return (
-      [...this.#subscriptions].some(({ isBusy }) => isBusy) ||
+      busy.some(({ isAbandoned }) => !isAbandoned) ||
       [...this.#sources.values()].some(({ isFetching }) => isFetching)
     )
   }
 
-  /** Reports the messages that no handler will get as gaps. Returns their number. */
+  /** Reports the messages that no handler will get as gaps. Returns how many lacked only time. */
   cutOff(): number {
     for (const { waits } of this.#sources.values()) for (const check of waits) check(true)
     return [...this.#subscriptions].reduce((count, subscription) => count + subscription.cutOff(), 0)

@@ -72,6 +72,7 @@ export function openSubscription(
     self,
     isKeeper: false,
     isPassive: endpoint !== undefined,
+    isUnread: onMessage === undefined ? () => !messages.hasBegun : wish.isUnread,
     replays: view,
     onMessage: (message, feed, now) => {
       const headers = message.headers === undefined ? NO_HEADERS : headersOf(message.headers)

@@ -3,8 +3,8 @@
  */
 
 import { Fifo } from '../../base/fifo.ts'
-import type { Figures, Host } from '../../node/host.ts'
-import { detached, LastError } from '../../node/host.ts'
+import type { Awaiter, Figures, Host } from '../../node/host.ts'
+import { detached, LastError, mark } from '../../node/host.ts'
 import type { GapReason } from './log.ts'
 import type { Message } from './message.ts'
 import { sizeOf } from './message.ts'
@@ -47,6 +47,8 @@ export const CURES: Readonly<Partial<Record<GapReason, string>>> = {
   interrupted: 'subscribe at a node instead of a client, or accept it with onGap',
 }
 
+const ABANDONED_CURE = 'read them before you await close(), or accept it with onGap'
+
 /** What one subscription gets of one stream. */
 export interface Feed {
   readonly from: string
@@ -82,6 +84,8 @@ export interface SubscriptionSettings {
   readonly isKeeper: boolean
   /** Like a keeper, it sets the pace only when nobody else reads. */
   readonly isPassive?: boolean
+  /** Whether it is an iterator that nobody has begun to read. */
+  readonly isUnread?: (() => boolean) | undefined
   readonly replays?: Replays | undefined
   /** Called at each gap, in which retained values may have changed. */
   readonly onLack?: () => void
@@ -115,6 +119,12 @@ export class Subscription {
   readonly feeds = new Set<Feed>()
   /** When the handler last took a message. */
   movedAt = 0
+  /** The function whose `for await` reads it, if that is known. */
+  loop: Awaiter | undefined
+  /** Its node closes without waiting for it, because that would be in vain. */
+  isAbandoned = false
+  /** Settles after the promise of the running handler. It is marked when the node closes. */
+  #handling: Promise<void> | Awaiter | undefined
   readonly #host: Host
   readonly #onRoom: () => void
   readonly #queue = new Fifo<Item>()
@@ -141,6 +151,16 @@ export class Subscription {
 
   get isBusy(): boolean {
     return this.#isRunning || this.#queue.size > 0
+  }
+
+  get isUnread(): boolean {
+    return this.settings.isUnread?.() === true
+  }
+
+  /** Whether its running handler, or its loop, is one of these. */
+  isAmong(awaiters: ReadonlySet<Awaiter>): boolean {
+    if (typeof this.#handling === 'object') this.#handling = mark(this.#handling)
+    return [this.#handling, this.loop].some((each) => each !== undefined && awaiters.has(each))
   }
 
   isStuck(now: number): boolean {
@@ -222,7 +242,7 @@ export class Subscription {
     return this.#queue.size > 0 || this.settings.replays?.isDue === true
   }
 
-  gap(gap: Gap): void {
+  gap(gap: Gap, cure = CURES[gap.reason]): void {
     const { filter, onGap, onLack } = this.settings
     if (gap.reason !== 'expired' && gap.reason !== 'closed') onLack?.()
     this.#counts.gaps += 1
@@ -230,19 +250,19 @@ export class Subscription {
     // The publisher has asked for expiry, so that must not hide a loss.
     if (gap.reason !== 'expired') this.#lastGap.note(this.#host.now, `${gap.reason}, from ${gap.from}`)
     const event = { kind: 'topic:gap', filter, ...gap } as const
-    const cure = onGap === undefined ? CURES[gap.reason] : undefined
-    if (cure === undefined) this.#host.report(event)
+    if (cure === undefined || onGap !== undefined) this.#host.report(event)
     else this.#host.reportLoss(event, cure)
     new Promise((resolve) => resolve(onGap?.(gap))).catch((error) => this.#failed(gap.from, error))
   }
 
-  /** Reports the messages that the handler will not get as gaps. Returns their number. */
+  /** Reports the messages that the handler will not get as gaps. Returns how many lacked only time. */
   cutOff(): number {
     const firsts = new Map<Feed, number>()
     for (const { feed, message, gap } of this.#queue.takeAll()) {
       const first = message?.seq ?? gap?.first
       if (first !== undefined && !firsts.has(feed)) firsts.set(feed, first)
     }
+    const cure = this.isAbandoned ? ABANDONED_CURE : undefined
     let count = 0
     for (const feed of this.feeds) {
       const {
@@ -253,9 +273,9 @@ export class Subscription {
       const first = firsts.get(feed) ?? next
       if (first === 0 || first > last) continue
       count += last - first + 1
-      this.gap({ from, incarnation, topic, first, last, reason: 'closed' })
+      this.gap({ from, incarnation, topic, first, last, reason: 'closed' }, cure)
     }
-    return count
+    return this.isAbandoned ? 0 : count
   }
 
   /** Call this when its feeds are closed. */
@@ -328,7 +348,7 @@ export class Subscription {
   /** After a promise of the handler, the subscription continues by itself. */
   #isDone(result: unknown, from: string): boolean {
     if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return true
-    Promise.resolve(result).then(this.#continue, (error) => {
+    this.#handling = Promise.resolve(result).then(this.#continue, (error) => {
       this.#failed(from, error)
       this.#continue()
     })

@@ -8,6 +8,7 @@
 import type { BodyValue } from '../../node/api/messages.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import {
+  type Awaiter,
   type Body,
   bodyAs,
   checkSchema,
@@ -121,6 +122,7 @@ export class Topics {
     const opened = openSubscription(parts, { filter, onMessage, onEnd }, wish)
     const { subscription } = opened
     messages = opened.messages
+    messages.onLoop = (loop) => this.#subscriber.noteLoop(subscription, loop)
     this.#open.add(messages)
     wish.forClient?.(() => {
       subscription.movedAt = this.#host.now
@@ -238,9 +240,9 @@ export class Topics {
     this.#subscriber.withdraw()
   }
 
-  hasWork(): boolean {
+  hasWork(closers: ReadonlySet<Awaiter>): boolean {
     this.#publisher.outbox.flush()
-    return this.#subscriber.isBusy || this.#clients.hasItems(this.#host.now)
+    return this.#subscriber.hasWork(closers) || this.#clients.hasItems(this.#host.now)
   }
 
   /** The work has ended, so nothing comes after the wills. */

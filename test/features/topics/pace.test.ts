@@ -230,3 +230,58 @@ test('a handler behind the options of subscribe is an error', async (t) => {
     { code: 'INVALID_ARGUMENT' },
   )
 })
+
+/** Reads so many messages, and gives their numbers. */
+async function read(messages, count, pause = () => {}) {
+  const numbers = []
+  for await (const { seq } of messages) {
+    if (numbers.push(seq) === count) break
+    await pause()
+  }
+  return numbers
+}
+
+const upTo = (count) => Array.from({ length: count }, (_, index) => index + 1)
+
+for (const where of ['own node', 'other node', 'client of a', 'client of b']) {
+  const scene = async (t) => {
+    const parts = await mesh(t)
+    const { sim } = parts
+    const node = where.startsWith('client') ? undefined : sim.node(where === 'own node' ? 'a' : 'b')
+    const party = node ?? (await sim.client(where.at(-1)))
+    return { ...parts, messages: await sim.settle(party.subscribe('x')) }
+  }
+
+  test(`T11: an iterator that nobody reads sets no pace until its room is full: ${where}`, async (t) => {
+    for (const whenSlow of [undefined, 'wait']) {
+      const { sim, burst, messages } = await scene(t)
+      await sim.settle(burst(150, { whenSlow }), 1000)
+      let isDone = false
+      const rest = burst(250, { whenSlow }).then(() => {
+        isDone = true
+      })
+      await sim.run(3000)
+      t.false(isDone)
+      t.deepEqual(await sim.settle(read(messages, 400)), upTo(400))
+      await sim.settle(rest)
+    }
+  })
+
+  test(`T11: an iterator sets the pace from its first read on: ${where}`, async (t) => {
+    const { sim, burst, messages } = await scene(t)
+    let taken = 0
+    const reading = read(messages, 100, () => sim.sleep(50).then(() => taken++))
+    await sim.settle(burst(100))
+    t.true(taken > 60, `${taken}`)
+    t.deepEqual(await sim.settle(reading), upTo(100))
+  })
+
+  test(`T11: an iterator that nobody reads does not outrun a handler: ${where}`, async (t) => {
+    for (const reader of ['b', 'c']) {
+      const { sim, burst, listen } = await scene(t)
+      const seen = await listen(reader, 'x', 50)
+      await sim.settle(burst(100))
+      t.true(seen.values.length > 60, `${seen.values.length}`)
+    }
+  })
+}

@@ -1,0 +1,52 @@
+/**
+ * Finds out who awaits the running function, so that `close()` does not wait for work that waits for it (E2).
+ *
+ * It reads the async stack trace of V8, which costs nothing until it is asked for. AsyncLocalStorage would
+ * slow every promise of the process on Node.js 20, and tells who has called, not who waits. The trace ends at
+ * a promise that has several listeners, so an awaiter can be missed.
+ */
+
+/** Names an async function of the program, or a promise that was marked. */
+export type Awaiter = string
+
+const MARK = 'zmqnet mark '
+const MAX_FRAMES = 100
+let marks = 0
+
+/** Call this after an `await`: before the first one, nobody has the promise of the running function. */
+export function awaiters(): Awaiter[] {
+  return framesBelow(awaiters, MAX_FRAMES).map(nameOf)
+}
+
+/** The function that has called `callee`, which is running. */
+export function callerOf(callee: () => unknown): Awaiter | undefined {
+  return framesBelow(callee, 1).map(nameOf)[0]
+}
+
+/** The result is among the awaiters of all that this promise waits for. It must have no other listener. */
+export function mark(promise: Promise<unknown>): Awaiter {
+  marks += 1
+  const name = `${MARK}${marks}`
+  const wait = async (): Promise<void> => void (await promise)
+  void Object.defineProperty(wait, 'name', { value: name })()
+  return name
+}
+
+function nameOf(frame: NodeJS.CallSite): Awaiter {
+  const name = frame.getFunctionName()
+  if (name?.startsWith(MARK)) return name
+  return `${frame.getFileName()}:${frame.getEnclosingLineNumber()}:${frame.getEnclosingColumnNumber()}`
+}
+
+function framesBelow(callee: () => unknown, limit: number): NodeJS.CallSite[] {
+  const { prepareStackTrace, stackTraceLimit } = Error
+  const trace: { stack?: unknown } = {}
+  // Reflect, because it does not throw when a program has frozen Error.
+  Reflect.set(Error, 'prepareStackTrace', (_: Error, frames: NodeJS.CallSite[]) => frames)
+  Reflect.set(Error, 'stackTraceLimit', limit)
+  Error.captureStackTrace(trace, callee)
+  const { stack } = trace
+  Reflect.set(Error, 'prepareStackTrace', prepareStackTrace)
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  return Array.isArray(stack) ? stack : []
+}

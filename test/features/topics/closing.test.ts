@@ -1,0 +1,138 @@
+/**
+ * For which subscriptions `close()` waits.
+ */
+
+import test from 'ava'
+import { simulate } from '../../../src/sim/index.ts'
+
+const DRAIN = { drain: 5000 }
+const SOON_MS = 500
+
+async function scene(t) {
+  const sim = await simulate({ nodes: ['a', 'b'], seed: 1 })
+  t.teardown(() => sim.close())
+  await sim.run(3000)
+  const publish = async (...topics) => {
+    for (const topic of topics) await sim.settle(sim.node('a').publish(topic, topic))
+  }
+  return { sim, node: sim.node('b'), publish, log: [] }
+}
+
+const WAYS = {
+  'at once': async (node) => await node.close(DRAIN),
+  'as its result': (node) => node.close(DRAIN),
+  'after something else': async (node, sim) => {
+    await sim.sleep(20)
+    await node.call('echo', 1, { to: 'a' }).catch(() => {})
+    await node.close(DRAIN)
+  },
+  'in a chain': (node, sim) => sim.sleep(20).then(() => node.close(DRAIN).finally(() => {})),
+  'among other promises': (node, sim) => Promise.all([sim.sleep(20), node.close(DRAIN)]),
+  'later than it called it': async (node, sim) => {
+    const closed = node.close(DRAIN)
+    await sim.sleep(20)
+    await closed
+  },
+}
+
+for (const [way, close] of Object.entries(WAYS)) {
+  test(`E2: close() does not wait for the topic handler that awaits it ${way}`, async (t) => {
+    const { sim, node, publish, log } = await scene(t)
+    await sim.settle(node.subscribe('stop', () => close(node, sim).then(() => log.push('closed'))))
+    await publish('stop')
+    await sim.run(SOON_MS)
+    t.deepEqual(log, ['closed'])
+  })
+}
+
+test('E2: close() in a topic handler waits for the others, and reports what was behind it', async (t) => {
+  const { sim, node, publish, log } = await scene(t)
+  const handle = async (value) => {
+    await sim.sleep(value === 'work' ? 1000 : 100)
+    if (value === 'stop') await node.close(DRAIN)
+    log.push(value)
+  }
+  await sim.settle(node.subscribe('work', handle))
+  await sim.settle(
+    node.subscribe('stop', handle, { onGap: ({ reason, first }) => log.push([reason, first]) }),
+  )
+  await publish('work', 'stop', 'stop')
+  await sim.run(1000 + SOON_MS)
+  t.deepEqual(log, ['work', ['closed', 2], 'stop'])
+})
+
+test('E2: close() waits for a topic handler that does not await it', async (t) => {
+  for (const isInside of [false, true]) {
+    const { sim, node, publish, log } = await scene(t)
+    const close = () => void node.close(DRAIN).then(() => log.push('closed'))
+    const handle = async () => {
+      if (isInside) close()
+      await sim.sleep(1000)
+      log.push('handled')
+    }
+    await sim.settle(node.subscribe('work', handle))
+    await publish('work')
+    await sim.run(100)
+    if (!isInside) close()
+    await sim.run(1000 + SOON_MS)
+    t.deepEqual(log, ['handled', 'closed'])
+  }
+})
+
+test('E2: a topic handler may await a close() that has begun outside', async (t) => {
+  const { sim, node, publish } = await scene(t)
+  await sim.settle(node.subscribe('stop', () => sim.sleep(200).then(() => node.close())))
+  await publish('stop')
+  await sim.run(100)
+  await t.notThrowsAsync(sim.settle(node.close(DRAIN), SOON_MS))
+})
+
+test('E2: close() does not wait for the loop that awaits it', async (t) => {
+  const { sim, node, publish } = await scene(t)
+  const messages = await sim.settle(node.subscribe('stop'))
+  await publish('stop', 'stop')
+  const loop = async () => {
+    for await (const _ of messages) await sim.sleep(20).then(() => node.close(DRAIN))
+  }
+  await t.notThrowsAsync(sim.settle(loop(), SOON_MS))
+})
+
+test('E2: close() after one loop waits for another loop of the same function', async (t) => {
+  const { sim, node, publish, log } = await scene(t)
+  const loop = async (filter) => {
+    for await (const { value } of await node.subscribe(filter)) {
+      if (value === 'stop') break
+      await sim.sleep(1000)
+      log.push(value)
+    }
+    if (filter === 'stop') await node.close(DRAIN).then(() => log.push('closed'))
+  }
+  const loops = Promise.all([loop('stop'), loop('work')])
+  await sim.run(100)
+  await publish('work', 'stop')
+  await sim.settle(loops)
+  t.deepEqual(log, ['work', 'closed'])
+})
+
+test('E2: close() does not wait for iterators that nobody reads, also of clients', async (t) => {
+  const { sim, node, publish, log } = await scene(t)
+  await sim.settle(node.subscribe('news', { onGap: (gap) => log.push(gap) }))
+  await sim.settle((await sim.client('b')).subscribe('news', { onGap() {} }))
+  await publish('news', 'news', 'news')
+  await sim.run(100)
+  await sim.settle(node.close(DRAIN), SOON_MS)
+  t.like(log, [{ reason: 'closed', last: 3 }])
+})
+
+test('E2: close() waits for a loop that begins just after it', async (t) => {
+  const { sim, node, publish, log } = await scene(t)
+  const messages = await sim.settle(node.subscribe('news'))
+  await publish('news', 'news', 'news')
+  await sim.run(100)
+  void node.close(DRAIN)
+  const loop = async () => {
+    for await (const { seq } of messages) await sim.sleep(300).then(() => log.push(seq))
+  }
+  await sim.settle(loop())
+  t.deepEqual(log, [1, 2, 3])
+})
