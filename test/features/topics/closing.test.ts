@@ -7,6 +7,9 @@ import { simulate } from '../../../src/sim/index.ts'
 
 const DRAIN = { drain: 5000 }
 const SOON_MS = 500
+/** How long handlers work, in virtual time. */
+const STEP_MS = 200
+const WORK_MS = 1000
 
 async function scene(t) {
   const sim = await simulate({ nodes: ['a', 'b'], seed: 1 })
@@ -22,15 +25,15 @@ const WAYS = {
   'at once': async (node) => await node.close(DRAIN),
   'as its result': (node) => node.close(DRAIN),
   'after something else': async (node, sim) => {
-    await sim.sleep(20)
+    await sim.sleep(STEP_MS)
     await node.call('echo', 1, { to: 'a' }).catch(() => {})
     await node.close(DRAIN)
   },
-  'in a chain': (node, sim) => sim.sleep(20).then(() => node.close(DRAIN).finally(() => {})),
-  'among other promises': (node, sim) => Promise.all([sim.sleep(20), node.close(DRAIN)]),
+  'in a chain': (node, sim) => sim.sleep(STEP_MS).then(() => node.close(DRAIN).finally(() => {})),
+  'among other promises': (node, sim) => Promise.all([sim.sleep(STEP_MS), node.close(DRAIN)]),
   'later than it called it': async (node, sim) => {
     const closed = node.close(DRAIN)
-    await sim.sleep(20)
+    await sim.sleep(STEP_MS)
     await closed
   },
 }
@@ -48,7 +51,7 @@ for (const [way, close] of Object.entries(WAYS)) {
 test('E2: close() in a topic handler waits for the others, and reports what was behind it', async (t) => {
   const { sim, node, publish, log } = await scene(t)
   const handle = async (value) => {
-    await sim.sleep(value === 'work' ? 1000 : 100)
+    await sim.sleep(value === 'work' ? WORK_MS : STEP_MS)
     if (value === 'stop') await node.close(DRAIN)
     log.push(value)
   }
@@ -57,7 +60,7 @@ test('E2: close() in a topic handler waits for the others, and reports what was 
     node.subscribe('stop', handle, { onGap: ({ reason, first }) => log.push([reason, first]) }),
   )
   await publish('work', 'stop', 'stop')
-  await sim.run(1000 + SOON_MS)
+  await sim.run(WORK_MS + SOON_MS)
   t.deepEqual(log, ['work', ['closed', 2], 'stop'])
 })
 
@@ -67,21 +70,21 @@ test('E2: close() waits for a topic handler that does not await it', async (t) =
     const close = () => void node.close(DRAIN).then(() => log.push('closed'))
     const handle = async () => {
       if (isInside) close()
-      await sim.sleep(1000)
+      await sim.sleep(WORK_MS)
       log.push('handled')
     }
     await sim.settle(node.subscribe('work', handle))
     await publish('work')
     await sim.run(100)
     if (!isInside) close()
-    await sim.run(1000 + SOON_MS)
+    await sim.run(WORK_MS + SOON_MS)
     t.deepEqual(log, ['handled', 'closed'])
   }
 })
 
 test('E2: a topic handler may await a close() that has begun outside', async (t) => {
   const { sim, node, publish } = await scene(t)
-  await sim.settle(node.subscribe('stop', () => sim.sleep(200).then(() => node.close())))
+  await sim.settle(node.subscribe('stop', () => sim.sleep(STEP_MS).then(() => node.close())))
   await publish('stop')
   await sim.run(100)
   await t.notThrowsAsync(sim.settle(node.close(DRAIN), SOON_MS))
@@ -92,7 +95,7 @@ test('E2: close() does not wait for the loop that awaits it', async (t) => {
   const messages = await sim.settle(node.subscribe('stop'))
   await publish('stop', 'stop')
   const loop = async () => {
-    for await (const _ of messages) await sim.sleep(20).then(() => node.close(DRAIN))
+    for await (const _ of messages) await sim.sleep(STEP_MS).then(() => node.close(DRAIN))
   }
   await t.notThrowsAsync(sim.settle(loop(), SOON_MS))
 })
@@ -102,7 +105,7 @@ test('E2: close() after one loop waits for another loop of the same function', a
   const loop = async (filter) => {
     for await (const { value } of await node.subscribe(filter)) {
       if (value === 'stop') break
-      await sim.sleep(1000)
+      await sim.sleep(WORK_MS)
       log.push(value)
     }
     if (filter === 'stop') await node.close(DRAIN).then(() => log.push('closed'))
@@ -131,7 +134,7 @@ test('E2: close() waits for a loop that begins just after it', async (t) => {
   await sim.run(100)
   void node.close(DRAIN)
   const loop = async () => {
-    for await (const { seq } of messages) await sim.sleep(300).then(() => log.push(seq))
+    for await (const { seq } of messages) await sim.sleep(STEP_MS).then(() => log.push(seq))
   }
   await sim.settle(loop())
   t.deepEqual(log, [1, 2, 3])

@@ -269,8 +269,9 @@ for (const where of ['own node', 'other node', 'client of a', 'client of b']) {
 
   test(`T11: an iterator sets the pace from its first read on: ${where}`, async (t) => {
     const { sim, burst, messages } = await scene(t)
+    const workMs = 50
     let taken = 0
-    const reading = read(messages, 100, () => sim.sleep(50).then(() => taken++))
+    const reading = read(messages, 100, () => sim.sleep(workMs).then(() => taken++))
     await sim.settle(burst(100))
     t.true(taken > 60, `${taken}`)
     t.deepEqual(await sim.settle(reading), upTo(100))
