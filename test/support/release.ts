@@ -3,22 +3,20 @@
  * only through their public entries, and get all paths from here, so they need no change when folders move.
  */
 
-import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { buildSync } from 'esbuild'
 import { type Running, startProgram } from '../cli/processes.ts'
 import { temporaryFolder } from './mesh.ts'
+import { builtRelease } from './release-build.ts'
 
 export type { Node, NodeOptions } from '../../src/index.ts'
 export { hasEvent } from '../cli/processes.ts'
 export type Library = typeof import('../../src/index.ts')
 
 export interface Version {
-  /** The top of its files. */
+  /** The top of its files. All tests share it, so none writes there. */
   readonly folder: string
   readonly library: Library
   /** The file that starts its command. */
@@ -35,34 +33,29 @@ export const today: Version = {
 
 /** A macro that gives the release to a test. It skips the test in a copy without the commit. */
 export function loadRelease(commit: string) {
-  const hasCommit = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`]).status === 0
-  const release = hasCommit ? buildRelease(commit) : undefined
+  const folder = builtRelease(commit)
+  const release = folder && {
+    folder,
+    get library(): Library {
+      return require(join(folder, 'library.cjs'))
+    },
+    command: join(folder, 'command.cjs'),
+  }
   return test.macro(async (t, check: (t: ExecutionContext, release: Version) => Promise<void>) => {
-    if (release !== undefined) return await check(t, release)
+    if (release) return await check(t, release)
     t.log('skipped: this copy of the project has no history, or only a part of it')
     t.pass()
   })
 }
 
-/** It runs with the packages that are installed today. */
-function buildRelease(commit: string): Version {
-  const folder = mkdtempSync(join(tmpdir(), 'zmqnet-release-'))
-  test.after.always(() => rmSync(folder, { recursive: true }))
-  const paths = ['package.json', 'tsconfig.json', 'src', 'docs', 'examples']
-  const input = execFileSync('git', ['archive', commit, ...paths], { maxBuffer: 64 * 1024 * 1024 })
-  execFileSync('tar', ['-x', '-C', folder], { input })
-  symlinkSync(resolve('node_modules'), join(folder, 'node_modules'))
-  buildSync({
-    absWorkingDir: folder,
-    entryPoints: { library: 'src/index.ts', command: 'src/cli/main.ts', adapter: 'src/socket.io/adapter.ts' },
-    outdir: '.',
-    outExtension: { '.js': '.cjs' },
-    bundle: true,
-    platform: 'node',
-    packages: 'external',
-    define: { 'import.meta.url': '__filename' },
-  })
-  return { folder, library: require(join(folder, 'library.cjs')), command: join(folder, 'command.cjs') }
+/** The entry `zmqnet/yjs` of a version. */
+export function yjsOf(version: Version) {
+  return require(version === today ? 'zmqnet/yjs' : join(version.folder, 'yjs.cjs'))
+}
+
+/** The entry `zmqnet/mqtt` of a version from 0.3 on. */
+export function mqttOf(version: Version) {
+  return version === today ? require('zmqnet/mqtt') : version.library.mqtt
 }
 
 /** The entry `zmqnet/socket.io` of a version. */

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { freePorts, HANGS_MS, local, peersOf, until } from '../../support/mesh.ts'
 import { hasEvent, loadRelease, Project, today, type Version } from '../../support/release.ts'
+import { assertKept, keysIn } from '../../support/release-output.ts'
 
 const withRelease = loadRelease('ea8e56d')
 
@@ -29,28 +30,6 @@ const JSON_LINES = [
   'keys invite alpha',
 ]
 const ROUTES = ['/', '/livez', '/readyz', '/readyz?peers=9', '/metrics', '/mesh.json']
-
-/** The path of each value with its type, such as ".acked[].peer: string". */
-function keysOf(value: unknown, path: string): string[] {
-  if (Array.isArray(value)) return [`${path}[]`, ...value.flatMap((item) => keysOf(item, `${path}[]`))]
-  if (typeof value !== 'object' || value === null) return [`${path}: ${typeof value}`]
-  return Object.entries(value).flatMap(([key, item]) => keysOf(item, `${path}.${key}`))
-}
-
-function keysIn(lines: string, title: string): string[] {
-  return lines
-    .trim()
-    .split('\n')
-    .flatMap((line) => keysOf(JSON.parse(line), `${title} `))
-}
-
-function assertKept(t: ExecutionContext, before: readonly string[], now: readonly string[]): void {
-  t.true(before.length > 0)
-  t.deepEqual(
-    before.filter((each) => !now.includes(each)),
-    [],
-  )
-}
 
 test.serial('each command has the flags of 0.2', withRelease, async (t, release) => {
   const project = new Project(t)

@@ -1,26 +1,21 @@
 /** A node of release 0.2 and one of today share documents. */
 
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import test from 'ava'
-import { buildSync } from 'esbuild'
 import { local, until } from '../../support/mesh.ts'
-import { loadRelease, today } from '../../support/release.ts'
+import { loadRelease, today, yjsOf } from '../../support/release.ts'
 
 const withRelease = loadRelease('ea8e56d')
 const require = createRequire(import.meta.url)
 
 test('a document is shared with a node of 0.2, whoever has it first', withRelease, async (t, release) => {
-  const outfile = join(release.folder, 'yjs.cjs')
-  const entryPoints = [join(release.folder, 'src/yjs/provider.ts')]
-  buildSync({ entryPoints, outfile, bundle: true, platform: 'node', packages: 'external' })
   const old = await release.library.createNode({ name: 'old', bind: local(0) })
   t.teardown(() => old.close({ drain: 0 }))
   const fresh = await today.library.createNode({ name: 'new', bind: local(0), seeds: [old.status().address] })
   t.teardown(() => fresh.close({ drain: 0 }))
   const { Doc } = require('yjs')
-  const shareOld = (name: string) => new (require(outfile).ZmqnetProvider)(old, name, new Doc())
-  const shareNew = (name: string) => new (require('zmqnet/yjs').ZmqnetProvider)(fresh, name, new Doc())
+  const shareOld = (name: string) => new (yjsOf(release).ZmqnetProvider)(old, name, new Doc())
+  const shareNew = (name: string) => new (yjsOf(today).ZmqnetProvider)(fresh, name, new Doc())
 
   for (const [name, first, second] of [
     ['a', shareNew, shareOld],

@@ -1,16 +1,16 @@
 /** Programs written against release 0.2 compile and run with today's package. */
 
-import { cpSync, readdirSync, readFileSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { io } from 'socket.io-client'
 import { freePorts, HANGS_MS, local, peersOf, until } from '../../support/mesh.ts'
 import { loadRelease, Project, today, type Version } from '../../support/release.ts'
+import { checkTypes } from '../../support/release-types.ts'
 
 const withRelease = loadRelease('ea8e56d')
 const require = createRequire(import.meta.url)
-const TSC = 'node_modules/typescript/bin/tsc'
 const WITH_PEERS = { PEERS_PATH: 'peers.json' }
 
 /** The entries, each with its source in 0.2 and the values that it exported. */
@@ -22,65 +22,6 @@ const ENTRIES = {
   'zmqnet/http': ['http/server', 'serveHttp'],
 } as const
 
-/** For the types that need some. */
-const TYPE_ARGUMENTS: Readonly<Record<string, string>> = {
-  BodyOf: "<{ a: (body: 1) => 2 }, 'a'>",
-  ReplyOf: "<{ a: (body: 1) => 2 }, 'a'>",
-  VerbOf: '<{ a: (body: 1) => 2 }>',
-  ValueOf: "<{ a: 1 }, 'a'>",
-  EventOf: "<'peer:dead'>",
-}
-
-/**
- * The paths of the fields, methods and members of unions that a type has lost, down to the third level. Plain
- * assignability would also forbid new ones.
- */
-const LOST = `
-type Lost<Old, New, Path extends string, Depth = []> =
-  Depth extends [[[[]]]] ? never
-  : Old extends undefined ? never
-  : Old extends Function ? ([Extract<New, Function>] extends [never] ? Path : never)
-  : Old extends readonly (infer Item)[] ? Lost<Item, Extract<New, readonly unknown[]>[number], Path, [Depth]>
-  : Old extends Uint8Array | AbortSignal | string | number | boolean | null ? (Old extends New ? never : Path)
-  : { [Key in keyof Old & string]: unknown extends Field<Like<Old, New>, Key> ? never
-      : [Field<Like<Old, New>, Key>] extends [never] ? \`\${Path}.\${Key}\`
-      : Lost<Old[Key], Field<Like<Old, New>, Key>, \`\${Path}.\${Key}\`, [Depth]> }[keyof Old & string]
-type Field<Type, Key> = Type extends unknown ? (Key extends keyof Type ? Type[Key] : never) : never
-type Like<Old, New> = Old extends { kind: infer Kind }
-  ? New extends { kind: infer Other } ? ([Kind & Other] extends [never] ? never : New) : never
-  : New
-declare function none<Paths extends never>(): void
-// @ts-expect-error
-none<Lost<{ a: { b?: 1 }[] }, { a: { c: 1 }[] }, 'a lost field'>>()
-// @ts-expect-error
-none<Lost<{ kind: 'a' } | { kind: 'b' }, { kind: 'a' }, 'a lost event'>>()
-none<Lost<{ kind: 'a'; b: 1 }, { kind: 'a' | 'b'; b: 1 | 2; c: 1 }, 'more than before'>>()
-`
-
-/** What the pages of 0.2 use without saying where it comes from. */
-const NAMES = `
-declare const node: import('zmqnet').Node, worker: typeof node, createNode: typeof import('zmqnet').createNode
-declare const image: Buffer, shrink: any, readPrices: any, z: any
-declare module 'bullmq'
-declare module '@temporalio/activity'
-`
-
-/** For each export in the reference of 0.2, code that compiles only if nothing of it is lost. */
-function comparisons(reference: string): string[] {
-  return Object.entries(ENTRIES).flatMap(([entry, [source, values]]) => {
-    const section = reference.split(/^## /m).find((text) => text.startsWith(`${entry}\n`)) ?? ''
-    return [...section.matchAll(/^### (\w+)/gm)].flatMap(([, name = '']) => {
-      const type = `${name}${TYPE_ARGUMENTS[name] ?? ''}`
-      const [before, now] = [`import('./old/src/${source}.js').${type}`, `import('${entry}').${type}`]
-      const lines = []
-      if (values.split(' ').includes(name))
-        lines.push(`none<Exclude<keyof typeof ${before}, keyof typeof ${now}>>()`)
-      if (/^[A-Z][a-z]/.test(name)) lines.push(`none<Lost<${before}, ${now}, '${name}'>>()`)
-      return lines
-    })
-  })
-}
-
 test.serial('require and import give all that 0.2 exported', async (t) => {
   for (const [entry, [, values]] of Object.entries(ENTRIES))
     for (const loaded of [require(entry), await import(entry)])
@@ -91,24 +32,7 @@ test.serial('require and import give all that 0.2 exported', async (t) => {
 test.serial(
   'the types of 0.2 have lost nothing, and the code of its manual compiles',
   withRelease,
-  async (t, { folder }) => {
-    const project = new Project(t)
-    await project.run([TSC, '--project', folder, '--emitDeclarationOnly', '--noCheck', '--outDir', 'old'])
-    const read = (page: string): string => readFileSync(join(folder, 'docs', page), 'utf8')
-    const lines = comparisons(read('api.md'))
-    const blocks = readdirSync(join(folder, 'docs'))
-      .filter((page) => page.endsWith('.md') && !['api.md', 'architecture.md'].includes(page))
-      .flatMap((page) => [...read(page).matchAll(/^```(js|ts)\n([\s\S]*?)^```$/gm)])
-    t.true(lines.length > 90 && blocks.length > 15)
-    project.write('types.ts', LOST + lines.join('\n'))
-    project.write('names.d.ts', NAMES)
-    for (const [index, [, language, code = '']] of blocks.entries())
-      project.write(`${index}.m${language}`, code)
-    const checks = { strict: true, checkJs: true, noImplicitAny: false, skipLibCheck: true, noEmit: true }
-    const compilerOptions = { ...checks, target: 'es2023', module: 'nodenext', types: ['node'] }
-    project.write('tsconfig.json', { compilerOptions, include: ['*'] })
-    await project.run([TSC])
-  },
+  (t, release) => checkTypes(t, release, ENTRIES),
 )
 
 test.serial(

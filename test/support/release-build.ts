@@ -1,0 +1,68 @@
+/**
+ * Builds an earlier release from its commit, once for all tests and runs. It runs with the packages that are
+ * installed today, which it finds above its folder in dist/.
+ */
+
+import { execFileSync, spawnSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join, resolve } from 'node:path'
+
+const CACHE = resolve('dist/releases')
+const require = createRequire(import.meta.url)
+
+/** The folder of the release, or undefined in a copy without the commit. */
+export function builtRelease(commit: string): string | undefined {
+  const recipe = readFileSync(import.meta.filename, 'utf8') + require('esbuild/package.json').version
+  const folder = join(CACHE, `${commit}-${createHash('sha256').update(recipe).digest('hex').slice(0, 12)}`)
+  if (existsSync(folder)) return folder
+  if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`]).status !== 0) return undefined
+  // The folder appears whole or not at all. Of several processes that build at once, the first one wins.
+  mkdirSync(CACHE, { recursive: true })
+  const draft = mkdtempSync(`${folder}-draft-`)
+  try {
+    build(commit, draft)
+    renameSync(draft, folder)
+  } catch (error) {
+    if (!existsSync(folder)) throw error
+  } finally {
+    rmSync(draft, { recursive: true, force: true })
+  }
+  return folder
+}
+
+function build(commit: string, folder: string): void {
+  const paths = ['package.json', 'tsconfig.json', 'README.md', 'src', 'docs', 'examples']
+  const input = execFileSync('git', ['archive', commit, ...paths], { maxBuffer: 64 * 1024 * 1024 })
+  execFileSync('tar', ['-x', '-C', folder], { input })
+  const { buildSync } = require('esbuild')
+  const common = { absWorkingDir: folder, outdir: '.', bundle: true, platform: 'node', packages: 'external' }
+  const is02 = !existsSync(join(folder, 'src/integrations'))
+  const adapters = is02 ? 'src' : 'src/integrations'
+  if (!is02) {
+    // One bundle, so that both entries have the same classes.
+    const mqtt = `export * as mqtt from './${adapters}/mqtt/server.ts'`
+    writeFileSync(join(folder, 'library.ts'), `export * from './src/index.ts'\n${mqtt}`)
+    // No test opens its live page in a browser, so the style and the script are left out.
+    const html = readFileSync(join(folder, adapters, 'http/page/index.html'), 'utf8')
+    writeFileSync(join(folder, adapters, 'http/page.js'), `export const PAGE = ${JSON.stringify(html)}`)
+    buildSync({ ...common, entryPoints: [`${adapters}/lmdb/lmdb-process.ts`], format: 'esm' })
+  }
+  buildSync({
+    ...common,
+    entryPoints: {
+      library: is02 ? 'src/index.ts' : 'library.ts',
+      command: 'src/cli/main.ts',
+      adapter: `${adapters}/socket.io/adapter.ts`,
+      yjs: `${adapters}/yjs/provider.ts`,
+    },
+    outExtension: { '.js': '.cjs' },
+    alias: is02 ? {} : { 'msgpackr/pack': 'msgpackr/index-no-eval' },
+    define: {
+      'import.meta.url': '__filename',
+      'import.meta.filename': '__filename',
+      'import.meta.dirname': '__dirname',
+    },
+  })
+}

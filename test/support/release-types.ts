@@ -1,0 +1,102 @@
+/** Compares the types of an earlier release with today's. */
+
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { ExecutionContext } from 'ava'
+import { Project, type Version } from './release.ts'
+
+/** The entries of a release, each with its source and the values that it exported. */
+type Entries = Readonly<Record<string, readonly [source: string, values: string]>>
+
+const TSC = 'node_modules/typescript/bin/tsc'
+
+/** For the types that need some. */
+const TYPE_ARGUMENTS: Readonly<Record<string, string>> = {
+  BodyOf: "<{ a: (body: 1) => 2 }, 'a'>",
+  ReplyOf: "<{ a: (body: 1) => 2 }, 'a'>",
+  VerbOf: '<{ a: (body: 1) => 2 }>',
+  ItemOf: "<{ a: (body: 1) => AsyncIterable<2> }, 'a'>",
+  ValueOf: "<{ a: 1 }, 'a'>",
+  EventOf: "<'peer:dead'>",
+}
+
+/**
+ * The paths of the fields, methods and members of unions that a type has lost, down to the third level. Plain
+ * assignability would also forbid new ones.
+ */
+const LOST = `
+type Lost<Old, New, Path extends string, Depth = []> =
+  Depth extends [[[[]]]] ? never
+  : Old extends undefined ? never
+  : Old extends Function ? ([Extract<New, Function>] extends [never] ? Path : never)
+  : Old extends readonly (infer Item)[] ? Lost<Item, Extract<New, readonly unknown[]>[number], Path, [Depth]>
+  : Old extends Uint8Array | AbortSignal | string | number | boolean | null ? (Old extends New ? never : Path)
+  : { [Key in keyof Old & string]: unknown extends Field<Like<Old, New>, Key> ? never
+      : [Field<Like<Old, New>, Key>] extends [never] ? \`\${Path}.\${Key}\`
+      : Lost<Old[Key], Field<Like<Old, New>, Key>, \`\${Path}.\${Key}\`, [Depth]> }[keyof Old & string]
+type Field<Type, Key> = Type extends unknown ? (Key extends keyof Type ? Type[Key] : never) : never
+type Like<Old, New> = Old extends { kind: infer Kind }
+  ? New extends { kind: infer Other } ? ([Kind & Other] extends [never] ? never : New) : never
+  : New
+declare function none<Paths extends never>(): void
+// @ts-expect-error
+none<Lost<{ a: { b?: 1 }[] }, { a: { c: 1 }[] }, 'a lost field'>>()
+// @ts-expect-error
+none<Lost<{ kind: 'a' } | { kind: 'b' }, { kind: 'a' }, 'a lost event'>>()
+none<Lost<{ kind: 'a'; b: 1 }, { kind: 'a' | 'b'; b: 1 | 2; c: 1 }, 'more than before'>>()
+`
+
+/** What the pages use without saying where it comes from. */
+const NAMES = `
+declare const node: import('zmqnet').Node, worker: typeof node, createNode: typeof import('zmqnet').createNode
+declare const image: Buffer, shrink: any, readPrices: any, z: any
+declare module 'bullmq'
+declare module '@temporalio/activity'
+`
+
+/** For each export in the reference, code that compiles only if nothing of it is lost. */
+function comparisons(reference: string, entries: Entries): string[] {
+  // Sections that are not named after an entry describe the main one.
+  const sections = reference.split(/^## /m).filter((text) => !text.startsWith('Deprecated\n'))
+  return sections.flatMap((section) => {
+    const entry = /^zmqnet\/.*/.exec(section)?.[0] ?? 'zmqnet'
+    const [source, values] = entries[entry]
+    return [...section.matchAll(/^### (\w+)/gm)].flatMap(([, name = '']) => {
+      const type = `${name}${TYPE_ARGUMENTS[name] ?? ''}`
+      const [before, now] = [`import('./old/src/${source}.js').${type}`, `import('${entry}').${type}`]
+      const lines = []
+      if (values.split(' ').includes(name))
+        lines.push(`none<Exclude<keyof typeof ${before}, keyof typeof ${now}>>()`)
+      if (/^[A-Z][a-z]/.test(name)) lines.push(`none<Lost<${before}, ${now}, '${name}'>>()`)
+      return lines
+    })
+  })
+}
+
+/** The code blocks of its manual. */
+export function blocksOf({ folder }: Version): { language: string; code: string }[] {
+  return readdirSync(join(folder, 'docs'))
+    .filter((page) => page.endsWith('.md') && !['api.md', 'architecture.md'].includes(page))
+    .flatMap((page) => [
+      ...readFileSync(join(folder, 'docs', page), 'utf8').matchAll(/^```(js|ts)\n([\s\S]*?)^```$/gm),
+    ])
+    .map(([, language, code]) => ({ language, code }))
+}
+
+/** Asserts that its types have lost nothing, and that the code of its manual compiles. */
+export async function checkTypes(t: ExecutionContext, release: Version, entries: Entries): Promise<void> {
+  const { folder } = release
+  const project = new Project(t)
+  const emit = ['--emitDeclarationOnly', '--noCheck', '--outDir', 'old', '--incremental', 'false']
+  await project.run([TSC, '--project', folder, ...emit, '--tsBuildInfoFile', 'null'])
+  const lines = comparisons(readFileSync(join(folder, 'docs/api.md'), 'utf8'), entries)
+  const blocks = blocksOf(release)
+  t.true(lines.length > 90 && blocks.length > 15)
+  project.write('types.ts', LOST + lines.join('\n'))
+  project.write('names.d.ts', NAMES)
+  for (const [index, { language, code }] of blocks.entries()) project.write(`${index}.m${language}`, code)
+  const checks = { strict: true, checkJs: true, noImplicitAny: false, skipLibCheck: true, noEmit: true }
+  const compilerOptions = { ...checks, target: 'es2023', module: 'nodenext', types: ['node'] }
+  project.write('tsconfig.json', { compilerOptions, include: ['*'] })
+  await project.run([TSC])
+}
