@@ -13,6 +13,7 @@ import {
   parseTree,
   printParseErrorCode,
 } from 'jsonc-parser'
+import { isError } from './realm.ts'
 
 export type JsonResult =
   /** `rounded` has the integers that do not fit into 64 bits. */
@@ -34,7 +35,7 @@ export function readJson(text: string, mode: 'strict' | 'lenient'): JsonResult {
     const rounded: string[] = []
     return { ok: true, value: dataOf(tree as Node, text, rounded), rounded }
   } catch (error) {
-    if (error instanceof RangeError) return { ok: false, fault: 'it is nested too deeply' }
+    if (isError(error) && error.name === 'RangeError') return { ok: false, fault: 'it is nested too deeply' }
     throw error
   }
 }

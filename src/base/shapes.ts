@@ -4,6 +4,8 @@
  * the end, with `optional` or `orElse`.
  */
 
+import { isBytes } from './realm.ts'
+
 const WRONG: unique symbol = Symbol('wrong')
 
 export interface Shape<T> {
@@ -32,7 +34,7 @@ export const anything: Shape<unknown> = where(() => true)
 export const text: Shape<string> = where((body) => typeof body === 'string')
 export const number: Shape<number> = where((body) => typeof body === 'number')
 export const count: Shape<number> = where((body) => Number.isSafeInteger(body) && (body as number) >= 0)
-export const bytes: Shape<Uint8Array> = where((body) => body instanceof Uint8Array)
+export const bytes: Shape<Uint8Array> = where((body) => isBytes(body))
 export const flag: Shape<boolean> = { encode: (value) => value, check: (body) => body === true }
 
 /** `absent` stands for a value that is missing or wrong. */

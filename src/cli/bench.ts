@@ -7,6 +7,7 @@
 
 import { writeFile } from 'node:fs/promises'
 import { createHistogram } from 'node:perf_hooks'
+import { isBytes } from '../base/realm.ts'
 import { type Client, formatDuration, type MessageResult } from '../index.ts'
 import { withNode } from './dial.ts'
 import { EXIT } from './exit-code.ts'
@@ -103,7 +104,7 @@ function operationsOf(
   return {
     async echo() {
       const reply = await client.call('zmqnet.echo', body, once)
-      return reply instanceof Uint8Array && reply.byteLength === sizeBytes ? undefined : 'WRONG_REPLY'
+      return isBytes(reply) && reply.byteLength === sizeBytes ? undefined : 'WRONG_REPLY'
     },
     async oneway() {
       await client.send('zmqnet.sink', body, { timeout })

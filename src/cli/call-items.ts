@@ -3,6 +3,7 @@
  * file, so nothing is put between them; `--raw` treats texts in the same way.
  */
 
+import { isBytes } from '../base/realm.ts'
 import { printableLines } from '../base/text.ts'
 import type { BodyValue } from '../index.ts'
 import type { Context, raw } from './options.ts'
@@ -29,7 +30,7 @@ export class ItemPrinter {
     const { io, out, values } = this.#context
     const index = this.#count++
     if (values.json) out.json({ ok: true, node, verb: this.#verb, index, item })
-    else if (item instanceof Uint8Array) {
+    else if (isBytes(item)) {
       const isEscaped = io.stdout.isTTY && !values.raw
       this.#write(isEscaped ? printableLines(this.#decoder.decode(item, { stream: true })) : item)
     } else if (typeof item === 'string' && values.raw) this.#write(item)

@@ -7,6 +7,7 @@
  * by asking one that is.
  */
 
+import { isError } from '../base/realm.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { CallOptions, Client, ConnectOptions, LoadedPeers } from '../index.ts'
 import { UsageError } from './faults.ts'
@@ -37,7 +38,7 @@ export function peersIfAny(context: Context<Record<never, never>>): LoadedPeers 
     return loadPeers()
   } catch (error) {
     const { cause } = error as Error
-    const isMissing = cause instanceof Error && 'code' in cause && cause.code === 'ENOENT'
+    const isMissing = isError(cause) && 'code' in cause && cause.code === 'ENOENT'
     if (isMissing && values.peers === undefined && (io.env.PEERS_PATH ?? '') === '') return undefined
     throw error
   }

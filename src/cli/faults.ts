@@ -4,6 +4,7 @@
  * the library have their own codes; this file adds the ones that only the command line has.
  */
 
+import { isError } from '../base/realm.ts'
 import { printable, printableLines, printableStack } from '../base/text.ts'
 import { ZmqnetError } from '../errors.ts'
 import { EXIT, exitCodeOf, exitCodeOfInterrupt } from './exit-code.ts'
@@ -92,13 +93,13 @@ export function reportFault(error: unknown, io: Io, command?: string): number {
   else io.stderr.write(`${printableLines(message)}\n${hint === undefined ? '' : `${hint}\n`}`)
   const isDebug = asksFor('--debug', io) || (io.env.ZMQNET_DEBUG ?? '') !== ''
   const shown = error instanceof AppError ? error.cause : isDebug && error
-  if (shown instanceof Error) io.stderr.write(`${stackOf(shown)}\n`)
+  if (isError(shown)) io.stderr.write(`${stackOf(shown)}\n`)
   return exitCode
 }
 
 function stackOf(error: Error): string {
   const own = printableStack(error)
-  return error.cause instanceof Error ? `${own}\ncaused by ${stackOf(error.cause)}` : own
+  return isError(error.cause) ? `${own}\ncaused by ${stackOf(error.cause)}` : own
 }
 
 /** A secure node does not answer a client without an invitation or its key, not even with a refusal. */
@@ -120,5 +121,5 @@ export function codeAndMessageOf(
     const message = code === 'CONFIG' || asksFor('--json', io) ? error.message : printable(error.message)
     return { code, message: problem === 'no handshake' ? `${message}; ${handshakeHint(io)}` : message }
   }
-  return { code: 'UNEXPECTED', message: error instanceof Error ? error.message : String(error) }
+  return { code: 'UNEXPECTED', message: isError(error) ? error.message : String(error) }
 }

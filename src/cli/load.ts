@@ -5,6 +5,7 @@
 
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { isError } from '../base/realm.ts'
 import type { Node } from '../index.ts'
 import { AppError, UsageError } from './faults.ts'
 
@@ -20,7 +21,7 @@ let appPath: string | undefined
  */
 export function blameApp(cause: unknown): unknown {
   if (appPath === undefined) return cause
-  const text = cause instanceof Error ? cause.message : String(cause)
+  const text = isError(cause) ? cause.message : String(cause)
   return new AppError(`Your module "${appPath}" failed: ${text}`, { cause })
 }
 

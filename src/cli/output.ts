@@ -4,6 +4,7 @@
  */
 
 import { stripVTControlCharacters } from 'node:util'
+import { isBytes, isInstance } from '../base/realm.ts'
 import { printable, printableLines } from '../base/text.ts'
 import type { Io } from './io.ts'
 
@@ -48,10 +49,10 @@ export function layOut(rows: readonly (readonly string[])[]): string[] {
 export function toJson(this: Readonly<Record<string, unknown>>, key: string, value: unknown): unknown {
   const original = this[key]
   if (original === undefined) return null
-  if (original instanceof Uint8Array) return { base64: Buffer.from(original).toString('base64') }
+  if (isBytes(original)) return { base64: Buffer.from(original).toString('base64') }
   if (typeof value === 'bigint') return value.toString()
-  if (value instanceof Map) return Object.fromEntries(value)
-  if (value instanceof Set) return [...value]
+  if (isInstance(value, Map)) return Object.fromEntries(value)
+  if (isInstance(value, Set)) return [...value]
   return value
 }
 
@@ -71,7 +72,7 @@ export function shown<T>(
 function escaped(data: unknown): unknown {
   if (typeof data === 'string') return printable(data)
   if (Array.isArray(data)) return data.map(escaped)
-  if (data === null || typeof data !== 'object' || data instanceof Uint8Array) return data
+  if (data === null || typeof data !== 'object' || isBytes(data)) return data
   return Object.fromEntries(Object.entries(data).map(([key, value]) => [printable(key), escaped(value)]))
 }
 
@@ -100,7 +101,7 @@ export function createOutput({ stdout }: Io): Output {
   return {
     lines: (...lines) => stdout.write(`${lines.join('\n')}\n`.replace(KEY, '')),
     value(value, { raw, indent, before = '', after = '' }) {
-      if (raw && value instanceof Uint8Array) {
+      if (raw && isBytes(value)) {
         // Bytes alone get no newline, so that they can go into a file.
         for (const part of [before, value, after && `${after}\n`]) stdout.write(part)
         return

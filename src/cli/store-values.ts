@@ -5,6 +5,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { randomUUID } from 'node:crypto'
+import { isError } from '../base/realm.ts'
 import { decodeText, encodingOf, printable, printableLines } from '../base/text.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { BodyValue } from '../index.ts'
@@ -46,7 +47,7 @@ function parseValue(text: string, warn: (warning: string) => void): BodyValue {
   try {
     return withBytes(bodyOf(text, warn))
   } catch (error) {
-    if (error instanceof RangeError) throw new UsageError('The value is nested too deeply')
+    if (isError(error) && error.name === 'RangeError') throw new UsageError('The value is nested too deeply')
     throw error
   }
 }

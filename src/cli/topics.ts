@@ -6,6 +6,7 @@
 import { isUtf8 } from 'node:buffer'
 import { styleText } from 'node:util'
 import { readJson } from '../base/json.ts'
+import { isBytes } from '../base/realm.ts'
 import { printable } from '../base/text.ts'
 import {
   type BodyValue,
@@ -122,7 +123,7 @@ function decoded(
   topic: string,
   value: BodyValue,
 ): BodyValue {
-  if (!(value instanceof Uint8Array) || (values.as === undefined && (values.json || values.raw))) return value
+  if (!isBytes(value) || (values.as === undefined && (values.json || values.raw))) return value
   const text = new TextDecoder().decode(value)
   // Small binary numbers are UTF-8 too, but have control characters.
   if (values.as === undefined) return isUtf8(value) && !/[^\P{Cc}\t\r\n]/u.test(text) ? text : value

@@ -4,6 +4,7 @@
  * cannot be replaced.
  */
 
+import { isBytes } from '../base/realm.ts'
 import { showBody } from '../core/wire/body.ts'
 import {
   CAST_VERB,
@@ -83,7 +84,7 @@ async function revoke(settings: BuiltInSettings, body: BodyValue, context: Conte
  */
 function learn(settings: BuiltInSettings, body: BodyValue): RevokeAnswer['connected'] {
   const { name, statement, wantsReceipt } = (body ?? {}) as Record<string, unknown>
-  if (typeof name !== 'string' || !(statement instanceof Uint8Array)) throw new Error('This is no revocation')
+  if (typeof name !== 'string' || !isBytes(statement)) throw new Error('This is no revocation')
   const connected = settings.revoke(name, statement)
   if (wantsReceipt !== true) return connected
   // Also when it knew the revocation: the last try to save it may have failed.

@@ -3,6 +3,7 @@
  */
 
 import { assert } from '../base/assert.ts'
+import { isError } from '../base/realm.ts'
 import type { Core } from '../core/core.ts'
 import type { AbortReason, Call } from '../core/rpc/responder.ts'
 import {
@@ -222,7 +223,7 @@ export class Context implements InnerContext {
     const signal = this.#abort?.signal
     if (signal?.aborted !== true) return false
     // `fetch` rejects with the reason itself; timers and requests reject with an error whose cause it is.
-    return error === signal.reason || (error instanceof Error && error.cause === signal.reason)
+    return error === signal.reason || (isError(error) && error.cause === signal.reason)
   }
 
   #inherited(options: Partial<Effort> & { readonly deadline?: number }, defaults: Effort) {

@@ -3,6 +3,7 @@
  * both show it.
  */
 
+import { isError } from '../base/realm.ts'
 import { printable, printableStack } from '../base/text.ts'
 import type { Logger } from '../config/api.ts'
 import { formatDuration } from '../config/duration.ts'
@@ -148,8 +149,8 @@ export function traceOf(error: unknown): string {
   try {
     let cause = error
     do {
-      traces.push(cause instanceof Error ? printableStack(cause) : printable(messageOf(cause)))
-      cause = cause instanceof Error ? cause.cause : undefined
+      traces.push(isError(cause) ? printableStack(cause) : printable(messageOf(cause)))
+      cause = isError(cause) ? cause.cause : undefined
     } while (cause !== undefined && traces.length <= MAX_CAUSES)
   } catch {
     traces.push('a value that cannot be converted to text')

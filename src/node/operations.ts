@@ -3,6 +3,7 @@
  * to the core, and settles the promise with the outcome.
  */
 
+import { isError } from '../base/realm.ts'
 import { foldName } from '../base/text.ts'
 import type { Broadcast } from '../core/broadcast.ts'
 import { startBroadcast } from '../core/broadcasts.ts'
@@ -395,7 +396,7 @@ class Ticket implements Order {
       this.body = encodeBody(value)
       if (options.headers !== undefined) this.headers = encodeHeaders(options.headers)
     } catch (cause) {
-      throw invalid(`Cannot ${this}: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
+      throw invalid(`Cannot ${this}: ${isError(cause) ? cause.message : String(cause)}`, cause)
     }
     const { length } = this.body.bytes
     if (length > limitBytes) {

@@ -3,6 +3,7 @@
  * this interface, so zmqnet needs none of them.
  */
 
+import { isInstance } from '../base/realm.ts'
 import { invalid } from './options.ts'
 
 /** A schema of zod, valibot, arktype and others (https://standardschema.dev). It has to be synchronous. */
@@ -35,7 +36,7 @@ export function validate(
   value: unknown,
 ): { readonly value: unknown; readonly fault?: undefined } | { readonly fault: string } {
   const result = schema['~standard'].validate(value)
-  if (result instanceof Promise) {
+  if (isInstance(result, Promise)) {
     // Otherwise its error would end the process.
     result.catch(() => {})
     return { fault: 'the schema is asynchronous, and must not be' }

@@ -4,6 +4,7 @@
  */
 
 import type { Node } from '../assembly.ts'
+import { isInstance } from '../base/realm.ts'
 import type { Logger } from '../config/api.ts'
 import type { HandleOptions } from '../features/services/api.ts'
 import type { BodyValue, Handler, HandlerContext } from '../node/api/messages.ts'
@@ -53,7 +54,7 @@ function observedHandler(handler: Handler, note: Note): Handler {
     note(`handler runs: ${what} attempt ${context.attempt}`)
     try {
       const result = handler(body, context)
-      if (result instanceof Promise) {
+      if (isInstance(result, Promise)) {
         result.then(
           () => note(`handler done: ${what}`),
           () => note(`handler failed: ${what}`),

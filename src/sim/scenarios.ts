@@ -4,6 +4,7 @@
  */
 
 import type { Random } from '../base/random.ts'
+import { isError } from '../base/realm.ts'
 import { allEndWell, judge } from './checkers.ts'
 import { CALM, type LinkFaults } from './conditions.ts'
 import { drill } from './drills.ts'
@@ -239,7 +240,7 @@ export async function runScenario(
     const history = workload.history(simulation)
     faults.push(...judge(history), ...(scenario.isPeaceful ? allEndWell(history) : []), ...drilled)
   } catch (error) {
-    faults.push(error instanceof Error ? error.message : String(error))
+    faults.push(isError(error) ? error.message : String(error))
   }
   faults.push(...simulation.errors.map((line) => `a node logged an error at ${line}`))
   if (secure) faults.push(...falseAlarms(simulation.trace))

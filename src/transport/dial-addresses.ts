@@ -5,6 +5,7 @@
  */
 
 import { splitKey } from '../base/keys.ts'
+import { isError } from '../base/realm.ts'
 import type { NameLookup } from './name-lookup.ts'
 import { hostOf, onEachInterface, withHost } from './zmq-endpoint.ts'
 import { PatientTimer } from './zmq-timer.ts'
@@ -101,7 +102,7 @@ export class DialAddresses {
     this.#endLookup?.()
     this.#endLookup = this.#names.ask(host, (result) => {
       this.#endLookup = undefined
-      if (!(result instanceof Error)) {
+      if (!isError(result)) {
         this.#untried = shuffled(result.map((address) => withHost(endpoint, address)))
       }
       if (this.#use !== undefined) this.#answer(this.#untried.pop() ?? this.#worked ?? (result as Error))

@@ -5,6 +5,7 @@
  */
 
 import type { LookupAddress } from 'node:dns'
+import { isError } from '../base/realm.ts'
 
 /** The result of a lookup: the addresses of a host, at least one, or an error. */
 export type LookupResult = readonly string[] | Error
@@ -55,7 +56,7 @@ export class NameLookup {
       const found = await this.#lookup(host)
       return found.length > 0 ? found.map(({ address }) => address) : new Error('it has no address')
     } catch (error) {
-      return error instanceof Error ? error : new Error(String(error))
+      return isError(error) ? error : new Error(String(error))
     }
   }
 }

@@ -13,6 +13,7 @@ import { networkInterfaces } from 'node:os'
 import type { Router } from 'zeromq'
 import { assert } from '../base/assert.ts'
 import type { ConnectionId } from '../base/ids.ts'
+import { isError } from '../base/realm.ts'
 import { names } from './name-lookup.ts'
 import { delay, nextTurn, performance } from './real-timers.ts'
 import type { SendResult, TransportKeys, TransportListener } from './transport.ts'
@@ -153,7 +154,7 @@ export class Listening {
     const host = hostOf(dialedAt)
     if (host === undefined) return
     this.#endLookup = names.ask(host, (addresses) => {
-      if (addresses instanceof Error) return
+      if (isError(addresses)) return
       const others = addresses.filter((address) => !isHeardAt(bound, address))
       if (others.length === 0) return
       this.#fault(`Peers dial ${dialedAt}, which is ${others.join(' and ')}: this node does not listen there`)

@@ -6,6 +6,7 @@
  * time. An error that the receiver of a message throws does not stop the loop.
  */
 
+import { isError } from '../base/realm.ts'
 import { nextTurn, performance } from './real-timers.ts'
 
 /** What the loop needs of a socket of zeromq.js. */
@@ -66,10 +67,10 @@ export async function receiveAll(
 
 /** The text of an error for a log. An error without a code is probably a bug, so its stack is included. */
 export function describeError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
+  if (!isError(error)) return String(error)
   return 'code' in error ? `${error.message} (${String(error.code)})` : (error.stack ?? error.message)
 }
 
 export function codeOf(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : 'EUNKNOWN'
+  return isError(error) && 'code' in error ? String(error.code) : 'EUNKNOWN'
 }

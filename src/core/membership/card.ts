@@ -4,6 +4,7 @@
  */
 
 import type { Incarnation } from '../../base/ids.ts'
+import { isPlain } from '../../base/realm.ts'
 import { decodeBody, encodeBody } from '../wire/body.ts'
 import { MAX_CARD_BYTES } from '../wire/limits.ts'
 import { isName, NAME_RULE } from '../wire/names.ts'
@@ -105,7 +106,7 @@ function isAddress(value: unknown): boolean {
 }
 
 function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype
+  return typeof value === 'object' && value !== null && isPlain(value)
 }
 
 const HASH_RANGE = 2 ** 48

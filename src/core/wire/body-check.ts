@@ -7,6 +7,7 @@
  */
 
 import { unpack } from 'msgpackr/pack'
+import { isBytes, isError, isInstance, isOwnDate, isPlain, tagOf } from '../../base/realm.ts'
 import { MAX_BODY_DEPTH, MAX_BODY_VALUES } from './limits.ts'
 import { asBuffer } from './reader.ts'
 
@@ -63,14 +64,12 @@ export class BodyCheck {
   }
 
   #convert(value: object, depth: number, usesToJson: boolean): unknown {
-    if (value instanceof Uint8Array) return value
-    // Unlike instanceof, the tag also knows the objects of another realm, as in Jest.
-    const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
-    if (tag === 'Uint8Array') return asBuffer(value as Uint8Array)
+    if (isBytes(value)) return asBuffer(value)
+    const tag = tagOf(value)
     if (tag === 'Date') {
       const ms = (value as InstanceType<typeof DateClass>).getTime()
       if (Number.isNaN(ms)) this.#fail(depth, 'an invalid Date')
-      return value instanceof DateClass ? value : new DateClass(ms)
+      return isOwnDate(value) ? value : new DateClass(ms)
     }
     if (usesToJson) {
       const json = (value as { toJSON(key: string): unknown }).toJSON(String(this.#path[depth - 1] ?? ''))
@@ -129,12 +128,6 @@ export class BodyCheck {
   }
 }
 
-/** Whether `value` is an object literal or a result of JSON.parse, of this or another realm. */
-function isPlain(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === null || prototype === Object.prototype || Object.getPrototypeOf(prototype) === null
-}
-
 /**
  * Whether `text` can be written as UTF-8. Node has this method from version 20 on, the types of TypeScript
  * from ES2024 on.
@@ -149,15 +142,14 @@ function hasToJson(value: object): boolean {
 
 /** Names an object whose content is not in its own fields. */
 function faultOfInstance(value: object, tag: string): string | undefined {
-  if (tag === 'Map' || value instanceof Map) return 'a Map (make an object of it with Object.fromEntries)'
-  if (tag === 'Set' || value instanceof Set) return 'a Set (spread it into an array)'
+  if (isInstance(value, Map)) return 'a Map (make an object of it with Object.fromEntries)'
+  if (isInstance(value, Set)) return 'a Set (spread it into an array)'
   if (tag === 'ArrayBuffer' || ArrayBuffer.isView(value)) return 'a typed array other than Uint8Array'
   const { then, pipe } = value as Fields
   if (typeof then === 'function') return 'a promise (await it first)'
   if (typeof pipe === 'function') return 'a stream (read it into a Buffer first)'
-  const isError = tag === 'Error' || value instanceof Error
   const isEmptied = Object.keys(value).length === 0 && (tag !== 'Object' || hasPrivateState(value))
-  if (!isError && !isEmptied) return undefined
+  if (!isError(value) && !isEmptied) return undefined
   return `an instance of ${value.constructor?.name || tag} (use plain data, or give it a method toJSON)`
 }
 

@@ -10,6 +10,7 @@
  */
 
 import { Packr } from 'msgpackr/pack'
+import { isBytes, isError, isOwnDate } from '../../base/realm.ts'
 import { BodyCheck } from './body-check.ts'
 import { NO_BODY } from './frequent-messages.ts'
 import type { Body } from './messages.ts'
@@ -63,7 +64,7 @@ export function encodeBody(value: unknown): Body {
   if (value === undefined) return NO_BODY
   if (value === true) return TRUE
   if (value instanceof Snapshot) return value.body
-  if (value instanceof Uint8Array) return { type: 'raw', bytes: value }
+  if (isBytes(value)) return { type: 'raw', bytes: value }
   const bytes = plainPacker.pack(value)
   return bytes === undefined ? encodeAnyValue(value) : { type: 'msgpack', bytes }
 }
@@ -82,7 +83,7 @@ function packLeaf(value: object | bigint): Uint8Array | undefined {
   const isValid =
     typeof value === 'bigint'
       ? value >= -(2n ** 63n) && value < 2n ** 64n
-      : value instanceof Date && value.constructor === Date && !Number.isNaN(value.getTime())
+      : isOwnDate(value) && !Number.isNaN(value.getTime())
   return isValid ? packr.pack(value) : undefined
 }
 
@@ -123,7 +124,7 @@ function decodeMsgpack(bytes: Buffer): DecodedBody {
     // The check above should find every fault. If it missed one, bytes of a peer still must not throw.
     return {
       ok: false,
-      error: `The body is not valid msgpack: ${error instanceof Error ? error.message : 'unknown fault'}`,
+      error: `The body is not valid msgpack: ${isError(error) ? error.message : 'unknown fault'}`,
     }
   }
 }

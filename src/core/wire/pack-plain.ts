@@ -5,6 +5,7 @@
  * class or a value that cannot be sent. Then BodyCheck converts the value or names its fault.
  */
 
+import { isBytes, isPlain } from '../../base/realm.ts'
 import { isWellFormed } from './body-check.ts'
 import { MAX_BODY_DEPTH, MAX_BODY_VALUES } from './limits.ts'
 
@@ -79,7 +80,7 @@ export class PlainPacker {
 
   #object(value: object, depth: number): boolean {
     if (Array.isArray(value)) return this.#items(value, depth)
-    if (Object.getPrototypeOf(value) !== Object.prototype) return this.#leaf(value)
+    if (!isPlain(value)) return this.#leaf(value)
     const fields = value as Record<string, unknown>
     return typeof fields.toJSON !== 'function' && this.#fields(fields, depth)
   }
@@ -173,7 +174,7 @@ export class PlainPacker {
   }
 
   #leaf(value: object | bigint): boolean {
-    const isBinary = value instanceof Uint8Array
+    const isBinary = isBytes(value)
     const bytes = isBinary ? value : this.#packLeaf(value)
     if (bytes === undefined) return false
     this.#reserve(HEAD_BYTES + bytes.length)

@@ -2,6 +2,7 @@
  * One call that names no peer: what the user asked for, and what has been tried.
  */
 
+import { isError } from '../../base/realm.ts'
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import {
@@ -83,7 +84,7 @@ export class Job implements InLine<Job> {
     try {
       this.snapshot = new Snapshot(body)
     } catch (cause) {
-      throw invalid(`Cannot ${action}: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
+      throw invalid(`Cannot ${action}: ${isError(cause) ? cause.message : String(cause)}`, cause)
     }
     this.verb = verb
     this.options = typeof headers === 'object' ? { ...options, headers: { ...headers } } : { ...options }

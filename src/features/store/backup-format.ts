@@ -5,6 +5,7 @@
 
 import { StringDecoder } from 'node:string_decoder'
 import { crc32 } from 'node:zlib'
+import { isBytes } from '../../base/realm.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import { decodeBody, encodeBody, invalid } from '../../node/host.ts'
 import type { Change } from './messages.ts'
@@ -130,10 +131,10 @@ function changeOf(action: string, fields: Fields): Change {
 
 async function* linesOf(source: Source): AsyncGenerator<string> {
   const decoder = new StringDecoder('utf8')
-  const isText = typeof source === 'string' || source instanceof Uint8Array
+  const isText = typeof source === 'string' || isBytes(source)
   let rest = ''
   for await (const chunk of isText ? [source as string | Uint8Array] : source) {
-    if (typeof chunk !== 'string' && !(chunk instanceof Uint8Array))
+    if (typeof chunk !== 'string' && !isBytes(chunk))
       throw invalid(`Cannot import: the source gives texts or bytes, not ${typeof chunk}`)
     const lines = (typeof chunk === 'string' ? chunk : decoder.write(chunk)).split('\n')
     lines[0] = rest + lines[0]

@@ -4,6 +4,7 @@
  * so the lines may be lost, or differ between members.
  */
 
+import { isError } from '../../base/realm.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import { type Host, listenTo } from '../../node/host.ts'
 import type { Engine } from './engine.ts'
@@ -77,7 +78,7 @@ export class LockLines {
         waiter.cancel()
         waiter.open = undefined
         waiter.cancel = this.#clock.after(PLACE_MS, () => this.#remove(line, waiter))
-        if (result instanceof Error) reject(result)
+        if (isError(result)) reject(result)
         else resolve(result)
       }
       const open = { arrivedAt, isOver: false, end }

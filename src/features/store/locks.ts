@@ -3,6 +3,7 @@
  * meanwhile.
  */
 
+import { isError } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { checkOptions, invalid, KnownNames, listenTo, MAX_MS, milliseconds } from '../../node/host.ts'
 import type { Lock, LockOptions } from './api.ts'
@@ -70,7 +71,7 @@ export class Locks {
     } catch (error) {
       // Work that stops with the signal throws an error of its own, which hides what happened.
       const { reason } = hold.signal
-      throw reason !== undefined && error instanceof Error && error.cause === reason ? reason : error
+      throw reason !== undefined && isError(error) && error.cause === reason ? reason : error
     } finally {
       hold.end('it was given back')
       this.holds.delete(hold)

@@ -3,6 +3,7 @@
  * member. Keys are those of users, and values are sealed (values.ts).
  */
 
+import { isBytes } from '../../base/realm.ts'
 import {
   anything,
   bytes,
@@ -35,7 +36,7 @@ const between = (least: number, most: number) =>
 const key = where<string>(isKey)
 const prefix = where<string>((body) => body === '' || isKey(body))
 const sealed = where<Uint8Array>(
-  (body) => body instanceof Uint8Array && body.length > 0 && body.length <= MAX_SEALED_BYTES,
+  (body) => isBytes(body) && body.length > 0 && body.length <= MAX_SEALED_BYTES,
 )
 const ownerId = where<string>((body) => typeof body === 'string' && body.length <= 64)
 

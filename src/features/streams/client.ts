@@ -3,6 +3,7 @@
  * node, also when the client moves on because the node closes.
  */
 
+import { isBytes } from '../../base/realm.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import {
@@ -159,8 +160,7 @@ class NodeLink implements Wire {
     try {
       while (this.#ends.size > 0) {
         const frames: unknown = await this.#exchange([])
-        for (const frame of Array.isArray(frames) ? frames : [])
-          if (frame instanceof Uint8Array) this.#receive(frame)
+        for (const frame of Array.isArray(frames) ? frames : []) if (isBytes(frame)) this.#receive(frame)
       }
     } catch (error) {
       this.#break(error)

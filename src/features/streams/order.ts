@@ -2,6 +2,7 @@
  * What a user asks for with `stream`, or with `call` and an `input`, checked and kept as it is now.
  */
 
+import { isBytes, isError } from '../../base/realm.ts'
 import type { BodyValue, StreamOptions } from '../../node/api/messages.ts'
 import {
   checkOptions,
@@ -86,14 +87,14 @@ function snapshotOf(action: string, body: BodyValue): Snapshot {
   try {
     return new Snapshot(body)
   } catch (cause) {
-    throw invalid(`Cannot ${action}: ${cause instanceof Error ? cause.message : String(cause)}`, cause)
+    throw invalid(`Cannot ${action}: ${isError(cause) ? cause.message : String(cause)}`, cause)
   }
 }
 
 function sourceOf(action: string, input: unknown): Source | undefined {
   if (input === undefined) return undefined
   // Nobody means their single characters or bytes.
-  if (typeof input === 'string' || input instanceof Uint8Array) return [input]
+  if (typeof input === 'string' || isBytes(input)) return [input]
   if (
     typeof input !== 'object' ||
     input === null ||

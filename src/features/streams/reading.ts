@@ -5,6 +5,7 @@
  */
 
 import { Fifo } from '../../base/fifo.ts'
+import { isError } from '../../base/realm.ts'
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import { destroy, listenTo } from '../../node/host.ts'
@@ -188,7 +189,7 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
       () => end(''),
       (cause: unknown) => {
         if (this.#provider === undefined) return
-        const why = `its input failed: ${cause instanceof Error ? cause.message : String(cause)}`
+        const why = `its input failed: ${isError(cause) ? cause.message : String(cause)}`
         this.#fault ??= { code: 'ABORTED', why, cause }
         end(why)
       },

@@ -3,6 +3,7 @@
  * clocks of two machines differ. Whatever a peer sends is checked here: reading ends at a wrong message.
  */
 
+import { isBytes } from '../../base/realm.ts'
 import type { Body } from '../../node/host.ts'
 import { bodyType, HEADER_BLOCK_BYTES, NO_BYTES, Reader, Writer } from '../../node/host.ts'
 import { MAX_TOPIC_LENGTH } from './filters.ts'
@@ -57,7 +58,7 @@ export function packMessages(incarnation: number, messages: readonly Message[], 
 
 /** The messages that a peer sent. Their bodies are views of `packed`. */
 export function unpackMessages(packed: unknown, now: number): { incarnation: number; messages: Message[] } {
-  const reader = new Reader(packed instanceof Uint8Array ? packed : NO_BYTES, now)
+  const reader = new Reader(isBytes(packed) ? packed : NO_BYTES, now)
   const incarnation = reader.number()
   const messages: Message[] = []
   while (reader.position < reader.end) {

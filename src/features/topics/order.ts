@@ -2,6 +2,7 @@
  * Checks and encodes what a program publishes.
  */
 
+import { isBytes, isError } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import {
@@ -91,8 +92,7 @@ const encodedHeaders = new WeakMap<MessageHeaders, Uint8Array>()
 function encode(topic: string, value: BodyValue, headers: MessageHeaders): Pick<Message, 'body' | 'headers'> {
   try {
     // The user may change a Buffer after the call.
-    const body =
-      value instanceof Uint8Array ? ({ type: 'raw', bytes: copyOf(value) } as const) : encodeBody(value)
+    const body = isBytes(value) ? ({ type: 'raw', bytes: copyOf(value) } as const) : encodeBody(value)
     if (headers === NO_HEADERS) return { body, headers: undefined }
     const known = encodedHeaders.get(headers)
     if (known !== undefined) return { body, headers: known }
@@ -100,7 +100,7 @@ function encode(topic: string, value: BodyValue, headers: MessageHeaders): Pick<
     if (bytes !== undefined && Object.isFrozen(headers)) encodedHeaders.set(headers, new Uint8Array(bytes))
     return { body, headers: bytes }
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = isError(cause) ? cause.message : String(cause)
     throw invalid(`Cannot publish on "${topic}": ${why}`, cause)
   }
 }

@@ -4,6 +4,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { isBytes } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import { jsonOf } from './worker.ts'
@@ -74,7 +75,7 @@ export class CallResponse {
 
   reply(value: unknown, maxPauseMs: number): void {
     if (this.#isOver) return
-    if (value instanceof Uint8Array) this.#whole(200, 'application/octet-stream', value)
+    if (isBytes(value)) this.#whole(200, 'application/octet-stream', value)
     else this.#whole(200, 'application/json', `${line(value)}\n`)
     this.#end(maxPauseMs)
   }

@@ -7,6 +7,7 @@ import { accessSync, constants, statSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { delimiter, resolve } from 'node:path'
 import type { Node } from '../../assembly.ts'
+import { isBytes } from '../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { hostOf, invalid, KnownNames, milliseconds } from '../../node/host.ts'
 import { CommandProcess, type Launch } from './command-process.ts'
@@ -91,7 +92,7 @@ async function* run(
   try {
     signal.throwIfAborted()
     if (upload !== undefined) writeUpload(upload, command.stdin).catch((error) => command.stop(error))
-    else command.stdin.end(body === undefined || body instanceof Uint8Array ? body : jsonOf(body))
+    else command.stdin.end(body === undefined || isBytes(body) ? body : jsonOf(body))
     yield* command.output()
   } finally {
     signal.removeEventListener('abort', cancel)

@@ -6,6 +6,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Node } from '../../assembly.ts'
+import { isError } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { checkVerb, hostOf, invalid } from '../../node/host.ts'
 import { bodyOf, readBody, readQuery, wantsEvents } from './call-request.ts'
@@ -211,7 +212,7 @@ function overloaded(what: string): ZmqnetError {
 
 /** It looks at the name, because this bundle may have its own copy of the class. */
 function failureOf(error: unknown): Failure {
-  if (!(error instanceof Error && error.name === 'ZmqnetError'))
+  if (!(isError(error) && error.name === 'ZmqnetError'))
     return { code: 'GATEWAY_FAILED', outcome: 'unknown', message: String(error) }
   const failure = error as ZmqnetError
   if (!failure.message.includes('stream()')) return failure

@@ -10,6 +10,7 @@ import { once } from 'node:events'
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import { connect, isIP, type Socket } from 'node:net'
 import type { Node } from '../../assembly.ts'
+import { isBytes } from '../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { type Host, hostOf, invalid, KnownNames } from '../../node/host.ts'
 import { replyOf } from './url-reply.ts'
@@ -171,7 +172,7 @@ class UrlWorker {
       posting.once('response', resolve).on('error', ({ message }) => {
         reject(failure(`${this.#server} gave no answer, and may have done the work: ${message}`))
       })
-      if (upload === undefined) posting.end(body instanceof Uint8Array ? body : jsonOf(body))
+      if (upload === undefined) posting.end(isBytes(body) ? body : jsonOf(body))
       else
         writeUpload(upload, posting).catch((error: Error) => {
           reject(error)
@@ -187,7 +188,7 @@ function headersOf(body: BodyValue, context: HandlerContext, hasUpload: boolean)
     connection: 'close',
     accept: `${context.isStream ? 'text/event-stream, ' : ''}application/json, */*`,
     'accept-encoding': 'identity',
-    'content-type': hasUpload || body instanceof Uint8Array ? BYTES_TYPE : 'application/json',
+    'content-type': hasUpload || isBytes(body) ? BYTES_TYPE : 'application/json',
     ...(hasUpload && body !== undefined && { 'zmqnet-body': besideUpload(body) }),
     ...(context.id !== undefined && { 'zmqnet-id': encodeURIComponent(context.id) }),
   }

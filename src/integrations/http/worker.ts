@@ -4,6 +4,7 @@
  */
 
 import type { Writable } from 'node:stream'
+import { isBytes } from '../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { checkOptions, checkVerb, count, invalid, RESERVED_PREFIX } from '../../node/host.ts'
 
@@ -55,7 +56,7 @@ export function failure(message: string, fields: object = {}): Error {
 export function jsonOf(body: BodyValue): string {
   return JSON.stringify(body ?? null, function (this: Record<string, unknown>, key: string, value: unknown) {
     const original = this[key]
-    if (original instanceof Uint8Array) return { base64: Buffer.from(original).toString('base64') }
+    if (isBytes(original)) return { base64: Buffer.from(original).toString('base64') }
     return typeof value === 'bigint' ? value.toString() : value
   })
 }
@@ -91,7 +92,7 @@ export function uploadOf({ input }: HandlerContext): AsyncIterable<BodyValue> | 
 /** Writes an upload as fast as the program reads it. When it breaks, this rejects and `sink` stays open. */
 export async function writeUpload(upload: AsyncIterable<BodyValue>, sink: Writable): Promise<void> {
   for await (const item of upload) {
-    const piece = item instanceof Uint8Array || typeof item === 'string' ? item : `${jsonOf(item)}\n`
+    const piece = isBytes(item) || typeof item === 'string' ? item : `${jsonOf(item)}\n`
     const error = await new Promise((resolve) => sink.write(piece, resolve))
     // A program need not read all of its input. Its status or exit code tells whether it has failed.
     if (error) return

@@ -4,6 +4,7 @@
  */
 
 import type { Node } from '../../assembly.ts'
+import { isBytes } from '../../base/realm.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { About, Received, TopicsForEndpoints } from '../../features/topics/api.ts'
 import type { Host } from '../../node/host.ts'
@@ -132,7 +133,7 @@ export class Mesh {
     return backlog.add({
       topic,
       // Bytes are a part of a larger buffer, which would stay in memory with them.
-      payload: value instanceof Uint8Array ? Buffer.from(value) : payloadOf(value),
+      payload: isBytes(value) ? Buffer.from(value) : payloadOf(value),
       writer: writerOf(about),
       seq,
       arrivedAt: now,

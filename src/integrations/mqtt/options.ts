@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { createSecureContext, type TlsOptions } from 'node:tls'
 import { configError, describeFaults, type Fault } from '../../base/config-error.ts'
+import { isBytes } from '../../base/realm.ts'
 import { decodeText } from '../../base/text.ts'
 import { checkOptions, KnownNames } from '../../node/host.ts'
 import type { MqttOptions, MqttTls } from './api.ts'
@@ -105,7 +106,7 @@ function tlsOf(tls: MqttTls, note: Note): TlsOptions | undefined {
   const read = (name: keyof MqttTls): string | undefined => {
     const given = tls?.[name]
     try {
-      if (given instanceof Uint8Array) return decodeText(given)
+      if (isBytes(given)) return decodeText(given)
       if (typeof given === 'string')
         return given.includes('-----BEGIN') ? given : decodeText(readFileSync(given))
       if (name !== 'ca' || given !== undefined) note(`tls.${name}`, 'expected PEM, or the path of a file')

@@ -3,13 +3,15 @@
  * because payloads stay bytes in the mesh.
  */
 
+import { isBytes } from '../../base/realm.ts'
+
 const EMPTY = Buffer.alloc(0)
 
 /** Bytes stay and are not copied, a string becomes UTF-8, undefined is empty, and the rest is JSON. */
 export function payloadOf(value: unknown): Buffer {
   if (value === undefined) return EMPTY
   if (Buffer.isBuffer(value)) return value
-  if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
+  if (isBytes(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
   return Buffer.from(typeof value === 'string' ? value : jsonOf(value))
 }
 

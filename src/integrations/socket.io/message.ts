@@ -5,6 +5,7 @@
  */
 
 import { type ClusterMessage, type ClusterResponse, MessageType } from 'socket.io-adapter'
+import { isInstance } from '../../base/realm.ts'
 import { decodeBody, encodeBody } from '../../node/host.ts'
 
 export type Message = ClusterMessage | ClusterResponse
@@ -69,7 +70,7 @@ export function unpack(body: unknown): Message | undefined {
 }
 
 function bytesOf(value: unknown): Uint8Array | undefined {
-  if (value instanceof ArrayBuffer) return new Uint8Array(value)
+  if (isInstance(value, ArrayBuffer)) return new Uint8Array(value)
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
   return undefined
 }

@@ -15,6 +15,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import type { Client, Node } from '../../assembly.ts'
+import { isError } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { About, PublishOptions } from '../../features/topics/api.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
@@ -51,11 +52,11 @@ function inSpan<T>(
     try {
       return await work(span)
     } catch (error) {
-      const message = error instanceof Error ? error.message : String(error)
+      const message = isError(error) ? error.message : String(error)
       span.setStatus({ code: SpanStatusCode.ERROR, message })
       if (error instanceof ZmqnetError)
         span.setAttributes({ 'error.type': error.code, 'zmqnet.outcome': error.outcome })
-      else span.setAttribute('error.type', error instanceof Error ? error.name : '_OTHER')
+      else span.setAttribute('error.type', isError(error) ? error.name : '_OTHER')
       throw error
     } finally {
       span.end()

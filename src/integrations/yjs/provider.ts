@@ -9,6 +9,7 @@
 import { EventEmitter } from 'node:events'
 import { Awareness } from 'y-protocols/awareness'
 import * as Y from 'yjs'
+import { isError } from '../../base/realm.ts'
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import type { Node } from '../../node/api/node.ts'
@@ -325,7 +326,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     } catch (error) {
       // It is tried again with the next tick.
       peer.has = -1
-      peer.problem = `has an error: ${error instanceof Error ? error.message : String(error)}`
+      peer.problem = `has an error: ${isError(error) ? error.message : String(error)}`
       // What came from there is wrong, or code of the user failed on it.
       if (!(error instanceof ZmqnetError))
         this.#host.handlerFailed({ verb: VERB, from: name, kind: 'call' }, error)
