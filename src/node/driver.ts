@@ -19,6 +19,7 @@ import type { UnsentCause } from '../core/wire/out.ts'
 import type { Security } from '../keys/invite.ts'
 import type { DownCause, DownReason, Transport, TransportListener } from '../transport/transport.ts'
 import type { Connected, Counters } from './api/views.ts'
+import { withAdvice } from './foreign-socket.ts'
 import { SendQueues } from './send-queues.ts'
 import type { World } from './world.ts'
 
@@ -252,7 +253,7 @@ export class Driver implements TransportListener {
     this.#counts.framesReceived += 1
     this.#counts.received += decoded.messages.length
     if (decoded.messages.length > 0) this.core.receive(now, connection, decoded.messages)
-    if (decoded.malformed !== undefined) this.#violation(connection, decoded.malformed)
+    if (decoded.malformed !== undefined) this.#violation(connection, withAdvice(decoded.malformed, frames))
     if (decoded.unknown > 0) this.#violation(connection, `${decoded.unknown} envelopes of an unknown kind`)
     this.#handOn()
   }

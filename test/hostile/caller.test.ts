@@ -46,7 +46,7 @@ async function startTarget(t: ExecutionContext): Promise<Target> {
 
 /** Frames that no node should ever send, and what a node says of them. */
 const badFrames: readonly (readonly [string, readonly Buffer[], RegExp])[] = [
-  ['random bytes', [Buffer.from('GET / HTTP/1.1\r\n\r\n')], /Frame 1 does not begin with the letter z/],
+  ['random bytes', [Buffer.from('GET / HTTP/1.1\r\n\r\n')], /the letter z.*plain ZeroMQ messages.*HTTP/],
   ['a frame of another format', [Buffer.from([0x7a, 9, 1, 4])], /Frame 1 has format 9, only 1 is known/],
   ['a header without an envelope', [Buffer.from([0x7a, 1])], /Frame 1 has no envelope/],
   ['half a header', [Buffer.from([0x7a])], /Frame 1 ends inside its header/],
@@ -87,7 +87,7 @@ test('a request socket, which puts an empty frame before each message, is told a
   socket.connect(`tcp://${node.address}`)
   await socket.send('a question')
   await violations(1)
-  t.is(log.matching(/A frame is empty/).length, 1)
+  t.is(log.matching(/A frame is empty.*a REQ socket.*HTTP.*protocol\.md/).length, 1)
 })
 
 test('a connection that does not speak ZeroMQ at all disturbs nobody', async (t) => {
