@@ -10,6 +10,7 @@ import type { Knock } from './knock.ts'
 export type Cause =
   | 'name-taken'
   | 'other-network'
+  | 'separate-meshes'
   | 'not-invited'
   | 'revoked'
   | 'expired'
@@ -89,6 +90,7 @@ const CAUSES: Readonly<Record<ProblemReason, Cause>> = {
 const FIXES: Readonly<Record<Cause, string>> = {
   'name-taken': 'end one of the two processes, or give one of them another name (-n NAME)',
   'other-network': 'start both with the same --network, or with invitations of the same authority',
+  'separate-meshes': 'start it with --seed HOST:PORT of a member of the other mesh',
   'not-invited':
     'invite it (zmqnet keys invite NAME), start it with --invite, and write seeds as KEY@HOST:PORT',
   revoked: 'invite it again if it may return: zmqnet keys invite NAME',
@@ -108,6 +110,12 @@ const FIXES: Readonly<Record<Cause, string>> = {
   unknown: 'read the log of the node',
 }
 
+const THIS_MACHINE = 'this machine'
+const INVITE_DOCTOR =
+  'a secure node answers only with an invitation: run doctor with --invite FILE, ' +
+  'and write seeds as KEY@HOST:PORT'
+/** A finding names so many nodes of a mesh. */
+const MAX_NAMES = 5
 /** Clocks that differ by less do no harm. */
 const CLOCK_MS = 5000
 /** A refusal that is older belongs to the past. */
@@ -133,6 +141,7 @@ export function diagnose({ answers, lan, neighbors = [], knocks = new Map() }: R
   const findings = [
     ...nodes.flatMap((status) => refusals(status, known)),
     ...complaintsOf(answers).map((complaint) => explain(complaint, nodes, hanging)),
+    ...separateMeshes(nodes),
     ...answers.flatMap(measured),
     ...nodes.flatMap((status) => multicastOf(status, lan)),
     ...answers.flatMap(({ store }) => (store === undefined ? [] : storeTroubles(store))),
@@ -205,7 +214,7 @@ function refusals({ name, problem, refused }: NodeStatus, nodes: readonly NodeSt
 
 function complaintsOf(answers: readonly Answer[]): readonly Complaint[] {
   return answers.flatMap(({ name, address, status, problem }): Complaint[] => {
-    const own = { by: 'this machine', subject: name ?? address, address, text: problem ?? '' }
+    const own = { by: THIS_MACHINE, subject: name ?? address, address, text: problem ?? '' }
     if (status === undefined) return [own]
     const by = status.name
     const peers = status.peers.flatMap((peer) =>
@@ -252,7 +261,60 @@ function explain(
       `${subject} tells others the address ${address}, and ${by} cannot reach it there: ${text}`,
     )
   const who = cause === 'descriptors' ? by : subject
-  return finding(cause, who, `${by} cannot reach ${where}: ${text}`)
+  const found = finding(cause, who, `${by} cannot reach ${where}: ${text}`)
+  return by === THIS_MACHINE && text === 'no handshake' ? { ...found, fix: INVITE_DOCTOR } : found
+}
+
+/** Nodes of one network that know nothing of each other. Each mesh but the largest is a finding. */
+function separateMeshes(nodes: readonly NodeStatus[]): Finding[] {
+  // A node that is kept out, or does not reach its seeds, has a finding that says why it is alone.
+  const isKeptOut = ({ problem, peers, seeds }: NodeStatus): boolean =>
+    problem !== '' || (peers.length === 0 && seeds.some(({ problem }) => problem !== ''))
+  const meshes = meshesOf(nodes.filter((node) => !isKeptOut(node)))
+  return meshes.flatMap((mesh) => {
+    const [{ name, network }] = mesh
+    const largest = meshes.find(([first]) => first.network === network) ?? mesh
+    if (largest === mesh) return []
+    const text =
+      `network ${network} has separate meshes, which do not know each other: ` +
+      `one has ${namesOf(mesh)}; another has ${namesOf(largest)}`
+    const fix =
+      `start ${name} with --seed ${reachableAddress(largest[0])}, or all nodes of one machine with ` +
+      `--network ${network}. If they shall stay apart, give each mesh its own --network`
+    return [{ ...finding('separate-meshes', name, text), fix }]
+  })
+}
+
+/** A node may listen on all interfaces. Its peers know where it is reached. */
+function reachableAddress({ address, peers }: NodeStatus): string {
+  const isWildcard = /(?:^|@)(?:\*|0\.0\.0\.0|\[::\]):/.test(address)
+  return isWildcard ? (peers.find(isReached)?.address ?? address.replace(/[^@]*:/, 'HOST:')) : address
+}
+
+type Mesh = readonly [NodeStatus, ...NodeStatus[]]
+
+/** The groups of nodes that know each other, or a common peer. The largest comes first. */
+function meshesOf(nodes: readonly NodeStatus[]): readonly Mesh[] {
+  let meshes: Mesh[] = []
+  for (const node of nodes) {
+    const known = new Set(namesKnownTo(node))
+    const isLinked = (other: NodeStatus): boolean =>
+      other.network === node.network &&
+      (known.has(other.name) || namesKnownTo(other).some((name) => name === node.name || known.has(name)))
+    const joined = meshes.filter((mesh) => mesh.some(isLinked))
+    meshes = [...meshes.filter((mesh) => !joined.includes(mesh)), [node, ...joined.flat()]]
+  }
+  return meshes.sort((a, b) => b.length - a.length)
+}
+
+function namesKnownTo({ peers, introduced }: NodeStatus): string[] {
+  return [...peers.filter(({ state }) => state !== 'left'), ...introduced].map(({ name }) => name)
+}
+
+function namesOf(mesh: Mesh): string {
+  const names = mesh.map(({ name }) => name).sort()
+  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : ''
+  return names.slice(0, MAX_NAMES).join(', ') + more
 }
 
 function isReached({ state, link }: PeerView): boolean {

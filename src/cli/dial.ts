@@ -136,6 +136,38 @@ export async function findAll(context: DialContext): Promise<readonly Target[]> 
 
 /** Runs `work` with a client, which is always closed. Only the target answers it, unless it may move. */
 export async function withClient<R>(
+  context: DialContext,
+  target: Target,
+  work: (client: Client) => Promise<R>,
+): Promise<R> {
+  try {
+    return await useClient(context, target, work)
+  } catch (error) {
+    throw (await secureNodeBehind(error, context, target)) ?? error
+  }
+}
+
+/**
+ * A client with several addresses reports the failure of the last one. So the closed ports of this machine
+ * hide the one at which a secure node ends the handshake. Gives the error of that address.
+ */
+async function secureNodeBehind(error: unknown, context: DialContext, target: Target): Promise<unknown> {
+  const { seeds = [] } = target.options
+  if (problemOf(error) !== 'refused' || seeds.length < 2) return undefined
+  const errors = seeds.map(async (seed) => {
+    if ((await context.io.knock(seed)) !== 'greets') return undefined
+    const one = { ...target, options: { ...target.options, seeds: [seed] } }
+    const ping = useClient(context, one, (client) => client.ping({ ...callOf(context), retries: 0 }))
+    return await ping.catch((cause: unknown) => cause)
+  })
+  return (await Promise.all(errors)).find((each) => problemOf(each) === 'no handshake')
+}
+
+function problemOf(error: unknown): string | undefined {
+  return error instanceof ZmqnetError ? error.problem : undefined
+}
+
+async function useClient<R>(
   { io, values }: DialContext,
   { name, options }: Target,
   work: (client: Client) => Promise<R>,

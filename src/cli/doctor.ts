@@ -62,8 +62,9 @@ export async function run(context: DoctorContext): Promise<number> {
   const anyNetwork = { ...context, values: { ...values, network: undefined } }
   const neighbors = isPassedBy ? await askAll(anyNetwork, local) : []
   io.interrupt.throwIfAborted()
-  const findings = diagnose({ answers, lan, neighbors, knocks })
   const reached = answers.filter(({ status }) => status !== undefined)
+  const judged = reached.length === 0 ? answers : answers.filter((answer) => !isSecureNeighbor(answer))
+  const findings = diagnose({ answers: judged, lan, neighbors, knocks })
   const store = worstOf(answers.map((answer) => answer.store))
   if (values.json) {
     const nodes = answers.map(({ source, name, address, status, problem }) => {
@@ -75,7 +76,7 @@ export async function run(context: DoctorContext): Promise<number> {
       styleText(status === undefined ? 'red' : 'green', status?.name ?? name ?? '?'),
       address,
       source,
-      status === undefined ? (problem ?? '') : `network ${status.network}`,
+      status === undefined ? noteOn(problem) : `network ${status.network}`,
     ])
     if (rows.length > 0) out.lines(...layOut([['NODE', 'ADDRESS', 'FOUND BY', ''], ...rows]))
     if (store !== undefined) out.lines('', ...linesOfStore(store))
@@ -87,6 +88,15 @@ export async function run(context: DoctorContext): Promise<number> {
   }
   if (reached.length === 0) return EXIT.unreachable
   return findings.length === 0 ? EXIT.done : EXIT.partial
+}
+
+/** Beside a mesh that answers, a secure one on the same machine is no problem. It is only listed. */
+function isSecureNeighbor({ source, problem }: PlacedAnswer): boolean {
+  return source === 'this machine' && problem === 'no handshake'
+}
+
+function noteOn(problem = ''): string {
+  return problem === 'no handshake' ? `${problem}; a secure node needs --invite` : problem
 }
 
 /** The addresses of --seed, else of the peers file. */
@@ -145,7 +155,10 @@ function distinct(answers: readonly PlacedAnswer[]): readonly PlacedAnswer[] {
     const { address, status, source, problem } = answer
     const name = answer.name ?? peers.find((peer) => peer.address === address)?.name
     const key = status === undefined ? address : `${status.name} ${status.incarnation}`
-    const isThere = status !== undefined || source !== 'this machine' || problem === 'no answer'
+    const isThere =
+      status !== undefined ||
+      source !== 'this machine' ||
+      ['no answer', 'no handshake'].includes(problem ?? '')
     if (!nodes.has(key) && isThere) nodes.set(key, { ...answer, name })
   }
   return [...nodes.values()].sort((a, b) => nameOf(a).localeCompare(nameOf(b)))

@@ -103,7 +103,8 @@ test('who was refused a short time ago is reported, and a mesh of another networ
     'other-network bravo',
   ])
   t.deepEqual(findingsOf({ ...alpha, refused: refused.map((each) => ({ ...each, agoMs: 70_000 })) }), [])
-  t.deepEqual(findingsOf({ ...alpha, refused: [other] }, nodeStatus('bravo', [peerView('charlie')])), [])
+  const bravo = { ...nodeStatus('bravo', [peerView('charlie')]), network: 'work' }
+  t.deepEqual(findingsOf({ ...alpha, refused: [other] }, bravo), [])
   t.deepEqual(causesOf(findingsOf({ ...alpha, problem: 'the name belongs to another process' })), [
     'name-taken alpha',
   ])
@@ -127,4 +128,15 @@ test('a node that searches the local network and is not heard there has no multi
   t.deepEqual(causesOf(diagnose({ answers, lan: [{ ...heard, network: 'work' }] })), ['multicast alpha'])
   t.deepEqual(findingsOf({ ...status, lan: { ...lan, addresses: ['127.0.0.1'] } }), [])
   t.regex(findingsOf({ ...status, lan: { ...lan, problem: 'eth0: EPERM' } })[0]?.text ?? '', /eth0: EPERM/)
+})
+
+test('nodes of one network that know nothing of each other are separate meshes', (t) => {
+  const pair = [nodeStatus('alpha', [peerView('bravo')]), nodeStatus('bravo', [peerView('alpha')])]
+  const lonely = nodeStatus('lonely', [])
+  const findings = findingsOf(lonely, ...pair)
+  t.deepEqual(causesOf(findings), ['separate-meshes lonely'])
+  t.regex(findings[0].text, /one has lonely; another has alpha, bravo$/)
+  t.regex(findings[0].fix, /--seed (alpha|bravo):1, or .* --network zmqnet/)
+  t.deepEqual(findingsOf({ ...lonely, network: 'other' }, ...pair), [])
+  t.deepEqual(findingsOf(pair[0], nodeStatus('charlie', [peerView('bravo')])), [])
 })

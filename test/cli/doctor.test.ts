@@ -94,7 +94,7 @@ test('a node of this machine that hangs is a problem, whether or not another one
 test('two networks on one machine are no problem', async (t) => {
   const refused = [{ name: 'two', connection: 'inbound 1', text: 'network: This is network "aa"', agoMs: 9 }]
   const one = { ...nodeStatus('one', []), address: '127.0.0.1:3264', refused }
-  const two = { ...nodeStatus('two', []), address: '127.0.0.1:3265' }
+  const two = { ...nodeStatus('two', []), network: 'bb', address: '127.0.0.1:3265' }
   const findings = async (argv: readonly string[], other: Required<NodeStatus>) => {
     const library = { ...mesh(one, other), loadPeers }
     return jsonOf((await runFake(['doctor', '--json', ...argv], { library })).out).findings as object[]
@@ -153,4 +153,19 @@ test('a knock tells a stopped process from a firewall, and from a refusal that c
   t.is(await causes(alpha, 'greets'), 'hanging', 'its event loop is blocked')
   const late = { library: mesh(), knocks: { [HANGING]: 'refused' } } as const
   t.regex((await runFake(['doctor', '--seed', HANGING], late)).out, /^port-closed: /m)
+})
+
+test('a secure node of this machine is listed, and is a problem when no other one answers', async (t) => {
+  const withSecure = ({ connect }) => ({
+    loadPeers,
+    connect: (name, options) =>
+      options.seeds[0] === HANGING ? Promise.reject(unreachable('', 'no handshake')) : connect(name, options),
+  })
+  const alone = await runFake(['doctor'], { library: withSecure(mesh()) })
+  t.is(alone.exitCode, 3)
+  t.regex(alone.out, /^not-invited: .*3264.*\n.*run doctor with --invite FILE/m)
+  const plain = { ...nodeStatus('plain', []), address: '127.0.0.1:3265' }
+  const beside = await runFake(['doctor'], { library: withSecure(mesh(plain)) })
+  t.is(beside.exitCode, 0)
+  t.regex(beside.out, /3264 .*a secure node needs --invite/)
 })
