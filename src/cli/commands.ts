@@ -1,6 +1,6 @@
 /**
- * The commands of zmqnet for yargs: names, options, help and shell completion. Each command is implemented in
- * a file of its own.
+ * The commands of zmqnet for yargs: names, options, texts for the help, and shell completion. Each command is
+ * implemented in a file of its own.
  *
  * Words are not declared as positional arguments, because yargs loses a word "-" there.
  */
@@ -30,21 +30,27 @@ import * as store from './store.ts'
 import * as backup from './store-backup.ts'
 import * as topics from './topics.ts'
 
-const EXIT_CODES =
-  'Exit codes: 0 done, 1 unexpected, 2 usage or configuration, 3 node unreachable or timed out, 4 partial'
 const INPUT = 'The last argument is JSON, else text; "-" reads it from standard input.'
 
-interface Command {
+/** What the help shows of a command, or of a group of commands. */
+export interface Entry {
   readonly does: string
-  /** Its arguments, as the help shows them: "VERB [BODY]". */
+  /** Its arguments: "VERB [BODY]". */
   readonly words?: string
-  readonly options: OptionTable
-  readonly run: (context: never) => Promise<number>
+  readonly options?: OptionTable
+  readonly commands?: Readonly<Record<string, Entry>>
   /** Command lines with what they do. */
-  readonly examples: Readonly<Record<string, string>>
+  readonly examples?: Readonly<Record<string, string>>
   readonly notes?: string
   /** The list of commands does not show it. */
   readonly isDeprecated?: boolean
+}
+
+interface Command extends Entry {
+  readonly options: OptionTable
+  readonly run: (context: never) => Promise<number>
+  /** What to say in place of a surplus argument, which may be a secret. */
+  readonly surplus?: string
 }
 
 export const COMMANDS: Readonly<Record<string, Command>> = {
@@ -306,6 +312,7 @@ const MQTT: Readonly<Record<string, Command>> = {
     run: mqttUsers.add,
     does: 'Add a user to the file of serve --mqtt-users, or change one',
     words: 'NAME',
+    surplus: 'Unexpected argument after the name; the password is asked for, or read from standard input',
     examples: {
       "$0 mqtt add-user lamp --users users.json --publish 'stat/lamp/#' --subscribe 'cmnd/lamp/#'":
         'Asks for the password',
@@ -321,6 +328,38 @@ const MQTT: Readonly<Record<string, Command>> = {
     words: 'NAME',
     examples: { '$0 mqtt remove-user lamp --users users.json': 'It cannot log in any more' },
   },
+}
+
+const GROUPS = {
+  store: {
+    commands: STORE,
+    does: 'Read, write, watch, export and import the keys of the store',
+    examples: { '$0 store put flags/beta true': 'Write a value' },
+    actions: Object.keys(STORE).join(', '),
+  },
+  keys: {
+    commands: KEYS,
+    does: 'Invite nodes and clients to a secure mesh, and revoke them',
+    examples: { '$0 keys invite alpha > alpha.invite': 'Invite the node alpha' },
+    actions: 'authority, invite, revoke, list or migrate',
+  },
+  mqtt: {
+    commands: MQTT,
+    does: 'Add and remove the users of MQTT endpoints',
+    examples: { '$0 mqtt add-user lamp --users users.json': 'Asks for the password' },
+    actions: 'add-user or remove-user',
+  },
+}
+
+const COMPLETION: Entry = {
+  does: 'Print a script that completes commands in your shell',
+  words: '[SHELL]',
+  examples: { '$0 completion >> ~/.bashrc': 'For bash; SHELL may also be zsh or fish' },
+}
+
+export const PROGRAM: Entry = {
+  does: 'A broker-free messaging mesh for Node.js on ZeroMQ',
+  commands: { ...COMMANDS, ...GROUPS, completion: COMPLETION },
 }
 
 /** Passes on a command with its arguments. `depth` words of the command line are its name. */
@@ -346,14 +385,9 @@ function named(options: OptionTable): OptionTable {
 /** Adds commands to a parser. Their names come after the words in `before`. */
 function add(parser: Argv, commands: Readonly<Record<string, Command>>, found: Found, ...before: string[]) {
   for (const [name, command] of Object.entries(commands)) {
-    const { does, words = '', options, examples, notes } = command
-    const path = [...before, name]
-    const build = (own: Argv): Argv => {
-      own.usage(`$0 ${path.join(' ')} [options] ${words}\n\n${does}`).options(named(options))
-      for (const [line, meaning] of Object.entries(examples)) own.example(line, meaning)
-      return own.epilogue(notes === undefined ? EXIT_CODES : `${notes}\n${EXIT_CODES}`)
-    }
-    const onFound = (values: unknown): void => found(command, values, path.length)
+    const { does, options } = command
+    const build = (own: Argv): Argv => own.options(named(options))
+    const onFound = (values: unknown): void => found(command, values, before.length + 1)
     if (command.isDeprecated) parser.command(name, false, build, onFound)
     else parser.command(name, does, build, onFound)
   }
@@ -377,38 +411,25 @@ export function createParser(io: Io, start: (run: () => Promise<number>) => void
   }
   const program = yargs()
   program
-    .wrap(program.terminalWidth())
     .scriptName('zmqnet')
-    .usage('$0 [-p PATH] <command>\n\nA broker-free messaging mesh for Node.js on ZeroMQ')
     .locale('en')
     .version(io.version)
     .help('h')
     .hide('h')
-    .option('help', { ...FLAG, describe: 'Show this help, as -h and "zmqnet help COMMAND" do' })
+    .option('help', { ...FLAG, describe: 'Show the help' })
     .options(globalOptions)
-  return add(program, COMMANDS, found)
-    .command('store', 'Read, write, watch, export and import the keys of the store', (parser) =>
-      add(parser, STORE, found, 'store')
-        .example('$0 store put flags/beta true', 'Write a value')
-        .demandCommand(2, `The command store needs an action: ${Object.keys(STORE).join(', ')}`),
+  add(program, COMMANDS, found)
+  for (const [name, { does, commands, actions }] of Object.entries(GROUPS)) {
+    program.command(name, does, (parser) =>
+      add(parser, commands, found, name).demandCommand(2, `The command ${name} needs an action: ${actions}`),
     )
-    .command('keys', 'Invite nodes and clients to a secure mesh, and revoke them', (parser) =>
-      add(parser, KEYS, found, 'keys')
-        .example('$0 keys invite alpha > alpha.invite', 'Invite the node alpha')
-        .demandCommand(2, 'The command keys needs an action: authority, invite, revoke, list or migrate'),
-    )
-    .command('mqtt', 'Add and remove the users of MQTT endpoints', (parser) =>
-      add(parser, MQTT, found, 'mqtt')
-        .example('$0 mqtt add-user lamp --users users.json', 'Asks for the password')
-        .demandCommand(2, 'The command mqtt needs an action: add-user or remove-user'),
-    )
-    .completion('completion', 'Print a script for your shell: zmqnet completion >> ~/.bashrc', complete)
+  }
+  return program
+    .completion('completion', COMPLETION.does, complete)
     .demandCommand(1, 'Missing command')
-    .recommendCommands()
     .strictOptions()
     .exitProcess(false)
     .fail(false)
-    .epilogue(EXIT_CODES)
     .parserConfiguration({
       'populate--': true,
       'parse-numbers': false,
@@ -437,7 +458,7 @@ function contextOf(io: Io, command: Command, values: unknown, depth: number): Co
   const missing = expected[words.length]
   if (missing !== undefined && !missing.startsWith('[')) throw new UsageError(`Missing argument: ${missing}`)
   const surplus = command.words?.includes('...') ? undefined : words[expected.length]
-  if (surplus !== undefined) throw new UsageError(`Unexpected argument "${surplus}"`)
+  if (surplus !== undefined) throw new UsageError(command.surplus ?? `Unexpected argument "${surplus}"`)
   // yargs turns an option that is given twice into a list.
   const twice = Object.entries({ ...globalOptions, ...command.options }).find(
     ([key, option]) => !('array' in option) && Array.isArray((given as Record<string, unknown>)[key]),

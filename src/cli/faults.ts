@@ -10,6 +10,7 @@ import { ZmqnetError } from '../errors.ts'
 import { EXIT, exitCodeOf, exitCodeOfInterrupt } from './exit-code.ts'
 import type { Io } from './io.ts'
 import { stringify } from './output.ts'
+import { masked } from './secrets.ts'
 
 /** The command line is wrong. */
 export class UsageError extends Error {
@@ -64,9 +65,7 @@ function judge(error: unknown, io: Io, command?: string): Verdict {
     return { code: 'ABORTED', message: `Interrupted by ${reason}`, exitCode: exitCodeOfInterrupt(reason) }
   if (error instanceof UsageError) {
     const hint = `See: zmqnet ${command === undefined ? '' : `${command} `}--help`
-    // It may repeat a misplaced argument, such as the URL of a broker with its password.
-    const message = error.message.replace(/(:\/\/[^\s/:@]*:)\S*@/g, '$1***@')
-    return { code: 'USAGE', message, exitCode: EXIT.usage, hint }
+    return { code: 'USAGE', message: error.message, exitCode: EXIT.usage, hint }
   }
   if (error instanceof Refusal) {
     const { code, message, exitCode } = error
@@ -84,7 +83,10 @@ function judge(error: unknown, io: Io, command?: string): Verdict {
 
 /** Prints the error and returns the exit code. `command` is the one that the user has called. */
 export function reportFault(error: unknown, io: Io, command?: string): number {
-  const { code, message, exitCode, hint } = judge(error, io, command)
+  const { code, message: whole, exitCode, hint } = judge(error, io, command)
+  // An answer of the mesh stays as it is: a key such as "user:ann@example.org" only looks like a secret.
+  const isAnswer = exitCode !== EXIT.usage && (error instanceof Refusal || error instanceof ZmqnetError)
+  const message = isAnswer ? whole : masked(whole, io)
   // The reader of the output has closed the pipe, as `zmqnet ... | head` does. This is not an error.
   if (code === 'ABORTED' && exitCode === EXIT.done) return exitCode
   const remote = error instanceof ZmqnetError ? error.remote : undefined
@@ -93,7 +95,7 @@ export function reportFault(error: unknown, io: Io, command?: string): number {
   else io.stderr.write(`${printableLines(message)}\n${hint === undefined ? '' : `${hint}\n`}`)
   const isDebug = asksFor('--debug', io) || (io.env.ZMQNET_DEBUG ?? '') !== ''
   const shown = error instanceof AppError ? error.cause : isDebug && error
-  if (isError(shown)) io.stderr.write(`${stackOf(shown)}\n`)
+  if (isError(shown)) io.stderr.write(`${masked(stackOf(shown), io)}\n`)
   return exitCode
 }
 
@@ -110,6 +112,20 @@ function handshakeHint(io: Io): string {
   return `the address needs the key of the node: KEY@HOST:PORT. ${where}`
 }
 
+/** What the built-in verbs do for a command. */
+const ACTIONS: Readonly<Record<string, string>> = {
+  'zmqnet.message': 'send the text to',
+  'zmqnet.echo': 'reach',
+  'zmqnet.status': 'get the status of',
+}
+
+/** Replaces a built-in verb that the user has not typed. */
+function inUsersWords(message: string, { argv }: Io): string {
+  const [call, verb = ''] = /(?<=^Cannot )call "(zmqnet\.[\w.]+)" on/.exec(message) ?? []
+  if (call === undefined || argv.includes(verb)) return message
+  return message.replace(call, ACTIONS[verb] ?? 'ask').replaceAll(verb, verb.slice('zmqnet.'.length))
+}
+
 /** The code and the message of any error, for a single line of output. */
 export function codeAndMessageOf(
   error: unknown,
@@ -118,7 +134,8 @@ export function codeAndMessageOf(
   if (error instanceof ZmqnetError) {
     const { code, problem } = error
     // The faults of a file have a line each. Other messages may contain what a peer has sent.
-    const message = code === 'CONFIG' || asksFor('--json', io) ? error.message : printable(error.message)
+    const text = inUsersWords(error.message, io)
+    const message = code === 'CONFIG' || asksFor('--json', io) ? text : printable(text)
     return { code, message: problem === 'no handshake' ? `${message}; ${handshakeHint(io)}` : message }
   }
   return { code: 'UNEXPECTED', message: isError(error) ? error.message : String(error) }

@@ -3,7 +3,7 @@
  * else, so it has the same options, log and planned stop.
  */
 
-import type { Logger, Node, NodeOptions } from '../index.ts'
+import type { Logger, Node } from '../index.ts'
 import { UsageError } from './faults.ts'
 import { COUNT, type Context, DURATION, given, TEXT } from './options.ts'
 import * as serve from './serve.ts'
@@ -16,7 +16,7 @@ export const options = {
     describe: 'How many calls run at a time. Default: no limit with --url, else the number of processors',
   },
   'max-reply': { ...COUNT, describe: 'The most bytes of one reply or event. Default: 67108864' },
-  ...serve.options,
+  ...serve.nodeOptions,
   // Such work often takes seconds. Kubernetes kills a process 30 s after SIGTERM.
   drain: { ...DURATION, default: '25s', describe: 'How long running calls and streams may take at a stop' },
 } as const
@@ -28,17 +28,17 @@ type Offer = (node: Node, log: Logger | undefined) => Promise<unknown>
 export async function run(context: HandleContext): Promise<number> {
   const { io } = context
   const offer = await offerOf(context)
-  const createNode = async (nodeOptions: NodeOptions): Promise<Node> => {
-    const node = await io.library.createNode(nodeOptions)
+  const createNode = async (settings: serve.Settings): Promise<Node> => {
+    const node = await io.library.createNode(settings)
     try {
-      await offer(node, nodeOptions.log as Logger | undefined)
+      await offer(node, settings.log)
       return node
     } catch (error) {
       await node.close({ drain: 0 })
       throw error
     }
   }
-  return serve.run({ ...context, io: { ...io, library: { ...io.library, createNode } } })
+  return serve.runNode(context, createNode)
 }
 
 /** Checks the arguments before a node joins the mesh. Other commands do not load the workers. */

@@ -76,6 +76,8 @@ export interface Io {
   drained(): Promise<void>
   /** Connects to an address, to see what is there. Never rejects. */
   knock(address: string): Promise<Knock>
+  /** The entry that is named after this machine, if its address is local and free. Never rejects. */
+  ownEntry(peers: LoadedPeers): Promise<string | undefined>
   /** Whether all users of this machine can read the file. */
   isPublic(path: string): Promise<boolean>
   /**

@@ -35,25 +35,37 @@ export const globalOptions = {
   debug: { ...FLAG, describe: 'Print the stack of an error, too' },
 } as const
 
+const CONNECTION = { group: 'Reaching the node' } as const
+
 export const name = {
   ...TEXT,
+  ...CONNECTION,
   alias: 'n',
   coerce: foldName<string>,
   describe: 'The node to talk to. Default: any',
 } as const
 export const seed = {
   ...TEXTS,
+  ...CONNECTION,
   describe: 'The address of any member; may be repeated. Default: as in the peers file, else this machine',
 } as const
 export const timeout = {
   ...DURATION,
+  ...CONNECTION,
   alias: 't',
   default: '2500ms',
   describe: 'How long to wait for the node, for each attempt',
 } as const
-export const retries = { ...COUNT, alias: 'r', default: '3', describe: 'Attempts after the first' } as const
+export const retries = {
+  ...COUNT,
+  ...CONNECTION,
+  alias: 'r',
+  default: '3',
+  describe: 'Attempts after the first',
+} as const
 export const invite = {
   ...TEXT,
+  ...CONNECTION,
   describe: 'The invitation to a secure mesh: the path of its file. Default: ZMQNET_INVITE',
 } as const
 export const raw = {
@@ -78,6 +90,12 @@ export function given<T extends object>(values: T): { [K in keyof T]?: Exclude<T
 
 /** Options for yargs, by their long name. */
 export type OptionTable = Readonly<Record<string, Options>>
+
+/** The same options, which the help shows under this title. */
+export function grouped<const T extends OptionTable>(group: string, options: T): T {
+  const entries = Object.entries(options).map(([name, option]) => [name, { ...option, group }])
+  return Object.fromEntries(entries)
+}
 
 /** What a command gets when it runs. */
 export interface Context<T extends OptionTable> {

@@ -103,6 +103,7 @@ export function createProcessIo(): Io {
     nowMs: () => performance.now(),
     wallNowMs: () => Date.now(),
     knock: async (address) => (await import('./knock.ts')).knock(address),
+    ownEntry: async (peers) => (await import('./own-entry.ts')).ownEntry(peers),
     sleep: (durationMs) => sleep(durationMs, undefined, { signal: interrupt.signal }).catch(() => {}),
     readInput: () => buffer(addAbortSignal(interrupt.signal, process.stdin)).then(decodeText),
     askHidden: async (prompts) =>

@@ -4,9 +4,11 @@
  */
 
 import { chooseShell, currentArguments } from '../compat/command-line.ts'
-import { COMMANDS, createParser } from './commands.ts'
+import { commandIn } from './command-name.ts'
+import { createParser } from './commands.ts'
 import { EXIT } from './exit-code.ts'
 import { reportFault, UsageError } from './faults.ts'
+import { helpOf } from './help.ts'
 import type { Io } from './io.ts'
 import { DEFAULT_LISTENER } from './mqtt-address.ts'
 
@@ -16,10 +18,7 @@ export async function run(io: Io): Promise<number> {
     const start = await parse(io)
     return await start()
   } catch (error) {
-    const command = io.argv.find(
-      (word) => ['keys', 'store', 'mqtt'].includes(word) || Object.hasOwn(COMMANDS, word),
-    )
-    return reportFault(error, io, command)
+    return reportFault(error, io, commandIn(io.argv).path[0])
   }
 }
 
@@ -32,24 +31,27 @@ async function parse(io: Io): Promise<() => Promise<number>> {
   let printed = ''
   const argv = currentArguments(io.argv, io.env)
   chooseShell(argv)
+  const named = commandIn(argv)
   const parser = createParser(io, (start) => {
     command = start
   })
   try {
-    await parser.parseAsync(withHelp(withDashes(withListeners(argv))), {}, (_error, _values, output) => {
-      printed = output
+    await parser.parseAsync(withHelp(withDashes(withListeners(argv))), {}, (_error, values, output) => {
+      if (values?.h === true && output !== '' && argv[0] !== '--get-yargs-completions')
+        printed = named.fault === undefined ? helpOf(named.path, named.entry) : ''
+      else printed = output
     })
   } catch (error) {
     const { message } = error as Error
     const hint = message.startsWith('Unknown argument')
       ? '; a text that begins with a dash goes after --'
       : ''
-    throw new UsageError(`${message}${hint}`)
+    throw new UsageError(named.fault ?? `${message}${hint}`)
   }
   if (command !== undefined) return command
   // Nothing completes this word, so the shell gets no answer.
   if (printed === '' && io.argv[0] === '--get-yargs-completions') return async () => EXIT.done
-  if (printed === '') throw new UsageError(`Unknown command: ${io.argv.join(' ')}`)
+  if (printed === '') throw new UsageError(named.fault ?? 'Missing command')
   return async () => {
     io.stdout.write(`${printed.trimEnd()}\n`)
     return EXIT.done

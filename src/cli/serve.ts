@@ -4,11 +4,23 @@
  */
 
 import { once } from 'node:events'
-import type { LoadedPeers, Node } from '../index.ts'
+import { ZmqnetError } from '../errors.ts'
+import type { LoadedPeers, Logger, Node, NodeOptions } from '../index.ts'
 import { peersIfAny } from './dial.ts'
 import { EXIT } from './exit-code.ts'
 import { blameApp, loadApp } from './load.ts'
-import { type Context, DURATION, FLAG, given, invite, labelsOf, TEXT, TEXTS } from './options.ts'
+import {
+  type Context,
+  DURATION,
+  FLAG,
+  given,
+  globalOptions,
+  grouped,
+  invite,
+  labelsOf,
+  TEXT,
+  TEXTS,
+} from './options.ts'
 import type { Output } from './output.ts'
 import { httpOptions, openHttp } from './serve-http.ts'
 import { mqttOptions, planMqtt } from './serve-mqtt.ts'
@@ -18,79 +30,116 @@ import { storeOf, storeOptions } from './store-options.ts'
 /** In the order of the numbers that the peers file has for them. */
 const LEVELS = ['error', 'warn', 'info', 'debug'] as const
 
-export const options = {
+/** Those that `handle` has, too. */
+export const nodeOptions = {
   name: {
     ...TEXT,
     alias: 'n',
     describe:
       'Its name; worker-* gets a unique ending. Default: ' +
-      'the node of the file whose host is this machine, else the host name with a unique ending',
+      'the node of the file whose host or name is this machine, else the host name with a unique ending',
   },
-  seed: {
-    ...TEXTS,
-    describe:
-      'The address of any member, to join its mesh; ' +
-      'may be repeated. A host name stands for all its addresses',
-  },
-  uptime: { ...DURATION, alias: 'u', describe: 'Stop by itself after this time' },
-  tick: {
-    ...DURATION,
-    describe: 'The shortest time between two heartbeats. Default: as in the file, else 500ms',
-  },
-  bind: {
-    ...TEXT,
-    describe: 'Where to listen. Default: its address in the file, else the first free port from 3264 on',
-  },
-  advertise: {
-    ...TEXTS,
-    describe: 'Where others reach it, if that is not where it listens; may be repeated',
-  },
-  network: { ...TEXT, describe: 'The name of the mesh. Default: as in the file, else zmqnet' },
   load: { ...TEXT, describe: 'A module that sets the handlers of the node: export default (node) => {...}' },
   need: { ...TEXTS, describe: 'A verb that other nodes must offer; may be repeated' },
-  discover: {
-    ...FLAG,
-    describe: 'Search the local network for nodes of the same --network, and be found by them',
-  },
   label: {
     ...TEXTS,
     coerce: labelsOf,
     describe: 'A text that all members see, such as zone=a; may be repeated',
   },
-  invite,
-  'state-dir': {
-    ...TEXT,
-    describe:
-      'Where it keeps revocations. Default: ZMQNET_STATE_DIR, else STATE_DIRECTORY, else that of the user',
-  },
-  insecure: {
-    ...FLAG,
-    describe: 'Listen beyond this machine without an invitation: whoever reaches the port can take part',
-  },
-  ...topicOptions,
-  ...mqttOptions,
-  ...storeOptions,
-  ...httpOptions,
+  uptime: { ...DURATION, alias: 'u', describe: 'Stop by itself after this time' },
   drain: { ...DURATION, default: '1s', describe: 'How long running handlers may take when the node stops' },
-  'log-level': {
-    ...TEXT,
-    choices: LEVELS,
-    // Also the numbers of the peers file.
-    coerce: (text: string) => (/^[0-3]$/.test(text) ? LEVELS[Number(text)] : text) as (typeof LEVELS)[number],
-    describe: 'How much to log. Default: as in the file, else info',
-  },
-  'log-json': { ...FLAG, describe: 'Log JSON lines' },
+  ...grouped('Finding the mesh', {
+    seed: {
+      ...TEXTS,
+      describe:
+        'The address of any member, to join its mesh; ' +
+        'may be repeated. A host name stands for all its addresses',
+    },
+    network: { ...TEXT, describe: 'The name of the mesh. Default: as in the file, else zmqnet' },
+    discover: {
+      ...FLAG,
+      describe: 'Search the local network for nodes of the same --network, and be found by them',
+    },
+    bind: {
+      ...TEXT,
+      describe: 'Where to listen. Default: its address in the file, else the first free port from 3264 on',
+    },
+    advertise: {
+      ...TEXTS,
+      describe: 'Where others reach it, if that is not where it listens; may be repeated',
+    },
+    tick: {
+      ...DURATION,
+      describe: 'The shortest time between two heartbeats. Default: as in the file, else 500ms',
+    },
+  }),
+  ...grouped('Security', {
+    invite,
+    insecure: {
+      ...FLAG,
+      describe: 'Listen beyond this machine without an invitation: whoever reaches the port can take part',
+    },
+    'state-dir': {
+      ...TEXT,
+      describe:
+        'Where it keeps revocations. Default: ZMQNET_STATE_DIR, else STATE_DIRECTORY, else that of the user',
+    },
+  }),
+  ...grouped('Topics', topicOptions),
+  ...grouped('MQTT', mqttOptions),
+  ...grouped('The store', storeOptions),
+  ...grouped('HTTP', httpOptions),
+  ...grouped('The log', {
+    'log-level': {
+      ...TEXT,
+      choices: LEVELS,
+      // Also the numbers of the peers file.
+      coerce: (text: string) =>
+        (/^[0-3]$/.test(text) ? LEVELS[Number(text)] : text) as (typeof LEVELS)[number],
+      describe: 'How much to log. Default: as in the file, else info',
+    },
+    'log-json': { ...FLAG, describe: 'Log JSON lines' },
+  }),
+} as const
+
+export const options = {
+  peers: { ...globalOptions.peers, alias: ['p', 'c'], describe: `${globalOptions.peers.describe}. Also -c` },
+  ...nodeOptions,
 } as const
 
 /** Longer timers overflow in Node.js and fire at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
-type ServeContext = Context<typeof options>
+export type Settings = NodeOptions & { readonly peers?: LoadedPeers; readonly log: Logger }
+type ServeContext = Context<typeof nodeOptions>
+
+/** Unlike `handle`, of which a machine runs many, it takes the entry that is named after the machine. */
+export function run(context: ServeContext): Promise<number> {
+  return runNode(context, (settings) => createOwnNode(context, settings))
+}
+
+async function createOwnNode({ io }: ServeContext, settings: Settings): Promise<Node> {
+  const { peers, log } = settings
+  const name = settings.name === undefined && peers !== undefined ? await io.ownEntry(peers) : undefined
+  if (name === undefined) return await io.library.createNode(settings)
+  try {
+    return await io.library.createNode({ ...settings, name })
+  } catch (error) {
+    // The invitation may be for another name, or the address may need one.
+    if (!(error instanceof ZmqnetError) || !['CONFIG', 'ADDRESS_IN_USE'].includes(error.code)) throw error
+    const node = await io.library.createNode(settings)
+    log.warn(`${node.name} does not run as "${name}" of the peers file: ${error.message}`)
+    return node
+  }
+}
 
 /**
  * Runs the node until a signal, the end of the uptime or the loss of stdout. Then it drains and returns 0.
  */
-export async function run(context: ServeContext): Promise<number> {
+export async function runNode(
+  context: ServeContext,
+  create: (settings: Settings) => Promise<Node>,
+): Promise<number> {
   const { io, out, values } = context
   const peers = findPeers(context)
   const store = storeOf(context)
@@ -109,7 +158,7 @@ export async function run(context: ServeContext): Promise<number> {
   const { label: labels, need: needs, seed: seeds, invite, tick } = values
   const { bind, advertise, network, insecure, discover, 'state-dir': stateDir } = values
   const where = { bind, advertise, network, seeds, discover, invite, insecure, stateDir, ...store }
-  const node = await io.library.createNode({ ...given({ name, peers, labels, needs, tick, ...where }), log })
+  const node = await create({ ...given({ name, peers, labels, needs, tick, ...where }), log })
   name = node.name
   const ended = untilEnd(context)
   const startParts = async (): Promise<readonly string[] | undefined> => {

@@ -28,6 +28,8 @@ export interface FakeSettings {
   /** What a knock finds at these addresses. */
   readonly knocks?: Readonly<Record<string, Awaited<ReturnType<Io['knock']>>>>
   readonly env?: Readonly<Record<string, string | undefined>>
+  /** The entry of the peers file that is named after this machine. */
+  readonly ownEntry?: string
   readonly input?: string
   /** What is typed at hidden prompts. Without it, standard input is no terminal. */
   readonly typed?: readonly string[]
@@ -118,6 +120,7 @@ export function createFakeIo(argv: readonly string[], settings: FakeSettings = {
     },
     drained: async () => {},
     knock: async (address) => settings.knocks?.[address] ?? 'nothing',
+    ownEntry: async () => settings.ownEntry,
     ...fakeFiles(files),
     library: createFakeLibrary(settings.library),
     out: () => stdout.text,

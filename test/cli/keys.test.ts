@@ -23,7 +23,7 @@ function authority(): Authority {
 }
 
 const FAULTS: readonly (readonly [string, readonly string[], RegExp])[] = [
-  ['an unknown action', ['invte'], /^Did you mean invite\?\n/],
+  ['an unknown action', ['invte'], /^Unknown command: keys invte\. Did you mean keys invite\?\n/],
   ['invite without a name', ['invite'], /^Missing argument: NAME/],
   ['invite with two names', ['invite', 'alpha', 'bravo'], /^Unexpected argument "bravo"/],
   ['an authority without a network', ['authority'], /^Missing required argument: network/],

@@ -68,7 +68,10 @@ test('options may stand before the command, among the words and behind them', as
 
 const MESSAGES: readonly (readonly [readonly string[], string])[] = [
   [[], 'Missing command'],
-  [['sned'], 'Did you mean send?'],
+  [['sned'], 'Unknown command: sned. Did you mean send?'],
+  [['-p', 'a.json', 'sned', '-n', 'bravo', 'x'], 'Unknown command: sned. Did you mean send?'],
+  [['help', 'stat'], 'Unknown command: stat. Did you mean status?'],
+  [['keys', 'invte', 'alpha'], 'Unknown command: keys invte. Did you mean keys invite?'],
   [['bogus'], 'Unknown command: bogus'],
   [['send', '-n', 'bravo'], 'Missing argument: TEXT...'],
   [
@@ -80,7 +83,7 @@ const MESSAGES: readonly (readonly [readonly string[], string])[] = [
   [['ping', '-c', 'x'], '--count: "x" is not a whole number from 0 to 999999999'],
   [['serve', 'alpha'], 'Unexpected argument "alpha"'],
   [['keys'], 'The command keys needs an action: authority, invite, revoke, list or migrate'],
-  [['keys', 'foo'], 'The command keys needs an action: authority, invite, revoke, list or migrate'],
+  [['keys', 'foo'], 'Unknown command: keys foo. The actions are authority, invite, revoke, list, migrate'],
 ]
 
 for (const [argv, message] of MESSAGES) {
@@ -428,4 +431,27 @@ test('a client is closed after success, too', async (t) => {
   })
   t.is((await runFake(['send', '-n', 'bravo', 'x'], { library })).exitCode, 0)
   t.deepEqual(closed, [{ drain: 0 }])
+})
+
+test('an error names a built-in verb only when the user has typed it', async (t) => {
+  const message = 'Cannot call "zmqnet.message" on "bravo": The node is closing'
+  const fail = () => Promise.reject(new ZmqnetError({ code: 'REJECTED', message }))
+  const library = libraryOf({ message: fail, call: fail })
+  const { err } = await runFake(['send', '-n', 'bravo', 'x'], { library })
+  t.is(err, 'Cannot send the text to "bravo": The node is closing\n')
+  t.is((await runFake(['call', '-n', 'bravo', 'zmqnet.message'], { library })).err, `${message}\n`)
+})
+
+test('a secure node is noticed among addresses that refuse', async (t) => {
+  const connect = async (_, { seeds }) => {
+    const fail = () =>
+      Promise.reject(unreachable(seeds.join(), seeds.join() === 'a:1' ? 'no handshake' : 'refused'))
+    return createFakeClient('', { status: fail, message: fail, ping: fail })
+  }
+  for (const words of [['status'], ['send', 'x']]) {
+    const argv = [...words, '--seed', 'a:1', '--seed', 'b:1']
+    const { err, exitCode } = await runFake(argv, { library: { connect }, knocks: { 'a:1': 'greets' } })
+    t.is(exitCode, 3)
+    t.regex(err, /"a:1".*needs an invitation: --invite FILE/)
+  }
 })

@@ -267,3 +267,33 @@ test('a node stops although the function of its module never returns', async (t)
   await writeFile(path, 'export default () => new Promise(() => {})')
   t.like(await serve(['-n', 'alpha', '-u', '1s', '--load', path]), { exitCode: 0, closed: [{ drain: 1000 }] })
 })
+
+test('-c names the peers file, as -p does', async (t) => {
+  const paths = []
+  const loadPeers = (path) => {
+    paths.push(path)
+    return CONFIG
+  }
+  const library = { loadPeers, createNode: async () => createFakeNode({}) }
+  for (const line of ['serve -c a.json', '-c a.json serve', 'serve -p a.json'])
+    t.is((await runFake([...line.split(' '), '-u', '1s'], { library })).exitCode, 0)
+  t.deepEqual(paths, ['a.json', 'a.json', 'a.json'])
+})
+
+test('without -n, it is the entry that is named after the machine', async (t) => {
+  t.is((await serve(['-u', '1s'], { ownEntry: 'bravo' })).made[0].name, 'bravo')
+  t.is((await serve(['-u', '1s', '-n', 'alpha'], { ownEntry: 'bravo' })).made[0].name, 'alpha')
+})
+
+test('when it cannot be that entry, it runs without it and says why', async (t) => {
+  const createNode = async ({ name }) => {
+    if (name === undefined) return createFakeNode({ name: 'unnamed' })
+    throw new ZmqnetError({ code: 'ADDRESS_IN_USE', message: 'the address is in use' })
+  }
+  const { exitCode, err } = await runFake(['serve', '-u', '1s'], {
+    ownEntry: 'bravo',
+    library: { createNode },
+  })
+  t.is(exitCode, 0)
+  t.regex(err, /does not run as "bravo" of the peers file: the address is in use/)
+})

@@ -156,7 +156,7 @@ test('help and version cost no peers file, and a fault is one message', async (t
       code: 2,
       signal: null,
       out: '',
-      err: 'Did you mean send?\nSee: zmqnet --help\n',
+      err: 'Unknown command: sned. Did you mean send?\nSee: zmqnet --help\n',
     },
   )
 })

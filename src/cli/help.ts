@@ -1,0 +1,86 @@
+/**
+ * The help of the program and of each command, in 80 columns. yargs cannot lay it out: as an ES module, it
+ * breaks lines inside of words.
+ */
+
+import type { Options } from 'yargs'
+import { type Entry, PROGRAM } from './commands.ts'
+import { FLAG, globalOptions, grouped, type OptionTable } from './options.ts'
+
+const COLUMNS = 80
+const EXIT_CODES =
+  'Exit codes: 0 done, 1 unexpected, 2 usage or configuration, 3 node unreachable or timed out, 4 partial'
+
+const COMMON: OptionTable = grouped('Options of all commands', {
+  ...globalOptions,
+  help: { ...FLAG, describe: 'Show this help, as -h and "zmqnet help COMMAND" do' },
+  version: { ...FLAG, describe: 'Show the version' },
+})
+
+type Row = readonly [term: string, text: string]
+
+/** `path` has the words that name the entry; it is empty for the program. */
+export function helpOf(path: readonly string[], entry: Entry): string {
+  const { does, words = '', options = {}, commands, examples = {}, notes } = entry
+  const name = ['zmqnet', ...path].join(' ')
+  const usage = commands === undefined ? `[options] ${words}` : '<command>'
+  const listed = Object.entries(commands ?? {}).filter(([, command]) => !command.isDeprecated)
+  const sections = [
+    [`${name}${entry === PROGRAM ? ' [-p PATH]' : ''} ${usage}`.trimEnd()],
+    wrap(does, COLUMNS),
+    section('Commands', table(listed.map(([word, command]) => [`${name} ${word}`, command.does]))),
+    ...optionSections(options),
+    section('Examples', Object.entries(examples).flatMap(exampleLines)),
+    wrap(notes ?? '', COLUMNS),
+    wrap(EXIT_CODES, COLUMNS),
+  ]
+  return sections.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n')
+}
+
+function section(title: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : [`${title}:`, ...lines]
+}
+
+function optionSections(own: OptionTable): string[][] {
+  const all = [...Object.entries(own), ...Object.entries(COMMON).filter(([name]) => !(name in own))]
+  const titles = new Set(['Options', ...all.flatMap(([, { group }]) => group ?? [])])
+  return [...titles].map((title) => {
+    const members = all.filter(([, { group = 'Options' }]) => group === title)
+    return section(title, table(members.map(([name, option]) => optionRow(name, option))))
+  })
+}
+
+function optionRow(name: string, option: Options): Row {
+  const [short] = [option.alias ?? []].flat()
+  const facts = [
+    option.describe,
+    option.choices && `One of ${option.choices.join(', ')}`,
+    option.default !== undefined && `Default: ${option.default}`,
+    option.demandOption && 'Required',
+  ]
+  const term = `${short === undefined ? '   ' : `-${short},`} --${name}`
+  return [option.type === 'boolean' ? term : `${term} VALUE`, facts.filter(Boolean).join('. ')]
+}
+
+/** A long command goes on after a backslash, so that it can be copied. */
+function exampleLines([line, meaning]: Row): string[] {
+  const command = wrap(line.replace('$0', 'zmqnet'), COLUMNS - 6).join(' \\\n    ')
+  return [`  ${command}`, ...wrap(meaning, COLUMNS - 6).map((each) => `      ${each}`)]
+}
+
+function table(rows: readonly Row[]): string[] {
+  const indent = Math.max(...rows.map(([term]) => term.length)) + 4
+  return rows.flatMap(([term, text]) =>
+    wrap(text, COLUMNS - indent).map((line, index) => (index === 0 ? `  ${term}` : '').padEnd(indent) + line),
+  )
+}
+
+function wrap(text: string, columns: number): string[] {
+  const lines: string[] = []
+  for (const word of text.match(/\S+/g) ?? []) {
+    const longer = `${lines.at(-1)} ${word}`
+    if (lines.length > 0 && longer.length <= columns) lines[lines.length - 1] = longer
+    else lines.push(word)
+  }
+  return lines
+}
