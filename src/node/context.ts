@@ -26,6 +26,7 @@ import type {
   SendOptions,
   StreamOptions,
 } from './api/messages.ts'
+import { type Awaiter, mark } from './awaiters.ts'
 import type { Driver } from './driver.ts'
 import type { Operations } from './operations.ts'
 import { BROADCAST_EFFORT, DEFAULT_SEND_TIMEOUT_MS, type Effort, MAX_MS, REQUEST_EFFORT } from './options.ts'
@@ -48,6 +49,8 @@ type Reason = AbortReason | 'unreachable'
 export class Context implements InnerContext {
   input: HandlerContext['input'] = NO_INPUT
   isStream = false
+  /** Settles after the promise of the handler. */
+  running: Promise<void> | Awaiter | undefined = undefined
   readonly #settings: HandlersSettings
   readonly #call: Call
   readonly verb: string
@@ -93,6 +96,12 @@ export class Context implements InnerContext {
     this.#streamHeader = ofStream
     this.#headers = Object.freeze(others)
     return this.#headers
+  }
+
+  /** Stands for this handler among the awaiters of a promise. */
+  get awaiter(): Awaiter | undefined {
+    if (typeof this.running === 'object') this.running = mark(this.running)
+    return this.running
   }
 
   checkConnection(): boolean {

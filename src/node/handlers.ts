@@ -13,7 +13,6 @@ import type { Body } from '../core/wire/messages.ts'
 import type { BodyValue, Handler } from './api/messages.ts'
 import { Context, type HandlersSettings } from './context.ts'
 import { detached } from './detached.ts'
-import { runForDrainingCaller } from './draining-work.ts'
 import { checkVerb, invalid } from './options.ts'
 import { packError } from './remote-error.ts'
 import { destroy, isStreamed, STREAMS } from './streaming.ts'
@@ -160,10 +159,7 @@ export class Handlers {
     if (ofUser !== undefined) context.countBegin(this.#settings.operations.meter.ofHandler(verb))
     let result: BodyValue
     try {
-      result =
-        ofUser !== undefined && context.core.isClosing(call.caller.name)
-          ? detached(runForDrainingCaller, call, () => handler(decoded.value, context))
-          : detached(handler, decoded.value, context)
+      result = detached(handler, decoded.value, context)
       if (isThenable(result)) {
         this.#await(call, context, result)
         return
@@ -176,7 +172,7 @@ export class Handlers {
   }
 
   #await(call: Call, context: Context, result: PromiseLike<BodyValue>): void {
-    settled(result).then(
+    context.running = settled(result).then(
       (value) => this.#returned(call, context, value),
       (error: unknown) => this.#threw(call, context, error),
     )

@@ -352,6 +352,9 @@ class MeshNode implements RunningNode {
       case 'progress':
         reportProgress(event)
         return
+      case 'peer-closing':
+        this.#operations.checkWait(event.operation)
+        return
       case 'link-refused':
         if (event.refuse.reason === 'name-taken') this.#conflict.lose(event.link.peer, event.refuse)
         break

@@ -25,7 +25,8 @@ import type {
   Receipt,
   SendOptions,
 } from './api/messages.ts'
-import { drainingCall, isAwaitedBy } from './draining-work.ts'
+import { awaiters } from './awaiters.ts'
+import { handlersAwaitedBy, isAwaitedBy } from './draining-work.ts'
 import type { Driver } from './driver.ts'
 import { errorOf } from './failures.ts'
 import { Meter } from './meter.ts'
@@ -229,6 +230,27 @@ export class Operations {
     }
   }
 
+  /** An operation waits for the restart of its peer. It fails if work of that peer waits for it (E5). */
+  checkWait(operation: Operation): void {
+    const { order, to, phase } = operation
+    if (phase !== 'waiting' || !(order instanceof Ticket)) return
+    const handlers = handlersAwaitedBy(this.#driver.core, to.peer)
+    if (handlers.size === 0) return
+    const watch = async (): Promise<BodyValue> => {
+      const outcome = promiseOf(order)
+      // V8 links the promise of the operation to this one in the first of these turns.
+      await undefined
+      await undefined
+      if (awaiters().some((awaiter) => handlers.has(awaiter))) {
+        this.#driver.core.outbound.caller.giveUp(this.#driver.now, operation)
+        this.#driver.afterCommand()
+      }
+      return await outcome
+    }
+    const { resolve } = order
+    resolve(watch())
+  }
+
   broadcast(
     verb: string,
     value: BodyValue,
@@ -414,7 +436,7 @@ class Ticket implements Order {
     this.isPatient = options.deadline !== undefined && options.timeout === undefined
     this.whenDown = options.whenDown
     this.onlyAt = options.onlyAt
-    this.servedCall = options.servedCall ?? drainingCall()
+    this.servedCall = options.servedCall
     this.onProgress = options.onProgress
   }
 

@@ -52,20 +52,20 @@ function observedHandler(handler: Handler, note: Note): Handler {
   const observed = (body: BodyValue, context: HandlerContext): BodyValue => {
     const what = `${context.kind} ${context.verb} from ${context.from}`
     note(`handler runs: ${what} attempt ${context.attempt}`)
-    try {
-      const result = handler(body, context)
-      if (isInstance(result, Promise)) {
-        result.then(
-          () => note(`handler done: ${what}`),
-          () => note(`handler failed: ${what}`),
-        )
-      } else {
-        note(`handler done: ${what}`)
-      }
-      return result
-    } catch (error) {
+    const failed = (error: unknown): never => {
       note(`handler failed: ${what}`)
       throw error
+    }
+    try {
+      const result = handler(body, context)
+      const done = (value: BodyValue): BodyValue => {
+        note(`handler done: ${what}`)
+        return value
+      }
+      // A second listener on the promise would hide who awaits it (node/awaiters.ts).
+      return isInstance(result, Promise) ? result.then(done, failed) : done(result)
+    } catch (error) {
+      return failed(error)
     }
   }
   // The node must still recognize an async generator function.

@@ -11,6 +11,7 @@ test('handle refuses wrong arguments before it starts a node', async (t) => {
     ['a cat', /the command after it/],
     ['-- cat -', /The verb goes before --/],
     ['a --url 8000', /"8000" is not a URL such as/],
+    ['a --url app:secret@host/embed', /The address of the server is not a URL/],
     ['a -c 0 -- cat', /"concurrency" is at least 1/],
     ['a -- no-such-program', /Cannot run "no-such-program"/],
     ['a -- no-such-program --help', /Cannot run "no-such-program": there is no such program in PATH/],

@@ -137,6 +137,24 @@ for (const way of ['context', 'node']) {
   })
 }
 
+test('E5: a call back is also recognized in a handler that began before its caller closed', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
+  const [alpha, bravo] = [sim.node('alpha'), sim.node('bravo')]
+  bravo.handle('progress', () => {})
+  alpha.use((_context, next) => next())
+  alpha.handle(
+    'step',
+    async () => {
+      await sim.sleep(1000, 'alpha')
+      await Promise.all([alpha.send('progress', 1, TO), sim.sleep(1, 'alpha')])
+    },
+    { concurrency: 1 },
+  )
+  const step = t.throwsAsync(bravo.call('step', 0, { to: 'alpha' }))
+  sim.after(500, () => sim.stop('bravo', { drain: 9000 }))
+  t.like(await sim.settle(step, 1200), { code: 'HANDLER_FAILED', remoteCode: 'REJECTED' })
+})
+
 test('a client with move: false reaches no other node when its own has stopped', async (t) => {
   const callerOf = CALLERS['a client that may not move']
   const { sim, caller, notes } = await closingBravo(t, { callerOf, comesBack: false })

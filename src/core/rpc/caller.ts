@@ -138,7 +138,7 @@ export type CallerEvent =
   | { readonly kind: 'link-lifeless'; readonly peer: string; readonly now: number }
   | { readonly kind: 'request-retried'; readonly peer: string }
   /** The peer has rejected an operation because it closes. */
-  | { readonly kind: 'peer-closing'; readonly peer: string }
+  | { readonly kind: 'peer-closing'; readonly peer: string; readonly operation: Operation }
 
 export interface CallerOut extends Out<CallerEvent> {
   /** The rest of a large body need not be sent. Returns how many copies of it have not left completely. */
@@ -402,8 +402,13 @@ export class Caller {
   movedOn(now: number, to: PeerOperations): void {
     to.mayRestart = false
     this.peerGone(now, to)
-    for (const operation of to.pending.all())
-      if (operation.rejected !== undefined) this.#fail(now, operation, { kind: 'not-sent' })
+    for (const operation of to.pending.all()) this.giveUp(now, operation)
+  }
+
+  /** An operation that waits after a rejection fails with it. */
+  giveUp(now: number, operation: Operation): void {
+    if (operation.phase === 'waiting' && operation.rejected !== undefined)
+      this.#fail(now, operation, { kind: 'not-sent' })
   }
 
   /** The peer stops. `accepted` says what it has accepted. Everything else never runs there. */
@@ -440,7 +445,7 @@ export class Caller {
   /** This incarnation of the peer has not run the operation, and never will. */
   #peerCloses(now: number, operation: Operation, reject: Reject): void {
     const { to, order, sequence } = operation
-    this.#out.emit({ kind: 'peer-closing', peer: to.peer })
+    this.#out.emit({ kind: 'peer-closing', peer: to.peer, operation })
     if (!awaitsRestart(operation)) {
       this.#fail(now, operation, { kind: 'rejected', reject })
       return

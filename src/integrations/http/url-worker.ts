@@ -59,7 +59,9 @@ export async function handleUrl(
 export function checkUrl(given: string | URL): URL {
   const url = URL.canParse(String(given)) ? new URL(given) : undefined
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
-  throw invalid(`"${given}" is not a URL such as http://127.0.0.1:8000/embed`)
+  // A password or a key may be in it.
+  const shown = /[@?]/.test(String(given)) ? 'The address of the server' : `"${given}"`
+  throw invalid(`${shown} is not a URL such as http://127.0.0.1:8000/embed`)
 }
 
 interface Settings extends UrlWorkerOptions {
