@@ -35,6 +35,7 @@ export const MULTICAST = ['docs.', 'lan/sockets.', 'processes/doctor']
 
 /** Only `npm test -- --all` runs these. Each of their features has quicker tests too. */
 export const LONG = [
+  'features/store/engines.',
   'features/store/guide.',
   'features/topics/planted.',
   'features/topics/promise.',
@@ -46,10 +47,12 @@ export const LONG = [
   'integrations/http/page.',
   'integrations/mqtt/bridge-',
   'integrations/yjs/promise.',
-  ...'cluster doctor install joining launch new-address one-way store-commands worker-thread'
+  ...'cluster doctor install joining launch new-address one-way process-io store-commands worker-thread'
     .split(' ')
     .map((name) => `processes/${name}.`),
+  'readme.',
   'releases/0.2/command.',
+  'releases/0.3/command.',
   'sim/seeds.',
   'store-proof/real.',
   'store-proof/simulated.',

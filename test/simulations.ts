@@ -1,10 +1,8 @@
 /**
- * The tests in the simulator, in one process. scripts/test.js starts it for the whole gate. Their time is
- * virtual, so they can give way to all others, and use the CPU while those wait.
+ * The tests in the simulator, in one process. scripts/test.js starts it for the whole gate.
  */
 
-import { constants, setPriority } from 'node:os'
 import { importTogether } from './support/together.ts'
 
-setPriority(constants.priority.PRIORITY_LOW)
+process.env.ZMQNET_VIRTUAL_TIME = '1'
 await importTogether(process.env.ZMQNET_SIMULATIONS)

@@ -248,6 +248,7 @@ class MeshClient implements RunningClient {
         return client.#world.clock.wallNow()
       },
       name: this.name,
+      isNamed: isName(this.#first.name),
       random: this.#world.random,
       incarnation: this.incarnation,
       // A feature may replace the method of the instance.

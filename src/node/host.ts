@@ -185,6 +185,8 @@ export interface Pinned {
 export interface ClientHost
   extends Pick<Client, 'name' | 'node' | 'call' | 'send'>,
     Pick<Host, 'after' | 'inNextTurn' | 'wallNow' | 'random'> {
+  /** Whether it was given the name of its node, and so never has another one. */
+  readonly isNamed: boolean
   /** Tells clients apart that have the same name. */
   readonly incarnation: number
   readonly now: number

@@ -114,9 +114,9 @@ test('--seed selects a node by its address, and no peers file is read', async (t
   t.is((await runFake(several, { library })).exitCode, 0)
   const seeds = ['127.0.0.1:7001']
   t.deepEqual(seen, [
-    [undefined, { seeds }],
-    [undefined, { seeds }],
-    [undefined, { seeds: [...seeds, 'b:7002'] }],
+    [undefined, { seeds, move: true }],
+    [undefined, { seeds, move: false }],
+    [undefined, { seeds: [...seeds, 'b:7002'], move: false }],
   ])
 })
 

@@ -53,9 +53,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a retry gets a new number',
     clause: 'R1',
     file: 'src/core/rpc/caller.ts',
-    find: '      operation.attempt += 1\n      this.#sendOrWait',
+    find: ' operation.attempt += 1\n      this.#sendOrWait',
     replace:
-      '      operation.attempt += 1\n      operation.to.pending.take(operation.sequence)\n      operation.sequence = operation.to.nextSequence++\n      operation.to.pending.set(operation.sequence, operation)\n      this.#sendOrWait',
+      ' operation.attempt += 1\n      operation.to.pending.take(operation.sequence)\n      operation.sequence = operation.to.nextSequence++\n      operation.to.pending.set(operation.sequence, operation)\n      this.#sendOrWait',
   },
   {
     name: 'the floor is early',
@@ -134,8 +134,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a message without a receipt is not sent again',
     clause: 'O2',
     file: 'src/core/rpc/caller.ts',
-    find: "else if (operation.phase !== 'pausing') this.#transmit",
-    replace: "else if (operation.phase !== 'pausing' && order.kind !== 'send') this.#transmit",
+    find: "else if (operation.phase !== 'pausing') this.#sendOrWait",
+    replace: "else if (operation.phase !== 'pausing' && order.kind !== 'send') this.#sendOrWait",
   },
   {
     name: 'a receipt names what only counts as seen',

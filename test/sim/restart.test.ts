@@ -6,6 +6,8 @@ import test from 'ava'
 import { simulate } from '../../src/sim/index.ts'
 
 const TO = { to: 'bravo' }
+const JOB_MS = 3000
+const STEP_MS = 100
 const CALLERS = {
   'a member': async (sim) => sim.node('alpha'),
   'a client of another node': (sim) => sim.client('alpha'),
@@ -28,7 +30,7 @@ async function closingBravo(t, { callerOf = CALLERS['a member'], comesBack = tru
         node.handle('note', (body) => void notes.push(`${place}: ${body.length > 9 ? 'large' : body}`))
       if (place === 'bravo 2' && options.loadsMs) sim.after(options.loadsMs, note, name)
       else note()
-      node.handle('job', () => sim.sleep(3000, name))
+      node.handle('job', () => sim.sleep(JOB_MS, name))
     },
   })
   t.teardown(() => sim.close())
@@ -123,9 +125,9 @@ for (const way of ['context', 'node']) {
   test(`E5: a ${way} call back to the node that drains for it is rejected at once, and others wait`, async (t) => {
     const { sim, caller, notes, bravo } = await closingBravo(t, { closingMs: 100 })
     caller.handle('step', async (_body, context) => {
-      await sim.sleep(100, 'alpha')
-      const error = await t.throwsAsync({ context, node: caller }[way].call('note', 'back', TO))
-      await sim.sleep(100, 'alpha')
+      await sim.sleep(STEP_MS, 'alpha')
+      const error = await { context, node: caller }[way].call('note', 'back', TO).catch((cause) => cause)
+      await sim.sleep(STEP_MS, 'alpha')
       return error.code
     })
     const step = bravo.call('step', 0, { to: 'alpha' })
@@ -145,8 +147,8 @@ test('E5: a call back is also recognized in a handler that began before its call
   alpha.handle(
     'step',
     async () => {
-      await sim.sleep(1000, 'alpha')
-      await Promise.all([alpha.send('progress', 1, TO), sim.sleep(1, 'alpha')])
+      await sim.sleep(STEP_MS * 10, 'alpha')
+      await Promise.all([alpha.send('progress', 1, TO), sim.sleep(STEP_MS / 100, 'alpha')])
     },
     { concurrency: 1 },
   )

@@ -184,7 +184,9 @@ export function within<T>(deadlineMs: number, promise: Promise<T>, what: string)
 
 /** The ZmqnetError that a promise rejects with; anything else fails the test. */
 export async function errorOf(t: ExecutionContext, promise: Promise<unknown>): Promise<ZmqnetError> {
-  const error = await within(2 * HANGS_MS, promise, 'a call that is to fail').then(
+  // All simulations of the gate run side by side, so their real time says nothing.
+  const isTimed = process.env.ZMQNET_VIRTUAL_TIME === undefined
+  const error = await (isTimed ? within(2 * HANGS_MS, promise, 'a call that is to fail') : promise).then(
     (value) => new Error(`Resolved with ${JSON.stringify(value)}`),
     (reason: unknown) => reason,
   )

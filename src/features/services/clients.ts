@@ -103,7 +103,9 @@ export function callThrough(client: ClientHost): Client['call'] {
   return (verb, body, options = {}) => {
     if (String(verb).startsWith(RESERVED_PREFIX)) return direct(verb, body, options)
     if (options.to !== client.node) return askNode(direct, { verb, body, options })
-    return isName(client.node) ? callOwnNode(client, { verb, body, options }) : direct(verb, body, options)
+    return !client.isNamed && isName(client.node)
+      ? callOwnNode(client, { verb, body, options })
+      : direct(verb, body, options)
   }
 }
 

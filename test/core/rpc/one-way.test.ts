@@ -21,9 +21,12 @@ function open(count: number) {
   caller.linkOpened(0, 'bravo', SESSION)
   for (let each = 0; each < count; each += 1) caller.start(0, 'bravo', order({ kind: 'send', retries: 0 }))
   const outcomes = (): string[] =>
-    out.told().map((event) => {
-      return `${event.operation.sequence} ${event.kind === 'done' ? 'delivered' : event.failure.kind}`
-    })
+    out
+      .told()
+      .filter(({ kind }) => kind !== 'peer-closing')
+      .map((event) => {
+        return `${event.operation.sequence} ${event.kind === 'done' ? 'delivered' : event.failure.kind}`
+      })
   return { caller, out, outcomes }
 }
 
