@@ -28,6 +28,7 @@ import { rejection } from './rejection.ts'
 import { changed, type Repeatable, repeating } from './repeating.ts'
 import { Reporter } from './reporter.ts'
 import { Roaming, SPREAD_MS } from './roaming.ts'
+import { pause } from './waiting.ts'
 import type { World } from './world.ts'
 
 /**
@@ -258,7 +259,7 @@ class MeshClient implements RunningClient {
       after: (ms, run) => this.#driver.after(ms, run),
       inNextTurn: (task) => this.#driver.inNextTurn(task),
       pin: () => this.#pin(),
-      pause: (ms) => this.#pause(ms),
+      pause: (ms, ...signals) => (signals.length > 0 ? pause(this.#driver, ms, ...signals) : this.#pause(ms)),
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (end) => this.#ends.add(end),

@@ -71,6 +71,7 @@ export { rejection } from './rejection.ts'
 export { checkSchema, type StandardSchema, validate } from './schema.ts'
 export { listenTo } from './signals.ts'
 export { destroy, type InnerContext, isStreamed, STREAMS, type Streaming } from './streaming.ts'
+export { Backoff } from './waiting.ts'
 
 /** The options of a node that concern its features. */
 export interface FeatureOptions {
@@ -126,6 +127,8 @@ export interface Host
   readonly isClosing: boolean
   /** Runs a task once. Returns a function that cancels it. */
   after(ms: number, task: () => void): () => void
+  /** Resolves after this time, or as soon as one of the signals has aborted. */
+  pause(ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void>
   /** Runs a task after the messages that have already arrived. It does not run when the node has closed. */
   inNextTurn(task: () => void): void
   /**
@@ -192,7 +195,7 @@ export interface ClientHost
   readonly now: number
   every(ms: number, task: () => void): () => void
   /** Resolves after this time, or when the client closes. */
-  pause(ms: number): Promise<void>
+  pause(ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void>
   /** Reports an error of which the user would not learn otherwise. */
   failed(what: string, error: unknown): void
   /** Logs a loss. Without a log, the process gets one warning for each kind. */

@@ -20,6 +20,7 @@ import type { NodeParts } from './parts.ts'
 import type { Readiness } from './readiness.ts'
 import { STREAMS, type Streaming } from './streaming.ts'
 import { HANDLES, peerView, peerViews } from './views.ts'
+import { pause } from './waiting.ts'
 
 interface Parts extends NodeParts {
   readonly card: OwnCard
@@ -58,6 +59,7 @@ export class NodeHost implements Host {
   readonly on: Host['on'] = (kind, listener) => this.#parts.reporter.events.on(kind, listener)
   readonly report: Host['report'] = (event) => this.#parts.reporter.report(event)
   readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
+  readonly pause: Host['pause'] = (ms, ...signals) => pause(this, ms, ...signals)
   readonly stalledMs: Host['stalledMs'] = (now) => this.#parts.driver.stalledMs(now)
   readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)
   readonly onClose: Host['onClose'] = (part) => this.#parts.closing.add(part)
