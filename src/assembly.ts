@@ -14,11 +14,11 @@ import type { AnyTopics, TopicsOfClient, TopicsOfNode } from './features/topics/
 import { topics } from './features/topics/feature.ts'
 import type { CallOptions } from './node/api/messages.ts'
 import type { Client as PlainClient, Node as PlainNode } from './node/api/node.ts'
-import type { RunningClient } from './node/client.ts'
+import type { RunningClient } from './node/client/client.ts'
+import { tellMembers } from './node/client/other-members.ts'
 import type { Feature, FeatureOptions } from './node/host.ts'
 import { hostOf } from './node/host.ts'
 import type { RunningNode } from './node/node.ts'
-import { tellMembers } from './node/other-members.ts'
 
 const FEATURES: readonly Feature[] = [store, services, topics, streams]
 

@@ -27,7 +27,7 @@ const failure = (promise: Promise<unknown>) => promise.catch((error) => error)
 
 for (const secure of [false, true]) {
   for (const end of ['crash', 'stop', 'cut'] as const) {
-    test(`R2, R3: a client survives the ${end} of its only seed${secure ? ', in a secure mesh' : ''}`, async (t) => {
+    test(`N2, N3: a client survives the ${end} of its only seed${secure ? ', in a secure mesh' : ''}`, async (t) => {
       const { sim, client } = await scene(t, { secure })
       const got: unknown[] = []
       const onGap = (gap: unknown) => got.push(gap)
@@ -44,7 +44,7 @@ for (const secure of [false, true]) {
   }
 }
 
-test('R4: after a move, only what is idempotent or was not sent runs, and errors name the node', async (t) => {
+test('N4: after a move, only what is idempotent or was not sent runs, and errors name the node', async (t) => {
   const { sim, client, runs } = await scene(t)
   const once = failure(client.call('job', 500, { id: 'once' }))
   const twice = client.call('job', 500, { idempotent: true })
@@ -57,7 +57,7 @@ test('R4: after a move, only what is idempotent or was not sent runs, and errors
   t.deepEqual(runs, ['once', runs[1], runs[1]])
 })
 
-test('R4: an idempotent call that may have run keeps the outcome unknown at the next node', async (t) => {
+test('N4: an idempotent call that may have run keeps the outcome unknown at the next node', async (t) => {
   const { sim, client } = await scene(t)
   sim.node('seed').handle('own', () => new Promise(() => {}))
   await sim.run(100)
@@ -67,7 +67,7 @@ test('R4: an idempotent call that may have run keeps the outcome unknown at the 
   t.like(await sim.settle(call), { outcome: 'unknown' })
 })
 
-test('R2, R3: a client leaves a node that begins to close, which still answers what it took', async (t) => {
+test('N2, N3: a client leaves a node that begins to close, which still answers what it took', async (t) => {
   const { sim, client, runs } = await scene(t)
   const long = client.call('job', 15_000, { deadline: 60_000 })
   await sim.run(100)
@@ -78,7 +78,7 @@ test('R2, R3: a client leaves a node that begins to close, which still answers w
   t.is(runs.length, 2)
 })
 
-test('R1, R2: an idle client learns of a later member, and that its node closes', async (t) => {
+test('N1, N2: an idle client learns of a later member, and that its node closes', async (t) => {
   const { sim, client } = await scene(t)
   await sim.add('late')
   await sim.run(3000)
@@ -91,7 +91,7 @@ test('R1, R2: an idle client learns of a later member, and that its node closes'
   t.pass()
 })
 
-test('R3: a client goes back to its seed, and a map goes on through both moves', async (t) => {
+test('N3: a client goes back to its seed, and a map goes on through both moves', async (t) => {
   const { sim, client } = await scene(t)
   const inputs = Array.from({ length: 40 }, () => 200)
   const count = (async () => {
@@ -108,7 +108,7 @@ test('R3: a client goes back to its seed, and a map goes on through both moves',
   t.is(client.node, 'seed')
 })
 
-test('R5: clients spread over all members without a gap, and so do those of a dead one', async (t) => {
+test('N5: clients spread over all members without a gap, and so do those of a dead one', async (t) => {
   const nodes = ['a', 'b', 'c', 'd']
   await using sim = await simulate({ seed: 1, nodes, seeds: ['a'] })
   await sim.run(1000)
@@ -127,7 +127,7 @@ test('R5: clients spread over all members without a gap, and so do those of a de
   t.deepEqual([...new Set(orphans.map(({ node }) => node))].sort(), ['a', 'c', 'd'])
 })
 
-test('R5: a client that reaches no other member stays with its seed', async (t) => {
+test('N5: a client that reaches no other member stays with its seed', async (t) => {
   const { sim } = await scene(t)
   const starts = Array.from({ length: 8 }, () => sim.client({ seeds: ['seed'], spread: true }))
   sim.partition(
@@ -141,7 +141,7 @@ test('R5: a client that reaches no other member stays with its seed', async (t) 
   t.true(clients.every(({ node }) => node === 'seed'))
 })
 
-test('R5: spread is true or false, and not for a client with the name of a node', async (t) => {
+test('N5: spread is true or false, and not for a client with the name of a node', async (t) => {
   const seeds = ['127.0.0.1:1']
   await t.throwsAsync(connect('alpha', { seeds, spread: true }), { code: 'CONFIG', message: /stays with it/ })
   await t.throwsAsync(connect({ seeds, spread: 'yes' as never }), {

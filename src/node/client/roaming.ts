@@ -1,19 +1,19 @@
 /**
- * Which node a client without the name of a node talks to (R1 to R3 and R5 in README.md). Each node is a peer
+ * Which node a client without the name of a node talks to (N1 to N3 and N5 in ../README.md). Each node is a peer
  * of the client's core, so a node that closes can finish its calls while the next one gets the new calls.
  * repeating.ts decides what happens to the calls that a move ends.
  */
 
-import { Task } from '../base/deadlines.ts'
-import { isLocal } from '../base/endpoint.ts'
-import type { Random } from '../base/random.ts'
-import type { ClientSettings } from '../config/settings.ts'
-import type { CoreEvent } from '../core/core.ts'
-import type { Listed } from '../core/membership/membership.ts'
-import { Link } from '../core/peers/links.ts'
-import type { Peer } from '../core/peers/peer.ts'
-import type { Driver } from './driver.ts'
-import type { Operations } from './operations.ts'
+import { Task } from '../../base/deadlines.ts'
+import { isLocal } from '../../base/endpoint.ts'
+import type { Random } from '../../base/random.ts'
+import type { ClientSettings } from '../../config/settings.ts'
+import type { CoreEvent } from '../../core/core.ts'
+import type { Listed } from '../../core/membership/membership.ts'
+import { Link } from '../../core/peers/links.ts'
+import type { Peer } from '../../core/peers/peer.ts'
+import type { Driver } from '../driver.ts'
+import type { Operations } from '../operations.ts'
 import { OtherMembers } from './other-members.ts'
 
 /** The next member is dialed when the others have not answered in this time, as in RFC 8305. */

@@ -1,15 +1,15 @@
 /**
- * What happens to an operation of a client whose node goes away (R4 in README.md). It goes to the next node
+ * What happens to an operation of a client whose node goes away (N4 in ../README.md). It goes to the next node
  * if it certainly did not run, or if it may run twice. Otherwise the caller gets the error.
  */
 
-import type { Peer } from '../core/peers/peer.ts'
-import { maxRuns } from '../core/rpc/caller.ts'
-import { CALL_VERB, PUBLISH_VERB, SUBSCRIBE_VERB } from '../core/wire/built-in-verbs.ts'
-import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../errors.ts'
-import type { BodyValue, CallOptions } from './api/messages.ts'
-import type { InHandler } from './operations.ts'
-import { DEFAULT_SEND_TIMEOUT_MS, REQUEST_EFFORT, timesOf } from './options.ts'
+import type { Peer } from '../../core/peers/peer.ts'
+import { maxRuns } from '../../core/rpc/caller.ts'
+import { CALL_VERB, PUBLISH_VERB, SUBSCRIBE_VERB } from '../../core/wire/built-in-verbs.ts'
+import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../../errors.ts'
+import type { BodyValue, CallOptions } from '../api/messages.ts'
+import type { InHandler } from '../operations.ts'
+import { DEFAULT_SEND_TIMEOUT_MS, REQUEST_EFFORT, timesOf } from '../options.ts'
 import type { Roaming } from './roaming.ts'
 
 /** The longest pause before an operation that a closing node has refused is tried again. A move ends it. */

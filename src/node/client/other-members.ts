@@ -3,19 +3,19 @@
  * client that asks for it again and again. The node sets the pace, so many clients cost it no more than few.
  */
 
-import { Task } from '../base/deadlines.ts'
-import { dialEndpoint, isLocal, parseAddress } from '../base/endpoint.ts'
-import { splitKey } from '../base/keys.ts'
-import type { Random } from '../base/random.ts'
-import { CLOSING, MAX_ADDRESSES } from '../core/membership/card.ts'
-import type { Listed } from '../core/membership/membership.ts'
-import { MEMBERS_VERB, STATUS_VERB } from '../core/wire/built-in-verbs.ts'
-import { isName } from '../core/wire/names.ts'
-import type { ZmqnetError } from '../errors.ts'
-import type { BodyValue } from './api/messages.ts'
-import type { PeerView } from './api/views.ts'
-import type { Driver } from './driver.ts'
-import type { Host } from './host.ts'
+import { Task } from '../../base/deadlines.ts'
+import { dialEndpoint, isLocal, parseAddress } from '../../base/endpoint.ts'
+import { splitKey } from '../../base/keys.ts'
+import type { Random } from '../../base/random.ts'
+import { CLOSING, MAX_ADDRESSES } from '../../core/membership/card.ts'
+import type { Listed } from '../../core/membership/membership.ts'
+import { MEMBERS_VERB, STATUS_VERB } from '../../core/wire/built-in-verbs.ts'
+import { isName } from '../../core/wire/names.ts'
+import type { ZmqnetError } from '../../errors.ts'
+import type { BodyValue } from '../api/messages.ts'
+import type { PeerView } from '../api/views.ts'
+import type { Driver } from '../driver.ts'
+import type { Host } from '../host.ts'
 
 /** How many members a client knows. They are chosen by chance, so the clients of a lost node spread. */
 const MAX_KNOWN = 8
