@@ -8,6 +8,7 @@ import {
   ECHO_VERB,
   FRAMES_VERB,
   MEMBERS_VERB,
+  RESERVED_PREFIX,
   RETAINED_VERB,
   SEND_VERB,
   STATUS_VERB,
@@ -37,5 +38,11 @@ export function rulesOf(allow: readonly string[] = ['*']): (verb: string) => boo
   // An update reads before it writes, and the outcome of a transaction shows what is stored.
   if (verbs.has(STORE_WRITE_VERB)) verbs.add(STORE_READ_VERB)
   if (verbs.has(STORE_READ_VERB) || verbs.has(STATUS_VERB)) verbs.add(STORE_STATUS_VERB)
-  return (verb) => verbs.has(verb) || patterns.some((start) => verb.startsWith(start))
+  return (verb) => verbs.has(verb) || patterns.some((start) => covers(start, verb))
+}
+
+/** `z*` is meant for a program's `zip` and `zoom`, and not for the store or the topics. */
+function covers(start: string, verb: string): boolean {
+  if (!verb.startsWith(start)) return false
+  return start === '' || start.startsWith(RESERVED_PREFIX) || !verb.startsWith(RESERVED_PREFIX)
 }

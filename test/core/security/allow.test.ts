@@ -17,3 +17,14 @@ test('J2: members may use every verb, and a client with * too', (t) => {
   for (const mayUse of [rulesOf(), rulesOf(['*'])]) t.true(mayUse('jobs.resize') && mayUse('zmqnet.status'))
   t.false(rulesOf([])('status'))
 })
+
+test('J2: a beginning matches only verbs of programs, unless it starts with "zmqnet."', (t) => {
+  for (const pattern of ['z*', 'zmq*', 'zmqnet*']) {
+    const mayUse = rulesOf([pattern])
+    t.true(mayUse('zmqnetwork'), pattern)
+    for (const verb of ['zmqnet.store.write', 'zmqnet.publish', 'zmqnet.status'])
+      t.false(mayUse(verb), pattern)
+  }
+  t.true(rulesOf(['zmqnet.*'])('zmqnet.publish'))
+  t.deepEqual(['zmqnet.store.write', 'zmqnet.publish'].map(rulesOf(['zmqnet.store.*'])), [true, false])
+})
