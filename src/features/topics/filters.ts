@@ -2,8 +2,8 @@
  * Topics and filters, written as in MQTT: levels with `/` between them. In a filter, `+` stands for one
  * level, and `#` at the end for all that follow, and also for none. Topics that begin with `$` are reserved.
  *
- * `Filters` finds who wants a topic. It is a tree with one level of the filters in each step, so the time
- * does not depend on the number of filters.
+ * `Filters` finds who wants a topic. It is a radix tree over the levels of the filters, so the time does not
+ * depend on the number of filters, and a filter adds at most two branches, however many levels it has.
  */
 
 import { isWellFormed } from '../../node/host.ts'
@@ -12,6 +12,8 @@ import { isWellFormed } from '../../node/host.ts'
 export const MAX_TOPIC_LENGTH = 1024
 /** The answers for this many topics are remembered. They are found again when the filters change. */
 const MAX_CACHED = 10_000
+/** The most owners in all remembered answers together. */
+const MAX_CACHED_OWNERS = 1_000_000
 
 /** Why this is not a topic to publish on; undefined when it is one. */
 export function topicFault(topic: unknown): string | undefined {
@@ -33,34 +35,35 @@ export function filterFault(filter: unknown): string | undefined {
   return mixed === undefined ? undefined : `+ and # stand for whole levels, unlike in "${mixed}"`
 }
 
+/** The levels from one fork to the next. Each branch but the root has an owner, or two branches below. */
 interface Branch<T> {
-  readonly below: Map<string, Branch<T>>
+  /** Any filter that leads through here. The levels are read from it, so they need no copy. */
+  readonly path: string
+  /** Where in `path` the level after this branch begins. */
+  readonly end: number
+  /** By their first level. */
+  below: Map<string, Branch<T>> | undefined
   /** Whose filter ends here. */
-  readonly here: Set<T>
+  here: Set<T> | undefined
 }
 
 /** Filters, and who wants what they match. Owners have different names. Equal answers are the same list. */
 export class Filters<T extends { readonly name: string }> {
-  readonly #root: Branch<T> = { below: new Map(), here: new Set() }
+  readonly #root: Branch<T> = { path: '', end: 0, below: undefined, here: undefined }
   readonly #cache = new Map<string, readonly T[]>()
   readonly #lists = new Map<string, readonly T[]>()
+  #cachedOwners = 0
 
   add(filter: string, owner: T): void {
     let branch = this.#root
-    for (const level of filter.split('/')) {
-      let next = branch.below.get(level)
-      if (next === undefined) {
-        next = { below: new Map(), here: new Set() }
-        branch.below.set(level, next)
-      }
-      branch = next
-    }
+    while (branch.end <= filter.length) branch = grow(branch, filter)
+    branch.here ??= new Set()
     branch.here.add(owner)
     this.#forget()
   }
 
   delete(filter: string, owner: T): void {
-    remove(this.#root, filter.split('/'), owner)
+    remove(this.#root, filter, owner)
     this.#forget()
   }
 
@@ -69,15 +72,17 @@ export class Filters<T extends { readonly name: string }> {
     const { below } = this.#root
     // With no filter, or only "#", all topics have the same answer, and many of them would only empty the
     // cache.
-    const topic = below.size === 0 || (below.size === 1 && below.has('#')) ? '' : given
+    const topic = below === undefined || (below.size === 1 && below.has('#')) ? '' : given
     const known = this.#cache.get(topic)
     if (known !== undefined) return known
     const found = new Set<T>()
     collect(this.#root, topic.split('/'), 0, found)
     // Each name has its own end, so that an owner with an empty name differs from nobody.
     const key = Array.from(found, ({ name }) => `${name} `).join('')
-    const list = this.#lists.get(key) ?? [...found]
-    if (this.#cache.size >= MAX_CACHED) this.#forget()
+    const listed = this.#lists.get(key)
+    const list = listed ?? [...found]
+    if (this.#cache.size >= MAX_CACHED || this.#cachedOwners >= MAX_CACHED_OWNERS) this.#forget()
+    if (listed === undefined) this.#cachedOwners += list.length
     this.#lists.set(key, list)
     this.#cache.set(topic, list)
     return list
@@ -86,32 +91,94 @@ export class Filters<T extends { readonly name: string }> {
   #forget(): void {
     this.#cache.clear()
     this.#lists.clear()
+    this.#cachedOwners = 0
   }
 }
 
+/** The level that begins at this index. */
+function levelAt(filter: string, start: number): string {
+  const end = filter.indexOf('/', start)
+  return filter.slice(start, end < 0 ? filter.length : end)
+}
+
+function hasLevelAt(filter: string, start: number, level: string): boolean {
+  const end = start + level.length
+  return (end === filter.length || filter[end] === '/') && filter.startsWith(level, start)
+}
+
+/** The next branch on the way of a filter. It is made, or split off where the filter leaves it. */
+function grow<T>(parent: Branch<T>, filter: string): Branch<T> {
+  const first = levelAt(filter, parent.end)
+  parent.below ??= new Map()
+  const known = parent.below.get(first)
+  let end = known === undefined ? filter.length + 1 : parent.end
+  while (known !== undefined && end < known.end) {
+    const level = levelAt(known.path, end)
+    if (!hasLevelAt(filter, end, level)) break
+    end += level.length + 1
+  }
+  if (end === known?.end) return known
+  const below = known && new Map([[levelAt(known.path, end), known]])
+  const branch = { path: filter, end, below, here: undefined }
+  parent.below.set(first, branch)
+  return branch
+}
+
+/** The levels of the topic before `depth` have led to the end of this branch. */
 function collect<T>(branch: Branch<T>, levels: readonly string[], depth: number, found: Set<T>): void {
-  for (const owner of branch.below.get('#')?.here ?? []) found.add(owner)
+  const { below, end } = branch
+  addOwners(below?.get('#'), found)
   const level = levels[depth]
-  if (level === undefined) {
-    for (const owner of branch.here) found.add(owner)
-    return
-  }
-  for (const name of [level, '+']) {
-    const next = branch.below.get(name)
-    if (next !== undefined) collect(next, levels, depth + 1, found)
-  }
+  if (level === undefined) addOwners(branch, found)
+  else if (below !== undefined)
+    for (const name of [level, '+']) {
+      const next = below.get(name)
+      if (next === undefined) continue
+      const reached = follow(next, end + name.length + 1, levels, depth + 1)
+      if (reached === 'all') addOwners(next, found)
+      else if (reached !== 'none') collect(next, levels, reached, found)
+    }
 }
 
-/** Removes the owner, and the branches that are then empty. */
-function remove<T>(branch: Branch<T>, [level, ...rest]: readonly string[], owner: T): void {
-  if (level === undefined) {
-    branch.here.delete(owner)
+/** Compares a branch from `start` on with the levels from `depth` on. Returns the depth at its end. */
+function follow<T>(
+  { path, end }: Branch<T>,
+  start: number,
+  levels: readonly string[],
+  depth: number,
+): number | 'all' | 'none' {
+  let reached = depth
+  for (let at = start; at < end; reached += 1) {
+    const level = levels[reached]
+    if (level !== undefined && hasLevelAt(path, at, level)) at += level.length + 1
+    else if (level !== undefined && hasLevelAt(path, at, '+')) at += 2
+    else return hasLevelAt(path, at, '#') ? 'all' : 'none'
+  }
+  return reached
+}
+
+function addOwners<T>(branch: Branch<T> | undefined, found: Set<T>): void {
+  if (branch?.here !== undefined) for (const owner of branch.here) found.add(owner)
+}
+
+/** Removes the owner, and the branches that then have no owner and are no fork. */
+function remove<T>(branch: Branch<T>, filter: string, owner: T): void {
+  if (branch.end > filter.length) {
+    if (filter !== branch.path.slice(0, branch.end - 1)) return
+    branch.here?.delete(owner)
+    if (branch.here?.size === 0) branch.here = undefined
     return
   }
-  const next = branch.below.get(level)
-  if (next === undefined) return
-  remove(next, rest, owner)
-  if (next.here.size === 0 && next.below.size === 0) branch.below.delete(level)
+  const { below } = branch
+  const first = levelAt(filter, branch.end)
+  const next = below?.get(first)
+  if (below === undefined || next === undefined) return
+  remove(next, filter, owner)
+  if (next.here !== undefined || (next.below?.size ?? 0) > 1) return
+  const [only] = next.below?.values() ?? []
+  if (only === undefined) below.delete(first)
+  else below.set(first, only)
+  if (below.size === 0) branch.below = undefined
 }
 
 /** The values of the topics that match one of the filters. Only wildcards need a look at all topics. */

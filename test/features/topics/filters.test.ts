@@ -1,5 +1,7 @@
 /** Topics and filters: the rules of their form, and the tree beside a naive twin. */
 
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import test from 'ava'
 import fc from 'fast-check'
 import { Filters, filterFault, matching, topicFault } from '../../../src/features/topics/filters.ts'
@@ -75,6 +77,70 @@ test('the tree finds the same owners as a comparison with each filter', (t) => {
     }),
     { seed: 1, numRuns: 1000 },
   )
+})
+
+test('the tree agrees with its twin while deep filters split and join its branches', (t) => {
+  // Each name is a change of one long path, so that the filters have much in common.
+  const names = (...others: string[]) =>
+    fc
+      .tuple(
+        fc.integer({ min: 1, max: 9 }),
+        fc.array(fc.tuple(fc.nat(8), fc.constantFrom(...others)), { maxLength: 3 }),
+      )
+      .map(([depth, changes]) =>
+        Array.from({ length: depth }, (_, at) => new Map(changes).get(at) ?? 'a').join('/'),
+      )
+  const deep = fc
+    .tuple(names('', 'aa', 'b', '+'), fc.constantFrom('', '', '/#'))
+    .map((parts) => parts.join(''))
+  const pools = fc.uniqueArray(deep, { minLength: 1, maxLength: 12, size: 'max' })
+  const steps = fc.array(fc.tuple(fc.nat(), fc.boolean()), { maxLength: 40, size: 'max' })
+  const asked = fc.array(names('', 'aa', 'b'), { minLength: 8, maxLength: 8 })
+  let hits = 0
+  fc.assert(
+    fc.property(pools, steps, asked, (pool, all, topics) => {
+      const owners = [{ name: 'x' }, { name: 'y' }]
+      const tree = new Filters<{ readonly name: string }>()
+      const twin = owners.map(() => new Set<string>())
+      for (const [pick, isAdded] of all) {
+        const [filter, who] = [pool[(pick >> 1) % pool.length], pick % 2]
+        tree[isAdded ? 'add' : 'delete'](filter, owners[who])
+        twin[who][isAdded ? 'add' : 'delete'](filter)
+        for (const topic of [...topics, ...pool.map((each) => each.replace(/[+#]/g, 'b'))]) {
+          const expected = owners.filter((_, index) => [...twin[index]].some((each) => matches(each, topic)))
+          const found = tree.match(topic)
+          hits += found.length
+          if (found.length !== expected.length || expected.some((owner) => !found.includes(owner)))
+            return false
+        }
+      }
+      return true
+    }),
+    { seed: 2, numRuns: 500 },
+  )
+  t.true(hits > 10_000)
+})
+
+test.serial('a filter of 500 levels takes under 4 kB, also after others have forked from each level', (t) => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc')
+  const heapBytes = () => {
+    collect()
+    return process.memoryUsage().heapUsed
+  }
+  const [count, owner] = [1000, { name: 'x' }]
+  const tree = new Filters<typeof owner>()
+  const before = heapBytes()
+  for (let index = 0; index < count; index += 1) {
+    tree.add(`d${index}${'/a'.repeat(500)}`, owner)
+    for (let depth = 0; index < 100 && depth < 500; depth += 1) {
+      const fork = `d${index}${'/a'.repeat(depth)}/b`
+      tree.add(fork, owner)
+      tree.delete(fork, owner)
+    }
+  }
+  t.true((heapBytes() - before) / count < 4000)
+  t.deepEqual(tree.match(`d7${'/a'.repeat(500)}`), [owner])
 })
 
 test('with 10,000 filters, topics with the same audience share one list', (t) => {
