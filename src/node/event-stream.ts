@@ -6,6 +6,7 @@
 import type { EventOf, ListenedKind, NodeEvent } from './api/events.ts'
 import { detached } from './detached.ts'
 import { EVENT_NAMES } from './event-text.ts'
+import { DONE, PullIterator } from './iterator.ts'
 import { invalid } from './options.ts'
 
 /** The most events that wait for one reader. At a few hundred bytes each, this is well below 1 MiB. */
@@ -15,7 +16,7 @@ const MAX_WAITING = 1024
 interface Reader {
   readonly waiting: NodeEvent[]
   lost: number
-  wake: () => void
+  readonly wake: () => void
 }
 
 /** A listener for the events of one kind. */
@@ -71,29 +72,22 @@ export class EventStream {
 
   /** All events from now on. */
   read(): AsyncIterableIterator<NodeEvent> {
-    const reader = { waiting: [], lost: 0, wake: () => {} }
+    const reader: Reader = { waiting: [], lost: 0, wake: () => events.wake() }
+    const events = new PullIterator<NodeEvent>({
+      take: () => this.#take(reader),
+      end: () => void this.#readers.delete(reader),
+    })
     this.#readers.add(reader)
-    return this.#eventsFor(reader)
+    return events
   }
 
-  async *#eventsFor(reader: Reader): AsyncGenerator<NodeEvent, void, undefined> {
-    try {
-      for (;;) {
-        const event = reader.waiting.shift()
-        if (event !== undefined) yield event
-        else if (reader.lost > 0) {
-          const count = reader.lost
-          reader.lost = 0
-          yield { kind: 'events:lost', count }
-        } else if (this.#isEnded) return
-        else
-          await new Promise<void>((resolve) => {
-            reader.wake = resolve
-          })
-      }
-    } finally {
-      this.#readers.delete(reader)
-    }
+  #take(reader: Reader): IteratorResult<NodeEvent, undefined> | undefined {
+    const event = reader.waiting.shift()
+    if (event !== undefined) return { done: false, value: event }
+    const count = reader.lost
+    reader.lost = 0
+    if (count > 0) return { done: false, value: { kind: 'events:lost', count } }
+    return this.#isEnded ? DONE : undefined
   }
 
   end(): void {

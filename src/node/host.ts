@@ -54,6 +54,7 @@ export { type Awaiter, callerOf, mark } from './awaiters.ts'
 export { detached } from './detached.ts'
 export { FIGURES_VERB, Figures, LastError, OTHER_VERBS, type VerbCounts } from './figures.ts'
 export { Refusal } from './handlers.ts'
+export { abortable, DONE, PullIterator } from './iterator.ts'
 export { closedError, type InHandler, type Observer, signalsOf } from './operations.ts'
 export {
   checkOptions,

@@ -6,6 +6,7 @@
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import {
+  abortable,
   type ClientHost,
   checkOptions,
   checkVerb,
@@ -42,11 +43,19 @@ export interface Farm {
 
 type Inputs = Iterable<BodyValue> | AsyncIterable<BodyValue>
 
-export async function* map(
+export function map(
   farm: Farm,
   verb: string,
   inputs: Inputs,
   options: MapOptions = {},
+): AsyncIterableIterator<Mapped> {
+  return abortable(({ signal }) => run(farm, { verb, inputs, options }, signal))
+}
+
+async function* run(
+  farm: Farm,
+  { verb, inputs, options }: { verb: string; inputs: Inputs; options: MapOptions },
+  stop: AbortSignal,
 ): AsyncGenerator<Mapped, void, undefined> {
   const action = `map "${verb}"`
   checkVerb(action, verb)
@@ -67,7 +76,7 @@ export async function* map(
     throw invalid(`Cannot ${action}: "concurrency" is at least 1, not ${options.concurrency}`)
   const signals = signalsOf(action, undefined, options)
   const jobs = new MapJobs(farm, verb, options)
-  const unlisten = listenTo(signals, (reason) => jobs.end(reason))
+  const unlisten = listenTo([...signals, stop], (reason) => jobs.end(reason))
   const stopLooking = farm.clock.every(LOOK_MS, () => jobs.wake())
   try {
     void jobs.take(inputs)

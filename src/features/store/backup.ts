@@ -4,7 +4,7 @@
  */
 
 import { ZmqnetError } from '../../errors.ts'
-import { invalid, KnownNames } from '../../node/host.ts'
+import { abortable, invalid, KnownNames, listenTo } from '../../node/host.ts'
 import type { ImportOptions, StoreOptions } from './api.ts'
 import type { Asker } from './asking.ts'
 import { ExportWriter, readExport, type Source } from './backup-format.ts'
@@ -26,9 +26,23 @@ export class Backup {
     this.#operations = operations
   }
 
-  async *exported(options: StoreOptions = {}): AsyncGenerator<string> {
-    const action = 'export the store'
-    const reader = this.#reader(action, READ_OPTIONS, options)
+  exported(options: StoreOptions = {}): AsyncIterableIterator<string> {
+    return abortable((stop) => this.#export(options, stop))
+  }
+
+  async *#export(options: StoreOptions, stop: AbortController): AsyncGenerator<string, void> {
+    const reader = this.#reader('export the store', READ_OPTIONS, options)
+    const first = reader.step()
+    this.#asker.check(first)
+    const unlisten = listenTo(first.signal === undefined ? [] : [first.signal], (why) => stop.abort(why))
+    try {
+      yield* this.#lines(first.action, { ...reader, step: () => ({ ...reader.step(), signal: stop.signal }) })
+    } finally {
+      unlisten()
+    }
+  }
+
+  async *#lines(action: string, reader: Reader): AsyncGenerator<string, void> {
     const { store, token } = await this.#operations.ask('describe', {}, reader.step())
     const writer = new ExportWriter()
     yield writer.head(store, token)

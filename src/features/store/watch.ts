@@ -4,7 +4,7 @@
  */
 
 import { ZmqnetError } from '../../errors.ts'
-import { invalid, listenTo } from '../../node/host.ts'
+import { abortable, invalid, listenTo } from '../../node/host.ts'
 import type { StoreChanges, StoreOptions } from './api.ts'
 import { type Asker, DEADLINE_MS, mayPass } from './asking.ts'
 import { type Operations, READ_OPTIONS } from './operations.ts'
@@ -33,18 +33,10 @@ export class Watches {
     this.#refused = refused
   }
 
-  /** `return()` of a generator would wait for the next change, so this one ends the wait first. */
   watch(prefix = '', options: StoreOptions = {}): AsyncIterableIterator<StoreChanges> {
     if (typeof options === 'function' || typeof prefix === 'function')
       throw invalid('Cannot watch with a function: use for await (const { changes } of store.watch(prefix))')
-    const stop = new AbortController()
-    const items = this.#run(prefix, options, stop)
-    const end = items.return.bind(items)
-    items.return = (value) => {
-      stop.abort()
-      return end(value)
-    }
-    return items
+    return abortable((stop) => this.#run(prefix, options, stop))
   }
 
   async *#run(

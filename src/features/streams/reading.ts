@@ -4,11 +4,10 @@
  * their `Carrier`.
  */
 
-import { Fifo } from '../../base/fifo.ts'
 import { isError } from '../../base/realm.ts'
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
-import { destroy, listenTo } from '../../node/host.ts'
+import { DONE, destroy, listenTo, PullIterator } from '../../node/host.ts'
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import { Inlet } from './inlet.ts'
 import type { Order } from './order.ts'
@@ -20,7 +19,6 @@ const ROUTING_MS = 250
 /** After `break`, the provider ends the call. If it has not by this time, the call is cancelled. */
 const STOP_MS = 5000
 const MAX_WATCH_MS = 1000
-const DONE: IteratorResult<BodyValue> = Object.freeze({ done: true, value: undefined })
 
 /** Where the frames for a reader go. */
 export interface ReaderEnd {
@@ -44,17 +42,12 @@ interface Fault {
 
 type Outcome = { readonly error: unknown } | { readonly reply: BodyValue }
 
-interface Waiter {
-  readonly resolve: (result: IteratorResult<BodyValue>) => void
-  readonly reject: (error: unknown) => void
-}
-
 export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
   readonly #carrier: Carrier
   readonly #order: Order
   readonly #id: number
   readonly #inlet = new Inlet((limit) => this.#say('credit', String(limit)))
-  readonly #waiters = new Fifo<Waiter>()
+  readonly #iterator = new PullIterator<BodyValue>({ take: () => this.#take(), end: () => this.#leave() })
   readonly #cancel = new AbortController()
   #state: 'new' | 'open' | 'over' = 'new'
   /** Set while a handler runs. */
@@ -87,25 +80,14 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
   next(): Promise<IteratorResult<BodyValue>> {
     if (this.#state === 'new') this.#open()
     this.#hasTaken = true
-    const item = this.#waiters.size === 0 ? this.#take() : undefined
-    if (item !== undefined) return Promise.resolve(item)
-    if (this.#waiters.size === 0) this.#heardAt = this.#carrier.clock.now
-    return new Promise((resolve, reject) => {
-      this.#waiters.push({ resolve, reject })
-      this.#serve()
-    })
+    const wasWaiting = this.#iterator.isWaiting
+    const result = this.#iterator.next()
+    if (!wasWaiting && this.#iterator.isWaiting) this.#heardAt = this.#carrier.clock.now
+    return result
   }
 
-  /** The reader leaves. That is no failure, so the provider ends the call in the ordinary way. */
-  async return(): Promise<IteratorResult<BodyValue>> {
-    const isRunning = this.#state === 'open' && this.#outcome === undefined
-    this.#finish()
-    if (!isRunning) return DONE
-    this.#say('stop')
-    this.#stopTimer()
-    if (this.#provider === undefined) this.#cancel.abort()
-    else this.#stopTimer = this.#carrier.clock.after(STOP_MS, () => this.#cancel.abort())
-    return DONE
+  return(): Promise<IteratorResult<BodyValue>> {
+    return this.#iterator.return()
   }
 
   receive({ kind, payload }: Frame, wire: Wire): void {
@@ -118,11 +100,22 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
     else if (this.#state !== 'open' || this.#cancel.signal.aborted) return
     else if (kind === 'credit') this.#uploadUpTo(Number(payload.toString()), wire)
     else if (kind === 'chunk' && !this.#inlet.add(payload)) this.broke('it sent more than it had credit for')
-    this.#serve()
+    this.#iterator.wake()
   }
 
   broke(why: string): void {
     this.#fail({ code: 'PEER_DOWN', why })
+  }
+
+  /** The reader leaves. That is no failure, so the provider ends the call in the ordinary way. */
+  #leave(): void {
+    const isRunning = this.#state === 'open' && this.#outcome === undefined
+    this.#finish()
+    if (!isRunning) return
+    this.#say('stop')
+    this.#stopTimer()
+    if (this.#provider === undefined) this.#cancel.abort()
+    else this.#stopTimer = this.#carrier.clock.after(STOP_MS, () => this.#cancel.abort())
   }
 
   #open(): void {
@@ -150,11 +143,11 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
     const { clock } = this.#carrier
     const { startMs, idleMs, pauseMs } = this.#order
     const { now } = clock
-    if (this.#hasTaken || this.#waiters.size > 0) this.#takenAt = now
+    if (this.#hasTaken || this.#iterator.isWaiting) this.#takenAt = now
     this.#hasTaken = false
     if (!this.#hasStarted && now >= startBy)
       this.#fail({ code: 'TIMEOUT', why: `it did not start within ${startMs} ms; allow more with "timeout"` })
-    else if (this.#hasStarted && this.#waiters.size > 0 && now - this.#heardAt >= idleMs)
+    else if (this.#hasStarted && this.#iterator.isWaiting && now - this.#heardAt >= idleMs)
       this.#fail({ code: 'TIMEOUT', why: `nothing came for ${idleMs} ms; allow more with "idle"` })
     else if (now - this.#takenAt >= pauseMs)
       this.#fail({ code: 'TIMEOUT', why: `nobody read it for ${pauseMs} ms; allow more with "maxPause"` })
@@ -221,7 +214,7 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
     this.#upload?.stop()
     // An input that no handler has seen is still whole, for another try.
     if (this.#hasStarted && this.#upload === undefined) destroy(this.#order.input ?? {})
-    this.#serve()
+    this.#iterator.wake()
   }
 
   /** Middleware may hide the error of a generator, and a node of 0.2 ignores an upload. */
@@ -251,6 +244,15 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
   }
 
   #take(): IteratorResult<BodyValue> | undefined {
+    const item = this.#state === 'over' ? DONE : this.#item()
+    const outcome = this.#outcome
+    if (item !== undefined || outcome === undefined) return item
+    this.#finish()
+    if ('error' in outcome) throw outcome.error
+    return this.#last(outcome.reply)
+  }
+
+  #item(): IteratorResult<BodyValue> | undefined {
     try {
       const item = this.#inlet.take()
       if (item !== undefined && !this.#hasToldKind) this.#tell('items')
@@ -260,21 +262,6 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
       this.#fail({ code: 'REJECTED', why: `an item cannot be read: ${(cause as Error).message}`, cause })
       if (this.#outcome !== undefined) this.#outcome = this.#judged(this.#outcome)
       return undefined
-    }
-  }
-
-  #serve(): void {
-    while (this.#waiters.size > 0) {
-      const item = this.#state === 'over' ? DONE : this.#take()
-      const outcome = this.#outcome
-      if (item === undefined && outcome === undefined) return
-      const { resolve, reject } = this.#waiters.shift() as Waiter
-      if (item !== undefined || outcome === undefined) resolve(item ?? DONE)
-      else {
-        if ('error' in outcome) reject(outcome.error)
-        else resolve(this.#last(outcome.reply))
-        this.#finish()
-      }
     }
   }
 
@@ -295,7 +282,6 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
     this.#unlisten()
     this.#inlet.clear()
     this.#upload?.stop()
-    this.#serve()
   }
 
   #say(kind: Frame['kind'], text?: string): void {

@@ -4,7 +4,7 @@
  */
 
 import type { BodyValue } from '../../node/api/messages.ts'
-import { type Awaiter, callerOf } from '../../node/host.ts'
+import { type Awaiter, callerOf, DONE, PullIterator } from '../../node/host.ts'
 import type { About, Received, TopicSubscription } from './api.ts'
 
 type Result = IteratorResult<Received, undefined>
@@ -16,13 +16,12 @@ export class ReceivedMessages implements TopicSubscription {
   /** Called with the function that begins a `for await`. */
   onLoop: ((loop: Awaiter | undefined) => void) | undefined
   readonly #onClose: () => void
+  readonly #iterator = new PullIterator<Received>({ take: () => this.#take(), end: () => this.close() })
   #item: Received | undefined
   /** Ends the handler of the last message. */
   #release = (): void => {}
-  #pull: ((result: Result | Promise<Result>) => void) | undefined
   #isClosed = false
-  /** What the loop gets at its end. */
-  #end = (): Result | Promise<Result> => ({ done: true, value: undefined })
+  #failure: { readonly error: unknown } | undefined
 
   constructor(onClose: () => void) {
     this.#onClose = onClose
@@ -31,47 +30,31 @@ export class ReceivedMessages implements TopicSubscription {
   /** The handler that gives the messages to the loop. */
   readonly handle = (value: BodyValue, about: About): Promise<void> | undefined => {
     if (this.#isClosed) return undefined
-    const item = { value, ...about }
-    if (this.#pull === undefined) this.#item = item
-    else this.#pull({ done: false, value: item })
-    this.#pull = undefined
+    this.#item = { value, ...about }
     return new Promise((resolve) => {
       this.#release = resolve
+      this.#iterator.wake()
     })
   }
 
   next(): Promise<Result> {
-    if (!this.hasBegun) {
-      this.hasBegun = true
-      if (!this.#isClosed) this.onBegin()
-    }
-    const item = this.#item
-    this.#item = undefined
-    if (item !== undefined) return Promise.resolve({ done: false, value: item })
-    return new Promise((resolve) => {
-      this.#pull?.({ done: true, value: undefined })
-      this.#pull = resolve
-      if (this.#isClosed) this.close()
-      this.#release()
-    })
+    return this.#iterator.next()
   }
 
   return(): Promise<Result> {
-    this.close()
-    return Promise.resolve({ done: true, value: undefined })
+    return this.#iterator.return<undefined>()
   }
 
-  /** Ends the loop with an error. */
+  /** Ends the loop with an error, after the message that it holds. */
   fail(error: unknown): void {
-    if (!this.#isClosed) this.#end = () => Promise.reject(error)
+    if (!this.#isClosed) this.#failure = { error }
     this.close()
   }
 
   close(): void {
-    this.#pull?.(this.#end())
-    this.#pull = undefined
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#iterator.wake()
     this.#release()
     this.#onClose()
   }
@@ -79,5 +62,18 @@ export class ReceivedMessages implements TopicSubscription {
   [Symbol.asyncIterator](): this {
     this.onLoop?.(callerOf(this[Symbol.asyncIterator]))
     return this
+  }
+
+  #take(): Result | undefined {
+    if (!this.hasBegun) {
+      this.hasBegun = true
+      if (!this.#isClosed) this.onBegin()
+    }
+    const item = this.#item
+    this.#item = undefined
+    if (item !== undefined) return { done: false, value: item }
+    this.#release()
+    if (this.#failure !== undefined) throw this.#failure.error
+    return this.#isClosed ? DONE : undefined
   }
 }
