@@ -87,8 +87,7 @@ export class Channels {
   /** Waits at most `ms`, until nothing is on its way to a member that may still take it. */
   async delivered(ms = PATIENCE_MS): Promise<void> {
     const dueAt = this.#host.now + ms
-    while (this.#isDelivering() && this.#host.now < dueAt)
-      await new Promise<void>((resolve) => this.#host.after(CHECK_MS, resolve))
+    while (this.#isDelivering() && this.#host.now < dueAt) await this.#host.pause(CHECK_MS)
   }
 
   #isDelivering(): boolean {

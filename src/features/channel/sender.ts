@@ -143,7 +143,7 @@ export class Sender {
       } catch (error) {
         if ((error as ZmqnetError).code === 'TOO_LARGE' && items.length > 0) return 'unsendable'
       }
-      if (this.#state === 'sending') await new Promise<void>((resolve) => host.after(PAUSE_MS, resolve))
+      if (this.#state === 'sending') await host.pause(PAUSE_MS)
     }
     return 'unreachable'
   }

@@ -4,6 +4,7 @@
  */
 
 import type { PeerView } from '../../node/api/views.ts'
+import { Backoff } from '../../node/host.ts'
 
 /** After this time without a call, the speed of a member is unknown again. */
 const MEAN_KEPT_MS = 10_000
@@ -41,7 +42,7 @@ export class Provider {
   #trialCalls = TRIAL_CALLS
   #grownAt = 0
   #failures = 0
-  #pauseMs = FIRST_PAUSE_MS
+  readonly #backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
   #pausesUntil = 0
 
   constructor(view: PeerView) {
@@ -116,13 +117,12 @@ export class Provider {
   failed(now: number): void {
     this.#failures += 1
     if (!this.isFailing || now < this.#pausesUntil) return
-    this.#pausesUntil = now + this.#pauseMs
-    this.#pauseMs = Math.min(2 * this.#pauseMs, LONGEST_PAUSE_MS)
+    this.#pausesUntil = now + this.#backoff.next()
   }
 
   forgive(): void {
     this.#failures = 0
-    this.#pauseMs = FIRST_PAUSE_MS
+    this.#backoff.reset()
   }
 
   /** It gets calls again, and may have started anew. */

@@ -7,7 +7,16 @@
 import { createHash } from 'node:crypto'
 import type { ZmqnetError } from '../../errors.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import { checkOptions, count, detached, type Host, invalid, KnownNames, LastError } from '../../node/host.ts'
+import {
+  Backoff,
+  checkOptions,
+  count,
+  detached,
+  type Host,
+  invalid,
+  KnownNames,
+  LastError,
+} from '../../node/host.ts'
 import type { Lock, Store } from '../store/api.ts'
 import type { ExclusiveTask, RunOptions } from './api.ts'
 import { checkExclusive, stand } from './exclusive.ts'
@@ -53,6 +62,7 @@ class OwnTask {
   /** The nodes that ran it, as last seen. */
   runners: readonly string[] = []
   failures = 0
+  readonly backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
   readonly lastError = new LastError()
   /** It is not on the card of this node, because it keeps failing here. */
   isResting = false
@@ -250,8 +260,11 @@ export class Tasks {
   #failed(task: OwnTask, error: unknown): void {
     const { name, now } = this.#host
     this.#host.report({ kind: 'handler:failed', verb: task.name, from: name, messageKind: 'task', error })
-    if (now - task.startedAt >= LONGEST_PAUSE_MS) task.failures = 0
-    task.pausesUntil = now + Math.min(FIRST_PAUSE_MS * 2 ** task.failures, LONGEST_PAUSE_MS)
+    if (now - task.startedAt >= LONGEST_PAUSE_MS) {
+      task.failures = 0
+      task.backoff.reset()
+    }
+    task.pausesUntil = now + task.backoff.next()
     task.failures += 1
     task.lastError.note(now, error)
     // An exclusive task has moved already, if another node waits for its lock.

@@ -198,7 +198,7 @@ export class Session {
       } catch (error) {
         this.#deafness = asFailure(error)
       }
-      if (!this.hasEnded) await new Promise<void>((resolve) => this.#clock.after(AGAIN_MS, resolve))
+      if (!this.hasEnded) await this.#clock.pause(AGAIN_MS)
     }
   }
 }

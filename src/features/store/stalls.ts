@@ -10,7 +10,7 @@ const STALL_MS = 500
 /** What has piled up is read within this time. */
 const BACKLOG_MS = 1000
 
-export type StallClock = Pick<Host, 'after' | 'now' | 'stalledMs'>
+export type StallClock = Pick<Host, 'after' | 'pause' | 'now' | 'stalledMs'>
 
 export class Stalls {
   readonly #clock: StallClock

@@ -106,7 +106,7 @@ export class Providing {
       destroy(items)
       throw new Error(`"${context.verb}" ${STREAMS}`)
     }
-    const graceOver = this.#aborted.then(() => new Promise<void>((resolve) => clock.after(GRACE_MS, resolve)))
+    const graceOver = this.#aborted.then(() => clock.pause(GRACE_MS))
     await Promise.race([this.#outlet.pump(items), graceOver]).catch((error: unknown) => {
       if (!context.signal.aborted) throw error
     })

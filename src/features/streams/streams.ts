@@ -111,7 +111,7 @@ export class Streams implements Carrier {
     for (const dueAt = host.now + GONE_MS; !this.#knows(opening); signal.throwIfAborted()) {
       if (host.now >= dueAt)
         throw host.refusal(`"${host.name}" has no link to "${opening.reader}" for the items`)
-      await new Promise<void>((resolve) => host.after(MEET_MS, resolve))
+      await host.pause(MEET_MS)
     }
   }
 

@@ -4,7 +4,7 @@
 
 import type { Host } from '../../node/host.ts'
 
-export type Clock = Pick<Host, 'now' | 'after' | 'inNextTurn'>
+export type Clock = Pick<Host, 'now' | 'after' | 'pause' | 'inNextTurn'>
 
 /** The way to the other end. */
 export interface Wire {

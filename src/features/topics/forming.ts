@@ -44,8 +44,7 @@ export class Forming {
   /** For a node that closes. Resolves when no greeting is under way, or at `dueAt`. */
   async greeted(dueAt: number): Promise<void> {
     const host = this.#host
-    while (!this.#hasMetAll && host.isMeeting && host.now < dueAt)
-      await new Promise<void>((resolve) => host.after(CHECK_MS, resolve))
+    while (!this.#hasMetAll && host.isMeeting && host.now < dueAt) await host.pause(CHECK_MS)
   }
 
   isChanging(now: number): boolean {
@@ -80,10 +79,7 @@ export class Forming {
     const host = this.#host
     const leftMs = this.#startedAt + PATIENCE_MS - host.now
     if (leftMs <= 0 || this.#isOver) return undefined
-    this.#waitForLinks ??= Promise.race([
-      this.wait(),
-      new Promise<void>((resolve) => host.after(leftMs, resolve)),
-    ])
+    this.#waitForLinks ??= Promise.race([this.wait(), host.pause(leftMs)])
     return this.#waitForLinks
   }
 

@@ -49,7 +49,6 @@ export class LastChanges {
   }
 
   async #waitWhile(condition: () => boolean, endsAt: number): Promise<void> {
-    while (this.#host.now < endsAt && condition())
-      await new Promise<void>((resolve) => this.#host.after(CHECK_MS, resolve))
+    while (this.#host.now < endsAt && condition()) await this.#host.pause(CHECK_MS)
   }
 }

@@ -117,10 +117,9 @@ export class Retained {
     const handing = this.#pushes.handOver(orphans, ms).then((count) => {
       this.#notHandedOver = count
     })
-    return new Promise<void>((resolve) => {
-      const cancel = this.#parts.host.after(ms + 1, resolve)
-      void Promise.all([saving, handing]).then(cancel).then(resolve)
-    })
+    const done = new AbortController()
+    void Promise.all([saving, handing]).then(() => done.abort())
+    return this.#parts.host.pause(ms + 1, done.signal)
   }
 
   end(cutOff: (what: string, count: number) => void): Promise<void> | undefined {
