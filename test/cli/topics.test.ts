@@ -1,7 +1,7 @@
 /** `zmqnet subscribe` and `zmqnet publish`: what they print and ask for. */
 
 import test from 'ava'
-import { ReceivedMessages } from '../../src/features/topics/received-messages.ts'
+import { ReceivedMessages } from '../../src/features/topics/subscribing/received-messages.ts'
 import type { Gap, PublishOptions, Received, SubscribeOptions } from '../../src/index.ts'
 import { type FakeSettings, jsonLinesOf, jsonOf, libraryOf, runFake } from './fake-io.ts'
 

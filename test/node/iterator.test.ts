@@ -1,7 +1,7 @@
 /** The iterator of users, alone and in each kind of loop. */
 
 import test from 'ava'
-import { ReceivedMessages } from '../../src/features/topics/received-messages.ts'
+import { ReceivedMessages } from '../../src/features/topics/subscribing/received-messages.ts'
 import { abortable } from '../../src/node/iterator.ts'
 import { farm } from '../support/farm.ts'
 

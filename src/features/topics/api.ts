@@ -4,10 +4,10 @@
 
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import type { Body, StandardSchema } from '../../node/host.ts'
-import type { Gap } from './subscription.ts'
+import type { Gap } from './subscribing/subscription.ts'
 
 export type { GapReason } from './log.ts'
-export type { Gap } from './subscription.ts'
+export type { Gap } from './subscribing/subscription.ts'
 
 /**
  * The types of the values, by topic. A key may be a pattern: `` [topic: `site/${string}/temperature`]: number

@@ -8,6 +8,7 @@
  * something.
  */
 
+import { trim } from '../../base/trim.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import type { Body } from '../../node/host.ts'
@@ -35,10 +36,9 @@ import type {
 } from './api.ts'
 import { ClientPublish, ClientSubscribe } from './messages.ts'
 import { type As, readValue } from './reading.ts'
-import { ReceivedMessages } from './received-messages.ts'
-import type { Gap } from './subscription.ts'
-import { CURES } from './subscription.ts'
-import { trim } from './trim.ts'
+import { ReceivedMessages } from './subscribing/received-messages.ts'
+import type { Gap } from './subscribing/subscription.ts'
+import { CURES } from './subscribing/subscription.ts'
 
 /** The node answers after this time, even when nothing has arrived. */
 const ANSWER_MS = 10_000

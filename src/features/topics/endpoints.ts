@@ -6,10 +6,10 @@
 import type { BodyValue } from '../../node/api/messages.ts'
 import { checkOptions, type Host, KnownNames } from '../../node/host.ts'
 import type { TopicsForEndpoints, WillOptions } from './api.ts'
-import { checkFlag, checkRoomInHeaders } from './order.ts'
+import { checkFlag, checkRoomInHeaders } from './publishing/publication.ts'
 import { readValue } from './reading.ts'
 import { isMarker } from './retained/entry.ts'
-import { copiedBody, replayed } from './subscribing.ts'
+import { copiedBody, replayed } from './subscribing/open.ts'
 import type { Topics } from './topics.ts'
 import { OF_DEVICE, OF_NODE, type Will } from './wills/messages.ts'
 

@@ -2,13 +2,13 @@
  * The streams that a node can give to others: its own, and those that it keeps for other publishers (T2, T3).
  */
 
+import { trim } from '../../base/trim.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import type { Host } from '../../node/host.ts'
 import { type GapReason, Log } from './log.ts'
 import { type Message, ownCopy, packMessages, sizeOf } from './message.ts'
 import type { Fetch, FetchAnswer, Fetched } from './messages.ts'
 import { Store } from './store.ts'
-import { trim } from './trim.ts'
 
 /** The most topics of one publisher that are remembered. The one that was used the longest ago goes first. */
 export const MAX_TOPICS = 65_536

@@ -23,9 +23,6 @@ import type { Engine } from '../store/engine.ts'
 import type { KeepOptions, OnMessage, Published, PublishOptions, TopicSubscription } from './api.ts'
 import { Clients } from './clients.ts'
 import { Filters, filterFault, topicFault } from './filters.ts'
-import { Forming } from './forming.ts'
-import { Greetings, isAwake } from './greetings.ts'
-import { Listeners } from './listeners.ts'
 import { type Message, unpackMessages } from './message.ts'
 import {
   AskProgress,
@@ -45,15 +42,18 @@ import {
   WISHES,
   Wishes,
 } from './messages.ts'
-import { check, checkCount, checkFlag, DEFAULT_KEEP, MAX_KEEP, orderOf } from './order.ts'
 import { Origins } from './origins.ts'
-import { Pace } from './pace.ts'
-import { type Order, Publisher } from './publisher.ts'
-import type { ReceivedMessages } from './received-messages.ts'
+import { Forming } from './publishing/forming.ts'
+import { Listeners } from './publishing/listeners.ts'
+import { Pace } from './publishing/pace.ts'
+import { check, checkCount, checkFlag, DEFAULT_KEEP, MAX_KEEP, orderOf } from './publishing/publication.ts'
+import { type Order, Publisher } from './publishing/publisher.ts'
 import { Retained } from './retained/retained.ts'
-import { Subscriber } from './subscriber.ts'
-import { copiedBody, type Opened, openSubscription, type Wish } from './subscribing.ts'
-import type { Subscription, SubscriptionSettings } from './subscription.ts'
+import { Greetings, isAwake } from './subscribing/greetings.ts'
+import { copiedBody, type Opened, openSubscription, type Wish } from './subscribing/open.ts'
+import type { ReceivedMessages } from './subscribing/received-messages.ts'
+import { Subscriber } from './subscribing/subscriber.ts'
+import type { Subscription, SubscriptionSettings } from './subscribing/subscription.ts'
 import { Wills } from './wills/wills.ts'
 
 const REFRESH_MS = 1000

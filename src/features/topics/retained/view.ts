@@ -3,8 +3,8 @@
  * skips messages that are superseded (T15). So its last value of each topic is the newest.
  */
 
-import type { Replays } from '../subscription.ts'
-import { trim } from '../trim.ts'
+import { trim } from '../../../base/trim.ts'
+import type { Replays } from '../subscribing/subscription.ts'
 import { type Entry, isMarker, isNewer, type Version } from './entry.ts'
 import type { Table } from './table.ts'
 

@@ -3,7 +3,7 @@
  */
 
 import { bytes, count, flag, listOf, optional, type TypeOf, text, tuple } from '../../../base/shapes.ts'
-import type { Order } from '../publisher.ts'
+import type { Order } from '../publishing/publisher.ts'
 import { bodyType, topic } from '../retained/messages.ts'
 
 /** Of one node, with those of its devices. */

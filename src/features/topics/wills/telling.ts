@@ -4,8 +4,8 @@
 
 import type { ZmqnetError } from '../../../errors.ts'
 import type { Host } from '../../../node/host.ts'
-import { isAwake } from '../greetings.ts'
 import { PAGE_BYTES } from '../retained/messages.ts'
+import { isAwake } from '../subscribing/greetings.ts'
 import { Changes, packedWill, sizeOf, WILLS, type Will } from './messages.ts'
 
 const CALL_MS = 2000

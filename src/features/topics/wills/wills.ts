@@ -5,7 +5,7 @@
 
 import { ZmqnetError } from '../../../errors.ts'
 import { bodyAs, closedError, decodeHeaders, encodeHeaders, type Host } from '../../../node/host.ts'
-import { orderFor } from '../order.ts'
+import { orderFor } from '../publishing/publication.ts'
 import { type Entry, nameOf, testatorOf, usersHeaders, WILL_HEADER, type Writer } from '../retained/entry.ts'
 import type { Retained } from '../retained/retained.ts'
 import { type Estate, Estates } from './estates.ts'

@@ -2,12 +2,12 @@
  * One subscription: hands out the messages of all its streams, one after the other, and its gaps.
  */
 
-import { Fifo } from '../../base/fifo.ts'
-import type { Awaiter, Figures, Host } from '../../node/host.ts'
-import { detached, LastError, mark } from '../../node/host.ts'
-import type { GapReason } from './log.ts'
-import type { Message } from './message.ts'
-import { sizeOf } from './message.ts'
+import { Fifo } from '../../../base/fifo.ts'
+import type { Awaiter, Figures, Host } from '../../../node/host.ts'
+import { detached, LastError, mark } from '../../../node/host.ts'
+import type { GapReason } from '../log.ts'
+import type { Message } from '../message.ts'
+import { sizeOf } from '../message.ts'
 import type { Reader } from './reader.ts'
 import { Room } from './reader.ts'
 

@@ -2,7 +2,7 @@
  * One incarnation of a publisher, as a subscriber knows it.
  */
 
-import type { GapReason } from './log.ts'
+import type { GapReason } from '../log.ts'
 import type { Feed } from './subscription.ts'
 
 /** A gap is reported after this time, even if somebody who may have the messages has not answered. */

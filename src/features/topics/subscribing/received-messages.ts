@@ -3,9 +3,9 @@
  * when the loop asks for the next one, so a slow loop is a slow handler.
  */
 
-import type { BodyValue } from '../../node/api/messages.ts'
-import { type Awaiter, callerOf, DONE, PullIterator } from '../../node/host.ts'
-import type { About, Received, TopicSubscription } from './api.ts'
+import type { BodyValue } from '../../../node/api/messages.ts'
+import { type Awaiter, callerOf, DONE, PullIterator } from '../../../node/host.ts'
+import type { About, Received, TopicSubscription } from '../api.ts'
 
 type Result = IteratorResult<Received, undefined>
 

@@ -2,15 +2,15 @@
  * What a publisher holds for its subscribers (T10), and when it waits for them (T11).
  */
 
-import type { Host } from '../../node/host.ts'
+import type { Host } from '../../../node/host.ts'
+import type { Log } from '../log.ts'
+import { type Message, sizeOf } from '../message.ts'
+import { Taken } from '../messages.ts'
+import { type HoldKind, MAX_KEPT_BYTES, type Store } from '../store.ts'
+import { STUCK_MS } from '../subscribing/subscription.ts'
 import { type AwaitedBytes, Backlog, PART_BYTES, type Part } from './backlog.ts'
 import type { Track } from './listener.ts'
-import type { Log } from './log.ts'
-import { type Message, sizeOf } from './message.ts'
-import { Taken } from './messages.ts'
 import { Questions } from './questions.ts'
-import { type HoldKind, MAX_KEPT_BYTES, type Store } from './store.ts'
-import { STUCK_MS } from './subscription.ts'
 
 /** How far a publisher may be ahead of a subscription, and of all for which it waits together. */
 const WINDOW_BYTES = 2 * 1024 * 1024

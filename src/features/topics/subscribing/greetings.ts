@@ -2,9 +2,9 @@
  * Tells the peers what this node subscribes to: everything when they meet, and then the changes (T1, T14).
  */
 
-import type { PeerView } from '../../node/api/views.ts'
-import type { Host } from '../../node/host.ts'
-import { CHANGES, Changes, EFFORT, type Fetched, FILTERS, Greeted, Wishes } from './messages.ts'
+import type { PeerView } from '../../../node/api/views.ts'
+import type { Host } from '../../../node/host.ts'
+import { CHANGES, Changes, EFFORT, type Fetched, FILTERS, Greeted, Wishes } from '../messages.ts'
 import type { Subscription } from './subscription.ts'
 
 export interface PeerClock {

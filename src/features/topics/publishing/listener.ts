@@ -2,8 +2,8 @@
  * A node with filters, as a publisher knows it. The publisher itself is one of them.
  */
 
+import type { Origin } from '../origins.ts'
 import type { Backlog } from './backlog.ts'
-import type { Origin } from './origins.ts'
 
 /** After this time, missing messages are no longer attributed to a slow peer. */
 const SLOW_MS = 30_000

@@ -3,18 +3,18 @@
  * publishers.
  */
 
-import type { PeerView } from '../../node/api/views.ts'
-import { type Awaiter, type Figures, type Host, invalid } from '../../node/host.ts'
-import { Filters, matching, topicFault } from './filters.ts'
-import { type Message, ownCopy } from './message.ts'
-import type { AskProgress, Head, Heads, Progress } from './messages.ts'
-import { MAX_TOPICS } from './origins.ts'
+import { trim } from '../../../base/trim.ts'
+import type { PeerView } from '../../../node/api/views.ts'
+import { type Awaiter, type Figures, type Host, invalid } from '../../../node/host.ts'
+import { Filters, matching, topicFault } from '../filters.ts'
+import { type Message, ownCopy } from '../message.ts'
+import type { AskProgress, Head, Heads, Progress } from '../messages.ts'
+import { MAX_TOPICS } from '../origins.ts'
 import { answerProgress } from './progress.ts'
 import { Reader, Room } from './reader.ts'
 import { Repair, type RepairParts } from './repair.ts'
 import { Source } from './source.ts'
 import { type Feed, Subscription, type SubscriptionParts, type SubscriptionSettings } from './subscription.ts'
-import { trim } from './trim.ts'
 
 const MAX_SUBSCRIPTIONS = 65_536
 /** The messages that wait for all handlers together. */

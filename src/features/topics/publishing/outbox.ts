@@ -3,12 +3,12 @@
  * (T1, T13). What a peer does not confirm is not sent again; the peer fetches it (T4).
  */
 
-import type { Host } from '../../node/host.ts'
+import type { Host } from '../../../node/host.ts'
+import { HEAD_BYTES, type Message, packMessages } from '../message.ts'
+import { MESSAGES } from '../messages.ts'
+import type { Origins } from '../origins.ts'
 import type { Listener, Track } from './listener.ts'
 import type { Listeners } from './listeners.ts'
-import { HEAD_BYTES, type Message, packMessages } from './message.ts'
-import { MESSAGES } from './messages.ts'
-import type { Origins } from './origins.ts'
 import type { Pace } from './pace.ts'
 
 /**

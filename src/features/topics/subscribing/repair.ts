@@ -3,13 +3,13 @@
  * nobody has any more becomes a gap.
  */
 
-import type { Host } from '../../node/host.ts'
+import type { Host } from '../../../node/host.ts'
+import type { GapReason } from '../log.ts'
+import { ownCopy, unpackMessages } from '../message.ts'
+import { EFFORT, FETCH, Fetch, Fetched } from '../messages.ts'
+import type { Origins } from '../origins.ts'
+import type { Listeners } from '../publishing/listeners.ts'
 import { compareClocks, type Greetings, type PeerClock } from './greetings.ts'
-import type { Listeners } from './listeners.ts'
-import type { GapReason } from './log.ts'
-import { ownCopy, unpackMessages } from './message.ts'
-import { EFFORT, FETCH, Fetch, Fetched } from './messages.ts'
-import type { Origins } from './origins.ts'
 import { PATIENCE_MS, type Source } from './source.ts'
 import type { Feed } from './subscription.ts'
 

@@ -2,17 +2,17 @@
  * Publishes a message: gives it its number, keeps it, sends it, and waits as `whenSlow` and `until` say.
  */
 
-import { Fifo } from '../../base/fifo.ts'
-import { ZmqnetError } from '../../errors.ts'
-import { closedError } from '../../node/host.ts'
-import type { Published, PublishOptions } from './api.ts'
+import { Fifo } from '../../../base/fifo.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import { closedError } from '../../../node/host.ts'
+import type { Published, PublishOptions } from '../api.ts'
+import type { Message } from '../message.ts'
+import { MAX_KEPT_BYTES } from '../store.ts'
 import { PART_BYTES } from './backlog.ts'
 import type { Forming } from './forming.ts'
 import type { Track } from './listener.ts'
-import type { Message } from './message.ts'
 import { type Batch, Outbox, type PublisherParts } from './outbox.ts'
 import type { Waits } from './pace.ts'
-import { MAX_KEPT_BYTES } from './store.ts'
 
 /** A program that publishes more in one turn waits for the next one. */
 const MAX_TURN_BYTES = 256 * 1024

@@ -3,10 +3,10 @@
  * so a lost question or answer is only asked again.
  */
 
-import type { Host } from '../../node/host.ts'
+import type { Host } from '../../../node/host.ts'
+import { AskProgress, EFFORT, type Head, PROGRESS, Progress, Taken } from '../messages.ts'
 import { PART_BYTES, type Part } from './backlog.ts'
 import type { Listener, Track } from './listener.ts'
-import { AskProgress, EFFORT, type Head, PROGRESS, Progress, Taken } from './messages.ts'
 
 /** The parts of one backlog in one question. */
 const MAX_PARTS = 4

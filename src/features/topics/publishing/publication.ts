@@ -2,9 +2,9 @@
  * Checks and encodes what a program publishes.
  */
 
-import { isBytes, isError } from '../../base/realm.ts'
-import { ZmqnetError } from '../../errors.ts'
-import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
+import { isBytes, isError } from '../../../base/realm.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import type { BodyValue, MessageHeaders } from '../../../node/api/messages.ts'
 import {
   checkOptions,
   encodeBody,
@@ -14,11 +14,11 @@ import {
   milliseconds,
   NO_HEADERS,
   NO_OPTIONS,
-} from '../../node/host.ts'
-import type { PublishOptions } from './api.ts'
-import { copyOf, isCount, type Message } from './message.ts'
+} from '../../../node/host.ts'
+import type { PublishOptions } from '../api.ts'
+import { copyOf, isCount, type Message } from '../message.ts'
+import { usersHeaders } from '../retained/entry.ts'
 import type { Order } from './publisher.ts'
-import { usersHeaders } from './retained/entry.ts'
 
 export const DEFAULT_KEEP = 100
 /** The most messages that are kept of one stream, and the longest history of a subscriber. */

@@ -3,13 +3,13 @@
  * each stream, and fetches the rest when it can (T3, T4).
  */
 
-import type { CallOptions } from '../../node/api/messages.ts'
-import type { PeerView } from '../../node/api/views.ts'
-import { type Host, Refusal } from '../../node/host.ts'
-import { Filters, matching } from './filters.ts'
+import type { CallOptions } from '../../../node/api/messages.ts'
+import type { PeerView } from '../../../node/api/views.ts'
+import { type Host, Refusal } from '../../../node/host.ts'
+import { Filters, matching } from '../filters.ts'
+import { type Changes, EFFORT, HEADS, Heads, type Wishes } from '../messages.ts'
+import type { Origin, Origins } from '../origins.ts'
 import { Listener, type Track } from './listener.ts'
-import { type Changes, EFFORT, HEADS, Heads, type Wishes } from './messages.ts'
-import type { Origin, Origins } from './origins.ts'
 import type { Pace } from './pace.ts'
 
 const MAX_FILTERS = 65_536

@@ -2,8 +2,8 @@
  * Answers a publisher that asks how far the handlers of this node are (T9).
  */
 
-import type { Host } from '../../node/host.ts'
-import { type AskProgress, type Head, type Progress, Taken } from './messages.ts'
+import type { Host } from '../../../node/host.ts'
+import { type AskProgress, type Head, type Progress, Taken } from '../messages.ts'
 import type { Source } from './source.ts'
 import type { Feed, Subscription } from './subscription.ts'
 

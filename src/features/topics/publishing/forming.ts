@@ -2,7 +2,7 @@
  * The time in which a node does not know all subscribers yet: after its start, and when a member joins.
  */
 
-import type { Host } from '../../node/host.ts'
+import type { Host } from '../../../node/host.ts'
 
 /** How long after its first use of topics a node waits for members that do not come. */
 const PATIENCE_MS = 2000

@@ -3,15 +3,15 @@
  * history, and its view of the retained values.
  */
 
-import { decodeHeaders, type Host, listenTo, NO_HEADERS } from '../../node/host.ts'
-import type { About, ForClient, OnMessage, SubscribeOptions } from './api.ts'
-import type { Message } from './message.ts'
-import { checkCount, checkFlag } from './order.ts'
-import { aboutOf, checkAs, readValue } from './reading.ts'
+import { decodeHeaders, type Host, listenTo, NO_HEADERS } from '../../../node/host.ts'
+import type { About, ForClient, OnMessage, SubscribeOptions } from '../api.ts'
+import type { Message } from '../message.ts'
+import { checkCount, checkFlag } from '../publishing/publication.ts'
+import { aboutOf, checkAs, readValue } from '../reading.ts'
+import type { Entry } from '../retained/entry.ts'
+import type { Held, Retained } from '../retained/retained.ts'
+import { View } from '../retained/view.ts'
 import { ReceivedMessages } from './received-messages.ts'
-import type { Entry } from './retained/entry.ts'
-import type { Held, Retained } from './retained/retained.ts'
-import { View } from './retained/view.ts'
 import type { Subscription, SubscriptionSettings } from './subscription.ts'
 
 export interface SubscribingParts {
