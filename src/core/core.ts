@@ -235,6 +235,14 @@ export class Core {
     this.mesh?.allFailed(now, connection)
   }
 
+  /** Sends a heartbeat to a client that has been quiet since then, unless it gets them anyway. */
+  probeClient(quietSince: number, connection: ConnectionId): void {
+    const { sessions } = this.inbound
+    const session = sessions.get(connection)
+    if (session === undefined || session.heardAt > quietSince || this.#resting.has(connection)) return
+    sessions.ask(connection, 0)
+  }
+
   /** An inbound connection has ended. */
   connectionGone(now: number, connection: ConnectionId): void {
     this.inbound.sessions.gone(now, connection)

@@ -9,7 +9,7 @@ import type { ConnectionId, Incarnation } from '../base/ids.ts'
 import { Quota } from '../base/quota.ts'
 import { type CallerMemory, Callers, callerLimits, replyLimits } from './peers/callers.ts'
 import { bodyLimitOf, type Identity, type Refusal, replyLimitOf, welcomeOf } from './peers/identity.ts'
-import { type Session, type SessionEvent, Sessions } from './peers/sessions.ts'
+import { SESSION_IDLE_MS, type Session, type SessionEvent, Sessions } from './peers/sessions.ts'
 import { RemoteCaller, Responder, type ResponderEvent } from './rpc/responder.ts'
 import { rulesOf } from './security/allow.ts'
 import type { Credentials } from './security/credentials.ts'
@@ -28,8 +28,19 @@ import type {
 } from './wire/messages.ts'
 import type { Out } from './wire/out.ts'
 
+/**
+ * Whether a client has a session, or why it has none: its connection ended, nothing came for a long time, it
+ * said goodbye, or its certificate is void.
+ */
+export type Presence = 'there' | 'disconnected' | 'silent' | 'left' | 'revoked'
+
 /** What the inbound side reports. */
 export type InboundEvent =
+  | {
+      readonly kind: 'client-presence'
+      readonly caller: RemoteCaller
+      readonly presence: Presence
+    }
   | ResponderEvent
   | SessionEvent
   | { readonly kind: 'violation'; readonly connection: ConnectionId; readonly text: string }
@@ -264,6 +275,12 @@ export class Inbound {
         if (memory.connection === connection) memory.connection = undefined
         this.#callers.leave(event.now, served.caller)
         this.#settings.transfers.drop(event.now, connection)
+        if (memory.isClient && memory.connection === undefined)
+          this.#out.emit({
+            kind: 'client-presence',
+            caller: memory,
+            presence: this.#absence(event.now, served),
+          })
         break
       }
       case 'hello-refused':
@@ -301,6 +318,19 @@ export class Inbound {
     if (known !== undefined) return
     this.#settings.transfers.open(connection, bodyLimitOf(hello))
     this.responder.reconnected(now, caller.memory, connection)
+    if (hello.role === 'client')
+      this.#out.emit({ kind: 'client-presence', caller: caller.memory, presence: 'there' })
+  }
+
+  /** Whether the certificate of a session has expired or was revoked. */
+  isVoid({ certificate }: Session): boolean {
+    return certificate !== undefined && this.#settings.credentials?.whyVoid(certificate) !== undefined
+  }
+
+  #absence(now: number, { session }: ServedSession): Presence {
+    if (this.isVoid(session)) return 'revoked'
+    if (session.isLeaving) return 'left'
+    return now - session.heardAt >= SESSION_IDLE_MS ? 'silent' : 'disconnected'
   }
 
   #sendRevocations(connection: ConnectionId): void {

@@ -6,8 +6,10 @@
 import type { MessageShape } from '../base/shapes.ts'
 import { RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
 import { ZmqnetError } from '../errors.ts'
-import { Refusal } from './handlers.ts'
+import { Refusal } from './refusal.ts'
 import type { InnerContext } from './streaming.ts'
+
+const WAY_BACK_MS = { least: 30, most: 200 }
 
 export type Answer<Result> =
   | { readonly result: Result }
@@ -40,12 +42,10 @@ export function resultOf<Result>(answered: Answer<Result>): Result {
   return answered.result
 }
 
-/** Rewords the error of an order. The user knows neither its verb, nor that the value is its third item. */
-export function inUsersTerms(error: Error, verb: string, action: string): void {
-  error.message = error.message
-    .replace(`call "${verb}" on`, () => `${action} through`)
-    .replace(/ at \[2\]\.?(?=[\w[])/, ' at ')
-    .replace(/ at \[2\]$/, '')
+/** How long the work for a client may take, so that its error still reaches the client. */
+export function timeForClient({ remainingMs }: InnerContext): number {
+  const wayBackMs = Math.min(Math.max(remainingMs / 20, WAY_BACK_MS.least), WAY_BACK_MS.most, remainingMs / 5)
+  return Math.max(1, remainingMs - wayBackMs)
 }
 
 /** The body of a reserved verb. Refuses the message when it has another shape. */

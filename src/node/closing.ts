@@ -1,18 +1,18 @@
 /**
- * The planned end of a node, in one order for all features (E1 to E4 in README.md). GOODBYE comes last,
- * because peers end the session after it.
+ * The planned end of a node or client, in one order for all features (E1 to E4 in README.md). GOODBYE comes
+ * last, because peers end the session after it.
  */
 
-import { Task } from '../base/deadlines.ts'
 import type { ZmqnetError } from '../errors.ts'
 import { type Awaiter, awaiters } from './awaiters.ts'
+import type { Driver } from './driver.ts'
 import { closedError } from './operations.ts'
-import type { OwnCard } from './own-card.ts'
-import type { NodeParts } from './parts.ts'
+import type { Reporter } from './reporter.ts'
+import { pause } from './waiting.ts'
 
 const CHECK_MS = 5
 /** When the work has used up the drain, its last replies and messages still get this time to arrive. */
-export const GRACE_MS = 200
+const GRACE_MS = 200
 
 /** What one feature does when its node closes, in this order. */
 export interface ClosingPart {
@@ -33,19 +33,26 @@ export interface ClosingPart {
   end?(cutOff: (what: string, count: number) => void): Promise<void> | void
 }
 
+/** The node or client that closes. */
+export interface Party {
+  readonly name: string
+  readonly driver: Driver
+  readonly reporter: Reporter
+  /** From now on, new operations fail with this error: those of the user, or all. */
+  refuse(makeError: (action: string) => ZmqnetError, whose: 'user' | 'all'): void
+}
+
 export class Closing {
   hasBegun = false
-  readonly #node: NodeParts
-  readonly #card: OwnCard
+  readonly #party: Party
   readonly #parts: ClosingPart[] = []
   /** Who was seen to await `close()` since the last pause. */
   readonly #closers = new Set<Awaiter>()
   /** The present pause, while the node waits for its work. */
   #paused: Promise<void> | undefined
 
-  constructor(node: NodeParts, card: OwnCard) {
-    this.#node = node
-    this.#card = card
+  constructor(party: Party) {
+    this.#party = party
   }
 
   add(part: ClosingPart): void {
@@ -54,18 +61,17 @@ export class Closing {
 
   /** A node with nothing to wait for says goodbye before this returns. */
   async run(drainMs: number): Promise<void> {
-    const { settings, driver, reporter, operations } = this.#node
+    const { name, driver, reporter, refuse } = this.#party
     const parts = this.#parts
     const dueAt = driver.now + drainMs
-    const closed = (action: string): ZmqnetError => closedError(action, settings.name)
+    const closed = (action: string): ZmqnetError => closedError(action, name)
     this.hasBegun = true
     driver.core.inbound.responder.refuseWork()
-    this.#card.withdraw()
     for (const part of parts) part.stop?.()
 
     const hasWork = (): boolean => driver.core.hasWork || parts.some((part) => part.hasWork?.(this.#closers))
     while (driver.now < dueAt && hasWork()) await this.#pause()
-    operations.refuse(closed, 'user')
+    refuse(closed, 'user')
     for (const part of parts) part.refuse?.()
     const hasOperations = (): boolean =>
       driver.core.hasOperations || parts.some((part) => part.hasOperations?.())
@@ -76,7 +82,7 @@ export class Closing {
     const deliveries = parts.flatMap((part) => part.deliver?.(lastAt - driver.now) ?? [])
     if (deliveries.length > 0) await Promise.all(deliveries)
 
-    operations.refuse(closed)
+    refuse(closed, 'all')
     const cutOff = (what: string, count: number): void => {
       const text = `${what} after ${drainMs} ms and were cut off: ${count}; give close() a longer "drain"`
       if (count > 0) reporter.lost(what, text)
@@ -95,9 +101,8 @@ export class Closing {
   }
 
   #pause(): Promise<void> {
-    const { driver } = this.#node
     this.#closers.clear()
-    this.#paused = new Promise((resolve) => driver.schedule(new Task(resolve), driver.now + CHECK_MS))
+    this.#paused = pause(this.#party.driver, CHECK_MS)
     return this.#paused
   }
 }

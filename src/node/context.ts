@@ -13,6 +13,7 @@ import {
   type MessageHeaders,
   NO_HEADERS,
   STREAM_HEADER,
+  TURN_HEADER,
 } from '../core/wire/headers.ts'
 import { ZmqnetError } from '../errors.ts'
 import type {
@@ -27,6 +28,7 @@ import type {
   StreamOptions,
 } from './api/messages.ts'
 import { type Awaiter, mark } from './awaiters.ts'
+import type { ClientSession, ClientSessions } from './client-sessions.ts'
 import type { Driver } from './driver.ts'
 import type { Operations } from './operations.ts'
 import { BROADCAST_EFFORT, DEFAULT_SEND_TIMEOUT_MS, type Effort, MAX_MS, REQUEST_EFFORT } from './options.ts'
@@ -39,6 +41,7 @@ export interface HandlersSettings {
   readonly driver: Driver
   readonly operations: Operations
   readonly reporter: Reporter
+  readonly clients: ClientSessions
   /** A handler threw an error, or a one-way message had no handler. */
   readonly onFailure: (context: HandlerContext, error: unknown) => void
 }
@@ -59,6 +62,7 @@ export class Context implements InnerContext {
   readonly core: Core
   #headers: MessageHeaders | undefined
   #streamHeader: string | undefined
+  #turnHeader: string | undefined
   #abort: AbortController | undefined
   #abortReason: Reason | undefined
   /** Set while a handler of the user runs. */
@@ -87,12 +91,13 @@ export class Context implements InnerContext {
     return this.#streamHeader
   }
 
-  /** Handlers may pass their headers on, and that of a stream would mislead the next call. */
+  /** Handlers may pass their headers on, and those of a stream or a turn would mislead the next call. */
   #readHeaders(): MessageHeaders {
     const { headers } = this.#call.message
     this.#headers = headers === undefined ? NO_HEADERS : decodeHeaders(headers)
-    if (this.#headers[STREAM_HEADER] === undefined) return this.#headers
-    const { [STREAM_HEADER]: ofStream, ...others } = this.#headers
+    if ((this.#headers[STREAM_HEADER] ?? this.#headers[TURN_HEADER]) === undefined) return this.#headers
+    const { [STREAM_HEADER]: ofStream, [TURN_HEADER]: turn, ...others } = this.#headers
+    this.#turnHeader = turn
     this.#streamHeader = ofStream
     this.#headers = Object.freeze(others)
     return this.#headers
@@ -104,11 +109,13 @@ export class Context implements InnerContext {
     return this.running
   }
 
-  checkConnection(): boolean {
-    const { connection } = this.#call.caller
-    if (connection === undefined) return false
-    this.core.inbound.sessions.ask(connection, 0)
-    return true
+  get session(): ClientSession {
+    return this.#settings.clients.of(this.#call.caller)
+  }
+
+  get turnHeader(): string | undefined {
+    if (this.#headers === undefined) this.#readHeaders()
+    return this.#turnHeader
   }
 
   get id(): string | undefined {
@@ -247,13 +254,13 @@ export class Context implements InnerContext {
   }
 }
 
-function abortError({ verb, from }: Context, reason: Reason): ZmqnetError {
+function abortError({ verb, from, isFromClient }: Context, reason: Reason): ZmqnetError {
   const why = {
     cancelled: 'its caller cancelled it',
     expired: 'its deadline passed',
     closing: 'this node is closing',
     unreachable: 'its caller is out of reach',
-    orphaned: 'the process of its caller has ended',
+    orphaned: isFromClient ? 'its client is gone' : 'the process of its caller has ended',
   }
   return new ZmqnetError({
     code: reason === 'expired' ? 'EXPIRED' : reason === 'closing' ? 'CLOSED' : 'ABORTED',

@@ -7,6 +7,8 @@ import { AsyncResource } from 'node:async_hooks'
 
 /** Made when the program loads, because a node may be created during a request. */
 const root = new AsyncResource('zmqnet')
+// It stays usable. Otherwise, test runners would report it as an open handle.
+root.emitDestroy()
 
 export function detached<Args extends unknown[], Result>(
   run: (...args: Args) => Result,

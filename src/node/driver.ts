@@ -422,6 +422,11 @@ export class Driver implements TransportListener {
       case 'session-closed': {
         const { connection } = event.session
         this.#sendQueues.clear(connection)
+        // A client that only listens would not greet again, and so not learn that it is refused.
+        if (event.session.role === 'client' && this.core.inbound.isVoid(event.session)) {
+          this.#sendQueues.push(connection, { kind: 'say-hello' })
+          this.#sendQueues.flush()
+        }
         // The transport does not report the end of such a connection. If it still exists, its next message is
         // answered with SAY_HELLO.
         this.transport.hangUp(connection)

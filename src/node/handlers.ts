@@ -14,6 +14,7 @@ import type { BodyValue, Handler } from './api/messages.ts'
 import { Context, type HandlersSettings } from './context.ts'
 import { detached } from './detached.ts'
 import { checkVerb, invalid } from './options.ts'
+import { Refusal } from './refusal.ts'
 import { packError } from './remote-error.ts'
 import { destroy, isStreamed, STREAMS } from './streaming.ts'
 
@@ -31,24 +32,6 @@ type Failed = Extract<CallOutcome, { kind: 'failed' }>
 
 /** The outcome of a one-way message, for which nobody waits. */
 const NOTHING: CallOutcome = { kind: 'done', body: encodeBody(undefined) }
-
-/**
- * A handler throws this to refuse a message before anything ran. So the caller may give the same work to
- * another node.
- */
-export class Refusal extends Error {
-  override readonly name = 'Refusal'
-  readonly reason: 'overloaded' | 'bad-body' | 'not-allowed'
-
-  constructor(reason: Refusal['reason'], message: string) {
-    // Refusals are frequent under load, and their stack would show only zmqnet.
-    const { stackTraceLimit } = Error
-    Error.stackTraceLimit = 0
-    super(message)
-    Error.stackTraceLimit = stackTraceLimit
-    this.reason = reason
-  }
-}
 
 /** The handlers of one node. */
 export class Handlers {

@@ -12,6 +12,7 @@ import type { BodyValue, CallOptions, Handler, HandlerContext } from './api/mess
 import type { Client, Node } from './api/node.ts'
 import type { PeerView } from './api/views.ts'
 import type { FeatureKey } from './card-keys.ts'
+import type { ClientRequest, Pinned } from './client/request.ts'
 import type { ClosingPart } from './closing.ts'
 import type { Meter } from './meter.ts'
 import type { Observer, Operations } from './operations.ts'
@@ -49,25 +50,29 @@ export type { Body } from '../core/wire/messages.ts'
 export { isName } from '../core/wire/names.ts'
 export { NO_BYTES, Reader } from '../core/wire/reader.ts'
 export { Writer } from '../core/wire/writer.ts'
-export { type Answer, answer, bodyAs, checkAllowed, inUsersTerms, resultOf } from './answer.ts'
+export { type Answer, answer, bodyAs, checkAllowed, resultOf, timeForClient } from './answer.ts'
 export { type Awaiter, callerOf, mark } from './awaiters.ts'
+export type { ClientRequest, Pinned } from './client/request.ts'
+export type { ClientSession } from './client-sessions.ts'
+export type { ClosingPart } from './closing.ts'
 export { detached } from './detached.ts'
 export { FIGURES_VERB, Figures, LastError, OTHER_VERBS, type VerbCounts } from './figures.ts'
-export { Refusal } from './handlers.ts'
 export { abortable, DONE, PullIterator } from './iterator.ts'
+export { LongPoll } from './long-poll.ts'
 export { closedError, type InHandler, type Observer, signalsOf } from './operations.ts'
 export {
   checkOptions,
   checkVerb,
   count,
-  DEFAULT_SEND_TIMEOUT_MS,
   invalid,
   MAX_MS,
   milliseconds,
   NO_OPTIONS,
   REQUEST_EFFORT,
+  SEND_OPTIONS,
   timesOf,
 } from './options.ts'
+export { Refusal } from './refusal.ts'
 export { rejection } from './rejection.ts'
 export { checkSchema, type StandardSchema, validate } from './schema.ts'
 export { listenTo } from './signals.ts'
@@ -104,7 +109,7 @@ export interface Feature {
   /** `node` has the methods of the features before this one. */
   forNode(host: Host, options: FeatureOptions, node: object): object
   /** `client` has the methods of the features before this one. */
-  forClient(host: ClientHost, client: Pick<Client, 'call'>): object
+  forClient(host: ClientHost, client: Pick<Client, 'call' | 'send'>): object
 }
 
 /** The handler of a reserved verb. Another process wrote its body, so that may be anything. */
@@ -155,6 +160,11 @@ export interface Host
   readonly hasMetAll: boolean
   /** Whether first greetings are under way, so that more members may be known in a moment. */
   readonly isMeeting: boolean
+  /**
+   * A client cannot await `ready()` of its node. So while a node that has just started may still meet this
+   * member, there is a promise for that. Those who wait for it go on in their order.
+   */
+  untilMet(name: unknown): Promise<void> | undefined
   /** Reports an error of the user's code. */
   handlerFailed(context: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void
   /** The counters of the features. */
@@ -179,39 +189,28 @@ export interface Host
   onClose(part: ClosingPart): void
 }
 
-/** One node of a client, also after the client has moved on. Its calls fail at once while it is down. */
-export interface Pinned {
-  call(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue>
-  maxBodyBytes(): number
-}
-
-/** What a client gives to its features. `call` goes to its own node. */
+/** What a client gives to its features. */
 export interface ClientHost
-  extends Pick<Client, 'name' | 'node' | 'call' | 'send'>,
-    Pick<Host, 'after' | 'inNextTurn' | 'wallNow' | 'random'> {
-  /** Whether it was given the name of its node, and so never has another one. */
-  readonly isNamed: boolean
+  extends Pick<Client, 'name' | 'node'>,
+    Pick<Host, 'now' | 'wallNow' | 'random' | 'after' | 'pause' | 'inNextTurn' | 'onClose'> {
   /** Tells clients apart that have the same name. */
   readonly incarnation: number
-  readonly now: number
+  /** Aborts when its invitation is revoked or has expired. The reason is an error with the code REFUSED. */
+  readonly revoked: AbortSignal
+  /** The one way to the node. It resolves with the result that the node gave to `answer`. */
+  ask<Result = BodyValue>(request: ClientRequest): Promise<Result>
+  /** Calls a handler of whichever node the client has. */
+  callNode(verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue>
+  /** Whether it was given the name of its node, and so never has another one. */
+  readonly isNamed: boolean
   every(ms: number, task: () => void): () => void
-  /** Resolves after this time, or when the client closes. */
-  pause(ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void>
   /** Reports an error of which the user would not learn otherwise. */
   failed(what: string, error: unknown): void
   /** Logs a loss. Without a log, the process gets one warning for each kind. */
   lost(kind: string, text: string): void
-  onClose(end: () => void): void
-  /** `close()` waits within its `drain` while this has work. Meanwhile, the calls of `pin` still go out. */
-  finishFirst(hasWork: () => boolean): void
-  /** Adds a last step before the goodbye. It may take about `ms`, and the calls of `pin` still go out. */
-  afterDrain(finish: (ms: number) => Promise<void> | void): void
-  /**
-   * Adds a function that runs just before the client moves to another node, and returns one that removes it.
-   * Undefined for a client that stays with its node.
-   */
-  readonly onLeave?: ((leave: () => void) => () => void) | undefined
-  /** The present node. It is the same object until the client moves. */
+  /** Adds a function that runs just before the client moves to another node. */
+  onLeave(leave: () => void): void
+  /** The present node. */
   pin(): Pinned
 }
 

@@ -4,6 +4,9 @@
 
 import { Task } from '../base/deadlines.ts'
 import type { Random } from '../base/random.ts'
+import { foldName } from '../base/text.ts'
+import { RETURN_MS } from '../core/rpc/caller.ts'
+import { SKIP_VERB } from '../core/wire/built-in-verbs.ts'
 import type { NodeEvent } from './api/events.ts'
 import type { BodyValue, Handler, HandlerContext } from './api/messages.ts'
 import type { Closing } from './closing.ts'
@@ -11,16 +14,19 @@ import type { Context } from './context.ts'
 import { detached } from './detached.ts'
 import { lineOf } from './event-text.ts'
 import { FIGURES_VERB, Figures } from './figures.ts'
-import { type Handlers, Refusal } from './handlers.ts'
+import type { Handlers } from './handlers.ts'
 import type { Host, ReservedHandler } from './host.ts'
 import type { Operations } from './operations.ts'
 import { milliseconds } from './options.ts'
 import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
 import type { Readiness } from './readiness.ts'
+import { Refusal } from './refusal.ts'
 import { STREAMS, type Streaming } from './streaming.ts'
 import { HANDLES, peerView, peerViews } from './views.ts'
 import { pause } from './waiting.ts'
+
+const MEET_MS = 10
 
 interface Parts extends NodeParts {
   readonly card: OwnCard
@@ -36,6 +42,8 @@ export class NodeHost implements Host {
   readonly work = { handled: 0, published: 0 }
   readonly meter: Host['meter']
   readonly #parts: Parts
+  /** By the name of a member. Each has a pending call, so the limits of calls bound them. */
+  readonly #meetings = new Map<string, Promise<void>>()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -44,6 +52,7 @@ export class NodeHost implements Host {
     this.random = parts.world.random
     this.meter = parts.operations.meter
     this.handleReserved(FIGURES_VERB, () => Figures.encode(this.meter.figures()))
+    this.handleReserved(SKIP_VERB, () => undefined, { forClients: true })
   }
 
   readonly call: Host['call'] = (verb, body, options) =>
@@ -137,8 +146,30 @@ export class NodeHost implements Host {
     this.#parts.handlers.setReserved(verb, (body, given) => {
       const context = given as Context
       if (context.isFromClient && !forClients) throw new Refusal('not-allowed', `Only members use "${verb}"`)
-      return handler(body, context)
+      const turn = context.isFromClient ? context.turnHeader : undefined
+      if (turn === undefined) return handler(body, context)
+      return context.session.turns.take(turn, context, () => handler(body, context))
     })
+  }
+
+  untilMet(name: unknown): Promise<void> | undefined {
+    const member = foldName(String(name))
+    const waiting = this.#meetings.get(member)
+    if (name === undefined || waiting !== undefined || !this.#mayMeet(member)) return waiting
+    const meet = async (): Promise<void> => {
+      do await this.pause(MEET_MS)
+      while (this.#mayMeet(member))
+      this.#meetings.delete(member)
+    }
+    this.#meetings.set(member, meet())
+    return this.#meetings.get(member)
+  }
+
+  #mayMeet(member: string): boolean {
+    const { card, driver } = this.#parts
+    const { peers } = driver.core
+    if (member === this.name || peers.has(member) || this.now - card.startedAt >= RETURN_MS) return false
+    return peers.size === 0 || this.isMeeting
   }
 
   routeStreams(streaming: Streaming): void {

@@ -30,7 +30,9 @@ import type { NodeStatus, PeerView } from './api/views.ts'
 import { builtInVerbs } from './built-in-verbs.ts'
 import { escapedKey, withUsersKeys } from './card-keys.ts'
 import { checkCertificate, DAY_MS, saveRevocations, trySavingRevocations } from './certificates.ts'
+import { ClientSessions } from './client-sessions.ts'
 import { Closing } from './closing.ts'
+import { AWAITS_VERB, DrainingWork } from './draining-work.ts'
 import { Driver } from './driver.ts'
 import { forget, forgetHere } from './forgetting.ts'
 import { Handlers } from './handlers.ts'
@@ -78,6 +80,8 @@ class MeshNode implements RunningNode {
   readonly #handlers: Handlers
   readonly #readiness: Readiness
   readonly #closing: Closing
+  readonly #clients: ClientSessions
+  readonly #draining: DrainingWork
   readonly #conflict: NameConflict
   readonly #host: Host
   readonly #statusTask = new Task(() => this.#logStatus())
@@ -124,13 +128,17 @@ class MeshNode implements RunningNode {
       operations: this.#operations,
     }
     this.#card = new OwnCard(this.#parts)
-    this.#closing = new Closing(this.#parts, this.#card)
+    this.#closing = new Closing({ ...this.#parts, name, refuse: (...how) => this.#operations.refuse(...how) })
+    this.#closing.add({ stop: () => this.#card.withdraw() })
+    this.#clients = new ClientSessions(this.#driver)
+    this.#draining = new DrainingWork(this.#parts, () => this.#closing.hasBegun)
     const onFailure = (context: HandlerContext, error: unknown): void =>
       this.#host.handlerFailed(context, error)
-    this.#handlers = new Handlers({ ...this.#parts, onFailure }, this.#builtInVerbs())
+    this.#handlers = new Handlers({ ...this.#parts, clients: this.#clients, onFailure }, this.#builtInVerbs())
     const parts = { ...this.#parts, card: this.#card, readiness: this.#readiness, closing: this.#closing }
     this.#conflict = new NameConflict({ ...parts, enter: () => this.#enter() })
     this.#host = new NodeHost({ ...parts, handlers: this.#handlers })
+    this.#host.handleReserved(AWAITS_VERB, (body, { from }) => this.#draining.answer(body, from))
   }
 
   #builtInVerbs(): Map<string, Handler> {
@@ -353,7 +361,10 @@ class MeshNode implements RunningNode {
         reportProgress(event)
         return
       case 'peer-closing':
-        this.#operations.checkWait(event.operation)
+        this.#draining.check(event.operation)
+        return
+      case 'client-presence':
+        this.#clients.change(event.caller, event.presence)
         return
       case 'link-refused':
         if (event.refuse.reason === 'name-taken') this.#conflict.lose(event.link.peer, event.refuse)

@@ -3,6 +3,7 @@
  * to the core, and settles the promise with the outcome.
  */
 
+import type { Incarnation } from '../base/ids.ts'
 import { isError } from '../base/realm.ts'
 import { foldName } from '../base/text.ts'
 import type { Broadcast } from '../core/broadcast.ts'
@@ -25,8 +26,7 @@ import type {
   Receipt,
   SendOptions,
 } from './api/messages.ts'
-import { awaiters } from './awaiters.ts'
-import { handlersAwaitedBy, isAwaitedBy } from './draining-work.ts'
+import { type Awaiter, awaiters } from './awaiters.ts'
 import type { Driver } from './driver.ts'
 import { errorOf } from './failures.ts'
 import { Meter } from './meter.ts'
@@ -57,6 +57,8 @@ export interface InHandler {
   readonly servedCall?: Call
   /** For a client: only the node with this name may get it. */
   readonly onlyAt?: string
+  /** For a client: only this incarnation may get it, because it has the requests before it. */
+  readonly behind?: Incarnation
   /** Part of an operation that is already observed. */
   readonly isInner?: boolean
   /** One try of a call without `to`. Its owner repeats it elsewhere, and gets the means to cancel it here. */
@@ -150,7 +152,7 @@ export class Operations {
       )
     }
     CALL_OPTIONS.checkKeys(given)
-    const options = this.#identified(given)
+    const options = this.identified(given)
     if (peer === undefined && this.callAnyone !== undefined) {
       if (this.#refusal !== undefined) return Promise.reject(this.#refusal(`call "${verb}"`))
       return this.callAnyone(verb, body, options)
@@ -159,7 +161,7 @@ export class Operations {
   }
 
   /** Gives an id to a call that may run twice. It is in the headers, so all attempts have the same one. */
-  #identified<O extends CallOptions>(options: O): O {
+  identified<O extends CallOptions>(options: O): O {
     const { id, idempotent, headers } = options ?? NO_OPTIONS
     if ((id === undefined && idempotent !== true) || headers?.[ID_HEADER] !== undefined) return options
     this.#idCount += 1
@@ -228,27 +230,6 @@ export class Operations {
       for (const operation of operations) core.outbound.caller.cancel(now, operation)
       this.#driver.afterCommand()
     }
-  }
-
-  /** An operation waits for the restart of its peer. It fails if work of that peer waits for it (E5). */
-  checkWait(operation: Operation): void {
-    const { order, to, phase } = operation
-    if (phase !== 'waiting' || !(order instanceof Ticket)) return
-    const handlers = handlersAwaitedBy(this.#driver.core, to.peer)
-    if (handlers.size === 0) return
-    const watch = async (): Promise<BodyValue> => {
-      const outcome = promiseOf(order)
-      // V8 links the promise of the operation to this one in the first of these turns.
-      await undefined
-      await undefined
-      if (awaiters().some((awaiter) => handlers.has(awaiter))) {
-        this.#driver.core.outbound.caller.giveUp(this.#driver.now, operation)
-        this.#driver.afterCommand()
-      }
-      return await outcome
-    }
-    const { resolve } = order
-    resolve(watch())
   }
 
   broadcast(
@@ -335,6 +316,28 @@ export function reportProgress(event: Extract<CoreEvent, { kind: 'progress' }>):
   }
 }
 
+/** The call of another member for which a handler has made this operation through its context. */
+export function servedCallOf({ order }: Operation): Call | undefined {
+  return order instanceof Ticket ? order.servedCall : undefined
+}
+
+/** Who awaits the promise of a pending operation. */
+export function awaitersOf({ order }: Operation): Promise<Awaiter[]> {
+  return new Promise((found) => {
+    if (!(order instanceof Ticket)) return found([])
+    const watch = async (): Promise<BodyValue> => {
+      const outcome = promiseOf(order)
+      // V8 links the promise of the operation to this one in the first of these turns.
+      await undefined
+      await undefined
+      found(awaiters())
+      return await outcome
+    }
+    const { resolve } = order
+    resolve(watch())
+  })
+}
+
 /** The result of a broadcast as the API defines it. */
 function resultOf(result: Broadcast, ms: number): BroadcastResult {
   const acked = result.acked.map(({ peer, body, ms: ackMs }) => {
@@ -387,6 +390,7 @@ class Ticket implements Order {
   isPatient = false
   whenDown: WhenDown | undefined
   onlyAt: string | undefined
+  behind: Incarnation | undefined
   servedCall: Call | undefined
   isOfClient = false
   onProgress: ((progress: Progress) => void) | undefined
@@ -436,13 +440,14 @@ class Ticket implements Order {
     this.isPatient = options.deadline !== undefined && options.timeout === undefined
     this.whenDown = options.whenDown
     this.onlyAt = options.onlyAt
+    this.behind = options.behind
     this.servedCall = options.servedCall
     this.onProgress = options.onProgress
   }
 
   /** E5. What members ask each other for zmqnet's own features concerns one incarnation. */
   awaitsRestart(): boolean {
-    return (this.isOfClient || isUsersVerb(this.verb)) && !isAwaitedBy(this.servedCall, this.peer)
+    return this.isOfClient || isUsersVerb(this.verb)
   }
 
   settle(outcome: OperationOutcome): void {

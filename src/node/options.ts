@@ -12,7 +12,7 @@ import type { CloseOptions } from './api/node.ts'
 export const MAX_MS = 7 * 24 * 3600 * 1000
 const MAX_COUNT = 1000
 
-const INNER = { inner: 'handlerSignal servedCall onlyAt isInner routed isAhead stream' }
+const INNER = { inner: 'handlerSignal servedCall onlyAt behind isInner routed isAhead stream' }
 export const CALL_OPTIONS = new KnownNames(
   'call()',
   'to headers timeout retries deadline signal idempotent id wait key where whenDown onProgress input idle',
@@ -44,6 +44,7 @@ const DEFAULT_DRAIN_MS = 1000
 
 /** The milliseconds of `drain`. Throws INVALID_ARGUMENT. */
 export function drainOf(options: CloseOptions): number {
+  checkOptions('close', options)
   CLOSE_OPTIONS.checkKeys(options)
   const { drain = DEFAULT_DRAIN_MS } = options
   return drain === 0 ? 0 : milliseconds('drain', drain)

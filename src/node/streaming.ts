@@ -4,6 +4,7 @@
 
 import type { Readable } from 'node:stream'
 import type { BodyValue, CallOptions, Handler, HandlerContext, StreamOptions } from './api/messages.ts'
+import type { ClientSession } from './client-sessions.ts'
 
 /** Completes a sentence about a verb that was called in the wrong way. */
 export const STREAMS = 'streams; read it with stream()'
@@ -14,8 +15,8 @@ export interface InnerContext extends HandlerContext {
   isStream: boolean
   readonly streamHeader: string | undefined
   readonly isFromClient: boolean
-  /** Whether the caller has a connection. Only a message shows that it has ended, so this sends one. */
-  checkConnection(): boolean
+  /** What this node knows of the calling client. */
+  readonly session: ClientSession
   allows(verb: string): boolean
   abort(reason: 'cancelled' | 'unreachable'): void
 }

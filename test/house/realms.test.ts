@@ -1,4 +1,6 @@
-/** Only base/realm.ts asks whether a value is of a class of the language: in Jest, the plain ways are wrong. */
+/**
+ * Only base/realm.ts asks whether a value is of a class of the language: in Jest, the plain ways are wrong.
+ */
 
 import test from 'ava'
 import { lineAt, readSources, type SourceFile, sourceFile } from './source-file.ts'

@@ -1,6 +1,6 @@
 /**
- * The main job through a rolling restart: three `serve` of a peers file are restarted in turn, each with a job
- * that takes 3 s of its drain, while `zmqnet send -n bravo` and calls by name run in a loop. The handlers
+ * The main job through a rolling restart: three `serve` of a peers file are restarted in turn, each with a
+ * job that takes 3 s of its drain, while `zmqnet send -n bravo` and calls by name run in a loop. The handlers
  * write what they get into a file, and that is compared with what the callers were told.
  */
 

@@ -1,4 +1,6 @@
-/** The branches for macOS and Windows. They run on Linux, so they show what we do, not what these systems do. */
+/**
+ * The branches for macOS and Windows. They run on Linux, so they show what we do, not what these systems do.
+ */
 
 import type { NetworkInterfaceInfo } from 'node:os'
 import test from 'ava'

@@ -46,6 +46,10 @@ export class RestingClients {
     }
   }
 
+  has(connection: ConnectionId): boolean {
+    return this.#clients.has(connection)
+  }
+
   remove(connection: ConnectionId): void {
     const client = this.#clients.get(connection)
     if (client !== undefined) this.#deadlines.remove(client)

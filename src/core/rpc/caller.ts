@@ -94,6 +94,8 @@ export interface Order {
   readonly whenDown?: WhenDown | undefined
   /** Only the node with this name may get it. A client's link leads to whoever answers at its seeds. */
   readonly onlyAt?: string | undefined
+  /** It follows other requests to this incarnation, and no other one may get it. */
+  readonly behind?: Incarnation | undefined
   /** Asked when a closing peer rejects it: whether it waits for the next incarnation. Default: no. */
   awaitsRestart?(): boolean
   /** Called exactly once for each operation. It must not call the caller again. */
@@ -524,7 +526,7 @@ export class Caller {
       this.#fail(now, operation, { kind: 'rejected', reject: rejectOf(operation, 'too-large', text) })
       return
     }
-    if (order.onlyAt !== undefined && order.onlyAt !== to.answeredAs) {
+    if (isForOther(operation)) {
       this.#fail(now, operation, operation.sentCount > 0 ? { kind: 'restarted' } : { kind: 'not-sent' })
       return
     }
@@ -592,7 +594,14 @@ export class Caller {
   }
 }
 
+function isForOther({ to, order: { onlyAt, behind } }: Operation): boolean {
+  return (
+    (onlyAt !== undefined && onlyAt !== to.answeredAs) || (behind !== undefined && behind !== to.incarnation)
+  )
+}
+
 function awaitsRestart({ to, order }: Operation): boolean {
+  if (order.behind !== undefined) return false
   return to.mayRestart && order.whenDown !== 'fail' && order.awaitsRestart?.() === true
 }
 

@@ -14,6 +14,8 @@ export const ECHO_VERB = 'zmqnet.echo'
 export const CALL_VERB = 'zmqnet.call'
 /** Asks a node to send a one-way message to another member for a client. */
 export const SEND_VERB = 'zmqnet.send'
+/** Tells a node not to wait for a numbered request of a client. */
+export const SKIP_VERB = 'zmqnet.skip'
 /** Asks a node to make the call of a stream for a client, and to exchange the frames of its streams. */
 export const STREAM_VERB = 'zmqnet.stream'
 export const FRAMES_VERB = 'zmqnet.frames'

@@ -18,6 +18,9 @@ export const CLIENT_HEADER = 'zmqnet.client'
 /** Says that a call is a stream, and where its items go. Handlers do not see it. */
 export const STREAM_HEADER = 'zmqnet.stream'
 
+/** The place of a client's request among its others. Handlers do not see it. */
+export const TURN_HEADER = 'zmqnet.turn'
+
 export const NO_HEADERS: MessageHeaders = Object.freeze({})
 
 /** Encodes headers; undefined when there are none. Throws a TypeError when they cannot be sent. */

@@ -5,8 +5,7 @@
  */
 
 import { foldName } from '../../base/text.ts'
-import type { ZmqnetError } from '../../errors.ts'
-import type { BodyValue, CallOptions, Receipt, Recipient, SendOptions } from '../../node/api/messages.ts'
+import type { BodyValue, CallOptions, Recipient } from '../../node/api/messages.ts'
 import type { Client } from '../../node/api/node.ts'
 import {
   answer,
@@ -14,83 +13,73 @@ import {
   CALL_VERB,
   CLIENT_HEADER,
   type ClientHost,
+  type ClientRequest,
   checkAllowed,
+  checkOptions,
   checkVerb,
-  DEFAULT_SEND_TIMEOUT_MS,
   type Host,
-  type InHandler,
-  type InnerContext,
-  inUsersTerms,
   isName,
-  REQUEST_EFFORT,
+  NO_OPTIONS,
   RESERVED_PREFIX,
   type ReservedHandler,
-  resultOf,
+  SEND_OPTIONS,
   SEND_VERB,
-  timesOf,
+  timeForClient,
 } from '../../node/host.ts'
 import type { Calls } from './calls.ts'
-import type { Ordered } from './job.ts'
 import type { Farm } from './map.ts'
 import { ClientCall, ClientSend, Room } from './messages.ts'
 import type { Capacity } from './pool.ts'
 
-/** The time that is left for the answer to the client: a fifth of the call, but at most this. */
-const WAY_BACK_MS = 200
 /** Marks the calls of a `map`. */
 const MAP_HEADER = 'zmqnet.map'
 
-/** Makes the calls for the clients of this node. */
+/** Makes the calls and sends the messages of the clients of this node. */
 export function callForClients(host: Host, calls: Calls): void {
-  const handler: ReservedHandler = async (order, context) => {
-    const { verb, body, options: given } = bodyAs(ClientCall, order)
+  const call: ReservedHandler = async (request, context) => {
+    const { verb, body, options: given } = bodyAs(ClientCall, request)
     const options = given as CallOptions & Recipient
     const answered = await answer(async () => {
       checkAllowed(host.name, verb, context)
+      const meeting = host.untilMet(options.to)
+      if (meeting !== undefined) await meeting
       const headers = { ...context.headers, [CLIENT_HEADER]: context.from }
-      return host.call(verb, body, {
-        ...options,
-        headers,
-        deadline: timeFor(context),
-        signal: context.signal,
-      })
+      const { signal } = context
+      return host.call(verb, body, { ...options, headers, deadline: timeForClient(context), signal })
     })
     if (context.headers[MAP_HEADER] === undefined || 'error' in answered) return answered
     return { ...answered, room: Room.encode(calls.capacity(verb, options)) }
   }
-  const send: ReservedHandler = (order, context) => {
-    const { verb, body, options } = bodyAs(ClientSend, order)
+  // It has no signal, so it goes on when its client is gone.
+  const send: ReservedHandler = (request, context) => {
+    const { verb, body, options } = bodyAs(ClientSend, request)
     return answer(async () => {
       checkAllowed(host.name, verb, context)
+      const meeting = host.untilMet(options.to)
+      if (meeting !== undefined) await meeting
       const headers = { ...context.headers, [CLIENT_HEADER]: context.from }
-      return host.send(verb, body, { ...(options as Recipient), headers, timeout: timeFor(context) })
+      return host.send(verb, body, { ...(options as Recipient), headers, timeout: timeForClient(context) })
     })
   }
-  host.handleReserved(CALL_VERB, handler, { forClients: true })
+  host.handleReserved(CALL_VERB, call, { forClients: true })
   host.handleReserved(SEND_VERB, send, { forClients: true })
-}
-
-function timeFor({ remainingMs }: InnerContext): number {
-  return Math.max(1, remainingMs - Math.min(WAY_BACK_MS, remainingMs / 5))
 }
 
 /** For one `map` of a client. It learns the capacity of the members with each answer. */
 export function farmThrough(client: ClientHost): Farm {
   let room: Capacity = { providers: 1, places: 1 }
-  const direct: Client['call'] = async (verb, body, options) => {
-    const answered = await client.call(verb, body, {
-      ...options,
-      headers: { ...options?.headers, [MAP_HEADER]: '' },
-    })
+  const onAnswer = (answered: BodyValue): void => {
     if (!('error' in answered))
       room = Room.decode(answered.room) ?? { providers: 1, places: Number.POSITIVE_INFINITY }
-    return answered
   }
   return {
     clock: client,
     readsAhead: false,
     capacity: () => room,
-    call: (verb, body, options) => askNode(direct, { verb, body, options }),
+    call: (verb, body, options) => {
+      const headers = { ...options.headers, [MAP_HEADER]: '' }
+      return client.ask({ ...relayed(verb, body, options), options: { ...options, headers }, onAnswer })
+    },
   }
 }
 
@@ -99,69 +88,58 @@ export function farmThrough(client: ClientHost): Farm {
  * so that such a call makes no second promise.
  */
 export function callThrough(client: ClientHost): Client['call'] {
-  const direct = client.call
-  return (verb, body, options = {}) => {
-    if (String(verb).startsWith(RESERVED_PREFIX)) return direct(verb, body, options)
-    if (options.to !== client.node) return askNode(direct, { verb, body, options })
-    return !client.isNamed && isName(client.node)
-      ? callOwnNode(client, { verb, body, options })
-      : direct(verb, body, options)
+  return (verb, body, options = NO_OPTIONS) => {
+    const { node } = client
+    const isForNode = options?.to === node
+    // Before the first answer, the node of a client is known only by its address.
+    if ((isForNode && (client.isNamed || !isName(node))) || String(verb).startsWith(RESERVED_PREFIX))
+      return client.callNode(verb, body, options)
+    try {
+      checkVerb(`call ${JSON.stringify(verb)}`, verb)
+      checkOptions(`call "${verb}"`, options)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    if (!isForNode) return client.ask(relayed(verb, body, options))
+    const to = { name: node, relay: (value: BodyValue) => ClientCall.encode({ verb, options, body: value }) }
+    const direct = { kind: 'call', verb, to } as const
+    return client.ask({ verb: CALL_VERB, body, options, action: `call "${verb}"`, direct })
   }
 }
 
-/** When the client has another node before this one has run the call, the next node makes the call. */
-async function callOwnNode(client: ClientHost, { verb, body, options }: Ordered): Promise<BodyValue> {
-  const { now: startedAt, node } = client
-  try {
-    return await client.call(verb, body, { ...options, onlyAt: node } as CallOptions & InHandler)
-  } catch (error) {
-    if (client.node === node || !hasNotRun(error)) throw error
-    const deadline = timesOf(startedAt, options, REQUEST_EFFORT).deadlineAt - client.now
-    if (deadline <= 0) throw error
-    return askNode(client.call, { verb, body, options: { ...options, deadline } })
+function relayed(verb: string, body: BodyValue, options: CallOptions): ClientRequest {
+  return {
+    verb: CALL_VERB,
+    body: ClientCall.encode({ verb, options, body }),
+    options,
+    action: `call "${verb}"`,
   }
-}
-
-async function askNode(direct: Client['call'], { verb, body, options }: Ordered): Promise<BodyValue> {
-  checkVerb(`call ${JSON.stringify(verb)}`, verb)
-  const answered = await direct(CALL_VERB, ClientCall.encode({ verb, options, body }), options).catch(
-    (error) => {
-      inUsersTerms(error, CALL_VERB, `call "${verb}"`)
-      throw error
-    },
-  )
-  return resultOf(answered)
 }
 
 /** The method `send` of a client. Its node passes on what is meant for another member. */
-export function sendThrough(client: ClientHost): Client['send'] {
-  return async (verb, body, options) => {
-    if (options?.to === undefined) return client.send(verb, body, options)
-    const to = foldName(options.to)
-    let { timeout = DEFAULT_SEND_TIMEOUT_MS } = options
-    // Before the first answer, the node of a client is known only by its address.
-    if (to === client.node || !isName(client.node)) {
-      const dueAt = client.now + timeout
-      try {
-        return await client.send(verb, body, { ...options, onlyAt: to } as SendOptions & InHandler)
-      } catch (error) {
-        timeout = dueAt - client.now
-        if (to === client.node || !hasNotRun(error) || timeout <= 0) throw error
-      }
+export function sendThrough(client: ClientHost, sendToNode: Client['send']): Client['send'] {
+  return (verb, body, options) => {
+    const name = foldName(options?.to)
+    const isForNode = options?.to === client.node && (client.isNamed || !isName(client.node))
+    if (options === undefined || name === undefined || isForNode) return sendToNode(verb, body, options)
+    const action = `send ${JSON.stringify(verb)} to "${String(name)}"`
+    try {
+      checkVerb(action, verb)
+    } catch (error) {
+      return Promise.reject(error)
     }
-    checkVerb(`send ${JSON.stringify(verb)}`, verb)
-    const order = ClientSend.encode({ verb, options, body })
-    const answered = await client
-      .call(SEND_VERB, order, { ...options, timeout, deadline: timeout })
-      .catch((error) => {
-        inUsersTerms(error, SEND_VERB, `send "${verb}"`)
-        throw error
-      })
-    return resultOf<Receipt>(answered)
+    SEND_OPTIONS.checkKeys(options)
+    const to = { name, relay: (value: BodyValue) => ClientSend.encode({ verb, options, body: value }) }
+    const needs = 'passing on messages of clients'
+    const queue = `to ${String(name)}`
+    return client.ask({
+      verb: SEND_VERB,
+      body,
+      options,
+      action,
+      needs,
+      queue,
+      direct: { kind: 'send', verb, to },
+    })
   }
-}
-
-function hasNotRun(error: unknown): boolean {
-  const { code, outcome } = error as ZmqnetError
-  return (code === 'NOT_SENT' && outcome === 'not-sent') || (code === 'REJECTED' && outcome === 'rejected')
 }

@@ -47,11 +47,11 @@ export const services: Feature = {
       run: tasks.run.bind(tasks),
     }
   },
-  forClient: (host) => ({
+  forClient: (host, client) => ({
     call: callThrough(host),
-    send: sendThrough(host),
+    send: sendThrough(host, client.send.bind(client)),
     map: (verb: string, inputs: Iterable<unknown>, options?: MapOptions) =>
       map(farmThrough(host), verb, inputs, options),
-    services: (options?: CallOptions) => host.call(SERVICES_VERB, undefined, options),
+    services: (options?: CallOptions) => host.callNode(SERVICES_VERB, undefined, options),
   }),
 }

@@ -208,7 +208,7 @@ class MapJobs {
       (error: ZmqnetError) => {
         this.#unwanted =
           error.code === 'NO_PROVIDER' && !Number.isFinite(this.#fastestMs) ? this.#unwanted + 1 : 0
-        if (error.code === 'CLOSED' || error.code === 'NOT_ALLOWED') {
+        if (['CLOSED', 'NOT_ALLOWED', 'REFUSED'].includes(error.code)) {
           // All further jobs would fail in the same way.
           this.#failure ??= { error }
           this.#hasMore = false

@@ -5,7 +5,7 @@
  */
 
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
-import { checkOptions, type Host, type KnownNames, listenTo, milliseconds } from '../../node/host.ts'
+import { Backoff, checkOptions, type Host, type KnownNames, milliseconds } from '../../node/host.ts'
 import type { StoreOptions } from './api.ts'
 import { asFailure } from './failures.ts'
 import { type Kind, onlyReads, type Reply, type Request, waitOf } from './messages.ts'
@@ -30,7 +30,7 @@ export interface Carrier {
 }
 
 /** What the store needs of its node or client. */
-export type Party = Pick<Host, 'name' | 'now' | 'wallNow' | 'after' | 'random'>
+export type Party = Pick<Host, 'name' | 'now' | 'wallNow' | 'after' | 'pause' | 'random'>
 
 /** One operation of the user. */
 export interface Effort {
@@ -98,7 +98,9 @@ export class Asker {
     const waitsUntil = party.now + waitOf(request)
     const leastMs = Math.min(LEAST_MS, (effort.dueAt - party.now) / 4)
     let tryMs = effort.tryMs ?? TRY_MS
-    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
+    const backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+    for (;;) {
+      const pauseMs = backoff.next()
       this.check(effort)
       const { now } = party
       const waitMs = Math.max(0, waitsUntil - now)
@@ -127,17 +129,7 @@ export class Asker {
 
   /** Resolves after this time, or with the signal, or when the party has closed. */
   pause(ms: number, signal?: AbortSignal): Promise<void> {
-    const signals = signal === undefined ? [this.#ended] : [this.#ended, signal]
-    if (signals.some(({ aborted }) => aborted)) return Promise.resolve()
-    return new Promise((resolve) => {
-      const end = (): void => {
-        cancel()
-        unlisten()
-        resolve()
-      }
-      const cancel = this.party.after(ms, end)
-      const unlisten = listenTo(signals, end)
-    })
+    return this.party.pause(ms, this.#ended, signal)
   }
 }
 

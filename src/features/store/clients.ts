@@ -21,9 +21,6 @@ import { type Kind, onlyReads, type Request } from './messages.ts'
 import { NO_STORE, STATUS_MS } from './status.ts'
 import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from './wire.ts'
 
-/** How often the node looks whether a client that waits for a lock is still there. */
-const CHECK_MS = 500
-
 /** Returns a function that ends the requests that wait, so that their clients ask elsewhere. */
 export function serveClients(host: Host, router: Carrier, status: Store['status']): () => void {
   const waiting = new Set<InnerContext>()
@@ -35,17 +32,15 @@ export function serveClients(host: Host, router: Carrier, status: Store['status'
     if (isClosing) throw new Refusal('overloaded', 'The node is closing')
     const request: Request<Kind> = 'holder' in sent ? { ...sent, holder: context.from } : sent
     const waits = 'waitMs' in request
-    const check = (): void => {
-      if (context.checkConnection()) cancel = host.after(CHECK_MS, check)
-      else context.abort('unreachable')
-    }
-    let cancel = kind === 'acquire' ? host.after(CHECK_MS, check) : undefined
+    // A lock must not go to a client that cannot learn of it. One whose link only broke asks again.
+    const unlisten =
+      kind === 'acquire' ? context.session.onChange(() => context.abort('unreachable')) : undefined
     if (waits) waiting.add(context)
     const limits = { ms: timeFor(context), signal: waits ? context.signal : undefined }
     try {
       return await answer(async () => packReply(kind, await router.attempt(kind, request, limits)))
     } finally {
-      cancel?.()
+      unlisten?.()
       waiting.delete(context)
     }
   }
@@ -65,7 +60,8 @@ export function carrierOf(client: ClientHost): Carrier {
     async attempt(kind, request, { ms, signal }) {
       const verb = onlyReads(kind) ? STORE_READ_VERB : STORE_WRITE_VERB
       const options = { deadline: Math.ceil(ms), ...(signal && { signal }) }
-      const answered = await client.pin().call(verb, packRequest(kind, request), options).catch(notPassed)
+      const asked = { verb, body: packRequest(kind, request), options, node: client.pin() }
+      const answered = await client.ask({ ...asked, isInner: true, isPlain: true }).catch(notPassed)
       // The node has closed, and not this client.
       if (answered?.error?.code === 'CLOSED' || answered?.error?.code === 'NAME_TAKEN')
         throw unavailable(answered.error.message, answered.error.outcome)
@@ -90,7 +86,7 @@ function notPassed(error: ZmqnetError): never {
 export async function statusThrough(client: ClientHost, options: StoreOptions = {}): Promise<StoreStatus> {
   const { deadline = options.timeout ?? STATUS_MS, signal } = options
   try {
-    return await client.call(STORE_STATUS_VERB, undefined, { deadline, ...(signal && { signal }) })
+    return await client.callNode(STORE_STATUS_VERB, undefined, { deadline, ...(signal && { signal }) })
   } catch (error) {
     // A node of 0.2 has no store.
     if ((error as ZmqnetError).code === 'UNKNOWN_VERB') return NO_STORE

@@ -2,15 +2,13 @@
  * Adds the store to nodes and clients. docs/store.md explains it to users, and README.md has its rules.
  */
 
-import type { Feature } from '../../node/host.ts'
+import type { ClosingPart, Feature } from '../../node/host.ts'
 import type { Store, StoreOptions } from './api.ts'
 import { carrierOf, serveClients, statusThrough } from './clients.ts'
 import type { EngineSource } from './engine.ts'
 import { Router } from './router.ts'
 import { statusOf } from './status.ts'
 import { PartyStore } from './store.ts'
-
-const CUT_OFF = 'Locks whose work still ran'
 
 export const store: Feature = {
   forNode(host, { store: source, storeId: pinned }) {
@@ -30,18 +28,11 @@ export const store: Feature = {
       server?.refuse()
       return server?.isIdle !== false
     }
+    host.onClose(closingOf(own, isDone))
     host.onClose({
-      stop() {
-        own.stop()
-        router.changed()
-      },
-      hasWork: () => own.hasWork(),
-      refuse: () => own.refuse(),
-      hasOperations: () => !own.isIdle,
-      deliver: (ms) => own.finish(ms, isDone),
-      end(cutOff) {
+      stop: () => router.changed(),
+      end() {
         dismissClients()
-        cutOff(CUT_OFF, own.end())
         return server?.close()
       },
     })
@@ -49,16 +40,8 @@ export const store: Feature = {
   },
   forClient(client) {
     const own = new PartyStore(client, carrierOf(client))
-    client.onClose(() => own.refuse())
-    client.finishFirst(() => !own.isIdle)
-    client.afterDrain((ms) => {
-      const end = (): void => {
-        const count = own.end()
-        if (count > 0)
-          client.lost(CUT_OFF, `${CUT_OFF} were cut off: ${count}; give close() a longer "drain"`)
-      }
-      return own.finish(ms)?.then(end) ?? end()
-    })
+    client.onClose(closingOf(own))
+    client.revoked.addEventListener('abort', () => own.revoke(client.revoked.reason))
     return {
       store: Object.freeze({
         ...own.api,
@@ -66,4 +49,15 @@ export const store: Feature = {
       }),
     }
   },
+}
+
+function closingOf(own: PartyStore, isDone?: () => boolean): ClosingPart {
+  return {
+    stop: () => own.stop(),
+    hasWork: () => own.hasWork(),
+    refuse: () => own.refuse(),
+    hasOperations: () => !own.isIdle,
+    deliver: (ms) => own.finish(ms, isDone),
+    end: (cutOff) => cutOff('Locks whose work still ran', own.end()),
+  }
 }

@@ -89,7 +89,7 @@ export class Hold {
   }
 
   /** It is no longer held from now on. This does not free it in the store. */
-  end(why: string, code: 'LOCK_LOST' | 'CLOSED' = 'LOCK_LOST'): void {
+  end(why: string, code: 'LOCK_LOST' | 'CLOSED' | 'REFUSED' = 'LOCK_LOST'): void {
     if (this.why !== undefined) return
     this.why = why
     this.#cancel()

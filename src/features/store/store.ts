@@ -75,6 +75,12 @@ export class PartyStore {
     return isIdle() ? undefined : this.#until(isIdle, this.asker.party.now + ms)
   }
 
+  /** A revoked client can renew nothing. Its locks expire in the store. */
+  revoke({ message }: Error): void {
+    for (const hold of this.#locks.holds)
+      hold.end(message.replace(/^Cannot talk to ("[^"]*"): it/, '$1'), 'REFUSED')
+  }
+
   /** Returns the number of locks whose work still runs. They expire. */
   end(): number {
     this.#ended.abort(new Closed(this.asker.party.name))

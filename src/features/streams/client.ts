@@ -6,15 +6,7 @@
 import { isBytes } from '../../base/realm.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
-import {
-  type ClientHost,
-  decodeBody,
-  FRAMES_VERB,
-  inUsersTerms,
-  type Pinned,
-  resultOf,
-  STREAM_VERB,
-} from '../../node/host.ts'
+import { type ClientHost, decodeBody, FRAMES_VERB, type Pinned, STREAM_VERB } from '../../node/host.ts'
 import { Queue } from '../channel/queue.ts'
 import { readFrame, textFrame } from './frames.ts'
 import { ClientFrames, ClientStream } from './messages.ts'
@@ -22,8 +14,8 @@ import type { Order } from './order.ts'
 import type { Carrier, ReaderEnd } from './reading.ts'
 import type { Wire } from './wire.ts'
 
-/** The pause before a stream that no node has taken is opened again. */
-const AGAIN_MS = 100
+/** The error of a stream's call has this time to come, before a failed exchange breaks the stream. */
+const CALL_FIRST_MS = 50
 const EXCHANGE = { deadline: 30_000 }
 
 type Opened = Parameters<Carrier['open']>[1]
@@ -34,10 +26,8 @@ export class ClientStreams implements Carrier {
   readonly #plainCall: Call
   readonly #links = new WeakMap<Pinned, NodeLink>()
   #lastId = 0
-  #openCount = 0
 
   constructor(client: ClientHost, plainCall: Call) {
-    client.finishFirst(() => this.#openCount > 0)
     this.clock = client
     this.#plainCall = plainCall
   }
@@ -47,36 +37,31 @@ export class ClientStreams implements Carrier {
     return this.#lastId
   }
 
-  open(order: Order, stream: Opened): Promise<BodyValue> {
-    this.#openCount += 1
-    return this.#open(order, stream).finally(() => {
-      this.#openCount -= 1
-    })
-  }
-
   /** It tries until the signal aborts, which the limit for the start of the stream sees to. */
-  async #open(order: Order, stream: Opened): Promise<BodyValue> {
+  async open(order: Order, opened: Opened): Promise<BodyValue> {
     const client = this.clock
-    const dueAt = client.now + order.deadlineMs
-    for (;;) {
-      const node = client.pin()
-      const link = this.#links.get(node) ?? new NodeLink(client, node)
+    const { id, end, signal } = opened
+    const { action, verb, body, wantsItems, input, startMs, route } = order
+    const { incarnation } = client
+    const stream = { incarnation, id, wantsItems, hasInput: input !== undefined, startMs, route }
+    const { to, wait, key, where, ...passed } = route
+    let link: NodeLink | undefined
+    const bodyFor = (node: Pinned): BodyValue => {
+      link = this.#links.get(node) ?? new NodeLink(client, node)
       this.#links.set(node, link)
-      let answered: Parameters<typeof resultOf>[0]
-      try {
-        answered = await link.open(order, stream, Math.max(1, dueAt - client.now))
-      } catch (cause) {
-        const error = cause as ZmqnetError
-        inUsersTerms(error, STREAM_VERB, order.action)
-        if (isOfRelease02(error) && order.input === undefined) return this.#callOnce(order, stream)
-        if (isOfRelease02(error))
-          error.message = `Cannot ${order.action}: uploads need a node of 0.3 or later`
-        const isUntaken = ['NOT_SENT', 'REJECTED'].includes(error.code) && error.safeToRetry
-        if (!isUntaken || client.now + AGAIN_MS >= dueAt) throw error
-        await client.pause(AGAIN_MS)
-        continue
-      }
-      return resultOf(answered)
+      link.add(id, end)
+      return ClientStream.encode({ verb, stream, ...body.body })
+    }
+    const options = { ...passed, deadline: order.deadlineMs, signal }
+    const afterTry = (): void => link?.remove(id)
+    try {
+      return await client.ask({ verb: STREAM_VERB, bodyFor, afterTry, options, action, breaksWithNode: true })
+    } catch (cause) {
+      const error = cause as ZmqnetError
+      if (!isOfRelease02(error)) throw error
+      if (input === undefined) return this.#callOnce(order, opened)
+      error.message = `Cannot ${action}: uploads need a node of 0.3 or later`
+      throw error
     }
   }
 
@@ -91,8 +76,8 @@ export class ClientStreams implements Carrier {
 }
 
 /** Later nodes have the verb, and allow it to every client. */
-function isOfRelease02({ code }: ZmqnetError): boolean {
-  return code === 'UNKNOWN_VERB' || code === 'NOT_ALLOWED'
+function isOfRelease02({ code, message }: ZmqnetError): boolean {
+  return (code === 'UNKNOWN_VERB' || code === 'NOT_ALLOWED') && message.includes(`"${STREAM_VERB}"`)
 }
 
 /** The frames between a client and one node. One request in each direction is open at a time. */
@@ -114,23 +99,16 @@ class NodeLink implements Wire {
     return this.#node.maxBodyBytes()
   }
 
-  async open(order: Order, { id, end, signal }: Opened, deadline: number): Promise<BodyValue> {
-    const { verb, body, wantsItems, input, startMs, route } = order
-    const { incarnation } = this.#client
-    const stream = { incarnation, id, wantsItems, hasInput: input !== undefined, startMs, route }
-    const { to, wait, key, where, ...passed } = route
+  add(id: number, end: ReaderEnd): void {
     this.#ends.set(id, end)
-    const answered = this.#node.call(STREAM_VERB, ClientStream.encode({ verb, stream, ...body.body }), {
-      ...passed,
-      deadline,
-      signal,
-    })
-    if (!this.#isAsking) void this.#ask()
-    try {
-      return await answered
-    } finally {
-      this.#ends.delete(id)
-    }
+    if (this.#isAsking) return
+    this.#isAsking = true
+    // After the request that opens the stream.
+    queueMicrotask(() => void this.#ask())
+  }
+
+  remove(id: number): void {
+    this.#ends.delete(id)
   }
 
   room(): undefined {
@@ -156,7 +134,6 @@ class NodeLink implements Wire {
 
   /** A request is never cancelled, because its answer may already have the frames of a new stream. */
   async #ask(): Promise<void> {
-    this.#isAsking = true
     try {
       while (this.#ends.size > 0) {
         const frames: unknown = await this.#exchange([])
@@ -169,8 +146,15 @@ class NodeLink implements Wire {
   }
 
   #exchange(frames: readonly Uint8Array[]): Promise<BodyValue> {
-    const order = ClientFrames.encode({ incarnation: this.#client.incarnation, frames })
-    return this.#node.call(FRAMES_VERB, order, EXCHANGE)
+    const body = ClientFrames.encode({ incarnation: this.#client.incarnation, frames })
+    return this.#client.ask({
+      verb: FRAMES_VERB,
+      body,
+      options: EXCHANGE,
+      node: this.#node,
+      isInner: true,
+      isPlain: true,
+    })
   }
 
   #receive(bytes: Uint8Array): void {
@@ -185,7 +169,7 @@ class NodeLink implements Wire {
   #break(error: unknown): void {
     const ends = [...this.#ends]
     const why = `its items do not pass the node of this client: ${(error as ZmqnetError).code}`
-    this.#client.after(AGAIN_MS / 2, () => {
+    this.#client.after(CALL_FIRST_MS, () => {
       for (const [id, end] of ends) if (this.#ends.has(id)) end.broke(why)
     })
   }

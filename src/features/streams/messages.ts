@@ -47,6 +47,7 @@ export const ClientStream = shape.tuple({
       wait: shape.anything,
       key: shape.anything,
       where: shape.anything,
+      whenDown: shape.anything,
     }),
   }),
   /** The type of the encoded body, and its bytes. */

@@ -22,9 +22,9 @@ const PAUSE_MS = 300_000
 
 const OPTIONS = new KnownNames(
   'stream()',
-  'to headers timeout idle maxPause deadline signal input id wait key where',
+  'to headers timeout idle maxPause deadline signal input id wait key where whenDown',
   // A stream is never repeated, so the options for that have no effect.
-  { inner: 'handlerSignal servedCall onKind idempotent retries whenDown onProgress' },
+  { inner: 'handlerSignal servedCall onKind idempotent retries onProgress' },
 )
 
 export interface GivenOptions extends StreamOptions, Pick<InHandler, 'handlerSignal' | 'servedCall'> {
@@ -33,7 +33,10 @@ export interface GivenOptions extends StreamOptions, Pick<InHandler, 'handlerSig
 }
 
 /** Where the call of a stream goes, as in `call`. */
-export type Route = Pick<GivenOptions, 'to' | 'headers' | 'id' | 'wait' | 'key' | 'where' | 'servedCall'>
+export type Route = Pick<
+  GivenOptions,
+  'to' | 'headers' | 'id' | 'wait' | 'key' | 'where' | 'whenDown' | 'servedCall'
+>
 
 export interface Order {
   readonly action: string
@@ -65,8 +68,17 @@ export function orderOf({ verb, body, options, wantsItems }: Asked): Order {
   checkOptions(action, options)
   OPTIONS.checkKeys(options)
   const { timeout = START_MS, idle = IDLE_MS, maxPause = PAUSE_MS, deadline = MAX_MS } = options
-  const { to, headers, id, wait, key, where, servedCall } = options
-  const route = Object.entries({ to, headers: headers && { ...headers }, id, wait, key, where, servedCall })
+  const { to, headers, id, wait, key, where, whenDown, servedCall } = options
+  const route = Object.entries({
+    to,
+    headers: headers && { ...headers },
+    id,
+    wait,
+    key,
+    where,
+    whenDown,
+    servedCall,
+  })
   return {
     action,
     verb,

@@ -10,11 +10,13 @@ import {
   answer,
   bodyAs,
   CLIENT_HEADER,
+  type ClientSession,
   checkAllowed,
   decodeBody,
   FRAMES_VERB,
   type Host,
   type InnerContext,
+  LongPoll,
   MAX_MS,
   Refusal,
   Snapshot,
@@ -28,12 +30,12 @@ import type { ReaderEnd } from './reading.ts'
 import type { Streams } from './streams.ts'
 import type { Wire } from './wire.ts'
 
-/** A request for frames is answered after this time, also without any. That shows a broken connection. */
+/** A request for frames is answered after this time, also without any. */
 const ANSWER_MS = 1000
 /** The same without an open stream. An open request would hold up a client that closes. */
 const LAST_ANSWER_MS = 10
-/** A client is gone when it has not asked for so long: without a connection, and with one. */
-const GONE_MS = { disconnected: 3000, connected: 30_000 }
+/** The streams of a client end when it has not asked for so long. Those of one that is gone end earlier. */
+const KEEP_MS = 30_000
 
 interface Relayed {
   /** The id that the stream has between the members. */
@@ -43,44 +45,38 @@ interface Relayed {
 }
 
 /** What waits for one incarnation of a client. */
-class Mailbox {
-  readonly frames = new Queue(Number.POSITIVE_INFINITY)
+interface Mailbox {
+  /** The windows of the streams bound it. */
+  readonly frames: Queue
   /** By the id that the client has given. */
-  readonly streams = new Map<number, Relayed>()
-  askedAt: number
-  /** Ends the wait of the last request. */
-  answer = (): void => {}
-
-  constructor(now: number) {
-    this.askedAt = now
-  }
+  readonly streams: Map<number, Relayed>
+  readonly poll: LongPoll
 }
 
 export class Relay {
   readonly #host: Host
   readonly #streams: Streams
-  /** At most one for each session of a client, and for those that ended in the last seconds. */
-  readonly #mailboxes = new Map<string, Mailbox>()
+  readonly #mailboxes = new Map<ClientSession, Mailbox>()
 
   constructor(host: Host, streams: Streams) {
     this.#host = host
     this.#streams = streams
     const forClients = { forClients: true }
     host.handleReserved(STREAM_VERB, (order, context) => this.#call(order, context), forClients)
-    host.handleReserved(FRAMES_VERB, (order, { from }) => this.#exchange(order, from), forClients)
+    host.handleReserved(FRAMES_VERB, (order, { session }) => this.#exchange(order, session), forClients)
   }
 
   #call(order: unknown, context: InnerContext): Promise<unknown> {
     const { verb, stream, ...encoded } = bodyAs(ClientStream, order)
     const decoded = decodeBody(encoded)
     if (!decoded.ok) throw new Refusal('bad-body', decoded.error)
-    const mailbox = this.#mailboxOf(context.from, stream.incarnation)
+    const mailbox = this.#mailboxOf(context.session)
     const own: Relayed = { id: this.#streams.nextId(), context, wire: undefined }
     const broken = new AbortController()
     const end: ReaderEnd = {
       receive: (frame, wire) => {
         own.wire = wire
-        if (mailbox.frames.count === 0) this.#host.inNextTurn(() => mailbox.answer())
+        if (mailbox.frames.count === 0) this.#host.inNextTurn(() => mailbox.poll.wake())
         mailbox.frames.add(relayed(frame, stream.id))
       },
       broke: (why) => broken.abort(why),
@@ -100,6 +96,8 @@ export class Relay {
       context.signal.addEventListener('abort', () => broken.abort(), { once: true })
       mailbox.streams.set(stream.id, own)
       try {
+        const meeting = this.#host.untilMet(stream.route.to)
+        if (meeting !== undefined) await meeting
         return await this.#streams.open(call, { id: own.id, end, signal: broken.signal })
       } catch (cause) {
         const { reason } = broken.signal
@@ -109,22 +107,18 @@ export class Relay {
         throw new ZmqnetError({ code: 'PEER_DOWN', outcome: 'unknown', message, ...(peer && { peer }) })
       } finally {
         mailbox.streams.delete(stream.id)
-        if (mailbox.streams.size === 0) mailbox.answer()
+        if (mailbox.streams.size === 0) mailbox.poll.wake()
       }
     })
   }
 
-  async #exchange(order: unknown, client: string): Promise<readonly Uint8Array[] | undefined> {
-    const { incarnation, frames } = bodyAs(ClientFrames, order)
-    const mailbox = this.#mailboxOf(client, incarnation)
-    mailbox.askedAt = this.#host.now
+  async #exchange(order: unknown, session: ClientSession): Promise<readonly Uint8Array[] | undefined> {
+    const { frames } = bodyAs(ClientFrames, order)
+    const mailbox = this.#mailboxOf(session)
     if (frames.length === 0) {
-      mailbox.answer()
+      mailbox.poll.wake()
       if (mailbox.frames.count === 0)
-        await new Promise<void>((resolve) => {
-          mailbox.answer = resolve
-          if (mailbox.streams.size === 0) this.#host.after(LAST_ANSWER_MS, resolve)
-        })
+        await mailbox.poll.wait(mailbox.streams.size === 0 ? LAST_ANSWER_MS : ANSWER_MS)
       return mailbox.frames.take()
     }
     for (const frame of frames.map(readFrame)) {
@@ -136,23 +130,18 @@ export class Relay {
     return undefined
   }
 
-  #mailboxOf(client: string, incarnation: number): Mailbox {
-    const key = `${client} ${incarnation}`
-    const known = this.#mailboxes.get(key)
+  #mailboxOf(session: ClientSession): Mailbox {
+    const known = this.#mailboxes.get(session)
+    known?.poll.renew()
     if (known !== undefined) return known
-    const mailbox = new Mailbox(this.#host.now)
-    this.#mailboxes.set(key, mailbox)
-    const stop = this.#host.every(ANSWER_MS, () => {
-      mailbox.answer()
-      const quietMs = this.#host.now - mailbox.askedAt
-      const [first] = mailbox.streams.values()
-      const isConnected = quietMs < ANSWER_MS || first?.context.checkConnection() === true
-      if (quietMs >= GONE_MS[isConnected ? 'connected' : 'disconnected'])
-        for (const { context } of mailbox.streams.values()) context.abort('unreachable')
-      if (mailbox.streams.size > 0 || quietMs < GONE_MS.disconnected) return
-      this.#mailboxes.delete(key)
-      stop()
-    })
+    const streams = new Map<number, Relayed>()
+    const onEnd = (): void => {
+      this.#mailboxes.delete(session)
+      for (const { context } of streams.values()) context.abort('unreachable')
+    }
+    const poll = new LongPoll(this.#host, session, { answerMs: ANSWER_MS, keepMs: KEEP_MS, onEnd })
+    const mailbox = { frames: new Queue(Number.POSITIVE_INFINITY), streams, poll }
+    this.#mailboxes.set(session, mailbox)
     return mailbox
   }
 }

@@ -4,10 +4,10 @@
 
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import type { Body, StandardSchema } from '../../node/host.ts'
-import type { Gap } from './subscribing/subscription.ts'
+import type { Gap } from './gap.ts'
 
+export type { Gap } from './gap.ts'
 export type { GapReason } from './log.ts'
-export type { Gap } from './subscribing/subscription.ts'
 
 /**
  * The types of the values, by topic. A key may be a pattern: `` [topic: `site/${string}/temperature`]: number
@@ -205,21 +205,12 @@ export interface TopicsOfNode<Topics = AnyTopics> extends TopicsOfClient<Topics>
 /** The handler of a subscription. */
 export type OnMessage = (value: BodyValue, about: About) => unknown
 
-export interface ForClient {
-  /**
-   * The handler gets encoded bodies. `moved` says that the client is not stuck, although the handler waits.
-   */
-  readonly forClient?: (moved: () => void) => void
-  /** Whether the client has an iterator that it has not begun to read. */
-  readonly isUnread?: () => boolean
-}
-
 /** Publishing and subscribing with checked options, at a node or through one. */
 export interface TopicsBackend {
   subscribe(
     filter: string,
     onMessage: OnMessage | undefined,
-    options: SubscribeOptions & ForClient,
+    options: SubscribeOptions,
   ): Promise<TopicSubscription>
   publish(topic: string, value: BodyValue, options: PublishOptions, maxWaitMs?: number): Promise<Published>
   retained(

@@ -13,7 +13,7 @@ import type {
   SubscribeOptions,
   TopicsBackend,
 } from './api.ts'
-import { ClientTopics } from './clients.ts'
+import { ClientTopics } from './clients/client-topics.ts'
 import { forEndpoints, makeWill } from './endpoints.ts'
 import { checkAs, readValue } from './reading.ts'
 import { Topics } from './topics.ts'
@@ -43,7 +43,7 @@ export const topics: Feature = {
   },
   forClient(host) {
     const own = new ClientTopics(host)
-    host.onClose(() => own.close())
+    host.onClose(own)
     return methodsOf(own)
   },
 }

@@ -51,6 +51,9 @@ export const Greeted = record({
   hasForgotten: flag,
 })
 
+/** A subscription whose handler takes nothing for so long holds nobody back (T11). */
+export const STUCK_MS = 10_000
+
 /** How far the subscriptions to one filter are with some messages (T9). */
 export const Taken = { byNone: 0, byFastest: 1, byAllButStuck: 2, byAll: 3 } as const
 
@@ -135,6 +138,8 @@ export const ClientSubscribe = tuple({
   retained: optional(anything as shape.Shape<boolean>),
   /** It is an iterator that nobody has begun to read. The first request without this ends that state. */
   isUnread: optional(flag),
+  /** The client closes. A client of 0.3 does not say. */
+  isClosing: optional(flag),
 })
 export type ClientSubscribe = shape.TypeOf<typeof ClientSubscribe>
 

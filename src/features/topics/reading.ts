@@ -8,6 +8,9 @@ import type { About, SubscribeOptions } from './api.ts'
 import type { Message } from './message.ts'
 import { RETAIN_HEADER, usersHeaders, type Writer } from './retained/entry.ts'
 
+/** Lets a client recognize its own messages, which its node publishes. Handlers do not see it. */
+export const AUTHOR_HEADER = 'zmqnet.author'
+
 export type As = SubscribeOptions['as']
 
 export function checkAs(as: As): void {
@@ -46,4 +49,10 @@ export function aboutOf(
 ): About {
   const about = { topic, from, incarnation, seq, ageMs: now - at, headers: usersHeaders(headers) }
   return headers[RETAIN_HEADER] === undefined ? about : { ...about, retained: true }
+}
+
+export function withoutAuthor(about: About): About {
+  if (about.headers[AUTHOR_HEADER] === undefined) return about
+  const { [AUTHOR_HEADER]: _, ...headers } = about.headers
+  return { ...about, headers: Object.freeze(headers) }
 }

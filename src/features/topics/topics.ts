@@ -21,7 +21,7 @@ import {
 } from '../../node/host.ts'
 import type { Engine } from '../store/engine.ts'
 import type { KeepOptions, OnMessage, Published, PublishOptions, TopicSubscription } from './api.ts'
-import { Clients } from './clients.ts'
+import { ServedClients } from './clients/serving.ts'
 import { Filters, filterFault, topicFault } from './filters.ts'
 import { type Message, unpackMessages } from './message.ts'
 import {
@@ -49,8 +49,9 @@ import { Pace } from './publishing/pace.ts'
 import { check, checkCount, checkFlag, DEFAULT_KEEP, MAX_KEEP, orderOf } from './publishing/publication.ts'
 import { type Order, Publisher } from './publishing/publisher.ts'
 import { Retained } from './retained/retained.ts'
+import { Loops } from './subscribing/consumer.ts'
 import { Greetings, isAwake } from './subscribing/greetings.ts'
-import { copiedBody, type Opened, openSubscription, type Wish } from './subscribing/open.ts'
+import { copiedBody, type Interest, type Opened, openSubscription } from './subscribing/open.ts'
 import type { ReceivedMessages } from './subscribing/received-messages.ts'
 import { Subscriber } from './subscribing/subscriber.ts'
 import type { Subscription, SubscriptionSettings } from './subscribing/subscription.ts'
@@ -71,7 +72,8 @@ export class Topics {
   readonly #forming: Forming
   readonly #publisher: Publisher
   readonly #subscriber: Subscriber
-  readonly #clients = new Clients(this)
+  readonly #clients: ServedClients
+  readonly #loops = new Loops()
   readonly #schemas = new Filters<{ readonly name: string; readonly schema: StandardSchema }>()
   /** What ends with the node. */
   readonly #open = new Set<ReceivedMessages>()
@@ -101,15 +103,20 @@ export class Topics {
     }
     this.values = new Retained({ host, formed, publish, openDisk })
     this.wills = new Wills(host, this.values, formed)
+    this.#clients = new ServedClients(host, this)
     this.#answer()
   }
 
-  async subscribe(filter: string, onMessage: OnMessage | undefined, wish: Wish): Promise<TopicSubscription> {
-    return (await this.open(filter, onMessage, wish)).messages
+  async subscribe(
+    filter: string,
+    onMessage: OnMessage | undefined,
+    interest: Interest,
+  ): Promise<TopicSubscription> {
+    return (await this.open(filter, onMessage, interest)).messages
   }
 
   /** Resolves when the members that can be reached know the filter. */
-  async open(filter: string, onMessage: OnMessage | undefined, wish: Wish): Promise<Opened> {
+  async open(filter: string, onMessage: OnMessage | undefined, interest: Interest): Promise<Opened> {
     const parts = {
       host: this.#host,
       retained: this.values,
@@ -119,17 +126,19 @@ export class Topics {
     }
     let messages: ReceivedMessages | undefined
     const onEnd = (): unknown => messages && this.#open.delete(messages)
-    const opened = openSubscription(parts, { filter, onMessage, onEnd }, wish)
+    const opened = openSubscription(parts, { filter, onMessage, onEnd }, interest)
     const { subscription } = opened
     messages = opened.messages
-    messages.onLoop = (loop) => this.#subscriber.noteLoop(subscription, loop)
+    messages.onLoop = (loop) => this.#loops.note(subscription.consumer, loop)
     this.#open.add(messages)
-    wish.forClient?.(() => {
-      subscription.movedAt = this.#host.now
-    })
     if (subscription.settings.history > 0) void this.#awaitHistory(subscription)
     await this.#greetings.announce()
     return opened
+  }
+
+  seal(subscriptions: readonly Subscription[]): void {
+    this.#publisher.outbox.flush()
+    this.#subscriber.seal(subscriptions)
   }
 
   /** The encoded value, with where it comes from. */
@@ -242,7 +251,7 @@ export class Topics {
 
   hasWork(closers: ReadonlySet<Awaiter>): boolean {
     this.#publisher.outbox.flush()
-    return this.#subscriber.hasWork(closers) || this.#clients.hasItems(this.#host.now)
+    return this.#subscriber.hasWork(closers) || this.#clients.isBusy
   }
 
   /** The work has ended, so nothing comes after the wills. */
@@ -349,7 +358,6 @@ export class Topics {
     host.handleReserved(PROGRESS, async (body, { from }) =>
       Progress.encode(await this.#subscriber.progress(from, bodyAs(AskProgress, body))),
     )
-    this.#clients.answer(host)
   }
 
   /** Follows the peers, from the first use on: a node without topics does nothing for them. */
@@ -373,7 +381,6 @@ export class Topics {
       this.#refresh([...this.#peers.keys()])
       this.#forming.refresh()
       this.#pace.refresh()
-      this.#clients.refresh(host.now)
     })
     this.#readPeers()
   }

@@ -110,7 +110,7 @@ export function traceNode(node: Node): void {
 export function traceClient(client: Client): void {
   const call = client.call.bind(client)
   client.call = (verb: string, body?: unknown, options = {}) =>
-    verb.startsWith('zmqnet.')
+    String(verb).startsWith('zmqnet.') || typeof options !== 'object' || options === null
       ? call(verb, body, options)
       : observe({ kind: 'call', verb, to: options.to }, options.headers ?? {}, (headers) =>
           call(verb, body, { ...options, headers }),

@@ -149,7 +149,7 @@ export interface CallOptions {
 
 /** The options of a stream. It is routed like a call, and never repeated once it has started. */
 export interface StreamOptions
-  extends Pick<CallOptions, 'headers' | 'signal' | 'id' | 'wait' | 'key' | 'where'>,
+  extends Pick<CallOptions, 'headers' | 'signal' | 'id' | 'wait' | 'key' | 'where' | 'whenDown'>,
     Partial<Recipient> {
   /** Milliseconds until a handler must have begun, with the wait for a free place. Default 10000. */
   readonly timeout?: number

@@ -13,22 +13,24 @@ import type { CoreEvent } from '../../core/core.ts'
 import type { Link } from '../../core/peers/links.ts'
 import type { Peer } from '../../core/peers/peer.ts'
 import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../../core/wire/built-in-verbs.ts'
+import type { Refuse } from '../../core/wire/messages.ts'
 import { isName } from '../../core/wire/names.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { watchAddresses } from '../address-watch.ts'
 import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } from '../api/messages.ts'
 import type { Client, CloseOptions, MessageResult } from '../api/node.ts'
 import type { NodeStatus } from '../api/views.ts'
-import { GRACE_MS } from '../closing.ts'
+import { Closing } from '../closing.ts'
 import { Driver } from '../driver.ts'
-import type { ClientHost, Pinned } from '../host.ts'
-import { closedError, Operations, reportProgress } from '../operations.ts'
-import { drainOf } from '../options.ts'
+import type { ClientHost } from '../host.ts'
+import { Operations, reportProgress } from '../operations.ts'
+import { drainOf, NO_OPTIONS } from '../options.ts'
 import { rejection } from '../rejection.ts'
 import { Reporter } from '../reporter.ts'
 import { pause } from '../waiting.ts'
 import type { World } from '../world.ts'
-import { changed, type Repeatable, repeating } from './forward.ts'
+import { changed } from './errors.ts'
+import { Forwarder } from './forward.ts'
 import { Roaming, SPREAD_MS } from './roaming.ts'
 
 /**
@@ -36,7 +38,6 @@ import { Roaming, SPREAD_MS } from './roaming.ts'
  * is there.
  */
 const REFUSED_MS = 300
-const CHECK_MS = 5
 
 /** A client with what is not part of the public API: it is for features above the client. */
 export interface RunningClient extends Client {
@@ -59,28 +60,26 @@ class MeshClient implements RunningClient {
   readonly #firstAddress: string
   /** Undefined for a client that stays with the nodes that it named. */
   readonly #roaming: Roaming | undefined
-  /** What waits for the next move, and what the features do before each move. */
-  readonly #waiting = new Set<() => void>()
+  /** What the features do before each move. */
   readonly #leaves = new Set<() => void>()
-  readonly #pinned = new WeakMap<Peer, Pinned>()
-  #idCount = 0
+  /** Aborts when a client that spreads has found its member. */
+  readonly #settled = new AbortController()
+  readonly #revoked = new AbortController()
   readonly name: string
   readonly incarnation: Incarnation
   readonly #world: World
   readonly #driver: Driver
   readonly #operations: Operations
   readonly #reporter: Reporter
-  /** What the features do when the client closes. */
-  readonly #ends = new Set<() => void>()
-  readonly #work: (() => boolean)[] = []
-  readonly #finishes: ((ms: number) => Promise<void> | void)[] = []
+  readonly #forwarder: Forwarder
+  readonly #closing: Closing
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
   #refused = new AbortController()
   readonly #refusing = new Task(() => this.#refused.abort())
   #isRefusing = false
   #onContact: (() => void) | undefined
-  #closing: Promise<void> | undefined
+  #closed: Promise<void> | undefined
 
   constructor(settings: ClientSettings, world: World) {
     const { target, network, tickMs, log, maxBodyBytes, maxPeerBytes, pace } = settings
@@ -107,6 +106,8 @@ class MeshClient implements RunningClient {
       describe: (connection) => addressOf(this.#driver.transport.describe(connection)),
       onChange: () => {},
     })
+    this.#forwarder = this.#forward()
+    this.#closing = this.#planClosing()
     this.incarnation = newIncarnation(world.clock.wallNow(), world.random.below(2048))
     this.#driver.begin({
       self: { name: this.name, role: 'client', incarnation: this.incarnation, network, maxBodyBytes },
@@ -122,16 +123,54 @@ class MeshClient implements RunningClient {
       watchAddresses(this.#driver, world)
   }
 
+  #forward(): Forwarder {
+    return new Forwarder({
+      driver: this.#driver,
+      operations: this.#operations,
+      peer: () => this.#peer,
+      call: (verb, body, options) => this.#callOnce(verb, body, options),
+      closes: (peer) => this.#roaming?.closes(peer),
+    })
+  }
+
+  #planClosing(): Closing {
+    const refuse = this.#refuse.bind(this)
+    const closing = new Closing({ name: this.name, driver: this.#driver, reporter: this.#reporter, refuse })
+    closing.add({ hasOperations: () => this.#forwarder.hasOperations })
+    return closing
+  }
+
+  #refuse(makeError: (action: string) => ZmqnetError, whose: 'user' | 'all'): void {
+    this.#forwarder.refuse(makeError, whose)
+    if (whose === 'user' || this.#revoked.signal.aborted) return
+    this.#operations.refuse(makeError)
+    this.#roaming?.stop()
+  }
+
+  /** No node takes this client any more, so all that it has open ends now (C3). */
+  #revoke(): void {
+    const { core, now } = this.#driver
+    this.#refuse(() => this.#refusedError(), 'all')
+    this.#revoked.abort(this.#refusedError())
+    core.outbound.close(now)
+  }
+
+  #refusedError(cause?: ZmqnetError): ZmqnetError {
+    const { node } = this
+    const problem = this.#problem
+    const message = `Cannot talk to "${node}": it refuses this client (${problem})`
+    const fate = cause && { cause, outcome: cause.outcome, safeToRetry: cause.safeToRetry }
+    return new ZmqnetError({ code: 'REFUSED', peer: node, problem, message, ...fate })
+  }
+
   #roam(settings: ClientSettings): Roaming {
     const leaving = (): void => {
       for (const leave of this.#leaves) leave()
     }
-    const settled = (): void => {
-      for (const end of this.#waiting) end()
-    }
+    const settled = (): void => this.#settled.abort()
     const moved = (from: string): void => {
       this.#reporter.info(`${this.name} moves from ${from} to ${this.node}`)
-      settled()
+      this.#forwarder.moved()
     }
     const parts = { driver: this.#driver, operations: this.#operations, random: this.#world.random }
     return new Roaming({ ...parts, settings, leaving, moved, settled }, this.#first)
@@ -144,10 +183,18 @@ class MeshClient implements RunningClient {
     if ('link' in event && event.link !== this.#link) return
     if ('peer' in event && event.peer !== this.#peer.name) return
     // A node that closes may come back.
-    if (event.kind === 'link-refused' && event.refuse.reason !== 'closing')
-      this.#refusal = `${event.refuse.reason}: ${event.refuse.text}`
+    if (event.kind === 'link-refused' && event.refuse.reason !== 'closing') this.#onRefusal(event.refuse)
     if (event.kind === 'link-opened') this.#reached()
     this.#reporter.reportCore(event)
+  }
+
+  #onRefusal({ reason, text }: Refuse): void {
+    if (this.#revoked.signal.aborted) return
+    this.#refusal = `${reason}: ${text}`
+    const { credentials } = this.#driver
+    // The clock of one node may be wrong.
+    const hasExpired = reason === 'expired' && credentials?.whyVoid(credentials.own) !== undefined
+    if (reason === 'revoked' || hasExpired) this.#revoke()
   }
 
   #allFailed(reason: string): void {
@@ -184,41 +231,21 @@ class MeshClient implements RunningClient {
 
   /** Waits for the member that the client chooses, so that its subscriptions do not begin with a move. */
   async spread(): Promise<void> {
-    if (this.#roaming?.isSpreading === true) await this.#pause(SPREAD_MS)
+    if (this.#roaming?.isSpreading === true) await pause(this.#driver, SPREAD_MS, this.#settled.signal)
   }
 
-  call(verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
-    if (this.#closing !== undefined)
-      return Promise.reject(closedError(`call "${verb}" on "${this.node}"`, this.name))
-    const start = (given: CallOptions | undefined): Promise<BodyValue> =>
-      this.#attempt(given, (last) => this.#operations.call(this.#peer.name, verb, body, last))
-    if (this.#roaming === undefined) return start(options)
-    return this.#repeat(this.#roaming, { kind: 'call', verb, options: this.#identified(options), start })
+  /** A client that cannot move has nothing to repeat, so its call makes no second promise. */
+  call(verb: string, body?: BodyValue, options: CallOptions = NO_OPTIONS): Promise<BodyValue> {
+    if (this.#roaming === undefined && !this.#closing.hasBegun) return this.#callOnce(verb, body, options)
+    const action = `call "${verb}" on "${this.node}"`
+    return this.#forwarder.ask({ verb, body, options, action, direct: { kind: 'call', verb } })
   }
 
-  send(verb: string, body?: BodyValue, options?: SendOptions): Promise<Receipt> {
-    const start = async (given: SendOptions | undefined): Promise<Receipt> => {
-      const { name, link } = this.#peer
-      return { ...(await this.#operations.send(name, verb, body, given)), peer: link.name }
-    }
-    if (this.#roaming === undefined) return start(options)
-    return this.#repeat(this.#roaming, {
-      kind: 'send',
-      verb,
-      options: options === undefined ? {} : options,
-      start,
-    })
-  }
-
-  /** A call that may run twice has the same id at each node. */
-  #identified(options: CallOptions = {}): CallOptions {
-    if (options?.idempotent !== true || options.id !== undefined) return options
-    this.#idCount += 1
-    return { ...options, id: `${this.name}/${this.incarnation}/${this.#idCount}` }
-  }
-
-  #repeat(roaming: Roaming, operation: Repeatable): Promise<BodyValue> {
-    return repeating({ roaming, now: () => this.#driver.now, pause: (ms) => this.#pause(ms) }, operation)
+  send(verb: string, body?: BodyValue, options: SendOptions = NO_OPTIONS): Promise<Receipt> {
+    const { name } = this.#first
+    if (isName(name) && !this.#closing.hasBegun) return this.#operations.send(name, verb, body, options)
+    const action = `send "${verb}" to "${this.node}"`
+    return this.#forwarder.ask({ verb, body, options, action, direct: { kind: 'send', verb } })
   }
 
   async message(body: BodyValue, options?: CallOptions): Promise<MessageResult> {
@@ -252,37 +279,20 @@ class MeshClient implements RunningClient {
       isNamed: isName(this.#first.name),
       random: this.#world.random,
       incarnation: this.incarnation,
+      revoked: this.#revoked.signal,
+      ask: this.#forwarder.ask.bind(this.#forwarder),
       // A feature may replace the method of the instance.
-      call: MeshClient.prototype.call.bind(this),
-      send: MeshClient.prototype.send.bind(this),
+      callNode: MeshClient.prototype.call.bind(this),
       every: (ms, run) => this.#every(ms, run),
       after: (ms, run) => this.#driver.after(ms, run),
       inNextTurn: (task) => this.#driver.inNextTurn(task),
-      pin: () => this.#pin(),
-      pause: (ms, ...signals) => (signals.length > 0 ? pause(this.#driver, ms, ...signals) : this.#pause(ms)),
+      pin: () => this.#forwarder.pin(),
+      pause: (ms, ...signals) => pause(this.#driver, ms, ...signals),
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
-      onClose: (end) => this.#ends.add(end),
-      finishFirst: (hasWork) => this.#work.push(hasWork),
-      afterDrain: (finish) => this.#finishes.push(finish),
-      onLeave:
-        this.#roaming &&
-        ((leave) => {
-          this.#leaves.add(leave)
-          return () => this.#leaves.delete(leave)
-        }),
+      onClose: (part) => this.#closing.add(part),
+      onLeave: (leave) => this.#leaves.add(leave),
     }
-  }
-
-  #pin(): Pinned {
-    const peer = this.#peer
-    const pinned = this.#pinned.get(peer) ?? {
-      maxBodyBytes: () => Math.min(this.#driver.core.self.maxBodyBytes, peer.operations.maxBodyBytes),
-      call: (verb, body, options) =>
-        this.#operations.call(peer.name, verb, body, { ...options, whenDown: 'fail' }),
-    }
-    this.#pinned.set(peer, pinned)
-    return pinned
   }
 
   #every(ms: number, run: () => void): () => void {
@@ -294,22 +304,10 @@ class MeshClient implements RunningClient {
     return () => this.#driver.schedule(task, Number.POSITIVE_INFINITY)
   }
 
-  #pause(ms: number): Promise<void> {
-    if (this.#closing !== undefined) return Promise.resolve()
-    return new Promise((resolve) => {
-      const end = (): void => {
-        this.#waiting.delete(end)
-        resolve()
-      }
-      this.#waiting.add(end)
-      this.#driver.schedule(new Task(end), this.#driver.now + ms)
-    })
-  }
-
   async close(options: CloseOptions = {}): Promise<void> {
     const drainMs = drainOf(options)
-    this.#closing ??= this.#close(drainMs)
-    await this.#closing
+    if (!this.#closing.hasBegun) this.#closed = this.#close(drainMs)
+    await Promise.all([this.#closed, this.#closing.noteClosers()])
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -317,21 +315,12 @@ class MeshClient implements RunningClient {
   }
 
   async #close(drainMs: number): Promise<void> {
-    this.#roaming?.stop()
-    for (const end of [...this.#ends, ...this.#waiting]) end()
-    const dueAt = this.#driver.now + drainMs
-    const closed = (action: string): ZmqnetError => closedError(action, this.name)
-    this.#operations.refuse(closed, 'user')
-    while (this.#driver.now < dueAt && this.#work.some((hasWork) => hasWork()))
-      await new Promise<void>((resolve) => this.#driver.after(CHECK_MS, resolve))
-    const finishing = this.#finishes.flatMap((finish) => finish(Math.min(GRACE_MS, drainMs)) ?? [])
-    if (finishing.length > 0) await Promise.all(finishing)
-    this.#operations.refuse(closed)
-    await this.#driver.shutDown(dueAt)
+    await this.#closing.run(drainMs)
     this.#reporter.end()
   }
 
   #reached(): void {
+    if (this.#revoked.signal.aborted) return
     this.#refusal = undefined
     this.#isRefusing = false
     this.#driver.schedule(this.#refusing, Number.POSITIVE_INFINITY)
@@ -339,13 +328,15 @@ class MeshClient implements RunningClient {
     this.#onContact?.()
   }
 
-  /** Runs a call. With a single attempt, it does not wait for a node whose address refuses connections. */
-  #attempt<T, O extends CallOptions | undefined>(options: O, run: (options: O) => Promise<T>): Promise<T> {
-    if (options?.retries !== 0 || this.#link.state === 'open') return run(options)
+  /** With a single attempt, a call does not wait for a node whose address refuses connections. */
+  #callOnce(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue> {
+    const { name, link } = this.#peer
+    if (options?.retries !== 0 || link.state === 'open')
+      return this.#operations.call(name, verb, body, options)
     const refused = this.#refused.signal
     if (refused.aborted) return Promise.reject(this.#unreachable())
     const signals = options.signal === undefined ? [refused] : [refused, options.signal]
-    return run({ ...options, signal: AbortSignal.any(signals) })
+    return this.#operations.call(name, verb, body, { ...options, signal: AbortSignal.any(signals) })
   }
 
   get #peer(): Peer {
@@ -387,17 +378,16 @@ class MeshClient implements RunningClient {
   /** Adds the reason to the error of a call that was never sent. */
   #explain(given: ZmqnetError): ZmqnetError {
     const error = this.#named(given)
+    if (error.code === 'CLOSED' && this.#revoked.signal.aborted) return this.#refusedError(error)
     if (given.peer !== this.#peer.name) return error
     const { node } = this
     const { aborted, reason } = this.#refused.signal
     // Not when the signal of the caller aborted the call.
     if (aborted && error.code === 'ABORTED' && error.cause === reason) return this.#unreachable(error)
     if (error.code !== 'NOT_SENT' || this.#link.state === 'open') return error
+    if (this.#refusal !== undefined) return this.#refusedError(error)
     const problem = this.#problem
-    const details = { peer: node, problem, cause: error }
-    if (this.#refusal === undefined)
-      return new ZmqnetError({ ...details, code: 'NOT_SENT', message: `${error.message}: ${problem}` })
-    const message = `Cannot talk to "${node}": it refuses this client (${problem})`
-    return new ZmqnetError({ ...details, code: 'REFUSED', message })
+    const message = `${error.message}: ${problem}`
+    return new ZmqnetError({ code: 'NOT_SENT', peer: node, problem, cause: error, message })
   }
 }

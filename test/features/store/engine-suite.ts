@@ -1,6 +1,6 @@
 /**
- * The tests that each engine of the store must pass. `fresh(t)` gives a function that connects one more engine
- * to the same new, empty store.
+ * The tests that each engine of the store must pass. `fresh(t)` gives a function that connects one more
+ * engine to the same new, empty store.
  */
 
 import test from 'ava'

@@ -4,10 +4,10 @@
  */
 
 import { decodeHeaders, type Host, listenTo, NO_HEADERS } from '../../../node/host.ts'
-import type { About, ForClient, OnMessage, SubscribeOptions } from '../api.ts'
+import type { About, OnMessage, SubscribeOptions } from '../api.ts'
 import type { Message } from '../message.ts'
 import { checkCount, checkFlag } from '../publishing/publication.ts'
-import { aboutOf, checkAs, readValue } from '../reading.ts'
+import { aboutOf, checkAs, readValue, withoutAuthor } from '../reading.ts'
 import type { Entry } from '../retained/entry.ts'
 import type { Held, Retained } from '../retained/retained.ts'
 import { View } from '../retained/view.ts'
@@ -24,7 +24,9 @@ export interface SubscribingParts {
   announce(): Promise<void>
 }
 
-export interface Wish extends SubscribeOptions, ForClient {
+export interface Interest extends SubscribeOptions {
+  /** For a client, whose handler here gets encoded bodies. */
+  readonly client?: { readonly isUnread: () => boolean; readonly isGone: () => boolean }
   /**
    * For an MQTT endpoint, which keeps the values for others, and sets the pace only when nobody else reads.
    */
@@ -41,7 +43,7 @@ export interface Opened {
 export function openSubscription(
   parts: SubscribingParts,
   { filter, onMessage, onEnd }: { filter: string; onMessage: OnMessage | undefined; onEnd(): void },
-  wish: Wish,
+  interest: Interest,
 ): Opened {
   const { retained } = parts
   const {
@@ -51,9 +53,9 @@ export function openSubscription(
     as,
     onGap,
     signal,
-    forClient,
+    client,
     endpoint,
-  } = wish
+  } = interest
   checkCount('history', history)
   checkFlag('retained', wantsValues)
   checkAs(as)
@@ -63,8 +65,8 @@ export function openSubscription(
   })
   const handle = onMessage ?? messages.handle
   const give = (body: Message['body'], about: About): unknown =>
-    handle(forClient === undefined ? readValue(body, as, about) : body, about)
-  const view = wantsValues ? viewFor(parts, wish, give) : undefined
+    client === undefined ? handle(readValue(body, as, about), withoutAuthor(about)) : handle(body, about)
+  const view = wantsValues ? viewFor(parts, interest, give) : undefined
   let held: Held | undefined
   const subscription = parts.subscribe({
     filter,
@@ -72,7 +74,8 @@ export function openSubscription(
     self,
     isKeeper: false,
     isPassive: endpoint !== undefined,
-    isUnread: onMessage === undefined ? () => !messages.hasBegun : wish.isUnread,
+    isUnread: onMessage === undefined ? () => !messages.hasBegun : client?.isUnread,
+    isGone: client?.isGone,
     replays: view,
     onMessage: (message, feed, now) => {
       const headers = message.headers === undefined ? NO_HEADERS : headersOf(message.headers)
@@ -100,7 +103,7 @@ export function openSubscription(
 
 function viewFor(
   { host, retained }: SubscribingParts,
-  { self = true, endpoint }: Wish,
+  { self = true, endpoint }: Interest,
   give: (body: Message['body'], about: About) => unknown,
 ): View {
   return new View(retained.holding.table, {
@@ -113,7 +116,7 @@ function viewFor(
 /** The handler gets the present values first. An endpoint does not, because its devices ask for theirs. */
 function followValues(
   parts: SubscribingParts,
-  { subscription, view, endpoint }: Pick<Wish, 'endpoint'> & { subscription: Subscription; view: View },
+  { subscription, view, endpoint }: Pick<Interest, 'endpoint'> & { subscription: Subscription; view: View },
 ) {
   const { host, retained } = parts
   const { filter } = subscription.settings

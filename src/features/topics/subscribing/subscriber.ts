@@ -17,6 +17,8 @@ import { Source } from './source.ts'
 import { type Feed, Subscription, type SubscriptionParts, type SubscriptionSettings } from './subscription.ts'
 
 const MAX_SUBSCRIPTIONS = 65_536
+/** The characters of all their filters. A member that joins gets them in one body. */
+const MAX_FILTER_CHARACTERS = 16 * 1024 * 1024
 /** The messages that wait for all handlers together. */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024
 /**
@@ -27,9 +29,6 @@ const MAX_STREAMS = 2 * MAX_TOPICS
 const MAX_SOURCES = 1024
 /** The subscriptions that the live page learns of. */
 const MAX_SHOWN = 64
-/** A program may begin to read an iterator just after it has called `close()`. */
-const UNREAD_MS = 100
-const MAX_LOOPS = 4096
 
 export class Subscriber {
   readonly #host: Host
@@ -42,8 +41,7 @@ export class Subscriber {
   /** Grows with each change of the subscriptions. */
   #revision = 0
   #arrivals = 0
-  /** By function: the subscription of its `for await`, as long as it has begun only one. */
-  readonly #loops = new Map<Awaiter, Subscription | undefined>()
+  #filterCharacters = 0
   #withdrawnAt = Number.POSITIVE_INFINITY
 
   constructor(parts: RepairParts, peers: ReadonlyMap<string, PeerView>) {
@@ -69,6 +67,9 @@ export class Subscriber {
     const { origins, greetings, listeners } = this.#parts
     if (this.#subscriptions.size >= MAX_SUBSCRIPTIONS)
       throw invalid(`Cannot subscribe to "${filter}": this node has ${MAX_SUBSCRIPTIONS} subscriptions`)
+    if (this.#filterCharacters + filter.length > MAX_FILTER_CHARACTERS)
+      throw invalid(`Cannot subscribe: the filters of this node have ${MAX_FILTER_CHARACTERS} characters`)
+    this.#filterCharacters += filter.length
     this.#revision += 1
     const subscription = new Subscription(this.#parts, String(this.#revision), settings)
     this.#subscriptions.add(subscription)
@@ -94,6 +95,7 @@ export class Subscriber {
     if (!this.#subscriptions.delete(subscription)) return
     const { greetings, listeners } = this.#parts
     const { filter } = subscription.settings
+    this.#filterCharacters -= filter.length
     this.#filters.delete(filter, subscription)
     this.#revision += 1
     for (const feed of subscription.feeds) this.#source(feed.from, feed.incarnation).close([feed])
@@ -104,18 +106,14 @@ export class Subscriber {
     void greetings.announce()
   }
 
-  /** A stack trace cannot tell two runs of one function apart, so only a function with one loop counts. */
-  noteLoop(subscription: Subscription, loop: Awaiter | undefined): void {
-    subscription.loop = undefined
-    if (loop === undefined) return
-    if (this.#loops.has(loop)) {
-      const first = this.#loops.get(loop)
-      if (first?.loop === loop) first.loop = undefined
-      this.#loops.set(loop, undefined)
-    } else if (this.#loops.size < MAX_LOOPS) {
-      this.#loops.set(loop, subscription)
-      subscription.loop = loop
+  /** These subscriptions get only what this node already knows of. */
+  seal(subscriptions: readonly Subscription[]): void {
+    for (const subscription of subscriptions) {
+      this.#filters.delete(subscription.settings.filter, subscription)
+      this.#parts.greetings.delete(subscription)
     }
+    this.#revision += 1
+    void this.#parts.greetings.announce()
   }
 
   /** Tells the peers that the present subscriptions want nothing more. */
@@ -127,13 +125,14 @@ export class Subscriber {
 
   /** Whether messages are being fetched, or handled by somebody who can finish before `close()` does. */
   hasWork(closers: ReadonlySet<Awaiter>): boolean {
-    const busy = [...this.#subscriptions].filter(({ isBusy }) => isBusy)
-    const isLate = this.#host.now - this.#withdrawnAt >= UNREAD_MS
-    for (const each of busy) each.isAbandoned = each.isUnread ? isLate : each.isAmong(closers)
-    return (
-      busy.some(({ isAbandoned }) => !isAbandoned) ||
-      [...this.#sources.values()].some(({ isFetching }) => isFetching)
+    const busy = [...this.#subscriptions].filter(
+      ({ isBusy, settings }) => isBusy && settings.isGone?.() !== true,
     )
+    const closingMs = this.#host.now - this.#withdrawnAt
+    const awaited = busy.filter(
+      ({ consumer, isUnread }) => !consumer.isInVain(closers, isUnread ? closingMs : undefined),
+    )
+    return awaited.length > 0 || [...this.#sources.values()].some(({ isFetching }) => isFetching)
   }
 
   /** Reports the messages that no handler will get as gaps. Returns how many lacked only time. */

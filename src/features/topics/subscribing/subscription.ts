@@ -3,51 +3,24 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import type { Awaiter, Figures, Host } from '../../../node/host.ts'
-import { detached, LastError, mark } from '../../../node/host.ts'
+import type { Figures, Host } from '../../../node/host.ts'
+import { detached, LastError } from '../../../node/host.ts'
+import { ABANDONED_CURE, CURES, type Gap } from '../gap.ts'
 import type { GapReason } from '../log.ts'
 import type { Message } from '../message.ts'
 import { sizeOf } from '../message.ts'
+import { STUCK_MS } from '../messages.ts'
+import { Consumer } from './consumer.ts'
 import type { Reader } from './reader.ts'
 import { Room } from './reader.ts'
 
 /** Handlers run for this long before the node does something else, in milliseconds. */
 const SLICE_MS = 5
-/** A subscription whose handler takes nothing for so long holds nobody back (T11). */
-export const STUCK_MS = 10_000
 const MAX_WAITING_BYTES = 16 * 1024 * 1024
 /** How long messages wait for older ones that are being fetched (T13). */
 const MAX_PAUSE_MS = 3000
 /** What was sent to this node ranks after all history, which ranks by its time. */
 const LIVE_RANK = 2 ** 50
-
-/** Missing messages. Without numbers, it is not known which ones are missing, or whether there were any. */
-export interface Gap {
-  /** The publisher, and its incarnation. */
-  readonly from: string
-  readonly incarnation?: number
-  readonly topic?: string
-  /** The numbers of the first and the last missing message. */
-  readonly first?: number
-  readonly last?: number
-  /**
-   * expired: they were too old. evicted: the publisher only keeps newer ones. slow: the same, because this
-   * subscriber did not keep up. publisher-gone: nobody who can be reached has them. interrupted: only for
-   * clients, whose node has restarted or was out of reach for a minute. closed: the `drain` of this node was
-   * over.
-   */
-  readonly reason: GapReason
-}
-
-/** For the warning about a gap that the program does not listen to. It has asked for `expired` itself. */
-export const CURES: Readonly<Partial<Record<GapReason, string>>> = {
-  slow: "make the handler faster, publish with whenSlow: 'wait', or accept it with onGap",
-  evicted: 'publish with a higher keep, or accept it with onGap',
-  'publisher-gone': 'close publishers before they end, let a node keepFor() them, or accept it with onGap',
-  interrupted: 'subscribe at a node instead of a client, or accept it with onGap',
-}
-
-const ABANDONED_CURE = 'read them before you await close(), or accept it with onGap'
 
 /** What one subscription gets of one stream. */
 export interface Feed {
@@ -86,6 +59,8 @@ export interface SubscriptionSettings {
   readonly isPassive?: boolean
   /** Whether it is an iterator that nobody has begun to read. */
   readonly isUnread?: (() => boolean) | undefined
+  /** Whether it belongs to a client that is gone. */
+  readonly isGone?: (() => boolean) | undefined
   readonly replays?: Replays | undefined
   /** Called at each gap, in which retained values may have changed. */
   readonly onLack?: () => void
@@ -119,12 +94,7 @@ export class Subscription {
   readonly feeds = new Set<Feed>()
   /** When the handler last took a message. */
   movedAt = 0
-  /** The function whose `for await` reads it, if that is known. */
-  loop: Awaiter | undefined
-  /** Its node closes without waiting for it, because that would be in vain. */
-  isAbandoned = false
-  /** Settles after the promise of the running handler. It is marked when the node closes. */
-  #handling: Promise<void> | Awaiter | undefined
+  readonly consumer = new Consumer()
   readonly #host: Host
   readonly #onRoom: () => void
   readonly #queue = new Fifo<Item>()
@@ -157,14 +127,13 @@ export class Subscription {
     return this.settings.isUnread?.() === true
   }
 
-  /** Whether its running handler, or its loop, is one of these. */
-  isAmong(awaiters: ReadonlySet<Awaiter>): boolean {
-    if (typeof this.#handling === 'object') this.#handling = mark(this.#handling)
-    return [this.#handling, this.loop].some((each) => each !== undefined && awaiters.has(each))
+  /** Whether its handler has had all messages that are known to exist. */
+  get isComplete(): boolean {
+    return !this.isBusy && ![...this.feeds].some(({ reader }) => reader.lacks)
   }
 
   isStuck(now: number): boolean {
-    return this.#isRunning && now - this.movedAt >= STUCK_MS
+    return this.#isRunning && (now - this.movedAt >= STUCK_MS || this.settings.isGone?.() === true)
   }
 
   /** How it keeps up, for the live page. */
@@ -262,7 +231,8 @@ export class Subscription {
       const first = message?.seq ?? gap?.first
       if (first !== undefined && !firsts.has(feed)) firsts.set(feed, first)
     }
-    const cure = this.isAbandoned ? ABANDONED_CURE : undefined
+    const { isAbandoned } = this.consumer
+    const cure = isAbandoned ? ABANDONED_CURE : undefined
     let count = 0
     for (const feed of this.feeds) {
       const {
@@ -275,7 +245,7 @@ export class Subscription {
       count += last - first + 1
       this.gap({ from, incarnation, topic, first, last, reason: 'closed' }, cure)
     }
-    return this.isAbandoned ? 0 : count
+    return isAbandoned ? 0 : count
   }
 
   /** Call this when its feeds are closed. */
@@ -348,7 +318,7 @@ export class Subscription {
   /** After a promise of the handler, the subscription continues by itself. */
   #isDone(result: unknown, from: string): boolean {
     if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return true
-    this.#handling = Promise.resolve(result).then(this.#continue, (error) => {
+    this.consumer.handling = Promise.resolve(result).then(this.#continue, (error) => {
       this.#failed(from, error)
       this.#continue()
     })

@@ -1,0 +1,142 @@
+/**
+ * The topics of a client, which its node serves (serving.ts), and their part in its `close()`.
+ */
+
+import { ZmqnetError } from '../../../errors.ts'
+import type { BodyValue } from '../../../node/api/messages.ts'
+import {
+  type Awaiter,
+  type ClientHost,
+  type ClosingPart,
+  invalid,
+  listenTo,
+  PUBLISH_VERB,
+  RETAINED_VERB,
+  signalsOf,
+} from '../../../node/host.ts'
+import type {
+  OnMessage,
+  Published,
+  PublishOptions,
+  SubscribeOptions,
+  TopicSubscription,
+  TopicsBackend,
+} from '../api.ts'
+import { ClientPublish } from '../messages.ts'
+import { AUTHOR_HEADER } from '../reading.ts'
+import { Loops } from '../subscribing/consumer.ts'
+import { KEEP_MS } from './items.ts'
+import { RemoteSubscription } from './remote-subscription.ts'
+
+/** Each has an open request. This leaves half of what may wait for a node to the other work of the client. */
+const MAX_SUBSCRIPTIONS = 8192
+
+export class ClientTopics implements TopicsBackend, ClosingPart {
+  readonly #client: ClientHost
+  readonly #subscriptions = new Set<RemoteSubscription>()
+  readonly #loops = new Loops()
+  /** Marks its publications, while it has subscriptions with `self: false`. */
+  readonly #author: string
+  #withoutSelf = 0
+  #lastId = 0
+  #stoppedAt = 0
+  #cutOff = 0
+
+  constructor(client: ClientHost) {
+    this.#client = client
+    this.#author = `${client.name} ${client.incarnation}`
+    const all = this.#subscriptions
+    client.every(KEEP_MS / 3, () => {
+      for (const subscription of all) if (subscription.isHandling) void subscription.tell('busy')
+    })
+    client.onLeave(() => {
+      for (const subscription of all) subscription.leave()
+    })
+    client.revoked.addEventListener('abort', () => {
+      for (const subscription of all) subscription.fail(client.revoked.reason)
+    })
+  }
+
+  async publish(topic: string, value: BodyValue, given: PublishOptions): Promise<Published> {
+    const client = this.#client
+    const isMarked = this.#withoutSelf > 0 && isMap(given) && isMap(given.headers ?? {})
+    const options = isMarked
+      ? { ...given, headers: { ...given.headers, [AUTHOR_HEADER]: this.#author } }
+      : given
+    const body = ClientPublish.encode({ topic, options, value })
+    const action = `publish on "${topic}"`
+    const published = await client.ask<Published>({ verb: PUBLISH_VERB, body, action, queue: 'topics' })
+    if (options?.retain !== true || published.unsaved !== undefined) return published
+    const why = `"${client.node}" runs a release without retained values; upgrade it`
+    const message = `Cannot retain "${topic}": ${why}; it was published as an ordinary message`
+    throw new ZmqnetError({ code: 'REJECTED', outcome: 'handled', safeToRetry: false, message })
+  }
+
+  /** Without a topic, it only finds out whether the node has retained values. */
+  async retained(topic: string | undefined): ReturnType<TopicsBackend['retained']> {
+    const action = topic === undefined ? 'subscribe to retained values' : `read the value of "${topic}"`
+    const request = { verb: RETAINED_VERB, body: topic, action, needs: 'retained values' }
+    return (await this.#client.ask({ ...request, options: { idempotent: true } })) ?? undefined
+  }
+
+  async subscribe(
+    filter: string,
+    onMessage: OnMessage | undefined,
+    options: SubscribeOptions,
+  ): Promise<TopicSubscription> {
+    const client = this.#client
+    const { retained, self = true, signal } = options
+    const action = `subscribe to "${filter}"`
+    if (retained === true) await this.retained(undefined)
+    if (this.#subscriptions.size >= MAX_SUBSCRIPTIONS)
+      throw invalid(`Cannot ${action}: this client has ${MAX_SUBSCRIPTIONS} subscriptions; use wildcards`)
+    const unlisten = listenTo(signalsOf(action, undefined, options), () => subscription.messages.close())
+    const onEnd = (): void => {
+      unlisten()
+      this.#subscriptions.delete(subscription)
+      this.#withoutSelf -= Number(!self)
+    }
+    this.#lastId += 1
+    const id = `${client.incarnation} ${this.#lastId}`
+    const author = self ? undefined : this.#author
+    const subscription = new RemoteSubscription(client, { ...options, id, filter, onMessage, author, onEnd })
+    const { messages, consumer } = subscription
+    messages.onLoop = (loop) => this.#loops.note(consumer, loop)
+    this.#subscriptions.add(subscription)
+    this.#withoutSelf += Number(!self)
+    try {
+      await subscription.open()
+      signalsOf(action, undefined, { ...(signal && { signal }) })
+    } catch (error) {
+      messages.close()
+      throw error
+    }
+    return messages
+  }
+
+  /** The node takes no more messages for them. What it has is still handled. */
+  stop(): void {
+    this.#stoppedAt = this.#client.now
+    const all = [...this.#subscriptions]
+    for (const subscription of all) subscription.isClosing = true
+    const isHeard = all[0]?.tell('busy')
+    if (isHeard !== undefined) for (const subscription of all) void subscription.drain(isHeard)
+  }
+
+  hasWork(closers: ReadonlySet<Awaiter>): boolean {
+    const closingMs = this.#client.now - this.#stoppedAt
+    return [...this.#subscriptions].filter((each) => each.hasWork(closers, closingMs)).length > 0
+  }
+
+  deliver(): undefined {
+    for (const subscription of this.#subscriptions) this.#cutOff += subscription.cutOff()
+  }
+
+  end(cutOff: (what: string, count: number) => void): void {
+    cutOff('Messages on topics that still waited', this.#cutOff)
+  }
+}
+
+function isMap(value: unknown): boolean {
+  return typeof value === 'object' && value !== null
+}

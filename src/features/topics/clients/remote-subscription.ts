@@ -1,0 +1,238 @@
+/**
+ * One subscription as its client sees it: it fetches the items from its node, and gives them to the handler.
+ * At each node it is another subscription, so a move is a gap.
+ */
+
+import type { ErrorCode, ZmqnetError } from '../../../errors.ts'
+import type { BodyValue, CallOptions } from '../../../node/api/messages.ts'
+import { type Awaiter, type ClientHost, detached, SUBSCRIBE_VERB } from '../../../node/host.ts'
+import type { OnMessage, SubscribeOptions } from '../api.ts'
+import { ABANDONED_CURE, CURES, type Gap } from '../gap.ts'
+import { ClientSubscribe } from '../messages.ts'
+import { AUTHOR_HEADER, readValue, withoutAuthor } from '../reading.ts'
+import { Consumer } from '../subscribing/consumer.ts'
+import { ReceivedMessages } from '../subscribing/received-messages.ts'
+import { ANSWER_MS, type Item, type Items } from './items.ts'
+
+const ASK: CallOptions = { timeout: 2 * ANSWER_MS, deadline: 2 * ANSWER_MS, idempotent: true }
+/** How often a client says that its handler gets on. It is well below STUCK_MS. */
+const MOVED_MS = 2000
+/** A node of 0.3 does not say that it has nothing more. A client that closes waits so long for that. */
+const OLD_NODE_MS = 100
+/** The errors of a node that is there, but does not serve. After all others, the node may come back. */
+const FINAL: readonly ErrorCode[] = ['REFUSED', 'HANDLER_FAILED', 'INVALID_ARGUMENT', 'NOT_ALLOWED']
+
+export interface RemoteSettings extends SubscribeOptions {
+  readonly id: string
+  readonly filter: string
+  readonly onMessage: OnMessage | undefined
+  /** Messages with this author are left out. */
+  readonly author: string | undefined
+  onEnd(): void
+}
+
+export class RemoteSubscription {
+  readonly messages = new ReceivedMessages(() => this.#end())
+  readonly consumer = new Consumer()
+  /** Its client closes, and it finishes what its node has. */
+  isClosing = false
+  readonly #client: ClientHost
+  readonly #settings: RemoteSettings
+  /** Aborts the open request. */
+  #asking = new AbortController()
+  #moves = 0
+  #drains = false
+  #isOver = false
+  /** The items that the handler has yet to get, the last first; undefined while it has none. */
+  #items: Item[] | undefined
+  #toldAt: number
+
+  constructor(client: ClientHost, settings: RemoteSettings) {
+    this.#client = client
+    this.#settings = settings
+    this.#toldAt = client.now
+    this.messages.onBegin = () => void this.tell('busy', true)
+  }
+
+  get isUnread(): boolean {
+    return this.#settings.onMessage === undefined && !this.messages.hasBegun
+  }
+
+  /** While its handler runs, it does not ask for more. */
+  get isHandling(): boolean {
+    return this.#items !== undefined
+  }
+
+  async open(): Promise<void> {
+    const { filter, onMessage } = this.#settings
+    const client = this.#client
+    const action = `subscribe to "${filter}"`
+    const bodyFor = (): BodyValue => this.#body(0)
+    const first = await client.ask<Items>({ verb: SUBSCRIBE_VERB, bodyFor, options: ASK, action })
+    this.#drains = first.drains === true
+    detached(() => this.#read(first.next)).then(
+      () => this.messages.close(),
+      (error: unknown) => this.fail(error, onMessage !== undefined),
+    )
+  }
+
+  /** Ends the loop with an error. A handler cannot get that, so it is reported. */
+  fail(error: unknown, isReported = this.#settings.onMessage !== undefined): void {
+    if (this.#isOver) return
+    if (isReported) this.#client.failed(`the subscription to "${this.#settings.filter}" has ended`, error)
+    this.messages.fail(error)
+  }
+
+  /** Resolves with whether the node has heard it. */
+  tell(what: 'busy' | 'end', hasMoved = false): Promise<boolean> {
+    const request = { verb: SUBSCRIBE_VERB, body: this.#body(what, hasMoved), isInner: true }
+    return this.#client.ask({ ...request, node: this.#client.pin() }).then(
+      () => true,
+      () => false,
+    )
+  }
+
+  /** The client moves on. A node that closes need not wait until it has taken its messages. */
+  leave(): void {
+    this.#asking.abort()
+    void this.tell('end')
+    this.#moves += 1
+    this.#asking = new AbortController()
+  }
+
+  /** `isHeard`: whether the node has learned that this client closes. */
+  async drain(isHeard: Promise<boolean>): Promise<void> {
+    this.#drains &&= await isHeard
+    if (!this.#drains && !this.isHandling) this.messages.close()
+  }
+
+  /** Whether `close()` waits for it. */
+  hasWork(closers: ReadonlySet<Awaiter>, closingMs: number): boolean {
+    return this.isClosing && !this.consumer.isInVain(closers, this.isUnread ? closingMs : undefined)
+  }
+
+  /** Reports what the handler will not get as gaps, and ends. Returns how many lacked only time. */
+  cutOff(): number {
+    const { isAbandoned } = this.consumer
+    const cure = isAbandoned ? ABANDONED_CURE : undefined
+    const gaps = gapsFor((this.#items ?? []).splice(0).reverse())
+    for (const gap of gaps) void this.#report(gap, cure)
+    // Its node may have more, but cannot say so any more.
+    const mayLackMore = this.isClosing && !isAbandoned
+    if (mayLackMore) void this.#report({ from: this.#client.node, reason: 'closed' })
+    this.messages.close()
+    const count = gaps.reduce((sum, { first = 1, last = 0 }) => sum + last - first + 1, 0)
+    return isAbandoned ? 0 : Math.max(count, Number(mayLackMore))
+  }
+
+  #end(): void {
+    const hasEndedAtNode = this.#isOver
+    this.#isOver = true
+    this.#asking.abort()
+    this.#settings.onEnd()
+    if (!hasEndedAtNode) void this.tell('end')
+  }
+
+  async #read(first: number): Promise<void> {
+    let from = this.#client.node
+    for (let next = first; !this.#isOver; ) {
+      const reply = await this.#ask(next)
+      if (reply === undefined) continue
+      const lost = from
+      from = this.#client.node
+      this.#drains ||= reply.drains === true
+      const items = [...reply.items].reverse()
+      // The node did not have the subscription for a while, and does not know what was published meanwhile.
+      if (reply.next !== next) items.push({ gap: { from: lost, reason: 'interrupted' } })
+      next = reply.next + reply.items.length
+      this.#items = items
+      for (let item = items.pop(); item !== undefined && !this.#isOver; item = items.pop())
+        await this.#hand(item)
+      this.#items = undefined
+      this.#isOver ||= reply.isLast === true
+    }
+  }
+
+  /** Undefined when the client has moved on, or the subscription has ended. */
+  async #ask(next: number): Promise<Items | undefined> {
+    const client = this.#client
+    const isLimited = this.isClosing && !this.#drains
+    const cancel = isLimited ? client.after(OLD_NODE_MS, () => this.messages.close()) : undefined
+    const { signal } = this.#asking
+    const options = { ...ASK, signal }
+    const bodyFor = (): BodyValue => this.#body(next)
+    const retryOn = ({ code }: ZmqnetError): boolean => !FINAL.includes(code)
+    try {
+      return await client.ask<Items>({ verb: SUBSCRIBE_VERB, bodyFor, options, retryOn, isInner: true })
+    } catch (error) {
+      if (signal.aborted) return undefined
+      throw error
+    } finally {
+      cancel?.()
+    }
+  }
+
+  /** Errors of the user's code are reported, and the next item comes all the same. */
+  async #hand(item: Item): Promise<void> {
+    const { now } = this.#client
+    if (now - this.#toldAt >= MOVED_MS) {
+      this.#toldAt = now
+      void this.tell('busy', true)
+    }
+    if ('gap' in item) return await this.#report(item.gap)
+    const { onMessage = this.messages.handle, as, author } = this.#settings
+    const { body, about } = item
+    if (author !== undefined && about.headers[AUTHOR_HEADER] === author) return
+    try {
+      await this.consumer.follow(onMessage(readValue(body, as, about), withoutAuthor(about)))
+    } catch (error) {
+      this.#failed(about.from, error)
+    }
+  }
+
+  async #report(gap: Gap, cure = CURES[gap.reason]): Promise<void> {
+    const { filter, onGap } = this.#settings
+    const { from, reason } = gap
+    if (onGap === undefined && cure !== undefined)
+      this.#client.lost(reason, `messages of ${from} on "${filter}" are missing: ${reason}; ${cure}`)
+    try {
+      await onGap?.(gap)
+    } catch (error) {
+      this.#failed(from, error)
+    }
+  }
+
+  #failed(from: string, error: unknown): void {
+    this.#client.failed(`the handler of "${this.#settings.filter}" failed on a message from ${from}`, error)
+  }
+
+  /** With another id after each move, a client that returns never gets messages that it had elsewhere. */
+  #body(next: ClientSubscribe['next'], hasMoved = false): BodyValue {
+    const { id, filter, history = 0, retained = false } = this.#settings
+    const { isUnread, isClosing } = this
+    const state = { next, hasMoved, isUnread, isClosing }
+    return ClientSubscribe.encode({ id: `${id} ${this.#moves}`, filter, history, retained, ...state })
+  }
+}
+
+/** One gap for each publisher and topic. */
+function gapsFor(items: readonly Item[]): Gap[] {
+  const gaps: Gap[] = []
+  const byLog = new Map<string, Gap>()
+  for (const item of items) {
+    if ('gap' in item) gaps.push(item.gap)
+    else {
+      const { from, incarnation, topic, seq } = item.about
+      const key = `${from} ${incarnation} ${topic}`
+      byLog.set(key, {
+        from,
+        incarnation,
+        topic,
+        first: byLog.get(key)?.first ?? seq,
+        last: seq,
+        reason: 'closed',
+      })
+    }
+  }
+  return [...gaps, ...byLog.values()]
+}

@@ -1,0 +1,110 @@
+/**
+ * What a node does for its clients (T5): it publishes, subscribes and keeps messages for them, so a client
+ * may end as soon as it has published.
+ */
+
+import {
+  answer,
+  bodyAs,
+  type ClientSession,
+  type Host,
+  PUBLISH_VERB,
+  RETAINED_VERB,
+  type ReservedHandler,
+  SUBSCRIBE_VERB,
+} from '../../../node/host.ts'
+import type { OnMessage, TopicsBackend } from '../api.ts'
+import { ClientPublish, ClientSubscribe } from '../messages.ts'
+import type { Interest, Opened } from '../subscribing/open.ts'
+import type { Subscription } from '../subscribing/subscription.ts'
+import type { Items } from './items.ts'
+import { ServedSubscription } from './served-subscription.ts'
+
+/** The topics of the node. */
+export interface NodeTopics extends Omit<TopicsBackend, 'subscribe'> {
+  open(filter: string, onMessage: OnMessage, interest: Interest): Promise<Opened>
+  /** These get only what has already arrived. */
+  seal(subscriptions: readonly Subscription[]): void
+}
+
+export class ServedClients {
+  readonly #host: Host
+  readonly #topics: NodeTopics
+  /** By client and id. Each is a subscription of this node, so the limit of those bounds them. */
+  readonly #subscriptions = new Map<ClientSession, Map<string, ServedSubscription>>()
+
+  constructor(host: Host, topics: NodeTopics) {
+    this.#host = host
+    this.#topics = topics
+    const publish: ReservedHandler = (body, { remainingMs }) => {
+      const { topic, value, options } = bodyAs(ClientPublish, body)
+      return answer(() => topics.publish(topic, value, options, remainingMs / 2))
+    }
+    const subscribe: ReservedHandler = (body, { session }) =>
+      answer(() => this.#serve(session, bodyAs(ClientSubscribe, body)))
+    const read: ReservedHandler = (topic) =>
+      answer(async () => (topic === undefined ? null : ((await topics.retained(topic as string)) ?? null)))
+    host.handleReserved(PUBLISH_VERB, publish, { forClients: true })
+    host.handleReserved(SUBSCRIBE_VERB, subscribe, { forClients: true })
+    host.handleReserved(RETAINED_VERB, read, { forClients: true })
+  }
+
+  get isBusy(): boolean {
+    return this.#all().some(({ isBusy }) => isBusy)
+  }
+
+  close(): void {
+    for (const { poll } of this.#all()) poll.end()
+  }
+
+  #all(): ServedSubscription[] {
+    return [...this.#subscriptions.values()].flatMap((byId) => [...byId.values()])
+  }
+
+  /** Opens the subscription of a client, gives what has arrived since its last request, or ends it. */
+  async #serve(session: ClientSession, request: ClientSubscribe): Promise<Items | undefined> {
+    const { id, next, hasMoved, isUnread = false, isClosing } = request
+    const known = this.#subscriptions.get(session)?.get(String(id))
+    known?.poll.renew()
+    if (known !== undefined) known.isUnread &&= isUnread
+    if (isClosing === true && known?.isClosing !== true) this.#seal(session)
+    if (next === 'end') known?.poll.end()
+    if (hasMoved === true && known?.subscription !== undefined) known.subscription.movedAt = this.#host.now
+    if (typeof next !== 'number') return undefined
+    if (known !== undefined) return known.read(next)
+    if (isClosing === true) return { next: 0, items: [], isLast: true }
+    const first = await (await this.#open(session, request)).read(next)
+    return isClosing === undefined ? first : { ...first, drains: true }
+  }
+
+  async #open(session: ClientSession, request: ClientSubscribe): Promise<ServedSubscription> {
+    const { filter, history, retained = false, isUnread = false } = request
+    const id = String(request.id)
+    const byId = this.#subscriptions.get(session) ?? new Map<string, ServedSubscription>()
+    const served = new ServedSubscription(this.#host, session, () => {
+      byId.delete(id)
+      if (byId.size === 0) this.#subscriptions.delete(session)
+    })
+    served.isUnread = isUnread
+    this.#subscriptions.set(session, byId.set(id, served))
+    const client = { isUnread: () => served.isUnread, isGone: () => session.isGone }
+    const interest: Interest = { history, retained, onGap: (gap) => void served.add({ gap }), client }
+    try {
+      served.begin(await this.#topics.open(filter, (body, about) => served.add({ body, about }), interest))
+    } catch (error) {
+      served.poll.end()
+      throw error
+    }
+    return served
+  }
+
+  /** A client closes with all its subscriptions at once. */
+  #seal(session: ClientSession): void {
+    const open = [...(this.#subscriptions.get(session)?.values() ?? [])].filter(({ isClosing }) => !isClosing)
+    this.#topics.seal(open.flatMap(({ subscription }) => subscription ?? []))
+    for (const served of open) {
+      served.isClosing = true
+      served.poll.wake()
+    }
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Keeps requests of a client in their order (C5). Several are on their way at a time, with numbers by which
+ * the node sorts them (../turns.ts). A burst waits here, so that no limit refuses a request in the middle.
+ * Numbers hold only at one incarnation of one node, so the queue runs empty before it goes on at another.
+ */
+
+import { Fifo } from '../../base/fifo.ts'
+import type { Incarnation } from '../../base/ids.ts'
+import type { Turn } from '../turns.ts'
+
+/** Half of what a node takes from one caller. Each request counts with at least 1 KiB. */
+const MAX_OPEN_BYTES = 4 * 1024 * 1024
+
+/** A request that begins while others are open. Only the node that got those may get it. */
+export interface Start extends Turn {
+  readonly behind: Incarnation | undefined
+}
+
+/** One request, from `join` to `leave`. */
+export interface Slot {
+  readonly rank: number
+  readonly sizeBytes: number
+  /** Set while it is ready for a try. */
+  begin: ((start: Start) => void) | undefined
+  /** Set while a try is open. */
+  start: Start | undefined
+  hasLeft: boolean
+}
+
+export interface QueueParts {
+  /** The incarnation of the present node; undefined while the link is not open. */
+  incarnation(): Incarnation | undefined
+  /** A number above all that this client has used. */
+  readonly counter: { next: number }
+}
+
+export class OrderedQueue {
+  /** When a request last succeeded. */
+  movedAt = Number.NEGATIVE_INFINITY
+  readonly #name: string
+  readonly #parts: QueueParts
+  readonly #waiting = new Fifo<Slot>()
+  /** In the order of their numbers. */
+  readonly #open = new Fifo<{ readonly slot: Slot; readonly start: Start }>()
+  /** Those that get another try. */
+  #returned: Slot[] = []
+  #openBytes = 0
+  #number: number
+  #ranks = 0
+  #size = 0
+  #incarnation: Incarnation | undefined
+
+  constructor(name: string, parts: QueueParts) {
+    this.#name = name
+    this.#parts = parts
+    this.#number = parts.counter.next
+  }
+
+  get isEmpty(): boolean {
+    return this.#size === 0
+  }
+
+  join(sizeBytes: number): Slot {
+    const slot = { rank: this.#ranks++, sizeBytes, begin: undefined, start: undefined, hasLeft: false }
+    this.#size += 1
+    this.#waiting.push(slot)
+    return slot
+  }
+
+  /** Calls `begin` in its turn, perhaps at once. */
+  ready(slot: Slot, begin: (start: Start) => void): void {
+    slot.begin = begin
+    this.#admit()
+  }
+
+  /** Its try has failed, and it gets another one. Later requests wait for that. */
+  again(slot: Slot): void {
+    this.#close(slot)
+    this.#returned.push(slot)
+  }
+
+  /** Returns its number if later requests may wait for it at the node. */
+  leave(slot: Slot): Start | undefined {
+    const { start } = slot
+    this.#close(slot)
+    slot.hasLeft = true
+    this.#size -= 1
+    const isAwaited = start !== undefined && start.number < this.#number - 1 && this.#openBytes > 0
+    const left = isAwaited ? { ...start, behind: this.#incarnation } : undefined
+    this.#admit()
+    return left
+  }
+
+  #close(slot: Slot): void {
+    if (slot.start !== undefined) this.#openBytes -= slot.sizeBytes
+    slot.start = undefined
+    for (let { first } = this.#open; first && first.slot.start !== first.start; { first } = this.#open)
+      this.#open.shift()
+  }
+
+  #admit(): void {
+    if (this.#returned.length > 0) {
+      if (this.#openBytes > 0) return
+      const all = this.#returned.sort((one, other) => one.rank - other.rank).concat(this.#waiting.takeAll())
+      this.#returned = []
+      for (const slot of all) this.#waiting.push(slot)
+    }
+    for (let slot = this.#waiting.first; slot !== undefined; slot = this.#waiting.first) {
+      if (!slot.hasLeft && !this.#mayBegin(slot)) return
+      this.#waiting.shift()
+      if (!slot.hasLeft) this.#begin(slot)
+    }
+  }
+
+  #mayBegin({ begin, sizeBytes }: Slot): boolean {
+    if (begin === undefined || this.#openBytes === 0) return begin !== undefined
+    const incarnation = this.#parts.incarnation()
+    const isSameNode = incarnation !== undefined && incarnation === this.#incarnation
+    return isSameNode && this.#openBytes + sizeBytes <= MAX_OPEN_BYTES
+  }
+
+  #begin(slot: Slot): void {
+    const { begin } = slot
+    const number = this.#number++
+    const floor = this.#open.first?.start.number ?? number
+    if (floor === number) this.#incarnation = this.#parts.incarnation()
+    const start = {
+      number,
+      floor,
+      queue: this.#name,
+      behind: floor === number ? undefined : this.#incarnation,
+    }
+    this.#parts.counter.next += 1
+    slot.begin = undefined
+    slot.start = start
+    this.#open.push({ slot, start })
+    this.#openBytes += slot.sizeBytes
+    begin?.(start)
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * What a feature asks of the node of its client. A feature only describes the request: forward.ts checks,
+ * orders and repeats it, and words its errors.
+ */
+
+import type { ZmqnetError } from '../../errors.ts'
+import type { BodyValue, CallOptions } from '../api/messages.ts'
+
+/** One node of a client, also after the client has moved on. It is the same object until the client moves. */
+export interface Pinned {
+  maxBodyBytes(): number
+}
+
+export interface ClientRequest {
+  /** A reserved verb. Its handler replies with `answer()`, unless `isPlain` is set. */
+  readonly verb: string
+  /** It is encoded at once, so later changes do not count. */
+  readonly body?: BodyValue
+  /** Gives the body for each try instead, just before it goes to this node. */
+  readonly bodyFor?: (node: Pinned) => BodyValue
+  /** Called when a try has ended. */
+  readonly afterTry?: () => void
+  readonly options?: CallOptions | undefined
+  /** What the user does, for errors: "Cannot ACTION: ...". */
+  readonly action?: string
+  /** What a node lacks that does not know the verb: "NODE runs a release without ...". */
+  readonly needs?: string
+  readonly isPlain?: boolean
+  /** It is part of other work. So `close()` neither refuses it before the end, nor waits for it. */
+  readonly isInner?: boolean
+  /** Requests with the same queue begin at the node in the order in which they were made. */
+  readonly queue?: string
+  /** There is one try, at this node. It fails at once while that node is down. */
+  readonly node?: Pinned
+  /** After these errors it is tried again, each time with its whole deadline, until its signal aborts. */
+  readonly retryOn?: (error: ZmqnetError) => boolean
+  /** Each try fails at once while its node is down, as with `whenDown: 'fail'`. */
+  readonly breaksWithNode?: boolean
+  /** Set when `body` is that of the user. `verb` is then needed only to pass it on. */
+  readonly direct?: Direct | undefined
+  /** Gets the whole answer, which may have more than the result. */
+  readonly onAnswer?: (answer: BodyValue) => void
+}
+
+/** A call or message that goes directly to the handler, while that is at the client's own node. */
+export interface Direct {
+  readonly kind: 'call' | 'send'
+  readonly verb: string
+  /** The node that it is for, and the body that asks another node to pass it on. Default: any node. */
+  readonly to?: { readonly name: string; relay(body: BodyValue): BodyValue } | undefined
+}
