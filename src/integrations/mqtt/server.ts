@@ -12,8 +12,8 @@ import { LIMITS } from './limits.ts'
 import { settingsOf } from './options.ts'
 
 export type { MqttEndpoint, MqttOptions, MqttRights, MqttTls, MqttUser, MqttUsers } from './api.ts'
-export { bridgeMqtt } from './bridge.ts'
-export type { MqttBridge, MqttBridgeOptions } from './bridge-api.ts'
+export type { MqttBridge, MqttBridgeOptions } from './bridge/api.ts'
+export { bridgeMqtt } from './bridge/bridge.ts'
 export { addMqttUser, removeMqttUser } from './users-edit.ts'
 
 /**

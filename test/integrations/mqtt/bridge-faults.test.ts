@@ -7,9 +7,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { Aedes } from 'aedes'
 import test from 'ava'
-import { bridgeMqtt } from '../../../src/integrations/mqtt/bridge.ts'
-import { ownerOf, widest } from '../../../src/integrations/mqtt/bridge-filters.ts'
-import { winnerOf } from '../../../src/integrations/mqtt/bridge-winner.ts'
+import { bridgeMqtt } from '../../../src/integrations/mqtt/bridge/bridge.ts'
+import { ownerOf, widest } from '../../../src/integrations/mqtt/bridge/filters.ts'
+import { winnerOf } from '../../../src/integrations/mqtt/bridge/winner.ts'
 import {
   errorOf,
   freePorts,

@@ -2,7 +2,7 @@
  * A bridge under load: bursts, a broker that hangs, and a task that moves while messages flow (Q7).
  */
 
-import { bridgeMqtt } from '../../../src/integrations/mqtt/bridge.ts'
+import { bridgeMqtt } from '../../../src/integrations/mqtt/bridge/bridge.ts'
 import { HANGS_MS, quiet, startMesh, until } from '../../support/mesh.ts'
 import { Mosquitto } from '../../support/mosquitto.ts'
 import { brokerTest, deviceAt, has, heardBy, lone, reportsOf } from './bridge-scene.ts'

@@ -2,7 +2,7 @@
  * Messages and retained values cross a bridge to a real mosquitto (Q7).
  */
 
-import { bridgeMqtt } from '../../../src/integrations/mqtt/bridge.ts'
+import { bridgeMqtt } from '../../../src/integrations/mqtt/bridge/bridge.ts'
 import { HANGS_MS, startMesh, until } from '../../support/mesh.ts'
 import { Mosquitto, mosquittoListener, mosquittoPub } from '../../support/mosquitto.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'

@@ -2,12 +2,12 @@
  * One run of the task of a bridge: it connects, again and again, until it is told to finish.
  */
 
-import { Inbound, type Parts } from './bridge-inbound.ts'
-import { Link, type Package, SESSION_SECONDS } from './bridge-link.ts'
-import { Outbound } from './bridge-outbound.ts'
-import type { Progress } from './bridge-progress.ts'
-import type { Trouble } from './bridge-reports.ts'
-import { Thaw } from './thaw.ts'
+import { Thaw } from '../thaw.ts'
+import { Inbound, type Parts } from './inbound.ts'
+import { Link, type Package, SESSION_SECONDS } from './link.ts'
+import { Outbound } from './outbound.ts'
+import type { Progress } from './progress.ts'
+import type { Trouble } from './reports.ts'
 
 const FIRST_PAUSE_MS = 100
 const LONGEST_PAUSE_MS = 10_000

@@ -3,19 +3,19 @@
  * publishes those of the broker, and knows the present retained values.
  */
 
-import type { Node } from '../../assembly.ts'
-import { isBytes } from '../../base/realm.ts'
-import type { ZmqnetError } from '../../errors.ts'
-import type { About, Received, TopicsForEndpoints } from '../../features/topics/api.ts'
-import type { Host } from '../../node/host.ts'
-import { type Backlog, type Item, MAX_TOPICS } from './bridge-backlog.ts'
-import { ownerOf } from './bridge-filters.ts'
-import { headersOf, MARK } from './bridge-marks.ts'
-import type { Settings } from './bridge-options.ts'
-import type { Reports } from './bridge-reports.ts'
-import type { AtBroker, InMesh } from './bridge-winner.ts'
-import { payloadOf } from './payload.ts'
-import { quoted } from './reports.ts'
+import type { Node } from '../../../assembly.ts'
+import { isBytes } from '../../../base/realm.ts'
+import type { ZmqnetError } from '../../../errors.ts'
+import type { About, Received, TopicsForEndpoints } from '../../../features/topics/api.ts'
+import type { Host } from '../../../node/host.ts'
+import { payloadOf } from '../payload.ts'
+import { quoted } from '../reports.ts'
+import { type Backlog, type Item, MAX_TOPICS } from './backlog.ts'
+import { ownerOf } from './filters.ts'
+import { headersOf, MARK } from './marks.ts'
+import type { Settings } from './options.ts'
+import type { Reports } from './reports.ts'
+import type { AtBroker, InMesh } from './winner.ts'
 
 const TOPICS = Symbol.for('zmqnet.topics')
 

@@ -3,10 +3,10 @@
  * doubles messages, and takes over the session at the broker.
  */
 
-import type { Host, ReservedHandler } from '../../node/host.ts'
-import { type Item, MAX_TOPICS } from './bridge-backlog.ts'
-import type { Parts } from './bridge-inbound.ts'
-import { digestOf } from './bridge-options.ts'
+import type { Host, ReservedHandler } from '../../../node/host.ts'
+import { type Item, MAX_TOPICS } from './backlog.ts'
+import type { Parts } from './inbound.ts'
+import { digestOf } from './options.ts'
 
 const TELL_MS = 100
 const IDLE_MS = 1000

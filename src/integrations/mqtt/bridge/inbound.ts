@@ -3,13 +3,13 @@
  * compares them with those of the mesh. Other messages go to the mesh at once.
  */
 
-import { MAX_BACKLOG_BYTES } from './bridge-backlog.ts'
-import { ownerOf } from './bridge-filters.ts'
-import { type Incoming, type Link, RECEIVE_MAXIMUM } from './bridge-link.ts'
-import type { Marks } from './bridge-marks.ts'
-import type { Mesh, MeshParts } from './bridge-mesh.ts'
-import { type AtBroker, winnerOf } from './bridge-winner.ts'
-import { quoted } from './reports.ts'
+import { quoted } from '../reports.ts'
+import { MAX_BACKLOG_BYTES } from './backlog.ts'
+import { ownerOf } from './filters.ts'
+import { type Incoming, type Link, RECEIVE_MAXIMUM } from './link.ts'
+import type { Marks } from './marks.ts'
+import type { Mesh, MeshParts } from './mesh.ts'
+import { type AtBroker, winnerOf } from './winner.ts'
 
 /** With so much on its way into the mesh, the bridge reads no more from the broker. */
 const MAX_OPEN_BYTES = 2 ** 20

@@ -6,9 +6,9 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
-import { checkOptions, invalid, KnownNames } from '../../node/host.ts'
-import type { MqttBridgeOptions } from './bridge-api.ts'
-import { widest } from './bridge-filters.ts'
+import { checkOptions, invalid, KnownNames } from '../../../node/host.ts'
+import type { MqttBridgeOptions } from './api.ts'
+import { widest } from './filters.ts'
 
 const ACTION = 'bridge to an MQTT broker'
 const OPTIONS = new KnownNames('bridgeMqtt()', 'topics username password tls')

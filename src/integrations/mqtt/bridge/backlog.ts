@@ -3,8 +3,8 @@
  * that stands by: it drops what the running copy has delivered, so it can go on where that one has stopped.
  */
 
-import { Fifo } from '../../base/fifo.ts'
-import type { Host } from '../../node/host.ts'
+import { Fifo } from '../../../base/fifo.ts'
+import type { Host } from '../../../node/host.ts'
 
 export const MAX_BACKLOG_BYTES = 64 * 2 ** 20
 const RECORD_BYTES = 256

@@ -4,8 +4,8 @@
  * messages without having a name, and still gets those of another mesh.
  */
 
-import type { MessageHeaders } from '../../node/api/messages.ts'
-import type { Host } from '../../node/host.ts'
+import type { MessageHeaders } from '../../../node/api/messages.ts'
+import type { Host } from '../../../node/host.ts'
 
 /** The name of the header, and of the user property. */
 export const MARK = 'zmqnet.bridge'

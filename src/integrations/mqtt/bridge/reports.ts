@@ -3,7 +3,7 @@
  * kind of loss once a minute, with the number of the cases between.
  */
 
-import type { Host } from '../../node/host.ts'
+import type { Host } from '../../../node/host.ts'
 
 const QUIET_MS = 60_000
 

@@ -5,10 +5,10 @@
 
 import type { Socket } from 'node:net'
 import type { IConnackPacket, IPublishPacket, MqttClient } from 'mqtt'
-import { ZmqnetError } from '../../errors.ts'
-import type { UserProperties } from './bridge-marks.ts'
-import type { Settings } from './bridge-options.ts'
-import type { Trouble } from './bridge-reports.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import type { UserProperties } from './marks.ts'
+import type { Settings } from './options.ts'
+import type { Trouble } from './reports.ts'
 
 /** For so long the broker keeps messages for a bridge that is away. Older commands could do harm. */
 export const SESSION_SECONDS = 600

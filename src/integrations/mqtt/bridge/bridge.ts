@@ -1,22 +1,22 @@
 /**
- * The bridge to an MQTT broker (Q7 in bridge.md). This file joins its parts, runs it as a task, and gives it
+ * The bridge to an MQTT broker (Q7 in README.md). This file joins its parts, runs it as a task, and gives it
  * its place in the closing of the node.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Node } from '../../assembly.ts'
-import { ZmqnetError } from '../../errors.ts'
-import { closedError, type Host, hostOf, invalid } from '../../node/host.ts'
-import type { MqttBridge, MqttBridgeOptions } from './bridge-api.ts'
-import { Backlog, MAX_BACKLOG_BYTES } from './bridge-backlog.ts'
-import type { Parts } from './bridge-inbound.ts'
-import { loadMqtt, type Package } from './bridge-link.ts'
-import { Marks } from './bridge-marks.ts'
-import { Mesh } from './bridge-mesh.ts'
-import { type Settings, settingsOf } from './bridge-options.ts'
-import { HANDOVER_MS, Progress } from './bridge-progress.ts'
-import { Reports, type Trouble } from './bridge-reports.ts'
-import { Latch, Run } from './bridge-run.ts'
+import type { Node } from '../../../assembly.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import { closedError, type Host, hostOf, invalid } from '../../../node/host.ts'
+import type { MqttBridge, MqttBridgeOptions } from './api.ts'
+import { Backlog, MAX_BACKLOG_BYTES } from './backlog.ts'
+import type { Parts } from './inbound.ts'
+import { loadMqtt, type Package } from './link.ts'
+import { Marks } from './marks.ts'
+import { Mesh } from './mesh.ts'
+import { type Settings, settingsOf } from './options.ts'
+import { HANDOVER_MS, Progress } from './progress.ts'
+import { Reports, type Trouble } from './reports.ts'
+import { Latch, Run } from './run.ts'
 
 const START_MS = 15_000
 /** How long a bridge that is closed sends its backlog, unless its node closes and says how long. */

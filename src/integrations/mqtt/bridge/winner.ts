@@ -1,10 +1,10 @@
 /**
- * Which retained value of a topic wins when a bridge connects and the two sides differ. bridge.md has the
+ * Which retained value of a topic wins when a bridge connects and the two sides differ. README.md has the
  * rule as a table. It is decided once for each connection, and the copy is marked, so nothing goes to and
  * fro.
  */
 
-import type { Mark } from './bridge-marks.ts'
+import type { Mark } from './marks.ts'
 
 /** An empty payload says that the value was cleared. */
 export interface InMesh {
