@@ -5,7 +5,7 @@
 
 import type { Options } from 'yargs'
 import { type Entry, PROGRAM } from './commands.ts'
-import { FLAG, globalOptions, grouped, type OptionTable } from './options.ts'
+import { FLAG, globalOptions, grouped, type OptionTable } from './shared/options.ts'
 
 const COLUMNS = 80
 const EXIT_CODES =

@@ -4,7 +4,7 @@
 
 import { createInterface } from 'node:readline'
 import { type Readable, Writable } from 'node:stream'
-import type { Sink } from './io.ts'
+import type { Sink } from './shared/io.ts'
 
 /** One answer for each prompt; after Ctrl-D, they are empty. Ctrl-C aborts `interrupt`, and it rejects. */
 export async function askHidden(

@@ -4,10 +4,10 @@
  * The build bundles it into one CommonJS file, which cannot use await at the top level.
  */
 
-import { reportFault } from './faults.ts'
-import { blameApp } from './load.ts'
 import { createProcessIo } from './process-io.ts'
 import { run } from './run.ts'
+import { blameApp } from './serve/load.ts'
+import { reportFault } from './shared/faults.ts'
 
 const io = createProcessIo()
 process.on('uncaughtException', (error) => process.exit(reportFault(blameApp(error), io)))

@@ -15,11 +15,11 @@ import { ZmqnetError } from '../errors.ts'
 import { browse, connect, createNode, loadPeers } from '../index.ts'
 import { etcdStore } from '../integrations/etcd/store.ts'
 import { addMqttUser, bridgeMqtt, removeMqttUser, serveMqtt } from '../integrations/mqtt/server.ts'
-import { exitCodeOfInterrupt } from './exit-code.ts'
-import { isMissing, isPublic, openSource, updateFile, writeBackup } from './files.ts'
-import { linesOf } from './input.ts'
-import type { Io, Library } from './io.ts'
-import { runLocked } from './locked-command.ts'
+import { exitCodeOfInterrupt } from './shared/exit-code.ts'
+import { isMissing, isPublic, openSource, updateFile, writeBackup } from './shared/files.ts'
+import { linesOf } from './shared/input.ts'
+import type { Io, Library } from './shared/io.ts'
+import { runLocked } from './store/locked-command.ts'
 
 const own = createRequire(import.meta.url)
 
@@ -102,8 +102,8 @@ export function createProcessIo(): Io {
     missingPackage,
     nowMs: () => performance.now(),
     wallNowMs: () => Date.now(),
-    knock: async (address) => (await import('./knock.ts')).knock(address),
-    ownEntry: async (peers) => (await import('./own-entry.ts')).ownEntry(peers),
+    knock: async (address) => (await import('./shared/knock.ts')).knock(address),
+    ownEntry: async (peers) => (await import('./serve/own-entry.ts')).ownEntry(peers),
     sleep: (durationMs) => sleep(durationMs, undefined, { signal: interrupt.signal }).catch(() => {}),
     readInput: () => buffer(addAbortSignal(interrupt.signal, process.stdin)).then(decodeText),
     askHidden: async (prompts) =>

@@ -6,11 +6,11 @@
 import { chooseShell, currentArguments } from '../compat/command-line.ts'
 import { commandIn } from './command-name.ts'
 import { createParser } from './commands.ts'
-import { EXIT } from './exit-code.ts'
-import { reportFault, UsageError } from './faults.ts'
 import { helpOf } from './help.ts'
-import type { Io } from './io.ts'
-import { DEFAULT_LISTENER } from './mqtt-address.ts'
+import { DEFAULT_LISTENER } from './serve/mqtt-address.ts'
+import { EXIT } from './shared/exit-code.ts'
+import { reportFault, UsageError } from './shared/faults.ts'
+import type { Io } from './shared/io.ts'
 
 /** Runs the command and returns the exit code. */
 export async function run(io: Io): Promise<number> {

@@ -4,7 +4,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { linesOf } from '../../src/cli/input.ts'
+import { linesOf } from '../../src/cli/shared/input.ts'
 import { jsonLinesOf, libraryOf, runFake } from './fake-io.ts'
 
 const library = libraryOf({

@@ -4,7 +4,7 @@
  */
 
 import test from 'ava'
-import { type Answer, type Cause, diagnose, type Finding } from '../../src/cli/diagnosis.ts'
+import { type Answer, type Cause, diagnose, type Finding } from '../../src/cli/mesh/diagnosis.ts'
 import type { NodeStatus } from '../../src/index.ts'
 import type { DownReason } from '../../src/transport/transport.ts'
 import { nodeStatus, peerView } from './fake-io.ts'

@@ -5,9 +5,9 @@
  */
 
 import type { Client, Node } from '../../src/assembly.ts'
-import { linesOf } from '../../src/cli/input.ts'
-import type { Io, Library, Sink } from '../../src/cli/io.ts'
 import { run } from '../../src/cli/run.ts'
+import { linesOf } from '../../src/cli/shared/input.ts'
+import type { Io, Library, Sink } from '../../src/cli/shared/io.ts'
 import type { LoadedPeers } from '../../src/config/api.ts'
 import { ZmqnetError } from '../../src/errors.ts'
 import type { MessageResult } from '../../src/node/api/node.ts'

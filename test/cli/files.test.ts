@@ -5,7 +5,7 @@
 import { chmod, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'ava'
-import { isPublic, replaceFile, updateFile } from '../../src/cli/files.ts'
+import { isPublic, replaceFile, updateFile } from '../../src/cli/shared/files.ts'
 import { makeFolder } from './processes.ts'
 
 test('a file keeps its mode when it is replaced, and nothing is left beside it', async (t) => {

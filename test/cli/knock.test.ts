@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import test from 'ava'
-import { knock } from '../../src/cli/knock.ts'
+import { knock } from '../../src/cli/shared/knock.ts'
 import { freePorts, local } from '../support/mesh.ts'
 
 for (const [expected, serve] of [

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { readBroker, readListener } from '../../src/cli/mqtt-address.ts'
+import { readBroker, readListener } from '../../src/cli/serve/mqtt-address.ts'
 
 const RUNS = { seed: 35, numRuns: 300 }
 const PORTS = { mqtt: 1883, mqtts: 8883, ws: 80, wss: 443 }

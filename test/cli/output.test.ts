@@ -4,7 +4,7 @@
 
 import { styleText } from 'node:util'
 import test from 'ava'
-import { layOut, plural, stringify } from '../../src/cli/output.ts'
+import { layOut, plural, stringify } from '../../src/cli/shared/output.ts'
 
 test('numbers have groups of three, and words their plural', (t) => {
   t.is(plural(1, 'peer'), '1 peer')

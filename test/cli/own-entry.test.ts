@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import test from 'ava'
-import { ownEntry } from '../../src/cli/own-entry.ts'
+import { ownEntry } from '../../src/cli/serve/own-entry.ts'
 
 const entry = (name, more = {}) => ({ name, address: `ipc://${name}`, ...more })
 

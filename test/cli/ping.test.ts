@@ -4,8 +4,8 @@
 
 import test from 'ava'
 import type { Client } from '../../src/assembly.ts'
-import type { Library } from '../../src/cli/io.ts'
 import { run } from '../../src/cli/run.ts'
+import type { Library } from '../../src/cli/shared/io.ts'
 import {
   createFakeClient,
   createFakeIo,

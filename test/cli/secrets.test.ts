@@ -1,7 +1,7 @@
 /** No error about a command line shows a secret in it. */
 
 import test from 'ava'
-import { masked } from '../../src/cli/secrets.ts'
+import { masked } from '../../src/cli/shared/secrets.ts'
 import { loadPeers } from '../../src/index.ts'
 import { runFake } from './fake-io.ts'
 

@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { loadApp } from '../../src/cli/load.ts'
+import { loadApp } from '../../src/cli/serve/load.ts'
 import type { ServiceView } from '../../src/index.ts'
 import { temporaryFolder } from '../support/mesh.ts'
 import { createFakeNode, jsonOf, libraryOf, runFake } from './fake-io.ts'

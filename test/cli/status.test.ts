@@ -3,7 +3,7 @@
  */
 
 import test from 'ava'
-import type { Library } from '../../src/cli/io.ts'
+import type { Library } from '../../src/cli/shared/io.ts'
 import type { NodeStatus } from '../../src/node/api/views.ts'
 import {
   CONFIG,

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { readStorePlace } from '../../src/cli/store-place.ts'
+import { readStorePlace } from '../../src/cli/store/place.ts'
 
 const RUNS = { seed: 34, numRuns: 300 }
 

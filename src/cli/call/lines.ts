@@ -1,0 +1,65 @@
+/**
+ * `zmqnet call VERB --lines`: one call for each line of standard input, and one line of output for each
+ * reply.
+ */
+
+import { printable } from '../../base/text.ts'
+import type { BodyValue, Mapped } from '../../index.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { bodyOf } from '../shared/input.ts'
+import type { Context, raw } from '../shared/options.ts'
+import { CLEAR_LINE, PROGRESS_MS } from '../shared/output.ts'
+
+/** Returns 4 when a call has failed. */
+export async function callLines(
+  { io, out, values }: Context<{ raw: typeof raw }>,
+  map: (bodies: AsyncIterable<BodyValue>) => AsyncIterable<Mapped>,
+): Promise<number> {
+  const clear = io.stderr.isTTY ? CLEAR_LINE : ''
+  /** The line of each open job. Empty lines have no job. */
+  const lines = new Map<number, number>()
+  async function* bodies(): AsyncGenerator<BodyValue> {
+    let [line, index] = [0, 0]
+    for await (const text of io.readLines()) {
+      line += 1
+      if (text.trim() === '') continue
+      lines.set(index++, line)
+      const warn = (warning: string) => io.stderr.write(`${clear}Warning: line ${line}: ${warning}\n`)
+      if (text.includes('\ufffd'))
+        warn('bytes that are not UTF-8 are sent as U+FFFD; convert the input with iconv')
+      yield bodyOf(text, warn)
+    }
+  }
+  const startedAt = io.nowMs()
+  let [done, failed, shownAt] = [0, 0, Number.NEGATIVE_INFINITY]
+  const showProgress = (end = ''): void => {
+    shownAt = io.nowMs()
+    const rate = ((1000 * done) / Math.max(1, shownAt - startedAt)).toFixed(1)
+    if (io.stderr.isTTY) io.stderr.write(`${clear}${done} done, ${failed} failed, ${rate}/s${end}`)
+  }
+  try {
+    showProgress()
+    for await (const { input, index, value, error } of map(bodies())) {
+      // Probably a misspelt verb or label.
+      if (done + failed === 0 && error?.code === 'NO_PROVIDER') throw error
+      const line = lines.get(index)
+      lines.delete(index)
+      if (io.stdout.isTTY) io.stderr.write(clear)
+      if (error === undefined) {
+        done += 1
+        if (values.json) out.json({ ok: true, line, input, reply: value })
+        else out.value(value, { raw: values.raw })
+      } else {
+        failed += 1
+        const { code, message, outcome, remote } = error
+        if (values.json) out.json({ ok: false, line, input, error: { code, message, outcome, remote } })
+        else io.stderr.write(`${clear}line ${line}: ${printable(message)}\n`)
+      }
+      if (io.stdout.isTTY || io.nowMs() - shownAt >= PROGRESS_MS) showProgress()
+      await io.drained()
+    }
+  } finally {
+    showProgress('\n')
+  }
+  return failed === 0 ? EXIT.done : EXIT.partial
+}

@@ -1,0 +1,94 @@
+/**
+ * What one `zmqnet call` gets back: a reply, or the items of a stream. Only the handler knows which, and it
+ * must not run twice, so the verb is asked for a stream. Until the first item, the limits and errors are
+ * those of a call.
+ */
+
+import { ZmqnetError } from '../../errors.ts'
+import type { BodyValue, CallOptions, Client } from '../../index.ts'
+import { EXIT, exitCodeOf } from '../shared/exit-code.ts'
+import type { Io } from '../shared/io.ts'
+import { given } from '../shared/options.ts'
+
+/** The default of the library. */
+const IDLE_MS = 60_000
+/** The node gives up this much earlier, so that its error, which says more, is the one that is shown. */
+const WAY_BACK_MS = 200
+
+export interface Job {
+  readonly verb: string
+  readonly body: BodyValue
+  readonly options: CallOptions & { readonly to?: string }
+  /** The time for the reply, or for the first item. */
+  readonly answerMs: number
+}
+
+export interface Result {
+  readonly kind: 'items' | 'reply'
+  readonly value: BodyValue
+}
+
+/** Gives one reply, or any number of items. */
+export async function* resultsOf(io: Io, client: Client, job: Job): AsyncGenerator<Result> {
+  const { verb, body, options, answerMs } = job
+  // A stream is never repeated, and the verbs of zmqnet itself never stream.
+  if (options.idempotent || verb.startsWith('zmqnet.')) {
+    try {
+      yield { kind: 'reply', value: await client.call(verb, body, options) }
+      return
+    } catch (error) {
+      if (!saysToStream(error, verb)) throw error
+    }
+  }
+  const startedAt = io.nowMs()
+  await reach(client, job)
+  yield* streamed(client, job, Math.max(1, Math.round(answerMs - (io.nowMs() - startedAt))))
+}
+
+function saysToStream(error: unknown, verb: string): boolean {
+  if (!(error instanceof ZmqnetError) || !['INVALID_BODY', 'HANDLER_FAILED'].includes(error.code))
+    return false
+  return error.message.includes(`"${verb}" streams`)
+}
+
+/** A stream would only say that it did not start. A call says what is wrong with the connection. */
+async function reach(client: Client, { verb, options }: Job): Promise<void> {
+  const { signal, timeout, retries, deadline, to } = options
+  await client.ping(given({ signal, timeout, retries, deadline })).catch((error: unknown) => {
+    if (!(error instanceof ZmqnetError) || exitCodeOf(error.code) !== EXIT.unreachable) return
+    const action = `call "${verb}" ${to === undefined ? 'through' : 'on'}`
+    error.message = error.message.replace('call "zmqnet.echo" on', () => action)
+    throw error
+  })
+}
+
+async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerator<Result> {
+  const { verb, body, answerMs } = job
+  const { idempotent, retries, signal, ...options } = job.options
+  const late = new AbortController()
+  // An upload takes as long as it takes. Only silence ends it.
+  const timer = options.input === undefined ? setTimeout(() => late.abort(), leftMs) : undefined
+  let kind: Result['kind'] | undefined
+  const all = {
+    idle: Math.max(IDLE_MS, answerMs),
+    ...options,
+    timeout: Math.ceil(leftMs - Math.min(WAY_BACK_MS, leftMs / 5)),
+    signal: signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]),
+    onKind(told: Result['kind']) {
+      kind = told
+      clearTimeout(timer)
+    },
+  }
+  try {
+    for await (const value of client.stream(verb, body, all)) yield { kind: kind ?? 'items', value }
+  } catch (error) {
+    if (!(error instanceof ZmqnetError) || kind !== undefined) throw error
+    error.message = error.message.replace(/^Cannot stream /, 'Cannot call ')
+    if (error.code !== 'ABORTED' || !late.signal.aborted) throw error
+    const { peer, outcome } = error
+    const message = `Cannot call "${verb}"${peer ? ` on "${peer}"` : ''}: no answer within ${answerMs} ms`
+    throw new ZmqnetError({ code: 'TIMEOUT', message, ...given({ peer, outcome }) })
+  } finally {
+    clearTimeout(timer)
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * `zmqnet send`: sends a text to a node, which broadcasts it to all other nodes, and prints the result. Only
+ * peers that acknowledged the text count as successful. All others are listed as missing, with the reason.
+ */
+
+import { styleText } from 'node:util'
+import { formatDuration, type MessageResult } from '../../index.ts'
+import { withNode } from '../shared/dial.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { UsageError } from '../shared/faults.ts'
+import { readInputText } from '../shared/input.ts'
+import { type Context, DURATION, FLAG, invite, name, retries, seed, timeout } from '../shared/options.ts'
+import { layOut, plural, shown } from '../shared/output.ts'
+
+export const options = {
+  name,
+  seed,
+  timeout,
+  retries,
+  invite,
+  delay: { ...DURATION, alias: 'd', describe: 'Wait before sending' },
+  strict: { ...FLAG, describe: 'Count nodes of the peers file that have left as missing, too' },
+} as const
+
+/** With --strict, a peer has one more reason to be missing. */
+interface Tally extends Omit<MessageResult, 'missing'> {
+  readonly missing: readonly { readonly peer: string; readonly reason: string; readonly text: string }[]
+}
+
+/** Sends the text. Returns 0, or 4 when a peer is missing. */
+export async function run(context: Context<typeof options>): Promise<number> {
+  const { io, out, values, words } = context
+  const text = words.length === 1 && words[0] === '-' ? await readInputText(io) : words.join(' ')
+  if (text.trim() === '') throw new UsageError('The text is empty')
+  const required = values.strict ? context.loadPeers().peers.map((peer) => peer.name) : []
+  if (values.delay !== undefined) {
+    if (!values.json) io.stderr.write(`Sending in ${formatDuration(values.delay)}\n`)
+    await io.sleep(values.delay)
+    io.interrupt.throwIfAborted()
+  }
+  const answer = await withNode(context, (client, call) => client.message(text, call))
+  const result = withLeft(answer, required)
+  const { ok, node, id, attempts, ms } = result
+  if (values.json) {
+    const acked = result.acked.map((one) => ({ peer: one.peer, ms: one.ms }))
+    const missing = result.missing.map(({ peer, reason }) => ({ peer, reason }))
+    out.json({ ok, node, id, attempts, ms, acked, missing })
+  } else out.lines(...linesOf(shown(context, result)))
+  return ok ? EXIT.done : EXIT.partial
+}
+
+/** Adds the required peers that the node did not ask. */
+function withLeft(result: MessageResult, required: readonly string[]): Tally {
+  const asked = new Set([result.node, ...[...result.acked, ...result.missing].map(({ peer }) => peer)])
+  const left = required.filter((peer) => !asked.has(peer)).map((peer) => ({ peer, reason: 'left', text: '' }))
+  return { ...result, ok: result.ok && left.length === 0, missing: [...result.missing, ...left] }
+}
+
+function linesOf({ node, acked, missing, ms }: Tally): readonly string[] {
+  const total = acked.length + missing.length
+  const time = `in ${formatDuration(ms)}`
+  if (total === 0) return [`${node} received it ${time}, but there is no peer to pass it on to`]
+  const rows = [
+    ...acked.map((one) => [`  ${one.peer}`, `${styleText('green', 'acked')} in ${formatDuration(one.ms)}`]),
+    ...missing.map(({ peer, reason, text }) => {
+      const why = text === '' || text === reason ? reason : `${reason}: ${text}`
+      return [`  ${peer}`, `${styleText('red', 'missing')} (${why})`]
+    }),
+  ]
+  return [`${node} passed it on to ${acked.length} of ${plural(total, 'peer')} ${time}`, ...layOut(rows)]
+}

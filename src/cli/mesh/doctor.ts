@@ -1,0 +1,205 @@
+/**
+ * `zmqnet doctor`: shows which nodes each source finds, and explains why nodes do not reach each other. It
+ * asks every node for its own view, and measures what a node cannot see: clocks, large messages and
+ * multicast.
+ */
+
+import { styleText } from 'node:util'
+import { ZmqnetError } from '../../errors.ts'
+import type { LanNode } from '../../index.ts'
+import { findMesh, LOCAL_PORTS, type Target, targetAt, withClient } from '../shared/dial.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { codeAndMessageOf } from '../shared/faults.ts'
+import type { Io } from '../shared/io.ts'
+import type { Knock } from '../shared/knock.ts'
+import { type Context, callOf, invite, seed, timeout } from '../shared/options.ts'
+import { layOut, plural, shown } from '../shared/output.ts'
+import { askStore, linesOfStore, worstOf } from '../store/status.ts'
+import { type Answer, diagnose, silentAddresses } from './diagnosis.ts'
+
+export const options = { seed, timeout, invite } as const
+
+type DoctorContext = Context<typeof options>
+
+/** Where an address came from. */
+type Source = 'settings' | 'this machine' | 'local network' | 'members'
+
+interface Place extends Target {
+  readonly source: Source
+}
+
+/** Much more than one packet. */
+const LARGE_BYTES = 32 * 1024
+/** Nodes are asked in rounds: the first nodes name the others. */
+const MAX_NODES = 256
+const BROWSE_MS = 2500
+
+/** Returns 0 when all is well, 4 when there are findings, and 3 when no node answers. */
+export async function run(context: DoctorContext): Promise<number> {
+  const { io, out, values } = context
+  // Without a network, the other sources still count.
+  const browsing = io.library.browse(BROWSE_MS).catch((): readonly LanNode[] => [])
+  const given = placesOf(context)
+  const local = LOCAL_PORTS.map(placeOnThisMachine)
+  const first = await askAll(context, given.length > 0 ? given : local)
+  const lan = shown(context, await browsing).filter(({ network }) => network === (values.network ?? network))
+  // Who asks for a mesh does not want to know of others.
+  const networks = new Set(first.map(({ status }) => status?.network))
+  const others = lan.filter(({ name, network }) => {
+    return (given.length === 0 || networks.has(network)) && first.every((answer) => nameOf(answer) !== name)
+  })
+  const found = others.map(({ name, address }): Place => {
+    return { ...targetAt([address], values.peers, name), source: 'local network' }
+  })
+  const asked = await askAll(context, found, first)
+  const knocks = await knockAll(io, silentAddresses(asked))
+  const answers = distinct(asked.map((answer) => withRefusal(answer, knocks)))
+  // Only the refused node knows whether it was sent there, or looked at the ports of its machine.
+  const refusals = answers.flatMap(({ status }) => status?.refused ?? [])
+  const isPassedBy =
+    (given.length > 0 || values.network !== undefined) &&
+    refusals.some(({ text }) => text.startsWith('network:'))
+  const anyNetwork = { ...context, values: { ...values, network: undefined } }
+  const neighbors = isPassedBy ? await askAll(anyNetwork, local) : []
+  io.interrupt.throwIfAborted()
+  const reached = answers.filter(({ status }) => status !== undefined)
+  const judged = reached.length === 0 ? answers : answers.filter((answer) => !isSecureNeighbor(answer))
+  const findings = diagnose({ answers: judged, lan, neighbors, knocks })
+  const store = worstOf(answers.map((answer) => answer.store))
+  if (values.json) {
+    const nodes = answers.map(({ source, name, address, status, problem }) => {
+      return { source, name: status?.name ?? name, address, network: status?.network, problem }
+    })
+    out.json({ ok: reached.length > 0 && findings.length === 0, nodes, findings, ...(store && { store }) })
+  } else {
+    const rows = answers.map(({ source, name, address, status, problem }) => [
+      styleText(status === undefined ? 'red' : 'green', status?.name ?? name ?? '?'),
+      address,
+      source,
+      status === undefined ? noteOn(problem) : `network ${status.network}`,
+    ])
+    if (rows.length > 0) out.lines(...layOut([['NODE', 'ADDRESS', 'FOUND BY', ''], ...rows]))
+    if (store !== undefined) out.lines('', ...linesOfStore(store))
+    for (const { cause, text, fix } of findings)
+      out.lines(`\n${styleText('yellow', cause)}: ${text}\n  To fix it: ${fix}`)
+    if (reached.length === 0 && findings.length === 0)
+      out.lines('No node answers. Start one, or give the address of a member: --seed HOST:PORT')
+    else out.lines(`\n${plural(reached.length, 'node')} answered, ${plural(findings.length, 'problem')}`)
+  }
+  if (reached.length === 0) return EXIT.unreachable
+  return findings.length === 0 ? EXIT.done : EXIT.partial
+}
+
+/** Beside a mesh that answers, a secure one on the same machine is no problem. It is only listed. */
+function isSecureNeighbor({ source, problem }: PlacedAnswer): boolean {
+  return source === 'this machine' && problem === 'no handshake'
+}
+
+function noteOn(problem = ''): string {
+  return problem === 'no handshake' ? `${problem}; a secure node needs --invite` : problem
+}
+
+/** The addresses of --seed, else of the peers file. */
+function placesOf(context: DoctorContext): readonly Place[] {
+  const { file, members, seeds } = findMesh(context)
+  const places = [...seeds.map((address) => ({ address, name: undefined })), ...members]
+  return places.map(({ address, name }) => ({ ...targetAt([address], file, name), source: 'settings' }))
+}
+
+function placeOnThisMachine(address: string): Place {
+  return { ...targetAt([address], undefined), source: 'this machine' }
+}
+
+type PlacedAnswer = Answer & { readonly source: Source }
+
+function nameOf({ name = '', status }: Answer): string {
+  return status?.name ?? name
+}
+
+/** Asks these nodes, and then the members that they know. Gives all answers, with those from `before`. */
+async function askAll(
+  context: DoctorContext,
+  places: readonly Place[],
+  before: readonly PlacedAnswer[] = [],
+): Promise<readonly PlacedAnswer[]> {
+  const answers = [...before, ...(await Promise.all(places.map((place) => examine(context, place))))]
+  const known = new Set(answers.flatMap((answer) => [nameOf(answer), answer.address]))
+  const next = new Map<string, Place>()
+  for (const { name, address, state } of answers.flatMap(({ status }) => status?.peers ?? [])) {
+    if (state === 'alive' && !known.has(name) && !known.has(address))
+      next.set(name, { ...targetAt([address], context.values.peers, name), source: 'members' })
+  }
+  if (next.size === 0 || answers.length >= MAX_NODES) return answers
+  return await askAll(context, [...next.values()].slice(0, MAX_NODES), answers)
+}
+
+async function knockAll(io: Io, addresses: readonly string[]): Promise<ReadonlyMap<string, Knock>> {
+  io.interrupt.throwIfAborted()
+  const knocks = addresses.slice(0, MAX_NODES).map(async (each) => [each, await io.knock(each)] as const)
+  return new Map(await Promise.all(knocks))
+}
+
+/** A refusal may come after the time for an answer is over: Windows takes 2 s to report it. */
+function withRefusal(answer: PlacedAnswer, knocks: ReadonlyMap<string, Knock>): PlacedAnswer {
+  const isRefused = answer.problem === 'no answer' && knocks.get(answer.address) === 'refused'
+  return isRefused ? { ...answer, problem: 'refused' } : answer
+}
+
+/**
+ * One answer of each process, sorted. Few of the usual ports of this machine have a node; the others refuse.
+ */
+function distinct(answers: readonly PlacedAnswer[]): readonly PlacedAnswer[] {
+  const nodes = new Map<string, PlacedAnswer>()
+  const peers = answers.flatMap(({ status }) => status?.peers ?? [])
+  for (const answer of answers) {
+    const { address, status, source, problem } = answer
+    const name = answer.name ?? peers.find((peer) => peer.address === address)?.name
+    const key = status === undefined ? address : `${status.name} ${status.incarnation}`
+    const isThere =
+      status !== undefined ||
+      source !== 'this machine' ||
+      ['no answer', 'no handshake'].includes(problem ?? '')
+    if (!nodes.has(key) && isThere) nodes.set(key, { ...answer, name })
+  }
+  return [...nodes.values()].sort((a, b) => nameOf(a).localeCompare(nameOf(b)))
+}
+
+async function examine(context: DoctorContext, given: Place): Promise<PlacedAnswer> {
+  const { io } = context
+  const { source, name, address } = given
+  // Whoever answers is asked: it may be another node than expected.
+  const place = { ...given, name: undefined }
+  const call = callOf(context)
+  try {
+    return await withClient(context, place, async (client) => {
+      await client.ping(call)
+      const sentMs = io.wallNowMs()
+      const status = shown(context, await client.status(call))
+      const rttMs = io.wallNowMs() - sentMs
+      const clockMs = status.timeMs - sentMs - rttMs / 2
+      const store = shown(context, await askStore(client, call))
+      const hasLarge = await client.call('zmqnet.echo', Buffer.alloc(LARGE_BYTES), call).then(
+        () => true,
+        (error: unknown) => !['TIMEOUT', 'NOT_SENT'].includes(codeAndMessageOf(error, io).code),
+      )
+      // On this connection, everything waits behind the large message. A node that does not answer a small
+      // message on another one has another problem.
+      const hasSmall = async (): Promise<boolean> =>
+        await withClient(context, place, (other) => other.ping(call)).then(
+          () => true,
+          () => false,
+        )
+      const isLargeLost = !hasLarge && (await hasSmall())
+      return { source, name, address, status, store, clockMs, rttMs, isLargeLost }
+    })
+  } catch (error) {
+    return { source, name, address, problem: problemOf(error, io) }
+  }
+}
+
+/** Why a node was not reached: the reason, or the message of another error. */
+function problemOf(error: unknown, io: Io): string {
+  const { code, message } = codeAndMessageOf(error, io)
+  if (code === 'TIMEOUT') return 'no answer'
+  return (error instanceof ZmqnetError ? error.problem : undefined) ?? message
+}

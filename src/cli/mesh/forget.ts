@@ -1,0 +1,27 @@
+/**
+ * `zmqnet forget`: removes a dead node from the lists of all members. Without it, they forget the node ten
+ * minutes after its death.
+ */
+
+import { ZmqnetError } from '../../errors.ts'
+import { withNode } from '../shared/dial.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { type Context, invite, name, seed, timeout } from '../shared/options.ts'
+
+export const options = {
+  name: { ...name, describe: 'The node that informs the others. Default: any' },
+  seed,
+  timeout,
+  invite,
+} as const
+
+/** Returns 0 when all live members have forgotten the node. */
+export async function run(context: Context<typeof options>): Promise<number> {
+  const { out, values, words } = context
+  const [member = ''] = words
+  const reply = await withNode(context, (client, call) => client.call('zmqnet.forget', member, call))
+  if (typeof reply === 'string') throw new ZmqnetError({ code: 'INVALID_ARGUMENT', message: reply })
+  if (values.json) out.json({ ok: true, forgotten: member })
+  else out.lines(`${member} is forgotten`)
+  return EXIT.done
+}

@@ -1,0 +1,27 @@
+/**
+ * `zmqnet services`: shows which member offers and needs which verb, as one node knows it, and why something
+ * is missing.
+ */
+
+import { styleText } from 'node:util'
+import { withNode } from '../shared/dial.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { type Context, invite, name, seed, timeout } from '../shared/options.ts'
+import { layOut, shown } from '../shared/output.ts'
+
+export const options = { name, seed, timeout, invite } as const
+
+/** Returns 4 when something is missing. */
+export async function run(context: Context<typeof options>): Promise<number> {
+  const { out, values } = context
+  const services = await withNode(context, (client, call) => client.services(call))
+  const isWhole = services.every(({ missing }) => missing === undefined)
+  const rows = shown(context, services).map(({ verb, providers, neededBy, missing }) => {
+    const offer = missing === undefined ? providers.join(', ') : styleText('red', `missing: ${missing}`)
+    return [verb, offer, neededBy.join(', ')]
+  })
+  if (values.json) out.json({ ok: isWhole, services })
+  else if (services.length === 0) out.lines('No member handles or needs a verb')
+  else out.lines(...layOut([['VERB', 'OFFERED BY', 'NEEDED BY'], ...rows]))
+  return isWhole ? EXIT.done : EXIT.partial
+}

@@ -1,0 +1,275 @@
+/**
+ * `zmqnet status`: shows how one node sees its peers, or how every node sees every other. In the second view,
+ * a row shows what the node of that row reports about the node of each column. The views are not merged,
+ * because a difference between two nodes reveals a connection that works in one direction only.
+ */
+
+import { styleText } from 'node:util'
+import { oneWaysOf } from '../../compat/one-way.ts'
+import { formatDuration, type NodeStatus, type PeerView, type StoreStatus } from '../../index.ts'
+import { type Before, countsOf, problemsOf, rateOf } from '../../integrations/http/mesh-view.ts'
+import { mqttUrlsOf } from '../../integrations/http/work.ts'
+import { findAll, findTarget, type Target, withClient } from '../shared/dial.ts'
+import { EXIT, exitCodeOfAnswers } from '../shared/exit-code.ts'
+import { codeAndMessageOf } from '../shared/faults.ts'
+import { type Context, callOf, DURATION, FLAG, invite, name, seed, timeout } from '../shared/options.ts'
+import { layOut, plural, shown } from '../shared/output.ts'
+import { askStore, linesOfStore, linesOfTroubles, worstOf } from '../store/status.ts'
+
+export const options = {
+  name: {
+    ...name,
+    describe:
+      "The node to ask. Default: the one at --seed; else all, to show every node's view of every other",
+  },
+  seed,
+  all: { ...FLAG, alias: 'a', describe: "With --seed, too, show every node's view of every other" },
+  timeout,
+  invite,
+  watch: { ...FLAG, alias: 'w', describe: 'Ask again and again, until Ctrl-C' },
+  interval: { ...DURATION, alias: 'i', default: '2s', describe: 'The time between two views of --watch' },
+} as const
+
+type StatusContext = Context<typeof options>
+
+/** One output of the command. */
+interface View {
+  readonly exitCode: number
+  readonly lines: readonly string[]
+  readonly json: unknown
+}
+
+/** What came from one node. */
+interface Answer {
+  readonly name: string
+  readonly address: string
+  readonly status?: NodeStatus
+  readonly store?: StoreStatus | undefined
+  readonly error?: ReturnType<typeof codeAndMessageOf>
+}
+
+const MAX_EVENTS = 10
+/** Clears the terminal. */
+const CLEAR = '\u001b[H\u001b[J'
+
+/** Shows one node or all, once or repeatedly. */
+export async function run(context: StatusContext): Promise<number> {
+  const { io, out, values } = context
+  const isAll = values.all === true || (values.name === undefined && values.seed === undefined)
+  const target = isAll ? undefined : await findTarget(context)
+  const before = new Map<string, Before>()
+  for (;;) {
+    const look = target === undefined ? viewAll(context, before) : viewOne(context, target)
+    const view = await look.catch((error: unknown): View => {
+      if (!values.watch) throw error
+      const fault = codeAndMessageOf(error, io)
+      return { exitCode: EXIT.unreachable, lines: [styleText('red', fault.message)], json: { error: fault } }
+    })
+    if (io.interrupt.aborted && values.watch) return EXIT.done
+    if (values.watch && !values.json && io.stdout.isTTY) io.stdout.write(CLEAR)
+    if (values.json) out.json(view.json)
+    else out.lines(...view.lines)
+    if (!values.watch) return view.exitCode
+    await io.sleep(values.interval)
+    if (io.interrupt.aborted) return EXIT.done
+  }
+}
+
+function ask(context: StatusContext, target: Target): Promise<[NodeStatus, StoreStatus | undefined]> {
+  const call = callOf(context)
+  return withClient(context, target, (client) => Promise.all([client.status(call), askStore(client, call)]))
+}
+
+async function viewOne(context: StatusContext, target: Target): Promise<View> {
+  const [status, store] = await ask(context, target)
+  const lines = [...linesOfNode(shown(context, status)), ...blockOf(shown(context, store))]
+  return { exitCode: EXIT.done, lines, json: { ...status, ...(store && { store }) } }
+}
+
+function blockOf(store: StoreStatus | undefined): string[] {
+  return store === undefined ? [] : ['', ...linesOfStore(store), ...linesOfTroubles(store)]
+}
+
+function linesOfNode(status: NodeStatus): string[] {
+  const { name, address, uptimeMs, incarnation, network, pending, counters, peers } = status
+  const facts = `up ${formatDuration(uptimeMs)}, incarnation ${incarnation}, network ${network}`
+  const introduced = status.introduced.map(
+    ({ name: node, address: at, by, problem }) =>
+      `${styleText('yellow', node)} is introduced by ${by}, and no member yet: ${at} ${reasonOf(problem)}`,
+  )
+  const seeds = status.seeds.map(({ address: at, source, answeredBy, problem }) => {
+    const answer = answeredBy === name ? 'leads to this node itself' : `answered by ${answeredBy}`
+    const what = source === 'lan' ? 'found in the local network at' : 'seed'
+    return `${what} ${at}: ${answeredBy === '' ? styleText('yellow', reasonOf(problem)) : answer}`
+  })
+  const refused = status.refused.map(
+    ({ name: party, connection, text, agoMs }) =>
+      `${styleText('yellow', `refused ${party ?? connection}`)}: ${text}, ${formatDuration(agoMs)} ago`,
+  )
+  // "framesSent" as "frames sent".
+  const counts = Object.entries({ pending, ...counters }).map(
+    ([key, count]) => `${key.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)} ${count}`,
+  )
+  return [
+    `${styleText('bold', name)} at ${address}, ${facts}`,
+    ...(status.problem === '' ? [] : [styleText('red', status.problem)]),
+    ...layOut([PEER_TITLES, ...peers.map(rowOfPeer)]),
+    ...peers.flatMap(({ name: peer, problem }) =>
+      problem === undefined
+        ? []
+        : [
+            `${styleText('yellow', peer)} cannot be reached: ` +
+              `${problem.text}, ${formatDuration(problem.agoMs)} ago`,
+          ],
+    ),
+    ...introduced,
+    ...seeds,
+    ...refused,
+    ...linesOfEvents([status]),
+    styleText('dim', counts.join(', ')),
+  ]
+}
+
+/** Why nobody answers at an address, after the address. */
+function reasonOf(problem: string): string {
+  if (problem === 'refused') return 'refuses connections'
+  return problem === '' ? 'has not answered yet' : problem
+}
+
+const PEER_TITLES = [
+  ...['PEER', 'ADDRESS', 'STATE', 'LINK', 'SECURITY'],
+  ...['ROUND TRIP', 'LAST HEARD', 'OPEN FOR', 'OUTAGES'],
+]
+
+function rowOfPeer(peer: PeerView): string[] {
+  const { name, address, link, encrypted, rttMs, lastSeenMs, openMs, outages } = peer
+  const timeOf = (ms: number | undefined, ending = ''): string =>
+    ms === undefined ? '-' : `${formatDuration(ms)}${ending}`
+  const { count, longestMs, totalMs } = outages
+  const times = `${count}, longest ${formatDuration(longestMs)}, in all ${formatDuration(totalMs)}`
+  return [
+    ...[name, address, stateOf(peer), styleText(link === 'open' ? 'green' : 'red', link)],
+    // In secure mode, a link that is not proven does not open.
+    link === 'open' ? (encrypted ? 'proven' : 'plain') : '-',
+    ...[timeOf(rttMs), timeOf(lastSeenMs, ' ago'), timeOf(openMs), count === 0 ? 'none' : times],
+  ]
+}
+
+/** The state, and whether the event loop hangs or is busy. */
+function stateOf({ state, busy, hung, link }: PeerView, more = ''): string {
+  const isFine = state === 'alive' && !busy && link === 'open'
+  const color = ({ alive: 'yellow', suspect: 'yellow', dead: 'red', left: 'dim' } as const)[state]
+  return styleText(isFine ? 'green' : color, `${state}${hung ? ', hung' : busy ? ', busy' : ''}${more}`)
+}
+
+/** `before` has what each node had done until the last view, and gets the new values. */
+async function viewAll(context: StatusContext, before: Map<string, Before>): Promise<View> {
+  const nodes = await findAll(context)
+  const answers = await Promise.all(
+    nodes.map(async (target): Promise<Answer> => {
+      const { name = '', address } = target
+      return await ask(context, target).then(
+        ([status, store]) => shown(context, { name, address, status, store }),
+        (error: unknown) => ({ name, address, error: codeAndMessageOf(error, context.io) }),
+      )
+    }),
+  )
+  if (!context.values.watch) context.io.interrupt.throwIfAborted()
+  const statuses = answers.flatMap(({ status }) => status ?? [])
+  const members = answers.map(({ name }) => ({ name, state: 'alive' }) as const)
+  const problems = statuses.flatMap((status) => problemsOf(status.name, status, members))
+  const work = context.values.watch ? [...workOf(statuses, before), ''] : []
+  for (const status of statuses) before.set(status.name, countsOf(status))
+  const store = worstOf(answers.map((answer) => answer.store))
+  const reached = `${statuses.length} of ${plural(answers.length, 'node')} answered`
+  const isWhole = statuses.length === answers.length && problems.length === 0
+  return {
+    exitCode: exitCodeOfAnswers(statuses.length, answers.length),
+    lines: [
+      ...work,
+      ...matrixOf(answers),
+      ...linesOfProblems(problems),
+      ...answers.flatMap(({ name, error }) =>
+        error === undefined ? [] : [`${styleText('red', name)} does not answer: ${error.message}`],
+      ),
+      ...(context.values.watch ? linesOfEvents(statuses) : []),
+      styleText('dim', isWhole ? `${reached}, and all see each other` : reached),
+      ...blockOf(store),
+    ],
+    json: {
+      ok: isWhole,
+      nodes: answers.map(({ store: _, ...answer }) => ({
+        ...answer,
+        reachable: answer.status !== undefined,
+      })),
+      oneWay: oneWaysOf(statuses),
+      ...(store && { store }),
+    },
+  }
+}
+
+/** What each node offers, and what it has done since the last view. */
+function workOf(statuses: readonly NodeStatus[], before: ReadonlyMap<string, Before>): string[] {
+  const views = new Map(statuses.flatMap(({ peers }) => peers.map((peer) => [peer.name, peer])))
+  const rows = statuses.map((status) => {
+    const rate = (what: 'handled' | 'published'): string =>
+      String(Math.round(rateOf(status, before.get(status.name), what)))
+    const view = views.get(status.name)
+    const { handles = [], announced: { documents } = {} } = view ?? {}
+    const shared = Array.isArray(documents) ? documents.map((document) => `document ${document}`) : []
+    return [
+      status.name,
+      rate('handled'),
+      rate('published'),
+      `${status.pending}`,
+      [...handles, ...shared, ...(view === undefined ? [] : mqttUrlsOf(view))].join(', '),
+    ]
+  })
+  return layOut([['NODE', 'CALLS/S', 'PUBLISHED/S', 'OPEN WORK', 'OFFERS'], ...rows])
+}
+
+/** Who sees whom. A link that is not open is shown, because the other side may see it differently. */
+function matrixOf(answers: readonly Answer[]): string[] {
+  const names = answers.map(({ name }) => name)
+  const cellOf = ({ name: from, status }: Answer, to: string): string => {
+    if (from === to) return styleText('dim', 'self')
+    const view = status?.peers.find(({ name }) => name === to)
+    if (view === undefined) return styleText('red', status === undefined ? '?' : 'unknown')
+    if (view.state !== 'alive') return stateOf(view)
+    const rtt = view.rttMs === undefined ? '' : ` ${formatDuration(view.rttMs)}`
+    return stateOf(view, view.link === 'open' ? rtt : `, link ${view.link}`)
+  }
+  const rows = answers.map((answer) => [answer.name, ...names.map((name) => cellOf(answer, name))])
+  return layOut([['NODE SEES', ...names], ...rows])
+}
+
+/** One line for all nodes that miss a member for the same reason. */
+function linesOfProblems(problems: ReturnType<typeof problemsOf>): string[] {
+  const lines = new Map<string, string[]>()
+  for (const { from, to, text } of problems) {
+    const what = `not see ${to} (${text})`
+    lines.set(what, [...(lines.get(what) ?? []), from])
+  }
+  return [...lines].map(
+    ([what, who]) => `${styleText('yellow', who.join(', '))} ${who.length === 1 ? 'does' : 'do'} ${what}`,
+  )
+}
+
+/** The latest events of these nodes, the newest last. One that several nodes report has one line. */
+function linesOfEvents(statuses: readonly NodeStatus[]): string[] {
+  const latest = new Map<string, { agoMs: number; nodes: string[] }>()
+  // Nodes of an earlier version have no list of events.
+  for (const { name, events = [] } of statuses) {
+    for (const { text, agoMs } of events) {
+      const { agoMs: other = agoMs, nodes = [] } = latest.get(text) ?? {}
+      latest.set(text, { agoMs: Math.min(agoMs, other), nodes: [...new Set([...nodes, name])] })
+    }
+  }
+  return [...latest]
+    .sort(([, a], [, b]) => b.agoMs - a.agoMs)
+    .slice(-MAX_EVENTS)
+    .map(([text, { agoMs, nodes }]) => {
+      const who = statuses.length === 1 ? '' : `${nodes.join(', ')}: `
+      return `${formatDuration(agoMs)} ago  ${who}${text}`
+    })
+}

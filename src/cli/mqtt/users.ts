@@ -1,0 +1,51 @@
+/**
+ * `zmqnet mqtt add-user` and `remove-user` change the file of `serve --mqtt-users`. A password is never an
+ * argument, because other users of the machine can read a command line, and shells remember it.
+ */
+
+import { printable } from '../../base/text.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { UsageError } from '../shared/faults.ts'
+import { readInputText } from '../shared/input.ts'
+import type { Io } from '../shared/io.ts'
+import { type Context, given, TEXT, TEXTS } from '../shared/options.ts'
+
+export const removeOptions = {
+  users: { ...TEXT, demandOption: true, describe: 'The file of the users, as for serve --mqtt-users' },
+} as const
+
+export const addOptions = {
+  ...removeOptions,
+  publish: {
+    ...TEXTS,
+    describe: 'A filter of the topics on which it may publish; may be repeated. Default: all',
+  },
+  subscribe: { ...TEXTS, describe: 'A filter of the topics that it may read; may be repeated. Default: all' },
+} as const
+
+export async function add({ io, out, values, words: [name = ''] }: Context<typeof addOptions>) {
+  const { users: file, publish, subscribe } = values
+  const password = await readPassword(io, name)
+  await io.library.addMqttUser(file, { name, password, ...given({ publish, subscribe }) })
+  if (values.json) out.json({ ok: true, name, file })
+  else out.lines(printable(`Saved the user "${name}" in ${file}`))
+  return EXIT.done
+}
+
+export async function remove({ io, out, values, words: [name = ''] }: Context<typeof removeOptions>) {
+  const { users: file } = values
+  await io.library.removeMqttUser(file, name)
+  if (values.json) out.json({ ok: true, name, file })
+  else out.lines(printable(`Removed the user "${name}" from ${file}`))
+  return EXIT.done
+}
+
+async function readPassword(io: Io, name: string): Promise<string> {
+  const typed = await io.askHidden([`Password for ${printable(name)}: `, 'Again: '])
+  if (typed !== undefined && typed[0] !== typed[1]) throw new UsageError('The two passwords differ')
+  const password = typed?.[0] ?? (await readInputText(io))
+  if (password === '') throw new UsageError('The password is empty; type it, or give it on standard input')
+  if (/[\r\n]/.test(password))
+    throw new UsageError('Standard input has several lines, and a password has one')
+  return password
+}

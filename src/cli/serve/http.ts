@@ -1,0 +1,75 @@
+/**
+ * The HTTP server of `zmqnet serve`. It listens before the node starts, so that probes get an answer.
+ */
+
+import type { Node } from '../../index.ts'
+import type { PageOptions } from '../../integrations/http/listen.ts'
+import { UsageError } from '../shared/faults.ts'
+import { COUNT, type Context, given, TEXT, TEXTS } from '../shared/options.ts'
+
+export const httpOptions = {
+  http: {
+    ...TEXT,
+    coerce: httpAddressOf,
+    describe: 'Where to serve health, metrics and a live page of the mesh: 127.0.0.1:9100, or only a port',
+  },
+  'http-allow-host': {
+    ...TEXTS,
+    describe: 'A host name under which the live page on loopback is shown, as by a proxy; may be repeated',
+  },
+  'http-call': {
+    ...TEXTS,
+    coerce: verbsOf,
+    describe: 'The verbs that POST /call/VERB may call, with the token in ZMQNET_HTTP_TOKEN: embed,tokens',
+  },
+  'http-max-body': { ...COUNT, describe: 'The largest body of such a call, in bytes. Default: 16 MiB' },
+} as const
+
+/** Listens, if --http is given. The function that it returns adds the pages of a node, and gives the URL. */
+export async function openHttp(
+  context: Context<typeof httpOptions>,
+): Promise<((node: Node) => Promise<string>) | undefined> {
+  const { values } = context
+  for (const option of ['http-allow-host', 'http-call'] as const)
+    if (values.http === undefined && values[option] !== undefined)
+      throw new UsageError(`--${option} needs --http, such as --http 9100`)
+  if (values['http-call'] === undefined && values['http-max-body'] !== undefined)
+    throw new UsageError('--http-max-body needs --http-call, such as --http-call embed')
+  if (values.http === undefined) return undefined
+  const { answerWhileStarting, listenHttp } = await import('../../integrations/http/listen.ts')
+  const { serveHttp } = await import('../../integrations/http/server.ts')
+  const options = await pageOptionsOf(context)
+  const server = await listenHttp(values.http)
+  const started = answerWhileStarting(server)
+  return async (node) => {
+    started()
+    return (await serveHttp(node, server, options)).url
+  }
+}
+
+/** Checks them at once, so that a node without its token does not join the mesh only to leave it. */
+async function pageOptionsOf({ io, values }: Context<typeof httpOptions>): Promise<PageOptions> {
+  const { gatewaySettings } = await import('../../integrations/http/gateway.ts')
+  const { 'http-allow-host': allowedHosts, 'http-call': call, 'http-max-body': maxBody } = values
+  const options = given({ allowedHosts, call, maxBody, token: io.env.ZMQNET_HTTP_TOKEN ?? '' })
+  try {
+    gatewaySettings(options)
+  } catch (error) {
+    throw new UsageError((error as Error).message)
+  }
+  return options
+}
+
+function verbsOf(texts: readonly string[]): string[] {
+  const verbs = texts.flatMap((text) => text.split(',')).map((verb) => verb.trim())
+  if (verbs.includes('')) throw new RangeError(`"${texts.join(',')}" is not a list such as embed,tokens`)
+  return verbs
+}
+
+/** Reads "host:port", or a port of this machine. */
+function httpAddressOf(text: string): { readonly host: string; readonly port: number } {
+  const [, host = '127.0.0.1', port] = /^(?:\[?([^[\]]+)\]?:)?(\d{1,5})$/.exec(text) ?? []
+  if (port === undefined || Number(port) > 65_535)
+    throw new RangeError(`"${text}" is not an address such as 127.0.0.1:9100`)
+  return { host, port: Number(port) }
+}

@@ -1,0 +1,41 @@
+/**
+ * Loads the module of `zmqnet serve --load app.mjs`, which sets the handlers of the node:
+ * `export default (node) => { node.handle('greet', ...) }`.
+ */
+
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { isError } from '../../base/realm.ts'
+import type { Node } from '../../index.ts'
+import { AppError, UsageError } from '../shared/faults.ts'
+
+/** What a module does with its node. */
+export type App = (node: Node) => unknown
+
+/** The path of the module in this process. */
+let appPath: string | undefined
+
+/**
+ * Says that an error comes from the module, if there is one. This is also assumed of errors that nobody
+ * catches, as in a timer.
+ */
+export function blameApp(cause: unknown): unknown {
+  if (appPath === undefined) return cause
+  const text = isError(cause) ? cause.message : String(cause)
+  return new AppError(`Your module "${appPath}" failed: ${text}`, { cause })
+}
+
+/** Throws a UsageError when there is no such module, or it exports no function. */
+export async function loadApp(path: string): Promise<App> {
+  let loaded: { readonly default?: unknown }
+  appPath = path
+  try {
+    loaded = await import(pathToFileURL(resolve(path)).href)
+  } catch (error) {
+    const { code, message } = Object(error) as NodeJS.ErrnoException
+    if (code === 'ERR_MODULE_NOT_FOUND') throw new UsageError(`Cannot load "${path}": ${message}`)
+    throw blameApp(error)
+  }
+  if (typeof loaded.default === 'function') return loaded.default as App
+  throw new UsageError(`Cannot use "${path}": it needs a function, such as export default (node) => {...}`)
+}

@@ -1,0 +1,49 @@
+/**
+ * The log of `zmqnet serve` on stderr: text lines for people, or JSON lines for a log collector. winston
+ * writes to a stream of ours, because its Console transport writes all levels to stdout by default. Only this
+ * file loads winston, which takes 40 ms.
+ */
+
+import { Writable } from 'node:stream'
+import { styleText } from 'node:util'
+import winston from 'winston'
+import type { Logger } from '../../index.ts'
+import type { Io } from '../shared/io.ts'
+
+const STYLES = { error: 'red', warn: 'yellow', info: 'cyan', debug: 'dim' } as const
+
+/**
+ * Creates the logger of a node. Only the JSON lines contain the node's name. A terminal shows one node, and
+ * tools that show several, such as scripts/cluster, add the name themselves.
+ */
+export function createServeLog(
+  io: Io,
+  name: () => string | undefined,
+  level: string,
+  asJson: boolean,
+): Logger {
+  const { combine, timestamp, json, printf } = winston.format
+  const paint = (style: 'dim' | (typeof STYLES)[keyof typeof STYLES], text: string): string =>
+    styleText(style, text, { stream: process.stderr })
+  const line = printf((entry) => {
+    const label = paint(STYLES[entry.level as keyof typeof STYLES], entry.level.padEnd(5))
+    return `${paint('dim', String(entry.timestamp))} ${label} ${entry.message}`
+  })
+  const stream = new Writable({
+    write(chunk, _encoding, done) {
+      io.stderr.write(String(chunk))
+      done()
+    },
+  })
+  return winston.createLogger({
+    level,
+    // winston reads the name for each line. It is unknown while a node without -n starts.
+    defaultMeta: {
+      get node() {
+        return name()
+      },
+    },
+    format: asJson ? combine(timestamp(), json()) : combine(timestamp({ format: 'HH:mm:ss.SSS' }), line),
+    transports: [new winston.transports.Stream({ stream })],
+  })
+}

@@ -1,0 +1,107 @@
+/**
+ * The MQTT flags of `zmqnet serve`: an endpoint for devices, and a bridge to a broker. A flag that would have
+ * no effect is an error, because its user relies on a protection or a limit that is not there.
+ */
+
+import type { Node } from '../../index.ts'
+import { UsageError } from '../shared/faults.ts'
+import { type Context, FLAG, given, TEXT, TEXTS } from '../shared/options.ts'
+import { type Broker, DEFAULT_LISTENER, hasTls, readBroker, readListener } from './mqtt-address.ts'
+import type { topicOptions } from './topics.ts'
+
+export const mqttOptions = {
+  mqtt: {
+    ...TEXTS,
+    coerce: (texts: readonly string[]) => texts.map((text) => readListener(String(text))),
+    describe:
+      'Where MQTT devices connect: [HOST:]PORT, or a URL with mqtt://, mqtts://, ws:// or wss://; ' +
+      `may be repeated. Alone: ${DEFAULT_LISTENER}`,
+  },
+  'mqtt-users': { ...TEXT, describe: 'The file of the users of --mqtt, from zmqnet mqtt add-user' },
+  'mqtt-anonymous': { ...FLAG, describe: 'Let devices connect without a login, also from other machines' },
+  'mqtt-bridge': {
+    ...TEXT,
+    describe: 'Exchange messages with a broker: mqtt://USER@HOST. The password is in ZMQNET_MQTT_PASSWORD',
+  },
+  'mqtt-topics': {
+    ...TEXTS,
+    describe:
+      'The topics that cross the bridge: home/#; may be repeated. Without a bridge: the one filter of --mqtt',
+  },
+  'mqtt-cert': { ...TEXT, describe: 'The PEM file of the certificate of this node, for mqtts:// and wss://' },
+  'mqtt-key': { ...TEXT, describe: 'The PEM file of the key of --mqtt-cert' },
+  'mqtt-ca': {
+    ...TEXT,
+    describe: 'The PEM file of the authority of the other side: of the devices, or of the broker',
+  },
+} as const
+
+type MqttContext = Context<typeof mqttOptions & typeof topicOptions>
+type Values = MqttContext['values']
+
+/** Checks the flags before a node joins the mesh. The function gives the URLs of the endpoint, if any. */
+export function planMqtt(context: MqttContext): (node: Node) => Promise<readonly string[] | undefined> {
+  const { io, values } = context
+  const { mqtt: listen, 'mqtt-users': users, 'mqtt-anonymous': anonymous, 'mqtt-topics': topics } = values
+  const broker = brokerOf(context)
+  checkNeeds(values)
+  const tls = tlsOf(values, broker)
+  // A bridge forces its user to name topics, and that is no wish to shut devices out of the other ones.
+  const filter = broker === undefined ? topics?.[0] : undefined
+  const { persist } = values
+  const settings = given({ listen, users, anonymous, topics: filter, persist, tls: tls.endpoint })
+  return async (node) => {
+    // Both end with the node.
+    const endpoint = listen && (await io.library.serveMqtt(node, settings))
+    if (broker !== undefined && topics !== undefined) {
+      const { url, ...login } = broker
+      await io.library.bridgeMqtt(node, url, { topics, ...given({ ...login, tls: tls.bridge }) })
+    }
+    return endpoint?.urls
+  }
+}
+
+function checkNeeds(values: Values): void {
+  const { mqtt, 'mqtt-bridge': bridge, 'mqtt-topics': topics } = values
+  for (const flag of ['mqtt-users', 'mqtt-anonymous'] as const)
+    if (mqtt === undefined && values[flag] !== undefined)
+      throw new UsageError(`--${flag} needs --mqtt, such as --mqtt 0.0.0.0:1883`)
+  if (topics !== undefined && mqtt === undefined && bridge === undefined)
+    throw new UsageError('--mqtt-topics needs --mqtt or --mqtt-bridge')
+  if (bridge === undefined && topics !== undefined && topics.length > 1)
+    throw new UsageError('An endpoint has one --mqtt-topics; limit its users with mqtt add-user --publish')
+  if (values['mqtt-users'] !== undefined && values['mqtt-anonymous'])
+    throw new UsageError('--mqtt-anonymous would let everybody pass by --mqtt-users; give only one of them')
+  if (bridge !== undefined && topics === undefined)
+    throw new UsageError("--mqtt-bridge needs the topics that cross, such as --mqtt-topics 'home/#'")
+}
+
+function brokerOf({ io, values: { 'mqtt-bridge': text } }: MqttContext): Broker | undefined {
+  if (text === undefined) return undefined
+  let broker: Broker
+  try {
+    broker = readBroker(text)
+  } catch (error) {
+    throw new UsageError(`--mqtt-bridge: ${(error as Error).message}`)
+  }
+  const password = broker.password ?? (io.env.ZMQNET_MQTT_PASSWORD || undefined)
+  if (password !== undefined && broker.username === undefined)
+    throw new UsageError('The password of the bridge needs a user: --mqtt-bridge mqtt://USER@HOST')
+  return { ...broker, password }
+}
+
+/** The files belong to the endpoint when it has TLS, and else to the bridge. */
+function tlsOf(values: Values, broker: Broker | undefined) {
+  const { 'mqtt-cert': cert, 'mqtt-key': key, 'mqtt-ca': ca } = values
+  if ((cert === undefined) !== (key === undefined))
+    throw new UsageError('--mqtt-cert and --mqtt-key go together')
+  const secure = values.mqtt?.find(hasTls)
+  if (secure !== undefined) {
+    if (cert !== undefined && key !== undefined) return { endpoint: { cert, key, ...given({ ca }) } }
+    throw new UsageError(`--mqtt ${secure} needs --mqtt-cert FILE and --mqtt-key FILE`)
+  }
+  if (cert === undefined && ca === undefined) return {}
+  if (broker !== undefined && hasTls(broker.url)) return { bridge: given({ cert, key, ca }) }
+  const flag = cert === undefined ? '--mqtt-ca' : '--mqtt-cert'
+  throw new UsageError(`${flag} needs a URL with mqtts:// or wss://, in --mqtt or --mqtt-bridge`)
+}

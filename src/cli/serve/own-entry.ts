@@ -1,0 +1,44 @@
+/**
+ * Finds the entry of a peers file that is named after this machine, so that all machines can run `serve` with
+ * one file and no -n. An entry with a matching `host` comes first, and the library chooses that one.
+ */
+
+import { createServer } from 'node:net'
+import { hostname } from 'node:os'
+import { parseAddress } from '../../base/endpoint.ts'
+import type { LoadedPeers } from '../../index.ts'
+
+/** A name server that needs longer does not delay the start of a node. */
+const LOOKUP_MS = 2000
+
+/** The name of that entry, if its address is on this machine and free. Never rejects. */
+export async function ownEntry({ peers }: LoadedPeers, hostName = hostname()): Promise<string | undefined> {
+  const whole = hostName.toLowerCase()
+  const isHere = (name: string | undefined): boolean => labelOf(name) === labelOf(whole)
+  if (peers.some(({ host }) => isHere(host))) return undefined
+  const exact = peers.filter(({ name }) => name === whole)
+  const [entry, other] = exact.length > 0 ? exact : peers.filter(({ name }) => isHere(name))
+  return entry !== undefined && other === undefined && (await isFree(entry.address)) ? entry.name : undefined
+}
+
+function labelOf(host: string | undefined): string | undefined {
+  return host?.toLowerCase().split('.')[0]
+}
+
+/** The node alone could not tell: for a host name, it listens on all interfaces, wherever the name leads. */
+async function isFree(endpoint: string): Promise<boolean> {
+  const parsed = parseAddress(endpoint)
+  // A Unix socket is on this machine, and the node finds out whether it is in use.
+  if (!parsed.ok || parsed.address.kind !== 'tcp') return parsed.ok
+  const { host, port } = parsed.address
+  return await new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy())
+    const timer = setTimeout(resolve, LOOKUP_MS, false)
+    const end = (result: boolean): void => {
+      clearTimeout(timer)
+      resolve(result)
+    }
+    server.on('error', () => end(false))
+    server.listen({ host, port }, () => server.close(() => end(true)))
+  })
+}

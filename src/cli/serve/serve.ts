@@ -1,0 +1,230 @@
+/**
+ * `zmqnet serve`: runs one node until a signal stops it or its uptime is over. This file handles only the
+ * name, the log, the events on stdout and the shutdown; the library does the rest.
+ */
+
+import { once } from 'node:events'
+import { ZmqnetError } from '../../errors.ts'
+import type { LoadedPeers, Logger, Node, NodeOptions } from '../../index.ts'
+import { peersIfAny } from '../shared/dial.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import {
+  type Context,
+  DURATION,
+  FLAG,
+  given,
+  globalOptions,
+  grouped,
+  invite,
+  labelsOf,
+  TEXT,
+  TEXTS,
+} from '../shared/options.ts'
+import type { Output } from '../shared/output.ts'
+import { storeOf, storeOptions } from '../store/options.ts'
+import { httpOptions, openHttp } from './http.ts'
+import { blameApp, loadApp } from './load.ts'
+import { mqttOptions, planMqtt } from './mqtt.ts'
+import { planTopics, topicOptions } from './topics.ts'
+
+/** In the order of the numbers that the peers file has for them. */
+const LEVELS = ['error', 'warn', 'info', 'debug'] as const
+
+/** Those that `handle` has, too. */
+export const nodeOptions = {
+  name: {
+    ...TEXT,
+    alias: 'n',
+    describe:
+      'Its name; worker-* gets a unique ending. Default: ' +
+      'the node of the file whose host or name is this machine, else the host name with a unique ending',
+  },
+  load: { ...TEXT, describe: 'A module that sets the handlers of the node: export default (node) => {...}' },
+  need: { ...TEXTS, describe: 'A verb that other nodes must offer; may be repeated' },
+  label: {
+    ...TEXTS,
+    coerce: labelsOf,
+    describe: 'A text that all members see, such as zone=a; may be repeated',
+  },
+  uptime: { ...DURATION, alias: 'u', describe: 'Stop by itself after this time' },
+  drain: { ...DURATION, default: '1s', describe: 'How long running handlers may take when the node stops' },
+  ...grouped('Finding the mesh', {
+    seed: {
+      ...TEXTS,
+      describe:
+        'The address of any member, to join its mesh; ' +
+        'may be repeated. A host name stands for all its addresses',
+    },
+    network: { ...TEXT, describe: 'The name of the mesh. Default: as in the file, else zmqnet' },
+    discover: {
+      ...FLAG,
+      describe: 'Search the local network for nodes of the same --network, and be found by them',
+    },
+    bind: {
+      ...TEXT,
+      describe: 'Where to listen. Default: its address in the file, else the first free port from 3264 on',
+    },
+    advertise: {
+      ...TEXTS,
+      describe: 'Where others reach it, if that is not where it listens; may be repeated',
+    },
+    tick: {
+      ...DURATION,
+      describe: 'The shortest time between two heartbeats. Default: as in the file, else 500ms',
+    },
+  }),
+  ...grouped('Security', {
+    invite,
+    insecure: {
+      ...FLAG,
+      describe: 'Listen beyond this machine without an invitation: whoever reaches the port can take part',
+    },
+    'state-dir': {
+      ...TEXT,
+      describe:
+        'Where it keeps revocations. Default: ZMQNET_STATE_DIR, else STATE_DIRECTORY, else that of the user',
+    },
+  }),
+  ...grouped('Topics', topicOptions),
+  ...grouped('MQTT', mqttOptions),
+  ...grouped('The store', storeOptions),
+  ...grouped('HTTP', httpOptions),
+  ...grouped('The log', {
+    'log-level': {
+      ...TEXT,
+      choices: LEVELS,
+      // Also the numbers of the peers file.
+      coerce: (text: string) =>
+        (/^[0-3]$/.test(text) ? LEVELS[Number(text)] : text) as (typeof LEVELS)[number],
+      describe: 'How much to log. Default: as in the file, else info',
+    },
+    'log-json': { ...FLAG, describe: 'Log JSON lines' },
+  }),
+} as const
+
+export const options = {
+  peers: { ...globalOptions.peers, alias: ['p', 'c'], describe: `${globalOptions.peers.describe}. Also -c` },
+  ...nodeOptions,
+} as const
+
+/** Longer timers overflow in Node.js and fire at once. */
+const MAX_TIMER_MS = 2 ** 31 - 1
+
+export type Settings = NodeOptions & { readonly peers?: LoadedPeers; readonly log: Logger }
+type ServeContext = Context<typeof nodeOptions>
+
+/** Unlike `handle`, of which a machine runs many, it takes the entry that is named after the machine. */
+export function run(context: ServeContext): Promise<number> {
+  return runNode(context, (settings) => createOwnNode(context, settings))
+}
+
+async function createOwnNode({ io }: ServeContext, settings: Settings): Promise<Node> {
+  const { peers, log } = settings
+  const name = settings.name === undefined && peers !== undefined ? await io.ownEntry(peers) : undefined
+  if (name === undefined) return await io.library.createNode(settings)
+  try {
+    return await io.library.createNode({ ...settings, name })
+  } catch (error) {
+    // The invitation may be for another name, or the address may need one.
+    if (!(error instanceof ZmqnetError) || !['CONFIG', 'ADDRESS_IN_USE'].includes(error.code)) throw error
+    const node = await io.library.createNode(settings)
+    log.warn(`${node.name} does not run as "${name}" of the peers file: ${error.message}`)
+    return node
+  }
+}
+
+/**
+ * Runs the node until a signal, the end of the uptime or the loss of stdout. Then it drains and returns 0.
+ */
+export async function runNode(
+  context: ServeContext,
+  create: (settings: Settings) => Promise<Node>,
+): Promise<number> {
+  const { io, out, values } = context
+  const peers = findPeers(context)
+  const store = storeOf(context)
+  const topics = planTopics(context, { hasEndpoint: values.mqtt !== undefined })
+  const startMqtt = planMqtt(context)
+  const { createServeLog } = await import('./log.ts')
+  const level = values['log-level'] ?? LEVELS[peers?.logLevel ?? 2] ?? 'info'
+  let { name } = values
+  const log = createServeLog(io, () => name, level, values['log-json'] === true)
+  // The port may be in use, and the module may take long to load.
+  const servePages = await openHttp(context)
+  const app = values.load === undefined ? undefined : await loadApp(values.load)
+  const invitation = values.invite ?? io.env.ZMQNET_INVITE ?? ''
+  if (await io.isPublic(invitation))
+    log.warn(`All users of this machine can read the invitation: chmod 600 ${invitation}`)
+  const { label: labels, need: needs, seed: seeds, invite, tick } = values
+  const { bind, advertise, network, insecure, discover, 'state-dir': stateDir } = values
+  const where = { bind, advertise, network, seeds, discover, invite, insecure, stateDir, ...store }
+  const node = await create({ ...given({ name, peers, labels, needs, tick, ...where }), log })
+  name = node.name
+  const ended = untilEnd(context)
+  const startParts = async (): Promise<readonly string[] | undefined> => {
+    topics.keep(node)
+    const urls = await startMqtt(node)
+    // They come last: a second process whose port is taken must not report the first one as gone.
+    await topics.makeWills(node)
+    return urls
+  }
+  try {
+    // The function of the user begins at once, so that its handlers are set, and it may never return.
+    const [mqtt] = (await Promise.race([Promise.all([startParts(), runApp(app, node)]), ended])) ?? []
+    printListening(context, node)
+    if (servePages !== undefined) {
+      const url = await servePages(node)
+      if (values.json) out.json({ event: 'http', url })
+      else log.info(`The live page of the mesh is at ${url}`)
+    }
+    if (mqtt !== undefined) log.info(`MQTT devices can connect at ${mqtt.join(', ')}`)
+    if (mqtt !== undefined && values.json) out.json({ event: 'mqtt', urls: mqtt })
+  } catch (error) {
+    await node.close({ drain: 0 })
+    throw error
+  }
+  const events = values.json ? printEvents(node, out) : undefined
+  await ended
+  const cause = io.interrupt.aborted ? io.interrupt.reason : 'uptime is over'
+  log.info(`Stopping: ${cause}`)
+  await node.close({ drain: values.drain })
+  await events
+  if (values.json) out.json({ event: 'closed', node: name, cause })
+  return EXIT.done
+}
+
+async function runApp(app: Awaited<ReturnType<typeof loadApp>> | undefined, node: Node): Promise<void> {
+  try {
+    await app?.(node)
+  } catch (error) {
+    throw blameApp(error)
+  }
+}
+
+function printListening({ io, out, values }: ServeContext, node: Node): void {
+  const { name, address, endpoint, incarnation } = node
+  if (values.json)
+    out.json({ event: 'listening', node: name, address, endpoint, incarnation, pid: process.pid })
+  // On a terminal, the log says the same.
+  else if (!io.stdout.isTTY) out.lines(`${name} listens on ${address}`)
+}
+
+async function untilEnd({ io, values: { uptime } }: ServeContext): Promise<void> {
+  if (uptime === undefined && !io.interrupt.aborted) await once(io.interrupt, 'abort')
+  for (let leftMs = uptime ?? 0; leftMs > 0; leftMs -= MAX_TIMER_MS)
+    await io.sleep(Math.min(leftMs, MAX_TIMER_MS))
+}
+
+/**
+ * The peers file: the one that -p or PEERS_PATH names, else ./peers.json if it exists and there is no seed.
+ */
+function findPeers(context: ServeContext): LoadedPeers | undefined {
+  const { io, values } = context
+  const isNamed = values.peers !== undefined || (io.env.PEERS_PATH ?? '') !== ''
+  return isNamed || values.seed === undefined ? peersIfAny(context) : undefined
+}
+
+/** Prints one line for each event until the node is closed. */
+async function printEvents(node: Node, out: Output): Promise<void> {
+  for await (const { kind, ...rest } of node.events()) out.json({ event: kind, ...rest })
+}

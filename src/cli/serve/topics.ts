@@ -1,0 +1,77 @@
+/**
+ * What `zmqnet serve` does on topics without a module: it keeps messages and retained values, and has wills.
+ */
+
+import { printable } from '../../base/text.ts'
+import type { BodyValue, Node } from '../../index.ts'
+import { configFault, UsageError } from '../shared/faults.ts'
+import { bodyOf } from '../shared/input.ts'
+import { type Context, FLAG, TEXTS } from '../shared/options.ts'
+
+export const topicOptions = {
+  'keep-for': {
+    ...TEXTS,
+    describe:
+      'Keep the messages and retained values of these topics for other nodes, ' +
+      'also when their publisher is gone: site/#; may be repeated',
+  },
+  persist: {
+    ...FLAG,
+    describe: 'Have the retained values of --keep-for and --mqtt on disk, in the state folder. Alone: all',
+  },
+  will: {
+    ...TEXTS,
+    describe: 'Published when this node stops or dies: status/kitchen=offline; may be repeated',
+  },
+  'will-retain': { ...FLAG, describe: 'Each --will becomes the retained value of its topic' },
+} as const
+
+type TopicContext = Context<typeof topicOptions>
+
+interface TopicPlan {
+  keep(node: Node): void
+  makeWills(node: Node): Promise<void>
+}
+
+/** Checks the flags before a node joins the mesh. An MQTT endpoint persists its own topics. */
+export function planTopics(context: TopicContext, { hasEndpoint }: { hasEndpoint: boolean }): TopicPlan {
+  const { 'keep-for': named, persist = false, 'will-retain': retain = false } = context.values
+  // The node would only warn and run on, because a disk may recover. A missing package does not.
+  const missing = persist ? context.io.missingPackage('lmdb') : undefined
+  if (missing !== undefined) throw configFault(`--persist needs the package lmdb; run npm install ${missing}`)
+  const filters = new Set(named ?? (persist && !hasEndpoint ? ['#'] : []))
+  const wills = willsOf(context)
+  return {
+    keep(node) {
+      for (const filter of filters) node.keepFor(filter, { persist })
+    },
+    async makeWills(node) {
+      const made = await Promise.allSettled(
+        Array.from(wills, ([topic, value]) => node.will(topic, value, { retain })),
+      )
+      const failed = made.find((one) => one.status === 'rejected')
+      if (failed === undefined) return
+      // The node closes now, and that would publish the other ones.
+      await Promise.allSettled(made.map((one) => one.status === 'fulfilled' && one.value()))
+      throw failed.reason
+    },
+  }
+}
+
+/** The values by topic. A topic ends at the first equals sign, because values have one more often. */
+function willsOf({ io, values }: TopicContext): Map<string, BodyValue> {
+  if (values['will-retain'] && values.will === undefined)
+    throw new UsageError('--will-retain needs --will, such as --will status/kitchen=offline')
+  const wills = new Map<string, BodyValue>()
+  for (const text of values.will ?? []) {
+    const [, topic, value = ''] = /^([^=]+)=(.*)$/s.exec(text) ?? []
+    if (topic === undefined)
+      throw new UsageError(`--will: "${printable(text)}" is not written as TOPIC=VALUE`)
+    if (wills.has(topic)) throw new UsageError(`--will: "${printable(topic)}" can have only one will`)
+    wills.set(
+      topic,
+      bodyOf(value, (warning) => io.stderr.write(`Warning: ${warning}\n`)),
+    )
+  }
+  return wills
+}

@@ -1,0 +1,185 @@
+/**
+ * Finds the node that a command talks to, and connects a client to it. The client is always closed, even when
+ * the command fails or is interrupted, because an open socket would keep the process alive.
+ *
+ * A command knows the mesh from its peers file, its invitation or `--seed`; else it asks any node of
+ * this machine. Any member knows all others, so a node that is not in the file, or not at the seed, is found
+ * by asking one that is.
+ */
+
+import { isError } from '../../base/realm.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { CallOptions, Client, ConnectOptions, LoadedPeers } from '../../index.ts'
+import { UsageError } from './faults.ts'
+import { type Context, callOf, given, type invite, type seed, type timeout } from './options.ts'
+
+/** The ports where nodes on one machine look for each other (D4). */
+export const LOCAL_PORTS = Array.from({ length: 16 }, (_, index) => `127.0.0.1:${3264 + index}`)
+const THIS_MACHINE = '127.0.0.1:3264-3279'
+
+/** A node to talk to. Its name may be unknown until it replies. */
+export interface Target {
+  readonly name: string | undefined
+  readonly address: string
+  readonly options: ConnectOptions
+}
+
+/** What a command has that talks to a node. */
+type DialContext = Context<{ seed: typeof seed; timeout: typeof timeout; invite: typeof invite }> & {
+  readonly values: { readonly name?: string | undefined; readonly retries?: number }
+}
+
+/**
+ * The peers file, if there is one. A file that is wrong is an error, and so is a missing one that was named.
+ */
+export function peersIfAny(context: Context<Record<never, never>>): LoadedPeers | undefined {
+  const { io, values, loadPeers } = context
+  try {
+    return loadPeers()
+  } catch (error) {
+    const { cause } = error as Error
+    const isMissing = isError(cause) && 'code' in cause && cause.code === 'ENOENT'
+    if (isMissing && values.peers === undefined && (io.env.PEERS_PATH ?? '') === '') return undefined
+    throw error
+  }
+}
+
+/** The members in the peers file, and the addresses of others. */
+export function findMesh(context: DialContext) {
+  const { seed: seeds, network, peers = context.io.env.PEERS_PATH } = context.values
+  const found = seeds === undefined ? peersIfAny(context) : undefined
+  // The file of another mesh may be in the working directory by chance.
+  const isOther = !peers && found?.path && network !== undefined && network !== (found.network ?? 'zmqnet')
+  const file = isOther ? undefined : found
+  return { file, members: file?.peers ?? [], seeds: seeds ?? file?.seeds ?? [] }
+}
+
+/** Whoever answers first. */
+function anyOf({ file, members, seeds }: ReturnType<typeof findMesh>): Target {
+  const addresses = [...members.map(({ address }) => address), ...seeds]
+  return addresses.length > 0
+    ? targetAt(addresses, file)
+    : { ...targetAt(LOCAL_PORTS, file), address: THIS_MACHINE }
+}
+
+/** The node at these addresses. */
+export function targetAt(seeds: readonly string[], peers: ConnectOptions['peers'], name?: string): Target {
+  return { name, address: seeds.join(', '), options: { seeds, ...given({ peers }) } }
+}
+
+/** The node that -n selects; else the first member that answers. */
+export async function findTarget(context: DialContext): Promise<Target> {
+  const { name } = context.values
+  const mesh = findMesh(context)
+  const listed = mesh.members.find((member) => member.name === name)
+  if (listed !== undefined) return targetAt([listed.address], mesh.file, name)
+  const anyone = anyOf(mesh)
+  if (name === undefined) return anyone
+  const status = await withClient(context, anyone, (client) => client.status(callOf(context)))
+  if (status.name === name) return { ...anyone, name }
+  const found = status.peers.find((peer) => peer.name === name)
+  if (found?.state === 'dead' || found?.state === 'left') {
+    const message = `Cannot reach "${name}": ${status.name} reports it as ${found.state}`
+    throw new ZmqnetError({ code: 'NOT_SENT', message })
+  }
+  if (found !== undefined) return targetAt([found.address], mesh.file, name)
+  if (anyone.address === THIS_MACHINE) {
+    // It may belong to another mesh on this machine.
+    const local = { ...anyone, name }
+    const ping = withClient(context, local, (client) => client.ping({ ...callOf(context), retries: 0 }))
+    if (
+      await ping.then(
+        () => true,
+        () => false,
+      )
+    )
+      return local
+  }
+  const known = [status, ...status.peers].map((member) => member.name).join(', ')
+  const hint =
+    context.values.seed === undefined ? '; to ask another mesh, use --seed HOST:PORT or --network' : ''
+  const asked = `network ${status.network} at ${anyone.address}`
+  throw new UsageError(`Unknown node "${name}": the members of ${asked} are ${known}${hint}`)
+}
+
+/**
+ * Runs `work` with a client of the node that -n selects, else of any member, and with the options of its
+ * calls. Without -n, the client moves to another member when its node goes away.
+ */
+export async function withNode<R>(
+  context: DialContext,
+  work: (client: Client, call: CallOptions) => Promise<R>,
+): Promise<R> {
+  const target = await findTarget(context)
+  const moving = { ...target, options: { ...target.options, move: true } }
+  return await withClient(context, moving, (client) => work(client, callOf(context)))
+}
+
+/** All members: the nodes of the peers file, and those that a member knows beside them. */
+export async function findAll(context: DialContext): Promise<readonly Target[]> {
+  const mesh = findMesh(context)
+  const anyone = anyOf(mesh)
+  const ask = withClient(context, anyone, (client) => client.status(callOf(context)))
+  // When nobody answers, the nodes of the file are shown as such.
+  const status = await ask.catch((error: unknown): undefined => {
+    if (mesh.members.length === 0) throw error
+  })
+  const targetOf = ({ name, address }: { readonly name: string; readonly address: string }): Target =>
+    targetAt([address], mesh.file, name)
+  const listed = mesh.members.map(targetOf)
+  if (status === undefined) return listed
+  // Whoever answered is asked there again: behind port forwarding, its own address may lead nowhere.
+  const asked = { ...anyone, name: status.name, address: status.address }
+  const others = [asked, ...status.peers.map(targetOf)]
+  return [...listed, ...others.filter(({ name }) => listed.every((target) => target.name !== name))]
+}
+
+/** Runs `work` with a client, which is always closed. Only the target answers it, unless it may move. */
+export async function withClient<R>(
+  context: DialContext,
+  target: Target,
+  work: (client: Client) => Promise<R>,
+): Promise<R> {
+  try {
+    return await useClient(context, target, work)
+  } catch (error) {
+    throw (await secureNodeBehind(error, context, target)) ?? error
+  }
+}
+
+/**
+ * A client with several addresses reports the failure of the last one. So the closed ports of this machine
+ * hide the one at which a secure node ends the handshake. Gives the error of that address.
+ */
+async function secureNodeBehind(error: unknown, context: DialContext, target: Target): Promise<unknown> {
+  const { seeds = [] } = target.options
+  if (problemOf(error) !== 'refused' || seeds.length < 2) return undefined
+  const errors = seeds.map(async (seed) => {
+    if ((await context.io.knock(seed)) !== 'greets') return undefined
+    const one = { ...target, options: { ...target.options, seeds: [seed] } }
+    const ping = useClient(context, one, (client) => client.ping({ ...callOf(context), retries: 0 }))
+    return await ping.catch((cause: unknown) => cause)
+  })
+  return (await Promise.all(errors)).find((each) => problemOf(each) === 'no handshake')
+}
+
+function problemOf(error: unknown): string | undefined {
+  return error instanceof ZmqnetError ? error.problem : undefined
+}
+
+async function useClient<R>(
+  { io, values }: DialContext,
+  { name, options }: Target,
+  work: (client: Client) => Promise<R>,
+): Promise<R> {
+  const client = await io.library.connect(name, {
+    move: false,
+    ...options,
+    ...given({ invite: values.invite, network: values.network }),
+  })
+  try {
+    return await work(client)
+  } finally {
+    await client.close({ drain: 0 })
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * The exit codes of the command line, and the exit code for each error. Scripts depend on them, so a number
+ * never changes its meaning. faults.ts prints the errors.
+ */
+
+import { constants } from 'node:os'
+import type { ErrorCode } from '../../errors.ts'
+
+export const EXIT = {
+  /** Everything succeeded. */
+  done: 0,
+  /** The cause is neither the input of the user nor the network: a handler failed, or zmqnet has a bug. */
+  unexpected: 1,
+  /** The command line or the peers file is wrong; a retry cannot help. */
+  usage: 2,
+  /** The node could not be reached, or did not reply in time. */
+  unreachable: 3,
+  /** Partial success: some peers or nodes are missing, and the output names them. */
+  partial: 4,
+  /** The store does not have the key, or the topic has no retained value. */
+  missing: 5,
+  /** The key does not have the revision of --if-revision, so nothing was written. */
+  conditionFailed: 6,
+  /** The command of `lock` did not start. It is EX_TEMPFAIL of sysexits.h, and few commands use it. */
+  lockBusy: 75,
+  /** The lock was lost, and its command was ended. */
+  lockLost: 76,
+} as const
+
+const USAGE: readonly ErrorCode[] = [
+  'CONFIG',
+  'INVALID_ARGUMENT',
+  'ADDRESS_IN_USE',
+  'NAME_TAKEN',
+  'TOO_LARGE',
+]
+const UNREACHABLE: readonly ErrorCode[] = [
+  'NOT_SENT',
+  'QUEUE_FULL',
+  'TIMEOUT',
+  'PEER_RESTARTED',
+  'PEER_DOWN',
+  'EXPIRED',
+  'REFUSED',
+  'CLOSED',
+  'NO_STORE',
+  'STORE_UNAVAILABLE',
+]
+
+/** The exit code for an error of the library. */
+export function exitCodeOf(code: ErrorCode): number {
+  if (code === 'LOCK_BUSY') return EXIT.lockBusy
+  if (code === 'LOCK_LOST') return EXIT.lockLost
+  if (USAGE.includes(code)) return EXIT.usage
+  return UNREACHABLE.includes(code) ? EXIT.unreachable : EXIT.unexpected
+}
+
+/**
+ * The exit code after an interrupt. For a signal, it is 128 plus its number, as shells do it. EPIPE counts as
+ * success: the reader of the output has what it wanted.
+ */
+export function exitCodeOfInterrupt(reason: NodeJS.Signals | 'EPIPE'): number {
+  return reason === 'EPIPE' ? EXIT.done : 128 + constants.signals[reason]
+}
+
+/**
+ * The exit code when several nodes were asked. Without any reply (also after an interrupt) it is
+ * `unreachable`.
+ */
+export function exitCodeOfAnswers(answered: number, asked: number): number {
+  if (answered === 0) return EXIT.unreachable
+  return answered === asked ? EXIT.done : EXIT.partial
+}

@@ -1,0 +1,115 @@
+/**
+ * Formats results: tables and JSON. Colors come from styleText of Node.js, which looks at the terminal,
+ * NO_COLOR and FORCE_COLOR.
+ */
+
+import { stripVTControlCharacters } from 'node:util'
+import { isBytes, isInstance } from '../../base/realm.ts'
+import { printable, printableLines } from '../../base/text.ts'
+import type { Io } from './io.ts'
+
+/** The shortest time between two states of a progress line. */
+export const PROGRESS_MS = 100
+export const CLEAR_LINE = '\r\u001b[K'
+
+/** A number or a duration, such as "1,204", "2m30s" or "72ms ago". */
+const NUMBER = /^\d[\d.,]*\w*(?: ago)?$/
+/** In a secure mesh, an address is KEY@host:port. Only programs need the key. */
+const KEY = /[\w-]{43}@/g
+
+/** "1 peer", "2 peers". */
+export function plural(count: number, word: string): string {
+  return `${count.toLocaleString('en')} ${word}${count === 1 ? '' : 's'}`
+}
+
+/** Formats rows as lines with aligned columns, and numbers to the right. */
+export function layOut(rows: readonly (readonly string[])[]): string[] {
+  const cells = rows.map((row) => row.map((text) => text.replace(KEY, '')))
+  const widths: number[] = []
+  for (const row of cells) {
+    row.forEach((text, column) => {
+      widths[column] = Math.max(widths[column] ?? 0, stripVTControlCharacters(text).length)
+    })
+  }
+  return cells.map((row) => {
+    const padded = row.map((text, column) => {
+      const plain = stripVTControlCharacters(text)
+      const gap = ' '.repeat((widths[column] ?? 0) - plain.length)
+      return NUMBER.test(plain) ? gap + text : text + gap
+    })
+    return padded.join('  ').trimEnd()
+  })
+}
+
+/**
+ * Converts values that msgpack has and JSON does not have to the nearest JSON value. undefined becomes null,
+ * so that the keys of an object are always the same. The value is read from its parent, because Buffer.toJSON
+ * has already turned the argument into a list of numbers.
+ */
+export function toJson(this: Readonly<Record<string, unknown>>, key: string, value: unknown): unknown {
+  const original = this[key]
+  if (original === undefined) return null
+  if (isBytes(original)) return { base64: Buffer.from(original).toString('base64') }
+  if (typeof value === 'bigint') return value.toString()
+  if (isInstance(value, Map)) return Object.fromEntries(value)
+  if (isInstance(value, Set)) return [...value]
+  return value
+}
+
+/** Formats any body as JSON. Bytes become {"base64": "..."}, and undefined becomes null. */
+export function stringify(value: unknown, indent?: number): string {
+  return JSON.stringify(value, toJson, indent)
+}
+
+/** What nodes say about themselves, with every text escaped for a line of output. JSON keeps the texts. */
+export function shown<T>(
+  { values }: { readonly values: { readonly json?: boolean | undefined } },
+  data: T,
+): T {
+  return values.json ? data : (escaped(data) as T)
+}
+
+function escaped(data: unknown): unknown {
+  if (typeof data === 'string') return printable(data)
+  if (Array.isArray(data)) return data.map(escaped)
+  if (data === null || typeof data !== 'object' || isBytes(data)) return data
+  return Object.fromEntries(Object.entries(data).map(([key, value]) => [printable(key), escaped(value)]))
+}
+
+/** How a value of the user is written. */
+interface ValueStyle {
+  /** Keeps control characters on a terminal, and writes bytes as they are. */
+  readonly raw?: boolean | undefined
+  readonly indent?: number
+  /** Our own text on the same line. */
+  readonly before?: string
+  readonly after?: string
+}
+
+/** Where a command writes its results. */
+export interface Output {
+  /** Writes lines for people, without the keys of addresses. */
+  lines(...lines: readonly string[]): void
+  /** Writes a value of the user: a text as it is, else JSON. A terminal gets no control characters. */
+  value(value: unknown, style: ValueStyle): void
+  /** Writes one JSON object on one line. */
+  json(value: unknown): void
+}
+
+/** The output of a command, on stdout. */
+export function createOutput({ stdout }: Io): Output {
+  return {
+    lines: (...lines) => stdout.write(`${lines.join('\n')}\n`.replace(KEY, '')),
+    value(value, { raw, indent, before = '', after = '' }) {
+      if (raw && isBytes(value)) {
+        // Bytes alone get no newline, so that they can go into a file.
+        for (const part of [before, value, after && `${after}\n`]) stdout.write(part)
+        return
+      }
+      const [text, safe] =
+        typeof value === 'string' ? [value, printable] : [stringify(value, indent), printableLines]
+      stdout.write(`${before}${stdout.isTTY && !raw ? safe(text) : text}${after}\n`)
+    },
+    json: (value) => stdout.write(`${stdout.isTTY ? printable(stringify(value)) : stringify(value)}\n`),
+  }
+}

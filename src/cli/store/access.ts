@@ -1,0 +1,110 @@
+/**
+ * Gives the commands `store` and `lock` their store: that of a running mesh, or with `--store` one that they
+ * open themselves, so that a backup needs no node.
+ */
+
+import { join } from 'node:path'
+import { printable } from '../../base/text.ts'
+import { ZmqnetError } from '../../errors.ts'
+import { Authority, type NodeOptions, type Store } from '../../index.ts'
+import { peersIfAny, withNode } from '../shared/dial.ts'
+import { UsageError } from '../shared/faults.ts'
+import { type Context, invite, name, seed, timeout } from '../shared/options.ts'
+import { placeOf, storeOf, storeOptions } from './options.ts'
+import type { StorePlace } from './place.ts'
+
+export const accessOptions = {
+  name,
+  seed,
+  timeout,
+  invite,
+  ...storeOptions,
+  store: {
+    ...storeOptions.store,
+    describe: 'Open this store directly, without a mesh: DIR, or etcd://HOST:PORT,HOST:PORT[/PREFIX]',
+  },
+} as const
+
+type AccessContext = Context<typeof accessOptions>
+
+/** LMDB gives its file this name. */
+const DATA_FILE = 'data.mdb'
+const LOOK_MS = 10_000
+
+/** Runs `work` with the store, and always closes it. `absent` says what to do when `--store` has none. */
+export async function withStore<R>(
+  context: AccessContext,
+  absent: 'create' | 'refuse',
+  work: (store: Store) => Promise<R>,
+): Promise<R> {
+  const { io, values } = context
+  const place = placeOf(context)
+  if (place === undefined) {
+    if (values['store-id'] !== undefined) throw new UsageError('--store-id needs --store here')
+    return await withNode(context, async (client, call) => {
+      // Its error says best why a node is not reached.
+      await client.ping(call)
+      return await work(client.store)
+    })
+  }
+  if (place === true)
+    throw new UsageError('--store needs a folder or etcd://HOST:PORT here; zmqnet status shows the folder')
+  const stray = (['name', 'seed', 'invite'] as const).find((flag) => values[flag] !== undefined)
+  if (stray !== undefined) throw new UsageError(`--store works without a mesh; leave out --${stray}`)
+  const network = networkOf(context, place)
+  const options = storeOf(context)
+  if (absent === 'refuse') await checkExists(context, place, { ...options, network })
+  const node = await io.library.createNode({ ...lonely(network), ...options })
+  try {
+    return await work(node.store)
+  } finally {
+    await node.close()
+  }
+}
+
+/** The default prefix in etcd has the name of the network. A folder does not depend on it. */
+function networkOf(context: AccessContext, place: StorePlace): string {
+  const { io, values } = context
+  if (values.network !== undefined) return values.network
+  if (place.kind === 'folder' || place.prefix !== undefined) return 'zmqnet'
+  if (io.env.ZMQNET_INVITE !== undefined)
+    throw new UsageError(
+      '--store does not read ZMQNET_INVITE; name the mesh with --network, or give a prefix',
+    )
+  return peersIfAny(context)?.network ?? 'zmqnet'
+}
+
+/**
+ * A node that meets nobody. Its authority exists only in this process, so other users of the machine cannot
+ * reach the store through its port.
+ */
+function lonely(network: string): NodeOptions {
+  const { line } = Authority.create(network).invite('*')
+  // Without a log, a process warning would repeat the error of the command.
+  const ignore = (): void => {}
+  const log = { debug: ignore, info: ignore, warn: ignore, error: ignore }
+  return { network, invite: line, bind: '127.0.0.1:0', seeds: [], peers: { peers: [] }, log }
+}
+
+/** A node makes the store that it does not find, and an empty export could then replace a good backup. */
+async function checkExists({ io }: AccessContext, place: StorePlace, options: NodeOptions): Promise<void> {
+  const absent = (where: string, cure: string): ZmqnetError =>
+    new ZmqnetError({ code: 'CONFIG', message: `There is no store ${printable(where)}; ${cure}` })
+  if (place.kind === 'folder') {
+    if (await io.isMissing(join(place.dir, DATA_FILE))) throw absent(`in ${place.dir}`, 'check the path')
+    return
+  }
+  const { network = '', store } = options
+  const engine = (store as ReturnType<typeof io.library.etcdStore>).connect(network)
+  try {
+    const { entries } = await engine.read({ from: '', prefix: '', limit: 1 }, LOOK_MS)
+    const where = `under the prefix ${place.prefix ?? `zmqnet/${network}/`} of etcd`
+    if (entries.length === 0) throw absent(where, 'check the prefix or --network')
+  } catch (error) {
+    if (error instanceof ZmqnetError && error.code !== 'CONFIG')
+      error.message = `Cannot open the store: ${error.message}`
+    throw error
+  } finally {
+    await engine.close()
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * `zmqnet store export` and `import`: the backup of a store, and the way from one engine to another. The
+ * library owns the format. This file sees to it that a failure harms neither a backup nor a store.
+ */
+
+import { ZmqnetError } from '../../errors.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { UsageError } from '../shared/faults.ts'
+import type { Io } from '../shared/io.ts'
+import { type Context, FLAG } from '../shared/options.ts'
+import { plural } from '../shared/output.ts'
+import { withStore } from './access.ts'
+import { options, stepOf } from './store.ts'
+
+export const importOptions = {
+  merge: { ...FLAG, describe: 'Allow a store that has keys: those of the file are replaced, others stay' },
+  'dry-run': { ...FLAG, describe: 'Only check that the file is whole and that the store would take it' },
+  ...options,
+} as const
+
+/** A pipe can be read only once, so it waits in memory while it is checked. */
+const MAX_PIPE_BYTES = 1024 * 1024 * 1024
+
+/** Writes the export to a file, or to standard output. */
+export async function exportStore(context: Context<typeof options>): Promise<number> {
+  const { io, out, values, words } = context
+  const [path = '-'] = words
+  if (path === '') throw new UsageError('The name of the file is empty')
+  await withStore(context, 'refuse', async (store) => {
+    const lines = store.export(stepOf(context))
+    if (path !== '-') return await io.writeBackup(path, lines)
+    for await (const line of lines) {
+      io.stdout.write(line)
+      await io.drained()
+    }
+  })
+  if (path === '-') return EXIT.done
+  if (values.json) out.json({ ok: true, file: path })
+  else out.lines(`The store is exported to ${path}`)
+  return EXIT.done
+}
+
+/** Writes nothing before the whole export is checked. */
+export async function importStore(context: Context<typeof importOptions>): Promise<number> {
+  const { io, out, values, words } = context
+  const chunks = await repeatable(io, words[0] ?? '')
+  const dryRun = values['dry-run'] === true
+  const step = { ...stepOf(context), merge: values.merge === true }
+  const { keys, id, location } = await withStore(context, 'create', async (store) => {
+    const checked = await store.import(chunks, { ...step, dryRun: true })
+    const { id, servers } = await store.status(stepOf(context))
+    // A forgotten --network leads to another prefix in etcd, so the result says where the keys are.
+    const place = { id, location: servers[0]?.location }
+    return { ...place, ...(dryRun ? checked : await store.import(chunks, step)) }
+  })
+  const where = `into the store ${id ?? ''} at ${location}`
+  if (values.json) out.json({ ok: true, keys, dryRun, id, location })
+  else out.lines(`${plural(keys, 'key')} ${dryRun ? 'can be imported' : 'imported'} ${where}`)
+  return EXIT.done
+}
+
+/** The bytes of a file or pipe, so that each loop reads them from the start. */
+async function repeatable(io: Io, path: string): Promise<Iterable<Uint8Array> | AsyncIterable<Uint8Array>> {
+  const source = await io.openSource(path)
+  if (source.sizeBytes !== undefined) return source.chunks
+  const chunks: Uint8Array[] = []
+  let sizeBytes = 0
+  for await (const chunk of source.chunks) {
+    sizeBytes += chunk.length
+    if (sizeBytes > MAX_PIPE_BYTES) {
+      const message = 'Cannot import more than 1 GiB from a pipe; write it to a file, and import that'
+      throw new ZmqnetError({ code: 'TOO_LARGE', message })
+    }
+    chunks.push(chunk)
+  }
+  return chunks
+}

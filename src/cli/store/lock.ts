@@ -1,0 +1,53 @@
+/**
+ * `zmqnet lock`: runs a command while it holds a lock of the store, and ends the command when the lock is
+ * lost. locked-command.ts has the process.
+ */
+
+import { ZmqnetError } from '../../errors.ts'
+import type { Lock } from '../../index.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { Refusal, UsageError } from '../shared/faults.ts'
+import { type Context, DURATION } from '../shared/options.ts'
+import { accessOptions, withStore } from './access.ts'
+
+export const options = {
+  ttl: { ...DURATION, default: '10s', describe: 'After this time, the lock of a dead holder is free' },
+  wait: { ...DURATION, default: '30s', describe: 'How long to wait for another holder; 0s asks once' },
+  ...accessOptions,
+} as const
+
+/** A holder gives up with a fifth of the ttl left. The command gets half of that between the two signals. */
+const GRACE_OF_TTL = 0.1
+
+/** Returns the exit code of the command. */
+export async function run(context: Context<typeof options>): Promise<number> {
+  const { io, values, words } = context
+  const [name = '', ...command] = words
+  const dashes = io.argv.indexOf('--')
+  // Without the dashes, options of the command would be taken for ours.
+  if (dashes < 0 || command.length === 0 || command.length !== io.argv.length - dashes - 1)
+    throw new UsageError('The name goes before --, and the command after it: zmqnet lock backup -- make all')
+  // Nobody should wait for a lock to learn that the program is misspelt.
+  const { launchOf } = await import('../../integrations/http/command-worker.ts')
+  const { program, args } = launchOf(command)
+  const { ttl, wait } = values
+  const { ZMQNET_ETCD_PASSWORD: _, ...inherited } = io.env
+  let hasStarted = false
+  const work = (lock: Lock): Promise<number> => {
+    hasStarted = true
+    const env = { ...inherited, ZMQNET_LOCK_NAME: name, ZMQNET_LOCK_TOKEN: String(lock.token) }
+    return io.runLocked({ program, args, env, lock, graceMs: ttl * GRACE_OF_TTL })
+  }
+  try {
+    return await withStore(context, 'create', (store) =>
+      store.lock(name, work, { ttl, wait, signal: io.interrupt }),
+    )
+  } catch (error) {
+    if (!(error instanceof ZmqnetError)) throw error
+    if (error.code === 'LOCK_LOST' && hasStarted)
+      throw new Refusal(error.code, `${error.message}; "${program}" was ended`, EXIT.lockLost)
+    if (error.code === 'LOCK_BUSY' && values.store !== undefined && wait <= ttl)
+      error.message += '; if its holder is dead and no node serves this store, use a --wait above its ttl'
+    throw error
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * The process of `zmqnet lock`, which must not outlive its lock.
+ *
+ * The command leads a process group of its own, so that one signal reaches its children too. A guard ends
+ * that group when this process is killed: a shell that waits on a pipe, which the kernel closes at our death.
+ * Nothing here helps while this process is stopped or the machine is paused; only the token does.
+ */
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { constants } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ZmqnetError } from '../../errors.ts'
+import type { LockedCommand } from '../shared/io.ts'
+
+const HAS_GROUPS = process.platform !== 'win32'
+/** No event tells that a process group is empty, so it is asked this often. */
+const POLL_MS = 20
+/** Timers stand still while a machine sleeps, so the lock is also asked this often. */
+const CHECK_MS = 250
+const ENDING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
+const FORWARDED: readonly NodeJS.Signals[] = [...ENDING, 'SIGUSR1', 'SIGUSR2', 'SIGWINCH']
+/** It reads the group, and then a second line, which dismisses it. Its argument is the grace in seconds. */
+const GUARD =
+  'read -r group || exit; read -r _ && exit; ' +
+  'kill -s TERM -- "-$group" && sleep "$1"; kill -s KILL -- "-$group"'
+
+/** Resolves when the command has ended, with its exit code, or with 128 plus the number of its signal. */
+export async function runLocked(command: LockedCommand): Promise<number> {
+  const { program, args, env, graceMs } = command
+  const guard = startGuard(graceMs)
+  // Without a listener, a signal during the start would be lost or end this process. Ctrl-Z would stop only
+  // this process, and the command would run on without a renewed lock.
+  const catchOnly = (): void => {}
+  const caught = [...FORWARDED, 'SIGTSTP']
+  for (const name of caught) process.on(name, catchOnly)
+  try {
+    const child = spawn(program, args, { env, stdio: 'inherit', detached: HAS_GROUPS })
+    if (child.pid === undefined) throw (await once(child, 'error'))[0]
+    // A kill before this line goes unnoticed. A shell before the command could close that gap, but would drop
+    // variables with unusual names from its environment.
+    guard?.stdin?.write(`${child.pid}\n`)
+    const exitCode = await supervise(child, command)
+    guard?.stdin?.write('\n')
+    return exitCode
+  } catch (cause) {
+    const message = `Cannot run "${program}": ${(cause as Error).message}`
+    throw new ZmqnetError({ code: 'INVALID_ARGUMENT', message, cause })
+  } finally {
+    guard?.stdin?.end()
+    for (const name of caught) process.off(name, catchOnly)
+  }
+}
+
+function startGuard(graceMs: number): ChildProcess | undefined {
+  if (!HAS_GROUPS) return undefined
+  const guard = spawn('/bin/sh', ['-c', GUARD, 'zmqnet-lock-guard', (graceMs / 1000).toFixed(3)], {
+    stdio: ['pipe', 'ignore', 'ignore'],
+    detached: true,
+  })
+  // An image without a shell has no guard, and the command still runs.
+  guard.on('error', () => {})
+  guard.stdin?.on('error', () => {})
+  return guard
+}
+
+async function supervise(child: ChildProcess, { lock, graceMs }: LockedCommand): Promise<number> {
+  let stopping: Promise<void> | undefined
+  let isToldToEnd = false
+  const stop = (): void => {
+    stopping ??= stopGroup(child, graceMs)
+  }
+  const forward = (name: NodeJS.Signals): void => {
+    isToldToEnd ||= ENDING.includes(name)
+    // A console of Windows gives Ctrl-C to the command by itself.
+    if (HAS_GROUPS) signal(child, name)
+  }
+  for (const name of FORWARDED) process.on(name, forward)
+  lock.signal.addEventListener('abort', stop)
+  const checking = setInterval(() => lock.held || stop(), CHECK_MS)
+  if (!lock.held) stop()
+  try {
+    const [code, name] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
+    // A shell dies of a signal at once, and leaves its children behind.
+    if (isToldToEnd) stop()
+    await stopping
+    return code ?? 128 + constants.signals[name]
+  } finally {
+    clearInterval(checking)
+    lock.signal.removeEventListener('abort', stop)
+    for (const name of FORWARDED) process.off(name, forward)
+  }
+}
+
+/** SIGTERM, and SIGKILL for what still runs after the grace. */
+async function stopGroup(child: ChildProcess, graceMs: number): Promise<void> {
+  const dueAt = performance.now() + graceMs
+  let isThere = signal(child, 'SIGTERM')
+  while (isThere && performance.now() < dueAt) {
+    await sleep(POLL_MS)
+    isThere = signal(child, 0)
+  }
+  if (isThere) signal(child, 'SIGKILL')
+}
+
+/** Whether a process got the signal. */
+function signal(child: ChildProcess, name: NodeJS.Signals | 0): boolean {
+  try {
+    return HAS_GROUPS && child.pid !== undefined ? process.kill(-child.pid, name) : child.kill(name)
+  } catch {
+    return false
+  }
+}

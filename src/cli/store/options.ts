@@ -1,0 +1,73 @@
+/**
+ * The flags that say where a store is, and the options of a node that they stand for. `serve`, `store` and
+ * `lock` share them.
+ */
+
+import type { NodeOptions } from '../../index.ts'
+import type { EtcdOptions } from '../../integrations/etcd/store.ts'
+import { UsageError } from '../shared/faults.ts'
+import type { Io } from '../shared/io.ts'
+import { type Context, given, TEXT } from '../shared/options.ts'
+import { readStorePlace, type StorePlace } from './place.ts'
+
+export const storeOptions = {
+  // The value is optional, so yargs gives an empty text for the flag alone.
+  store: {
+    type: 'string',
+    describe: 'Serve the store: DIR, or etcd://HOST:PORT,HOST:PORT[/PREFIX]. Alone: in the state folder',
+  },
+  'store-id': { ...TEXT, describe: 'Use only the store with this id, which zmqnet status shows' },
+  'etcd-ca': {
+    ...TEXT,
+    describe: 'The PEM file of the authority of etcd. etcds:// alone trusts public ones',
+  },
+  'etcd-cert': { ...TEXT, describe: 'The PEM file of the certificate that is shown to etcd' },
+  'etcd-key': { ...TEXT, describe: 'The PEM file of the key of --etcd-cert' },
+  'etcd-user': { ...TEXT, describe: 'The user of etcd. Its password is in ZMQNET_ETCD_PASSWORD' },
+} as const
+
+type StoreContext = Context<typeof storeOptions>
+type EtcdPlace = Extract<StorePlace, { kind: 'etcd' }>
+
+const ETCD_FLAGS = ['etcd-ca', 'etcd-cert', 'etcd-key', 'etcd-user'] as const
+
+/** What `--store` says: true for the flag alone, and undefined without it. */
+export function placeOf({ io, values }: StoreContext): StorePlace | true | undefined {
+  const place = values.store === undefined ? undefined : readPlace(values.store, io)
+  const stray = ETCD_FLAGS.find((flag) => values[flag] !== undefined)
+  if (stray !== undefined && (typeof place !== 'object' || place.kind !== 'etcd'))
+    throw new UsageError(`--${stray} needs --store etcd://HOST:PORT`)
+  return place
+}
+
+function readPlace(text: string, { argv }: Io): StorePlace | true {
+  // An unset variable in --store "$DIR" must not select another store.
+  if (text === '' && argv.includes('--store') && argv[argv.indexOf('--store') + 1] !== '') return true
+  try {
+    return readStorePlace(text)
+  } catch (error) {
+    throw new UsageError(`--store: ${(error as Error).message}`)
+  }
+}
+
+/** The options `store` and `storeId` of a node. It opens no store. */
+export function storeOf(context: StoreContext): Pick<NodeOptions, 'store' | 'storeId'> {
+  const place = placeOf(context)
+  const pin = given({ storeId: context.values['store-id'] })
+  if (place === undefined) return pin
+  if (place === true) return { ...pin, store: true }
+  if (place.kind === 'folder') return { ...pin, store: { dir: place.dir } }
+  return { ...pin, store: context.io.library.etcdStore(etcdOptionsOf(context, place)) }
+}
+
+function etcdOptionsOf({ io, values }: StoreContext, place: EtcdPlace): EtcdOptions {
+  const { 'etcd-user': username, 'etcd-ca': ca, 'etcd-cert': cert, 'etcd-key': key } = values
+  if ((cert === undefined) !== (key === undefined))
+    throw new UsageError('--etcd-cert and --etcd-key go together')
+  const password = username === undefined ? undefined : io.env.ZMQNET_ETCD_PASSWORD
+  if (username !== undefined && !password)
+    throw new UsageError('--etcd-user needs its password in the variable ZMQNET_ETCD_PASSWORD')
+  const files = given({ ca, cert, key })
+  const tls = Object.keys(files).length > 0 ? files : place.isTls || undefined
+  return { hosts: place.hosts, ...given({ prefix: place.prefix, tls, username, password }) }
+}

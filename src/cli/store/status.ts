@@ -1,0 +1,49 @@
+/**
+ * The store in `zmqnet status` and `zmqnet doctor`: who serves it, what is wrong, and who holds locks.
+ */
+
+import { styleText } from 'node:util'
+import { type CallOptions, type Client, formatDuration, type StoreStatus } from '../../index.ts'
+import { storeTroubles } from '../../integrations/http/store-troubles.ts'
+import { given } from '../shared/options.ts'
+import { layOut, plural } from '../shared/output.ts'
+
+/**
+ * Undefined when the mesh has no store, or the node does not tell of it. Ask it beside the status of the
+ * node, so that it adds no round trip.
+ */
+export async function askStore(
+  client: Client,
+  { signal, timeout }: CallOptions,
+): Promise<StoreStatus | undefined> {
+  const status = await client.store.status(given({ signal, deadline: timeout })).catch(() => undefined)
+  return status?.servers.length === 0 ? undefined : status
+}
+
+/** Of the views of several nodes, one with a problem is the most useful. */
+export function worstOf(views: readonly (StoreStatus | undefined)[]): StoreStatus | undefined {
+  return views.find((view) => view?.problem !== undefined) ?? views.find((view) => view !== undefined)
+}
+
+/** The store in one line, and its servers and locks in tables. */
+export function linesOfStore(status: StoreStatus): string[] {
+  const { servers, problem, id, revision, locks, lockCount } = status
+  const facts = `${id}, revision ${revision}, ${plural(lockCount, 'lock')} held`
+  const ofServers = servers.map((server) => [
+    styleText(server.problem === undefined ? 'green' : 'red', server.name),
+    ...[server.engine, `id ${server.id ?? 'unknown'}`, server.location],
+    server.away === true ? (server.problem ?? '') : '',
+  ])
+  const ofLocks = locks.map(({ name, holder, token, ttl }) => [name, holder, `${token}`, formatDuration(ttl)])
+  return [
+    `${styleText('bold', 'store')} ${problem === undefined ? facts : styleText('red', 'cannot be used')}`,
+    ...layOut([['SERVED BY', 'ENGINE', 'STORE', 'LOCATION'], ...ofServers]),
+    ...(locks.length === 0 ? [] : layOut([['LOCK', 'HOLDER', 'TOKEN', 'TTL'], ...ofLocks])),
+    ...(lockCount > locks.length ? [`and ${lockCount - locks.length} more`] : []),
+  ]
+}
+
+/** One line for each problem of the store. */
+export function linesOfTroubles(status: StoreStatus): string[] {
+  return storeTroubles(status).map(({ text, fix }) => `${styleText('red', text)}; ${fix}`)
+}

@@ -1,0 +1,148 @@
+/**
+ * `zmqnet store get`, `put`, `delete`, `list` and `watch`: the keys of the store, for people and scripts.
+ */
+
+import { styleText } from 'node:util'
+import { printable } from '../../base/text.ts'
+import type { StoreChanges, StoreOptions, StoreTransaction } from '../../index.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { Refusal } from '../shared/faults.ts'
+import { COUNT, type Context, DURATION, FLAG, raw, TEXT } from '../shared/options.ts'
+import { accessOptions, withStore } from './access.ts'
+import { readValue, textOf } from './values.ts'
+
+export const options = {
+  deadline: { ...DURATION, default: '10s', describe: 'How long the store may take for each step' },
+  ...accessOptions,
+} as const
+
+export const getOptions = { raw, ...options } as const
+
+export const deleteOptions = {
+  'if-revision': {
+    ...TEXT,
+    coerce: readRevision,
+    describe: 'Only if the key has this revision, which get --json shows; 0: only if it does not exist',
+  },
+  ...options,
+} as const
+
+export const putOptions = {
+  raw: { ...FLAG, describe: 'Take the argument as text and standard input as bytes, also if it is JSON' },
+  ...deleteOptions,
+} as const
+
+export const watchOptions = {
+  count: {
+    ...COUNT,
+    alias: 'c',
+    describe: 'Stop after this many revisions; the present state is the first. Default: only at Ctrl-C',
+  },
+  ...options,
+} as const
+
+function readRevision(text: string): number {
+  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
+  throw new RangeError(`"${text}" is not a revision, which is a whole number`)
+}
+
+/** The options of an operation, as the command line gives them. */
+export function stepOf({ io, values }: Context<typeof options>): StoreOptions {
+  return { deadline: values.deadline, signal: io.interrupt }
+}
+
+/** Prints the value. A key that does not exist has its own exit code. */
+export async function get(context: Context<typeof getOptions>): Promise<number> {
+  const { io, out, values, words } = context
+  const [key = ''] = words
+  const found = await withStore(context, 'refuse', (store) => store.get(key, stepOf(context)))
+  if (found === undefined) throw new Refusal('NOT_FOUND', `The store has no key "${key}"`, EXIT.missing)
+  const { value, revision } = found
+  if (values.json) out.json({ ok: true, key, value, revision })
+  else if (values.raw) out.value(value, { raw: true, indent: 2 })
+  else io.stdout.write(`${textOf(value, io, 2)}\n`)
+  return EXIT.done
+}
+
+export async function put(context: Context<typeof putOptions>): Promise<number> {
+  const [key = '', written] = context.words
+  const value = await readValue(context.io, written, context.values.raw)
+  return await write(context, 'written', { put: { [key]: value } })
+}
+
+/** As in the library, a key that does not exist is no error. */
+export async function remove(context: Context<typeof deleteOptions>): Promise<number> {
+  return await write(context, 'deleted', { delete: [context.words[0] ?? ''] })
+}
+
+async function write(
+  context: Context<typeof deleteOptions>,
+  done: 'written' | 'deleted',
+  change: StoreTransaction,
+): Promise<number> {
+  const { out, values, words } = context
+  const [key = ''] = words
+  const expected = values['if-revision']
+  const absent = done === 'written' && !expected ? 'create' : 'refuse'
+  const revision = await withStore(context, absent, async (store) => {
+    const step = stepOf(context)
+    if (expected === undefined) {
+      const plain = done === 'written' ? store.put(key, change.put?.[key], step) : store.delete(key, step)
+      return (await plain).revision
+    }
+    const result = await store.transaction({ ...change, if: { [key]: expected || null } }, step)
+    if (result.ok) return result.revision
+    const why = expected === 0 ? 'it exists' : `it does not have the revision ${expected}`
+    throw new Refusal('CONDITION_FAILED', `"${key}" is not ${done}: ${why}`, EXIT.conditionFailed)
+  })
+  if (values.json) out.json({ ok: true, key, revision })
+  else out.lines(`${printable(key)} is ${done}, at revision ${revision}`)
+  return EXIT.done
+}
+
+/** Prints a line for each key, page by page, as fast as the reader takes them. */
+export async function list(context: Context<typeof options>): Promise<number> {
+  const { io, out, values, words } = context
+  return await withStore(context, 'refuse', async (store) => {
+    let after: string | undefined
+    do {
+      const { entries, more } = await store.list(words[0] ?? '', { ...stepOf(context), after })
+      for (const { key, value, revision } of entries) {
+        if (values.json) out.json({ key, value, revision })
+        else io.stdout.write(`${printable(key)} ${textOf(value, io)}\n`)
+      }
+      await io.drained()
+      after = more ? entries.at(-1)?.key : undefined
+    } while (after !== undefined)
+    return EXIT.done
+  })
+}
+
+/** Prints the present state and then each change, until the user interrupts or there were enough. */
+export async function watch(context: Context<typeof watchOptions>): Promise<number> {
+  const { io, out, values, words } = context
+  return await withStore(context, 'refuse', async (store) => {
+    let count = 0
+    try {
+      for await (const item of store.watch(words[0] ?? '', stepOf(context))) {
+        if (values.json) out.json(item)
+        else printChanges(context, item, count === 0)
+        count += 1
+        if (count >= (values.count ?? Number.POSITIVE_INFINITY)) break
+        await io.drained()
+      }
+    } catch (error) {
+      if (!io.interrupt.aborted) throw error
+    }
+    return EXIT.done
+  })
+}
+
+function printChanges({ io }: Context<typeof options>, item: StoreChanges, isFirst: boolean): void {
+  if (item.reset && !isFirst)
+    io.stderr.write(`Some changes are missing; the whole state at revision ${item.revision} follows\n`)
+  for (const { key, value, revision, deleted } of item.changes) {
+    const about = styleText('dim', `(${deleted ? 'deleted, ' : ''}revision ${revision})`)
+    io.stdout.write(`${printable(key)}${deleted ? '' : ` ${textOf(value, io)}`}  ${about}\n`)
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The values of the store as text, in both directions. They are those of `call` and `publish`, with one more
+ * rule: what `store get` prints, `store put` reads as the same value.
+ */
+
+import { isUtf8 } from 'node:buffer'
+import { randomUUID } from 'node:crypto'
+import { isError } from '../../base/realm.ts'
+import { decodeText, encodingOf, printable, printableLines } from '../../base/text.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { BodyValue } from '../../index.ts'
+import { UsageError } from '../shared/faults.ts'
+import { bodyOf } from '../shared/input.ts'
+import type { Io } from '../shared/io.ts'
+import { toJson } from '../shared/output.ts'
+
+/** A value has at most 256 KiB, but its JSON may be much longer. */
+const MAX_INPUT_BYTES = 8 * 1024 * 1024
+
+/** The value of an argument. Without one, or with "-", it is standard input. `raw` parses nothing. */
+export async function readValue(io: Io, written: string | undefined, raw = false): Promise<BodyValue> {
+  const warn = (warning: string): unknown => io.stderr.write(`Warning: ${warning}\n`)
+  if (written !== undefined && written !== '-') return raw ? written : parseValue(written, warn)
+  const bytes = await readInputBytes(io)
+  // A command before this one in a pipe has probably failed.
+  if (bytes.length === 0)
+    throw new UsageError(`Standard input is empty, so nothing is written; an empty text is the argument ''`)
+  if (raw || (!isUtf8(bytes) && encodingOf(bytes) === 'utf-8')) return bytes
+  return parseValue(decodeText(bytes).replace(/\r?\n$/, ''), warn)
+}
+
+async function readInputBytes(io: Io): Promise<Buffer> {
+  const chunks: Uint8Array[] = []
+  let sizeBytes = 0
+  for await (const chunk of (await io.openSource('-')).chunks) {
+    sizeBytes += chunk.length
+    if (sizeBytes > MAX_INPUT_BYTES) {
+      const message = 'Standard input has more than 8 MiB, and a value has at most 256 KiB'
+      throw new ZmqnetError({ code: 'TOO_LARGE', message })
+    }
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks)
+}
+
+function parseValue(text: string, warn: (warning: string) => void): BodyValue {
+  try {
+    return withBytes(bodyOf(text, warn))
+  } catch (error) {
+    if (isError(error) && error.name === 'RangeError') throw new UsageError('The value is nested too deeply')
+    throw error
+  }
+}
+
+/** Turns each {"base64": "..."}, as the commands print bytes, back into bytes. */
+function withBytes(value: BodyValue): BodyValue {
+  if (Array.isArray(value)) return value.map(withBytes)
+  if (value === null || typeof value !== 'object') return value
+  const entries = Object.entries(value)
+  const [key, text] = entries[0] ?? []
+  if (entries.length === 1 && key === 'base64' && typeof text === 'string') {
+    const bytes = Buffer.from(text, 'base64')
+    if (bytes.toString('base64') === text) return bytes
+  }
+  return Object.fromEntries(entries.map(([name, item]) => [name, withBytes(item)]))
+}
+
+/** A value as `put` reads it. With `indent` it may have several lines; without, it has one. */
+export function textOf(value: BodyValue, { stdout }: Io, indent?: number): string {
+  const mustEscape = stdout.isTTY === true || indent === undefined
+  if (typeof value === 'string' && isPlain(value) && !(mustEscape && printable(value) !== value)) return value
+  // JSON.stringify cannot write the digits of a bigint without quotes, so a mark shows where to remove them.
+  const mark = randomUUID()
+  const json = JSON.stringify(
+    value,
+    function (this: Readonly<Record<string, unknown>>, key: string, item: unknown): unknown {
+      return typeof item === 'bigint' ? `${mark}${item}` : toJson.call(this, key, item)
+    },
+    indent,
+  ).replace(new RegExp(`"${mark}(-?\\d+)"`, 'g'), '$1')
+  return stdout.isTTY ? printableLines(json) : json
+}
+
+/** Whether a text needs no quotes to come back as itself, from an argument and from standard input. */
+function isPlain(text: string): boolean {
+  return !/^(?:-?$|\ufeff)|\r$/.test(text) && bodyOf(text, () => {}) === text
+}

@@ -1,0 +1,204 @@
+/**
+ * `zmqnet subscribe` prints what is published on matching topics until Ctrl-C, `zmqnet publish` publishes one
+ * value, and `zmqnet retained` prints one. All go through a node, so nothing is lost when the command ends.
+ */
+
+import { isUtf8 } from 'node:buffer'
+import { styleText } from 'node:util'
+import { readJson } from '../../base/json.ts'
+import { isBytes } from '../../base/realm.ts'
+import { printable } from '../../base/text.ts'
+import {
+  type BodyValue,
+  formatDuration,
+  type Gap,
+  type Published,
+  type PublishOptions,
+  type Received,
+} from '../../index.ts'
+import { withNode } from '../shared/dial.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { Refusal, UsageError } from '../shared/faults.ts'
+import { readBody } from '../shared/input.ts'
+import {
+  COUNT,
+  type Context,
+  DURATION,
+  FLAG,
+  given,
+  invite,
+  name,
+  raw,
+  seed,
+  TEXT,
+  timeout,
+} from '../shared/options.ts'
+import { plural } from '../shared/output.ts'
+
+const as = {
+  ...TEXT,
+  choices: ['json', 'text'],
+  describe: 'Decode bytes, such as the payloads of MQTT devices, also for --json',
+} as const
+
+export const subscribeOptions = {
+  name,
+  seed,
+  history: { ...COUNT, default: '0', describe: 'First print this many older messages of each topic' },
+  retained: { ...FLAG, describe: 'First print the retained value of each topic' },
+  as,
+  count: { ...COUNT, alias: 'c', describe: 'Stop after this many messages. Default: only at Ctrl-C' },
+  timeout,
+  invite,
+  raw,
+} as const
+
+export const retainedOptions = { name, seed, as, timeout, invite, raw } as const
+
+export const publishOptions = {
+  name,
+  seed,
+  retain: { ...FLAG, describe: 'Make it the retained value of the topic, which later subscribers can get' },
+  clear: { ...FLAG, describe: 'Remove the retained value of the topic. It takes no VALUE' },
+  keep: { ...COUNT, describe: 'How many messages of this topic its node keeps for others. Default: 100' },
+  expiry: { ...DURATION, describe: 'After this time, the message is worthless' },
+  until: {
+    ...TEXT,
+    describe: 'Wait until the subscribing nodes have it: all, majority or a number',
+    coerce: readUntil,
+  },
+  timeout,
+  invite,
+} as const
+
+function readUntil(text: string): NonNullable<PublishOptions['until']> {
+  if (text === 'all' || text === 'majority') return text
+  if (/^\d{1,4}$/.test(text)) return Number(text)
+  throw new RangeError(`"${text}" is not all, majority or a number`)
+}
+
+/** Prints messages until the user interrupts, or until there were enough. Gaps are reported on stderr. */
+export async function subscribe(context: Context<typeof subscribeOptions>): Promise<number> {
+  const { io, out, values, words } = context
+  const [filter = ''] = words
+  const onGap = (gap: Gap): void => {
+    if (values.json) out.json({ event: 'gap', ...gap })
+    else io.stderr.write(`${printable(describeGap(gap))}\n`)
+  }
+  return await withNode(context, async (client, call) => {
+    // A node that is not there would keep the command waiting forever.
+    await client.ping(call)
+    const { history, retained } = values
+    const options = { history, onGap, signal: io.interrupt, ...given({ retained }) }
+    let left = values.count ?? Number.POSITIVE_INFINITY
+    for await (const message of await client.subscribe(filter, options)) {
+      printMessage(context, message)
+      left -= 1
+      if (left <= 0) break
+    }
+    return EXIT.done
+  })
+}
+
+function printMessage(context: Context<typeof subscribeOptions>, message: Received): void {
+  const { out, values } = context
+  const { topic, from, ageMs, retained } = message
+  const value = decoded(context, topic, message.value)
+  const isCleared = retained === true && value === undefined
+  const origin = `${printable(from)}, ${formatDuration(ageMs)} ago`
+  const note = isCleared ? `cleared by ${origin}` : retained ? `${origin}, retained` : origin
+  const around = { before: `${printable(topic)} `, after: `  ${styleText('dim', `(${note})`)}` }
+  // JSON has no undefined, and null is a value like any other.
+  if (values.json) out.json({ event: 'message', ...message, value, ...(isCleared && { cleared: true }) })
+  else if (isCleared) out.value('', { ...around, before: printable(topic) })
+  else out.value(value, { raw: values.raw, ...around })
+}
+
+/**
+ * Devices send their texts as bytes. The option `as` of the library is not used: it skips a message that is
+ * not JSON, and rounds integers of 64 bits.
+ */
+function decoded(
+  { io, values }: Context<typeof retainedOptions>,
+  topic: string,
+  value: BodyValue,
+): BodyValue {
+  if (!isBytes(value) || (values.as === undefined && (values.json || values.raw))) return value
+  const text = new TextDecoder().decode(value)
+  // Small binary numbers are UTF-8 too, but have control characters.
+  if (values.as === undefined) return isUtf8(value) && !/[^\P{Cc}\t\r\n]/u.test(text) ? text : value
+  if (values.as === 'text') return text
+  const json = readJson(text, 'strict')
+  if (json.ok) return json.value
+  io.stderr.write(`Warning: a value on ${printable(topic)} is shown as text, because it is not JSON\n`)
+  return text
+}
+
+function describeGap({ from, topic, first, last, reason }: Gap): string {
+  const where = topic === undefined ? '' : ` on ${topic}`
+  if (first === undefined || last === undefined)
+    return `Messages of ${from}${where} may be missing: ${reason}`
+  return `Missing ${plural(last - first + 1, 'message')} of ${from}${where}: ${reason}`
+}
+
+/** Prints the retained value. A topic without one has its own exit code. */
+export async function retained(context: Context<typeof retainedOptions>): Promise<number> {
+  const { out, values, words } = context
+  const [topic = ''] = words
+  const found = await withNode(context, async (client, call) => {
+    await client.ping(call)
+    return await client.retained(topic)
+  })
+  if (found === undefined)
+    throw new Refusal('NOT_FOUND', `The topic "${topic}" has no retained value`, EXIT.missing)
+  const value = decoded(context, topic, found)
+  if (values.json) out.json({ ok: true, topic, value })
+  else out.value(value, { raw: values.raw, indent: 2 })
+  return EXIT.done
+}
+
+/**
+ * Publishes the value. Returns 4 when fewer nodes have it than --until asks for, or one could not save it.
+ */
+export async function publish(context: Context<typeof publishOptions>): Promise<number> {
+  const { out, values, words } = context
+  const [topic = ''] = words
+  const value = await valueToPublish(context)
+  const { keep, expiry, until, clear } = values
+  const options = given({ keep, expiry, until, retain: clear || values.retain })
+  return await withNode(context, async (client, call) => {
+    await client.ping(call)
+    const published = await client.publish(topic, value, options)
+    const { seq, ok, acked, behind, unsaved } = published
+    const what = clear
+      ? 'cleared the retained value with'
+      : values.retain
+        ? 'retained it as'
+        : 'published it as'
+    const receipts = describeReceipts(published, until !== undefined)
+    if (values.json) out.json({ ok, node: client.node, topic, seq, acked, behind, ...given({ unsaved }) })
+    else out.lines(`${client.node} ${what} message ${seq} on ${printable(topic)}${receipts}`)
+    return ok ? EXIT.done : EXIT.partial
+  })
+}
+
+/** Only --clear gives undefined, so that a forgotten argument erases nothing. */
+async function valueToPublish({ io, values, words }: Context<typeof publishOptions>): Promise<BodyValue> {
+  const [, written] = words
+  if (values.clear && written !== undefined) throw new UsageError('--clear takes a topic and no value')
+  if (values.clear) return undefined
+  const cure = values.retain ? '; to remove the retained value, use --clear' : ''
+  if (written === undefined) throw new UsageError(`Missing argument: VALUE${cure}`)
+  const value = await readBody(io, written)
+  // A command before this one in a pipe has probably failed.
+  if (values.retain && written === '-' && value === '')
+    throw new UsageError(`Standard input is empty, so nothing is published${cure}`)
+  return value
+}
+
+function describeReceipts({ acked, behind, unsaved = [] }: Published, hasWaited: boolean): string {
+  const confirmed = hasWaited ? `; ${plural(acked.length, 'node')} confirmed it` : ''
+  const late = behind.length === 0 ? '' : `; behind: ${behind.join(', ')}`
+  const lost = unsaved.length === 0 ? '' : `; not saved by: ${unsaved.join(', ')} (see the log there)`
+  return `${confirmed}${late}${lost}`
+}
