@@ -2,13 +2,13 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { readStorePlace } from '../../src/cli/store/place.ts'
+import { readStoreLocation } from '../../src/cli/store/location.ts'
 
 const RUNS = { seed: 34, numRuns: 300 }
 
 test('--store reads folders, also those of Windows and those with a colon', (t) => {
   for (const dir of ['data', '/var/lib/shop', './etcd:2379', 'C:\\shop', 'c:/shop', '/b/12:30', 'my shop'])
-    t.deepEqual(readStorePlace(dir), { kind: 'folder', dir })
+    t.deepEqual(readStoreLocation(dir), { kind: 'folder', dir })
 })
 
 test('--store reads any list of hosts of etcd, with or without ports and a prefix', (t) => {
@@ -20,7 +20,7 @@ test('--store reads any list of hosts of etcd, with or without ports and a prefi
     const list = pairs.map(([name, number]) => (number === null ? name : `${name}:${number}`))
     const text = `etcd${isTls ? 's' : ''}://${list}${path ? `/${path}` : ''}${hasSlash ? '/' : ''}`
     const expected = pairs.map(([name, number]) => `${name}:${number ?? 2379}`)
-    t.deepEqual(readStorePlace(text), { kind: 'etcd', hosts: expected, isTls, prefix: path && `${path}/` })
+    t.deepEqual(readStoreLocation(text), { kind: 'etcd', hosts: expected, isTls, prefix: path && `${path}/` })
   })
   fc.assert(property, RUNS)
 })
@@ -30,7 +30,7 @@ test('--store takes no mistaken address for a folder', (t) => {
     'ectd://a:1 http://a:1 etcd:/a:1 etcd:a etcd//a 10.0.0.5:2379 a:1,b:2 [::1]:2379 etcd:// etcd://a:0 ' +
     'etcd://a:65536 etcd://a, etcd://a:1,etcd://b:1 etcd://a/p?tls=1 etcd://::1 ~/shop true false'
   for (const text of ['', ' ', ' etcd://a', ...wrong.split(' ')])
-    t.throws(() => readStorePlace(text), { instanceOf: RangeError }, text)
+    t.throws(() => readStoreLocation(text), { instanceOf: RangeError }, text)
 })
 
 test('--store gives a place or a RangeError for any text, and never shows or keeps a password', (t) => {
@@ -38,9 +38,9 @@ test('--store gives a place or a RangeError for any text, and never shows or kee
   const noise = fc.array(part, { maxLength: 5 }).map((parts) => parts.join(''))
   const property = fc.property(noise, noise, (before, after) => {
     const secret = `etcd://root:${before}hunter2@${after}`
-    t.notRegex(t.throws(() => readStorePlace(secret), { instanceOf: RangeError }).message, /hunter2/)
+    t.notRegex(t.throws(() => readStoreLocation(secret), { instanceOf: RangeError }).message, /hunter2/)
     try {
-      const place = readStorePlace(before + after)
+      const place = readStoreLocation(before + after)
       t.true(place.kind === 'etcd' ? place.hosts.length > 0 : !place.dir.includes('://'))
     } catch (error) {
       t.true(error instanceof RangeError)

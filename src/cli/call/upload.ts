@@ -41,7 +41,7 @@ export class Upload {
     this.#isShown = false
   }
 
-  /** The last figures stay on the terminal. */
+  /** The last statistics stay on the terminal. */
   end(): void {
     if (this.#isShown) this.#io.stderr.write('\n')
     this.#isShown = false

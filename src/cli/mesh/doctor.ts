@@ -24,7 +24,7 @@ type DoctorContext = Context<typeof options>
 /** Where an address came from. */
 type Source = 'settings' | 'this machine' | 'local network' | 'members'
 
-interface Place extends Target {
+interface Candidate extends Target {
   readonly source: Source
 }
 
@@ -39,8 +39,8 @@ export async function run(context: DoctorContext): Promise<number> {
   const { io, out, values } = context
   // Without a network, the other sources still count.
   const browsing = io.library.browse(BROWSE_MS).catch((): readonly LanNode[] => [])
-  const given = placesOf(context)
-  const local = LOCAL_PORTS.map(placeOnThisMachine)
+  const given = candidatesOf(context)
+  const local = LOCAL_PORTS.map(localCandidate)
   const first = await askAll(context, given.length > 0 ? given : local)
   const lan = shown(context, await browsing).filter(({ network }) => network === (values.network ?? network))
   // Who asks for a mesh does not want to know of others.
@@ -48,7 +48,7 @@ export async function run(context: DoctorContext): Promise<number> {
   const others = lan.filter(({ name, network }) => {
     return (given.length === 0 || networks.has(network)) && first.every((answer) => nameOf(answer) !== name)
   })
-  const found = others.map(({ name, address }): Place => {
+  const found = others.map(({ name, address }): Candidate => {
     return { ...targetAt([address], values.peers, name), source: 'local network' }
   })
   const asked = await askAll(context, found, first)
@@ -91,7 +91,7 @@ export async function run(context: DoctorContext): Promise<number> {
 }
 
 /** Beside a mesh that answers, a secure one on the same machine is no problem. It is only listed. */
-function isSecureNeighbor({ source, problem }: PlacedAnswer): boolean {
+function isSecureNeighbor({ source, problem }: SourcedAnswer): boolean {
   return source === 'this machine' && problem === 'no handshake'
 }
 
@@ -100,17 +100,17 @@ function noteOn(problem = ''): string {
 }
 
 /** The addresses of --seed, else of the peers file. */
-function placesOf(context: DoctorContext): readonly Place[] {
+function candidatesOf(context: DoctorContext): readonly Candidate[] {
   const { file, members, seeds } = findMesh(context)
-  const places = [...seeds.map((address) => ({ address, name: undefined })), ...members]
-  return places.map(({ address, name }) => ({ ...targetAt([address], file, name), source: 'settings' }))
+  const candidates = [...seeds.map((address) => ({ address, name: undefined })), ...members]
+  return candidates.map(({ address, name }) => ({ ...targetAt([address], file, name), source: 'settings' }))
 }
 
-function placeOnThisMachine(address: string): Place {
+function localCandidate(address: string): Candidate {
   return { ...targetAt([address], undefined), source: 'this machine' }
 }
 
-type PlacedAnswer = Answer & { readonly source: Source }
+type SourcedAnswer = Answer & { readonly source: Source }
 
 function nameOf({ name = '', status }: Answer): string {
   return status?.name ?? name
@@ -119,12 +119,15 @@ function nameOf({ name = '', status }: Answer): string {
 /** Asks these nodes, and then the members that they know. Gives all answers, with those from `before`. */
 async function askAll(
   context: DoctorContext,
-  places: readonly Place[],
-  before: readonly PlacedAnswer[] = [],
-): Promise<readonly PlacedAnswer[]> {
-  const answers = [...before, ...(await Promise.all(places.map((place) => examine(context, place))))]
+  candidates: readonly Candidate[],
+  before: readonly SourcedAnswer[] = [],
+): Promise<readonly SourcedAnswer[]> {
+  const answers = [
+    ...before,
+    ...(await Promise.all(candidates.map((candidate) => examine(context, candidate)))),
+  ]
   const known = new Set(answers.flatMap((answer) => [nameOf(answer), answer.address]))
-  const next = new Map<string, Place>()
+  const next = new Map<string, Candidate>()
   for (const { name, address, state } of answers.flatMap(({ status }) => status?.peers ?? [])) {
     if (state === 'alive' && !known.has(name) && !known.has(address))
       next.set(name, { ...targetAt([address], context.values.peers, name), source: 'members' })
@@ -140,7 +143,7 @@ async function knockAll(io: Io, addresses: readonly string[]): Promise<ReadonlyM
 }
 
 /** A refusal may come after the time for an answer is over: Windows takes 2 s to report it. */
-function withRefusal(answer: PlacedAnswer, knocks: ReadonlyMap<string, Knock>): PlacedAnswer {
+function withRefusal(answer: SourcedAnswer, knocks: ReadonlyMap<string, Knock>): SourcedAnswer {
   const isRefused = answer.problem === 'no answer' && knocks.get(answer.address) === 'refused'
   return isRefused ? { ...answer, problem: 'refused' } : answer
 }
@@ -148,8 +151,8 @@ function withRefusal(answer: PlacedAnswer, knocks: ReadonlyMap<string, Knock>): 
 /**
  * One answer of each process, sorted. Few of the usual ports of this machine have a node; the others refuse.
  */
-function distinct(answers: readonly PlacedAnswer[]): readonly PlacedAnswer[] {
-  const nodes = new Map<string, PlacedAnswer>()
+function distinct(answers: readonly SourcedAnswer[]): readonly SourcedAnswer[] {
+  const nodes = new Map<string, SourcedAnswer>()
   const peers = answers.flatMap(({ status }) => status?.peers ?? [])
   for (const answer of answers) {
     const { address, status, source, problem } = answer
@@ -164,14 +167,14 @@ function distinct(answers: readonly PlacedAnswer[]): readonly PlacedAnswer[] {
   return [...nodes.values()].sort((a, b) => nameOf(a).localeCompare(nameOf(b)))
 }
 
-async function examine(context: DoctorContext, given: Place): Promise<PlacedAnswer> {
+async function examine(context: DoctorContext, given: Candidate): Promise<SourcedAnswer> {
   const { io } = context
   const { source, name, address } = given
   // Whoever answers is asked: it may be another node than expected.
-  const place = { ...given, name: undefined }
+  const candidate = { ...given, name: undefined }
   const call = callOf(context)
   try {
-    return await withClient(context, place, async (client) => {
+    return await withClient(context, candidate, async (client) => {
       await client.ping(call)
       const sentMs = io.wallNowMs()
       const status = shown(context, await client.status(call))
@@ -185,7 +188,7 @@ async function examine(context: DoctorContext, given: Place): Promise<PlacedAnsw
       // On this connection, everything waits behind the large message. A node that does not answer a small
       // message on another one has another problem.
       const hasSmall = async (): Promise<boolean> =>
-        await withClient(context, place, (other) => other.ping(call)).then(
+        await withClient(context, candidate, (other) => other.ping(call)).then(
           () => true,
           () => false,
         )

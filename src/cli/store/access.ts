@@ -10,8 +10,8 @@ import { Authority, type NodeOptions, type Store } from '../../index.ts'
 import { peersIfAny, withNode } from '../shared/dial.ts'
 import { UsageError } from '../shared/faults.ts'
 import { type Context, invite, name, seed, timeout } from '../shared/options.ts'
-import { placeOf, storeOf, storeOptions } from './options.ts'
-import type { StorePlace } from './place.ts'
+import type { StoreLocation } from './location.ts'
+import { locationOf, storeOf, storeOptions } from './options.ts'
 
 export const accessOptions = {
   name,
@@ -38,8 +38,8 @@ export async function withStore<R>(
   work: (store: Store) => Promise<R>,
 ): Promise<R> {
   const { io, values } = context
-  const place = placeOf(context)
-  if (place === undefined) {
+  const location = locationOf(context)
+  if (location === undefined) {
     if (values['store-id'] !== undefined) throw new UsageError('--store-id needs --store here')
     return await withNode(context, async (client, call) => {
       // Its error says best why a node is not reached.
@@ -47,13 +47,13 @@ export async function withStore<R>(
       return await work(client.store)
     })
   }
-  if (place === true)
+  if (location === true)
     throw new UsageError('--store needs a folder or etcd://HOST:PORT here; zmqnet status shows the folder')
   const stray = (['name', 'seed', 'invite'] as const).find((flag) => values[flag] !== undefined)
   if (stray !== undefined) throw new UsageError(`--store works without a mesh; leave out --${stray}`)
-  const network = networkOf(context, place)
+  const network = networkOf(context, location)
   const options = storeOf(context)
-  if (absent === 'refuse') await checkExists(context, place, { ...options, network })
+  if (absent === 'refuse') await checkExists(context, location, { ...options, network })
   const node = await io.library.createNode({ ...lonely(network), ...options })
   try {
     return await work(node.store)
@@ -63,10 +63,10 @@ export async function withStore<R>(
 }
 
 /** The default prefix in etcd has the name of the network. A folder does not depend on it. */
-function networkOf(context: AccessContext, place: StorePlace): string {
+function networkOf(context: AccessContext, location: StoreLocation): string {
   const { io, values } = context
   if (values.network !== undefined) return values.network
-  if (place.kind === 'folder' || place.prefix !== undefined) return 'zmqnet'
+  if (location.kind === 'folder' || location.prefix !== undefined) return 'zmqnet'
   if (io.env.ZMQNET_INVITE !== undefined)
     throw new UsageError(
       '--store does not read ZMQNET_INVITE; name the mesh with --network, or give a prefix',
@@ -87,18 +87,23 @@ function lonely(network: string): NodeOptions {
 }
 
 /** A node makes the store that it does not find, and an empty export could then replace a good backup. */
-async function checkExists({ io }: AccessContext, place: StorePlace, options: NodeOptions): Promise<void> {
+async function checkExists(
+  { io }: AccessContext,
+  location: StoreLocation,
+  options: NodeOptions,
+): Promise<void> {
   const absent = (where: string, cure: string): ZmqnetError =>
     new ZmqnetError({ code: 'CONFIG', message: `There is no store ${printable(where)}; ${cure}` })
-  if (place.kind === 'folder') {
-    if (await io.isMissing(join(place.dir, DATA_FILE))) throw absent(`in ${place.dir}`, 'check the path')
+  if (location.kind === 'folder') {
+    if (await io.isMissing(join(location.dir, DATA_FILE)))
+      throw absent(`in ${location.dir}`, 'check the path')
     return
   }
   const { network = '', store } = options
   const engine = (store as ReturnType<typeof io.library.etcdStore>).connect(network)
   try {
     const { entries } = await engine.read({ from: '', prefix: '', limit: 1 }, LOOK_MS)
-    const where = `under the prefix ${place.prefix ?? `zmqnet/${network}/`} of etcd`
+    const where = `under the prefix ${location.prefix ?? `zmqnet/${network}/`} of etcd`
     if (entries.length === 0) throw absent(where, 'check the prefix or --network')
   } catch (error) {
     if (error instanceof ZmqnetError && error.code !== 'CONFIG')

@@ -50,8 +50,8 @@ export async function importStore(context: Context<typeof importOptions>): Promi
     const checked = await store.import(chunks, { ...step, dryRun: true })
     const { id, servers } = await store.status(stepOf(context))
     // A forgotten --network leads to another prefix in etcd, so the result says where the keys are.
-    const place = { id, location: servers[0]?.location }
-    return { ...place, ...(dryRun ? checked : await store.import(chunks, step)) }
+    const target = { id, location: servers[0]?.location }
+    return { ...target, ...(dryRun ? checked : await store.import(chunks, step)) }
   })
   const where = `into the store ${id ?? ''} at ${location}`
   if (values.json) out.json({ ok: true, keys, dryRun, id, location })

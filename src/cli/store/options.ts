@@ -8,7 +8,7 @@ import type { EtcdOptions } from '../../integrations/etcd/store.ts'
 import { UsageError } from '../shared/faults.ts'
 import type { Io } from '../shared/io.ts'
 import { type Context, given, TEXT } from '../shared/options.ts'
-import { readStorePlace, type StorePlace } from './place.ts'
+import { readStoreLocation, type StoreLocation } from './location.ts'
 
 export const storeOptions = {
   // The value is optional, so yargs gives an empty text for the flag alone.
@@ -27,24 +27,24 @@ export const storeOptions = {
 } as const
 
 type StoreContext = Context<typeof storeOptions>
-type EtcdPlace = Extract<StorePlace, { kind: 'etcd' }>
+type EtcdLocation = Extract<StoreLocation, { kind: 'etcd' }>
 
 const ETCD_FLAGS = ['etcd-ca', 'etcd-cert', 'etcd-key', 'etcd-user'] as const
 
 /** What `--store` says: true for the flag alone, and undefined without it. */
-export function placeOf({ io, values }: StoreContext): StorePlace | true | undefined {
-  const place = values.store === undefined ? undefined : readPlace(values.store, io)
+export function locationOf({ io, values }: StoreContext): StoreLocation | true | undefined {
+  const location = values.store === undefined ? undefined : readLocation(values.store, io)
   const stray = ETCD_FLAGS.find((flag) => values[flag] !== undefined)
-  if (stray !== undefined && (typeof place !== 'object' || place.kind !== 'etcd'))
+  if (stray !== undefined && (typeof location !== 'object' || location.kind !== 'etcd'))
     throw new UsageError(`--${stray} needs --store etcd://HOST:PORT`)
-  return place
+  return location
 }
 
-function readPlace(text: string, { argv }: Io): StorePlace | true {
+function readLocation(text: string, { argv }: Io): StoreLocation | true {
   // An unset variable in --store "$DIR" must not select another store.
   if (text === '' && argv.includes('--store') && argv[argv.indexOf('--store') + 1] !== '') return true
   try {
-    return readStorePlace(text)
+    return readStoreLocation(text)
   } catch (error) {
     throw new UsageError(`--store: ${(error as Error).message}`)
   }
@@ -52,15 +52,15 @@ function readPlace(text: string, { argv }: Io): StorePlace | true {
 
 /** The options `store` and `storeId` of a node. It opens no store. */
 export function storeOf(context: StoreContext): Pick<NodeOptions, 'store' | 'storeId'> {
-  const place = placeOf(context)
+  const location = locationOf(context)
   const pin = given({ storeId: context.values['store-id'] })
-  if (place === undefined) return pin
-  if (place === true) return { ...pin, store: true }
-  if (place.kind === 'folder') return { ...pin, store: { dir: place.dir } }
-  return { ...pin, store: context.io.library.etcdStore(etcdOptionsOf(context, place)) }
+  if (location === undefined) return pin
+  if (location === true) return { ...pin, store: true }
+  if (location.kind === 'folder') return { ...pin, store: { dir: location.dir } }
+  return { ...pin, store: context.io.library.etcdStore(etcdOptionsOf(context, location)) }
 }
 
-function etcdOptionsOf({ io, values }: StoreContext, place: EtcdPlace): EtcdOptions {
+function etcdOptionsOf({ io, values }: StoreContext, location: EtcdLocation): EtcdOptions {
   const { 'etcd-user': username, 'etcd-ca': ca, 'etcd-cert': cert, 'etcd-key': key } = values
   if ((cert === undefined) !== (key === undefined))
     throw new UsageError('--etcd-cert and --etcd-key go together')
@@ -68,6 +68,6 @@ function etcdOptionsOf({ io, values }: StoreContext, place: EtcdPlace): EtcdOpti
   if (username !== undefined && !password)
     throw new UsageError('--etcd-user needs its password in the variable ZMQNET_ETCD_PASSWORD')
   const files = given({ ca, cert, key })
-  const tls = Object.keys(files).length > 0 ? files : place.isTls || undefined
-  return { hosts: place.hosts, ...given({ prefix: place.prefix, tls, username, password }) }
+  const tls = Object.keys(files).length > 0 ? files : location.isTls || undefined
+  return { hosts: location.hosts, ...given({ prefix: location.prefix, tls, username, password }) }
 }

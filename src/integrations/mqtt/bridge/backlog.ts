@@ -74,7 +74,7 @@ export class Backlog {
     return this.#retained.has(topic)
   }
 
-  /** Gives a promise when the next message should wait for room. */
+  /** Gives a promise when the next message should wait for capacity. */
   add(item: Item): Promise<void> | undefined {
     this.#queue.push(item)
     this.#count(item, 1)

@@ -84,7 +84,7 @@ export class Progress {
   }
 
   /** Whether another copy runs. */
-  get hasRival(): boolean {
+  get isRunningElsewhere(): boolean {
     return this.#runner !== undefined
   }
 

@@ -21,7 +21,7 @@ const MAX_SHORT_LIVES = 4
 const GOODBYE_MS = 500
 const LOOK_MS = 500
 /** The longest time that a node that was frozen leaves the broker to its successor. */
-const RIVAL_MS = 10_000
+const TAKEOVER_MS = 10_000
 
 export class Run {
   /** Resolves when the first attempt has succeeded, or with its trouble. */
@@ -30,7 +30,7 @@ export class Run {
   readonly #parts: Parts
   readonly #progress: Progress
   readonly #mqtt: Package
-  readonly #thaw: Thaw
+  readonly #stalls: Thaw
   /** Opens when nothing is left to send, or no time. */
   readonly #over = new Latch<void>()
   #present: { readonly link: Link; readonly inbound: Inbound; readonly outbound: Outbound } | undefined
@@ -45,8 +45,8 @@ export class Run {
     this.#parts = parts
     this.#progress = progress
     this.#mqtt = mqtt
-    this.#thaw = new Thaw(parts.host)
-    this.ended = this.#run().finally(parts.host.every(LOOK_MS, () => void this.#thaw.look()))
+    this.#stalls = new Thaw(parts.host)
+    this.ended = this.#run().finally(parts.host.every(LOOK_MS, () => void this.#stalls.look()))
   }
 
   /** The broker keeps further messages for the next copy. */
@@ -84,7 +84,7 @@ export class Run {
       const trouble = await this.#connect()
       reports.disconnected(this.#over.isOpen ? undefined : trouble)
       this.#noteTry(trouble)
-      if (this.#sendsBefore === undefined) await this.#yieldAfterThaw()
+      if (this.#sendsBefore === undefined) await this.#yieldAfterStall()
       if (this.#sendsBefore === undefined) await this.#pause()
       if (this.#sendsBefore !== undefined) break
     }
@@ -98,14 +98,14 @@ export class Run {
    * A successor has taken the session of a node that was frozen. The task decides in a moment which of them
    * goes on.
    */
-  async #yieldAfterThaw(): Promise<void> {
+  async #yieldAfterStall(): Promise<void> {
     const { host } = this.#parts
-    const waking = this.#thaw.look()
+    const waking = this.#stalls.look()
     if (waking === undefined && !this.#wasReplaced) return
     this.#wasReplaced = false
     await Promise.race([waking, this.#over.promise])
-    const dueAt = host.now + RIVAL_MS
-    while (this.#progress.hasRival && this.#sendsBefore === undefined && host.now < dueAt)
+    const dueAt = host.now + TAKEOVER_MS
+    while (this.#progress.isRunningElsewhere && this.#sendsBefore === undefined && host.now < dueAt)
       await Promise.race([
         new Promise<void>((resolve) => host.after(FIRST_PAUSE_MS, resolve)),
         this.#over.promise,
@@ -124,8 +124,8 @@ export class Run {
     const { memory } = progress
     const link = new Link(this.#mqtt, settings, memory.clientId)
     link.holdsInput = () =>
-      this.#thaw.look()?.then(() => {
-        this.#wasReplaced = progress.hasRival
+      this.#stalls.look()?.then(() => {
+        this.#wasReplaced = progress.isRunningElsewhere
         return !this.#wasReplaced
       })
     const inbound = new Inbound(this.#parts, link)

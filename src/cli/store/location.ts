@@ -3,7 +3,7 @@
  * network. Its errors never repeat the text, because somebody may have put a password into it.
  */
 
-export type StorePlace =
+export type StoreLocation =
   | { readonly kind: 'folder'; readonly dir: string }
   | {
       readonly kind: 'etcd'
@@ -22,12 +22,12 @@ const SCHEME = /^([a-z][a-z\d+.-]+):/i
 const HOST = /^(\[[\da-f:.]+\]|\w[\w.-]*)(?::(\d{1,5}))?$/i
 
 /** Throws a RangeError that says what is expected. */
-export function readStorePlace(text: string): StorePlace {
+export function readStoreLocation(text: string): StoreLocation {
   if (text.trim() === '' || text.includes('\0')) throw new RangeError(`expected ${FORMS}, found none`)
   const url = /^(etcds?):\/\/([^/]*)(?:\/(.*))?$/is.exec(text)
   if (url !== null) {
     const [, scheme = '', hosts = '', path = ''] = url
-    return etcdPlace(scheme.toLowerCase(), hosts, path)
+    return etcdLocation(scheme.toLowerCase(), hosts, path)
   }
   // A mistake must not become a new, empty store in a folder such as "ectd:" or "10.0.0.5:2379".
   const isAddress = /^[^/\\]*:\d+(?:[,/]|$)/.test(text) || /^etcds?\/\//i.test(text)
@@ -39,7 +39,7 @@ export function readStorePlace(text: string): StorePlace {
   return { kind: 'folder', dir: text }
 }
 
-function etcdPlace(scheme: string, hosts: string, path: string): StorePlace {
+function etcdLocation(scheme: string, hosts: string, path: string): StoreLocation {
   if (`${hosts}${path}`.includes('@'))
     throw new RangeError('give the user with --etcd-user, and the password in ZMQNET_ETCD_PASSWORD')
   if (/[?#\s]/.test(path) || `/${path}`.includes('//'))
