@@ -8,7 +8,7 @@ import type { Import, SourceFile, Violation } from './source-file.ts'
 const BASE = ['errors.ts', 'base/']
 const PURE = ['type errors.ts', 'base/']
 const HOST = [...BASE, 'node/host.ts', 'type */api.ts', 'type node/api/', 'node:*']
-const INTEGRATION = [...HOST, 'type features/*/api.ts', 'type assembly.ts']
+const INTEGRATION = [...HOST, 'type features/*/api.ts', 'type assembly.ts', 'integrations/socket-options.ts']
 const BELOW_NODE = [...BASE, 'core/', 'transport/', 'state/', 'keys/', 'config/', 'lan/']
 
 /**
@@ -34,6 +34,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'features/*/': HOST,
   'compat/': [...BELOW_NODE, 'node/', 'features/', 'node:*'],
   'assembly.ts': [...BELOW_NODE, 'node/', 'features/', 'compat/'],
+  'integrations/socket-options.ts': [...BASE, 'node:*'],
   'integrations/etcd/': [...INTEGRATION, 'type features/store/engine.ts', 'npm:etcd3'],
   'integrations/lmdb/': [...INTEGRATION, 'type features/store/engine.ts', 'state/', 'npm:lmdb'],
   'integrations/mqtt/': [...INTEGRATION, 'features/topics/filters.ts', 'npm:aedes', 'npm:mqtt', 'npm:ws'],

@@ -3,11 +3,13 @@
  * because a password or a private key may be in the wrong place.
  */
 
-import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
 import { configError, describeFaults, type Fault } from '../../base/config-error.ts'
+import { KnownNames } from '../../node/host.ts'
+import { portOf, type Report, readTls, type TlsFiles } from '../socket-options.ts'
 
+const OPTIONS = new KnownNames('etcdStore()', 'hosts tls username password prefix')
+const TLS_OPTIONS = new KnownNames('the "tls" of etcdStore()', 'ca cert key')
 const DEFAULT_PORT = 2379
 const MAX_HOSTS = 16
 /** With this, the largest transaction stays below etcd's default limit of 1.5 MiB for a request. */
@@ -17,14 +19,12 @@ const HOST = /^(?:(https?):\/\/)?(\w[\w.-]*|\[[\da-f:.]+\])(?::(\d{1,5}))?\/?$/i
 export interface Settings {
   /** Each is "host:port". */
   readonly addresses: readonly string[]
-  readonly tls: Tls | undefined
+  readonly tls: TlsFiles | undefined
   readonly user: { readonly name: string; readonly password: string } | undefined
   readonly prefix: string | undefined
 }
 
-type Tls = Readonly<Record<'ca' | 'cert' | 'key', Buffer | undefined>>
 type Fields = Readonly<Record<string, unknown>>
-type Report = (path: string, message: string) => void
 
 interface Address {
   readonly scheme: string | undefined
@@ -34,14 +34,14 @@ interface Address {
 export function readOptions(options: unknown): Settings {
   const faults: Fault[] = []
   const report: Report = (path, message) => faults.push({ path, message })
-  const { hosts, tls, username, password, prefix, ...unknown } = isFields(options) ? options : ({} as Fields)
-  for (const name of Object.keys(unknown))
-    report(name, 'unknown option; the options are hosts, tls, username, password and prefix')
+  const fields: Fields = isFields(options) ? options : {}
+  OPTIONS.checkKeys(fields)
+  const { hosts, tls, username, password, prefix } = fields
   const addresses = readHosts(hosts, report)
   const has = (wanted: string): boolean => addresses.some(({ scheme }) => scheme === wanted)
   const settings = {
     addresses: [...new Set(addresses.map(({ address }) => address))],
-    tls: readTls(tls ?? has('https'), report),
+    tls: tlsOf(tls ?? has('https'), report),
     user: readUser(username, password, report),
     prefix: readPrefix(prefix, report),
   }
@@ -66,10 +66,9 @@ function readHosts(hosts: unknown, report: Report): Address[] {
   return Array.from(list).flatMap((host: unknown, index) => {
     const text = typeof host === 'string' ? host.trim() : ''
     const [, scheme, name = '', digits = DEFAULT_PORT] = HOST.exec(text) ?? []
-    const port = Number(digits)
+    const port = portOf(digits) ?? 0
     const isName = name.startsWith('[') ? isIPv6(name.slice(1, -1)) : name !== ''
-    if (isName && port >= 1 && port <= 65_535)
-      return [{ scheme: scheme?.toLowerCase(), address: `${name}:${port}` }]
+    if (isName && port > 0) return [{ scheme: scheme?.toLowerCase(), address: `${name}:${port}` }]
     const cure = text.includes('@') ? '; credentials belong in the options username and password' : ''
     report(`hosts[${index}]`, `expected host:port, http://host:port or https://host:port${cure}`)
     return []
@@ -92,45 +91,14 @@ function readPrefix(prefix: unknown, report: Report): string | undefined {
   return undefined
 }
 
-function readTls(tls: unknown, report: Report): Tls | undefined {
-  if (tls === false) return undefined
-  if (tls !== true && !isFields(tls)) {
+function tlsOf(tls: unknown, report: Report): TlsFiles | undefined {
+  if (typeof tls === 'boolean') return tls ? {} : undefined
+  if (!isFields(tls)) {
     report('tls', 'expected true, or { ca, cert, key }')
     return undefined
   }
-  const { ca, cert, key, ...unknown }: Fields = tls === true ? {} : tls
-  for (const name of Object.keys(unknown)) report(`tls.${name}`, 'unknown option; tls has ca, cert and key')
-  const files = {
-    ca: readPem(ca, 'ca', report),
-    cert: readPem(cert, 'cert', report),
-    key: readPem(key, 'key', report),
-  }
-  if ((cert === undefined) !== (key === undefined)) report('tls', 'expected both cert and key, or neither')
-  if (
-    files.cert &&
-    files.key &&
-    !new X509Certificate(files.cert).checkPrivateKey(createPrivateKey(files.key))
-  )
-    report('tls.key', 'this is not the key of tls.cert')
-  return files
-}
-
-function readPem(given: unknown, name: keyof Tls, report: Report): Buffer | undefined {
-  if (given === undefined) return undefined
-  const kind = name === 'key' ? 'a private key without a passphrase' : 'a certificate'
-  let fault = `expected ${kind} as PEM, or the path of such a file`
-  try {
-    const isPath = typeof given === 'string' && !given.includes('-----BEGIN')
-    const pem = isPath ? readFileSync(given) : Buffer.from(given as Uint8Array)
-    const parsed = name === 'key' ? createPrivateKey(pem) : new X509Certificate(pem)
-    // The parser of certificates also takes DER, which TLS would ignore.
-    if (parsed && pem.includes('-----BEGIN')) return pem
-  } catch (error) {
-    const { syscall, code } = error as NodeJS.ErrnoException
-    if (syscall !== undefined) fault = `cannot read the file (${code}); ${fault}`
-  }
-  report(`tls.${name}`, fault)
-  return undefined
+  TLS_OPTIONS.checkKeys(tls)
+  return readTls(tls, report, { isStrict: true })
 }
 
 function isText(value: unknown): value is string {

@@ -6,7 +6,9 @@
 import { once } from 'node:events'
 import { createServer, type RequestListener, type Server } from 'node:http'
 import type { Socket } from 'node:net'
+import { configError } from '../../base/config-error.ts'
 import { ZmqnetError } from '../../errors.ts'
+import { portFault, portOf } from '../socket-options.ts'
 
 const DEFAULT_HOST = '127.0.0.1'
 /** When there are more connections, the oldest one ends. So nobody can keep a health check out. */
@@ -48,7 +50,9 @@ export interface HttpOptions extends PageOptions {
 }
 
 /** Throws ADDRESS_IN_USE, or CONFIG when it cannot listen. */
-export async function listenHttp({ host = DEFAULT_HOST, port = 0 }: HttpOptions): Promise<Server> {
+export async function listenHttp({ host = DEFAULT_HOST, port: given }: HttpOptions): Promise<Server> {
+  const port = portOf(given ?? 0)
+  if (port === undefined) throw configError(`Cannot serve HTTP with this "port": ${portFault(given)}`)
   const server = createServer()
   server.setTimeout(IDLE_MS)
   server.headersTimeout = IDLE_MS

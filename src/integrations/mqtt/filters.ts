@@ -1,5 +1,6 @@
 /**
- * Compares topic filters with each other, for permissions. A topic is a filter without wildcards.
+ * Checks topic filters and compares them with each other, for the endpoint and the bridge. A topic is a filter
+ * without wildcards.
  */
 
 export { Filters, filterFault, topicFault } from '../../features/topics/filters.ts'
@@ -29,9 +30,12 @@ export function overlaps(one: string, other: string): boolean {
   return true
 }
 
-/**
- * MQTT 3.1.1, 1.5.3: devices may end their connection at these. U+FFFD stands for bytes that are not UTF-8.
- */
+/** Devices and brokers may end a connection at other characters (MQTT 3.1.1, 1.5.3; MQTT 5.0, 1.5.4). */
+export function isFitForMqtt(topic: string): boolean {
+  return !/[\p{Cc}\p{Noncharacter_Code_Point}]/u.test(topic)
+}
+
+/** At an endpoint, U+FFFD stands for bytes that are not UTF-8. */
 export function hasBadCharacters(topic: string): boolean {
-  return /[\p{Cc}\p{Noncharacter_Code_Point}\ufffd]/u.test(topic)
+  return !isFitForMqtt(topic) || topic.includes('\ufffd')
 }

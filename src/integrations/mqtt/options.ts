@@ -2,18 +2,17 @@
  * Checks the options of an endpoint, and reports all faults together.
  */
 
-import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { createSecureContext, type TlsOptions } from 'node:tls'
+import type { TlsOptions } from 'node:tls'
 import { configError, describeFaults, type Fault } from '../../base/config-error.ts'
-import { isBytes } from '../../base/realm.ts'
-import { decodeText } from '../../base/text.ts'
 import { checkOptions, KnownNames } from '../../node/host.ts'
+import { portFault, portOf, type Report, readTls } from '../socket-options.ts'
 import type { MqttOptions, MqttTls } from './api.ts'
 import { filterFault } from './filters.ts'
 
 const OPTIONS = new KnownNames('serveMqtt()', 'port host listen tls users anonymous topics persist')
-const PORTS = { mqtt: 1883, mqtts: 8883, ws: 80, wss: 443 } as const
+const TLS_OPTIONS = new KnownNames('the "tls" of serveMqtt()', 'ca cert key')
+export const PORTS = { mqtt: 1883, mqtts: 8883, ws: 80, wss: 443 } as const
 const URL_FORM = /^(mqtts?|wss?):\/\/(?:\[([^\]]+)\]|([^\s:/@[\]]+))(?::(\d{1,5}))?(\/\S*)?$/i
 
 export interface Place {
@@ -30,8 +29,6 @@ export interface Settings {
   readonly topics: string
   readonly persist: boolean
 }
-
-type Note = (path: string, message: string) => void
 
 export function isLoopback(host: string): boolean {
   const name = host.toLowerCase().replace(/^\[|\]$/g, '')
@@ -51,7 +48,7 @@ export function settingsOf(options: MqttOptions): Settings {
   checkOptions('serve MQTT', options)
   OPTIONS.checkKeys(options)
   const faults: Fault[] = []
-  const note: Note = (path, message) => faults.push({ path, message })
+  const note: Report = (path, message) => faults.push({ path, message })
   const { users, anonymous = false, topics = '#', persist = false } = options
   for (const [name, value] of Object.entries({ anonymous, persist }))
     if (typeof value !== 'boolean') note(name, `expected true or false, found ${String(value)}`)
@@ -77,13 +74,13 @@ export function settingsOf(options: MqttOptions): Settings {
   return { places, tls, users, anonymous, topics, persist }
 }
 
-function placesOf({ port, host, listen, tls }: MqttOptions, note: Note): readonly Place[] {
+function placesOf({ port, host, listen, tls }: MqttOptions, note: Report): readonly Place[] {
   if (listen === undefined) {
     const scheme = tls === undefined ? 'mqtt' : 'mqtts'
-    if (port !== undefined && !(Number.isInteger(port) && port >= 0 && port <= 65_535))
-      note('port', `expected a number from 0 to 65535, found ${JSON.stringify(String(port))}`)
+    const number = portOf(port ?? PORTS[scheme])
+    if (number === undefined) note('port', portFault(port))
     if (host === undefined || (typeof host === 'string' && host !== ''))
-      return [{ scheme, host: host?.replace(/^\[(.*)\]$/, '$1') ?? '127.0.0.1', port: port ?? PORTS[scheme] }]
+      return [{ scheme, host: host?.replace(/^\[(.*)\]$/, '$1') ?? '127.0.0.1', port: number ?? 0 }]
     note('host', 'expected an address, such as "0.0.0.0"')
     return []
   }
@@ -93,37 +90,21 @@ function placesOf({ port, host, listen, tls }: MqttOptions, note: Note): readonl
   return urls.flatMap((url, index) => {
     const [, name, ipv6, other, digits, path = '/'] = URL_FORM.exec(String(url)) ?? []
     const scheme = name?.toLowerCase() as Place['scheme'] | undefined
+    const number = scheme && portOf(digits ?? PORTS[scheme])
     // A WebSocket is served at each path.
-    if (scheme !== undefined && Number(digits ?? 0) <= 65_535 && (path === '/' || scheme.startsWith('ws')))
-      return { scheme, host: (ipv6 ?? other) as string, port: Number(digits ?? PORTS[scheme]) }
+    if (scheme !== undefined && number !== undefined && (path === '/' || scheme.startsWith('ws')))
+      return { scheme, host: (ipv6 ?? other) as string, port: number }
     const form = 'mqtt://, mqtts://, ws:// or wss://, and HOST:PORT'
     note(`listen[${index}]`, `expected ${form}, found ${JSON.stringify(String(url))}`)
     return []
   })
 }
 
-function tlsOf(tls: MqttTls, note: Note): TlsOptions | undefined {
-  const read = (name: keyof MqttTls): string | undefined => {
-    const given = tls?.[name]
-    try {
-      if (isBytes(given)) return decodeText(given)
-      if (typeof given === 'string')
-        return given.includes('-----BEGIN') ? given : decodeText(readFileSync(given))
-      if (name !== 'ca' || given !== undefined) note(`tls.${name}`, 'expected PEM, or the path of a file')
-    } catch (error) {
-      // The text may be a key with a broken first line, so it is not shown.
-      note(`tls.${name}`, `it is not PEM, and no file that can be read (${(error as { code: string }).code})`)
-    }
-    return undefined
-  }
-  const [cert, key, ca] = [read('cert'), read('key'), read('ca')]
-  if (cert === undefined || key === undefined) return undefined
-  if (ca !== undefined && !ca.includes('CERTIFICATE-----')) note('tls.ca', 'it has no certificate')
-  const options = { cert, key, ...(ca !== undefined && { ca, requestCert: true, rejectUnauthorized: true }) }
-  try {
-    createSecureContext(options)
-  } catch (error) {
-    note('tls', `the cert and the key cannot be used: ${(error as Error).message}`)
-  }
-  return options
+function tlsOf(tls: MqttTls, note: Report): TlsOptions {
+  TLS_OPTIONS.checkKeys(tls)
+  if (tls?.cert === undefined && tls?.key === undefined) note('tls', 'expected { cert, key }')
+  const files = readTls(tls ?? {}, note)
+  if (files.ca === undefined) return files
+  if (!files.ca.includes('CERTIFICATE-----')) note('tls.ca', 'has no certificate')
+  return { ...files, requestCert: true, rejectUnauthorized: true }
 }

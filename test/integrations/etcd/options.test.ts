@@ -31,7 +31,7 @@ test('etcdStore reports all faults together, and shows no secret', (t) => {
     auth: 'sesame',
   })
   t.deepEqual(message.match(/(?<=^ {2})[^:]+/gm), [
-    ...['auth', 'hosts[0]', 'hosts[1]', 'hosts[3]', 'tls.passphrase', 'tls.ca', 'tls.key', 'tls'],
+    ...['hosts[0]', 'hosts[1]', 'hosts[3]', 'tls.ca', 'tls.key', 'tls'],
     ...['username', 'prefix', 'hosts'],
   ])
   t.notRegex(message, /sesame/)

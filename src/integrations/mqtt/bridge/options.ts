@@ -4,16 +4,16 @@
  */
 
 import { createHash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
-import { createSecureContext } from 'node:tls'
 import { checkOptions, invalid, KnownNames } from '../../../node/host.ts'
+import { type Report, readPem, readTls, type TlsFiles } from '../../socket-options.ts'
+import { filterFault, isFitForMqtt } from '../filters.ts'
+import { PORTS } from '../options.ts'
 import type { MqttBridgeOptions } from './api.ts'
 import { widest } from './filters.ts'
 
 const ACTION = 'bridge to an MQTT broker'
 const OPTIONS = new KnownNames('bridgeMqtt()', 'topics username password tls')
-const TLS_OPTIONS = new KnownNames('the "tls" of bridgeMqtt()', 'ca cert key')
-const PORTS = { mqtt: 1883, mqtts: 8883, ws: 80, wss: 443 } as const
+const TLS_OPTIONS = new KnownNames('the "tls" of bridgeMqtt()', 'ca cert key', { inner: 'crl' })
 const MAX_FILTERS = 100
 /** The name of the task is on the card of the node, which is small. */
 const MAX_NAME_LENGTH = 100
@@ -91,18 +91,11 @@ function filtersOf(topics: MqttBridgeOptions['topics']): readonly string[] {
   for (const filter of filters) {
     if (filter.startsWith('$'))
       throw refusal(`topics that begin with $ belong to the broker and cannot cross; leave out "${filter}"`)
-    if (filter === '' || /[^/][+#]|\+[^/]|#./s.test(filter) || !isFitForMqtt(filter))
-      throw refusal(
-        `${JSON.stringify(filter.slice(0, 100))} is not a filter; ` +
-          'it is text in which + stands for a whole level, and # at the end for the rest',
-      )
+    const fault = isFitForMqtt(filter) ? filterFault(filter) : 'MQTT forbids its characters'
+    if (fault !== undefined)
+      throw refusal(`${JSON.stringify(filter.slice(0, 100))} is not a filter: ${fault}`)
   }
   return widest(filters)
-}
-
-/** A broker may end the connection because of these characters (MQTT 5.0, section 1.5.4). */
-export function isFitForMqtt(topic: string): boolean {
-  return !/[\p{Control}\p{Noncharacter_Code_Point}]/u.test(topic)
 }
 
 function loginOf(url: URL, options: MqttBridgeOptions): { username?: string; password?: string } {
@@ -126,34 +119,18 @@ function decoded(text: string): string {
   }
 }
 
-function tlsOf(protocol: keyof typeof PORTS, tls: MqttBridgeOptions['tls']): Record<string, Buffer> {
+function tlsOf(protocol: keyof typeof PORTS, tls: MqttBridgeOptions['tls']): TlsFiles & { crl?: Buffer } {
   if (tls === undefined) return {}
   if (typeof tls !== 'object' || tls === null) throw refusal('"tls" is an object with ca, cert and key')
   TLS_OPTIONS.checkKeys(tls)
   if (protocol === 'mqtt' || protocol === 'ws')
     throw refusal(`${protocol}:// is not encrypted; with "tls", the URL begins with ${protocol}s://`)
-  if ((tls.cert === undefined) !== (tls.key === undefined))
-    throw refusal('"tls.cert" and "tls.key" go together; give both or none')
-  const parts = Object.entries(tls).filter(([, part]) => part !== undefined)
-  const files = Object.fromEntries(parts.map(([name, part]) => [name, pemOf(name, part as string)]))
-  try {
-    createSecureContext(files)
-  } catch (error) {
-    throw refusal(`"tls" is not a certificate with its key: ${(error as Error).message}`)
+  const report: Report = (path, message) => {
+    throw refusal(`"${path}" ${message}`)
   }
-  return files
-}
-
-function pemOf(name: string, part: string | Uint8Array): Buffer {
-  const isPath = typeof part === 'string' && !part.includes('-----BEGIN')
-  let cause = ''
-  try {
-    const pem = isPath ? readFileSync(part) : Buffer.from(part)
-    if (pem.includes('-----BEGIN')) return pem
-  } catch (error) {
-    cause = ` (${(error as { code?: string }).code})`
-  }
-  throw refusal(`"tls.${name}" is neither PEM nor the path of a file with PEM${cause}`)
+  // Earlier releases passed on a list of revoked certificates, and a program may rely on that.
+  const crl = readPem(Reflect.get(tls, 'crl'), 'tls.crl', report)
+  return { ...readTls(tls, report), ...(crl && { crl }) }
 }
 
 function refusal(why: string): Error {

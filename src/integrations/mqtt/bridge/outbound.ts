@@ -2,11 +2,11 @@
  * Sends the backlog over one connection, in its order, as fast as the broker confirms it.
  */
 
+import { isFitForMqtt } from '../filters.ts'
 import { quoted } from '../reports.ts'
 import type { Item } from './backlog.ts'
 import type { Parts } from './inbound.ts'
 import type { Link } from './link.ts'
-import { isFitForMqtt } from './options.ts'
 
 /**
  * Some brokers refuse a message by ending the connection. So one that was flying at such an end is sent
