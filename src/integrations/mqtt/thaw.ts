@@ -40,13 +40,12 @@ export class Thaw {
 
   async #wake(): Promise<void> {
     const host = this.#host
-    const pause = (ms: number): Promise<void> => new Promise((resolve) => host.after(ms, resolve))
     const isLinked = (): boolean =>
       host.peers().every(({ state, link }) => state === 'left' || (state === 'alive' && link === 'open'))
     // At first, the links that have ended still look open.
-    await pause(NEWS_MS / 2)
-    for (let checks = 0; checks < LINKS_MS / CHECK_MS && !isLinked(); checks++) await pause(CHECK_MS)
-    await pause(NEWS_MS)
+    await host.pause(NEWS_MS / 2)
+    for (let checks = 0; checks < LINKS_MS / CHECK_MS && !isLinked(); checks++) await host.pause(CHECK_MS)
+    await host.pause(NEWS_MS)
     await this.#onLinked()
     this.#stalledMs = host.stalledMs(host.now)
     this.#waking = undefined

@@ -167,8 +167,7 @@ class Bridge {
   async #handOver(since: number): Promise<void> {
     const { run } = this
     if (run === undefined || this.#signal === undefined) return
-    const late = new Promise<void>((resolve) => this.#parts.host.after(HANDOVER_MS / 3, resolve))
-    await Promise.race([aborted(this.#signal), late])
+    await this.#parts.host.pause(HANDOVER_MS / 3, this.#signal)
     if (!this.#signal.aborted) return
     await run.finish(since, HANDOVER_MS / 3)
     this.#reportLeftovers(since)

@@ -62,7 +62,7 @@ export class Inbound {
       size = this.#collected?.size ?? 0
       this.#isComplete &&= host.now < dueAt && size < RECEIVE_MAXIMUM
       if (host.now >= dueAt) return
-      await Promise.race([new Promise<void>((resolve) => host.after(QUIET_MS, resolve)), link.ended])
+      await Promise.race([host.pause(QUIET_MS), link.ended])
     }
   }
 

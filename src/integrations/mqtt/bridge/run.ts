@@ -2,6 +2,7 @@
  * One run of the task of a bridge: it connects, again and again, until it is told to finish.
  */
 
+import { Backoff } from '../../../node/host.ts'
 import { Thaw } from '../thaw.ts'
 import { Inbound, type Parts } from './inbound.ts'
 import { Link, type Package, SESSION_SECONDS } from './link.ts'
@@ -33,13 +34,14 @@ export class Run {
   readonly #stalls: Thaw
   /** Opens when nothing is left to send, or no time. */
   readonly #over = new Latch<void>()
+  /** Aborts when it is told to finish. */
+  readonly #finishing = new AbortController()
+  readonly #backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
   #present: { readonly link: Link; readonly inbound: Inbound; readonly outbound: Outbound } | undefined
-  #wake = (): void => {}
   #sendsBefore: number | undefined
   #isReceiving = true
   #wasReplaced = false
   #shortLives = 0
-  #failures = 0
 
   constructor(parts: Parts, progress: Progress, mqtt: Package) {
     this.#parts = parts
@@ -59,7 +61,7 @@ export class Run {
   finish(before: number, ms: number): Promise<void> {
     this.#sendsBefore = Math.min(before, this.#sendsBefore ?? before)
     const cancel = this.#parts.host.after(ms, () => this.abandon())
-    this.#wake()
+    this.#finishing.abort()
     if (this.#present !== undefined) this.#present.outbound.sendsBefore = this.#sendsBefore
     const { backlog } = this.#parts
     if (backlog.isDrained) backlog.onAdd()
@@ -70,7 +72,7 @@ export class Run {
   /** Leaves without sending the rest. */
   abandon(): void {
     this.#sendsBefore = Number.NEGATIVE_INFINITY
-    this.#wake()
+    this.#finishing.abort()
     this.#over.open()
   }
 
@@ -106,10 +108,7 @@ export class Run {
     await Promise.race([waking, this.#over.promise])
     const dueAt = host.now + TAKEOVER_MS
     while (this.#progress.isRunningElsewhere && this.#sendsBefore === undefined && host.now < dueAt)
-      await Promise.race([
-        new Promise<void>((resolve) => host.after(FIRST_PAUSE_MS, resolve)),
-        this.#over.promise,
-      ])
+      await Promise.race([host.pause(FIRST_PAUSE_MS), this.#over.promise])
   }
 
   #noteTry(trouble: Trouble | undefined): void {
@@ -159,11 +158,11 @@ export class Run {
 
   /** Two copies with one client id, as in a partition, throw each other out. Then one takes another id. */
   #judge(lifeMs: number, { kind }: Trouble, mayBeFight: boolean): void {
-    if (lifeMs >= STABLE_MS) this.#failures = 0
+    if (lifeMs >= STABLE_MS) this.#backoff.reset()
     this.#shortLives = lifeMs < STABLE_MS && mayBeFight ? this.#shortLives + 1 : 0
     if (this.#shortLives < (kind === 'taken over' ? 1 : MAX_SHORT_LIVES)) return
     this.#shortLives = 0
-    this.#failures = 0
+    this.#backoff.reset()
     this.#progress.moveApart()
     const text =
       'another copy of the bridge seems to use its session, so it takes a new one and may miss messages; ' +
@@ -172,16 +171,8 @@ export class Run {
   }
 
   #pause(): Promise<void> {
-    const { host } = this.#parts
-    const longestMs = Math.min(FIRST_PAUSE_MS * 2 ** this.#failures, LONGEST_PAUSE_MS)
-    this.#failures += 1
-    return new Promise((resolve) => {
-      const cancel = host.after(longestMs * (0.5 + Math.random() / 2), resolve)
-      this.#wake = () => {
-        cancel()
-        resolve()
-      }
-    })
+    const ms = this.#backoff.next() * (0.5 + Math.random() / 2)
+    return this.#parts.host.pause(ms, this.#finishing.signal)
   }
 
   #leave(): void {
