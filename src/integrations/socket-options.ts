@@ -1,6 +1,6 @@
 /**
- * Reads the options that several integrations share: ports, and the files of TLS. Each caller turns the faults
- * into its own error. A fault of TLS never shows what was given, because that may be a private key.
+ * Reads the options that several integrations share: ports, and the files of TLS. Each caller turns the
+ * faults into its own error. A fault of TLS never shows what was given, because that may be a private key.
  */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'

@@ -1,6 +1,6 @@
 /**
- * Checks topic filters and compares them with each other, for the endpoint and the bridge. A topic is a filter
- * without wildcards.
+ * Checks topic filters and compares them with each other, for the endpoint and the bridge. A topic is a
+ * filter without wildcards.
  */
 
 export { Filters, filterFault, topicFault } from '../../features/topics/filters.ts'

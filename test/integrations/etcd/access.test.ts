@@ -3,7 +3,7 @@
  */
 
 import { execFile, execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -138,8 +138,10 @@ etcdTest('a login is made when etcd demands it, renewed when it ends, and refuse
 })
 
 test.serial('without the package etcd3, the error has the command that installs it', async (t) => {
-  for (const path of ['errors.js', 'base', 'integrations/etcd'])
+  for (const path of ['errors.js', 'base', 'integrations/etcd', 'integrations/socket-options.js'])
     cpSync(join(SOURCE, path), join(folder, 'src', path), { recursive: true })
+  // Through a link, the node finds its own packages.
+  symlinkSync(join(SOURCE, 'node'), join(folder, 'src', 'node'), 'junction')
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
   const unused = await TcpProxy.start(t, 0)
   unused.cut()
