@@ -15,6 +15,9 @@ import type { Sessions } from './sessions.ts'
 
 /** A frozen member delays CONNACK and wills by no more than this. */
 const PATIENCE_MS = 1000
+/** After a freeze, the input waits so long for a live endpoint that does not say who has moved. */
+const ANSWERS_MS = 10_000
+const ASK_AGAIN_MS = 100
 const TAKEN: Verdict = { code: REFUSED.id, text: 'another connection has its client id' }
 const OF_ANOTHER_USER = 'a device of another user is connected with its client id'
 
@@ -109,14 +112,32 @@ export class Presence {
     else withdraw()
   }
 
-  /** After a freeze. What such a device has sent here is old, and it has sent it again there. */
-  dropMoved(): Promise<unknown> {
+  /**
+   * After a freeze. What such a device has sent here is old, and it has sent it again there. The silence of
+   * an endpoint does not show that a device has stayed, so that one is asked again.
+   */
+  async dropMoved(): Promise<void> {
+    const { host } = this.#parts
+    const dueAt = host.now + ANSWERS_MS
+    const answered = new Set<string>()
+    const unanswered = () => this.rivals.endpoints().filter(({ name }) => !answered.has(name))
     this.rivals.refresh()
+    for (;;) {
+      const asks = unanswered().map(async ({ name }) => (await this.#dropMovedTo(name)) && answered.add(name))
+      await Promise.all(asks)
+      if (unanswered().length === 0 || host.now >= dueAt) return
+      await host.pause(ASK_AGAIN_MS)
+    }
+  }
+
+  /** Resolves with whether the node has answered for all devices. */
+  async #dropMovedTo(node: string): Promise<boolean> {
     const asks = Array.from(this.#holders.values(), async (device) => {
-      const hasMoved = await this.#patiently(this.rivals.hasMoved(this.#connectionOf(device)))
+      const hasMoved = await this.rivals.hasMovedTo(node, this.#connectionOf(device))
       if (hasMoved === true && device.state !== 'ended') this.#replace(device, 'another node')
+      return hasMoved
     })
-    return Promise.all(asks)
+    return !(await Promise.all(asks)).includes(undefined)
   }
 
   /** The node publishes it, because it closes. */

@@ -5,12 +5,16 @@
  */
 
 import { count, flag, listOf, optional, type TypeOf, text, tuple } from '../../base/shapes.ts'
+import type { PeerView } from '../../node/api/views.ts'
 import { bodyAs, type Host, invalid, MEMBER_CHANGES } from '../../node/host.ts'
 
 export const CARD_KEY = 'zmqnet.mqtt'
 
 const CALL_MS = 2000
 const BATCH_SIZE = 250
+/** A longer round trip says too little about two ages that are close, so the claim is repeated. */
+const PROMPT_MS = 20
+const MAX_CLAIMS = 4
 
 const Connection = tuple({ id: text, serial: count, ageMs: count, isGreeting: flag, user: optional(text) })
 export type Connection = TypeOf<typeof Connection>
@@ -101,21 +105,29 @@ export class Rivals {
     return Promise.all(Array.from(this.#met.keys(), (peer) => this.#claimAt(peer, id)))
   }
 
-  /** Whether the device of a broken connection has connected at another node. */
+  /** Whether the device of a broken connection has connected at another node, as far as the answers say. */
   async hasMoved(broken: Connection): Promise<boolean> {
     const replies = await Promise.all(Array.from(this.#met.keys(), (peer) => this.#send(ASK, peer, broken)))
-    return replies.some((reply) => {
-      const other = reply?.connections.get(broken.id)
-      return other !== undefined && mayTakeOver(other.user, broken.user)
-    })
+    return replies.some((reply) => showsMove(reply, broken))
+  }
+
+  /** The other live nodes that have an endpoint, also those without an open link. */
+  endpoints(): readonly PeerView[] {
+    return this.#host
+      .peers()
+      .filter(({ state }) => state === 'alive' || state === 'suspect')
+      .filter(({ announced }) => announced[CARD_KEY] !== undefined)
+  }
+
+  /** Whether the device has connected at this node. Undefined when the node does not answer. */
+  async hasMovedTo(peer: string, connection: Connection): Promise<boolean | undefined> {
+    const reply = await this.#send(ASK, peer, connection)
+    return reply && showsMove(reply, connection)
   }
 
   /** Also repeats the claims that have failed. */
   refresh(): void {
-    const peers = this.#host
-      .peers()
-      .filter(({ state, link }) => (state === 'alive' || state === 'suspect') && link === 'open')
-      .filter(({ announced }) => announced[CARD_KEY] !== undefined)
+    const peers = this.endpoints().filter(({ link }) => link === 'open')
     for (const name of this.#met.keys()) if (!peers.some((peer) => peer.name === name)) this.#met.delete(name)
     for (const { name, incarnation } of peers) {
       if (incarnation !== undefined && this.#met.get(name) === incarnation) continue
@@ -139,7 +151,7 @@ export class Rivals {
     return this.#host.name < from ? this.#claimAt(from, id) : undefined
   }
 
-  async #claimAt(peer: string, id: string): Promise<void> {
+  async #claimAt(peer: string, id: string, claims = 1): Promise<void> {
     const claim = this.#own.get(id)
     const reply = claim && (await this.#send(CLAIM, peer, claim))
     const [ours, theirs] = [this.#own.get(id), reply?.connections.get(id)]
@@ -150,9 +162,10 @@ export class Rivals {
       await known
       return
     }
-    const oursWins = isNewer(ours, theirs, reply.roundTripMs)
-      ? mayTakeOver(ours.user, theirs.user)
-      : !mayTakeOver(theirs.user, ours.user)
+    const { isNewer, isGuess } = compareAges(ours, theirs, reply.roundTripMs)
+    if (isGuess && reply.roundTripMs > PROMPT_MS && claims < MAX_CLAIMS)
+      return await this.#claimAt(peer, id, claims + 1)
+    const oursWins = isNewer ? mayTakeOver(ours.user, theirs.user) : !mayTakeOver(theirs.user, ours.user)
     if (!oursWins) {
       this.#own.lose(id, theirs.user, peer)
       return
@@ -195,12 +208,22 @@ export class Rivals {
   }
 }
 
+function showsMove(reply: Reply | undefined, { id, user }: Connection): boolean {
+  const other = reply?.connections.get(id)
+  return other !== undefined && mayTakeOver(other.user, user)
+}
+
 /**
  * The age of theirs was measured at some time in the round trip. Within that doubt, a connection that has no
  * CONNACK yet is newer than one that has.
  */
-function isNewer(ours: Connection, theirs: Connection, roundTripMs: number): boolean {
+function compareAges(
+  ours: Connection,
+  theirs: Connection,
+  roundTripMs: number,
+): { readonly isNewer: boolean; readonly isGuess: boolean } {
   const leadMs = theirs.ageMs + roundTripMs / 2 - ours.ageMs
   const isClose = Math.abs(leadMs) <= roundTripMs / 2 + 2
-  return isClose && ours.isGreeting !== theirs.isGreeting ? ours.isGreeting : leadMs > 0
+  if (isClose && ours.isGreeting !== theirs.isGreeting) return { isNewer: ours.isGreeting, isGuess: false }
+  return { isNewer: leadMs > 0, isGuess: isClose }
 }

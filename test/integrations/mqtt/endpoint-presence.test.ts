@@ -207,7 +207,7 @@ test.serial(
   },
 )
 
-test('Q4: what a device left at a frozen node counts for nothing when it has moved', async (t) => {
+async function moveDuringFreeze(t, afterContinue = () => {}) {
   const { alpha, bravo } = await withProcess(t)
   const { lines } = await subscriber(t, bravo)
   const old = await device(t, alpha, willOf('valve'))
@@ -218,6 +218,7 @@ test('Q4: what a device left at a frozen node counts for nothing when it has mov
   const [moved, lamp] = await Promise.all(['valve', 'lamp'].map((id) => device(t, bravo, willOf(id))))
   await Promise.all([moved.client.publishAsync('valve', 'SHUT', { qos: 1, retain: true }), quiet(2500)])
   alpha.continue()
+  afterContinue()
   await Promise.all([old.closed(), abandoned.closed()])
   await (await device(t, alpha, { clientId: 'last' })).client.publishAsync('end', '', { qos: 1 })
   await until(() => lines.includes('end  q1'), 'the last message')
@@ -226,4 +227,12 @@ test('Q4: what a device left at a frozen node counts for nothing when it has mov
     [['valve SHUT q1', 'end  q1'], 'SHUT'],
   )
   t.true(lamp.client.connected)
-})
+}
+
+test('Q4: what a device left at a frozen node counts for nothing when it has moved', (t) =>
+  moveDuringFreeze(t))
+
+// Alone, because it blocks this process, and with it bravo.
+test.serial('Q4: after a freeze, a node waits for a slow endpoint to say who has moved', (t) =>
+  moveDuringFreeze(t, () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2500)),
+)
