@@ -4,19 +4,18 @@
  * the examples have tests of their own.
  */
 
-import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { format, promisify } from 'node:util'
+import { format } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { transformSync } from 'esbuild'
 import * as Y from 'yjs'
 import { createNode, type Node, type NodeOptions } from '../src/index.ts'
 import { serveHttp } from '../src/integrations/http/server.ts'
 import { ZmqnetProvider } from '../src/integrations/yjs/provider.ts'
-import { cleanEnvironment } from './support/environment.ts'
+import { runToEnd } from './support/child.ts'
 import { HANGS_MS } from './support/mesh.ts'
 
 /** What was compiled together with this test. */
@@ -90,11 +89,8 @@ test('the code in docs/ agrees with the types', async (t) => {
   writeFileSync(join(folder, 'names.d.ts'), NAMES)
   for (const { name, code } of blocks) writeFileSync(join(folder, name), code)
   const tsc = resolve('node_modules/typescript/bin/tsc')
-  const result = await promisify(execFile)(process.execPath, [tsc, '--project', folder], {
-    cwd: folder,
-    env: cleanEnvironment(),
-  }).catch((error: { stdout: string }) => error)
-  t.is(result.stdout, '')
+  const result = await runToEnd(process.execPath, [tsc, '--project', folder], { cwd: folder })
+  t.is(result.out, '')
 })
 
 /** Programs that say what they print, and those of the simulator. All run in this process, which is quick. */

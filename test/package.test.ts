@@ -3,7 +3,6 @@
  * All other tests import what tsc compiled.
  */
 
-import { execFile } from 'node:child_process'
 import {
   existsSync,
   mkdirSync,
@@ -18,11 +17,10 @@ import {
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { publint } from 'publint'
 import { VERSION } from '../src/node/own-card.ts'
-import { cleanEnvironment } from './support/environment.ts'
+import { runOk, runToEnd } from './support/child.ts'
 
 const require = createRequire(import.meta.url)
 
@@ -122,11 +120,7 @@ for (const [how, code] of Object.entries(LOADING)) {
     const folder = packageOf(t, how === 'import' ? 'module' : 'commonjs')
     symlinkSync(resolve('node_modules/yjs'), join(folder, 'node_modules', 'yjs'))
     writeFileSync(join(folder, 'app.js'), SHARING + code)
-    const result = await promisify(execFile)(process.execPath, ['app.js'], {
-      cwd: folder,
-      env: cleanEnvironment(),
-    })
-    t.deepEqual(result, { stdout: 'shared\n', stderr: '' })
+    t.like(await runOk(process.execPath, ['app.js'], { cwd: folder }), { out: 'shared\n', err: '' })
   })
 }
 
@@ -161,11 +155,8 @@ for (const type of ['commonjs', 'module'] as const) {
     const tsc = resolve('node_modules/typescript/bin/tsc')
     const options = ['--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2023']
     const types = ['--skipLibCheck', '--types', 'node', '--typeRoots', resolve('node_modules/@types')]
-    const result = await promisify(execFile)(process.execPath, [tsc, ...options, ...types, 'app.ts'], {
-      cwd: folder,
-      env: cleanEnvironment(),
-    }).catch((error: { stdout: string }) => error)
-    t.is(result.stdout, '')
+    const result = await runToEnd(process.execPath, [tsc, ...options, ...types, 'app.ts'], { cwd: folder })
+    t.is(result.out, '')
   })
 }
 

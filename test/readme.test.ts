@@ -4,20 +4,16 @@
  * within a month.
  */
 
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
-import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { COMMANDS } from '../src/cli/commands.ts'
 import { EXIT } from '../src/cli/shared/exit-code.ts'
 import { createNode, type LoadedPeers } from '../src/index.ts'
 import { pathsUnder } from './house/source-file.ts'
-import { cleanEnvironment } from './support/environment.ts'
+import { runOk, startProgram } from './support/child.ts'
 import { peersOf } from './support/mesh.ts'
 
 const LIMIT_MS = 30_000
@@ -47,12 +43,9 @@ function folderWith(t: ExecutionContext, { peers }: LoadedPeers): string {
 
 /** Runs a program in a folder; gives the lines that it printed. Rejects when it fails. */
 async function run(folder: string, program: string, ...args: readonly string[]): Promise<string[]> {
-  const { stdout } = await promisify(execFile)(
-    process.execPath,
-    ['--import', asModule(REGISTER), resolve(program), ...args],
-    { cwd: folder, env: cleanEnvironment(), timeout: LIMIT_MS },
-  )
-  return stdout.trimEnd().split('\n')
+  const argv = ['--import', asModule(REGISTER), resolve(program), ...args]
+  const { out } = await runOk(process.execPath, argv, { cwd: folder, deadlineMs: LIMIT_MS })
+  return out.trimEnd().split('\n')
 }
 
 /** The code blocks of a language in a document. */
@@ -96,21 +89,14 @@ test('the farm of docs/services.md does every job while workers are added and ki
     const path = join(folder, name)
     const quick = code.replace('sleep(1000)', 'sleep(300)')
     writeFileSync(path, quick.replaceAll("'farm'", `'farm-${process.pid}'`))
-    const child = spawn(process.execPath, ['--import', asModule(REGISTER), path], {
-      env: cleanEnvironment(),
-      stdio: ['ignore', 'pipe', 'inherit'],
-      timeout: LIMIT_MS,
-    })
-    t.teardown(async () => {
-      if (child.kill('SIGKILL')) await once(child, 'exit')
-    })
-    return child
+    const options = { cwd: '.', deadlineMs: LIMIT_MS, timeout: LIMIT_MS }
+    return startProgram(t, process.execPath, ['--import', asModule(REGISTER), path], options)
   }
 
-  const results = createInterface(start('jobs.mjs', jobs).stdout)
+  const results = start('jobs.mjs', jobs)
   const first = start('worker.mjs', worker)
   const done: string[] = []
-  for await (const line of results) {
+  for (let line = await results.line(); line !== undefined; line = await results.line()) {
     done.push(line.replace(/worker-.*/, 'a worker'))
     if (done.length === 3) {
       // It has two jobs now. Another worker must do them.

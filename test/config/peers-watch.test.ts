@@ -1,12 +1,12 @@
 /** A peers file that changes while a program follows it. */
 
-import { execFileSync } from 'node:child_process'
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { LoadedPeer } from '../../src/config/api.ts'
 import { loadPeers } from '../../src/config/config.ts'
 import { followPeersFile } from '../../src/config/peers-watch.ts'
+import { runSync } from '../support/child.ts'
 import { HANGS_MS, temporaryFolder, until } from '../support/mesh.ts'
 
 function fileOf(...names: readonly string[]): string {
@@ -77,5 +77,5 @@ test('it does not keep the process alive', (t) => {
     followPeersFile({ path: 'peers.json' })
     console.log('ends')`
   const args = ['--input-type=module', '-e', program]
-  t.is(execFileSync(process.execPath, args, { encoding: 'utf8', timeout: HANGS_MS }), 'ends\n')
+  t.is(runSync(process.execPath, args, { cwd: '.', deadlineMs: HANGS_MS }).toString(), 'ends\n')
 })

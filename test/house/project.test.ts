@@ -6,7 +6,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
-import { pathsUnder } from './source-file.ts'
+import { pathsUnder, readSources } from './source-file.ts'
 
 const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
 
@@ -68,6 +68,17 @@ test('the search for folders of a machine finds what it is to find', (t) => {
 
 test('the lock file records no download addresses', (t) => {
   t.false(readFileSync('package-lock.json', 'utf8').includes('"resolved":'))
+})
+
+test('one file starts the processes of all tests', (t) => {
+  // A user's program stands in a string, so its imports do not count.
+  const starters = readSources('test').filter(({ imports }) =>
+    imports.some(({ specifier }) => specifier?.replace('node:', '') === 'child_process'),
+  )
+  t.deepEqual(
+    starters.map(({ path }) => path),
+    ['test/support/child.ts'],
+  )
 })
 
 test('the gate names a test that cannot run on this machine, and does not count it as passed', async (t) => {

@@ -1,11 +1,10 @@
 /** The search on a host that is unusual or refuses something. Each program has a network of its own. */
 
-import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import test from 'ava'
+import { runOk } from '../support/child.ts'
 import { Namespaces } from '../support/namespaces.ts'
 
 const MINUTE_MS = 60_000
@@ -101,8 +100,8 @@ for (const [title, program, expected] of [
     })
     const file = join(folder, 'program.mjs')
     writeFileSync(file, PRELUDE + program)
-    const [command = '', ...args] = [...lan.prefixOf('alpha'), process.execPath, file]
-    const { stdout } = await promisify(execFile)(command, args, { timeout: MINUTE_MS })
-    t.regex(stdout.trim(), expected)
+    const options = { prefix: lan.prefixOf('alpha'), cwd: '.', deadlineMs: MINUTE_MS }
+    const { out } = await runOk(process.execPath, [file], options)
+    t.regex(out.trim(), expected)
   })
 }

@@ -2,10 +2,9 @@
  * Nodes that find each other in a local network: on the loopback interface, and between hosts of their own.
  */
 
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { Authority, type Node, type NodeOptions, type NodeStatus } from '../../src/index.ts'
+import { runOk } from '../support/child.ts'
 import { errorOf, startNode, until } from '../support/mesh.ts'
 import { Namespaces } from '../support/namespaces.ts'
 import { NodeProcess } from '../support/node-processes.ts'
@@ -147,15 +146,9 @@ async function printedOnHost(t: ExecutionContext, program: string) {
   const lan = Namespaces.open(['alpha'], 'lan')
   t.teardown(() => lan.end())
   const code = `import * as zmqnet from '${new URL('../../src/index.js', import.meta.url)}'\n${program}`
-  const [command = '', ...args] = [
-    ...lan.prefixOf('alpha'),
-    process.execPath,
-    '--input-type=module',
-    '-e',
-    code,
-  ]
-  const { stdout } = await promisify(execFile)(command, args, { timeout: MINUTE_MS })
-  return stdout.trim().replace(lan.addressOf('alpha'), 'HOST')
+  const options = { prefix: lan.prefixOf('alpha'), cwd: '.', deadlineMs: MINUTE_MS }
+  const { out } = await runOk(process.execPath, ['--input-type=module', '-e', code], options)
+  return out.trim().replace(lan.addressOf('alpha'), 'HOST')
 }
 
 for (const [title, program, expected] of [

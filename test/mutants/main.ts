@@ -6,12 +6,12 @@
  * Usage: npm run mutants [-- TEXT]     all, or those with TEXT in their name
  */
 
-import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
+import { probe } from '../support/child.ts'
 import { MUTANTS, type Mutant } from './list.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
@@ -42,8 +42,7 @@ function compile({ file, find, replace }: Mutant): string {
 }
 
 function passes(folder: string, args: readonly string[]): boolean {
-  const options = { cwd: folder, timeout: LIMIT_MS, killSignal: 'SIGKILL', stdio: 'ignore' } as const
-  return spawnSync(process.execPath, args, options).status === 0
+  return probe(process.execPath, args, { cwd: folder, deadlineMs: LIMIT_MS, stdio: 'ignore' }).code === 0
 }
 
 /** Who notices what is wrong with the code in this folder. */

@@ -3,12 +3,10 @@
  * fits.
  */
 
-import { execFile } from 'node:child_process'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { promisify } from 'node:util'
 import test from 'ava'
-import { cleanEnvironment } from '../support/environment.ts'
+import { runOk } from '../support/child.ts'
 
 test('the benchmark compares a build with itself', async (t) => {
   const args = [
@@ -22,8 +20,8 @@ test('the benchmark compares a build with itself', async (t) => {
     '--only',
     '64 B, 1 in flight',
   ]
-  const { stdout } = await promisify(execFile)(process.execPath, args, { env: cleanEnvironment() })
-  t.regex(stdout, /\| request 64 B, 1 in flight +\| +[\d,.]+ \/s \| +\d+\.\d\d \(/)
+  const { out } = await runOk(process.execPath, args, { cwd: '.' })
+  t.regex(out, /\| request 64 B, 1 in flight +\| +[\d,.]+ \/s \| +\d+\.\d\d \(/)
 })
 
 test('one-way messages count when the server has them, in every lap', async (t) => {

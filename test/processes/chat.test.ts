@@ -35,7 +35,7 @@ test('a chat on two servers has no broker, and goes on when one was killed and i
 
   await talk(ann, bob, 'hello')
   await talk(bob, ann, 'hello yourself')
-  await servers[1]?.kill()
+  await servers[1]?.end()
   await until(() => !bob.client.connected, 'Bob has lost his server')
   await start(ports[1] ?? 0)
   await talk(ann, bob, 'are you back?')

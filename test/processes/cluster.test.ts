@@ -2,18 +2,17 @@
  * scripts/cluster and `npm start` with real processes: all start and see each other, and all end together.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import test, { type ExecutionContext } from 'ava'
-import { startProgram } from '../cli/processes.ts'
+import { hasEvent } from '../cli/processes.ts'
+import { Running, startProgram } from '../support/child.ts'
 import { freePorts } from '../support/mesh.ts'
 
 const NAMES = ['alpha', 'bravo', 'charlie']
-const DEADLINE_MS = 20_000
+/** The scripts end their nodes at SIGTERM. */
+const SCRIPT = { cwd: '.', killSignal: 'SIGTERM', deadlineMs: 120_000 } as const
 
 interface Event {
   readonly event: string
@@ -36,50 +35,15 @@ async function peersFile(t: ExecutionContext): Promise<string> {
 }
 
 /** A running scripts/cluster, with what it told so far. */
-class Run {
-  readonly events: Event[] = []
-  readonly exited: Promise<number | null>
-  stderr = ''
-  readonly #child: ChildProcess
-  #wake: () => void = () => undefined
-
+class Run extends Running {
   constructor(t: ExecutionContext, path: string, ...args: readonly string[]) {
-    const env = { ...process.env, PEERS_PATH: path }
-    this.#child = spawn(process.execPath, ['scripts/cluster', '--json', '--quiet', ...args], {
-      env,
-      stdio: 'pipe',
-    })
-    this.exited = once(this.#child, 'close').then(([code]) => code as number | null)
-    this.#child.stderr?.on('data', (text) => {
-      this.stderr += String(text)
-    })
-    createInterface({ input: this.#child.stdout as NodeJS.ReadableStream }).on('line', (line) => {
-      this.events.push(JSON.parse(line) as Event)
-      this.#wake()
-    })
-    t.teardown(async () => {
-      this.#child.kill('SIGTERM')
-      await this.exited
-    })
+    const options = { ...SCRIPT, env: { PEERS_PATH: path }, deadlineMs: 20_000 }
+    super(process.execPath, ['scripts/cluster', '--json', '--quiet', ...args], options)
+    t.teardown(() => this.end())
   }
 
-  /** Waits until it has told an event that fits. */
-  async heard(fits: (event: Event) => boolean): Promise<Event> {
-    const late = once(AbortSignal.timeout(DEADLINE_MS), 'abort').then(() => true)
-    for (;;) {
-      const found = this.events.find(fits)
-      if (found !== undefined) return found
-      const woken = new Promise<boolean>((resolve) => {
-        this.#wake = () => resolve(false)
-      })
-      if (await Promise.race([late, woken])) {
-        throw new Error(`Not told in time; it told ${JSON.stringify(this.events)} ${this.stderr}`)
-      }
-    }
-  }
-
-  signal(signal: NodeJS.Signals): void {
-    this.#child.kill(signal)
+  get events(): Event[] {
+    return this.lines.map((line) => JSON.parse(line))
   }
 
   /** How each node ended, by name. */
@@ -94,17 +58,10 @@ class Run {
 /** Runs scripts/start.js to its end, with a peers file of its own. */
 async function startOnce(t: ExecutionContext, variables: NodeJS.ProcessEnv, ...args: readonly string[]) {
   const path = await peersFile(t)
-  const env = { ...process.env, ...variables, PEERS_PATH: path, NO_COLOR: '1' }
-  const child = spawn(process.execPath, ['scripts/start.js', ...args], { env, stdio: 'pipe' })
-  const exited = once(child, 'close')
-  t.teardown(async () => {
-    child.kill('SIGTERM')
-    await exited
-  })
-  let out = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (out += String(chunk)))
-  const [code] = await exited
-  return { out, code: code as number | null }
+  const env = { ...variables, PEERS_PATH: path, NO_COLOR: '1' }
+  const child = startProgram(t, process.execPath, ['scripts/start.js', ...args], { ...SCRIPT, env })
+  const { code } = await child.ended()
+  return { out: child.output, code }
 }
 
 function isAlive(pid: number): boolean {
@@ -119,14 +76,13 @@ function isAlive(pid: number): boolean {
 test.serial('all nodes start, see each other, and end together at one signal', async (t) => {
   const path = await peersFile(t)
   const run = new Run(t, path, '--ready')
-  await run.heard(({ event }) => event === 'ready')
+  await run.until(hasEvent('ready'), 'ready')
   const pids = run.events.flatMap(({ event, pid }) =>
     event === 'listening' && pid !== undefined ? [pid] : [],
   )
   t.is(pids.length, 3)
   t.true(pids.every(isAlive))
-  run.signal('SIGTERM')
-  t.is(await run.exited, 0, run.stderr)
+  t.is((await run.end('SIGTERM')).code, 0, run.err)
   t.deepEqual(run.exits(), { alpha: '0 true', bravo: '0 true', charlie: '0 true' })
   t.false(pids.some(isAlive))
 })
@@ -171,9 +127,9 @@ test.serial(
 
 test.serial('a wrong peers file and a wrong option end with code 2 and one clear message', async (t) => {
   const wrong = new Run(t, 'no-such-file.json')
-  t.is(await wrong.exited, 2)
-  t.regex(wrong.stderr, /^cluster: The peers file "no-such-file\.json" does not exist; looked in /)
+  t.is((await wrong.ended()).code, 2)
+  t.regex(wrong.err, /^cluster: The peers file "no-such-file\.json" does not exist; looked in /)
   const option = new Run(t, 'peers.json', '--fast')
-  t.is(await option.exited, 2)
-  t.regex(option.stderr, /^cluster: Unknown option '--fast'/)
+  t.is((await option.ended()).code, 2)
+  t.regex(option.err, /^cluster: Unknown option '--fast'/)
 })

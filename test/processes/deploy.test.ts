@@ -3,31 +3,24 @@
  * load, as Kubernetes does it, and no request is lost. A service of systemd finishes its work.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import test, { type ExecutionContext } from 'ava'
 import { Authority } from '../../src/index.ts'
-import { cleanEnvironment } from '../support/environment.ts'
-import { freePorts, HANGS_MS, local, startNode, temporaryFolder, until, within } from '../support/mesh.ts'
+import { type Running, startProgram } from '../support/child.ts'
+import { freePorts, HANGS_MS, local, startNode, temporaryFolder, until } from '../support/mesh.ts'
+
+const HERE = { cwd: '.', deadlineMs: HANGS_MS }
 
 interface Worker {
-  readonly process: ChildProcess
+  readonly process: Running
   readonly url: string
 }
 
 async function startWorker(t: ExecutionContext, seed: string): Promise<Worker> {
-  const env = { ...cleanEnvironment(), SEED: seed, BIND: local(0), HTTP_HOST: '127.0.0.1', HTTP_PORT: '0' }
-  const worker = spawn(process.execPath, ['examples/deploy/worker.mjs'], {
-    env,
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  t.teardown(() => worker.kill('SIGKILL'))
-  const [line] = (await within(HANGS_MS, once(createInterface(worker.stdout), 'line'), 'its start')) as [
-    string,
-  ]
+  const env = { SEED: seed, BIND: local(0), HTTP_HOST: '127.0.0.1', HTTP_PORT: '0' }
+  const worker = startProgram(t, process.execPath, ['examples/deploy/worker.mjs'], { env, ...HERE })
+  const line = await worker.until(() => worker.lines[0], 'start')
   const url = /http:\S+/.exec(line)?.[0] ?? ''
   const giveUpAt = performance.now() + HANGS_MS
   // The caller, and those that were there before.
@@ -47,7 +40,7 @@ test('five workers that are replaced one by one lose no request', async (t) => {
   for (const { process: worker } of old) {
     const doneBefore = done
     worker.kill('SIGTERM')
-    const [code] = await within(HANGS_MS, once(worker, 'exit'), 'the end of a worker')
+    const { code } = await worker.ended()
     t.is(code, 0)
     await startWorker(t, caller.address)
     t.true(done > doneBefore)
@@ -81,12 +74,15 @@ test('the service keeps revocations in its state folder, and finishes its work w
     ['/opt/app/app.mjs', app],
     ['127.0.0.1:9100', '0'],
   ])
-  const service = spawn(process.execPath, ['bin/zmqnet.js', ...args.map((arg) => here.get(arg) ?? arg)], {
-    env: cleanEnvironment({ ZMQNET_STATE_DIR: '', STATE_DIRECTORY: join(folder, 'state') }),
-    stdio: 'ignore',
-  })
-  t.teardown(() => service.kill('SIGKILL'))
-  const ended = once(service, 'exit')
+  const service = startProgram(
+    t,
+    process.execPath,
+    ['bin/zmqnet.js', ...args.map((arg) => here.get(arg) ?? arg)],
+    {
+      env: { ZMQNET_STATE_DIR: '', STATE_DIRECTORY: join(folder, 'state') },
+      ...HERE,
+    },
+  )
   caller.handle('part', async () => {
     await caller.call(
       'zmqnet.revoked',
@@ -99,6 +95,6 @@ test('the service keeps revocations in its state folder, and finishes its work w
     return 'done'
   })
   t.is(await caller.call('work', undefined, { wait: HANGS_MS, timeout: 2 * HANGS_MS }), 'done')
-  t.deepEqual(await within(HANGS_MS, ended, 'the end of the service'), [0, null])
+  t.like(await service.ended(), { code: 0, signal: null })
   t.true(existsSync(join(folder, 'state', 'plant', 'revocations')))
 })

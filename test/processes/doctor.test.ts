@@ -1,12 +1,10 @@
 /** `zmqnet doctor` names the cause of each problem that is created here for real. */
 
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { Authority, type NodeStatus } from '../../src/index.ts'
-import { cleanEnvironment } from '../support/environment.ts'
-import { freePorts, HANGS_MS, local, startNode, until, within } from '../support/mesh.ts'
+import { runToEnd } from '../support/child.ts'
+import { freePorts, HANGS_MS, local, startNode, until } from '../support/mesh.ts'
 import { Namespaces } from '../support/namespaces.ts'
 import { NodeProcess } from '../support/node-processes.ts'
 
@@ -19,13 +17,8 @@ const LATE = `const now = Date.now; Date.now = () => now() - ${HOUR_MS}`
 
 /** The causes that the command finds, each with its subject, and its exit code. */
 async function doctor(args: readonly string[], prefix: readonly string[] = []) {
-  const [command = '', ...rest] = [...prefix, process.execPath, PROGRAM, 'doctor', '--json', ...args]
-  const child = spawn(command, rest, { env: cleanEnvironment(), stdio: ['ignore', 'pipe', 'inherit'] })
-  let out = ''
-  child.stdout.setEncoding('utf8').on('data', (text: string) => {
-    out += text
-  })
-  const [code] = await within(2 * HANGS_MS, once(child, 'close'), 'zmqnet doctor')
+  const options = { prefix, cwd: '.', deadlineMs: 2 * HANGS_MS }
+  const { code, out } = await runToEnd(process.execPath, [PROGRAM, 'doctor', '--json', ...args], options)
   const { findings = [] } = JSON.parse(out) as { findings?: { cause: string; subject: string }[] }
   return { code, out, causes: findings.map(({ cause, subject }) => `${cause} ${subject}`) }
 }

@@ -7,16 +7,8 @@ import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'ava'
 import { jsonLinesOf, jsonOf } from '../cli/fake-io.ts'
-import {
-  type Cleanup,
-  hasEvent,
-  Mesh,
-  makeFolder,
-  programPath,
-  start,
-  startProgram,
-  zmqnet,
-} from '../cli/processes.ts'
+import { hasEvent, Mesh, makeFolder, programPath, start, zmqnet } from '../cli/processes.ts'
+import { type Cleanup, startProgram } from '../support/child.ts'
 
 /** One mesh for all tests that only look. */
 let mesh: Mesh

@@ -3,15 +3,13 @@
  * on.
  */
 
-import { spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import { connect, createNode } from '../../src/index.ts'
+import { startProgram } from '../support/child.ts'
 import { EventLog, HANGS_MS, peersOf, startMesh, startNode, until, within } from '../support/mesh.ts'
 import { NodeProcess } from '../support/node-processes.ts'
 
-// An extra certificate file costs every start of Node 100 ms.
-const { NODE_EXTRA_CA_CERTS: _, ...environment } = process.env
 /**
  * Ends a test that hangs, in milliseconds: how soon a machine starts and ends processes is not what is
  * tested.
@@ -26,19 +24,10 @@ async function run(t: ExecutionContext, peers: unknown, program: string): Promis
   const source = `import { connect, createNode } from ${JSON.stringify(library)}
     const peers = ${JSON.stringify(peers)}
     ${program}`
-  const child = spawn(process.execPath, ['--input-type=module', '-e', source], {
-    env: environment,
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  t.teardown(() => child.kill('SIGKILL'))
-  let output = ''
-  child.stdout.on('data', (chunk) => {
-    output += chunk
-  })
-  const ended = new Promise<number | string>((resolve) => {
-    child.once('close', (code, signal) => resolve(code ?? signal ?? ''))
-  })
-  return `${await within(ENDS_MS, ended, 'the process')} ${output}`
+  const options = { cwd: '.', deadlineMs: ENDS_MS }
+  const child = startProgram(t, process.execPath, ['--input-type=module', '-e', source], options)
+  const { code, signal, out } = await child.ended()
+  return `${code ?? signal} ${out}`
 }
 
 test('a process ends by itself once its node is closed, and the others hear its goodbye', async (t) => {

@@ -3,13 +3,12 @@
  * runs there. npm takes the dependencies from its cache where it can.
  */
 
-import { execFile } from 'node:child_process'
 import { cpSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
-import { hasEvent, startProgram } from '../cli/processes.ts'
+import { hasEvent } from '../cli/processes.ts'
+import { runOk, startProgram } from '../support/child.ts'
 import { freePorts, local, peersOf, temporaryFolder } from '../support/mesh.ts'
 
 const NAMES = ['alpha', 'bravo', 'charlie']
@@ -29,15 +28,16 @@ require('zmqnet').connect('alpha').then(async (client) => {
 
 async function run(cwd: string, file: string, ...args: readonly string[]): Promise<string> {
   // Inside a hook of git, its variables would lead each git command to the checkout.
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('GIT_')))
+  const env = Object.fromEntries(
+    Object.keys(process.env).flatMap((name) => (name.startsWith('GIT_') ? [[name, undefined]] : [])),
+  )
   // As variables, they also reach the npm that builds a git dependency.
   Object.assign(env, {
     npm_config_prefer_offline: 'true',
     npm_config_audit: 'false',
     npm_config_update_notifier: 'false',
   })
-  const { stdout } = await promisify(execFile)(file, args, { cwd, env, timeout: INSTALL_DEADLINE_MS })
-  return stdout.trim()
+  return (await runOk(file, args, { cwd, env, deadlineMs: INSTALL_DEADLINE_MS })).out.trim()
 }
 
 /** A repository with the files as they are now, committed or not. */

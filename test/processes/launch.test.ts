@@ -7,7 +7,8 @@ import { copyFile, cp, readFile, rm, symlink, writeFile } from 'node:fs/promises
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import { type Cleanup, makeFolder, programPath, startProgram } from '../cli/processes.ts'
+import { makeFolder, programPath } from '../cli/processes.ts'
+import { type Cleanup, startProgram } from '../support/child.ts'
 
 const TOP = fileURLToPath(new URL('../../../', import.meta.url))
 

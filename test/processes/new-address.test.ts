@@ -4,7 +4,7 @@
 
 import test from 'ava'
 import { Authority } from '../../src/index.ts'
-import { startProgram } from '../cli/processes.ts'
+import { startProgram } from '../support/child.ts'
 import { HANGS_MS } from '../support/mesh.ts'
 import { Namespaces } from '../support/namespaces.ts'
 
@@ -38,13 +38,8 @@ for (const moving of ['device', 'server']) {
     const invite = Authority.create('home').invite('*').line
     const start = (name: string, more: object, change?: string) => {
       const input = JSON.stringify({ options: { name, invite, bind: '*:3264', ...more }, change })
-      const [command = '', ...args] = network.prefixOf(name)
-      return startProgram(
-        t,
-        command,
-        [...args, process.execPath, '--input-type=module', '-e', PROGRAM, input],
-        { cwd: process.cwd() },
-      )
+      const options = { prefix: network.prefixOf(name), cwd: '.' }
+      return startProgram(t, process.execPath, ['--input-type=module', '-e', PROGRAM, input], options)
     }
     const ip = `${network.prefixOf(moving).join(' ')} ip addr`
     const change = `${ip} del ${network.addressOf(moving)}/24 dev eth0; ${ip} add 10.78.0.9/24 dev eth0`

@@ -3,15 +3,13 @@
  * drops. Where there can be none, for want of root, the tests say so and are over.
  */
 
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
-import { cleanEnvironment } from '../support/environment.ts'
-import { HANGS_MS, until, within } from '../support/mesh.ts'
+import { runToEnd } from '../support/child.ts'
+import { HANGS_MS, until } from '../support/mesh.ts'
 import { Namespaces } from '../support/namespaces.ts'
 import { NodeProcess } from '../support/node-processes.ts'
 
@@ -49,15 +47,9 @@ async function startWorld(t: ExecutionContext, names: readonly string[]): Promis
   const path = join(folder, 'peers.json')
   await writeFile(path, JSON.stringify(peers))
   const status = async (...options: string[]): Promise<string> => {
-    const [command = '', ...prefix] = network.prefixOf('user')
-    const args = [...prefix, process.execPath, PROGRAM, '-p', path, 'status', ...options]
-    const child = spawn(command, args, { env: cleanEnvironment(), stdio: ['ignore', 'pipe', 'inherit'] })
-    let out = ''
-    child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      out += text
-    })
-    await within(20_000, once(child, 'close'), 'zmqnet status')
-    return out
+    const args = [PROGRAM, '-p', path, 'status', ...options]
+    return (await runToEnd(process.execPath, args, { prefix: network.prefixOf('user'), deadlineMs: 20_000 }))
+      .out
   }
   return { network, node, status }
 }

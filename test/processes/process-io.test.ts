@@ -3,13 +3,13 @@
  * unlike in the other tests with processes, so that coverage counts it.
  */
 
-import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
-import { Mesh, makeFolder, type Running, type StartOptions, startProgram } from '../cli/processes.ts'
+import { Mesh, makeFolder } from '../cli/processes.ts'
+import { probe, type Running, type StartOptions, startProgram } from '../support/child.ts'
 import { until } from '../support/mesh.ts'
 
 const MAIN = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url))
@@ -22,7 +22,7 @@ function start(
   options: StartOptions = {},
 ): Running {
   const prepared = ['--import', `data:text/javascript,${encodeURIComponent(before)}`, MAIN, ...argv]
-  return startProgram(t, process.execPath, prepared, { ...options, isCounted: true })
+  return startProgram(t, process.execPath, prepared, options)
 }
 
 /** A node of its own that serves. */
@@ -52,7 +52,7 @@ test('a signal ends what runs in good order', async (t) => {
 function withIo(t: ExecutionContext, code: string): Running {
   const module = new URL('../../src/cli/process-io.js', import.meta.url).href
   const whole = `const { createProcessIo } = await import(${JSON.stringify(module)}); const io = createProcessIo(); ${code}`
-  return startProgram(t, process.execPath, ['--input-type=module', '-e', whole], { isCounted: true })
+  return startProgram(t, process.execPath, ['--input-type=module', '-e', whole])
 }
 
 test('a second signal ends a process that does not end by itself', async (t) => {
@@ -98,11 +98,7 @@ test('a reader of stdout that goes away ends it quietly, and nobody can be told 
 
 /** Whether this system has a command of this make. */
 function has(command: string, make: string): boolean {
-  try {
-    return execFileSync(command, ['--version'], { encoding: 'utf8' }).includes(make)
-  } catch {
-    return false
-  }
+  return probe(command, ['--version']).out.includes(make)
 }
 
 test('stdout that cannot be written is a fault', async (t) => {
@@ -110,14 +106,13 @@ test('stdout that cannot be written is a fault', async (t) => {
     t.pass('this system has no full disk to offer')
     return
   }
-  const running = startProgram(
-    t,
-    'sh',
-    ['-c', 'exec "$0" "$@" > /dev/full', process.execPath, MAIN, '--version'],
-    {
-      isCounted: true,
-    },
-  )
+  const running = startProgram(t, 'sh', [
+    '-c',
+    'exec "$0" "$@" > /dev/full',
+    process.execPath,
+    MAIN,
+    '--version',
+  ])
   const { code, err } = await running.ended()
   t.is(code, 1)
   t.regex(err, /ENOSPC/)
@@ -204,7 +199,7 @@ test('a terminal that is closed ends it in good order, by the signal that says s
   const program = `exec '${process.execPath}' --import 'data:text/javascript,${encodeURIComponent(before)}' '${MAIN}'`
   // Nobody could end it, did it not end with its terminal: hence the uptime.
   const command = `${program} -p '${path}' serve -n alpha -u 1m --json > '${out}'`
-  const terminal = startProgram(t, 'script', ['-qec', command, '/dev/null'], { isCounted: true })
+  const terminal = startProgram(t, 'script', ['-qec', command, '/dev/null'])
   const textOf = (file: string): Promise<string> => readFile(file, 'utf8').catch(() => '')
   let text = ''
   const look = setInterval(() => void textOf(out).then((now) => (text = now)), 10)

@@ -28,13 +28,13 @@ test('three processes agree when one was killed, when all have ended, and when a
     bravo.shows('{"limit":"5"}'),
     charlie.shows('{"limit":"5"}'),
   ])
-  await bravo.kill()
+  await bravo.end()
   charlie.say('limit 6')
   await Promise.all([alpha.shows('{"limit":"6"}'), charlie.shows('a majority has it')])
   const restarted = start('bravo')
   await restarted.shows('{"limit":"6"}')
 
-  await Promise.all([alpha, restarted, charlie].map((example) => example.end()))
+  await Promise.all([alpha, restarted, charlie].map((example) => example.finish()))
   tear(join(folder, 'settings-of-alpha'))
   const torn = start('alpha')
   await torn.shows('{"limit":"5"}')
@@ -50,7 +50,7 @@ test('a setting is in the store when the example confirms it', async (t) => {
   // Many at once, so that the store falls behind a program that does not wait for it.
   alpha.say(Array.from({ length: 200 }, (_, count) => `limit ${count}`).join('\n'))
   await until(() => alpha.lines.length === 400 || undefined, 'each is shown and confirmed')
-  await alpha.kill()
+  await alpha.end()
   const restarted = new Example(t, 'settings.mjs', { folder, args: ['alpha'] })
   t.is(await until(() => restarted.lines[0], 'it has read its store'), '{"limit":"199"}')
 })

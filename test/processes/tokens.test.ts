@@ -1,11 +1,10 @@
 /** The programs of examples/tokens and `zmqnet serve --http-call`, each in a process of its own. */
 
-import { spawn, spawnSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import { runInNewContext } from 'node:vm'
 import test, { type ExecutionContext } from 'ava'
-import { cleanEnvironment } from '../support/environment.ts'
-import { HANGS_MS, temporaryFolder, until } from '../support/mesh.ts'
+import { probe, startProgram } from '../support/child.ts'
+import { HANGS_MS, temporaryFolder } from '../support/mesh.ts'
 
 const NODE = process.execPath
 const ZMQNET = resolve('bin/zmqnet.js')
@@ -18,13 +17,9 @@ function start(
   command: string,
   ...args: string[]
 ): (pattern: RegExp) => Promise<string> {
-  const env = cleanEnvironment({ ZMQNET_HTTP_TOKEN: TOKEN })
-  const child = spawn(command, args, { cwd: temporaryFolder(t), env })
-  t.teardown(() => child.kill('SIGKILL'))
-  let output = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (piece) => (output += piece))
-  return (pattern) =>
-    until(() => pattern.exec(output)?.[1], `${pattern}`).catch(() => t.fail(`No ${pattern} in: ${output}`))
+  const options = { cwd: temporaryFolder(t), env: { ZMQNET_HTTP_TOKEN: TOKEN }, deadlineMs: HANGS_MS }
+  const child = startProgram(t, command, args, options)
+  return (pattern) => child.until(() => pattern.exec(child.output)?.[1], `${pattern}`)
 }
 
 async function startGateway(t: ExecutionContext): Promise<{ seed: string; url: string }> {
@@ -56,7 +51,7 @@ test('the page of the example shows the tokens of the worker in Node.js', async 
 })
 
 test('the page of the example shows the tokens of the worker in Python', async (t) => {
-  if (spawnSync('python3', ['--version']).status !== 0) {
+  if (probe('python3', ['--version']).code !== 0) {
     t.log('skipped: python3 is not installed')
     t.pass()
     return
@@ -80,9 +75,9 @@ test('zmqnet serve calls the verbs of --http-call for whoever has the token', as
 })
 
 test('zmqnet serve does not start with --http-call and no token', (t) => {
-  const env = cleanEnvironment({ ZMQNET_HTTP_TOKEN: '' })
+  const env = { ZMQNET_HTTP_TOKEN: '' }
   const args = [ZMQNET, ...'serve --bind 127.0.0.1:0 --http 0 --http-call a'.split(' ')]
-  const { status, stderr } = spawnSync(NODE, args, { cwd: temporaryFolder(t), env, timeout: HANGS_MS })
-  t.is(status, 2)
-  t.regex(`${stderr}`, /set ZMQNET_HTTP_TOKEN/)
+  const { code, err } = probe(NODE, args, { cwd: temporaryFolder(t), env, deadlineMs: HANGS_MS })
+  t.is(code, 2)
+  t.regex(err, /set ZMQNET_HTTP_TOKEN/)
 })

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { startProgram } from '../cli/processes.ts'
+import { startProgram } from '../support/child.ts'
 import { errorOf, freePorts, local, startClient, startNode, temporaryFolder, until } from '../support/mesh.ts'
 
 /** The example with the library of this test, and with its store at a port of its own. */

@@ -1,8 +1,7 @@
 /** A node in a worker thread: however the worker ends, the program around it goes on. */
 
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
 import test from 'ava'
+import { runOk } from '../support/child.ts'
 import { HANGS_MS, peersOf } from '../support/mesh.ts'
 
 const LIBRARY = new URL('../../src/index.js', import.meta.url).href
@@ -25,8 +24,8 @@ for (const [how, end] of Object.entries(ENDS)) {
       const worker = new (require('node:worker_threads').Worker)(${JSON.stringify(worker)}, { eval: true })
       worker.on('error', () => undefined)
       worker.on('exit', () => setImmediate(() => console.log('the program goes on')))`
-    const { stdout } = await promisify(execFile)(process.execPath, ['-e', program], { timeout: HANGS_MS })
-    t.is(stdout, 'the program goes on\n')
+    const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
+    t.is(out, 'the program goes on\n')
   })
 }
 
@@ -49,6 +48,6 @@ test('a worker that ends while large bodies are on their way ends alone', async 
       await node.close()
       console.log('the program goes on')
     })`
-  const { stdout } = await promisify(execFile)(process.execPath, ['-e', program], { timeout: HANGS_MS })
-  t.is(stdout, 'the program goes on\n')
+  const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
+  t.is(out, 'the program goes on\n')
 })

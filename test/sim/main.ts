@@ -3,11 +3,10 @@
  * simulate`. The exit code is 1 when a node broke a promise.
  */
 
-import { fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { describeVerdict, runScenario, SCENARIOS, type ScenarioName } from '../../src/sim/scenarios.ts'
+import { startScript } from '../support/child.ts'
 
 const NAMES = Object.keys(SCENARIOS) as ScenarioName[]
 const HELP = `Usage: npm run simulate -- [OPTIONS]
@@ -50,7 +49,9 @@ async function playAll(tasks: readonly Task[], jobs: number): Promise<number> {
       process.stderr.write(`${sum.played} of ${tasks.length} seeds, ${sum.failed} failed\n`)
   }
   const player = async (): Promise<void> => {
-    const child = fork(fileURLToPath(import.meta.url), ['player'], { execArgv: NODE_OPTIONS })
+    const child = startScript(undefined, new URL(import.meta.url), ['player'], {
+      execArgv: NODE_OPTIONS,
+    }).process
     const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()))
     for (let task = waiting.pop(); task !== undefined; task = waiting.pop()) {
       child.send(task)

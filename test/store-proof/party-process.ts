@@ -3,12 +3,12 @@
  * so SIGKILL loses nothing but, at worst, the end of the last line. processes.ts starts it.
  */
 
-import type { ChildProcess } from 'node:child_process'
 import { subscribe } from 'node:diagnostics_channel'
 import { openSync, writeSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { LoadedPeers } from '../../src/index.ts'
 import { randomFor } from '../../src/sim/seeds.ts'
+import type { Running } from '../support/child.ts'
 import { monotonicMs } from './history.ts'
 import { Party } from './party.ts'
 import type { PlantName } from './plants.ts'
@@ -47,9 +47,9 @@ async function load({ place, plant }: Role) {
 
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
 /** The only child of a node is the process in which LMDB runs. */
-let lmdb: ChildProcess | undefined
+let lmdb: Running['process'] | undefined
 subscribe('child_process', (message) => {
-  const child = (message as { process: ChildProcess }).process
+  const child = (message as { process: Running['process'] }).process
   lmdb = child
   child.once('spawn', () => process.send?.({ enginePid: child.pid }))
   child.once('exit', () => lmdb === child && process.send?.({ enginePid: undefined }))

@@ -1,12 +1,10 @@
 /** The stage of real processes: signals kill and freeze them, and proxies cut them off. */
 
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
 import { appendFileSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { LoadedPeers } from '../../src/index.ts'
-import { cleanEnvironment } from '../support/environment.ts'
+import { type Running, startScript } from '../support/child.ts'
 import { freePorts, local, peersOf, portOf, rerouted, within } from '../support/mesh.ts'
 import { PARTIES, SERVERS, type Stage, type Undo, USERS } from './faults.ts'
 import { type Entry, monotonicMs } from './history.ts'
@@ -33,15 +31,14 @@ export class ProcessStage implements Stage {
   readonly #wires = new Wires()
   readonly #views = new Map<string, LoadedPeers>()
   readonly #advertised: Record<string, string> = {}
-  readonly #children = new Map<string, ChildProcess>()
+  readonly #children = new Map<string, Running>()
   /** The processes in which LMDB runs, by the names of their nodes. */
   readonly #enginePids = new Map<string, number | undefined>()
   readonly #frozenPids = new Set<number>()
   #lives = 0
   #cuts = 0
   /** A frozen process would not notice that this one has ended. */
-  readonly #killAll = (): void => {
-    for (const child of this.#children.values()) child.kill('SIGKILL')
+  readonly #killFrozen = (): void => {
     for (const pid of this.#frozenPids) reaches(pid, 'SIGKILL')
   }
 
@@ -50,7 +47,7 @@ export class ProcessStage implements Stage {
     this.#plan = plan
     this.#folder = folder
     this.#backing = backing
-    process.once('exit', this.#killAll)
+    process.once('exit', this.#killFrozen)
   }
 
   async start(): Promise<void> {
@@ -68,7 +65,7 @@ export class ProcessStage implements Stage {
 
   async close(): Promise<void> {
     await Promise.all([...this.#children.keys()].map((name) => this.kill(name)))
-    process.off('exit', this.#killAll)
+    process.off('exit', this.#killFrozen)
     await this.#wires.close()
   }
 
@@ -94,7 +91,7 @@ export class ProcessStage implements Stage {
   async kill(name: string): Promise<Undo> {
     const child = this.#child(name)
     this.#enginePids.delete(name)
-    if (child.kill('SIGKILL')) await once(child, 'exit')
+    await child.end()
     return () => this.#launch(name, 'start')
   }
 
@@ -140,37 +137,23 @@ export class ProcessStage implements Stage {
       place: SERVERS.includes(name) ? this.#backing.placeOf(name) : undefined,
     }
     const script = new URL('./party-process.js', import.meta.url)
-    this.#children.set(name, fork(script, [JSON.stringify(role)], { env: cleanEnvironment(), execArgv: [] }))
-    const child = this.#child(name).on('message', (message: string | { enginePid?: number }) => {
+    const options = { execArgv: [], deadlineMs: 2 * PATIENT_MS }
+    this.#children.set(name, startScript(undefined, script, [JSON.stringify(role)], options))
+    const child = this.#child(name).process.on('message', (message: string | { enginePid?: number }) => {
       if (typeof message === 'object' && child.connected) this.#enginePids.set(name, message.enginePid)
     })
-    await this.#answer(name, 'loaded')
+    await this.#child(name).message('loaded')
     await this.#ask(name, order)
   }
 
-  #ask(name: string, order: Order): Promise<void> {
-    this.#child(name).send(order, () => undefined)
-    return this.#answer(name, order)
-  }
-
   /** A process that has ended by itself fails the run here, at the latest when its watch is awaited. */
-  #answer(name: string, expected: string): Promise<void> {
-    const child = this.#child(name)
-    const answered = new Promise<void>((resolve, reject) => {
-      const fail = () => reject(new Error(`${name} has ended with ${child.signalCode ?? child.exitCode}`))
-      const listen = (message: unknown): void => {
-        if (message !== expected) return
-        child.off('message', listen).off('exit', fail)
-        resolve()
-      }
-      if (child.connected) child.on('message', listen).once('exit', fail)
-      else fail()
-    })
-    return within(2 * PATIENT_MS, answered, `"${expected}" of ${name}`)
+  async #ask(name: string, order: Order): Promise<void> {
+    this.#child(name).process.send(order, () => undefined)
+    await this.#child(name).message(order)
   }
 
-  #child(name: string): ChildProcess {
-    return this.#children.get(name) as ChildProcess
+  #child(name: string): Running {
+    return this.#children.get(name) as Running
   }
 }
 

@@ -6,25 +6,24 @@
  * that a cut also ends the connections that a member has opened itself.
  */
 
-import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
+import { probe, type Running, runOk, startProgram } from './child.ts'
 import { freePorts } from './mesh.ts'
 import { skipsWithoutServer } from './skip.ts'
 
 const PROGRAM = process.env.ETCD_PROGRAM ?? 'etcd'
 const WAIT_MS = 60_000
 
-export const hasEtcd = [
-  spawnSync(PROGRAM, ['--version']),
-  spawnSync('etcdctl', ['version'], { env: { ...process.env, ETCDCTL_API: '3' } }),
-].every(({ status }) => status === 0)
+const CONTROL = { isBare: true, env: { ETCDCTL_API: '3' }, deadlineMs: WAIT_MS }
+
+export const hasEtcd =
+  probe(PROGRAM, ['--version']).code === 0 && probe('etcdctl', ['version'], CONTROL).code === 0
 
 /** Gives true, and marks the test as skipped, on a machine without etcd. */
 export function skipsWithoutEtcd(t: ExecutionContext): boolean {
@@ -49,13 +48,11 @@ export interface ClusterOptions {
 export class EtcdMember {
   /** "127.0.0.1:PORT", for clients. */
   readonly host: string
-  /** The end of its log. */
-  log = ''
   isCutOff = false
   isFrozen = false
   readonly #flags: readonly string[]
   readonly #onCut: () => void
-  #process: ChildProcess | undefined
+  #process: Running | undefined
 
   constructor(host: string, flags: readonly string[], onCut: () => void) {
     this.host = host
@@ -64,33 +61,25 @@ export class EtcdMember {
   }
 
   get isRunning(): boolean {
-    return this.#process !== undefined
+    return this.#process?.isOver === false
+  }
+
+  /** The end of its log. */
+  get log(): string {
+    return this.#process?.err.slice(-4000) ?? ''
   }
 
   /** Starts it with the data that it has. `cluster.leader()` waits until it takes part. */
   restart(): void {
-    if (this.#process !== undefined) return
-    const child = spawn(PROGRAM, this.#flags, {
-      stdio: ['ignore', 'ignore', 'pipe'],
-      env: { PATH: process.env.PATH },
-    })
-    const kill = () => child.kill('SIGKILL')
-    process.once('exit', kill)
-    child.stderr.on('data', (chunk) => {
-      this.log = `${this.log}${chunk}`.slice(-4000)
-    })
-    child.once('exit', () => {
-      process.off('exit', kill)
-      this.#process = undefined
+    if (this.isRunning) return
+    this.#process = startProgram(undefined, PROGRAM, this.#flags, { isBare: true, cwd: '.' })
+    this.#process.process.once('exit', () => {
       this.isFrozen = false
     })
-    this.#process = child
   }
 
   async kill(): Promise<void> {
-    const child = this.#process
-    child?.kill('SIGKILL')
-    if (child !== undefined) await once(child, 'exit')
+    await this.#process?.end()
   }
 
   freeze(): void {
@@ -171,8 +160,7 @@ export class EtcdCluster {
       `--endpoints=${this.#healthy().map(({ host }) => host)}`,
       ...(tls ? [`--cacert=${tls.ca}`, `--cert=${tls.cert}`, `--key=${tls.key}`] : []),
     ]
-    const env = { PATH: process.env.PATH, ETCDCTL_API: '3' }
-    return (await promisify(execFile)('etcdctl', [...flags, ...words], { env, timeout: WAIT_MS })).stdout
+    return (await runOk('etcdctl', [...flags, ...words], CONTROL)).out
   }
 
   /** Undoes all faults, and waits until all members take part. */

@@ -3,20 +3,21 @@
  * clients, which also work against any other port of this machine.
  */
 
-import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
 import type { ExecutionContext } from 'ava'
-import { freePorts, HANGS_MS, until } from './mesh.ts'
+import { type Ended, probe, type Running, runSync, runToEnd, startProgram } from './child.ts'
+import { freePorts, HANGS_MS } from './mesh.ts'
 import { skipsWithoutServer } from './skip.ts'
 
 /** Debian puts the broker into /usr/sbin, which is not in the PATH of ordinary users. */
-const env = { PATH: `${process.env.PATH}:/usr/sbin` }
+const OPTIONS = { isBare: true, env: { PATH: `${process.env.PATH}:/usr/sbin` }, deadlineMs: HANGS_MS }
 
 export const hasMosquitto = ['mosquitto', 'mosquitto_pub', 'mosquitto_sub'].every((program) =>
-  /version \d/.test(`${spawnSync(program, ['--help'], { env }).stdout}`),
+  /version \d/.test(probe(program, ['--help'], OPTIONS).out),
 )
 
 /** Gives true, and marks the test as skipped, on a machine without mosquitto. */
@@ -37,7 +38,7 @@ export function certificateIn(folder: string, name = 'broker'): Certificate {
   const [cert, key] = [join(folder, `${name}.pem`), join(folder, `${name}.key`)]
   const words = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=${name}`.split(' ')
   const rest = ['-addext', 'subjectAltName=IP:127.0.0.1', '-out', cert, '-keyout', key]
-  execFileSync('openssl', [...words, ...rest], { stdio: 'ignore' })
+  runSync('openssl', [...words, ...rest])
   return { ca: cert, cert, key }
 }
 
@@ -54,18 +55,16 @@ export interface MosquittoOptions {
 export class Mosquitto {
   readonly port: number
   readonly url: string
-  /** The end of the log of its present life. */
-  log = ''
   readonly #folder = mkdtempSync(join(tmpdir(), 'zmqnet-mosquitto-'))
   readonly #configuration: string
-  #process: ChildProcess | undefined
+  #process: Running | undefined
 
   private constructor(port: number, { users, acl, tls, lines = [] }: MosquittoOptions) {
     this.port = port
     this.url = `${tls ? 'mqtts' : 'mqtt'}://127.0.0.1:${port}`
     const logins = Object.entries(users ?? {}).map(([name, password]) => `${name}:${password}`)
     const passwords = users && this.#write('passwords', logins)
-    if (passwords) execFileSync('mosquitto_passwd', ['-U', passwords], { env })
+    if (passwords) runSync('mosquitto_passwd', ['-U', passwords], OPTIONS)
     this.#configuration = this.#write('mosquitto.conf', [
       // As root it would become another user, who cannot read these files.
       `user ${userInfo().username}`,
@@ -99,27 +98,21 @@ export class Mosquitto {
     }
   }
 
+  /** The log of its present life. */
+  get log(): string {
+    return this.#process?.err ?? ''
+  }
+
   /** Starts it on its port, unless it runs. Resolves when it listens. */
   async restart(): Promise<void> {
-    if (this.#process !== undefined) return
-    const child = started('mosquitto', ['-c', this.#configuration])
-    this.log = ''
-    this.#process = child
-    child.stderr.on('data', (chunk) => {
-      this.log = `${this.log}${chunk}`.slice(-20_000)
-    })
-    child.once('close', () => {
-      this.#process = undefined
-    })
-    await until(() => this.#process !== child || / running\n/.test(this.log), 'mosquitto runs')
-    if (this.#process !== child) throw new Error(`mosquitto has ended:\n${this.log}`)
+    if (this.#process?.isOver === false) return
+    this.#process = startProgram(undefined, 'mosquitto', ['-c', this.#configuration], OPTIONS)
+    await this.#process.untilErr((log) => / running\n/.test(log), 'start of mosquitto')
   }
 
   /** With SIGTERM and the line `persistence true`, it saves its sessions and retained values first. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    const child = this.#process
-    child?.kill(signal)
-    if (child !== undefined) await once(child, 'close')
+    await this.#process?.end(signal)
   }
 
   freeze(): void {
@@ -142,25 +135,18 @@ export class Mosquitto {
   }
 }
 
-/** How a client has ended. */
-export interface Ended {
-  readonly code: number | null
-  readonly stdout: string
-  readonly stderr: string
-}
-
 /** Runs mosquitto_pub against a port of 127.0.0.1 to its end. `input` is for the flags -l and -s. */
 export function mosquittoPub(
   port: number,
   words: readonly string[],
   input?: string | Buffer,
 ): Promise<Ended> {
-  return ran('mosquitto_pub', [...at(port), ...words], input)
+  return runToEnd('mosquitto_pub', [...at(port), ...words], { ...OPTIONS, input })
 }
 
 /** Runs mosquitto_sub to its end, so give it -C, -E or -W. */
 export function mosquittoSub(port: number, words: readonly string[]): Promise<Ended> {
-  return ran('mosquitto_sub', [...at(port), ...words])
+  return runToEnd('mosquitto_sub', [...at(port), ...words], OPTIONS)
 }
 
 /**
@@ -173,52 +159,16 @@ export async function mosquittoListener(
   words: readonly string[],
 ): Promise<string[]> {
   // Only -d tells when it has subscribed, and only stdbuf makes it write that line into a pipe at once.
-  const child = started('stdbuf', ['-oL', 'mosquitto_sub', ...at(port), '-d', '-F', '> %t %p', ...words])
-  const closed = once(child, 'close')
-  t.teardown(async () => {
-    child.kill('SIGKILL')
-    await closed
-  })
+  const argv = ['-oL', 'mosquitto_sub', ...at(port), '-d', '-F', '> %t %p', ...words]
+  const child = startProgram(t, 'stdbuf', argv, OPTIONS)
   const lines: string[] = []
-  let hasSubscribed = false
-  let rest = ''
-  child.stdout.setEncoding('utf8').on('data', (chunk) => {
-    const whole = `${rest}${chunk}`.split('\n')
-    rest = whole.pop() ?? ''
-    for (const line of whole) {
-      if (line.startsWith('> ')) lines.push(line.slice(2))
-      else hasSubscribed ||= line.startsWith('Subscribed')
-    }
+  createInterface(child.process.stdout as Readable).on('line', (line) => {
+    if (line.startsWith('> ')) lines.push(line.slice(2))
   })
-  await until(() => hasSubscribed || child.exitCode !== null, 'mosquitto_sub has subscribed')
-  if (!hasSubscribed) throw new Error(`mosquitto_sub has ended: ${child.stderr.read()}`)
+  await child.until((out) => /^Subscribed/m.test(out), 'subscription')
   return lines
 }
 
 function at(port: number): string[] {
   return ['-h', '127.0.0.1', '-p', `${port}`]
-}
-
-async function ran(program: string, words: readonly string[], input?: string | Buffer): Promise<Ended> {
-  const child = started(program, words)
-  const timer = setTimeout(() => child.kill('SIGKILL'), HANGS_MS)
-  const output = { stdout: '', stderr: '' }
-  for (const name of ['stdout', 'stderr'] as const)
-    child[name].setEncoding('utf8').on('data', (chunk) => {
-      output[name] += chunk
-    })
-  child.stdin.on('error', () => {}).end(input)
-  const [code] = await once(child, 'close')
-  clearTimeout(timer)
-  return { code, ...output }
-}
-
-/** A process that does not outlive this one. */
-function started(program: string, words: readonly string[]) {
-  const child = spawn(program, words, { env })
-  const kill = () => child.kill('SIGKILL')
-  process.setMaxListeners(process.getMaxListeners() + 1)
-  process.once('exit', kill)
-  child.once('exit', () => process.off('exit', kill))
-  return child
 }

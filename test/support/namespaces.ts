@@ -7,10 +7,10 @@
  * machines lack: the sender sees nothing of it, as with a cut cable.
  */
 
-import { spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { probe, runSync } from './child.ts'
 
 /** All names begin so, and go on with the process that made them. */
 const PREFIX = 'zmqnet'
@@ -158,7 +158,7 @@ export class Namespaces {
   #makeRouted(): void {
     const router = this.#space('router')
     const forward = 'echo 1 > /proc/sys/net/ipv4/ip_forward'
-    run('ip', ['netns', 'exec', router, 'sh', '-c', forward])
+    runSync('ip', ['netns', 'exec', router, 'sh', '-c', forward])
     const ports = [...this.#hosts.keys()].flatMap((name, index) => [
       `link add p${index + 1} type veth peer name eth0 netns ${this.#space(name)}`,
       `addr add 10.77.${index + 1}.1/24 dev p${index + 1}`,
@@ -213,14 +213,14 @@ function findObstacle(): string | undefined {
 
 /** Takes away what a process left that was killed before it could. */
 function removeOrphans(): void {
-  const { stdout } = spawnSync('ip', ['netns', 'list'], { encoding: 'utf8' })
-  for (const [name, pid] of (stdout ?? '').matchAll(new RegExp(`^${PREFIX}-(\\d+)-\\d+-\\S+`, 'gm'))) {
+  const { out } = probe('ip', ['netns', 'list'])
+  for (const [name, pid] of out.matchAll(new RegExp(`^${PREFIX}-(\\d+)-\\d+-\\S+`, 'gm'))) {
     if (!isRunning(Number(pid))) remove(name)
   }
 }
 
 function remove(space: string): void {
-  spawnSync('ip', ['netns', 'del', space])
+  probe('ip', ['netns', 'del', space])
   rmSync(join(ETC, space), { recursive: true, force: true })
 }
 
@@ -238,14 +238,8 @@ function batch(options: readonly string[], lines: readonly string[]): void {
   const path = join(tmpdir(), `${PREFIX}-${process.pid}-${count}.ip`)
   writeFileSync(path, `${lines.join('\n')}\n`)
   try {
-    run('ip', [...options, '-batch', path])
+    runSync('ip', [...options, '-batch', path])
   } finally {
     rmSync(path, { force: true })
   }
-}
-
-function run(command: string, args: readonly string[]): void {
-  const { status, stderr, error } = spawnSync(command, [...args], { encoding: 'utf8' })
-  if (error !== undefined) throw error
-  if (status !== 0) throw new Error(`${command} ${args.join(' ')}: ${stderr.trim()}`)
 }

@@ -3,12 +3,10 @@
  * test.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import type { ExecutionContext } from 'ava'
 import type { CallOptions, CloseOptions, NodeEvent, NodeOptions, NodeStatus } from '../../src/index.ts'
-import { cleanEnvironment } from './environment.ts'
-import { HANGS_MS, signal, until, within } from './mesh.ts'
+import { type Running, startScript } from './child.ts'
+import { HANGS_MS, until, within } from './mesh.ts'
 
 /** What a parent may order. */
 export type Order =
@@ -35,7 +33,7 @@ export type Report =
   | { readonly kind: 'running'; readonly runs: number }
   | { readonly kind: 'held' }
 
-const SCRIPT = fileURLToPath(new URL('./node-process.js', import.meta.url))
+const SCRIPT = new URL('./node-process.js', import.meta.url)
 
 /**
  * Ends a test that hangs, in milliseconds: how long a machine takes to start a process is not what is tested.
@@ -55,20 +53,20 @@ export class NodeProcess {
   /** Resolves with the exit code, or the signal that ended the process. */
   readonly ended: Promise<number | string>
   runs = 0
-  readonly #child: ChildProcess
+  readonly #child: Running
   readonly #orders = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>()
   #lastNumber = 0
   #isHeld = false
 
-  private constructor(child: ChildProcess) {
+  private constructor(child: Running) {
     this.#child = child
     this.ended = new Promise((resolve) => {
-      child.once('exit', (code, ending) => {
+      child.process.once('exit', (code, ending) => {
         resolve(code ?? ending ?? 'unknown')
         for (const { reject } of this.#orders.values()) reject(new Error('The process ended'))
       })
     })
-    child.on('message', (report: Report) => this.#hear(report))
+    child.process.on('message', (report: Report) => this.#hear(report))
   }
 
   /**
@@ -80,20 +78,15 @@ export class NodeProcess {
     options: NodeOptions,
     prefix: readonly string[] = [],
   ): Promise<NodeProcess> {
-    const [command = '', ...args] = [...prefix, process.execPath, ...process.execArgv, SCRIPT]
-    const stdio = ['pipe', 'inherit', 'inherit', 'ipc'] as const
-    const child = spawn(command, args, { env: cleanEnvironment(), stdio: [...stdio] })
-    t.teardown(() => child.kill('SIGKILL'))
-    const loaded = signal()
-    child.once('message', () => loaded.resolve())
+    const child = startScript(t, SCRIPT, [], { prefix })
     const started = new NodeProcess(child)
-    await within(ORDER_MS, loaded.promise, 'a process that loads')
+    await child.message()
     await started.order({ kind: 'start', options })
     return started
   }
 
   get pid(): number {
-    return this.#child.pid ?? 0
+    return this.#child.process.pid ?? 0
   }
 
   /** Gives an order and its answer. */
@@ -102,7 +95,7 @@ export class NodeProcess {
     const number = this.#lastNumber
     const answer = new Promise<unknown>((resolve, reject) => {
       this.#orders.set(number, { resolve, reject })
-      this.#child.send({ number, order })
+      this.#child.process.send({ number, order })
     })
     return within(ORDER_MS, answer, `the order ${order.kind}`)
   }
@@ -118,8 +111,7 @@ export class NodeProcess {
 
   /** Kills the process and waits for its end. */
   async kill(): Promise<void> {
-    this.#child.kill('SIGKILL')
-    await this.ended
+    await this.#child.end()
   }
 
   /** Waits until a handler runs for the `runs`-th time. */
@@ -141,7 +133,7 @@ export class NodeProcess {
   }
 
   release(): void {
-    this.#child.stdin?.write('.')
+    this.#child.write('.')
   }
 
   #hear(report: Report): void {

@@ -3,15 +3,13 @@
  * so that it and its caller do not take each other's time.
  */
 
-import { type ChildProcess, fork } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { createNode, type Node, ZmqnetError } from '../../src/index.ts'
 import type { Did, Job } from './busy-callee.ts'
-import { cleanEnvironment } from './environment.ts'
+import { type Running, startScript } from './child.ts'
 import { machineNow } from './machine-clock.ts'
 import { peersOf, within } from './mesh.ts'
 
-const SCRIPT = fileURLToPath(new URL('./busy-callee.js', import.meta.url))
+const SCRIPT = new URL('./busy-callee.js', import.meta.url)
 const START_MS = 30_000
 /** How often the caller asks, in milliseconds. */
 const STEP_MS = 5
@@ -41,21 +39,17 @@ export interface Loaded extends Did {
 /** A caller in this process and a callee in another. */
 export class OverloadRig {
   readonly #node: Node
-  readonly #child: ChildProcess
+  readonly #child: Running
 
-  private constructor(node: Node, child: ChildProcess) {
+  private constructor(node: Node, child: Running) {
     this.#node = node
     this.#child = child
   }
 
   static async start(): Promise<OverloadRig> {
     const peers = await peersOf(['alpha', 'bravo'])
-    const child = fork(SCRIPT, [JSON.stringify({ name: 'bravo', peers })], { env: cleanEnvironment() })
-    await within(
-      START_MS,
-      new Promise((resolve) => child.once('message', resolve)),
-      'the start of the callee',
-    )
+    const child = startScript(undefined, SCRIPT, [JSON.stringify({ name: 'bravo', peers })])
+    await child.message()
     const node = await createNode({ name: 'alpha', peers })
     await node.ready(START_MS)
     return new OverloadRig(node, child)
@@ -98,7 +92,7 @@ export class OverloadRig {
 
   async close(): Promise<void> {
     await this.#node.close()
-    this.#child.kill('SIGKILL')
+    await this.#child.end()
   }
 
   async #ask({ busyMs, deadlineMs, retries }: Load, count: Count): Promise<void> {

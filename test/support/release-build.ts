@@ -3,11 +3,11 @@
  * installed today, which it finds above its folder in dist/.
  */
 
-import { execFileSync, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
+import { probe, runSync } from './child.ts'
 
 const CACHE = resolve('dist/releases')
 const require = createRequire(import.meta.url)
@@ -17,7 +17,7 @@ export function builtRelease(commit: string): string | undefined {
   const recipe = readFileSync(import.meta.filename, 'utf8') + require('esbuild/package.json').version
   const folder = join(CACHE, `${commit}-${createHash('sha256').update(recipe).digest('hex').slice(0, 12)}`)
   if (existsSync(folder)) return folder
-  if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`]).status !== 0) return undefined
+  if (probe('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: '.' }).code !== 0) return undefined
   // The folder appears whole or not at all. Of several processes that build at once, the first one wins.
   mkdirSync(CACHE, { recursive: true })
   const draft = mkdtempSync(`${folder}-draft-`)
@@ -34,8 +34,8 @@ export function builtRelease(commit: string): string | undefined {
 
 function build(commit: string, folder: string): void {
   const paths = ['package.json', 'tsconfig.json', 'README.md', 'src', 'docs', 'examples']
-  const input = execFileSync('git', ['archive', commit, ...paths], { maxBuffer: 64 * 1024 * 1024 })
-  execFileSync('tar', ['-x', '-C', folder], { input })
+  const input = runSync('git', ['archive', commit, ...paths], { cwd: '.' })
+  runSync('tar', ['-x', '-C', folder], { input })
   const { buildSync } = require('esbuild')
   const common = { absWorkingDir: folder, outdir: '.', bundle: true, platform: 'node', packages: 'external' }
   const is02 = !existsSync(join(folder, 'src/integrations'))

@@ -7,7 +7,7 @@ import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { type Running, startProgram } from '../cli/processes.ts'
+import { type Running, startProgram } from './child.ts'
 import { temporaryFolder } from './mesh.ts'
 import { builtRelease } from './release-build.ts'
 

@@ -6,16 +6,13 @@
  * grow from round to round.
  */
 
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { createNode, type LoadedPeers, type Node, ZmqnetError } from '../../src/index.ts'
-import { cleanEnvironment } from '../support/environment.ts'
+import { type Running, startScript } from '../support/child.ts'
 import { peersOf, portOf, rerouted } from '../support/mesh.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
 import type { Task } from './callee.ts'
@@ -47,7 +44,7 @@ class Torture {
   answered = 0
   kills = 0
   readonly #folder = mkdtempSync(join(tmpdir(), 'zmqnet-torture-'))
-  readonly #children = new Map<string, ChildProcess>()
+  readonly #children = new Map<string, Running>()
   readonly #proxies: TcpProxy[] = []
   #node: Node | undefined
   #peers: LoadedPeers = { peers: [] }
@@ -136,9 +133,7 @@ class Torture {
 
   async #killAgainAndAgain(signal: AbortSignal): Promise<void> {
     while (await goesOn(2000 + 4000 * Math.random(), signal)) {
-      const child = this.#children.get('bravo')
-      child?.kill('SIGKILL')
-      if (child !== undefined) await once(child, 'exit')
+      await this.#children.get('bravo')?.end()
       this.kills += 1
       await pause(1000 * Math.random())
       await this.#startCallee('bravo')
@@ -147,10 +142,9 @@ class Torture {
 
   async #startCallee(name: string): Promise<void> {
     const order = { name, peers: this.#peers, recordPath: this.#recordOf(name) }
-    const script = fileURLToPath(new URL('./callee.js', import.meta.url))
-    const child = fork(script, [JSON.stringify(order)], { env: cleanEnvironment() })
+    const child = startScript(undefined, new URL('./callee.js', import.meta.url), [JSON.stringify(order)])
     this.#children.set(name, child)
-    await once(child, 'message')
+    await child.message()
   }
 
   #recordOf(name: string): string {

@@ -3,12 +3,12 @@
  * last words.
  */
 
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import test from 'ava'
 import type { SendResult } from '../../src/transport/transport.ts'
 import { zmqTransport } from '../../src/transport/zmq.ts'
+import { runToEnd } from '../support/child.ts'
 import { ipcEndpoint, open, Recorder, send, tcpEndpoint } from './recorder.ts'
 
 const isUp = (seen: { kind: string }): boolean => seen.kind === 'up'
@@ -79,7 +79,7 @@ test('a path that a crash has left behind is free', async (t) => {
   const endpoint = ipcEndpoint(t)
   const path = endpoint.slice('ipc://'.length)
   const script = `require('net').createServer().listen(${JSON.stringify(path)}, () => process.kill(process.pid, 'SIGKILL'))`
-  await new Promise((resolve) => execFile(process.execPath, ['-e', script], resolve))
+  await runToEnd(process.execPath, ['-e', script])
   t.true(existsSync(path))
   const [server, client] = [open(t), open(t)]
   await server.transport.listen(endpoint)

@@ -4,36 +4,24 @@
  * --verbose`.
  */
 
-import { type ChildProcess, fork, spawn } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import type { ConnectionId } from '../../src/base/ids.ts'
 import type { Transport } from '../../src/transport/transport.ts'
-import { cleanEnvironment } from '../support/environment.ts'
+import { type Running, startScript } from '../support/child.ts'
 import { stopwatch } from '../support/stopwatch.ts'
 import { open, type Recorder, send } from './recorder.ts'
 
-const script = fileURLToPath(new URL('./peer-process.js', import.meta.url))
-// An extra certificate file costs every start of Node 100 ms.
-const env = cleanEnvironment()
+const script = new URL('./peer-process.js', import.meta.url)
 
 interface Peer {
-  readonly child: ChildProcess
+  readonly child: Running
   readonly endpoint: string
 }
 
 async function listening(t: ExecutionContext, endpoint = 'tcp://127.0.0.1:0'): Promise<Peer> {
-  const child = fork(script, ['listen', endpoint], { env })
-  t.teardown(() => child.kill('SIGKILL'))
-  return { child, endpoint: (await message(child)) as string }
-}
-
-function message(child: ChildProcess): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    child.once('message', resolve)
-    child.once('exit', (code) => reject(new Error(`The process ended with ${code}`)))
-  })
+  const child = startScript(t, script, ['listen', endpoint])
+  return { child, endpoint: await child.message<string>() }
 }
 
 const isUp = (seen: { kind: string }): boolean => seen.kind === 'up'
@@ -101,10 +89,10 @@ test.serial('a blocked process stays up although its queues are full, and nothin
   const client = open(t)
   const link = client.transport.dial([peer.endpoint])
   await client.recorder.first(isUp)
-  const blocking = message(peer.child)
-  peer.child.send(1500)
+  const blocking = peer.child.message()
+  peer.child.process.send(1500)
   t.is(await blocking, 'blocking')
-  const free = message(peer.child)
+  const free = peer.child.message()
   let isFree = false
   void free.then(() => {
     isFree = true
@@ -127,13 +115,11 @@ test.serial('a blocked process stays up although its queues are full, and nothin
 test.serial('a process that closes its transport ends by itself, and its last message arrives', async (t) => {
   const server = open(t)
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
-  const child = spawn(process.execPath, [script, 'goodbye', endpoint], { env, stdio: 'inherit' })
-  t.teardown(() => child.kill('SIGKILL'))
-  const ended = new Promise((resolve) => child.once('exit', (code, signal) => resolve(code ?? signal)))
+  const child = startScript(t, script, ['goodbye', endpoint], { stdio: 'inherit', deadlineMs: 5000 })
   const { atMs } = await server.recorder.first((seen) => seen.kind === 'receive')
   const elapsedMs = stopwatch(t)
   t.is(server.recorder.texts[0]?.[0], 'goodbye')
-  t.is(await Promise.race([ended, new Promise((resolve) => setTimeout(resolve, 5000, 'still running'))]), 0)
+  t.is((await child.ended()).code, 0)
   t.log(`ended ${(performance.now() - atMs).toFixed(0)} ms after its goodbye`)
   t.true(elapsedMs() < 2000)
 })

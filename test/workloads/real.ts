@@ -3,7 +3,6 @@
  * seed decides only the plan.
  */
 
-import { type ChildProcess, fork } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { EventEmitter, once, setMaxListeners } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -11,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { randomFor } from '../../src/sim/index.ts'
-import { cleanEnvironment } from '../support/environment.ts'
+import { type Running, startScript } from '../support/child.ts'
 import { machineNow } from '../support/machine-clock.ts'
 import type { Figure, Recorded, Workload, World } from './workload.ts'
 
@@ -47,7 +46,7 @@ export async function runReal(workload: Workload, seed: number): Promise<Figure[
 }
 
 /** Only Linux has this list. */
-function childrenOf({ pid }: ChildProcess): number[] {
+function childrenOf({ process: { pid } }: Running): number[] {
   const path = `/proc/${pid}/task/${pid}/children`
   return existsSync(path) ? (readFileSync(path, 'utf8').match(/\d+/g) ?? []).map(Number) : []
 }
@@ -56,7 +55,7 @@ class Processes {
   readonly #workload: string
   readonly #network = `work-${randomUUID().slice(0, 8)}`
   readonly #folder = mkdtempSync(join(tmpdir(), 'zmqnet-workload-'))
-  readonly #children = new Map<string, ChildProcess>()
+  readonly #children = new Map<string, Running>()
   /** Each fails the open orders of a process that is killed. */
   readonly #lives = new Map<string, AbortController>()
   /** Emits each answer under its number, and "error" when a process ends unasked. */
@@ -114,9 +113,9 @@ class Processes {
 
   async tell(name: string, command: string, args: unknown[]): Promise<never> {
     const child = this.#children.get(name)
-    if (!child?.connected) throw new Error(`"${name}" does not run`)
+    if (!child?.process.connected) throw new Error(`"${name}" does not run`)
     this.#count += 1
-    child.send({ number: this.#count, command, args })
+    child.process.send({ number: this.#count, command, args })
     const [value] = await once(this.#answers, String(this.#count), { signal: this.#lives.get(name)?.signal })
     return value as never
   }
@@ -133,18 +132,17 @@ class Processes {
   }
 
   #fork(name: string): void {
-    const child = fork(new URL('./real-process.js', import.meta.url), {
-      env: cleanEnvironment({ ZMQNET_STATE_DIR: join(this.#folder, name) }),
+    const child = startScript(undefined, new URL('./real-process.js', import.meta.url), [], {
+      env: { ZMQNET_STATE_DIR: join(this.#folder, name) },
       execArgv: ['--expose-gc'],
       timeout: MAX_PROCESS_MS,
-      killSignal: 'SIGKILL',
     })
     const life = new AbortController()
     setMaxListeners(0, life.signal)
     const fail = (how: unknown) =>
       life.signal.aborted || this.#answers.emit('error', new Error(`"${name}" ended with ${how}`))
-    child.on('message', ([number, value]: unknown[]) => this.#answers.emit(String(number), value))
-    child.on('error', fail).on('exit', (code, signal) => fail(signal ?? `code ${code}`))
+    child.process.on('message', ([number, value]: unknown[]) => this.#answers.emit(String(number), value))
+    child.process.on('error', fail).on('exit', (code, signal) => fail(signal ?? `code ${code}`))
     this.#children.set(name, child)
     this.#lives.set(name, life)
   }

@@ -33,22 +33,22 @@ for (const engine of ['lmdb', 'etcd']) {
   check('flags.mjs follows settings, which outlive all processes', async (t, start) => {
     const first = start('flags.mjs')
     await first.shows('{}')
-    await start('flags.mjs', 'beta', 'on').end()
+    await start('flags.mjs', 'beta', 'on').finish()
     await first.shows('{"flags/beta":"on"}')
-    await first.kill()
+    await first.end()
     t.true(await start('flags.mjs').shows('{"flags/beta":"on"}'))
   })
 
   check('the database of invoice.mjs refuses a holder that was frozen', async (t, start) => {
     const frozen = start('invoice.mjs', '7', '120')
     await frozen.shows('0 is paid; press Enter to add 120')
-    frozen.signal('SIGSTOP')
+    frozen.kill('SIGSTOP')
     const next = start('invoice.mjs', '7', '30')
     await next.shows('0 is paid; press Enter to add 30')
     next.say('')
     await next.showed('booked')
     frozen.say('')
-    frozen.signal('SIGCONT')
+    frozen.kill('SIGCONT')
     await frozen.showed('refused: a later holder has this invoice')
     t.true(await start('invoice.mjs', '7', '1').shows('30 is paid; press Enter to add 1'))
   })
@@ -61,7 +61,7 @@ for (const engine of ['lmdb', 'etcd']) {
     // The last two stop together, so that nights are due while nobody runs.
     for (const isLast of [false, false, true]) {
       const stopping = isLast ? [await leader(), ...running] : [await leader()]
-      await Promise.all([...new Set(stopping)].map((each) => running.delete(each) && each.stop()))
+      await Promise.all([...new Set(stopping)].map((each) => running.delete(each) && each.end('SIGTERM')))
       if (isLast) await until(() => Date.now() > nights().at(-1) + 2100, 'two nights without a process')
       all.push(start('nightly.mjs'))
       running.add(all.at(-1))

@@ -2,21 +2,21 @@
  * How the etcd engine gets in: TLS, logins, and the package etcd3.
  */
 
-import { execFile, execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { promisify } from 'node:util'
 import test from 'ava'
 import { etcdStore } from '../../../src/integrations/etcd/store.ts'
 import { followed } from '../../features/store/engine-suite.ts'
+import { probe, runOk } from '../../support/child.ts'
 import { EtcdCluster, hasEtcd } from '../../support/etcd.ts'
+import { certificateIn } from '../../support/mosquitto.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
 import { engineFor, etcdTest, put } from './scene.ts'
 
 const SOURCE = fileURLToPath(new URL('../../../src', import.meta.url))
-const hasOpenssl = spawnSync('openssl', ['version']).status === 0
+const hasOpenssl = probe('openssl', ['version']).code === 0
 const folder = mkdtempSync(join(tmpdir(), 'zmqnet-etcd-access-'))
 let secure: EtcdCluster
 let plain: EtcdCluster
@@ -27,7 +27,7 @@ test.before(async () => {
   const options = { size: 1, electionMs: 100 }
   plain = await EtcdCluster.open({ ...options, flags: ['--bcrypt-cost=4'] })
   if (!hasOpenssl) return
-  tls = certificate('ours')
+  tls = certificateIn(folder, 'ours')
   secure = await EtcdCluster.open({ ...options, tls, flags: ['--client-cert-auth'] })
 })
 
@@ -35,15 +35,6 @@ test.after.always(async () => {
   await Promise.all([plain?.close(), secure?.close()])
   rmSync(folder, { recursive: true })
 })
-
-/** One that signs itself, for 127.0.0.1. */
-function certificate(name) {
-  const [cert, key] = [join(folder, `${name}.pem`), join(folder, `${name}.key`)]
-  const words = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=${name}`.split(' ')
-  const rest = ['-addext', 'subjectAltName=IP:127.0.0.1', '-out', cert, '-keyout', key]
-  execFileSync('openssl', [...words, ...rest], { stdio: 'ignore' })
-  return { ca: cert, cert, key }
-}
 
 function tlsTest(title, body) {
   etcdTest(title, (t) => {
@@ -60,8 +51,8 @@ function runWith(options, code, source = SOURCE) {
     const engine = etcdStore(${JSON.stringify(options)}).connect('shop')
     const read = () => engine.read({ from: 'a', limit: 1 }, 30_000)
     ${code}`
-  const limits = { timeout: 60_000, cwd: folder }
-  return promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program], limits)
+  const limits = { deadlineMs: 60_000, cwd: folder }
+  return runOk(process.execPath, ['--input-type=module', '--eval', program], limits)
 }
 
 tlsTest('TLS with a client certificate works with paths and with contents', async (t) => {
@@ -76,7 +67,7 @@ tlsTest('TLS with a client certificate works with paths and with contents', asyn
 })
 
 tlsTest('each mistake with TLS is an error with its cure', async (t) => {
-  const other = certificate('other')
+  const other = certificateIn(folder, 'other')
   const { hosts } = secure
   const mistakes = [
     [{ hosts, tls: true }, /is not trusted.*check tls.ca/],
@@ -105,7 +96,7 @@ tlsTest('a program ends after close, although a host never finishes its handshak
     await read()
     await engine.close()
     console.log((await next).done)`
-  t.deepEqual(await runWith(options, code), { stdout: 'true\n', stderr: '' })
+  t.like(await runWith(options, code), { out: 'true\n', err: '' })
 })
 
 etcdTest('a login is made when etcd demands it, renewed when it ends, and refused clearly', async (t) => {
@@ -146,6 +137,6 @@ test.serial('without the package etcd3, the error has the command that installs 
   const unused = await TcpProxy.start(t, 0)
   unused.cut()
   const code = 'await read().catch((error) => console.log(error.code, error.message))'
-  const { stdout } = await runWith({ hosts: `127.0.0.1:${unused.port}` }, code, join(folder, 'src'))
-  t.regex(stdout, /^STORE_FAILED the package etcd3 cannot be loaded .*; run npm install etcd3\n$/)
+  const { out } = await runWith({ hosts: `127.0.0.1:${unused.port}` }, code, join(folder, 'src'))
+  t.regex(out, /^STORE_FAILED the package etcd3 cannot be loaded .*; run npm install etcd3\n$/)
 })

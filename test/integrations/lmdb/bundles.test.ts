@@ -20,13 +20,13 @@ for (const [type, load] of [
     })()`
     const program = scene.start([process.execPath, `--input-type=${type}`, '-e', text, scene.dir])
     t.is(await program.line(), 'kept')
-    t.deepEqual(await program.ended, [0, null])
+    t.like(await program.ended(), { code: 0, signal: null })
   })
 
 test('the program beside the command opens a store', async (t) => {
   const scene = new Scene(t)
   const command = [process.execPath, 'dist/command/lmdb-process.js', JSON.stringify({ dir: scene.dir })]
-  const { child } = scene.start(command, { stdio: ['ignore', 'pipe', 'inherit', 'pipe', 'pipe'] })
+  const { process: child } = scene.start(command, { stdio: ['ignore', 'pipe', 'inherit', 'pipe', 'pipe'] })
   receiveFrames(child.stdio[3], (report) => child.emit('report', report))
   t.like((await once(child, 'report'))[0], { kind: 'open', known: { revision: 0 } })
 })

@@ -25,7 +25,7 @@ test('a path that is a file is refused, and then becomes a folder for its owner 
 test('the data of another program and a newer format are not touched', async (t) => {
   const scene = new Scene(t)
   const foreign = `require(${JSON.stringify(LMDB)}).open(process.argv[1], { noSubdir: false }).putSync('a', 1)`
-  await scene.start([process.execPath, '-e', foreign, scene.dir]).ended
+  await scene.start([process.execPath, '-e', foreign, scene.dir]).ended()
   const engine = scene.connect()
   const check = async (message) => {
     const before = contents(scene.dir)
@@ -92,12 +92,12 @@ test('a store is not made on a full disk, and not opened on a read-only one', as
 
 test('a user who may not write is told so', async (t) => {
   // In a namespace of its own, root has only the rights of an owner.
-  const before = process.getuid() === 0 ? ['unshare', '-U'] : ['env']
-  if (skipsUnless(t, ...before, 'true')) return
+  const prefix = process.getuid() === 0 ? ['unshare', '-U'] : ['env']
+  if (skipsUnless(t, ...prefix, 'true')) return
   const scene = new Scene(t)
   await scene.fill({ a: '1' })
   fs.chmodSync(scene.file(), 0o400)
-  const program = scene.program(`await put(engine, 'a', '2').catch(sayFault)`, { before })
+  const program = scene.program(`await put(engine, 'a', '2').catch(sayFault)`, { prefix })
   t.regex(await program.line(), /^STORE_FAILED not-sent this user may not write to/)
 })
 

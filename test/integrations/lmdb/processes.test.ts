@@ -33,9 +33,9 @@ test('processes that count and are killed lose no confirmed write, and confirm n
   const live = async (writes) => {
     const program = scene.program(COUNTER)
     let count = 0
-    for await (const line of program.lines) {
+    for (let line = await program.line(); line !== undefined; line = await program.line()) {
       confirmed.push(Number(line))
-      if (++count === writes) program.child.kill('SIGKILL')
+      if (++count === writes) program.kill('SIGKILL')
     }
     t.true(count >= writes)
   }
@@ -60,7 +60,7 @@ test('beside a frozen writer, reads go on, and a commit past its deadline is nev
   const cut = t.throwsAsync(put(closing, 'a', '4'), { message: /is closed/ })
   await closing.close()
   t.is((await cut).outcome, 'unknown')
-  await writer.kill()
+  await writer.end()
   t.like(await put(engine, 'b', '1'), { revision: 2 })
 })
 
@@ -71,7 +71,7 @@ test('nobody commits while a process opens the store, because LMDB would undo th
   const opener = await scene.frozenOpener()
   await t.throwsAsync(put(engine, 'a', '2', 1000), { code: 'STORE_UNAVAILABLE' })
   t.is(await get(engine, 'a'), '1')
-  await opener.kill()
+  await opener.end()
   t.like(await put(engine, 'b', '1'), { revision: 2 })
 })
 
@@ -88,8 +88,8 @@ test('beside a frozen writer, a program ends in each way, and its LMDB process w
     t.regex(await program.line(), /^STORE_UNAVAILABLE not-sent/)
     const child = childOf(program)
     t.true(child > 0)
-    program.child.stdin.end()
-    await Promise.all([program.ended, endOf(child)])
+    program.endInput()
+    await Promise.all([program.ended(), endOf(child)])
   }
   await Promise.all(endings.map(check))
 })
@@ -103,7 +103,7 @@ test('the LMDB process outlasts signals, ignores NODE_OPTIONS, and is replaced a
     await write()
     process.stdin.resume()`
   const program = scene.program(body, { detached: true })
-  const interrupt = () => process.kill(-program.child.pid, 'SIGINT') && program.line()
+  const interrupt = () => process.kill(-program.process.pid, 'SIGINT') && program.line()
   t.is(await program.line(), '1')
   const child = childOf(program)
   for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP']) process.kill(child, signal)

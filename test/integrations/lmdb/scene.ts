@@ -2,14 +2,12 @@
  * A folder for a test of the embedded engine, with engines, programs and a small disk that end with the test.
  */
 
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { lmdbStore } from '../../../src/integrations/lmdb/engine.ts'
+import { probe, startProgram } from '../../support/child.ts'
 
 export const MS = 30_000
 export const LMDB = createRequire(import.meta.url).resolve('lmdb')
@@ -30,7 +28,7 @@ export async function refusal(t, promise, code, message) {
 }
 
 export function skipsUnless(t, ...command) {
-  if (spawnSync(command[0], command.slice(1)).status === 0) return false
+  if (probe(command[0], command.slice(1)).code === 0) return false
   t.log(`skipped: "${command.join(' ')}" does not work on this machine`)
   t.pass()
   return true
@@ -71,19 +69,11 @@ export class Scene {
   }
 
   start(command, options = {}) {
-    const child = spawn(command[0], command.slice(1), { stdio: ['pipe', 'pipe', 'inherit'], ...options })
-    const ended = once(child, 'close')
-    const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
-    const kill = async () => {
-      child.kill('SIGKILL')
-      await ended
-    }
-    this.#t.teardown(kill)
-    return { child, ended, kill, lines, line: async () => (await lines.next()).value }
+    return startProgram(this.#t, command[0], command.slice(1), { cwd: '.', deadlineMs: 2 * MS, ...options })
   }
 
   /** Runs the body with `engine`, `put`, `get` and `say`, and with flags that a child must not inherit. */
-  program(body, { before = [], engine = ENGINE, ...options } = {}) {
+  program(body, { engine = ENGINE, ...options } = {}) {
     const text = `
       const { lmdbStore } = await import(${JSON.stringify(engine)})
       const engine = lmdbStore(${JSON.stringify(this.dir)}).connect('test')
@@ -92,7 +82,7 @@ export class Scene {
       const say = (text) => writeSync(1, text + '\\n')
       const sayFault = (error) => say([error.code, error.outcome, error.message].join(' '))
       ${body}`
-    return this.start([...before, process.execPath, '--input-type=module', '-e', text], options)
+    return this.start([process.execPath, '--input-type=module', '-e', text], options)
   }
 
   /** A process that has stopped inside a transaction. */
@@ -133,11 +123,11 @@ export class Scene {
       'verb=; while read o; do mount -t tmpfs -o "$verb$o" none "$0"; echo $?; verb=remount,; done'
     const shell = this.start(['unshare', '-m', 'sh', '-c', script, this.root])
     const mount = async (wanted) => {
-      shell.child.stdin.write(`${wanted}\n`)
+      shell.write(`${wanted}\n`)
       this.#t.is(await shell.line(), '0')
     }
     await mount(options)
-    this.dir = `/proc/${shell.child.pid}/root${this.dir}`
+    this.dir = `/proc/${shell.process.pid}/root${this.dir}`
     return mount
   }
 }

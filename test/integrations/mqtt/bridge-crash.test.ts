@@ -2,10 +2,9 @@
  * The process that runs a bridge is killed or frozen, and the package that a bridge needs is missing (Q7).
  */
 
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import test from 'ava'
-import { freePorts, HANGS_MS, peersOf, startNode, until, within } from '../../support/mesh.ts'
+import { startProgram } from '../../support/child.ts'
+import { freePorts, HANGS_MS, peersOf, startNode, until } from '../../support/mesh.ts'
 import { Mosquitto } from '../../support/mosquitto.ts'
 import { brokerTest, count, deviceAt, has, heardBy } from './bridge-scene.ts'
 
@@ -22,19 +21,8 @@ const PROGRAM = `
   )`
 
 function bridgeProcess(t, words, prelude = '') {
-  const child = spawn(process.execPath, [
-    '--input-type=module',
-    '-e',
-    prelude + PROGRAM,
-    JSON.stringify(words),
-  ])
-  const started = { child, output: '', closed: once(child, 'close') }
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (started.output += chunk))
-  t.teardown(async () => {
-    child.kill('SIGKILL')
-    await started.closed
-  })
-  return started
+  const argv = ['--input-type=module', '-e', prelude + PROGRAM, JSON.stringify(words)]
+  return startProgram(t, process.execPath, argv, { cwd: '.', deadlineMs: HANGS_MS })
 }
 
 brokerTest(
@@ -48,8 +36,7 @@ brokerTest(
     await until(() => runners().length === 1, 'one runs it')
     const [heard, device] = await Promise.all([heardBy(user), deviceAt(t, broker)])
     const runner = copies[runners()[0].name === 'alpha' ? 0 : 1]
-    runner.child.kill('SIGKILL')
-    await runner.closed
+    await runner.end()
     for (const text of ['first', 'last'])
       await Promise.all([user.publish('down', text), device.say('up', text)])
     await Promise.all([has(heard, 'up last'), has(device.lines, 'down last')])
@@ -74,9 +61,9 @@ brokerTest('Q7 a bridge that was frozen does not repeat what its successor has c
   const connections = () => runner.output.split('\n').filter((line) => line === 'connected').length
   await until(() => connections() > 0, 'it is connected')
   const before = connections()
-  runner.child.kill('SIGSTOP')
+  runner.kill('SIGSTOP')
   await both('frozen')
-  runner.child.kill('SIGCONT')
+  runner.kill('SIGCONT')
   const hasGivenUp = () => runners().length === 1 && runners()[0].name !== name
   await until(() => connections() > before || hasGivenUp(), 'it runs the bridge again, or has given it up')
   await both('last')
@@ -91,6 +78,6 @@ test('a bridge without the package mqtt says how to install it', async (t) => {
     Module._load = (name, ...rest) => load(name === 'mqtt' ? 'not-installed' : name, ...rest)`
   const [peers, [port]] = await Promise.all([peersOf(['alpha']), freePorts(1)])
   const copy = bridgeProcess(t, ['alpha', peers, `mqtt://127.0.0.1:${port}`], prelude)
-  await within(HANGS_MS, copy.closed, 'the end of the program')
+  await copy.ended()
   t.regex(copy.output, /the package mqtt cannot be loaded .*; run npm install mqtt\n$/)
 })

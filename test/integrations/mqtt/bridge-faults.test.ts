@@ -2,7 +2,6 @@
  * What a bridge says when its arguments are wrong, and when the broker or the mesh refuses something (Q7).
  */
 
-import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { Aedes } from 'aedes'
@@ -10,6 +9,7 @@ import test from 'ava'
 import { bridgeMqtt } from '../../../src/integrations/mqtt/bridge/bridge.ts'
 import { ownerOf, widest } from '../../../src/integrations/mqtt/bridge/filters.ts'
 import { winnerOf } from '../../../src/integrations/mqtt/bridge/winner.ts'
+import { probe } from '../../support/child.ts'
 import {
   errorOf,
   freePorts,
@@ -141,7 +141,7 @@ brokerTest('each kind of message that is refused is reported once, and the other
 })
 
 brokerTest('a bridge checks the certificate of its broker, and shows its own', async (t) => {
-  if (spawnSync('openssl', ['version']).status !== 0) return skip(t, 'there is no openssl')
+  if (probe('openssl', ['version']).code !== 0) return skip(t, 'there is no openssl')
   const folder = temporaryFolder(t)
   const [tls, other] = [certificateIn(folder), certificateIn(folder, 'other')]
   const [broker, node] = await Promise.all([

@@ -81,10 +81,7 @@ test('a client of MQTT 5 is told its fault in its own version, and the log names
   await t.throwsAsync(device(t, alpha, { protocolVersion: 5 }), { message: /Unsupported Protocol Version/ })
   await alpha.log.first(/speaks MQTT 5.*bridge/)
   if (skipsWithoutMosquitto(t)) return
-  t.regex(
-    (await mosquittoPub(alpha.port, ['-V', '5', '-t', 't', '-n'])).stderr,
-    /Unsupported Protocol Version/,
-  )
+  t.regex((await mosquittoPub(alpha.port, ['-V', '5', '-t', 't', '-n'])).err, /Unsupported Protocol Version/)
 })
 
 for (const scheme of ['mqtt', 'ws'])

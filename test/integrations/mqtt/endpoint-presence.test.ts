@@ -167,8 +167,8 @@ test('mosquitto_sub gets what mosquitto_pub -r sent to a node that has been kill
       0,
     )
   await alpha.kill()
-  const { stdout } = await mosquittoSub(bravo.port, ['-t', 'q/#', '-q', '2', '-C', '2', '-F', '%t %p %q %r'])
-  t.deepEqual(stdout.trim().split('\n').sort(), ['q/1 ON 1 1', 'q/2 ON 2 1'])
+  const { out } = await mosquittoSub(bravo.port, ['-t', 'q/#', '-q', '2', '-C', '2', '-F', '%t %p %q %r'])
+  t.deepEqual(out.trim().split('\n').sort(), ['q/1 ON 1 1', 'q/2 ON 2 1'])
 })
 
 test('Q5: when a node is killed, a device that has moved stays online, and the other has its will', async (t) => {

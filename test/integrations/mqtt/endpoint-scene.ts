@@ -3,10 +3,7 @@
  * a process that can be killed or frozen.
  */
 
-import { fork } from 'node:child_process'
-import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { fileURLToPath } from 'node:url'
 import type { ExecutionContext } from 'ava'
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt'
 import type { Node, NodeOptions } from '../../../src/index.ts'
@@ -15,6 +12,7 @@ import { LIMITS, type Limits } from '../../../src/integrations/mqtt/limits.ts'
 import { settingsOf } from '../../../src/integrations/mqtt/options.ts'
 import type { MqttEndpoint, MqttOptions } from '../../../src/integrations/mqtt/server.ts'
 import { hostOf } from '../../../src/node/host.ts'
+import { startScript } from '../../support/child.ts'
 import { HANGS_MS, LogLines, peersOf, startNode, until } from '../../support/mesh.ts'
 
 export type Options = MqttOptions & { readonly limits?: Partial<Limits> }
@@ -166,15 +164,8 @@ export class Raw {
 
 /** A node with an endpoint, from the bundles. */
 export async function endpointProcess(t: ExecutionContext, options: NodeOptions) {
-  const child = fork(fileURLToPath(new URL('./endpoint-process.js', import.meta.url)), [
-    JSON.stringify(options),
-  ])
-  const exited = once(child, 'exit')
-  const kill = async (): Promise<void> => {
-    child.kill('SIGKILL')
-    await exited
-  }
-  t.teardown(kill)
-  const [{ port, urls }] = await once(child, 'message')
+  const child = startScript(t, new URL('./endpoint-process.js', import.meta.url), [JSON.stringify(options)])
+  const { port, urls } = await child.message<Pick<MqttEndpoint, 'port' | 'urls'>>()
+  const kill = () => child.end()
   return { port, urls, kill, freeze: () => child.kill('SIGSTOP'), continue: () => child.kill('SIGCONT') }
 }

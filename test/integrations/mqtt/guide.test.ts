@@ -32,7 +32,7 @@ test('the home goes on when the hub with its rule is killed, and remembers the l
   const second = hubs.find((hub) => hub !== first)
   await second.device.publishAsync('hall/switch', 'pressed', { qos: 1 })
   await until(() => first.states.includes('ON') && second.states.includes('ON'), 'the lamp')
-  await first.kill()
+  await first.end()
   await second.showed(`status/${first.name} offline`)
   await until(() => runsRule(second), 'the rule has moved')
   const before = second.states.at(-1)
@@ -40,7 +40,7 @@ test('the home goes on when the hub with its rule is killed, and remembers the l
   await until(() => second.states.at(-1) !== before, 'the lamp again')
   // Its acknowledgement says that all earlier values of this node are on disk, too.
   await second.device.publishAsync('hall/note', 'saved', { qos: 1, retain: true })
-  await second.kill()
+  await second.end()
   const again = await start(second.name)
   t.is(await until(() => again.states[0], 'the last state'), second.states.at(-1))
 })

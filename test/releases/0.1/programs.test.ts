@@ -6,7 +6,8 @@
 import { readFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { Mesh, start, startProgram, zmqnet } from '../../cli/processes.ts'
+import { Mesh, start, zmqnet } from '../../cli/processes.ts'
+import { startProgram } from '../../support/child.ts'
 
 async function outputOf(
   t: ExecutionContext,

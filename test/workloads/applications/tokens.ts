@@ -4,10 +4,7 @@
  * simulator has no HTTP, so there all workers are generators, and the gateways read for themselves.
  */
 
-import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { createInterface } from 'node:readline'
-import { promisify } from 'node:util'
+import { runToEnd, startProgram } from '../../support/child.ts'
 import { type Figure, figure, names, none, type Place, type Workload, type World } from '../workload.ts'
 
 const GATEWAYS = names('gateway', 2)
@@ -75,9 +72,8 @@ function program({ node, sleep }: Place) {
 }
 
 async function startPython(): Promise<string> {
-  const { stdout } = spawn('python3', ['-c', PYTHON], { stdio: ['pipe', 'pipe', 'inherit'] })
-  const [url] = await once(createInterface(stdout), 'line', { signal: AbortSignal.timeout(30_000) })
-  return url
+  const python = startProgram(undefined, 'python3', ['-c', PYTHON], { deadlineMs: 30_000 })
+  return await python.until(() => python.lines[0], 'address')
 }
 
 /** It never asks twice. */
@@ -88,15 +84,15 @@ async function curl(url: string, prompt: string): Promise<Reading> {
     'Content-Type: application/json',
   ]
   const args = ['-sN', '--noproxy', '*', '--max-time', '60', ...headers.flatMap((header) => ['-H', header])]
-  const { stdout, code } = await promisify(execFile)('curl', [
+  const { out, code } = await runToEnd('curl', [
     ...args,
     ...['-d', JSON.stringify({ prompt }), `${url}/call/tokens`],
-  ]).catch((error) => error)
-  const events = `${stdout}`.trim().split('\n\n')
+  ])
+  const events = out.trim().split('\n\n')
   const items = events
     .filter((event) => event.startsWith('data: '))
     .map((event) => JSON.parse(event.slice(6)))
-  if (code !== undefined) return { items, end: `curl ${code}` }
+  if (code !== 0) return { items, end: `curl ${code}` }
   const last = events.at(-1) ?? ''
   return { items, end: last.startsWith('event: end\n') ? 'end' : (/"code":"(\w+)"/.exec(last)?.[1] ?? 'cut') }
 }
