@@ -187,12 +187,12 @@ test('the example of an application in the simulator passes, and finds the bug i
   t.teardown(() => {
     delete process.env.COUNTER
   })
-  const { stdout } = await t.throwsAsync<Error & { stdout: string }>(
+  const { out } = await t.throwsAsync<Error & { out: string }>(
     run(tmpdir(), 'examples/replicated-counter.test.js'),
   )
-  t.regex(stdout, /Seed \d+ failed: Expected values to be strictly deep-equal/)
-  t.regex(stdout, /Replay it: ZMQNET_SEED=\d+ /)
-  t.regex(stdout, /The last 20 lines of its trace/)
+  t.regex(out, /Seed \d+ failed: Expected values to be strictly deep-equal/)
+  t.regex(out, /Replay it: ZMQNET_SEED=\d+ /)
+  t.regex(out, /The last 20 lines of its trace/)
 })
 
 test('the example of the farm in the simulator passes', async (t) => {

@@ -14,7 +14,7 @@ const WAIT_MS = 20_000
 const RUN_MS = 120_000
 /** A process that prints more is killed. Of stderr, where servers log, the older half is dropped instead. */
 const MAX_OUTPUT = 64 * 1024 * 1024
-/** An extra certificate file costs each start of Node 100 ms; the others change what zmqnet writes or reads. */
+/** Extra certificates cost each start of Node 100 ms; the others change what zmqnet writes or reads. */
 const UNWANTED = ['NODE_EXTRA_CA_CERTS', 'NO_COLOR', 'FORCE_COLOR', 'PEERS_PATH', 'ZMQNET_INVITE']
 
 type Words = readonly string[]
@@ -52,7 +52,7 @@ process.on('exit', () => {
   for (const running of alive) running.kill()
 })
 
-/** A process that may still run. A wait rejects, with the output, at the deadline or when the process ends. */
+/** A process that may still run. A wait rejects, with the output, at its deadline or at the end. */
 export class Running {
   readonly process: ChildProcess
   out = ''
@@ -196,7 +196,7 @@ export function startProgram(
   return running
 }
 
-/** Starts a script of the tests with IPC. It shares our folder, stdout and stderr, and our flags by default. */
+/** Starts a script of the tests with IPC. By default it shares our folder, flags, stdout and stderr. */
 export function startScript(
   t: Cleanup | undefined,
   script: URL,
@@ -218,13 +218,12 @@ export function runToEnd(file: string, argv: Words, { input, ...options }: RunOp
   return running.ended()
 }
 
-/** The same, but rejects unless the exit code is 0. */
+/** The same, but rejects unless the exit code is 0. The error has the fields of `Ended`. */
 export async function runOk(file: string, argv: Words, options?: RunOptions): Promise<Ended> {
   const ended = await runToEnd(file, argv, options)
   if (ended.code === 0) return ended
-  throw new Error(
-    `${file} ${argv.join(' ')} ended with ${ended.signal ?? ended.code}:\n${ended.out}${ended.err}`,
-  )
+  const text = `${file} ${argv.join(' ')} ended with ${ended.signal ?? ended.code}:\n${ended.out}${ended.err}`
+  throw Object.assign(new Error(text), ended)
 }
 
 /** `runToEnd`, synchronously. The code is null when there is no such program. */
