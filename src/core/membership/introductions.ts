@@ -21,7 +21,7 @@ export interface Introduced {
 export interface Ignored {
   /** Malformed cards in lists. */
   malformed: number
-  /** Members and introduced nodes beyond the limits of M9. */
+  /** Members and introduced nodes beyond the limits of M10. */
   beyondLimit: number
 }
 

@@ -68,7 +68,7 @@ test('each truncation of a card is a fault, and no changed byte makes decoding t
   }
 })
 
-test('M9: a card has at most 16 KiB, and the error says what to change', (t) => {
+test('M10: a card has at most 16 KiB, and the error says what to change', (t) => {
   const large = { ...card, labels: { text: 'x'.repeat(MAX_CARD_BYTES) } }
   t.throws(() => encodeCard(large), { message: /16\d{3} bytes, and at most 16384 are allowed\. Use fewer/ })
   t.regex(decoded(large) as string, /more than 16384/)

@@ -607,7 +607,7 @@ test('M7: 256 nodes are remembered, and not those that a user removed', (t) => {
   t.false(dialed.includes('removed:1') || dialed.includes('node-43:1'))
 })
 
-test('M9: there are at most 4,096 members and 1,024 introduced nodes; the rest is counted', (t) => {
+test('M9, M10: there are at most 4,096 members and 1,024 introduced nodes; the rest is counted', (t) => {
   const scene = new Scene()
   for (let index = 0; index < 4100; index += 1) scene.greet(`node-${index}`)
   t.is(scene.own.members.size, 4096)
@@ -616,7 +616,7 @@ test('M9: there are at most 4,096 members and 1,024 introduced nodes; the rest i
   t.is(scene.own.ignored.beyondLimit, 4 + 6)
 })
 
-test('M9: a list is sent in parts of less than 64 KiB', (t) => {
+test('M10: a list is sent in parts of less than 64 KiB', (t) => {
   const scene = new Scene()
   for (let index = 0; index < 30; index += 1) {
     scene.own.greeted(0, cardOf(`node-${index}`, { labels: { text: 'x'.repeat(index * 500) } }))
@@ -631,7 +631,7 @@ test('M9: a list is sent in parts of less than 64 KiB', (t) => {
   for (const { cards } of parts) t.true(cards.reduce((sum, card) => sum + card.length + 5, 0) < 64 * 1024)
 })
 
-test('M9: malformed cards, and lists of strangers, are ignored', (t) => {
+test('M10: malformed cards, and lists of strangers, are ignored', (t) => {
   const scene = new Scene()
   scene.greet('bravo')
   const good = encodeCard(cardOf('charlie'))

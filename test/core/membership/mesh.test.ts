@@ -145,7 +145,7 @@ test('M7: two meshes that were started separately unite when the seed of one bec
   })
 })
 
-test('M1, M9: a member that invents 10,000 others adds no member, and causes a bounded number of dials', (t) => {
+test('M1, M10: a member that invents 10,000 others adds no member, and causes a bounded number of dials', (t) => {
   const network = startMesh(1, 6)
   network.run(10_000)
   const real = network.running
