@@ -7,14 +7,13 @@ import { MUTANTS } from '../mutants/list.ts'
 import { pathsUnder } from './source-file.ts'
 
 const page = readFileSync('docs/protocol.md', 'utf8')
-const pages = [...pathsUnder('docs', '.md'), ...pathsUnder('src', 'README.md')].map((path) =>
-  readFileSync(path, 'utf8'),
+const definitions = [...pathsUnder('docs', '.md'), ...pathsUnder('src', '.md')].flatMap((path) =>
+  [...readFileSync(path, 'utf8').matchAll(/^(?:-|\|) \*\*([A-Z]\d+)\b/gm)].map(([, clause]) => ({
+    clause,
+    path,
+  })),
 )
-const defined = new Set(
-  pages.flatMap((text) =>
-    [...text.matchAll(/^(?:-|\|) \*\*([A-Z]\d+)\b/gm)].map(([, clause = '']) => clause),
-  ),
-)
+const defined = new Set(definitions.map(({ clause }) => clause))
 
 function unknown(clauses: readonly string[]): readonly string[] {
   return clauses.filter((clause) => !defined.has(clause))
@@ -34,4 +33,12 @@ test('docs/protocol.md refers only to clauses that it has', (t) => {
   const named = [...page.matchAll(/\b[BCJKLMORSUX]\d{1,2}\b/g)].map(([clause]) => clause)
   t.true(named.length > 100)
   t.deepEqual(unknown(named), [])
+})
+
+test('no number of a clause is defined in two places', (t) => {
+  const doubles = definitions.filter((one) =>
+    definitions.some((other) => other !== one && other.clause === one.clause),
+  )
+  t.true(definitions.length > 200)
+  t.deepEqual(doubles, [])
 })
