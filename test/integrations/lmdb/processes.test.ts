@@ -7,7 +7,7 @@ import { followed } from '../../features/store/engine-suite.ts'
 import { get, put, refusal, Scene, skipsUnless } from './scene.ts'
 
 const CHILDREN = ['cat', '/proc/thread-self/children']
-const childOf = ({ child: { pid } }) =>
+const childOf = ({ process: { pid } }) =>
   Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'), 10)
 
 async function endOf(pid) {
