@@ -23,7 +23,7 @@ const WAIT_MS = 60_000
 const CONTROL = { isBare: true, env: { ETCDCTL_API: '3' }, deadlineMs: WAIT_MS }
 
 export const hasEtcd =
-  probe(PROGRAM, ['--version']).code === 0 && probe('etcdctl', ['version'], CONTROL).code === 0
+  probe(PROGRAM, ['--version'], { cwd: '.' }).code === 0 && probe('etcdctl', ['version'], CONTROL).code === 0
 
 /** Gives true, and marks the test as skipped, on a machine without etcd. */
 export function skipsWithoutEtcd(t: ExecutionContext): boolean {

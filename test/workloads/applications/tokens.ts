@@ -72,7 +72,7 @@ function program({ node, sleep }: Place) {
 }
 
 async function startPython(): Promise<string> {
-  const python = startProgram(undefined, 'python3', ['-c', PYTHON], { deadlineMs: 30_000 })
+  const python = startProgram(undefined, 'python3', ['-c', PYTHON], { cwd: '.', deadlineMs: 30_000 })
   return await python.until(() => python.lines[0], 'address')
 }
 
