@@ -19,6 +19,7 @@ export const SIMULATED = [
   'store-proof/check.',
   'store-proof/simulated.',
   'features/channel/',
+  'features/parties/',
   'features/store/simulated/',
   'features/streams/',
   'features/topics/closing.',

@@ -1,5 +1,5 @@
 /**
- * What a node knows of each incarnation of a client: whether it is there (C1 to C3 in README.md). All
+ * What a node knows of each incarnation of a client: whether it is there (H1 to H3 in README.md). All
  * features ask here, so they agree on it. A node cannot dial a client, and only a message shows that a
  * connection has ended. So a quiet client for which the node works gets a heartbeat.
  */

@@ -1,6 +1,6 @@
 /**
  * How a node pushes to a client, which it cannot call: the client asks again and again, and the node answers
- * when it has something (C2). It ends when the client has stopped asking, has left, or is revoked.
+ * when it has something (H2). It ends when the client has stopped asking, has left, or is revoked.
  */
 
 import type { ClientSession } from './client-sessions.ts'

@@ -1,5 +1,5 @@
 /**
- * Runs the numbered requests of one client in their order (C5), although a small request overtakes a large
+ * Runs the numbered requests of one client in their order (H5), although a small request overtakes a large
  * one, and one that was lost comes late. client/ordered-queue.ts gives the numbers.
  */
 

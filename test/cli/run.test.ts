@@ -120,6 +120,24 @@ test('--seed selects a node by its address, and no peers file is read', async (t
   ])
 })
 
+test('a node that has just said goodbye is awaited, and an unknown one is not', async (t) => {
+  const run = (name) => {
+    let asked = 0
+    const connect = async (node) =>
+      createFakeClient(node ?? 'alpha', {
+        status: async () => ({
+          name: 'alpha',
+          peers: ++asked < 3 ? [] : [{ name: 'bravo', address: 'b:1' }],
+        }),
+        call: async () => ({ returning: ['bravo'] }),
+        message: async () => messageResult(),
+      })
+    return runFake(['send', '-n', name, '--seed', '127.0.0.1:7001', 'x'], { library: { connect } })
+  }
+  t.is((await run('bravo')).exitCode, 0)
+  t.like(await run('bravi'), { exitCode: 2 })
+})
+
 test('a node that is not at the seed, or not in the file, is found by asking a member', async (t) => {
   const dialed: unknown[] = []
   const library = {

@@ -5,7 +5,7 @@
 
 import test from 'ava'
 import type { Node } from '../../src/index.ts'
-import { hostOf } from '../../src/node/host.ts'
+import { answer, hostOf, LongPoll } from '../../src/node/host.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { errorOf, LogLines, peersOf, startMesh, startNode } from '../support/mesh.ts'
 
@@ -137,4 +137,51 @@ test('a task that fails is in the log of its node', async (t) => {
     throw new Error('my task is broken')
   })
   t.regex(await log.first(/repeated/), /^warn a repeated task failed: Error: my task is broken/)
+})
+
+test('a feature gets its client by declaring its verbs', async (t) => {
+  const rung = []
+  const setup = (node) => {
+    const host = hostOf(node)
+    const polls = new Map()
+    const pollOf = (session) => {
+      const onEnd = () => polls.delete(session)
+      if (!polls.has(session))
+        polls.set(session, new LongPoll(host, session, { answerMs: 5000, keepMs: 9000, onEnd }))
+      return polls.get(session)
+    }
+    const ring = (body, { session }) =>
+      answer(async () => {
+        rung.push(body.length)
+        pollOf(session).wake()
+        return node.name
+      })
+    const listen = (_, { session }) =>
+      answer(() =>
+        pollOf(session)
+          .wait()
+          .then(() => node.name),
+      )
+    host.handleReserved('zmqnet.ring', ring, { forClients: true })
+    host.handleReserved('zmqnet.listen', listen, { forClients: true })
+  }
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, setup })
+  const { host } = await sim.client({ seeds: ['alpha'] })
+  const ring = (bytes) =>
+    host.ask({ verb: 'zmqnet.ring', body: Buffer.alloc(bytes), action: 'ring', queue: 'bell' })
+  await sim.run(2000)
+  const heard = host.ask({ verb: 'zmqnet.listen', retryOn: () => true, isInner: true })
+  await sim.run(100)
+  sim.crash('alpha')
+  await sim.run(2000)
+  t.deepEqual(await sim.settle(Promise.all([ring(2 ** 20), ring(1), heard]), 1000), [
+    'bravo',
+    'bravo',
+    'bravo',
+  ])
+  t.deepEqual(rung, [2 ** 20, 1])
+  const error = await sim.settle(
+    errorOf(t, host.ask({ verb: 'zmqnet.knock', action: 'knock', needs: 'doors' })),
+  )
+  t.is(error.message, 'Cannot knock: "bravo" runs a release without doors; upgrade it')
 })

@@ -157,6 +157,63 @@ test('E5: a call back is also recognized in a handler that began before its call
   t.like(await sim.settle(step, 1200), { code: 'HANDLER_FAILED', remoteCode: 'REJECTED' })
 })
 
+test('E5: a call back is recognized through several members, and two nodes that close wait for nobody', async (t) => {
+  for (const [path, closing] of [
+    [['alpha', 'charlie', 'charlie', 'bravo'], ['bravo']],
+    [['alpha'], ['alpha', 'bravo']],
+  ]) {
+    const setup = (node, name) =>
+      node.handle('step', async ([to, ...rest], context) => {
+        await sim.sleep(STEP_MS, name)
+        return to === undefined ? 'ran' : context.call('step', rest, { to }).catch(({ code }) => code)
+      })
+    await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo', 'charlie'], setup })
+    await sim.run(1000)
+    const jobs = closing.map((to) =>
+      sim.node('charlie').call('step', to === 'bravo' ? path : ['bravo'], { to }),
+    )
+    for (const name of closing) sim.after(path.length * STEP_MS - 50, () => sim.stop(name, { drain: 9000 }))
+    t.deepEqual(
+      await sim.settle(Promise.all(jobs), 1000),
+      closing.map(() => 'REJECTED'),
+    )
+  }
+})
+
+for (const [who, callerOf] of Object.entries(CALLERS)) {
+  test(`E5: a stream of ${who} waits for the restart and the handler, or is REJECTED`, async (t) => {
+    const { sim, caller, notes } = await closingBravo(t, { callerOf, loadsMs: 1500 })
+    const failing = t.throwsAsync(caller.stream('note', 0, { ...TO, whenDown: 'fail' }).next())
+    t.is((await sim.settle(failing, 200)).code, 'REJECTED')
+    await sim.settle(caller.stream('note', 1, TO).next())
+    t.deepEqual(notes, ['bravo 2: 1'])
+    const gone = await closingBravo(t, { callerOf, comesBack: false })
+    t.is((await gone.sim.settle(t.throwsAsync(gone.caller.stream('note', 1, TO).next()))).code, 'REJECTED')
+  })
+}
+
+test('E5: a node that has just restarted does not call a member unknown that it is about to meet', async (t) => {
+  const got = []
+  const setup = (node) => node.handle('note', (body) => void got.push(body))
+  await using sim = await simulate({ seed: 1, nodes: ['alpha'], setup })
+  const client = await sim.client('alpha')
+  const early = [
+    client.send('note', 1, TO),
+    client.send('note', 2, TO),
+    client.call('note', 3, TO),
+    client.stream('note', 4, TO).next(),
+  ]
+  await sim.run(1000)
+  await sim.add('bravo')
+  await sim.settle(Promise.all(early))
+  t.deepEqual([got.filter((number) => number < 3), got.length], [[1, 2], 4])
+  await sim.run(1000)
+  t.is(
+    (await sim.settle(t.throwsAsync(client.call('note', 0, { to: 'nobody' })), 100)).code,
+    'INVALID_ARGUMENT',
+  )
+})
+
 test('a client with move: false reaches no other node when its own has stopped', async (t) => {
   const callerOf = CALLERS['a client that may not move']
   const { sim, caller, notes } = await closingBravo(t, { callerOf, comesBack: false })

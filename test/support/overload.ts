@@ -3,6 +3,7 @@
  * so that it and its caller do not take each other's time.
  */
 
+import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { createNode, type Node, ZmqnetError } from '../../src/index.ts'
 import type { Did, Job } from './busy-callee.ts'
 import { type Running, startScript } from './child.ts'
@@ -76,6 +77,9 @@ export class OverloadRig {
     await this.#did()
     const count = new Count(machineNow())
     const pending: Promise<void>[] = []
+    // A request that waits in a caller without CPU time leaves late, through no fault of the callee.
+    const stalls = monitorEventLoopDelay({ resolution: STEP_MS })
+    stalls.enable()
     await new Promise<void>((resolve) => {
       const timer = setInterval(() => {
         const elapsedMs = Math.min(forMs, machineNow() - count.startedAtMs)
@@ -87,7 +91,9 @@ export class OverloadRig {
       }, STEP_MS)
     })
     await within(deadlineMs + START_MS, Promise.all(pending), 'the end of a load')
-    return { ...(await this.#did()), ...count.done(pending.length) }
+    stalls.disable()
+    const did = await this.#did()
+    return { ...did, latestMs: did.latestMs - stalls.max / 1e6, ...count.done(pending.length) }
   }
 
   async close(): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * Builds an earlier release from its commit, once for all tests and runs. It runs with the packages that are
- * installed today, which it finds above its folder in dist/.
+ * installed today, which it finds above its folder.
  */
 
 import { createHash } from 'node:crypto'
@@ -9,7 +9,7 @@ import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { probe, runSync } from './child.ts'
 
-const CACHE = resolve('dist/releases')
+const CACHE = resolve('node_modules/.cache/zmqnet-releases')
 const require = createRequire(import.meta.url)
 
 /** The folder of the release, or undefined in a copy without the commit. */

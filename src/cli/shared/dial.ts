@@ -9,13 +9,16 @@
 
 import { isError } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
-import type { CallOptions, Client, ConnectOptions, LoadedPeers } from '../../index.ts'
+import type { CallOptions, Client, ConnectOptions, LoadedPeers, NodeStatus } from '../../index.ts'
 import { UsageError } from './faults.ts'
 import { type Context, callOf, given, type invite, type seed, type timeout } from './options.ts'
 
 /** The ports where nodes on one machine look for each other (D4). */
 export const LOCAL_PORTS = Array.from({ length: 16 }, (_, index) => `127.0.0.1:${3264 + index}`)
 const THIS_MACHINE = '127.0.0.1:3264-3279'
+/** A node expects a member back for 5 s after its goodbye. */
+const RESTART_PAUSE_MS = 100
+const RESTART_TRIES = 60
 
 /** A node to talk to. Its name may be unknown until it replies. */
 export interface Target {
@@ -75,7 +78,7 @@ export async function findTarget(context: DialContext): Promise<Target> {
   if (listed !== undefined) return targetAt([listed.address], mesh.file, name)
   const anyone = anyOf(mesh)
   if (name === undefined) return anyone
-  const status = await withClient(context, anyone, (client) => client.status(callOf(context)))
+  const status = await withClient(context, anyone, (client) => statusAfterRestart(context, client, name))
   if (status.name === name) return { ...anyone, name }
   const found = status.peers.find((peer) => peer.name === name)
   if (found?.state === 'dead' || found?.state === 'left') {
@@ -100,6 +103,21 @@ export async function findTarget(context: DialContext): Promise<Target> {
     context.values.seed === undefined ? '; to ask another mesh, use --seed HOST:PORT or --network' : ''
   const asked = `network ${status.network} at ${anyone.address}`
   throw new UsageError(`Unknown node "${name}": the members of ${asked} are ${known}${hint}`)
+}
+
+/** The status of a node. If the member `name` has just said goodbye, it waits for its restart. */
+async function statusAfterRestart(context: DialContext, client: Client, name: string): Promise<NodeStatus> {
+  const call = callOf(context)
+  for (let tries = 0; ; tries += 1) {
+    const status = await client.status(call)
+    const isThere =
+      status.name === name || status.peers.some((peer) => peer.name === name && peer.state !== 'left')
+    if (isThere || tries >= RESTART_TRIES) return status
+    // A node of 0.3 does not say.
+    const answer = await client.call('zmqnet.members', undefined, call).catch(() => undefined)
+    if (answer?.returning?.includes?.(name) !== true) return status
+    await context.io.sleep(RESTART_PAUSE_MS)
+  }
 }
 
 /**

@@ -53,6 +53,8 @@ export const RETURN_MS = 5000
 /** How often a call asks again whether a peer that has just restarted has set its handler. */
 const STARTING_MS = 100
 
+const FREE_RETRY_BYTES = 4096
+
 const BACKOFF: BackoffOptions = { baseMs: 50, capMs: 1000 }
 
 /** The limit for one peer. Each operation counts as its body plus RECORD_BYTES. */
@@ -503,7 +505,7 @@ export class Caller {
     if (operation.attempt > order.retries) {
       if (order.isPatient === true) this.#setTimer(operation, now + order.timeoutMs)
       else this.#expire(now, operation)
-    } else if (operation.sentCount === 0 || (!isInLine(now, operation) && to.budget.take())) {
+    } else if (isFreeRetry(operation) || (!isInLine(now, operation) && to.budget.take())) {
       operation.phase = 'pausing'
       this.#setTimer(operation, now + backoffMs(operation.attempt, this.#random, BACKOFF))
     } else {
@@ -620,6 +622,14 @@ function mayGetHandler(now: number, operation: Operation): boolean {
 /** A rejection that the peer has not sent, but would. */
 function rejectOf({ sequence }: Operation, reason: RejectReason, text: string): Reject {
   return { kind: 'reject', sequence, reason, code: '', text }
+}
+
+/**
+ * Requests in an order wait at the peer for one that was lost. So no answers refill the budget, and nobody
+ * knows which one is missing. The window of their queue bounds these retries.
+ */
+function isFreeRetry({ sentCount, order }: Operation): boolean {
+  return sentCount === 0 || (order.behind !== undefined && order.body.bytes.length <= FREE_RETRY_BYTES)
 }
 
 /**

@@ -147,7 +147,7 @@ class MeshClient implements RunningClient {
     this.#roaming?.stop()
   }
 
-  /** No node takes this client any more, so all that it has open ends now (C3). */
+  /** No node takes this client any more, so all that it has open ends now (H3). */
   #revoke(): void {
     const { core, now } = this.#driver
     this.#refuse(() => this.#refusedError(), 'all')

@@ -1,5 +1,5 @@
 /**
- * The one way in which a client asks its node (C4). What certainly did not run, or may run twice, is repeated
+ * The one way in which a client asks its node (H4). What certainly did not run, or may run twice, is repeated
  * at the next node within its deadline (N4). Otherwise the caller gets the error, in the words of the user.
  * The core itself waits for a node that restarts.
  */
@@ -9,7 +9,7 @@ import type { Peer } from '../../core/peers/peer.ts'
 import { maxRuns, RECORD_BYTES, RETURN_MS } from '../../core/rpc/caller.ts'
 import { decodeBody, Snapshot } from '../../core/wire/body.ts'
 import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
-import { TURN_HEADER } from '../../core/wire/headers.ts'
+import { encodeHeaders, TURN_HEADER } from '../../core/wire/headers.ts'
 import { isName } from '../../core/wire/names.ts'
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../api/messages.ts'
@@ -320,8 +320,9 @@ function valueIn({ body }: Snapshot): BodyValue {
   return decoded.ok ? decoded.value : undefined
 }
 
-function snapshotOf(action: string, { body, direct }: ClientRequest): Snapshot {
+function snapshotOf(action: string, { body, direct, options }: ClientRequest): Snapshot {
   try {
+    if (options?.headers !== undefined) encodeHeaders(options.headers)
     return new Snapshot(body)
   } catch (cause) {
     // The value of the user is the third item of each request that has one.

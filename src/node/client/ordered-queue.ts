@@ -1,5 +1,5 @@
 /**
- * Keeps requests of a client in their order (C5). Several are on their way at a time, with numbers by which
+ * Keeps requests of a client in their order (H5). Several are on their way at a time, with numbers by which
  * the node sorts them (../turns.ts). A burst waits here, so that no limit refuses a request in the middle.
  * Numbers hold only at one incarnation of one node, so the queue runs empty before it goes on at another.
  */

@@ -9,6 +9,7 @@ import { splitKey } from '../../base/keys.ts'
 import type { Random } from '../../base/random.ts'
 import { CLOSING, MAX_ADDRESSES } from '../../core/membership/card.ts'
 import type { Listed } from '../../core/membership/membership.ts'
+import { RETURN_MS } from '../../core/rpc/caller.ts'
 import { MEMBERS_VERB, STATUS_VERB } from '../../core/wire/built-in-verbs.ts'
 import { isName } from '../../core/wire/names.ts'
 import type { ZmqnetError } from '../../errors.ts'
@@ -31,6 +32,16 @@ export function tellMembers(host: Host): void {
   let turnAt = 0
   let usable: readonly Listed[] = []
   let listedAt = Number.NEGATIVE_INFINITY
+  /** When members said goodbye. The command line waits for one that restarts. */
+  const leftAt = new Map<string, number>()
+  const returning = (): string[] => {
+    for (const [name, at] of leftAt) if (host.now - at >= RETURN_MS) leftAt.delete(name)
+    return [...leftAt.keys()]
+  }
+  host.on('peer:left', ({ peer }) => {
+    leftAt.set(peer, host.now)
+    returning()
+  })
   const answer = (): BodyValue => {
     const { now, isClosing } = host
     // The views of a large mesh take too long for each answer.
@@ -40,7 +51,8 @@ export function tellMembers(host: Host): void {
     }
     turnAt = Math.min(Math.max(turnAt + TURN_MS, now + AGAIN_MS.least), now + AGAIN_MS.most)
     const members = someOf(usable, host.random).map(({ name, addresses }) => ({ name, addresses }))
-    return { members, count: usable.length, isClosing, againMs: turnAt - now }
+    const left = leftAt.size === 0 ? undefined : { returning: returning() }
+    return { members, count: usable.length, isClosing, againMs: turnAt - now, ...left }
   }
   host.handleReserved(MEMBERS_VERB, answer, { forClients: true })
 }

@@ -1,7 +1,7 @@
 /**
  * Which node a client without the name of a node talks to (N1 to N3 and N5 in ../README.md). Each node is a
  * peer of the client's core, so a node that closes can finish its calls while the next one gets the new
- * calls. repeating.ts decides what happens to the calls that a move ends.
+ * calls. forward.ts decides what happens to the calls that a move ends.
  */
 
 import { Task } from '../../base/deadlines.ts'

@@ -85,6 +85,30 @@ for (const isSecure of [false, true]) {
   })
 }
 
+test.serial(
+  'at a node of 0.3, a client finishes its messages when it closes',
+  withRelease,
+  async (t, release) => {
+    const { there, client } = await mixedMesh(t, [today, release])
+    t.is((await client.send('there.echo', 1, { to: 'there' })).peer, 'there')
+    const refused = client.send('here.echo', 1, { to: 'here' })
+    await t.throwsAsync(refused, { message: /"there" runs a release without passing on messages of clients/ })
+    const [begun, go, handled] = [signal(), signal(), []]
+    await client.subscribe('idle', () => {})
+    await client.subscribe('rows', async (row) => {
+      begun.resolve()
+      await go.promise
+      handled.push(row)
+    })
+    await Promise.all([1, 2, 3].map((row) => there.publish('rows', row)))
+    await begun.promise
+    const closed = client.close({ drain: 2 * HANGS_MS })
+    go.resolve()
+    await within(HANGS_MS, closed, 'the close')
+    t.deepEqual(handled, [1, 2, 3])
+  },
+)
+
 both('a burst on a topic arrives whole and in order, and then as history', async (t, versions) => {
   const { here, there, client } = await mixedMesh(t, versions)
   for (const [topic, publisher] of Object.entries({ member: here, client })) {
