@@ -52,6 +52,7 @@ type Reason = AbortReason | 'unreachable'
 export class Context implements InnerContext {
   input: HandlerContext['input'] = NO_INPUT
   isStream = false
+  keepAlive = nothing
   /** Settles after the promise of the handler. */
   running: Promise<void> | Awaiter | undefined = undefined
   readonly #settings: HandlersSettings
@@ -253,6 +254,8 @@ export class Context implements InnerContext {
     }
   }
 }
+
+function nothing(): void {}
 
 function abortError({ verb, from, isFromClient }: Context, reason: Reason): ZmqnetError {
   const why = {

@@ -74,6 +74,7 @@ export {
 } from './options.ts'
 export { Refusal } from './refusal.ts'
 export { rejection } from './rejection.ts'
+export { interrupted, wasInterrupted } from './remote-error.ts'
 export { checkSchema, type StandardSchema, validate } from './schema.ts'
 export { listenTo } from './signals.ts'
 export { destroy, type InnerContext, isStreamed, STREAMS, type Streaming } from './streaming.ts'

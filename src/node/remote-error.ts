@@ -11,6 +11,23 @@ import type { RemoteError } from '../errors.ts'
 
 type Packed = Pick<Reject, 'code' | 'text' | 'details'>
 
+/** A registered symbol, because each integration is bundled with its own copy of this file. */
+const INTERRUPTED = Symbol.for('zmqnet.interrupted')
+const interruptions = new WeakSet<RemoteError>()
+
+/**
+ * Marks an error that a handler throws because whoever does its work has died or is not ready. The job is not
+ * at fault, so an idempotent call goes on at another member (V16).
+ */
+export function interrupted<Thrown extends Error>(error: Thrown): Thrown {
+  return Object.defineProperty(error, INTERRUPTED, { value: true })
+}
+
+/** Whether the handler had marked its error so. */
+export function wasInterrupted(remote: RemoteError | undefined): boolean {
+  return remote !== undefined && interruptions.has(remote)
+}
+
 /** Never throws, although a handler may throw any value. */
 export function packError(thrown: unknown): Packed {
   try {
@@ -19,6 +36,7 @@ export function packError(thrown: unknown): Packed {
     const small = {
       code: typeof code === 'number' ? code : undefined,
       status: statuses.find((each) => typeof each === 'number') ?? statuses[0] ?? statuses[1],
+      ...(INTERRUPTED in Object(thrown) && { isInterrupted: true }),
     }
     const packed = { code: String(scalarOf(code) ?? ''), text: truncate(messageOf(thrown), MAX_TEXT_BYTES) }
     try {
@@ -37,12 +55,14 @@ export function unpackError({ code, text, details }: Packed): RemoteError {
   const decoded = details && decodeBody({ type: 'msgpack', bytes: details })
   const fields = Object(decoded?.ok ? decoded.value : undefined) as Readonly<Record<string, unknown>>
   const status = scalarOf(fields.status)
-  return {
+  const remote = {
     message: text,
     ...(code !== '' && { code: scalarOf(fields.code) ?? code }),
     ...(status !== undefined && { status }),
     ...(fields.data !== undefined && { data: fields.data }),
   }
+  if (fields.isInterrupted === true) interruptions.add(remote)
+  return remote
 }
 
 /** The message of any thrown value. Validation libraries give a list of messages. */

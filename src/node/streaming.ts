@@ -13,6 +13,8 @@ export const STREAMS = 'streams; read it with stream()'
 export interface InnerContext extends HandlerContext {
   input: HandlerContext['input']
   isStream: boolean
+  /** Tells the reader of a stream that its handler gets on without an item, so that it is not idle. */
+  keepAlive(): void
   readonly streamHeader: string | undefined
   readonly isFromClient: boolean
   /** What this node knows of the calling client. */

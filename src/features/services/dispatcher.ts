@@ -5,7 +5,7 @@
 
 import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import { closedError, type Host } from '../../node/host.ts'
+import { closedError, type Host, wasInterrupted } from '../../node/host.ts'
 import type { Job, Try } from './job.ts'
 import type { Line } from './line.ts'
 import { Pool } from './pool.ts'
@@ -174,15 +174,23 @@ export class Dispatcher {
     if (code === 'HANDLER_FAILED' || code === 'TIMEOUT') this.pool.failed(now, tried)
     // It would have taken at least so long.
     if (code === 'TIMEOUT' || code === 'EXPIRED') this.pool.measure(now, tried)
-    const mayHaveRun = outcome === 'unknown'
+    const isInterrupted = code === 'HANDLER_FAILED' && wasInterrupted(error.remote)
+    if (isInterrupted) provider.refused(now, false)
+    const goesOn = isInterrupted && job.options.idempotent === true && job.endsAt === undefined
+    const mayHaveRun = outcome === 'unknown' || goesOn
     const hasOther = (job.tries?.length ?? 0) > 0
     const isOver = now >= job.deadlineAt || (job.lost?.length ?? 0) + Number(mayHaveRun) >= job.maxRuns
-    if (hasOther ? outcome === 'handled' : isOver || !safeToRetry || !MOVES.has(code)) {
+    const mayMove = goesOn || (safeToRetry && MOVES.has(code))
+    if (hasOther ? outcome === 'handled' && !goesOn : isOver || !mayMove) {
       job.fail(() => error)
       return
     }
-    const fate =
-      code === 'PEER_DOWN' || code === 'PEER_RESTARTED' ? 'ended while it had the call' : 'did not answer'
+    const hasEnded = code === 'PEER_DOWN' || code === 'PEER_RESTARTED'
+    const fate = goesOn
+      ? `failed (${error.remote?.message})`
+      : hasEnded
+        ? 'ended while it had the call'
+        : 'did not answer'
     if (mayHaveRun) job.lost = [...(job.lost ?? []), `"${provider.view.name}" ${fate}`]
     provider.refused(now, code === 'OVERLOADED' || code === 'QUEUE_FULL')
     if (hasOther) job.hasCopy = mayHaveRun

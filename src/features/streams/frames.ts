@@ -5,8 +5,10 @@
 
 import type { Body } from '../../node/host.ts'
 
-/** `chunk`, `credit` and `end` go both ways: for the items, and for the upload. */
-const KINDS = ['start', 'chunk', 'credit', 'end', 'ack', 'stop', 'ping'] as const
+/**
+ * `chunk`, `credit` and `end` go both ways: for the items, and for the upload. `moved`: the handler gets on.
+ */
+const KINDS = ['start', 'chunk', 'credit', 'end', 'ack', 'stop', 'ping', 'moved'] as const
 const TO_PROVIDER = 0x80
 const ID_BYTES = 6
 const HEAD_BYTES = 1 + ID_BYTES

@@ -17,6 +17,8 @@ import type { Clock, Wire } from './wire.ts'
  * `finally`. Then its place is free.
  */
 const GRACE_MS = 1000
+/** A handler that gets on says so at most this often. */
+const MOVED_MS = 100
 
 export interface ProvidingParts {
   /** The name of this node. */
@@ -38,12 +40,15 @@ export class Providing {
   #wakeInput = (): void => {}
   #onAck = (): void => {}
   #hasReaderLeft = false
+  #movedAt = 0
 
   constructor(parts: ProvidingParts) {
     const { clock, wire, opening, context } = parts
     this.#parts = parts
     this.#outlet = new Outlet(clock, wire, { to: 'reader', id: opening.id })
     context.isStream = opening.wantsItems
+    context.keepAlive = () => this.#moved()
+    this.#movedAt = clock.now
     if (opening.hasInput) context.input = this.#readInput()
     this.#aborted = new Promise((resolve) => {
       const stop = (): void => {
@@ -100,6 +105,13 @@ export class Providing {
     wire.write(textFrame({ to: 'reader', id: opening.id }, kind, text))
   }
 
+  #moved(): void {
+    const { now } = this.#parts.clock
+    if (now - this.#movedAt < MOVED_MS || this.#parts.context.signal.aborted) return
+    this.#movedAt = now
+    this.say('moved')
+  }
+
   async #give(items: Source): Promise<void> {
     const { clock, opening, context } = this.#parts
     if (!opening.wantsItems) {
@@ -133,6 +145,7 @@ export class Providing {
     for (;;) {
       context.signal.throwIfAborted()
       const item = this.#inlet.take()
+      if (item !== undefined) this.#moved()
       if (item !== undefined) yield item.value
       else if (this.#inputEnd === '') return
       else if (this.#inputEnd !== undefined) {
