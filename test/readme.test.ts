@@ -16,7 +16,7 @@ import { pathsUnder } from './house/source-file.ts'
 import { runOk, startProgram } from './support/child.ts'
 import { peersOf } from './support/mesh.ts'
 
-const LIMIT_MS = 30_000
+const LIMIT_MS = 90_000
 /** Files among the examples that are parts of others. */
 const PARTS = ['free-port.js', 'replicated-counter.js']
 

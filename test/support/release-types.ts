@@ -1,6 +1,6 @@
 /** Compares the types of an earlier release with today's. */
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { Project, type Version } from './release.ts'
@@ -88,7 +88,10 @@ export async function checkTypes(t: ExecutionContext, release: Version, entries:
   const { folder } = release
   const project = new Project(t)
   const emit = ['--emitDeclarationOnly', '--noCheck', '--outDir', 'old', '--incremental', 'false']
-  await project.run([TSC, '--project', folder, ...emit, '--tsBuildInfoFile', 'null'])
+  // Below node_modules, the compiler would take the source for a package.
+  for (const path of ['package.json', 'tsconfig.json', 'src'])
+    cpSync(join(folder, path), join(project.folder, 'source', path), { recursive: true })
+  await project.run([TSC, '--project', 'source', ...emit, '--tsBuildInfoFile', 'null'])
   const lines = comparisons(readFileSync(join(folder, 'docs/api.md'), 'utf8'), entries)
   const blocks = blocksOf(release)
   t.true(lines.length > 90 && blocks.length > 15)
