@@ -27,14 +27,14 @@ export interface Fullness {
 }
 
 export class Quota {
-  readonly #limits: QuotaLimits
+  readonly limits: QuotaLimits
   #items = 0
   #smallBytes = 0
   #largeBytes = 0
 
   constructor(limits: QuotaLimits) {
     assert(limits.maxItems > 0 && limits.maxBytes > 0, 'limits are positive')
-    this.#limits = limits
+    this.limits = limits
   }
 
   get items(): number {
@@ -48,7 +48,7 @@ export class Quota {
 
   /** Whether one more item of this size fits. */
   hasRoom(sizeBytes: number): boolean {
-    const { maxItems, maxBytes, maxLargeBytes, largeFromBytes } = this.#limits
+    const { maxItems, maxBytes, maxLargeBytes, largeFromBytes } = this.limits
     if (this.#items >= maxItems) return false
     if (sizeBytes >= largeFromBytes) return this.#largeBytes + sizeBytes <= maxLargeBytes
     return this.#smallBytes + sizeBytes <= maxBytes
@@ -56,17 +56,17 @@ export class Quota {
 
   /** Whether there is no space left for small items, or none for large ones. */
   get isFull(): boolean {
-    const { maxItems, maxBytes, maxLargeBytes } = this.#limits
+    const { maxItems, maxBytes, maxLargeBytes } = this.limits
     return this.#items >= maxItems || this.#smallBytes >= maxBytes || this.#largeBytes >= maxLargeBytes
   }
 
   isLarge(sizeBytes: number): boolean {
-    return sizeBytes >= this.#limits.largeFromBytes
+    return sizeBytes >= this.limits.largeFromBytes
   }
 
   /** How full the quota is for an item of this size. */
   fullnessFor(sizeBytes: number): Fullness {
-    const { maxItems, maxBytes, maxLargeBytes, largeFromBytes } = this.#limits
+    const { maxItems, maxBytes, maxLargeBytes, largeFromBytes } = this.limits
     const items = { items: this.#items, maxItems }
     if (sizeBytes >= largeFromBytes) return { ...items, bytes: this.#largeBytes, maxBytes: maxLargeBytes }
     return { ...items, bytes: this.#smallBytes, maxBytes }
@@ -74,14 +74,14 @@ export class Quota {
 
   add(sizeBytes: number): void {
     this.#items += 1
-    if (sizeBytes >= this.#limits.largeFromBytes) this.#largeBytes += sizeBytes
+    if (sizeBytes >= this.limits.largeFromBytes) this.#largeBytes += sizeBytes
     else this.#smallBytes += sizeBytes
   }
 
   remove(sizeBytes: number): void {
     assert(this.#items > 0, 'only what was added is removed')
     this.#items -= 1
-    if (sizeBytes >= this.#limits.largeFromBytes) this.#largeBytes -= sizeBytes
+    if (sizeBytes >= this.limits.largeFromBytes) this.#largeBytes -= sizeBytes
     else this.#smallBytes -= sizeBytes
   }
 }

@@ -5,6 +5,9 @@
  * Numbers arrive nearly in order, so the set is one number and a small set of missing ones, the holes. The
  * number of holes is limited. Beyond the limit, the oldest hole is closed: its number then counts as seen.
  * This is the safe side: a message that arrives so late is refused, and never handled twice.
+ *
+ * The numbers of refused messages have a limit of their own. They were answered, so they must not close the
+ * hole of a message that is still on its way.
  */
 
 /** The most holes of one set. Each takes 16 bytes, so together they take at most about 16 KiB. */
@@ -36,6 +39,7 @@ export class SequenceSet {
    */
   #uncertain = 0
   readonly #holes = new Set<number>()
+  readonly #refused = new Set<number>()
 
   get holes(): number {
     return this.#holes.size
@@ -47,17 +51,22 @@ export class SequenceSet {
       this.#high = sequence
       return true
     }
-    if (sequence <= this.#high) return this.#holes.delete(sequence)
+    if (sequence <= this.#high) return this.#holes.delete(sequence) || this.#refused.delete(sequence)
     // Only the newest holes are kept, so the time for a large jump is limited.
     const first = Math.max(this.#high + 1, sequence - MAX_HOLES)
     if (first > this.#high + 1) this.#uncertain = first - 1
-    for (let hole = first; hole < sequence; hole += 1) this.#open(hole)
+    for (let hole = first; hole < sequence; hole += 1) this.#open(hole, this.#holes)
     this.#high = sequence
     return true
   }
 
+  /** A message has come, and was refused. It may come again, so its number does not count as seen. */
+  refuse(sequence: number): void {
+    if (this.add(sequence)) this.#open(sequence, this.#refused)
+  }
+
   has(sequence: number): boolean {
-    return sequence <= this.#high && !this.#holes.has(sequence)
+    return sequence <= this.#high && !this.#holes.has(sequence) && !this.#refused.has(sequence)
   }
 
   /** Whether `sequence` was certainly added, and does not only count as seen. */
@@ -72,7 +81,9 @@ export class SequenceSet {
   report(limit: number): SequenceReport {
     const ranges: { first: number; last: number }[] = []
     let last = this.#high
-    for (const hole of [...this.#holes, this.#uncertain].sort((left, right) => right - left)) {
+    for (const hole of [...this.#holes, ...this.#refused, this.#uncertain].sort(
+      (left, right) => right - left,
+    )) {
       if (hole < this.#uncertain) break
       if (ranges.length === limit) return { from: last + 1, ranges: ranges.reverse() }
       if (hole < last) ranges.push({ first: hole + 1, last })
@@ -81,11 +92,11 @@ export class SequenceSet {
     return { from: this.#uncertain + 1, ranges: ranges.reverse() }
   }
 
-  #open(hole: number): void {
-    this.#holes.add(hole)
-    if (this.#holes.size <= MAX_HOLES) return
-    for (const oldest of this.#holes) {
-      this.#holes.delete(oldest)
+  #open(hole: number, holes: Set<number>): void {
+    holes.add(hole)
+    if (holes.size <= MAX_HOLES) return
+    for (const oldest of holes) {
+      holes.delete(oldest)
       this.#uncertain = Math.max(this.#uncertain, oldest)
       break
     }

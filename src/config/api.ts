@@ -76,6 +76,12 @@ export interface NodeOptions {
    */
   readonly maxPerPeer?: number
   /**
+   * The memory for the bodies of all calls, streams and messages that this node has accepted and not
+   * finished, in bytes, from 1 MiB on. Beyond it, work is refused as OVERLOADED, although places are free. By
+   * default it is 256 MiB, and beyond that each caller still gets 8 MiB and two large bodies.
+   */
+  readonly maxWork?: number
+  /**
    * The invitation to a secure mesh: the line that `zmqnet keys invite` printed, or the path of a file with
    * it. Default: ZMQNET_INVITE. Without an invitation, the node is in plain mode.
    */

@@ -25,6 +25,7 @@ import { misspelt } from '../base/spelling.ts'
 import { decodeSettings, foldName, unquoted } from '../base/text.ts'
 import { DEFAULT_FORGET_MS, type Listed } from '../core/membership/membership.ts'
 import { DEFAULT_PEER_BYTES, HIGHEST_PEER_BYTES, LOWEST_PEER_BYTES } from '../core/rpc/caller.ts'
+import { HIGHEST_WORK_BYTES, LOWEST_WORK_BYTES } from '../core/rpc/quotas.ts'
 import { covers } from '../core/security/certificate.ts'
 import { DEFAULT_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES, LOWEST_MAX_BODY_BYTES } from '../core/wire/limits.ts'
 import { isName, NAME_RULE } from '../core/wire/names.ts'
@@ -63,7 +64,7 @@ const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout sp
 const NODE_OPTIONS = new KnownNames(
   'createNode()',
   `${SHARED_OPTIONS} name discover advertise labels needs forget bind tick statusEvery insecure watch ` +
-    'stateDir store storeId',
+    'stateDir store storeId maxWork',
 )
 const NODE_EXAMPLE = 'options such as { name: "alpha", network: "home" }'
 const CLIENT_EXAMPLE = 'the name of a node in the peers file, or options such as { seeds: ["10.0.0.7:7001"] }'
@@ -139,6 +140,9 @@ export function resolveNodeSettings(
   const own = invited?.endsWith('*') === true ? undefined : security?.address
   const advertise = readSeeds(toList(options.advertise ?? own), 'advertise', report)
   const numbers = { ...readTimes(options, config, report), ...readShared(options, report) }
+  const { maxWork: maxWorkBytes } = options
+  if (maxWorkBytes !== undefined)
+    checkBytes('maxWork', maxWorkBytes, [LOWEST_WORK_BYTES, HIGHEST_WORK_BYTES], report)
   checkShown(options, report)
   const joined = security?.certificate.network ?? network
   const store = readStore(options, { state: mesh.state, network: joined, bind }, report)
@@ -155,6 +159,7 @@ export function resolveNodeSettings(
     labels: options.labels,
     bind,
     ...numbers,
+    ...(maxWorkBytes !== undefined && { maxWorkBytes }),
     isOpen,
     security,
     ...(store && { store }),
@@ -331,15 +336,17 @@ function readShared(
   { log = false, maxBody = DEFAULT_MAX_BODY_BYTES, maxPerPeer = DEFAULT_PEER_BYTES }: ConnectOptions,
   report: Report,
 ): { readonly maxBodyBytes: number; readonly maxPeerBytes: number } {
-  const check = (path: string, bytes: number, lowest: number, highest: number): void => {
-    if (Number.isInteger(bytes) && bytes >= lowest && bytes <= highest) return
-    report(path, `expected a whole number of bytes from ${lowest} to ${highest}, ${found(bytes)}`)
-  }
   if (typeof log !== 'boolean' && typeof log?.warn !== 'function')
     report('log', `expected true, or a logger such as console, ${found(log)}`)
-  check('maxBody', maxBody, LOWEST_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES)
-  check('maxPerPeer', maxPerPeer, LOWEST_PEER_BYTES, HIGHEST_PEER_BYTES)
+  checkBytes('maxBody', maxBody, [LOWEST_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES], report)
+  checkBytes('maxPerPeer', maxPerPeer, [LOWEST_PEER_BYTES, HIGHEST_PEER_BYTES], report)
   return { maxBodyBytes: maxBody, maxPeerBytes: maxPerPeer }
+}
+
+function checkBytes(path: string, bytes: number, range: readonly [number, number], report: Report): void {
+  const [lowest, highest] = range
+  if (Number.isInteger(bytes) && bytes >= lowest && bytes <= highest) return
+  report(path, `expected a whole number of bytes from ${lowest} to ${highest}, ${found(bytes)}`)
 }
 
 /**

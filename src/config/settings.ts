@@ -34,6 +34,8 @@ export interface NodeSettings {
   readonly maxBodyBytes: number
   /** The most data that waits for one peer, in bytes. Default: DEFAULT_PEER_BYTES. */
   readonly maxPeerBytes?: number | undefined
+  /** The memory for unfinished work of others, in bytes. Default: DEFAULT_WORK_BYTES. */
+  readonly maxWorkBytes?: number | undefined
   /** How large bodies are split into chunks. Only the simulator changes this. */
   readonly pace?: Pace | undefined
   /** Whether other machines can reach it although it is not secure. Then each start logs a warning. */

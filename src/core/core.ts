@@ -434,6 +434,8 @@ export interface CoreSettings {
   readonly pace?: Pace | undefined
   /** The most data that waits for one peer, in bytes. Default: DEFAULT_PEER_BYTES. */
   readonly maxPeerBytes?: number | undefined
+  /** The memory for the unfinished work of users, in bytes. Default: DEFAULT_WORK_BYTES. */
+  readonly maxWorkBytes?: number | undefined
   readonly hasVerb: (verb: string) => boolean
   /** Proves who this party is, and judges the others, in secure mode. */
   readonly credentials?: Credentials | undefined

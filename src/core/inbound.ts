@@ -68,6 +68,7 @@ export interface InboundSettings {
   /** Closes our link to a node, because the process there does not own the name. */
   readonly unlink: (now: number, name: string) => void
   readonly hasVerb: (verb: string) => boolean
+  readonly maxWorkBytes?: number | undefined
   readonly answerHeartbeat: (now: number, connection: ConnectionId, heartbeat: Heartbeat) => void
   /** Set in secure mode. */
   readonly credentials?: Credentials | undefined
@@ -106,7 +107,7 @@ export class Inbound {
     const callers = (): Iterable<RemoteCaller> => this.callers()
     this.responder = new Responder(
       timers,
-      { hasVerb: settings.hasVerb, nodeReplies, callers },
+      { hasVerb: settings.hasVerb, maxWorkBytes: settings.maxWorkBytes, nodeReplies, callers },
       { send, emit },
     )
     const hasLeft = (hello: Hello): boolean => this.#callers.hasLeft(hello)

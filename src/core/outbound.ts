@@ -179,8 +179,9 @@ export class Outbound {
         const { head, bytes, totalBytes } = event
         const operation = this.caller.progressed(now, peer.operations, head.sequence)
         const direction = event.kind === 'transfer-out' ? 'out' : 'in'
-        if (operation !== undefined)
-          this.#out.emit({ kind: 'progress', operation, direction, bytes, totalBytes })
+        if (operation === undefined) return
+        operation.isTransferred ||= direction === 'out' && bytes === totalBytes
+        this.#out.emit({ kind: 'progress', operation, direction, bytes, totalBytes })
         return
       }
       case 'transfer-unsent':

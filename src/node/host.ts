@@ -59,7 +59,7 @@ export { detached } from './detached.ts'
 export { FIGURES_VERB, Figures, LastError, OTHER_VERBS, type VerbCounts } from './figures.ts'
 export { abortable, DONE, PullIterator } from './iterator.ts'
 export { LongPoll } from './long-poll.ts'
-export { closedError, type InHandler, type Observer, signalsOf } from './operations.ts'
+export { closedError, type InHandler, type Observer, type StreamCall, signalsOf } from './operations.ts'
 export {
   checkOptions,
   checkVerb,
@@ -174,6 +174,8 @@ export interface Host
   readonly meter: Pick<Meter, 'succeeded' | 'failed' | 'add' | 'figures'>
   /** Sets who makes the calls that name no peer. */
   routeCalls(call: NonNullable<Operations['callAnyone']>): void
+  /** Resolves with true when the routed calls that were made so far have arrived at this member. */
+  confirmArrival(peer: string): Promise<boolean>
   /** Sets who makes and provides streams. */
   routeStreams(streaming: Streaming): void
   /** Runs a handler of the user, and streams its result when the caller wants that. */

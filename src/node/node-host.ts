@@ -60,6 +60,7 @@ export class NodeHost implements Host {
   readonly send: Host['send'] = (verb, body, options) =>
     this.#parts.operations.send(options.to, verb, body, options)
   readonly broadcast: Host['broadcast'] = (...args) => this.#parts.operations.broadcast(...args)
+  readonly confirmArrival: Host['confirmArrival'] = (peer) => this.#parts.operations.confirmArrival(peer)
   readonly observe: Host['observe'] = (observer) => this.#parts.operations.observe(observer)
   readonly announce: Host['announce'] = (key, value) => this.#parts.card.announce(key, value)
   readonly members: Host['members'] = () => [this.#parts.card.view(), ...this.peers()]

@@ -196,7 +196,7 @@ class MeshNode implements RunningNode {
 
   /** Enters the mesh. After the name was taken, this happens again, as another incarnation. */
   #enter(): void {
-    const { name, network, tickMs, maxBodyBytes, maxPeerBytes, pace } = this.#settings
+    const { name, network, tickMs, maxBodyBytes, maxPeerBytes, maxWorkBytes, pace } = this.#settings
     const { seeds = [], forgetMs = DEFAULT_FORGET_MS } = this.#settings
     const { incarnation, current: card } = this.#card
     const others = this.#listed.filter((peer) => peer.name !== name)
@@ -211,6 +211,7 @@ class MeshNode implements RunningNode {
       tickMs,
       pace,
       maxPeerBytes,
+      maxWorkBytes,
       hasVerb: (verb) => this.#handlers.has(verb),
     })
   }

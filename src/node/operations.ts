@@ -13,7 +13,7 @@ import type { Peer } from '../core/peers/peer.ts'
 import type { Failure, Operation, OperationOutcome, Order, WhenDown } from '../core/rpc/caller.ts'
 import type { Call } from '../core/rpc/responder.ts'
 import { decodeBody, encodeBody } from '../core/wire/body.ts'
-import { isUsersVerb, RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
+import { ECHO_VERB, isUsersVerb, RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
 import { NO_BODY } from '../core/wire/frequent-messages.ts'
 import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../core/wire/headers.ts'
 import { ZmqnetError } from '../errors.ts'
@@ -62,9 +62,22 @@ export interface InHandler {
   /** Part of an operation that is already observed. */
   readonly isInner?: boolean
   /** One try of a call without `to`. Its owner repeats it elsewhere, and gets the means to cancel it here. */
-  readonly routed?: { cancel: (() => void) | undefined }
+  readonly routed?: { cancel: (() => void) | undefined; readonly isPinned: boolean }
+  /** A call with `to` that waits for a free place there, like one without. */
+  readonly takesTurns?: boolean
+  /** It has waited in a queue with a limit of its own: see `confirmArrival`. */
+  readonly isQueued?: boolean
   /** The call of a stream or an upload. It may wait only `startMs` for a member. */
-  readonly stream?: { readonly startMs: number; readonly wantsItems: boolean }
+  readonly stream?: StreamCall
+}
+
+export interface StreamCall {
+  readonly startMs: number
+  readonly wantsItems: boolean
+  /** Whoever routes it sets this. It is called when items arrive. */
+  onItems: (() => void) | undefined
+  /** Its upload has failed, so its handler is not at fault. */
+  isInputBroken: boolean
 }
 
 /** What an observer learns about an operation. */
@@ -153,11 +166,31 @@ export class Operations {
     }
     CALL_OPTIONS.checkKeys(given)
     const options = this.identified(given)
-    if (peer === undefined && this.callAnyone !== undefined) {
+    const takesTurns =
+      options?.routed === undefined && (options?.takesTurns === true || options?.stream !== undefined)
+    if ((peer === undefined || takesTurns) && this.callAnyone !== undefined) {
       if (this.#refusal !== undefined) return Promise.reject(this.#refusal(`call "${verb}"`))
       return this.callAnyone(verb, body, options)
     }
     return this.#start(new Ticket('request', verb, peer), body, options)
+  }
+
+  /**
+   * Frees the room that queued calls take in the limit for this peer, when they have arrived there. A long
+   * job then costs the next ones nothing. Resolves with whether the peer has answered.
+   */
+  async confirmArrival(peer: string): Promise<boolean> {
+    const { core } = this.#driver
+    const { operations } = core.peers.get(peer) ?? core.loopback ?? {}
+    const below = operations?.nextSequence ?? 0
+    // Requests arrive in their order.
+    const echo = this.call(peer, ECHO_VERB, undefined, { whenDown: 'fail', retries: 0 })
+    const hasAnswered = await echo.then(
+      () => true,
+      () => false,
+    )
+    if (hasAnswered && operations !== undefined) core.outbound.caller.arrived(operations, below)
+    return hasAnswered
   }
 
   /** Gives an id to a call that may run twice. It is in the headers, so all attempts have the same one. */
@@ -194,6 +227,7 @@ export class Operations {
 
   #start(ticket: Ticket, value: BodyValue, options: CallOptions & InHandler): Promise<BodyValue> {
     const promise = promiseOf(ticket)
+    ticket.wantsItems = options?.stream?.wantsItems === true
     if (options?.routed === undefined) ticket.meter = this.meter
     try {
       const { now, core } = this.#driver
@@ -388,6 +422,8 @@ class Ticket implements Order {
   isRepeatable = false
   idempotent = false
   isPatient = false
+  isQueued = false
+  wantsItems = false
   whenDown: WhenDown | undefined
   onlyAt: string | undefined
   behind: Incarnation | undefined
@@ -410,7 +446,8 @@ class Ticket implements Order {
 
   /** Its name in an error. */
   toString(): string {
-    const [action, word] = this.kind === 'request' ? ['call', 'on'] : [this.kind, 'to']
+    const [action, word] =
+      this.kind === 'request' ? [this.wantsItems ? 'stream' : 'call', 'on'] : [this.kind, 'to']
     return `${action} "${this.verb}"${this.peer === undefined ? '' : ` ${word} "${this.peer}"`}`
   }
 
@@ -436,7 +473,8 @@ class Ticket implements Order {
     this.retries = times.retries
     this.deadlineAt = times.deadlineAt
     this.isRepeatable = options.idempotent === true
-    this.idempotent = this.isRepeatable && options.routed === undefined
+    this.idempotent = this.isRepeatable && options.routed?.isPinned !== false
+    this.isQueued = options.routed !== undefined || options.isQueued === true
     this.isPatient = options.deadline !== undefined && options.timeout === undefined
     this.whenDown = options.whenDown
     this.onlyAt = options.onlyAt

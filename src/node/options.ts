@@ -12,7 +12,9 @@ import type { CloseOptions } from './api/node.ts'
 export const MAX_MS = 7 * 24 * 3600 * 1000
 const MAX_COUNT = 1000
 
-const INNER = { inner: 'handlerSignal servedCall onlyAt behind isInner routed isAhead stream' }
+const INNER = {
+  inner: 'handlerSignal servedCall onlyAt behind isQueued takesTurns isInner routed isAhead stream',
+}
 export const CALL_OPTIONS = new KnownNames(
   'call()',
   'to headers timeout retries deadline signal idempotent id wait key where whenDown onProgress input idle',

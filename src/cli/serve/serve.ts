@@ -9,6 +9,7 @@ import type { LoadedPeers, Logger, Node, NodeOptions } from '../../index.ts'
 import { peersIfAny } from '../shared/dial.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import {
+  BYTES,
   type Context,
   DURATION,
   FLAG,
@@ -67,6 +68,10 @@ export const nodeOptions = {
     advertise: {
       ...TEXTS,
       describe: 'Where others reach it, if that is not where it listens; may be repeated',
+    },
+    'max-work': {
+      ...BYTES,
+      describe: 'The memory for the bodies of unfinished work, in bytes. Default: 256 MiB',
     },
     tick: {
       ...DURATION,
@@ -155,10 +160,10 @@ export async function runNode(
   const invitation = values.invite ?? io.env.ZMQNET_INVITE ?? ''
   if (await io.isPublic(invitation))
     log.warn(`All users of this machine can read the invitation: chmod 600 ${invitation}`)
-  const { label: labels, need: needs, seed: seeds, invite, tick } = values
+  const { label: labels, need: needs, seed: seeds, invite, tick, 'max-work': maxWork } = values
   const { bind, advertise, network, insecure, discover, 'state-dir': stateDir } = values
   const where = { bind, advertise, network, seeds, discover, invite, insecure, stateDir, ...store }
-  const node = await create({ ...given({ name, peers, labels, needs, tick, ...where }), log })
+  const node = await create({ ...given({ name, peers, labels, needs, tick, maxWork, ...where }), log })
   name = node.name
   const ended = untilEnd(context)
   const startParts = async (): Promise<readonly string[] | undefined> => {

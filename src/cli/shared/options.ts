@@ -24,6 +24,13 @@ function readCount(text: string): number {
   throw new RangeError(`"${text}" is not a whole number from 0 to 999999999`)
 }
 
+export const BYTES = { ...TEXT, coerce: readBytes } as const
+
+function readBytes(text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text)
+  throw new RangeError(`"${text}" is not a whole number of bytes, such as 536870912 for 512 MiB`)
+}
+
 export const globalOptions = {
   peers: {
     ...TEXT,

@@ -16,11 +16,12 @@ import { type ConnectionId, type Incarnation, isSameWindow, type WindowId } from
 import { type Fullness, Quota } from '../../base/quota.ts'
 import type { Random } from '../../base/random.ts'
 import { SequenceMap } from '../../base/sequence-map.ts'
-import { mayHave, type SequenceReport } from '../../base/sequence-set.ts'
+import { MAX_HOLES, mayHave, type SequenceReport } from '../../base/sequence-set.ts'
 import { RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
 import { MAX_ENVELOPES_PER_FRAME } from '../wire/limits.ts'
 import type { Ack, Body, Reject, RejectReason, Reply, Request, RequestKind, Send } from '../wire/messages.ts'
 import type { Out, UnsentCause } from '../wire/out.ts'
+import { VerbQuotas } from './quotas.ts'
 
 /**
  * The default limit of the bytes that wait for one peer. docs/decisions/017-memory-per-peer.md has the
@@ -94,6 +95,8 @@ export interface Order {
   readonly isPatient?: boolean | undefined
   /** Default: wait. */
   readonly whenDown?: WhenDown | undefined
+  /** Its owner limits the memory of such calls. So its body counts for the peer only until it has arrived. */
+  readonly isQueued?: boolean | undefined
   /** Only the node with this name may get it. A client's link leads to whoever answers at its seeds. */
   readonly onlyAt?: string | undefined
   /** It follows other requests to this incarnation, and no other one may get it. */
@@ -172,13 +175,17 @@ export class Operation implements Timed {
   readonly to: PeerOperations
   readonly startedAt: number
   readonly order: Order
-  /** Its size in the quota of the peer. */
-  readonly sizeBytes: number
+  /** The quota of the peer in which it counts, and its size there. */
+  readonly quota: Quota
+  sizeBytes: number
+  /** Whether the last chunk of its large body has arrived. */
+  isTransferred = false
 
   constructor(to: PeerOperations, startedAt: number, order: Order) {
     this.to = to
     this.startedAt = startedAt
     this.order = order
+    this.quota = to.quotas.of(order.verb)
     this.sizeBytes = order.body.bytes.length + (order.headers?.length ?? 0) + RECORD_BYTES
   }
 }
@@ -187,7 +194,9 @@ export class Operation implements Timed {
 export class PeerOperations {
   readonly peer: string
   readonly connection: ConnectionId
+  /** For the work of users. */
   readonly quota: Quota
+  readonly quotas: VerbQuotas
   readonly pending = new SequenceMap<Operation>()
   readonly budget = new RetryBudget()
   nextSequence: number
@@ -221,6 +230,7 @@ export class PeerOperations {
     this.peer = peer
     this.connection = connection
     this.quota = quota
+    this.quotas = new VerbQuotas(quota)
     this.nextSequence = firstSequence
   }
 }
@@ -250,7 +260,8 @@ export class Caller {
   /** Starts an operation. It settles exactly once, perhaps before this returns. */
   start(now: number, to: PeerOperations, order: Order): Operation {
     const operation = new Operation(to, now, order)
-    const { quota, absence } = to
+    const { quota } = operation
+    const { absence } = to
     const isGone = absence?.state === 'left' && now >= absence.since + RETURN_MS
     if (absence !== undefined && (isGone || order.whenDown === 'fail')) {
       this.#fail(now, operation, { kind: 'down', sent: false, absence })
@@ -317,6 +328,18 @@ export class Caller {
     return true
   }
 
+  /** The peer has answered a request that was sent after all below this number. */
+  arrived(to: PeerOperations, below: number): void {
+    for (const operation of to.pending.all()) {
+      const { order, quota, sizeBytes, sequence, sentCount } = operation
+      if (order.isQueued !== true || sequence >= below || sentCount === 0) continue
+      if (sizeBytes === RECORD_BYTES || (quota.isLarge(sizeBytes) && !operation.isTransferred)) continue
+      quota.remove(sizeBytes)
+      quota.add(RECORD_BYTES)
+      operation.sizeBytes = RECORD_BYTES
+    }
+  }
+
   /** Receipts of one-way messages arrived. One names at most the messages of one frame. */
   acknowledged(now: number, to: PeerOperations, { ranges }: Ack): void {
     for (const { first, last } of ranges) {
@@ -332,7 +355,10 @@ export class Caller {
 
   /** The link is open to this incarnation of the peer, which keeps this dedupe window for us. */
   linkOpened(now: number, to: PeerOperations, session: WindowId): void {
-    if (session.incarnation !== (to.incarnation ?? session.incarnation)) to.restartedAt = now
+    if (session.incarnation !== (to.incarnation ?? session.incarnation)) {
+      to.restartedAt = now
+      closeGaps(to)
+    }
     to.incarnation = session.incarnation
     to.session = session
     to.absence = undefined
@@ -585,7 +611,7 @@ export class Caller {
     operation.phase = 'settled'
     this.#deadlines.remove(operation)
     const { to, sequence, sentCount, order } = operation
-    if (to.pending.take(sequence) !== undefined) to.quota.remove(operation.sizeBytes)
+    if (to.pending.take(sequence) !== undefined) operation.quota.remove(operation.sizeBytes)
     const unsentCount = this.#out.withdraw(
       to.connection,
       order.kind === 'send' ? 'send' : 'request',
@@ -593,6 +619,21 @@ export class Caller {
     )
     const isUnsent = outcome.kind === 'failed' && unsentCount > 0 && unsentCount >= sentCount
     order.settle(isUnsent ? { ...outcome, failure: asUnsent(outcome.failure) } : outcome)
+  }
+}
+
+/**
+ * A new incarnation would wait for the numbers between those that are pending, and give up the oldest, which
+ * may be that of a large body on its way. It has seen no number, so they can change.
+ */
+function closeGaps(to: PeerOperations): void {
+  const { pending } = to
+  const firstSequence = pending.first()?.sequence ?? to.nextSequence
+  if (to.nextSequence - firstSequence - pending.size < MAX_HOLES / 2) return
+  for (const operation of pending.all()) {
+    pending.take(operation.sequence)
+    operation.sequence = to.nextSequence++
+    pending.set(operation.sequence, operation)
   }
 }
 

@@ -27,6 +27,7 @@ import {
 import { MAX_ACK_RANGES } from '../wire/limits.ts'
 import type { Body, Reject, RejectReason, Request, Send } from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
+import { VerbQuotas, WorkBudget } from './quotas.ts'
 import { type Answer, bytesOf, type HeldReply, Replies } from './replies.ts'
 
 /**
@@ -54,11 +55,13 @@ export class Call implements Timed {
   readonly deadlineAt: number
   /** Its handler begins at once. It is never in a line, so `next` does not give it. */
   readonly isUrgent: boolean
+  readonly quota: Quota
 
   constructor(caller: RemoteCaller, message: Request | Send) {
     const { kind, verb, body, headers } = message
     this.caller = caller
     this.message = message
+    this.quota = caller.quotas.of(verb)
     this.sequence = message.sequence
     this.sizeBytes = body.bytes.length + (headers?.length ?? 0)
     this.deadlineAt = kind === 'request' ? message.deadlineAt : Number.POSITIVE_INFINITY
@@ -73,8 +76,8 @@ export class RemoteCaller {
   /** The numbers of its messages, so that none is handled twice. */
   readonly seen = new SequenceSet()
   readonly pending = new SequenceMap<Call>()
-  /** Limits the pending calls. */
-  readonly quota: Quota
+  /** Count the pending calls. */
+  readonly quotas: VerbQuotas
   readonly replies: Replies
   /** Requests whose handlers have not begun, the oldest first. */
   readonly line: Call[] = []
@@ -93,7 +96,7 @@ export class RemoteCaller {
   /** `nodeReplies` counts the replies for all callers. */
   constructor(name: string, limits: QuotaLimits, nodeReplies: Quota) {
     this.name = name
-    this.quota = new Quota(limits)
+    this.quotas = new VerbQuotas(new Quota(limits))
     this.replies = new Replies(limits, nodeReplies)
   }
 }
@@ -117,6 +120,8 @@ export interface ResponderSettings {
   readonly hasVerb: (verb: string) => boolean
   /** Counts the replies that are held for all callers. */
   readonly nodeReplies: Quota
+  /** The memory for the work of users, in bytes; undefined for the default. */
+  readonly maxWorkBytes?: number | undefined
   /** All callers, in the order in which they give up their replies when the node has no room. */
   readonly callers: () => Iterable<RemoteCaller>
 }
@@ -127,6 +132,8 @@ export class Responder {
   readonly #deadlines: Deadlines<Call>
   /** Callers with a call that may begin. The first is next. */
   readonly #turns: RemoteCaller[] = []
+  /** For handlers here, and for what this node passes on for its clients, which may wait for those. */
+  readonly #budgets: { readonly handled: WorkBudget; readonly passedOn: WorkBudget }
   #isClosing = false
   #refusesWork = false
   /** When a handler began while others waited, and how long it was until the next one could. */
@@ -139,6 +146,8 @@ export class Responder {
   constructor(timers: Timers, settings: ResponderSettings, out: Out<ResponderEvent>) {
     this.#deadlines = timers.add((now, call) => this.#due(now, call))
     this.#settings = settings
+    const { maxWorkBytes } = settings
+    this.#budgets = { handled: new WorkBudget(maxWorkBytes), passedOn: new WorkBudget(maxWorkBytes) }
     this.#out = out
   }
 
@@ -151,7 +160,8 @@ export class Responder {
     const call = new Call(caller, message)
     caller.seen.add(call.sequence)
     caller.pending.set(call.sequence, call)
-    caller.quota.add(call.sizeBytes)
+    call.quota.add(call.sizeBytes)
+    if (call.quota === caller.quotas.users) this.#budgetOf(message.verb).bytes += call.sizeBytes
     this.#pendingCount += 1
     if (message.kind === 'send') this.#confirm(caller, call.sequence)
     if (call.deadlineAt !== Number.POSITIVE_INFINITY)
@@ -177,6 +187,7 @@ export class Responder {
     }
     const refusal = this.#refusal(now, caller, message, bodyBytes)
     if (refusal === undefined) return true
+    seen.refuse(message.sequence)
     this.#send(caller, { kind: 'reject', sequence: message.sequence, code: '', ...refusal })
     return false
   }
@@ -244,7 +255,8 @@ export class Responder {
     // A thenable of a user may settle twice. Only the first result counts.
     if (caller.pending.get(sequence) !== call) return
     caller.pending.take(sequence)
-    caller.quota.remove(call.sizeBytes)
+    call.quota.remove(call.sizeBytes)
+    if (call.quota === caller.quotas.users) this.#budgetOf(call.message.verb).bytes -= call.sizeBytes
     this.#deadlines.remove(call)
     if (call.waitsSince !== undefined) caller.line.splice(caller.line.indexOf(call), 1)
     call.waitsSince = undefined
@@ -304,7 +316,7 @@ export class Responder {
 
   #refusal(
     now: number,
-    { name, pending, quota, allows, isSelf }: RemoteCaller,
+    { name, quotas, allows, isSelf }: RemoteCaller,
     message: Request | Send,
     bodyBytes: number,
   ): Pick<Reject, 'reason' | 'text'> | undefined {
@@ -320,8 +332,16 @@ export class Responder {
       return { reason: 'not-allowed', text }
     }
     if (!this.#settings.hasVerb(verb)) return { reason: 'unknown-verb', text: `No handler for "${verb}"` }
-    if (quota.hasRoom(bodyBytes)) return undefined
-    return { reason: 'overloaded', text: `${pending.size} messages of this caller are pending already` }
+    const quota = quotas.of(verb)
+    const isFull = quota === quotas.users ? quota.items >= quota.limits.maxItems : !quota.hasRoom(bodyBytes)
+    if (isFull)
+      return { reason: 'overloaded', text: `${quota.items} messages of this caller are pending already` }
+    const text = quota === quotas.users ? this.#budgetOf(verb).refusal(bodyBytes, quota) : undefined
+    return text === undefined ? undefined : { reason: 'overloaded', text }
+  }
+
+  #budgetOf(verb: string): WorkBudget {
+    return verb.startsWith(RESERVED_PREFIX) ? this.#budgets.passedOn : this.#budgets.handled
   }
 
   /** Answers a message that was seen before. */

@@ -3,7 +3,7 @@
  */
 
 import { ZmqnetError } from '../../errors.ts'
-import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import type { BodyValue, CallOptions, Recipient } from '../../node/api/messages.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import { checkVerb, type Figures, type Host } from '../../node/host.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -43,12 +43,17 @@ export class Calls {
   }
 
   /** While calls wait, there is no place for more. But those of one key say nothing about other keys. */
-  capacity(verb: string, options: CallOptions): Capacity {
+  capacity(verb: string, options: CallOptions & Partial<Recipient>): Capacity {
     const { pool, waiting } = this.#of(verb)
     const labels = JSON.stringify(options.where)
     const isFull =
       waiting.size > 0 &&
-      waiting.lines().some(({ first }) => first?.key === undefined && JSON.stringify(first?.where) === labels)
+      waiting
+        .lines()
+        .some(
+          ({ first }) =>
+            first?.key === undefined && first?.to === options.to && JSON.stringify(first?.where) === labels,
+        )
     return isFull ? { providers: 0, places: 0 } : pool.capacity(options)
   }
 

@@ -5,7 +5,7 @@
  */
 
 import { foldName } from '../../base/text.ts'
-import type { BodyValue, CallOptions, Recipient } from '../../node/api/messages.ts'
+import type { BodyValue, CallOptions, MessageHeaders, Recipient } from '../../node/api/messages.ts'
 import type { Client } from '../../node/api/node.ts'
 import {
   answer,
@@ -43,9 +43,11 @@ export function callForClients(host: Host, calls: Calls): void {
       checkAllowed(host.name, verb, context)
       const meeting = host.untilMet(options.to)
       if (meeting !== undefined) await meeting
-      const headers = { ...context.headers, [CLIENT_HEADER]: context.from }
+      const headers: MessageHeaders = { ...context.headers, [CLIENT_HEADER]: context.from }
       const { signal } = context
-      return host.call(verb, body, { ...options, headers, deadline: timeForClient(context), signal })
+      const takesTurns = headers[MAP_HEADER] !== undefined
+      const made = { ...options, headers, deadline: timeForClient(context), signal, takesTurns }
+      return host.call(verb, body, made)
     })
     if (context.headers[MAP_HEADER] === undefined || 'error' in answered) return answered
     return { ...answered, room: Room.encode(calls.capacity(verb, options)) }
@@ -113,6 +115,7 @@ function relayed(verb: string, body: BodyValue, options: CallOptions): ClientReq
     body: ClientCall.encode({ verb, options, body }),
     options,
     action: `call "${verb}"`,
+    waitsForRoom: true,
   }
 }
 

@@ -27,6 +27,8 @@ const MOVES: ReadonlySet<ErrorCode> = new Set([
 
 /** How often the room that comes with time is looked for, while jobs wait or a member hangs. */
 const LOOK_MS = 50
+/** The open jobs are searched at most this often for those that need a copy. */
+const COPY_MS = 10
 /** Errors are slow to make. More in one turn would delay the jobs that can still be done. */
 const MAX_SHED = 256
 
@@ -37,7 +39,9 @@ export class Dispatcher {
   /** The tries that get a copy when their member hangs. */
   readonly #copyable = new Set<Try>()
   #count = 0
-  #isAnyHung = false
+  /** Whether the event loop of a member is blocked or late. */
+  #isAnyBusy = false
+  #copiedAt = Number.NEGATIVE_INFINITY
   #isLooking = false
   #isClosed = false
   /** How many jobs were refused for lack of time in this turn. */
@@ -52,6 +56,7 @@ export class Dispatcher {
   add(job: Job): void {
     this.#count += 1
     job.number = this.#count
+    if (this.#passesBy(job)) return
     const provider = this.waiting.size === 0 ? this.pool.choose(job.madeAt, job) : undefined
     if (provider !== undefined) this.#start(job.madeAt, job, provider)
     else {
@@ -61,16 +66,35 @@ export class Dispatcher {
   }
 
   update(handling: readonly PeerView[]): void {
-    this.#isAnyHung = handling.some(({ hung }) => hung)
-    if (this.pool.update(handling)) for (const job of this.waiting.takeAll()) this.waiting.add(job)
+    this.#isAnyBusy = handling.some(({ hung, busy }) => hung || busy)
+    this.#copiedAt = Number.NEGATIVE_INFINITY
+    if (this.pool.update(handling)) for (const job of this.waiting.takeAll()) this.#wait(job)
     this.serve()
+  }
+
+  #wait(job: Job): void {
+    if (!this.#passesBy(job)) this.waiting.add(job)
+  }
+
+  /** A job for a member that does not offer the verb now becomes an ordinary call with `to` (V17). */
+  #passesBy(job: Job): boolean {
+    if (job.to === undefined || this.pool.candidates(job).some(({ view }) => !view.hung)) return false
+    const host = this.#host
+    const deadline = Math.max(1, (job.endsAt ?? job.deadlineAt) - host.now)
+    const routed = { cancel: undefined, isPinned: true }
+    const options = { ...job.options, to: job.to, deadline, routed, isInner: true }
+    host.call(job.verb, job.snapshot, options).then(
+      (reply) => job.succeed(host.now, reply),
+      (error: ZmqnetError) => job.fail(() => error),
+    )
+    return true
   }
 
   /** Gives the jobs that wait to members that have room, the oldest first. */
   serve(): void {
-    if (this.waiting.size === 0 && !(this.#isAnyHung && this.#copyable.size > 0)) return
+    if (this.waiting.size === 0 && !(this.#isAnyBusy && this.#copyable.size > 0)) return
     const { now } = this.#host
-    if (this.#isAnyHung) this.#copy(now)
+    if (this.#isAnyBusy && now - this.#copiedAt >= COPY_MS) this.#copy(now)
     const open = new Set(this.waiting.lines())
     for (let job = oldestOf(open); job !== undefined && this.#shed < MAX_SHED; job = oldestOf(open)) {
       const line = job.line as Line<Job>
@@ -78,6 +102,7 @@ export class Dispatcher {
       if (provider === undefined) open.delete(line)
       else if (!this.#sheds(now, job, line)) {
         this.waiting.remove(job)
+        if (job.isAhead) line.turn = ++this.#count
         this.#start(now, job, provider)
       }
     }
@@ -86,13 +111,27 @@ export class Dispatcher {
     this.#host.after(LOOK_MS, () => {
       this.#isLooking = false
       this.serve()
+      if (this.waiting.size > 0) this.#confirm()
     })
+  }
+
+  /** Long jobs must not fill the window of a member that has free places (V18). */
+  #confirm(): void {
+    for (const provider of this.pool.providers) {
+      if (!provider.wantsConfirmation()) continue
+      void this.#host.confirmArrival(provider.view.name).then((hasArrived) => {
+        provider.confirmed(hasArrived)
+        this.serve()
+      })
+    }
   }
 
   /** Refuses a job that would end too late, when a younger one can use its place (V8). */
   #sheds(now: number, job: Job, line: Line<Job>): boolean {
     if (job.isAhead) job.restartClock(now)
-    const isLate = job.deadlineAt - now < this.pool.durations.neededMs(job.wholeMs)
+    // A stream only has to start in time.
+    const neededMs = job.endsAt === undefined ? this.pool.durationsOf(job).neededMs(job.wholeMs) : 0
+    const isLate = job.deadlineAt - now < neededMs
     // The last job of a burst is as hopeless as those before it.
     line.isShedding = isLate && (job.behind !== undefined || line.isShedding)
     if (!line.isShedding && now < job.deadlineAt) return false
@@ -109,10 +148,18 @@ export class Dispatcher {
 
   /** A long synchronous job looks hung, too. So copies go before other jobs only when it is overdue (V11). */
   #copy(now: number): void {
-    const overdueMs = 2 * this.pool.durations.percentile(0.99) || Number.POSITIVE_INFINITY
+    this.#copiedAt = now
     for (const { job, provider, startedAt } of this.#copyable) {
-      if (!provider.view.hung || job.hasCopy || (job.lost?.length ?? 0) + 2 > job.maxRuns) continue
-      if (this.waiting.size > 0 && now - startedAt < overdueMs) continue
+      const { hung } = provider.view
+      if (!(hung || provider.isStalled(now)) || job.hasCopy || (job.lost?.length ?? 0) + 2 > job.maxRuns)
+        continue
+      const durations = this.pool.durationsOf(job)
+      const longestMs = durations.percentile(0.99)
+      const tookMs = now - startedAt
+      if (this.waiting.size > 0 && (longestMs === 0 || tookMs < 2 * longestMs)) continue
+      // A member counts as hung only when the default deadline is over.
+      const isDue = tookMs >= (longestMs === 0 ? job.wholeMs / 2 : Math.max(job.wholeMs / 3, 1.2 * longestMs))
+      if (!hung && !(isDue && job.deadlineAt - now > durations.percentile(0.5))) continue
       const other = this.pool.choose(now, job)
       if (other === undefined || other.isFailing || other.isStalled(now)) continue
       job.hasCopy = true
@@ -126,9 +173,13 @@ export class Dispatcher {
       provider,
       startedAt: now,
       stalledMs: this.#host.stalledMs(now),
+      isPinned: job.to !== undefined,
+      window: provider.window,
       cancel: undefined,
     }
-    if (job.options.idempotent === true && job.key === undefined) {
+    const { stream, idempotent } = job.options
+    if (stream !== undefined) stream.onItems = () => this.pool.moved(this.#host.now, provider)
+    if (idempotent === true && job.key === undefined && job.to === undefined) {
       job.tries = [...(job.tries ?? []), routed]
       this.#copyable.add(routed)
     }
@@ -138,7 +189,7 @@ export class Dispatcher {
     const options = {
       ...job.options,
       to: provider.view.name,
-      whenDown: 'fail',
+      whenDown: routed.isPinned ? (job.options.whenDown ?? 'wait') : 'fail',
       deadline,
       routed,
       isInner: true,
@@ -161,7 +212,7 @@ export class Dispatcher {
 
   #end(ended: Try): void {
     const { job, provider } = ended
-    provider.ended(job.weightBytes)
+    provider.ended(ended.window, job.weightBytes)
     if (job.tries === undefined) return
     job.tries = job.tries.filter((each) => each !== ended)
     this.#copyable.delete(ended)
@@ -171,16 +222,21 @@ export class Dispatcher {
     const { job, provider } = tried
     const { code, outcome, safeToRetry } = error
     const { now } = this.#host
-    if (code === 'HANDLER_FAILED' || code === 'TIMEOUT') this.pool.failed(now, tried)
+    const isAtFault =
+      (code === 'HANDLER_FAILED' || code === 'TIMEOUT') && job.options.stream?.isInputBroken !== true
+    if (isAtFault) this.pool.failed(now, tried)
+    const isFull = code === 'OVERLOADED' || code === 'QUEUE_FULL'
+    if (isFull) provider.refusal = /Its unfinished work .*/.exec(error.message)?.[0]
     // It would have taken at least so long.
     if (code === 'TIMEOUT' || code === 'EXPIRED') this.pool.measure(now, tried)
     const isInterrupted = code === 'HANDLER_FAILED' && wasInterrupted(error.remote)
     if (isInterrupted) provider.refused(now, false)
-    const goesOn = isInterrupted && job.options.idempotent === true && job.endsAt === undefined
+    const goesOn =
+      isInterrupted && job.options.idempotent === true && job.endsAt === undefined && !tried.isPinned
     const mayHaveRun = outcome === 'unknown' || goesOn
     const hasOther = (job.tries?.length ?? 0) > 0
     const isOver = now >= job.deadlineAt || (job.lost?.length ?? 0) + Number(mayHaveRun) >= job.maxRuns
-    const mayMove = goesOn || (safeToRetry && MOVES.has(code))
+    const mayMove = goesOn || (safeToRetry && (tried.isPinned ? isFull && !mayHaveRun : MOVES.has(code)))
     if (hasOther ? outcome === 'handled' && !goesOn : isOver || !mayMove) {
       job.fail(() => error)
       return
@@ -192,10 +248,10 @@ export class Dispatcher {
         ? 'ended while it had the call'
         : 'did not answer'
     if (mayHaveRun) job.lost = [...(job.lost ?? []), `"${provider.view.name}" ${fate}`]
-    provider.refused(now, code === 'OVERLOADED' || code === 'QUEUE_FULL')
+    provider.refused(now, isFull, code === 'QUEUE_FULL')
     if (hasOther) job.hasCopy = mayHaveRun
     else if (this.#isClosed) this.#refuseClosed(job)
-    else this.waiting.add(job)
+    else this.#wait(job)
   }
 
   close(): void {
@@ -210,7 +266,11 @@ export class Dispatcher {
 
 function oldestOf(lines: Iterable<Line<Job>>): Job | undefined {
   let oldest: Job | undefined
-  for (const { first } of lines)
-    if (first !== undefined && first.number <= (oldest ?? first).number) oldest = first
+  let lowest = Number.POSITIVE_INFINITY
+  for (const { first, turn } of lines) {
+    if (first === undefined || (turn ?? first.number) > lowest) continue
+    oldest = first
+    lowest = turn ?? first.number
+  }
   return oldest
 }

@@ -1,8 +1,9 @@
 /**
- * One call that names no peer: what the user asked for, and what has been tried.
+ * One call that waits for a free place: what the user asked for, and what has been tried.
  */
 
 import { isError } from '../../base/realm.ts'
+import { foldName } from '../../base/text.ts'
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import {
@@ -19,7 +20,7 @@ import {
 } from '../../node/host.ts'
 import type { InLine, Line } from './line.ts'
 import { checkWhere, type Labels } from './members.ts'
-import type { Provider } from './provider.ts'
+import type { Provider, Window } from './provider.ts'
 
 /** How long a call waits for a member that handles its verb. */
 const DEFAULT_WAIT_MS = 1000
@@ -34,6 +35,10 @@ export interface Try {
   readonly startedAt: number
   /** `stalledMs` of the host at its start. */
   readonly stalledMs: number
+  /** Its job is for one member only, and waits for that one's restart like any call with `to`. */
+  readonly isPinned: boolean
+  /** Where its body counts. */
+  readonly window: Window
   /** Set for an idempotent job. */
   cancel: (() => void) | undefined
 }
@@ -46,6 +51,7 @@ export class Job implements InLine<Job> {
   readonly verb: string
   readonly snapshot: Snapshot
   readonly options: CallOptions & InHandler
+  readonly to: string | undefined
   readonly key: string | undefined
   readonly where: Labels | undefined
   madeAt: number
@@ -74,7 +80,7 @@ export class Job implements InLine<Job> {
     const { now } = host
     const action = `call "${verb}"`
     checkOptions(action, options)
-    const { key, where, headers, wait = DEFAULT_WAIT_MS } = options
+    const { to, key, where, headers, wait = DEFAULT_WAIT_MS } = options
     if (key !== undefined && !['string', 'number', 'bigint'].includes(typeof key))
       throw invalid(`Cannot ${action}: "key" is a text or a number, not ${key === null ? key : typeof key}`)
     if (where !== undefined) checkWhere(action, where)
@@ -88,8 +94,9 @@ export class Job implements InLine<Job> {
     }
     this.verb = verb
     this.options = typeof headers === 'object' ? { ...options, headers: { ...headers } } : { ...options }
-    this.key = key?.toString()
-    this.where = where && { ...where }
+    this.to = foldName(to)
+    this.key = to === undefined ? key?.toString() : undefined
+    this.where = to === undefined ? where && { ...where } : undefined
     this.madeAt = now
     this.isAhead = options.isAhead === true
     this.deadlineAt = Math.min(deadlineAt, now + (options.stream?.startMs ?? Number.POSITIVE_INFINITY))
@@ -140,14 +147,21 @@ export class Job implements InLine<Job> {
 
   /** It ends without another try. */
   refuse(code: ErrorCode, why: string, cause?: unknown): void {
-    this.fail(() => new ZmqnetError({ code, message: `Cannot call "${this.verb}": ${why}`, cause }))
+    this.fail(
+      () =>
+        new ZmqnetError({
+          code,
+          message: `Cannot ${this.options.stream?.wantsItems ? 'stream' : 'call'} "${this.verb}": ${why}`,
+          cause,
+        }),
+    )
   }
 }
 
 export interface Ordered {
   readonly verb: string
   readonly body: BodyValue
-  readonly options: CallOptions & InHandler & { readonly isAhead?: boolean }
+  readonly options: CallOptions & InHandler & { readonly isAhead?: boolean; readonly to?: string }
 }
 
 /** An earlier try may have run, whatever became of the last one. */

@@ -15,6 +15,8 @@ export class Line<T extends InLine<T>> {
   first: T | undefined
   /** Whether its last call was refused for lack of time. */
   isShedding = false
+  /** For calls that were read ahead: the number with which its first one competes with other lines. */
+  turn: number | undefined
   #last: T | undefined
   /** Refusals come in order, so the next one probably belongs behind this. */
   #returned: T | undefined

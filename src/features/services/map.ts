@@ -126,6 +126,7 @@ class MapJobs {
     this.#options = options
     this.#call = {
       ...call,
+      ...(options.to !== undefined && { takesTurns: true }),
       signal: this.#ended.signal,
       ...(typeof key !== 'function' && key !== undefined && { key }),
     }

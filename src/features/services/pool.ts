@@ -2,6 +2,7 @@
  * The members that handle one verb, and the choice among them (V2, V7, V13).
  */
 
+import { foldName } from '../../base/text.ts'
 import type { CallOptions, Recipient } from '../../node/api/messages.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import type { Host } from '../../node/host.ts'
@@ -18,7 +19,8 @@ export interface Capacity {
 }
 
 export class Pool {
-  readonly durations = new Durations()
+  /** By the binary logarithm of their deadline: who allows more time expects a longer job. */
+  readonly #durations = new Map<number, Durations>()
   readonly #verb: string
   readonly #host: Host
   /** All members that handle the verb or still have calls of this node. */
@@ -34,6 +36,18 @@ export class Pool {
 
   get(name: string): Provider | undefined {
     return this.#known.get(name)
+  }
+
+  get providers(): readonly Provider[] {
+    return this.#providers
+  }
+
+  /** How long the last jobs of this kind took. */
+  durationsOf({ wholeMs }: Job): Durations {
+    const kind = Math.round(Math.log2(wholeMs))
+    const durations = this.#durations.get(kind) ?? new Durations()
+    this.#durations.set(kind, durations)
+    return durations
   }
 
   /** The calls of this node that members have now. */
@@ -83,7 +97,8 @@ export class Pool {
   }
 
   /** Who may do a job. For a key, it is the first by rendezvous hash, so a change moves few keys. */
-  candidates({ where, key }: Pick<Job, 'where' | 'key'>): readonly Provider[] {
+  candidates({ to, where, key }: Pick<Job, 'to' | 'where' | 'key'>): readonly Provider[] {
+    if (to !== undefined) return this.#providers.filter(({ view }) => view.name === to)
     const fitting =
       where === undefined
         ? this.#providers
@@ -96,9 +111,7 @@ export class Pool {
   }
 
   capacity({ where, to, key }: CallOptions & Partial<Recipient>): Capacity {
-    const all = this.candidates({ where, key: key?.toString() }).filter(
-      ({ view }) => view.name === (to ?? view.name),
-    )
+    const all = this.candidates({ to: foldName(to), where, key: key?.toString() })
     const working = all.some(isWorking) ? all.filter(isWorking) : all
     return { providers: working.length, places: working.reduce((sum, { limit }) => sum + limit, 0) }
   }
@@ -137,6 +150,12 @@ export class Pool {
     this.#usualMs = mean(this.#usualMs, ms)
   }
 
+  /** A stream of this member has given items. That counts as a success (V7). */
+  moved(now: number, provider: Provider): void {
+    if (provider.isFailing) this.#report(provider, false)
+    provider.moved(now)
+  }
+
   /** Notes how long a try took. That is unknown when this node was too busy to read the answer. */
   measure(now: number, { job, provider, startedAt, stalledMs }: Try): number | undefined {
     // A stream lasts as long as its reader likes (F6).
@@ -144,7 +163,7 @@ export class Pool {
     const ms = Math.max(1, now - startedAt)
     const wasBusy = 2 * (this.#host.stalledMs(now) - stalledMs) > ms
     if (wasBusy && provider.view.name !== this.#host.name) return undefined
-    this.durations.add(ms)
+    this.durationsOf(job).add(ms)
     return ms
   }
 
@@ -152,7 +171,7 @@ export class Pool {
     const wasFailing = provider.isFailing
     provider.failed(now)
     if (wasFailing || !provider.isFailing) return
-    const all = this.candidates({ where: job.where, key: undefined })
+    const all = this.candidates({ to: undefined, where: job.where, key: undefined })
     if (all.some(isWorking)) {
       this.#report(provider, true)
       return

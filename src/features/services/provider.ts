@@ -12,8 +12,13 @@ const MEAN_KEPT_MS = 10_000
 const NEWEST = 0.2
 /** A member that refused a call is asked again after this time, even if it does not say that it has room. */
 const REFUSED_MS = 1000
-/** The open calls at one member stay within what it accepts of one caller, which is 8 MiB. */
-const MAX_BYTES = 7 * 1024 * 1024
+/**
+ * So much may be on its way to one member. More would hold up all else on the link. A node of 0.3 accepts
+ * only 8 MiB of one caller, so there a call counts until it has ended.
+ */
+const WINDOW_BYTES = 7 * 1024 * 1024
+/** Below the number of calls that a member accepts of one caller. */
+const MAX_CALLS = 14_336
 const FAILURES_IN_A_ROW = 5
 /** The pause between two calls to a member that is avoided. It doubles with each failure. */
 const FIRST_PAUSE_MS = 1000
@@ -24,13 +29,25 @@ const PROVEN_MS = 1000
 const TRIAL_CALLS = 16
 export const TRIAL_MS = 250
 
+/** The bodies of the calls that began between two confirmations of their arrival. */
+export interface Window {
+  bytes: number
+}
+
 export class Provider {
   view: PeerView
   /** How many calls it runs at the same time, for all nodes together. */
   limit = Number.POSITIVE_INFINITY
   /** The calls of this node that it has now. */
   calls = 0
-  #bytes = 0
+  /** Why it last refused a call although it had a free place. */
+  refusal: string | undefined
+  window: Window = { bytes: 0 }
+  /** The window before it, until its calls are known to have arrived. */
+  #unconfirmed: Window | undefined
+  #isConfirming = false
+  /** The limit of this node for all that waits for the member is reached. */
+  #isQueueFull = false
   /** How many calls of this node it takes. It is less than the limit after it has refused one. */
   #room = Number.POSITIVE_INFINITY
   /** When it last said how much room it has, and whether that was a refusal. */
@@ -44,6 +61,7 @@ export class Provider {
   #failures = 0
   readonly #backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
   #pausesUntil = 0
+  #triedAt = Number.NEGATIVE_INFINITY
 
   constructor(view: PeerView) {
     this.view = view
@@ -62,8 +80,35 @@ export class Provider {
     return this.view.busy && now - this.#doneAt >= PROVEN_MS
   }
 
+  get #hasPlace(): boolean {
+    return this.calls < Math.min(this.limit, MAX_CALLS) && !this.view.hung
+  }
+
+  get #isWindowFull(): boolean {
+    return this.window.bytes + (this.#unconfirmed?.bytes ?? 0) >= WINDOW_BYTES
+  }
+
+  /** Whether it gets more when its calls are known to have arrived. If so, `confirmed` must follow. */
+  wantsConfirmation(): boolean {
+    const { busy, version = '' } = this.view
+    if (this.#isConfirming || !this.#hasPlace || busy || /^0\.[23]\./.test(version)) return false
+    if (!this.#isWindowFull && !this.#isQueueFull) return false
+    this.#isConfirming = true
+    if (this.#unconfirmed !== undefined) return true
+    this.#unconfirmed = this.window
+    this.window = { bytes: 0 }
+    return true
+  }
+
+  confirmed(hasArrived: boolean): void {
+    this.#isConfirming = false
+    if (!hasArrived) return
+    this.#unconfirmed = undefined
+    if (this.#isQueueFull) this.isBack()
+  }
+
   hasRoom(now: number): boolean {
-    if (this.calls >= this.limit || this.#bytes >= MAX_BYTES || this.view.hung) return false
+    if (!this.#hasPlace || this.#isWindowFull) return false
     if (now - this.#roomAt >= REFUSED_MS) this.isBack()
     return this.calls < this.#room
   }
@@ -82,9 +127,11 @@ export class Provider {
     return this.calls >= this.#trialCalls
   }
 
-  /** Whether a member that is avoided gets another chance now. */
+  /** Whether a member that is avoided gets another chance now. Its open work may last for hours. */
   isDue(now: number): boolean {
-    return this.calls === 0 && now >= this.#pausesUntil && this.hasRoom(now)
+    const isTried =
+      this.calls > 0 && this.#triedAt >= this.#pausesUntil && now - this.#triedAt < LONGEST_PAUSE_MS
+    return !isTried && now >= this.#pausesUntil && this.hasRoom(now)
   }
 
   /** How long a new call would take there. `usualMs` counts while that is not known. */
@@ -98,13 +145,20 @@ export class Provider {
       this.#trialCalls = TRIAL_CALLS
       this.#grownAt = now
     }
+    if (this.isFailing) this.#triedAt = now
     this.calls += 1
-    this.#bytes += sizeBytes
+    this.window.bytes += sizeBytes
   }
 
-  ended(sizeBytes: number): void {
+  ended(window: Window, sizeBytes: number): void {
     this.calls -= 1
-    this.#bytes -= sizeBytes
+    window.bytes -= sizeBytes
+  }
+
+  /** One of its streams has given items. */
+  moved(now: number): void {
+    this.#doneAt = now
+    this.forgive()
   }
 
   succeeded(now: number, ms: number): void {
@@ -127,6 +181,7 @@ export class Provider {
 
   /** It gets calls again, and may have started anew. */
   isBack(): void {
+    this.#isQueueFull = false
     this.#isRefusing = false
     this.#room = Number.POSITIVE_INFINITY
   }
@@ -138,7 +193,8 @@ export class Provider {
     this.#room = this.calls + 2
   }
 
-  refused(now: number, isFull: boolean): void {
+  refused(now: number, isFull: boolean, isQueueFull = false): void {
+    this.#isQueueFull = isQueueFull
     this.#roomAt = now
     this.#isRefusing = true
     this.#room = isFull ? this.calls : 0

@@ -1,5 +1,5 @@
 /**
- * The jobs of one verb that wait for a member. Jobs with other labels, or with the keys of another member,
+ * The jobs of one verb that wait for a member. Jobs with other labels, or for another member,
  * have a line of their own, so that a full member holds up only its own jobs.
  */
 
@@ -51,8 +51,8 @@ export class Waiting {
       return
     }
     const candidates = this.#pool.candidates(job)
-    const owner = job.key === undefined ? '' : candidates[0]?.view.name
-    const name = `${JSON.stringify(job.where)} ${owner}`
+    const owner = job.to ?? (job.key === undefined ? '' : candidates[0]?.view.name)
+    const name = `${JSON.stringify(job.where)} ${job.isAhead} ${owner}`
     const line = this.#lines.get(name) ?? new Line()
     this.#lines.set(name, line)
     line.add(job)
@@ -99,7 +99,8 @@ export class Waiting {
 
   giveUp(job: Job): void {
     this.remove(job)
-    const { length } = this.#pool.candidates(job)
+    const candidates = this.#pool.candidates(job)
+    const { length } = candidates
     if (length === 0) {
       const why =
         job.where === undefined
@@ -110,7 +111,12 @@ export class Waiting {
     }
     const who = length === 1 ? 'the member that handles it is' : `all ${length} members that handle it are`
     const option = job.endsAt === undefined ? 'deadline' : 'timeout'
-    job.refuse('OVERLOADED', `${who} full; start more, or allow more time with "${option}"`)
+    const limited = candidates.find(({ refusal }) => refusal !== undefined)
+    const why = limited === undefined ? '' : ` ("${limited.view.name}": ${limited.refusal})`
+    job.refuse(
+      'OVERLOADED',
+      `${job.to === undefined ? who : `"${job.to}" is`} full${why}; start more, or allow more time with "${option}"`,
+    )
   }
 
   #listen(job: Job, signals: readonly AbortSignal[]): void {

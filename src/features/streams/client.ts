@@ -55,7 +55,8 @@ export class ClientStreams implements Carrier {
     const options = { ...passed, deadline: order.deadlineMs, signal }
     const afterTry = (): void => link?.remove(id)
     try {
-      return await client.ask({ verb: STREAM_VERB, bodyFor, afterTry, options, action, breaksWithNode: true })
+      const request = { verb: STREAM_VERB, body, bodyFor, afterTry, options, action }
+      return await client.ask({ ...request, breaksWithNode: true, waitsForRoom: true })
     } catch (cause) {
       const error = cause as ZmqnetError
       if (!isOfRelease02(error)) throw error

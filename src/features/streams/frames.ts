@@ -59,6 +59,11 @@ export function relayed({ to, kind, payload }: Frame, id: number): Buffer {
   return frame
 }
 
+/** Whether this frame ends an upload that is not complete. */
+export function endsWithFault(frame: Uint8Array): boolean {
+  return frame[0] === (KINDS.indexOf('end') | TO_PROVIDER) && frame.length > HEAD_BYTES
+}
+
 /** Undefined for anything else, also for a kind of a later version. */
 export function readFrame(bytes: Uint8Array): Frame | undefined {
   const [first = 0] = bytes

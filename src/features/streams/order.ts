@@ -2,6 +2,7 @@
  * What a user asks for with `stream`, or with `call` and an `input`, checked and kept as it is now.
  */
 
+import type { Readable } from 'node:stream'
 import { isBytes, isError } from '../../base/realm.ts'
 import type { BodyValue, StreamOptions } from '../../node/api/messages.ts'
 import {
@@ -115,5 +116,22 @@ function sourceOf(action: string, input: unknown): Source | undefined {
     throw invalid(`Cannot ${action}: "input" is a Readable or another iterable, not ${String(input)}`)
   // A Readable that fails before it is read would end the process. Its iterator still throws the error.
   if ('pipe' in input && 'on' in input && typeof input.on === 'function') input.on('error', () => {})
-  return input as Source
+  return isRequest(input) ? bodyOf(input) : (input as Source)
+}
+
+/** A request of a server, not the response of one. */
+function isRequest(input: object): input is Readable {
+  return (
+    'httpVersion' in input && 'iterator' in input && 'method' in input && typeof input.method === 'string'
+  )
+}
+
+/** Destroying a request would end its connection, on which the program has yet to answer. */
+async function* bodyOf(request: Readable): AsyncGenerator<unknown> {
+  try {
+    yield* request.iterator({ destroyOnReturn: false })
+  } finally {
+    // A browser reads the response only when it has sent everything.
+    request.resume()
+  }
 }

@@ -4,9 +4,9 @@
  */
 
 import type { BodyValue, CallOptions, Handler, Recipient } from '../../node/api/messages.ts'
-import { type Host, type InnerContext, STREAM_HEADER } from '../../node/host.ts'
+import { type Host, type InnerContext, STREAM_HEADER, type StreamCall } from '../../node/host.ts'
 import { Channels } from '../channel/channels.ts'
-import { readFrame, textFrame } from './frames.ts'
+import { endsWithFault, readFrame, textFrame } from './frames.ts'
 import { CHANNEL, decodeOpening, encodeOpening, type Opening } from './messages.ts'
 import type { Order } from './order.ts'
 import { Providing } from './providing.ts'
@@ -26,6 +26,7 @@ export type Call = Pick<Order, 'verb' | 'body' | 'wantsItems' | 'route' | 'start
 
 interface Reader {
   readonly end: ReaderEnd
+  readonly call: StreamCall
   provider: string | undefined
   /** Whether items are still to come. Afterwards, the call alone says how the stream ended. */
   isFlowing: boolean
@@ -66,8 +67,9 @@ export class Streams implements Carrier {
     const { verb, body, route, wantsItems, startMs, deadlineMs: deadline } = call
     const opening = encodeOpening({ reader, incarnation, id, wantsItems, hasInput: call.input !== undefined })
     const headers = { ...route.headers, [STREAM_HEADER]: opening }
-    const options = { ...route, headers, deadline, signal, stream: { startMs, wantsItems } }
-    this.#readers.set(id, { end, provider: undefined, isFlowing: false })
+    const stream = { startMs, wantsItems, onItems: undefined, isInputBroken: false }
+    const options = { ...route, headers, deadline, signal, stream }
+    this.#readers.set(id, { end, call: stream, provider: undefined, isFlowing: false })
     try {
       return await this.#host.call(verb, body, options as CallOptions & Recipient)
     } finally {
@@ -143,7 +145,18 @@ export class Streams implements Carrier {
       return
     }
     if (kind === 'start' || kind === 'end') reader.isFlowing = kind === 'start'
-    reader.end.receive(frame, this.#wireTo(from))
+    if (kind === 'chunk') reader.call.onItems?.()
+    reader.end.receive(frame, this.#wireOf(reader, from))
+  }
+
+  /** It notices when the reader, which may be a client, ends its upload with a fault. */
+  #wireOf({ call }: Reader, provider: string): Wire {
+    const { maxBodyBytes, room, write } = this.#wireTo(provider)
+    const watch = (frame: Uint8Array): void => {
+      call.isInputBroken ||= endsWithFault(frame)
+      write(frame)
+    }
+    return { maxBodyBytes, room, write: watch }
   }
 
   #planPing(): void {

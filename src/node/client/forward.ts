@@ -26,6 +26,7 @@ import {
 } from '../options.ts'
 import { encodeTurn } from '../turns.ts'
 import { Backoff, pause } from '../waiting.ts'
+import { Backlog, type Waiting } from './backlog.ts'
 import { changed, inUsersTerms } from './errors.ts'
 import { OrderedQueue, type Slot, type Start } from './ordered-queue.ts'
 import type { ClientRequest, Pinned } from './request.ts'
@@ -35,7 +36,7 @@ const FIRST_PAUSE_MS = 100
 const LONGEST_PAUSE_MS = { forRestart: 400, otherwise: 1000 }
 /** The errors of requests whose node went away. */
 const LOST: readonly ErrorCode[] = ['NOT_SENT', 'PEER_DOWN', 'PEER_RESTARTED', 'REJECTED']
-/** The limit for all that waits in ordered queues. A member has the same for its publications. */
+/** The limit for all that may wait here. A member has the same for its calls, and its publications. */
 const MAX_QUEUED_BYTES = 1024 * 1024 * 1024
 
 type Options = CallOptions & InHandler
@@ -56,6 +57,7 @@ export interface ForwardParts {
 interface Task {
   readonly request: ClientRequest
   readonly body: Snapshot
+  readonly sizeBytes: number
   readonly startedAt: number
   readonly wholeMs: number
   options: Options
@@ -76,6 +78,7 @@ export class Forwarder {
   readonly #peers = new WeakMap<Pinned, Peer>()
   readonly #pins = new WeakMap<Peer, Pinned>()
   readonly #queues = new Map<string, OrderedQueue>()
+  readonly #backlog: Backlog
   readonly #counter = { next: 1 }
   #queuedBytes = 0
   #openCount = 0
@@ -86,6 +89,7 @@ export class Forwarder {
 
   constructor(parts: ForwardParts) {
     this.#parts = parts
+    this.#backlog = new Backlog(parts)
   }
 
   /** Whether requests of the user wait for their outcome. */
@@ -121,15 +125,16 @@ export class Forwarder {
   async ask<Result = BodyValue>(request: ClientRequest): Promise<Result> {
     const task = this.#taskOf(request)
     const queue = request.queue === undefined ? undefined : this.#queueOf(request.queue)
-    const slot = queue?.join(RECORD_BYTES + task.body.body.bytes.length)
-    this.#count(request, slot, 1)
+    const slot = queue?.join(task.sizeBytes)
+    this.#count(task, 1)
     let answer: BodyValue
     try {
       for (;;) {
         let error: ZmqnetError
         answer = undefined
         try {
-          answer = await (queue && slot ? this.#inTurn(task, queue, slot) : this.#try(task))
+          if (queue && slot) answer = await this.#inTurn(task, queue, slot)
+          else answer = await (request.waitsForRoom === true ? this.#whenRoom(task) : this.#try(task))
           if (queue !== undefined) queue.movedAt = this.#parts.driver.now
           if (task.isDirect || request.isPlain === true) return answer
           request.onAnswer?.(answer)
@@ -149,7 +154,8 @@ export class Forwarder {
         if (request.retryOn === undefined) task.options = this.#withTimeLeft(task, task.startedAt)
       }
     } finally {
-      this.#count(request, slot, -1)
+      this.#count(task, -1)
+      this.#backlog.admit()
       if (queue && slot) this.#leave(task, { queue, slot }, answer === undefined)
     }
   }
@@ -159,8 +165,8 @@ export class Forwarder {
     const { action = `call "${request.verb}"`, options = NO_OPTIONS as Options, direct } = request
     checkOptions(action, options)
     if (this.#refusal !== undefined && (this.#isOver || request.isInner !== true)) throw this.#refusal(action)
-    if (request.queue !== undefined && this.#queuedBytes >= MAX_QUEUED_BYTES) {
-      const message = `Cannot ${action}: ${MAX_QUEUED_BYTES} bytes wait for the node; await each message`
+    if (mayQueue(request) && this.#queuedBytes >= MAX_QUEUED_BYTES) {
+      const message = `Cannot ${action}: ${MAX_QUEUED_BYTES} bytes wait for the node; make fewer at a time`
       throw new ZmqnetError({ code: 'QUEUE_FULL', message })
     }
     const peer = this.#parts.peer()
@@ -175,6 +181,7 @@ export class Forwarder {
     return {
       request,
       body,
+      sizeBytes: RECORD_BYTES + body.body.bytes.length,
       startedAt,
       wholeMs,
       options: identified,
@@ -188,9 +195,9 @@ export class Forwarder {
     }
   }
 
-  #count({ isInner }: ClientRequest, slot: Slot | undefined, change: 1 | -1): void {
-    if (isInner !== true) this.#openCount += change
-    this.#queuedBytes += change * (slot?.sizeBytes ?? 0)
+  #count({ request, sizeBytes }: Task, change: 1 | -1): void {
+    if (request.isInner !== true) this.#openCount += change
+    if (mayQueue(request)) this.#queuedBytes += change * sizeBytes
   }
 
   #try(task: Task, start?: Start): Promise<BodyValue> {
@@ -214,6 +221,7 @@ export class Forwarder {
     }
     if (direct?.kind === 'send') options = asCall(options, task.wholeMs)
     if (start !== undefined) options = withTurn(options, start)
+    if (task.request.waitsForRoom === true) options = Object.assign({ isQueued: true }, options)
     const body = direct?.to?.relay(valueIn(task.body)) ?? bodyFor?.(this.pin()) ?? task.body
     if (node === undefined && breaksWithNode !== true) return call(verb, body, options)
     return operations.call(peer.name, verb, body, { ...options, whenDown: 'fail' })
@@ -221,31 +229,63 @@ export class Forwarder {
 
   /** Makes a try when its queue allows it. A publication has no deadline while those before it succeed. */
   #inTurn(task: Task, queue: OrderedQueue, slot: Slot): Promise<BodyValue> {
+    let begin = (start: Start): void => {
+      tried = new Promise((resolve) => resolve(this.#try(task, start)))
+    }
+    let tried: Promise<BodyValue> | undefined
+    queue.ready(slot, (start) => begin(start))
+    return (
+      tried ??
+      this.#later(task, (given) => {
+        begin = given
+        return () => {
+          slot.begin = undefined
+        }
+      })
+    )
+  }
+
+  #whenRoom(task: Task): Promise<BodyValue> {
+    const { sizeBytes } = task
+    if (this.#backlog.mayBegin(sizeBytes)) return this.#try(task)
+    return this.#later(task, (begin) => {
+      const waiting: Waiting = { sizeBytes, begin }
+      this.#backlog.add(waiting)
+      return () => {
+        waiting.begin = undefined
+      }
+    })
+  }
+
+  /** Makes a try when `enqueue` says so, with the time that is left. `enqueue` returns what withdraws it. */
+  #later(task: Task, enqueue: (begin: (start?: Start) => void) => () => void): Promise<BodyValue> {
     const { driver } = this.#parts
-    const { action = '', options: given } = task.request
+    const { action = '', options: given, queue } = task.request
     const { signal } = task.options
-    let hasWaited = false
-    let timer: AbortController | undefined
+    const giveUp = (): never => {
+      signalsOf(action, undefined, { ...(signal && { signal }) })
+      const message = `Cannot ${action}: what was before it did not reach "${task.name}" in time`
+      throw new ZmqnetError({ code: 'NOT_SENT', peer: task.name, message })
+    }
+    const begin = async (start?: Start): Promise<BodyValue> => {
+      const since = this.#dueAt(task) - task.wholeMs
+      if (driver.now >= since + task.wholeMs) giveUp()
+      task.options = this.#withTimeLeft(task, since)
+      return await this.#try(task, start)
+    }
     return new Promise((resolve, reject) => {
-      const giveUp = (): void => {
-        slot.begin = undefined
-        signalsOf(action, undefined, { ...(signal && { signal }) })
-        const message = `Cannot ${action}: the messages before it did not reach "${task.name}" in time`
-        throw new ZmqnetError({ code: 'NOT_SENT', peer: task.name, message })
-      }
-      const begin = async (start: Start): Promise<BodyValue> => {
-        timer?.abort()
-        const since = given === undefined ? Math.max(task.startedAt, queue.movedAt) : task.startedAt
-        if (driver.now >= since + task.wholeMs) giveUp()
-        task.options = this.#withTimeLeft(task, since)
-        return await this.#try(task, start)
-      }
-      queue.ready(slot, (start) => resolve(hasWaited ? begin(start) : this.#try(task, start)))
-      hasWaited = true
-      if (slot.begin === undefined || given === undefined) return
-      timer = new AbortController()
-      pause(driver, task.startedAt + task.wholeMs - driver.now, timer.signal, signal)
-        .then(() => timer?.signal.aborted || giveUp())
+      const timer = given === undefined && queue !== undefined ? undefined : new AbortController()
+      const withdraw = enqueue((start) => {
+        timer?.abort(null)
+        resolve(begin(start))
+      })
+      if (timer === undefined) return
+      pause(driver, this.#dueAt(task) - driver.now, timer.signal, signal)
+        .then(() => {
+          if (timer.signal.aborted) return
+          withdraw()
+          giveUp()
+        })
         .catch(reject)
     })
   }
@@ -313,6 +353,10 @@ export class Forwarder {
     const leftMs = Math.max(1, since + task.wholeMs - this.#parts.driver.now)
     return { ...task.options, [task.request.direct?.kind === 'send' ? 'timeout' : 'deadline']: leftMs }
   }
+}
+
+function mayQueue({ queue, waitsForRoom }: ClientRequest): boolean {
+  return queue !== undefined || waitsForRoom === true
 }
 
 function valueIn({ body }: Snapshot): BodyValue {

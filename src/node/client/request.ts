@@ -16,7 +16,7 @@ export interface ClientRequest {
   readonly verb: string
   /** It is encoded at once, so later changes do not count. */
   readonly body?: BodyValue
-  /** Gives the body for each try instead, just before it goes to this node. */
+  /** Gives the body for each try, just before it goes to this node. `body` then only tells its size. */
   readonly bodyFor?: (node: Pinned) => BodyValue
   /** Called when a try has ended. */
   readonly afterTry?: () => void
@@ -30,6 +30,8 @@ export interface ClientRequest {
   readonly isInner?: boolean
   /** Requests with the same queue begin at the node in the order in which they were made. */
   readonly queue?: string
+  /** It waits while too much is on its way to the node, and does not fail as QUEUE_FULL. */
+  readonly waitsForRoom?: boolean
   /** There is one try, at this node. It fails at once while that node is down. */
   readonly node?: Pinned
   /** After these errors it is tried again, each time with its whole deadline, until its signal aborts. */

@@ -186,18 +186,40 @@ test('R7: more calls of one caller than 16,384 are overload, of another not', (t
   t.is(onlyCall(out).sequence, MAX_ITEMS_PER_CALLER + 1)
 })
 
-test('R7: calls that hold bodies above 8 MiB together are overload', (t) => {
-  const { responder, out, caller } = scene()
+test('R7: the work of all callers shares 256 MiB, and beyond that each caller has 8 MiB', (t) => {
+  const { responder, out, caller, whole } = scene()
   const body = bodyOf(256 * 1024)
-  for (let sequence = 1; sequence <= 33; sequence += 1)
-    responder.receive(0, caller, request(sequence, { body }))
+  const refusedOf = (who, count) => {
+    for (let sequence = 1; sequence <= count; sequence += 1)
+      responder.receive(0, who, request(sequence, { body }))
+    return out.sentOf('reject').map(({ sequence, reason }) => [sequence, reason])
+  }
+  t.deepEqual(refusedOf(caller, 1025), [[1025, 'overloaded']])
+  t.deepEqual(refusedOf(whole.meet(), 33), [[33, 'overloaded']])
+})
+
+test('R7: the verbs of zmqnet do not wait for the room that users hold', (t) => {
+  const { responder, out, caller, whole } = scene()
+  whole.verbs.push('zmqnet.channel')
+  whole.receive(1, MAX_ITEMS_PER_CALLER + 1)
+  responder.receive(0, caller, request(MAX_ITEMS_PER_CALLER + 2, { verb: 'zmqnet.channel' }))
   t.deepEqual(
-    out.sentOf('reject').map(({ sequence, reason }) => [sequence, reason]),
-    [[33, 'overloaded']],
+    out.sentOf('reject').map(({ sequence }) => sequence),
+    [MAX_ITEMS_PER_CALLER + 1],
   )
-  responder.receive(0, caller, request(34))
-  const calls = out.toldOf('call')
-  t.is(calls.length, 33, 'small ones still run')
+})
+
+test('R7: no number of refusals fails a call that is still on its way', (t) => {
+  const { responder, out, caller } = scene()
+  responder.receive(0, caller, request(1))
+  for (let sequence = 3; sequence < 5000; sequence += 1)
+    responder.receive(0, caller, request(sequence, { verb: 'unknown' }))
+  responder.receive(0, caller, request(5000))
+  responder.receive(0, caller, request(2))
+  t.deepEqual(
+    out.toldOf('call').map(({ call }) => call.sequence),
+    [1, 5000, 2],
+  )
 })
 
 test('R8: who reconnects gets every kept answer again', (t) => {
