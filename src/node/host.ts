@@ -45,7 +45,7 @@ export {
   NO_HEADERS,
   STREAM_HEADER,
 } from '../core/wire/headers.ts'
-export { HEADER_BLOCK_BYTES } from '../core/wire/limits.ts'
+export { HEADER_BLOCK_BYTES, MAX_BODY_DEPTH, MAX_BODY_VALUES } from '../core/wire/limits.ts'
 export type { Body } from '../core/wire/messages.ts'
 export { isName } from '../core/wire/names.ts'
 export { NO_BYTES, Reader } from '../core/wire/reader.ts'

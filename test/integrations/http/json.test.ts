@@ -1,0 +1,55 @@
+/** JSON for programs in other languages: the digits of integers, and the limits of a body. */
+
+import test from 'ava'
+import fc from 'fast-check'
+import { parseJson, printJson } from '../../../src/integrations/http/json.ts'
+
+for (const [text, value] of [
+  ['9007199254740993', 9007199254740993n],
+  ['-9223372036854775808', -(2n ** 63n)],
+  ['{"a":[1,18446744073709551615]}', { a: [1, 2n ** 64n - 1n] }],
+  ['[9007199254740992,1234567890123456800,100000000000000000000]', [2 ** 53, 1234567890123456800, 1e20]],
+  ['["\\\\",9007199254740993,"\\",9007199254740993"]', ['\\', 9007199254740993n, '",9007199254740993']],
+] as const) {
+  test(`${text} is read and printed with all its digits`, (t) => {
+    t.deepEqual(parseJson(Buffer.from(text)), { ok: true, value })
+    t.is(printJson(value), text)
+  })
+}
+
+test('Fractions, exponents and round integers beyond 64 bits stay numbers', (t) => {
+  const text = `[0.12345678901234567891, 12345678901234567891.5, 12345678901234567891e2, -15${'0'.repeat(30)}]`
+  t.deepEqual(parseJson(text), { ok: true, value: JSON.parse(text) })
+})
+
+test('Other values are read and printed as JSON has it', (t) => {
+  const isSame = (value) => {
+    const text = JSON.stringify(value)
+    const both = `[${text},9007199254740993]`
+    return printJson(parseJson(text).value) === text && printJson(parseJson(both).value) === both
+  }
+  t.notThrows(() => fc.assert(fc.property(fc.jsonValue({ maxDepth: 8 }), isSame), { seed: 1, numRuns: 500 }))
+})
+
+test('What no body can hold is refused, before its syntax is looked at', (t) => {
+  t.true(parseJson(`${'['.repeat(32)}"[["${']'.repeat(32)}`).ok)
+  t.like(parseJson('['.repeat(33)), { kind: 'limit', fault: 'is nested deeper than 32 levels; flatten it' })
+  t.is(parseJson(`[${'0,'.repeat(3_999_998)}[ ]`).kind, 'syntax')
+  t.regex(parseJson(`[${'0,'.repeat(3_999_998)}[0]`).fault, /more than 4000000 values/)
+  for (const text of ['18446744073709551616', '-9223372036854775809', '7'.repeat(400)])
+    t.regex(parseJson(text).fault, /more than 64 bits; put it into double quotes/)
+})
+
+test('A long integer does not mend wrong syntax', (t) => {
+  for (const source of ['{"a":1,9007199254740993:1}', '09007199254740993', '', Buffer.of(34, 0xe9, 34)])
+    t.like(parseJson(source), { ok: false, kind: 'syntax' })
+})
+
+test('Bytes are printed as base64, without their toJSON', (t) => {
+  const bytes = Object.assign(Buffer.from('-abc').subarray(1), { toJSON: () => t.fail() })
+  t.is(
+    printJson({ a: [bytes, undefined], b: undefined, c: new Date(0) }),
+    '{"a":[{"base64":"YWJj"},null],"c":"1970-01-01T00:00:00.000Z"}',
+  )
+  t.is(printJson(undefined), 'null')
+})
