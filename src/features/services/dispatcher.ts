@@ -9,7 +9,7 @@ import { closedError, type Host, wasInterrupted } from '../../node/host.ts'
 import type { Job, Try } from './job.ts'
 import type { Line } from './line.ts'
 import { Pool } from './pool.ts'
-import type { Provider } from './provider.ts'
+import { type Provider, REST_MS } from './provider.ts'
 import { Waiting, type WaitingParts } from './waiting.ts'
 
 /** Failures of one member that say nothing about the others. */
@@ -230,9 +230,10 @@ export class Dispatcher {
     // It would have taken at least so long.
     if (code === 'TIMEOUT' || code === 'EXPIRED') this.pool.measure(now, tried)
     const isInterrupted = code === 'HANDLER_FAILED' && wasInterrupted(error.remote)
-    if (isInterrupted) provider.refused(now, false)
-    const goesOn =
+    if (isInterrupted) provider.interrupted(now)
+    const canGoOn =
       isInterrupted && job.options.idempotent === true && job.endsAt === undefined && !tried.isPinned
+    const goesOn = canGoOn && (job.deadlineAt - now > REST_MS || this.pool.hasReady(now, job))
     const mayHaveRun = outcome === 'unknown' || goesOn
     const hasOther = (job.tries?.length ?? 0) > 0
     const isOver = now >= job.deadlineAt || (job.lost?.length ?? 0) + Number(mayHaveRun) >= job.maxRuns
@@ -248,7 +249,7 @@ export class Dispatcher {
         ? 'ended while it had the call'
         : 'did not answer'
     if (mayHaveRun) job.lost = [...(job.lost ?? []), `"${provider.view.name}" ${fate}`]
-    provider.refused(now, isFull, code === 'QUEUE_FULL')
+    if (!isInterrupted) provider.refused(now, isFull, code === 'QUEUE_FULL')
     if (hasOther) job.hasCopy = mayHaveRun
     else if (this.#isClosed) this.#refuseClosed(job)
     else this.#wait(job)

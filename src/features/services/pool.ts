@@ -97,12 +97,12 @@ export class Pool {
   }
 
   /** Who may do a job. For a key, it is the first by rendezvous hash, so a change moves few keys. */
-  candidates({ to, where, key }: Pick<Job, 'to' | 'where' | 'key'>): readonly Provider[] {
-    if (to !== undefined) return this.#providers.filter(({ view }) => view.name === to)
-    const fitting =
-      where === undefined
-        ? this.#providers
-        : this.#providers.filter(({ view }) => hasLabels(view.labels, where))
+  candidates(
+    { to, where, key }: Pick<Job, 'to' | 'where' | 'key'>,
+    among = this.#providers,
+  ): readonly Provider[] {
+    if (to !== undefined) return among.filter(({ view }) => view.name === to)
+    const fitting = where === undefined ? among : among.filter(({ view }) => hasLabels(view.labels, where))
     if (key === undefined || fitting.length < 2) return fitting
     const seed = hashOf(key, 0x811c9dc5)
     // Only callers with open calls count a hung member, and all callers must agree.
@@ -118,7 +118,7 @@ export class Pool {
 
   /** The better of two members that have room; undefined when the job has to wait. */
   choose(now: number, job: Job): Provider | undefined {
-    const all = this.candidates(job)
+    const all = this.#ready(now, job)
     const avoids = all.some(isWorking)
     const trialMs = all.length < 2 ? 0 : Math.min(TRIAL_MS, job.wholeMs / 20)
     const free: Provider[] = []
@@ -140,6 +140,19 @@ export class Pool {
     const first = free[index] as Provider
     const second = free[(index + 1 + random.below(free.length - 1)) % free.length] as Provider
     return second.costMs(now, this.#usualMs) < first.costMs(now, this.#usualMs) ? second : first
+  }
+
+  hasReady(now: number, job: Job): boolean {
+    return this.#ready(now, job).some((each) => !each.isResting(now))
+  }
+
+  /** The candidates that do not rest. When all do, only a job that is repeated waits for them (V16). */
+  #ready(now: number, job: Job): readonly Provider[] {
+    const all = this.candidates(job)
+    if (!all.some((each) => each.isResting(now))) return all
+    const others = this.#providers.filter((each) => !each.isResting(now))
+    const ready = this.candidates(job, others)
+    return ready.length > 0 || job.lost !== undefined ? ready : all
   }
 
   succeeded(now: number, tried: Try): void {

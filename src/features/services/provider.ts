@@ -28,6 +28,8 @@ const PROVEN_MS = 1000
 /** So it gets this part of a burst, and the rest after a success. Most failures come within TRIAL_MS. */
 const TRIAL_CALLS = 16
 export const TRIAL_MS = 250
+/** A member whose server has died or is not ready is passed over for so long (V16). */
+export const REST_MS = 1000
 
 /** The bodies of the calls that began between two confirmations of their arrival. */
 export interface Window {
@@ -62,6 +64,8 @@ export class Provider {
   readonly #backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
   #pausesUntil = 0
   #triedAt = Number.NEGATIVE_INFINITY
+  /** Set from an interruption to the next success. */
+  #restsUntil: number | undefined
 
   constructor(view: PeerView) {
     this.view = view
@@ -69,6 +73,15 @@ export class Provider {
 
   get isFailing(): boolean {
     return this.#failures >= FAILURES_IN_A_ROW
+  }
+
+  /** Whether it is passed over after an interruption. When these go on, the pauses of V7 hold. */
+  isResting(now: number): boolean {
+    return this.#restsUntil !== undefined && (now < this.#restsUntil || (this.isFailing && !this.isDue(now)))
+  }
+
+  interrupted(now: number): void {
+    this.#restsUntil = now + REST_MS
   }
 
   hasSucceededSince(at: number): boolean {
@@ -163,6 +176,7 @@ export class Provider {
 
   succeeded(now: number, ms: number): void {
     this.#doneAt = now
+    if (now >= (this.#restsUntil ?? now)) this.#restsUntil = undefined
     this.#meanMs = mean(this.#meanMs, ms)
     if (!this.#isRefusing) this.#room += 1
     this.forgive()
