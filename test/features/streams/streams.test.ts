@@ -345,3 +345,21 @@ test('streams are whole on a network that loses, doubles and delays', async (t) 
     t.deepEqual(items, input)
   }
 })
+
+both('a slowly read upload and a handler that says it gets on are not idle', async (t, party) => {
+  const workMs = 200
+  const { sim, reader, read } = await scene(t, party, async (steps, context) => {
+    let rows = 0
+    for await (const _ of context.input) rows += await sim.sleep(workMs).then(() => 1)
+    for (let step = 0; step < Math.abs(steps); step += 1) {
+      await sim.sleep(workMs)
+      if (steps > 0) context.keepAlive()
+    }
+    return rows
+  })
+  const slow = { idle: 1000, input: Array(40).fill('row') }
+  t.deepEqual(await read(0, slow), { items: [40] })
+  t.is(await sim.settle(reader.call('job', 0, slow), 60_000), 40)
+  t.deepEqual(await read(40, { idle: 1000 }), { items: [0] })
+  t.like(await read(-40, { idle: 1000 }), { error: { code: 'TIMEOUT' } })
+})
