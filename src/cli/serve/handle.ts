@@ -5,7 +5,7 @@
 
 import type { Logger, Node } from '../../index.ts'
 import { UsageError } from '../shared/faults.ts'
-import { COUNT, type Context, DURATION, given, TEXT } from '../shared/options.ts'
+import { COUNT, type Context, DURATION, FLAG, given, TEXT, TEXTS } from '../shared/options.ts'
 import * as serve from './serve.ts'
 
 export const options = {
@@ -15,7 +15,13 @@ export const options = {
     alias: 'c',
     describe: 'How many calls run at a time. Default: no limit with --url, else the number of processors',
   },
-  'max-reply': { ...COUNT, describe: 'The most bytes of one reply or event. Default: 67108864' },
+  'max-reply': { ...COUNT, describe: 'The most bytes of one reply, event or line. Default: 67108864' },
+  lines: { ...FLAG, describe: 'Make each line of the output an item of a stream, as for NDJSON' },
+  'pass-header': {
+    ...TEXTS,
+    describe: 'Give the server this header of a call, and its content-type; may be repeated',
+  },
+  spool: { ...COUNT, describe: 'Send uploads of up to so many bytes with Content-Length, not in chunks' },
   ...serve.nodeOptions,
   // Such work often takes seconds. Kubernetes kills a process 30 s after SIGTERM.
   drain: { ...DURATION, default: '25s', describe: 'How long running calls and streams may take at a stop' },
@@ -43,8 +49,9 @@ export async function run(context: HandleContext): Promise<number> {
 
 /** Checks the arguments before a node joins the mesh. Other commands do not load the workers. */
 async function offerOf({ io, values, words: [verb = '', ...command] }: HandleContext): Promise<Offer> {
-  const { url, concurrency, 'max-reply': maxReply } = values
-  const limits = given({ concurrency, maxReply })
+  const { url, concurrency, 'max-reply': maxReply, lines, 'pass-header': headers, spool } = values
+  const limits = given({ concurrency, maxReply, lines })
+  const ofServer = given({ headers, spool })
   const dashes = io.argv.indexOf('--')
   // Without the dashes, options of the command would be taken for ours.
   if (command.length !== (dashes < 0 ? 0 : io.argv.length - dashes - 1))
@@ -54,15 +61,19 @@ async function offerOf({ io, values, words: [verb = '', ...command] }: HandleCon
   const { checkWorker } = await import('../../integrations/http/worker.ts')
   checkWorker(verb, limits)
   if (url === undefined) {
+    if (headers !== undefined || spool !== undefined)
+      throw new UsageError('--pass-header and --spool are for a web server; leave them out, or use --url')
     const { handleCommand, launchOf } = await import('../../integrations/http/command-worker.ts')
     launchOf(command)
     return (node) => handleCommand(node, verb, command, limits)
   }
-  const { checkUrl, handleUrl } = await import('../../integrations/http/url-worker.ts')
+  const { checkUrl, checkUrlOptions, handleUrl } = await import('../../integrations/http/url-worker.ts')
   checkUrl(url)
+  checkUrlOptions(ofServer)
   return (node, log) =>
     handleUrl(node, verb, url, {
       ...limits,
+      ...ofServer,
       onChange: (isOffered, text) => (isOffered ? log?.info(text) : log?.warn(text)),
     })
 }

@@ -6,14 +6,20 @@
  */
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { interrupted } from '../../node/host.ts'
 import { failure } from './worker.ts'
 
 /** The end of stderr that an error shows. The whole message of a handler has at most 1 KiB. */
 const STDERR_BYTES = 700
 /** No event tells that a process group is empty, so it is asked this often. */
 const POLL_MS = 20
+/** How long a failure waits for the end of stderr, which a child in the background may hold open. */
+const STDERR_MS = 200
+/** How a shell exits when its command got SIGKILL or SIGTERM. */
+const KILLED_CODES = [128 + 9, 128 + 15]
 const HAS_GROUPS = process.platform !== 'win32'
 
 export interface Launch {
@@ -27,20 +33,21 @@ export interface Launch {
 export class CommandProcess {
   readonly #launch: Launch
   readonly #child: ChildProcessWithoutNullStreams
-  /** Resolves when the command has ended and its pipes are closed, with an error if it has failed. */
+  readonly #onOutput: () => void
+  /** Resolves when the command has exited, with an error if it has failed. */
   readonly #ended: Promise<Error | undefined>
   #stderr = Buffer.alloc(0)
   #isOver = false
   #stopping: Promise<void> | undefined
   #stopReason: unknown
 
-  /** Resolves when the command runs. */
-  static async start(launch: Launch): Promise<CommandProcess> {
+  /** Resolves when the command runs. `onOutput` is called for each piece of stdout or stderr. */
+  static async start(launch: Launch, onOutput: () => void): Promise<CommandProcess> {
     const { program, args, cwd, env } = launch
     try {
       const child = spawn(program, args, { cwd, env, detached: HAS_GROUPS, windowsHide: true })
       await new Promise((resolve, reject) => child.once('spawn', resolve).on('error', reject))
-      return new CommandProcess(launch, child)
+      return new CommandProcess(launch, child, onOutput)
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
       const why = code === 'ENOENT' ? 'it does not exist, or its interpreter or folder does not' : message
@@ -48,18 +55,28 @@ export class CommandProcess {
     }
   }
 
-  private constructor(launch: Launch, child: ChildProcessWithoutNullStreams) {
+  private constructor(launch: Launch, child: ChildProcessWithoutNullStreams, onOutput: () => void) {
+    this.#onOutput = onOutput
     this.#launch = launch
     this.#child = child
     // A command need not read its input.
     child.stdin.on('error', () => {})
     child.stderr.on('data', (bytes: Buffer) => {
+      if (!this.#isOver) onOutput()
       this.#stderr = Buffer.concat([this.#stderr, bytes.subarray(-STDERR_BYTES)]).subarray(-STDERR_BYTES)
     })
     this.#ended = new Promise((resolve) => {
-      child.once('close', (code, signal) => {
-        this.#isOver = true
-        resolve(code === 0 ? undefined : this.#failure(code, signal))
+      child.once('exit', (code, signal) => {
+        if (code === 0) return resolve(undefined)
+        // The children of a killed command would hold its stdout, for a reply that nobody gets.
+        if (code === null && this.#stopping === undefined) this.#signal('SIGTERM')
+        const fail = (): void => {
+          clearTimeout(timer)
+          resolve(this.#failure(code, signal))
+        }
+        // After a stall of this process, the rest of stderr is read before the immediate runs.
+        const timer = setTimeout(() => setImmediate(fail), STDERR_MS)
+        child.once('close', fail)
       })
     })
   }
@@ -71,11 +88,17 @@ export class CommandProcess {
   /** Its stdout, as it is written. The loop ends normally only after the exit code 0. */
   async *output(): AsyncGenerator<Buffer> {
     try {
-      yield* this.#child.stdout.iterator({ destroyOnReturn: false })
+      for await (const piece of this.#child.stdout.iterator({ destroyOnReturn: false })) {
+        this.#onOutput()
+        yield piece
+      }
     } catch (error) {
       throw this.#stopReason ?? error
     }
     const error = await this.#ended
+    // A failed run is stopped with its children. Those of a good one may go on, and write to stderr.
+    this.#isOver = error === undefined || this.#child.stderr.readableEnded
+    ;(this.#child.stderr as Socket).unref()
     if (this.#stopReason !== undefined || error !== undefined) throw this.#stopReason ?? error
   }
 
@@ -118,6 +141,9 @@ export class CommandProcess {
   #failure(code: number | null, signal: NodeJS.Signals | null): Error {
     const how = code === null ? `was ended by ${signal}` : `exited with ${code}`
     const stderr = this.#stderr.toString().trim()
-    return failure(`"${this.#launch.program}" ${how}${stderr && `: ${stderr}`}`, { code: code ?? signal })
+    const error = failure(`"${this.#launch.program}" ${how}${stderr && `: ${stderr}`}`, {
+      code: code ?? signal,
+    })
+    return code === null || KILLED_CODES.includes(code) ? interrupted(error) : error
   }
 }

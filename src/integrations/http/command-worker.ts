@@ -9,21 +9,22 @@ import { delimiter, resolve } from 'node:path'
 import type { Node } from '../../assembly.ts'
 import { isBytes } from '../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
-import { hostOf, invalid, KnownNames, milliseconds } from '../../node/host.ts'
+import { hostOf, type InnerContext, invalid, KnownNames, milliseconds } from '../../node/host.ts'
 import { CommandProcess, type Launch } from './command-process.ts'
+import { printJson } from './json.ts'
+import { itemsOfLines } from './lines.ts'
 import {
   besideUpload,
   checkWorker,
   collect,
-  jsonOf,
-  parseJson,
+  guessValue,
   uploadOf,
   type Worker,
   type WorkerOptions,
   writeUpload,
 } from './worker.ts'
 
-const OPTIONS = new KnownNames('handleCommand()', 'concurrency maxReply cwd env grace')
+const OPTIONS = new KnownNames('handleCommand()', 'concurrency maxReply lines cwd env grace')
 const GRACE_MS = 2000
 
 /** The options of `handleCommand`. */
@@ -58,14 +59,16 @@ export async function handleCommand(
   OPTIONS.checkKeys(options)
   const launch = launchOf(command, options)
   const own = new Set<CommandProcess>()
+  const who = `"${launch.program}"`
   const reply = async (output: AsyncIterable<Buffer>): Promise<BodyValue> => {
-    const bytes = await collect(output, maxReplyBytes, `"${launch.program}"`)
-    const value = parseJson(bytes)
+    const bytes = await collect(output, maxReplyBytes, who)
+    const value = guessValue(bytes, who)
     return value === undefined ? bytes : value
   }
   const handler = (body: BodyValue, context: HandlerContext): BodyValue => {
-    const output = run(body, context, { launch, own })
-    return context.isStream ? output : reply(output)
+    const output = run(body, context as InnerContext, { launch, own })
+    if (!context.isStream) return reply(output)
+    return options.lines ? itemsOfLines(output, { who, maxReplyBytes, hasClearEnd: true }) : output
   }
   node.handle(verb, handler, { concurrency: options.concurrency ?? availableParallelism() })
   host.onClose({ end: async () => void (await Promise.all([...own].map((each) => each.stop()))) })
@@ -75,7 +78,7 @@ export async function handleCommand(
 /** The stdout of one run. It ends after the processes, so that they count in `concurrency` to their end. */
 async function* run(
   body: BodyValue,
-  context: HandlerContext,
+  context: InnerContext,
   { launch, own }: { readonly launch: Launch; readonly own: Set<CommandProcess> },
 ): AsyncGenerator<Buffer> {
   const { signal, id } = context
@@ -83,7 +86,7 @@ async function* run(
   const beside = upload === undefined || body === undefined ? undefined : besideUpload(body)
   signal.throwIfAborted()
   const env = { ...launch.env, ZMQNET_BODY: beside, ZMQNET_ID: id }
-  const command = await CommandProcess.start({ ...launch, env })
+  const command = await CommandProcess.start({ ...launch, env }, () => context.keepAlive())
   const cancel = (): void => void command.stop(signal.reason)
   if (running.size === 0) process.on('exit', killAll)
   running.add(command)
@@ -92,7 +95,7 @@ async function* run(
   try {
     signal.throwIfAborted()
     if (upload !== undefined) writeUpload(upload, command.stdin).catch((error) => command.stop(error))
-    else command.stdin.end(body === undefined || isBytes(body) ? body : jsonOf(body))
+    else command.stdin.end(body === undefined || isBytes(body) ? body : printJson(body))
     yield* command.output()
   } finally {
     signal.removeEventListener('abort', cancel)

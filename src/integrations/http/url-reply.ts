@@ -2,21 +2,30 @@
  * Turns the response of the web server behind `handleUrl` into a reply, the items of a stream, or an error.
  */
 
+import { isUtf8 } from 'node:buffer'
 import type { IncomingMessage } from 'node:http'
 import type { BodyValue } from '../../node/api/messages.ts'
+import { interrupted } from '../../node/host.ts'
+import { decoded, encodingsOf } from './content-encoding.ts'
 import { EventParser } from './event-parser.ts'
-import { collect, failure, parseJson } from './worker.ts'
+import { parseJson } from './json.ts'
+import { itemsOfLines } from './lines.ts'
+import { collect, failure, guessValue, pastLimits } from './worker.ts'
 
 /** So much of an error page is read. */
 const MAX_ERROR_BYTES = 4096
 const JSON_TYPE = /^application\/([\w.-]+\+)?json$/
+const LATIN_1 = /;\s*charset="?(iso-8859-1|latin-?1)\b/i
 
 export interface Reading {
   /** The URL, as errors show it. */
   readonly server: string
   readonly maxReplyBytes: number
   readonly isStream: boolean
+  readonly wantsLines: boolean
   readonly signal: AbortSignal
+  /** Says that bytes have come, also when they make no item yet. */
+  keepAlive(): void
   /** Ends the connection. */
   hangUp(): void
 }
@@ -26,9 +35,12 @@ export async function replyOf(response: IncomingMessage, reading: Reading): Prom
   const { server, isStream, maxReplyBytes } = reading
   const { statusCode: status = 0, headers } = response
   const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase() ?? ''
-  const pieces = piecesOf(response, reading)
-  if (status < 200 || status > 299)
-    throw reported(`${server} answered ${status}`, await startOf(pieces), status)
+  const pieces = decoded(piecesOf(response, reading), encodingsOf(headers), reading)
+  reading.keepAlive()
+  if (status < 200 || status > 299) {
+    const error = reported(`${server} answered ${status}`, await startOf(pieces), status)
+    throw status === 503 ? interrupted(error) : error
+  }
   // Without one of these, a server that was killed looks like one that has finished.
   const hasClearEnd = 'content-length' in headers || /chunked/i.test(headers['transfer-encoding'] ?? '')
   if (type === 'text/event-stream') {
@@ -36,21 +48,34 @@ export async function replyOf(response: IncomingMessage, reading: Reading): Prom
     throw failure(`${server} answers with an event stream: use stream() in place of call()`)
   }
   const isJson = JSON_TYPE.test(type)
+  // Some servers give their lines the type of JSON. One value, which may have many lines, has a length.
+  if (isStream && reading.wantsLines && status !== 204 && !(isJson && 'content-length' in headers))
+    return itemsOfLines(pieces, { who: server, maxReplyBytes, hasClearEnd })
   if (isStream && !isJson && hasClearEnd && status !== 204) return pieces
   const bytes = await collect(pieces, maxReplyBytes, server)
   if (status === 204) return undefined
   if (!isJson) return bytes
-  const value = parseJson(bytes)
-  if (value !== undefined) return value
-  throw failure(`${server} answered with the type ${type}, but its ${bytes.length} bytes are not JSON`)
+  if (bytes.length === 0 && hasClearEnd) return undefined
+  const isLatin1 = LATIN_1.test(headers['content-type'] ?? '') && !isUtf8(bytes)
+  const parsed = parseJson(isLatin1 ? bytes.toString('latin1') : bytes)
+  if (parsed.ok) return parsed.value
+  if (parsed.kind === 'limit') throw pastLimits(server, parsed.fault)
+  const what = `${server} answered with the type ${type}, but its ${bytes.length} bytes are not JSON`
+  if (bytes.includes('NaN') || bytes.includes('Infinity'))
+    throw failure(`${what}, which has no NaN or Infinity; send null for them`)
+  if (hasClearEnd) throw failure(what)
+  throw interrupted(failure(`${what}; it may have died, which only a Content-Length or chunks would show`))
 }
 
 async function* piecesOf(response: IncomingMessage, reading: Reading): AsyncGenerator<Buffer> {
   try {
-    yield* response
+    for await (const piece of response) {
+      reading.keepAlive()
+      yield piece
+    }
   } catch {
     reading.signal.throwIfAborted()
-    throw failure(`The connection to ${reading.server} broke before the end of its reply`)
+    throw interrupted(failure(`The connection to ${reading.server} broke before the end of its reply`))
   } finally {
     reading.hangUp()
   }
@@ -69,7 +94,7 @@ async function* itemsOf(
       if (name === 'end') return
       if (name === 'error') throw reported(`${server} reported an error`, data ?? '')
       if (data === undefined) continue
-      const value = parseJson(data)
+      const value = guessValue(data, server)
       yield value === undefined ? data : value
     }
     if (parser.isTooLarge)
@@ -94,7 +119,8 @@ async function startOf(pieces: AsyncIterable<Buffer>): Promise<string> {
 
 /** The error that a server reports. JSON may have `message` and `code`, also inside of `error`. */
 function reported(what: string, text: string, status?: number): Error {
-  const value = parseJson(text)
+  const parsed = parseJson(text)
+  const value = parsed.ok ? parsed.value : undefined
   const { message, code } = Object(value?.error ?? value)
   const why = [message, value, text].find((each) => typeof each === 'string')
   return failure(why === '' ? what : `${what}: ${why}`, { status, code })

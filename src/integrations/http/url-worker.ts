@@ -6,34 +6,32 @@
  * the call can move on. An idle connection would also block a server that has only one thread.
  */
 
-import { once } from 'node:events'
-import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
-import { connect, isIP, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import type { Node } from '../../assembly.ts'
-import { isBytes } from '../../base/realm.ts'
-import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
-import { type Host, hostOf, invalid, KnownNames } from '../../node/host.ts'
+import type { BodyValue } from '../../node/api/messages.ts'
+import { type Host, hostOf, type InnerContext, invalid, KnownNames } from '../../node/host.ts'
+import { type Spooled, spool } from './spool.ts'
+import { Dialer, type NoConnection } from './url-dialer.ts'
 import { replyOf } from './url-reply.ts'
-import {
-  besideUpload,
-  checkWorker,
-  failure,
-  jsonOf,
-  uploadOf,
-  type Worker,
-  type WorkerOptions,
-  writeUpload,
-} from './worker.ts'
+import { type Content, checkHeaders, headersOf, post } from './url-request.ts'
+import { checkWorker, failure, uploadOf, type Worker, type WorkerOptions } from './worker.ts'
 
-const OPTIONS = new KnownNames('handleUrl()', 'concurrency maxReply onChange')
+const OPTIONS = new KnownNames('handleUrl()', 'concurrency maxReply lines headers spool onChange')
 /** How often an idle or absent server is tried. */
 const PROBE_MS = 500
-/** A server with a full backlog drops the first packets, and TCP repeats them after 1 s and 3 s. */
-const CONNECT_MS = 4000
-const BYTES_TYPE = 'application/octet-stream'
 
 /** The options of `handleUrl`. */
 export interface UrlWorkerOptions extends WorkerOptions {
+  /**
+   * The names of the headers of a call that the server gets, such as `['authorization']`. With this option,
+   * it also gets `content-type`. Any caller can set them. Default: none.
+   */
+  readonly headers?: readonly string[]
+  /**
+   * Keeps each upload of up to so many bytes in a temporary file, and then sends it with `Content-Length`,
+   * for a server that reads no chunks. A larger one fails. Default: uploads go on at once, in chunks.
+   */
+  readonly spool?: number
   /** Called at the start, and when the server begins or ceases to accept connections. `text` is for a log. */
   readonly onChange?: (isOffered: boolean, text: string) => void
 }
@@ -50,6 +48,7 @@ export async function handleUrl(
 ): Promise<Worker> {
   const maxReplyBytes = checkWorker(verb, options)
   OPTIONS.checkKeys(options)
+  checkUrlOptions(options)
   const worker = new UrlWorker(node, { ...options, verb, url: checkUrl(url), maxReplyBytes })
   await worker.start()
   return { close: () => worker.close() }
@@ -64,6 +63,13 @@ export function checkUrl(given: string | URL): URL {
   throw invalid(`${shown} is not a URL such as http://127.0.0.1:8000/embed`)
 }
 
+/** Throws INVALID_ARGUMENT for a wrong one of the options that only a web server has. */
+export function checkUrlOptions({ headers = [], spool = 1 }: UrlWorkerOptions): void {
+  checkHeaders(headers)
+  if (!Number.isSafeInteger(spool) || spool < 1)
+    throw invalid(`"spool" is the most bytes of an upload, from 1 on, not ${spool}`)
+}
+
 interface Settings extends UrlWorkerOptions {
   readonly verb: string
   readonly url: URL
@@ -76,15 +82,16 @@ class UrlWorker {
   readonly #settings: Settings
   /** The URL for messages. Callers see them, and the rest may contain a password. */
   readonly #server: string
+  readonly #dialer: Dialer
   readonly #closed = new AbortController()
   #isOffered: boolean | undefined
-  #connections = 0
   #stopTimer: (() => void) | undefined
 
   constructor(node: Node, settings: Settings) {
     this.#node = node
     this.#host = hostOf(node)
     this.#settings = settings
+    this.#dialer = new Dialer(settings.url)
     this.#server = `${settings.url.origin}${settings.url.pathname}`
   }
 
@@ -116,105 +123,79 @@ class UrlWorker {
 
   async #probe(): Promise<void> {
     // Probes would fill the backlog of a server that does one thing at a time. The next call finds out.
-    if (this.#isOffered && this.#connections > 0) return
-    const socket = await dial(this.#settings.url, this.#closed.signal)
-    if (typeof socket === 'string') return this.#change(false, socket)
-    socket.destroy()
-    this.#change(true, 'accepts connections')
+    if (this.#isOffered && this.#dialer.isInUse) return
+    const missed = await this.#dialer.probe(this.#closed.signal)
+    if (missed === undefined) this.#change(true, 'accepts connections')
+    else if (!missed.isFull) this.#change(false, missed.why)
   }
 
   #change(isOffered: boolean, why: string): void {
     if (isOffered === this.#isOffered || this.#closed.signal.aborted || this.#host.isClosing) return
     const { verb, concurrency, onChange } = this.#settings
     const limit = concurrency === undefined ? {} : { concurrency }
-    if (isOffered) this.#node.handle(verb, (body, context) => this.#handle(body, context), limit)
+    if (isOffered)
+      this.#node.handle(verb, (body, context) => this.#handle(body, context as InnerContext), limit)
     else if (this.#isOffered) this.#node.unhandle(verb)
     this.#isOffered = isOffered
     onChange?.(isOffered, `${isOffered ? 'Offering' : 'Not offering'} "${verb}": ${this.#server} ${why}`)
   }
 
-  async #handle(body: BodyValue, context: HandlerContext): Promise<BodyValue> {
-    const { signal, isStream } = context
+  async #handle(body: BodyValue, context: InnerContext): Promise<BodyValue> {
+    const { signal } = context
+    const { headers: passed, spool: maxBytes } = this.#settings
+    const headers = headersOf(body, context, passed)
     // The upload is not touched before this, so that another member can still get all of it.
-    const socket = await dial(this.#settings.url, signal)
-    if (typeof socket === 'string') {
-      signal.throwIfAborted()
-      this.#change(false, socket)
-      throw this.#host.refusal(`${this.#server} ${socket}`)
-    }
-    const hangUp = (): void => void socket.destroy()
-    this.#connections += 1
-    signal.addEventListener('abort', hangUp)
-    socket.once('close', () => {
-      this.#connections -= 1
-      signal.removeEventListener('abort', hangUp)
-    })
+    const socket = await this.#dial(signal)
+    if ('why' in socket) throw this.#host.refusal(`${this.#server} ${socket.why}`)
+    const upload = uploadOf(context)
+    if (upload === undefined || maxBytes === undefined)
+      return this.#exchange(socket, context, { headers, body, upload })
+    // A connection that waits for the whole upload would block a server that has only one thread.
+    socket.destroy()
+    const spooled = await spool(upload, maxBytes, context)
+    return this.#sendSpooled(spooled, context, { headers, body })
+  }
+
+  /** No other member can get the upload any more, so it waits for a full server, within its `idle`. */
+  async #sendSpooled(spooled: Spooled, context: InnerContext, content: Content): Promise<BodyValue> {
     try {
-      const response = await this.#post(socket, body, context)
-      const { maxReplyBytes } = this.#settings
-      return await replyOf(response, { server: this.#server, maxReplyBytes, isStream, signal, hangUp })
+      let socket = await this.#dial(context.signal)
+      while ('why' in socket && socket.isFull) socket = await this.#dial(context.signal)
+      if ('why' in socket) throw failure(`${this.#server} did not get the upload: it ${socket.why}`)
+      socket.once('close', spooled.close)
+      const headers = { ...content.headers, 'content-length': spooled.sizeBytes }
+      return this.#exchange(socket, context, { ...content, headers, upload: spooled.pieces })
+    } catch (error) {
+      spooled.close()
+      throw error
+    }
+  }
+
+  async #dial(signal: AbortSignal): Promise<Socket | NoConnection> {
+    const socket = await this.#dialer.dial(signal)
+    if (!('why' in socket)) return socket
+    signal.throwIfAborted()
+    if (!socket.isFull) this.#change(false, socket.why)
+    return socket
+  }
+
+  async #exchange(socket: Socket, context: InnerContext, content: Content): Promise<BodyValue> {
+    const { signal, isStream } = context
+    const { url, maxReplyBytes, lines: wantsLines = false } = this.#settings
+    const server = this.#server
+    const hangUp = (): void => void socket.destroy()
+    const keepAlive = (): void => context.keepAlive()
+    signal.addEventListener('abort', hangUp)
+    socket.once('close', () => signal.removeEventListener('abort', hangUp))
+    try {
+      signal.throwIfAborted()
+      const response = await post(socket, { url, server, keepAlive }, content)
+      const reading = { server, maxReplyBytes, isStream, wantsLines, signal, hangUp, keepAlive }
+      return await replyOf(response, reading)
     } catch (error) {
       hangUp()
       signal.throwIfAborted()
       throw error
     }
-  }
-
-  #post(socket: Socket, body: BodyValue, context: HandlerContext): Promise<IncomingMessage> {
-    const upload = uploadOf(context)
-    context.signal.throwIfAborted()
-    const { url } = this.#settings
-    const headers = { ...headersOf(body, context, upload !== undefined), host: url.host }
-    // The socket has done TLS already.
-    const options = { protocol: 'http:', method: 'POST', headers, createConnection: () => socket }
-    const posting = request(url, options)
-    // The server may have something to say before the first item of an upload.
-    if (upload !== undefined) posting.flushHeaders()
-    return new Promise((resolve, reject) => {
-      posting.once('response', resolve).on('error', ({ message }) => {
-        reject(failure(`${this.#server} gave no answer, and may have done the work: ${message}`))
-      })
-      if (upload === undefined) posting.end(isBytes(body) ? body : jsonOf(body))
-      else
-        writeUpload(upload, posting).catch((error: Error) => {
-          reject(error)
-          // The last chunk is missing then, so the server can tell that the upload is not whole.
-          posting.destroy(error)
-        })
-    })
-  }
-}
-
-function headersOf(body: BodyValue, context: HandlerContext, hasUpload: boolean): OutgoingHttpHeaders {
-  return {
-    connection: 'close',
-    accept: `${context.isStream ? 'text/event-stream, ' : ''}application/json, */*`,
-    'accept-encoding': 'identity',
-    'content-type': hasUpload || isBytes(body) ? BYTES_TYPE : 'application/json',
-    ...(hasUpload && body !== undefined && { 'zmqnet-body': besideUpload(body) }),
-    ...(context.id !== undefined && { 'zmqnet-id': encodeURIComponent(context.id) }),
-  }
-}
-
-/** A connection, or why there is none. */
-async function dial(url: URL, signal: AbortSignal): Promise<Socket | string> {
-  const isSecure = url.protocol === 'https:'
-  const host = url.hostname.replace(/^\[|\]$/g, '')
-  const address = { host, port: Number(url.port || (isSecure ? 443 : 80)) }
-  const socket = isSecure
-    ? (await import('node:tls')).connect({ ...address, ...(isIP(host) === 0 && { servername: host }) })
-    : connect(address)
-  // The request reports later errors. Until it exists, they must not end the process.
-  socket.setNoDelay().on('error', () => {})
-  const timer = setTimeout(() => socket.destroy(new Error(`no answer in ${CONNECT_MS} ms`)), CONNECT_MS)
-  try {
-    await once(socket, isSecure ? 'secureConnect' : 'connect', { signal })
-    return socket
-  } catch (error) {
-    socket.destroy()
-    const { code, message } = error as NodeJS.ErrnoException
-    return code === 'ECONNREFUSED' ? 'refuses connections' : `cannot be reached: ${message || code}`
-  } finally {
-    clearTimeout(timer)
   }
 }

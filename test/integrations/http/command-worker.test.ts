@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { type CommandWorkerOptions, handleCommand } from '../../../src/integrations/http/command-worker.ts'
 import { errorOf, HANGS_MS, startMesh, temporaryFolder, until } from '../../support/mesh.ts'
-import { drain, textOf } from './worker-scene.ts'
+import { countKeepAlives, drain, textOf } from './worker-scene.ts'
 
 const PATIENT = { timeout: HANGS_MS, deadline: HANGS_MS, wait: HANGS_MS }
 
@@ -105,4 +105,42 @@ test('cancelling and closing end a command and its children, also those that ign
     await until(() => !isRunning(pid), 'the end of the child')
     if (how === 'close') t.truthy((await drain(output)).error)
   }
+})
+
+test('V16: an idempotent call is repeated when its command was killed, and no other', async (t) => {
+  const script = 'read -r name; if mkdir "$name"; then sleep 60 & kill -9 $$; fi; echo 1'
+  const { call } = await scene(t, ['sh', '-c', script], { cwd: temporaryFolder(t) })
+  t.like(await errorOf(t, call('once')), { code: 'HANDLER_FAILED', remote: { code: 'SIGKILL' } })
+  t.is(await call('again', { idempotent: true }), 1)
+})
+
+test('a call ends with its command, although a child in the background holds stderr', async (t) => {
+  const script = 'read -r code; sleep 600 >/dev/null & echo $!; echo why >&2; exit $code'
+  const { call } = await scene(t, ['sh', '-c', script])
+  const pid = await call(0)
+  t.teardown(() => process.kill(pid))
+  t.true(isRunning(pid))
+  t.regex((await errorOf(t, call(3))).message, /exited with 3: why/)
+})
+
+test('output that no value can hold stays bytes, unless it is JSON past the limits', async (t) => {
+  const { call } = await scene(t, ['cat'])
+  t.deepEqual(await call({ id: 1234567890123456789n }), { id: 1234567890123456789n })
+  const deep = `${'['.repeat(999)}"]"${']'.repeat(999)}`
+  for (const output of ['12e45678\n', '12e-45678', '1'.repeat(40), '['.repeat(999), `${deep}\n${deep}`])
+    t.is(textOf(await call(Buffer.from(output))), output)
+  t.like((await errorOf(t, call(Buffer.from(deep)))).remote, { code: 'TOO_LARGE' })
+})
+
+test('with "lines", the lines of a command are items; parts of them and stderr keep it alive', async (t) => {
+  const script = 'echo working >&2; read -r _; printf 1; read -r _; echo 2; echo {}'
+  const { bravo, stream } = await scene(t, ['sh', '-c', script], { lines: true })
+  const alive = countKeepAlives(bravo)
+  async function* input() {
+    for (const count of [1, 2]) {
+      await until(() => alive.count >= count, 'a sign of life')
+      yield '\n'
+    }
+  }
+  t.deepEqual(await drain(stream(undefined, { input: input() })), { items: [12, {}] })
 })

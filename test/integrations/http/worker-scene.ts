@@ -19,3 +19,13 @@ export async function drain(
 export function textOf(bytes: unknown): string {
   return Buffer.concat([bytes].flat() as Uint8Array[]).toString()
 }
+
+/** Counts how often the handlers of a node say that they get on. */
+export function countKeepAlives(node): { count: number } {
+  const seen = { count: 0 }
+  node.use((context, next) => {
+    Object.defineProperty(context, 'keepAlive', { get: () => () => seen.count++, set() {} })
+    return next()
+  })
+  return seen
+}
