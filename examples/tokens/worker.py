@@ -19,7 +19,9 @@ class Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_POST(self):
-        body = self.rfile.read(int(self.headers.get('content-length', 0)))
+        if 'content-length' not in self.headers:  # An upload in chunks must not pass for an empty body.
+            return self.send_error(411, 'Start zmqnet handle with --spool')
+        body = self.rfile.read(int(self.headers['content-length']))
         self.send_response_only(200)
         self.send_header('content-type', 'text/event-stream')
         self.end_headers()

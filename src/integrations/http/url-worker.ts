@@ -28,7 +28,7 @@ export interface UrlWorkerOptions extends WorkerOptions {
    */
   readonly headers?: readonly string[]
   /**
-   * Keeps each upload of up to so many bytes in a temporary file, and then sends it with `Content-Length`,
+   * Keeps each upload of up to so many bytes in a temporary file, and then sends it with its length,
    * for a server that reads no chunks. A larger one fails. Default: uploads go on at once, in chunks.
    */
   readonly spool?: number
