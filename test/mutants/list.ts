@@ -285,8 +285,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a call that may have run goes to another member',
     clause: 'V3',
     file: 'src/features/services/dispatcher.ts',
-    find: 'isOver || !safeToRetry ||',
-    replace: 'isOver || safeToRetry === undefined ||',
+    find: 'goesOn || (safeToRetry &&',
+    replace: 'goesOn || (safeToRetry !== undefined &&',
   },
   {
     name: 'an idempotent call does not go to another member',
