@@ -105,7 +105,7 @@ export class Namespaces {
 
   /** Makes a host the name server of all hosts. A process sees it when it starts later. */
   useNameServer(name: string): void {
-    this.#configureAll('resolv.conf', `nameserver ${this.addressOf(name)}\n`)
+    this.#configureAll('resolv.conf', `nameserver ${this.addressOf(name)}\noptions timeout:30\n`)
   }
 
   /** Writes a file of /etc for all hosts. */

@@ -497,7 +497,8 @@ export class Caller {
 
   #due(now: number, operation: Operation): void {
     if (now >= operation.order.deadlineAt) {
-      this.#expire(now, operation)
+      this.#checkLink(now, operation)
+      if (operation.phase !== 'settled') this.#expire(now, operation)
     } else if (operation.phase !== 'sent') {
       if (operation.phase === 'pausing') operation.attempt += 1
       this.#sendOrWait(now, operation)
@@ -522,12 +523,7 @@ export class Caller {
   /** An attempt got no answer in time. */
   #endAttempt(now: number, operation: Operation): void {
     const { to, order } = operation
-    if (this.#isLifeless(now, operation)) {
-      // One report is enough for all requests on this link. If the link is not reset, the next report follows
-      // after the same time.
-      to.lifelessAt = now
-      this.#out.emit({ kind: 'link-lifeless', peer: to.peer, now })
-    }
+    this.#checkLink(now, operation)
     if (operation.attempt > order.retries) {
       if (order.isPatient === true) this.#setTimer(operation, now + order.timeoutMs)
       else this.#expire(now, operation)
@@ -541,9 +537,14 @@ export class Caller {
     }
   }
 
-  #isLifeless(now: number, { phase, sentAt, startedAt, to }: Operation): boolean {
-    if (phase !== 'sent' || to.session === undefined || to.heardAt > sentAt) return false
-    return now - Math.max(to.heardAt, to.lifelessAt, startedAt) >= this.#lifelessMs
+  /** Reports a link on which nothing has come since this request left. */
+  #checkLink(now: number, { phase, sentAt, startedAt, to }: Operation): void {
+    if (phase !== 'sent' || to.session === undefined || to.heardAt > sentAt) return
+    if (now - Math.max(to.heardAt, to.lifelessAt, startedAt) < this.#lifelessMs) return
+    // One report is enough for all requests on this link. If the link is not reset, the next report follows
+    // after the same time.
+    to.lifelessAt = now
+    this.#out.emit({ kind: 'link-lifeless', peer: to.peer, now })
   }
 
   #transmit(now: number, operation: Operation): void {

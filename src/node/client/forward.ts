@@ -11,7 +11,7 @@ import { decodeBody, Snapshot } from '../../core/wire/body.ts'
 import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
 import { encodeHeaders, TURN_HEADER } from '../../core/wire/headers.ts'
 import { isName } from '../../core/wire/names.ts'
-import { type ErrorCode, ZmqnetError } from '../../errors.ts'
+import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../api/messages.ts'
 import type { Driver } from '../driver.ts'
 import { type InHandler, type Operations, signalsOf } from '../operations.ts'
@@ -139,7 +139,7 @@ export class Forwarder {
           if (task.isDirect || request.isPlain === true) return answer
           request.onAnswer?.(answer)
           if (answer?.error === undefined) return answer?.result
-          error = new ZmqnetError(answer.error)
+          error = errorIn(answer.error, task)
         } catch (cause) {
           if (!(cause instanceof ZmqnetError)) throw cause
           error = task.isDirect ? cause : inUsersTerms(cause, request)
@@ -314,6 +314,7 @@ export class Forwarder {
     if (request.node !== undefined || this.#isOver || options.signal?.aborted === true) return undefined
     const current = this.#parts.peer()
     const hasOtherNode = current !== peer || current.link.name !== name
+    if (options.whenDown === 'fail' && error.code === 'REJECTED' && !hasOtherNode) return undefined
     const isLost = isClosing || (!isAnswer && LOST.includes(error.code))
     if (isLost && !didNotRun(error)) task.runs += 1
     const mayRepeat = isLost && mayRunAgain(error, task)
@@ -357,6 +358,13 @@ export class Forwarder {
 
 function mayQueue({ queue, waitsForRoom }: ClientRequest): boolean {
   return queue !== undefined || waitsForRoom === true
+}
+
+/** For its node, the client is the caller that aborts what it has lost touch with. */
+function errorIn(details: ErrorDetails, { options, name }: Task): ZmqnetError {
+  if (details.code !== 'ABORTED' || options.signal?.aborted === true) return new ZmqnetError(details)
+  const why = `"${name}" gave it up, because it closed or had no connection to this client`
+  return new ZmqnetError({ ...details, message: details.message.replace(/the caller aborted it.*/, why) })
 }
 
 function valueIn({ body }: Snapshot): BodyValue {

@@ -93,6 +93,13 @@ test('an attempt without a sign of life throws the link away, once for all reque
   )
 })
 
+test('a request whose only attempt ends with its deadline shows a lifeless link, too', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order({ timeoutMs: 2500, deadlineAt: 2500 }))
+  run(caller, 2500)
+  t.is(out.toldOf('link-lifeless').length, 1)
+})
+
 test('anything that was heard since the attempt left keeps the link', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())

@@ -208,3 +208,25 @@ test('T5: a client publishes and subscribes only with the words for it in its in
   }
   t.is((await errorOf(t, screen.publish('x', 1))).code, 'NOT_ALLOWED')
 })
+
+test('T5: a client that closes without a connection reports a gap', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const client = await sim.client('alpha')
+  const gaps: Gap[] = []
+  await sim.settle(client.subscribe('x', () => {}, { onGap: (gap) => gaps.push(gap) }))
+  sim.crash('alpha')
+  await sim.run(3000)
+  await sim.settle(client.close())
+  t.deepEqual(gaps, [{ from: 'alpha', reason: 'closed' }])
+})
+
+test('T5: the first message with "until" at a node is not overtaken on other topics', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const client = await sim.client('alpha')
+  const values: string[] = []
+  await sim.settle(sim.node('bravo').subscribe('#', (value) => values.push(value)))
+  await sim.run(1000)
+  await sim.settle(Promise.all([client.publish('a', 'data', { until: 'all' }), client.publish('b', 'done')]))
+  await sim.run(1000)
+  t.deepEqual(values, ['data', 'done'])
+})

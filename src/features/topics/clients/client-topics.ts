@@ -40,7 +40,7 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
   #withoutSelf = 0
   #lastId = 0
   #stoppedAt = 0
-  #cutOff = 0
+  readonly #cutOff = { messages: 0, subscriptions: 0 }
 
   constructor(client: ClientHost) {
     this.#client = client
@@ -129,11 +129,16 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
   }
 
   deliver(): undefined {
-    for (const subscription of this.#subscriptions) this.#cutOff += subscription.cutOff()
+    for (const subscription of this.#subscriptions) {
+      const { count, mayLackMore } = subscription.cutOff()
+      this.#cutOff.messages += count
+      this.#cutOff.subscriptions += Number(mayLackMore)
+    }
   }
 
   end(cutOff: (what: string, count: number) => void): void {
-    cutOff('Messages on topics that still waited', this.#cutOff)
+    cutOff('Messages on topics that still waited', this.#cutOff.messages)
+    cutOff('Subscriptions whose node could still have messages', this.#cutOff.subscriptions)
   }
 }
 

@@ -42,6 +42,7 @@ export class RemoteSubscription {
   #asking = new AbortController()
   #moves = 0
   #drains = false
+  #hasToldRest = false
   #isOver = false
   /** The items that the handler has yet to get, the last first; undefined while it has none. */
   #items: Item[] | undefined
@@ -102,7 +103,11 @@ export class RemoteSubscription {
 
   /** `isHeard`: whether the node has learned that this client closes. */
   async drain(isHeard: Promise<boolean>): Promise<void> {
-    this.#drains &&= await isHeard
+    const isCutOff = !(await isHeard)
+    // Only `onGap` learns it, because usually the node has just closed.
+    if (isCutOff && !this.#isOver) void this.#report({ from: this.#client.node, reason: 'closed' })
+    this.#drains &&= !isCutOff
+    this.#hasToldRest = isCutOff
     if (!this.#drains && !this.isHandling) this.messages.close()
   }
 
@@ -111,18 +116,18 @@ export class RemoteSubscription {
     return this.isClosing && !this.consumer.isInVain(closers, this.isUnread ? closingMs : undefined)
   }
 
-  /** Reports what the handler will not get as gaps, and ends. Returns how many lacked only time. */
-  cutOff(): number {
+  /** Reports what the handler will not get as gaps, and ends. Counts those that lacked only time. */
+  cutOff(): { readonly count: number; readonly mayLackMore: boolean } {
     const { isAbandoned } = this.consumer
     const cure = isAbandoned ? ABANDONED_CURE : undefined
     const gaps = gapsFor((this.#items ?? []).splice(0).reverse())
     for (const gap of gaps) void this.#report(gap, cure)
     // Its node may have more, but cannot say so any more.
-    const mayLackMore = this.isClosing && !isAbandoned
+    const mayLackMore = this.isClosing && !isAbandoned && !this.#hasToldRest
     if (mayLackMore) void this.#report({ from: this.#client.node, reason: 'closed' })
     this.messages.close()
     const count = gaps.reduce((sum, { first = 1, last = 0 }) => sum + last - first + 1, 0)
-    return isAbandoned ? 0 : Math.max(count, Number(mayLackMore))
+    return { count: isAbandoned ? 0 : count, mayLackMore }
   }
 
   #end(): void {

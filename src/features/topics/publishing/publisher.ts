@@ -61,8 +61,14 @@ export class Publisher {
   publish(order: Order): Published | Promise<Published> {
     const { topic, forSlowest, whenSlow } = order
     const isBehindOthers =
-      this.hasQueue && (forSlowest || (whenSlow !== 'skip' && this.#queuedTopics.has(topic)))
+      this.hasQueue &&
+      (forSlowest || (whenSlow !== 'skip' && (this.#queuedTopics.has(topic) || this.#isForming)))
     return !isBehindOthers && this.#mayBegin(order) ? this.#begin(order) : this.#enqueue(order)
+  }
+
+  /** Whether the queue waits to learn the subscribers. That is short, so all topics keep their order. */
+  get #isForming(): boolean {
+    return this.#queue.first?.order.until !== undefined && this.#forming.wait() !== undefined
   }
 
   #enqueue(order: Order): Promise<Published> {
