@@ -16,8 +16,8 @@ const GRACE_MS = 200
 
 /** What one feature does when its node closes, in this order. */
 export interface ClosingPart {
-  /** It takes no new work. */
-  stop?(): void
+  /** It takes no new work. What it has accepted may run for `drainMs`. */
+  stop?(drainMs: number): void
   /**
    * Whether accepted work still runs. Meanwhile, the node can call, send and publish. `closers` await
    * `close()`, so their work cannot end before it.
@@ -67,7 +67,7 @@ export class Closing {
     const closed = (action: string): ZmqnetError => closedError(action, name)
     this.hasBegun = true
     driver.core.inbound.responder.refuseWork()
-    for (const part of parts) part.stop?.()
+    for (const part of parts) part.stop?.(drainMs)
 
     const hasWork = (): boolean => driver.core.hasWork || parts.some((part) => part.hasWork?.(this.#closers))
     while (driver.now < dueAt && hasWork()) await this.#pause()
