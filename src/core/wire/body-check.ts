@@ -103,7 +103,7 @@ export class BodyCheck {
       // As in JSON, a property that is undefined is left out. The receiver reads undefined there as well.
       if (given === undefined) continue
       this.#path[depth] = key
-      if (key === '__proto__') this.#fail(depth + 1, 'a key that msgpackr would rename for safety')
+      if (key === '__proto__') this.#fail(depth + 1, 'a key that is not safe in JavaScript (rename it)')
       if (!isWellFormed(key)) this.#fail(depth + 1, 'a key with a lone surrogate (half a character)')
       const item = this.check(given, depth + 1)
       if (item === given) continue

@@ -154,7 +154,7 @@ test('B53: what cannot come back as it was is an error that names its place', (t
     [-(2n ** 63n) - 1n, 'a bigint of more than 64 bits'],
     ['\ud800', 'a string with a lone surrogate (half a character)'],
     [{ '\udc00': 1 }, 'a key with a lone surrogate (half a character) at \udc00'],
-    [JSON.parse('{"__proto__": 1}'), 'a key that msgpackr would rename for safety at __proto__'],
+    [JSON.parse('{"__proto__": 1}'), 'a key that is not safe in JavaScript (rename it) at __proto__'],
   ]
   for (const [value, text] of table) {
     t.throws(() => encodeBody(value), { instanceOf: TypeError, message: `Cannot encode the body: ${text}` })

@@ -21,7 +21,7 @@ test('B47: headers come back as they were', (t) => {
 
 test('B47: a header that no receiver would accept is refused by the sender', (t) => {
   const headers = JSON.parse('{ "__proto__": "a", "b": "c" }')
-  t.throws(() => encodeHeaders(headers), { message: /a key that msgpackr would rename/ })
+  t.throws(() => encodeHeaders(headers), { message: /a key that is not safe in JavaScript/ })
 })
 
 test('B47: headers of 4,096 bytes can travel, and no more', (t) => {
