@@ -45,6 +45,7 @@ export const LONG = [
   'integrations/etcd/engine.',
   'integrations/etcd/faults.',
   'integrations/etcd/history.',
+  'integrations/http/nginx.',
   'integrations/http/page.',
   'integrations/mqtt/bridge-',
   'integrations/yjs/promise.',

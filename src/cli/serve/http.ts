@@ -5,7 +5,7 @@
 import type { Node } from '../../index.ts'
 import type { PageOptions } from '../../integrations/http/listen.ts'
 import { UsageError } from '../shared/faults.ts'
-import { COUNT, type Context, given, TEXT, TEXTS } from '../shared/options.ts'
+import { COUNT, type Context, FLAG, given, TEXT, TEXTS } from '../shared/options.ts'
 
 export const httpOptions = {
   http: {
@@ -19,10 +19,19 @@ export const httpOptions = {
   },
   'http-call': {
     ...TEXTS,
-    coerce: verbsOf,
+    coerce: (texts: readonly string[]) => listOf(texts, 'embed,tokens'),
     describe: 'The verbs that POST /call/VERB may call, with the token in ZMQNET_HTTP_TOKEN: embed,tokens',
   },
   'http-max-body': { ...COUNT, describe: 'The largest body of such a call, in bytes. Default: 16 MiB' },
+  'http-pass-headers': {
+    ...TEXTS,
+    coerce: (texts: readonly string[]) => listOf(texts, 'x-user,cookie'),
+    describe: 'The headers of such a call that its handler gets, with content-type: x-user,cookie',
+  },
+  'http-pass-status': {
+    ...FLAG,
+    describe: "Answer such a call with the status of its handler's error, if that is 400 to 499",
+  },
 } as const
 
 /** Listens, if --http is given. The function that it returns adds the pages of a node, and gives the URL. */
@@ -33,17 +42,19 @@ export async function openHttp(
   for (const option of ['http-allow-host', 'http-call'] as const)
     if (values.http === undefined && values[option] !== undefined)
       throw new UsageError(`--${option} needs --http, such as --http 9100`)
-  if (values['http-call'] === undefined && values['http-max-body'] !== undefined)
-    throw new UsageError('--http-max-body needs --http-call, such as --http-call embed')
+  for (const option of ['http-max-body', 'http-pass-headers', 'http-pass-status'] as const)
+    if (values['http-call'] === undefined && (values[option] ?? false) !== false)
+      throw new UsageError(`--${option} needs --http-call, such as --http-call embed`)
   if (values.http === undefined) return undefined
   const { answerWhileStarting, listenHttp } = await import('../../integrations/http/listen.ts')
   const { serveHttp } = await import('../../integrations/http/server.ts')
   const options = await pageOptionsOf(context)
   const server = await listenHttp(values.http)
-  const started = answerWhileStarting(server)
+  const started = answerWhileStarting(server, options.call !== undefined)
   return async (node) => {
+    const { url } = await serveHttp(node, server, options)
     started()
-    return (await serveHttp(node, server, options)).url
+    return url
   }
 }
 
@@ -51,7 +62,9 @@ export async function openHttp(
 async function pageOptionsOf({ io, values }: Context<typeof httpOptions>): Promise<PageOptions> {
   const { gatewaySettings } = await import('../../integrations/http/gateway.ts')
   const { 'http-allow-host': allowedHosts, 'http-call': call, 'http-max-body': maxBody } = values
-  const options = given({ allowedHosts, call, maxBody, token: io.env.ZMQNET_HTTP_TOKEN ?? '' })
+  const { 'http-pass-headers': passHeaders, 'http-pass-status': passStatus } = values
+  const token = io.env.ZMQNET_HTTP_TOKEN ?? ''
+  const options = given({ allowedHosts, call, maxBody, passHeaders, passStatus, token })
   try {
     gatewaySettings(options)
   } catch (error) {
@@ -60,10 +73,10 @@ async function pageOptionsOf({ io, values }: Context<typeof httpOptions>): Promi
   return options
 }
 
-function verbsOf(texts: readonly string[]): string[] {
-  const verbs = texts.flatMap((text) => text.split(',')).map((verb) => verb.trim())
-  if (verbs.includes('')) throw new RangeError(`"${texts.join(',')}" is not a list such as embed,tokens`)
-  return verbs
+function listOf(texts: readonly string[], example: string): string[] {
+  const items = texts.flatMap((text) => text.split(',')).map((item) => item.trim())
+  if (items.includes('')) throw new RangeError(`"${texts.join(',')}" is not a list such as ${example}`)
+  return items
 }
 
 /** Reads "host:port", or a port of this machine. */

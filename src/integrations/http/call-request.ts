@@ -1,11 +1,12 @@
 /**
- * Reads `POST /call/VERB`: the options in its query, and its body. JSON is a value, and anything else is
- * bytes. It does not decide who may call.
+ * Reads `POST /call/VERB`: the options in its query, its headers and its body. JSON is a value, and anything
+ * else is bytes. It does not decide who may call.
  */
 
 import type { IncomingMessage } from 'node:http'
 import { ZmqnetError } from '../../errors.ts'
 import { invalid, milliseconds } from '../../node/host.ts'
+import { parseJson } from './json.ts'
 
 /** A caller over HTTP cancels by hanging up, so it can be given more time than one in the mesh. */
 const WAIT_MS = 60_000
@@ -15,7 +16,6 @@ const SHARED_NAMES = ['deadline', 'wait', 'key', 'where', 'to', 'id', 'maxPause'
 const CALL_NAMES = [...SHARED_NAMES, 'idempotent']
 const STREAM_NAMES = [...SHARED_NAMES, 'timeout', 'idle']
 const JSON_TYPE = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i
-const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
 /** The options of `call` and `stream` that a query can give. */
 export interface Query {
@@ -31,8 +31,24 @@ export interface Query {
   readonly where?: Readonly<Record<string, string>>
 }
 
+/** The weight 0 means "not acceptable" (RFC 9110, section 12.4.2). */
 export function wantsEvents({ headers }: IncomingMessage): boolean {
-  return /(?:^|,)\s*text\/event-stream\s*(?:[;,]|$)/i.test(headers.accept ?? '')
+  return (headers.accept ?? '')
+    .split(',')
+    .some(
+      (range) =>
+        /^\s*text\/event-stream\s*(?:;|$)/i.test(range) && !/;\s*q=0(?:\.0*)?\s*(?:;|$)/i.test(range),
+    )
+}
+
+/** Those of these headers that the request has, as an option of the call. */
+export function passedHeaders(
+  { headers }: IncomingMessage,
+  names: readonly string[],
+): { readonly headers?: Readonly<Record<string, string>> } {
+  const found = names.filter((name) => Object.hasOwn(headers, name))
+  if (found.length === 0) return {}
+  return { headers: Object.fromEntries(found.map((name) => [name, [headers[name]].flat().join(', ')])) }
 }
 
 /** Throws INVALID_ARGUMENT, also for an unknown name: a misspelt "where" would reach the wrong worker. */
@@ -79,17 +95,20 @@ interface BodyLimits {
   readonly signal: AbortSignal
   /** Counts each piece before it is kept. It returns an error when there is no room. */
   reserve(bytes: number): Error | undefined
+  /** Runs unless the headers show that the body is too large. */
+  onStart(): void
 }
 
 /** A failure leaves the connection open, so that the client can still be told why. */
 export function readBody(request: IncomingMessage, limits: BodyLimits): Promise<Buffer> {
-  const { maxBytes, signal, reserve } = limits
+  const { maxBytes, signal, reserve, onStart } = limits
   const tooLarge = (): ZmqnetError => {
     const cure = 'send less, or raise "maxBody" of serveHttp or --http-max-body of zmqnet serve'
     const message = `The body has more than ${maxBytes} bytes; ${cure}`
     return new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
   }
   if (Number(request.headers['content-length']) > maxBytes) return Promise.reject(tooLarge())
+  onStart()
   return new Promise((resolve, reject) => {
     const pieces: Buffer[] = []
     let sizeBytes = 0
@@ -112,19 +131,16 @@ export function readBody(request: IncomingMessage, limits: BodyLimits): Promise<
 
 /** What the handler gets. Throws INVALID_BODY. */
 export function bodyOf({ headers }: Pick<IncomingMessage, 'headers'>, bytes: Buffer): unknown {
-  const { 'content-type': type, 'content-encoding': encoding = 'identity' } = headers
-  if (encoding !== 'identity') throw unreadable(`The body is encoded with ${encoding}; send it as it is`)
+  const type = headers['content-type']
   const isJson = JSON_TYPE.test(type ?? '')
   if (bytes.length === 0 && (isJson || type === undefined)) return undefined
   if (!isJson) return bytes
-  try {
-    return JSON.parse(UTF8.decode(bytes))
-  } catch (error) {
-    const cure = 'correct it, or send bytes with another Content-Type'
-    throw unreadable(`The body is not JSON in UTF-8 (${(error as Error).message}); ${cure}`)
-  }
-}
-
-function unreadable(message: string): ZmqnetError {
-  return new ZmqnetError({ code: 'INVALID_BODY', safeToRetry: false, message })
+  const json = parseJson(bytes)
+  if (json.ok) return json.value
+  const cure = json.kind === 'syntax' ? '; correct it, or send bytes with another Content-Type' : ''
+  throw new ZmqnetError({
+    code: 'INVALID_BODY',
+    safeToRetry: false,
+    message: `The body ${json.fault}${cure}`,
+  })
 }

@@ -6,8 +6,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isBytes } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
-import type { BodyValue } from '../../node/api/messages.ts'
-import { jsonOf } from './worker.ts'
+import { printJson } from './json.ts'
 
 /** Proxies end a response that is silent for 30 or 60 s. */
 const KEEP_ALIVE_MS = 15_000
@@ -43,6 +42,14 @@ function statusOf({ code, outcome = 'not-sent' }: Failure): number {
   return STATUS_BY_CODE[code] ?? 503
 }
 
+/** The status with which a handler has blamed the request. The others say what became of the call. */
+export function clientErrorOf({ remote }: Failure): number | undefined {
+  const status = remote?.status
+  return typeof status === 'number' && Number.isInteger(status) && status >= 400 && status <= 499
+    ? status
+    : undefined
+}
+
 function describe(failure: Failure): string {
   const { code, message, outcome = 'not-sent', safeToRetry = false, peer, remote } = failure
   return line({ code, message, outcome, safeToRetry, ...(peer && { peer }), ...(remote && { remote }) })
@@ -51,7 +58,7 @@ function describe(failure: Failure): string {
 /** JSON on one line, also for readers that break lines at the separators of Unicode, as Python does. */
 function line(value: unknown): string {
   const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
-  return jsonOf(value as BodyValue).replace(/[\u0085\u2028\u2029]/g, escaped)
+  return printJson(value).replace(/[\u0085\u2028\u2029]/g, escaped)
 }
 
 export class CallResponse {
@@ -94,10 +101,10 @@ export class CallResponse {
   }
 
   /** Does nothing when the answer is complete. */
-  fail(failure: Failure): void {
+  fail(failure: Failure, status = statusOf(failure)): void {
     if (this.#isOver) return
     if (this.#response.headersSent) this.#event(`event: error\ndata: ${describe(failure)}\n\n`)
-    else this.#whole(statusOf(failure), 'application/json', `${describe(failure)}\n`)
+    else this.#whole(status, 'application/json', `${describe(failure)}\n`)
     this.#end(LINGER_MS)
   }
 

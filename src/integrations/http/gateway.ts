@@ -1,19 +1,20 @@
 /**
  * `POST /call/VERB`: lets programs in any language call the listed verbs. This file decides who may call,
- * bounds the open calls, and lets them finish at a planned stop. docs/http.md has the rules.
+ * bounds the open calls, and loses none at a planned stop. docs/http.md has the rules.
  */
 
 import { createHash, timingSafeEqual } from 'node:crypto'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import type { Node } from '../../assembly.ts'
 import { isError } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
-import { checkVerb, hostOf, invalid } from '../../node/host.ts'
-import { bodyOf, readBody, readQuery, wantsEvents } from './call-request.ts'
-import { CallResponse, type Failure } from './call-response.ts'
-import { holdConnection, type PageOptions, REQUEST_MS } from './listen.ts'
+import { checkVerb, hostOf, invalid, RESERVED_PREFIX } from '../../node/host.ts'
+import { bodyOf, passedHeaders, readBody, readQuery, wantsEvents } from './call-request.ts'
+import { CallResponse, clientErrorOf, type Failure } from './call-response.ts'
+import { CALL_PATH, holdConnection, type PageOptions, REQUEST_MS, stopListening } from './listen.ts'
 
-export const CALL_PATH = '/call/'
 const DEFAULT_BODY_BYTES = 16 * 2 ** 20
 const MAX_BODY_BYTES = 2 ** 30
 const MAX_OPEN_CALLS = 4096
@@ -21,11 +22,23 @@ const MAX_OPEN_CALLS = 4096
 const MAX_HELD_BYTES = 256 * 2 ** 20
 /** Responses that a stop has cut off get this time to send their error. */
 const LAST_WORD_MS = 200
+/** At a stop, idle connections end after so long without a call. A busy proxy has used them up by then. */
+const QUIET_MS = 250
+const CHECK_MS = 5
 
 export interface GatewaySettings {
   readonly verbs: ReadonlySet<string>
   readonly tokenDigest: Buffer
   readonly maxBodyBytes: number
+  readonly passedHeaders: readonly string[]
+  readonly passesStatus: boolean
+}
+
+/** Where the calls arrive. */
+interface Port {
+  readonly server: Server
+  /** Whether the program has pages on it, so that it must go on listening. */
+  isShared(): boolean
 }
 
 /** Undefined when no verb is listed. Throws INVALID_ARGUMENT. */
@@ -40,7 +53,29 @@ export function gatewaySettings(options: PageOptions): GatewaySettings | undefin
     throw invalid('The token for calls over HTTP must fit in a header: ASCII, without spaces or line breaks')
   if (!Number.isInteger(maxBody) || maxBody < 1 || maxBody > MAX_BODY_BYTES)
     throw invalid(`The limit of a body over HTTP is 1 to ${MAX_BODY_BYTES} bytes, not ${String(maxBody)}`)
-  return { verbs: new Set(call), tokenDigest: digestOf(token), maxBodyBytes: maxBody }
+  const { passHeaders = [], passStatus = false } = options
+  if (typeof passStatus !== 'boolean')
+    throw invalid(`"passStatus" is true or false, not ${typeof passStatus}`)
+  return {
+    verbs: new Set(call),
+    tokenDigest: digestOf(token),
+    maxBodyBytes: maxBody,
+    passedHeaders: headerNamesOf(passHeaders),
+    passesStatus: passStatus,
+  }
+}
+
+function headerNamesOf(given: readonly string[]): readonly string[] {
+  if (!Array.isArray(given)) throw invalid(`"passHeaders" is a list such as ['x-user'], not ${typeof given}`)
+  for (const name of given) {
+    if (typeof name !== 'string' || !/^[\w!#$%&'+.^`|~-]+$/.test(name))
+      throw invalid(`Cannot pass the header "${String(name)}": give the name of each one, such as x-user`)
+    if (name.toLowerCase().startsWith(RESERVED_PREFIX))
+      throw invalid(
+        `Cannot pass the header "${name}": names that begin with "${RESERVED_PREFIX}" are reserved`,
+      )
+  }
+  return given.length === 0 ? [] : [...new Set([...given.map((name) => name.toLowerCase()), 'content-type'])]
 }
 
 /** Digests have one length, so the time of a comparison does not even tell the length of the token. */
@@ -61,6 +96,8 @@ interface OpenCall {
   readonly request: IncomingMessage
   readonly answer: CallResponse
   readonly cancel: AbortController
+  /** Tells a client that waits for it to send the body. */
+  invite(): void
   heldBytes: number
   hasBegun: boolean
 }
@@ -69,15 +106,22 @@ export class Gateway {
   readonly #node: Node
   readonly #settings: GatewaySettings
   readonly #open = new Set<OpenCall>()
-  readonly #onEmpty = new Set<() => void>()
+  readonly #port: Port
   #heldBytes = 0
+  #lastEndAt = 0
+  /** The stops that wait for calls: that of the node, and those of `close`. */
+  #drains = 0
   #isStopping = false
+  #isRefusing = false
+  #isClosed = false
 
-  constructor(node: Node, settings: GatewaySettings) {
+  constructor(node: Node, settings: GatewaySettings, port: Port) {
     this.#node = node
     this.#settings = settings
+    this.#port = port
     hostOf(node).onClose({
-      hasWork: () => this.#open.size > 0,
+      stop: (drainMs) => void this.#drain(drainMs),
+      hasWork: () => this.#drains > 0,
       end: (cutOff) => {
         cutOff('Calls over HTTP that were still open', this.#open.size)
         return this.close(0)
@@ -85,39 +129,89 @@ export class Gateway {
     })
   }
 
+  get isStopping(): boolean {
+    return this.#isStopping
+  }
+
   lists(path: string): boolean {
     return this.#settings.verbs.has(verbOf(path))
   }
 
   /** `url` is that of the request, without the prefix. */
-  answer(url: string, request: IncomingMessage, response: ServerResponse): void {
+  answer(url: string, response: ServerResponse, awaitsContinue: boolean): void {
+    const request = response.req
     const [path = ''] = url.split('?', 1)
     const answer = new CallResponse(request, response)
+    if (this.#isStopping) response.setHeader('connection', 'close')
     const refusal = this.#refusal(path, request, response)
     if (refusal !== undefined) {
-      answer.fail(refusal)
+      answer.fail(refusal, refusal.status)
       return
     }
-    const call = { request, answer, cancel: new AbortController(), heldBytes: 0, hasBegun: false }
+    const invite = (): void => (awaitsContinue ? response.writeContinue() : undefined)
+    const call = { request, answer, invite, cancel: new AbortController(), heldBytes: 0, hasBegun: false }
     this.#admit(call, response)
-    this.#run(call, verbOf(path), url.slice(path.length)).catch((error) => answer.fail(failureOf(error)))
+    this.#run(call, verbOf(path), url.slice(path.length)).catch((error) => {
+      const failure = failureOf(error)
+      answer.fail(failure, this.#settings.passesStatus ? clientErrorOf(failure) : undefined)
+    })
   }
 
-  /** Refuses new calls, waits for the open ones, and ends the rest with an error. */
+  /** Lets the calls finish, and ends the rest with an error. */
   async close(drainMs: number): Promise<void> {
+    if (drainMs > 0) await this.#drain(drainMs)
     this.#isStopping = true
-    if (drainMs > 0) await this.#untilEmpty(drainMs)
+    this.#isClosed = true
     const message = `The gateway "${this.#node.name}" stopped before the call ended; give it a longer "drain"`
     for (const { answer, cancel, hasBegun } of this.#open) {
       answer.fail(new ZmqnetError({ code: 'CLOSED', outcome: hasBegun ? 'unknown' : 'not-sent', message }))
       cancel.abort()
     }
-    await this.#untilEmpty(LAST_WORD_MS)
+    const dueAt = performance.now() + LAST_WORD_MS
+    while (this.#open.size > 0 && performance.now() < dueAt) await sleep(CHECK_MS)
     for (const { request } of this.#open) request.socket.destroy()
   }
 
+  /**
+   * A proxy repeats a POST elsewhere only when its connection was refused. So each call is served while the
+   * port is open, and that is until the earlier calls have ended. The later ones keep half of the drain.
+   */
+  async #drain(drainMs: number): Promise<void> {
+    this.#isStopping = true
+    if (drainMs === 0 || this.#isClosed) return
+    this.#drains += 1
+    const { server, isShared } = this.#port
+    const startedAt = performance.now()
+    const lasts = (share: number): boolean =>
+      !this.#isClosed && performance.now() < startedAt + share * drainMs
+    const earlier = [...this.#open]
+    while (lasts(0.5) && earlier.some((call) => this.#open.has(call))) await sleep(CHECK_MS)
+    if (!isShared()) await stopListening(server, Math.min(QUIET_MS, drainMs / 4))
+    this.#isRefusing = server.listening
+    this.#lastEndAt = performance.now()
+    while (lasts(1) && ((await this.#mayGetCalls()) || this.#open.size > 0)) await sleep(CHECK_MS)
+    this.#isRefusing = true
+    if (!isShared()) server.closeIdleConnections()
+    this.#drains -= 1
+  }
+
+  /** Whether a call may be under way on a connection that has outlasted the port. */
+  async #mayGetCalls(): Promise<boolean> {
+    const { server } = this.#port
+    if (this.#isRefusing || performance.now() > this.#lastEndAt + QUIET_MS) return false
+    return (
+      (await promisify(server.getConnections)
+        .call(server)
+        .catch(() => 0)) > 0
+    )
+  }
+
   /** The token comes first, so that a stranger does not learn which verbs there are. */
-  #refusal(path: string, request: IncomingMessage, response: ServerResponse): Failure | undefined {
+  #refusal(
+    path: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): (Failure & { readonly status?: number }) | undefined {
     const { verbs, tokenDigest } = this.#settings
     const [, token = ''] = /^Bearer +(\S+)$/i.exec(request.headers.authorization ?? '') ?? []
     if (!timingSafeEqual(digestOf(token), tokenDigest)) {
@@ -133,8 +227,13 @@ export class Gateway {
       response.setHeader('allow', 'POST')
       return { code: 'METHOD_NOT_ALLOWED', message: `A call is a POST, not a ${request.method}` }
     }
-    if (this.#isStopping || hostOf(this.#node).isClosing) {
-      response.setHeader('connection', 'close')
+    const encoding = request.headers['content-encoding'] ?? ''
+    if (!/^(?:identity)?$/i.test(encoding)) {
+      response.setHeader('accept-encoding', 'identity')
+      const message = `The body is encoded with ${encoding}; send it as it is`
+      return { code: 'INVALID_BODY', status: 415, message }
+    }
+    if (this.#isRefusing || this.#isClosed) {
       const message = `The gateway "${this.#node.name}" is stopping; try another one`
       return { code: 'CLOSED', safeToRetry: true, message }
     }
@@ -148,7 +247,7 @@ export class Gateway {
       this.#heldBytes -= call.heldBytes
       call.answer.abandon()
       call.cancel.abort()
-      if (this.#open.size === 0) for (const resolve of this.#onEmpty) resolve()
+      this.#lastEndAt = performance.now()
     }
     const release = holdConnection(call.request.socket, end)
     this.#open.add(call)
@@ -161,12 +260,13 @@ export class Gateway {
     const { signal } = cancel
     const isStream = wantsEvents(request)
     const { maxPause, ...query } = readQuery(search, isStream)
+    const options = { ...query, ...passedHeaders(request, this.#settings.passedHeaders), signal }
     const body = bodyOf(request, await this.#read(call)) as never
     signal.throwIfAborted()
     call.hasBegun = true
     if (isStream)
-      await answer.events(this.#node.stream(verb, body, { ...query, maxPause, signal }), maxPause, signal)
-    else answer.reply(await this.#node.call(verb, body, { ...query, signal }), maxPause)
+      await answer.events(this.#node.stream(verb, body, { ...options, maxPause }), maxPause, signal)
+    else answer.reply(await this.#node.call(verb, body, options), maxPause)
   }
 
   async #read(call: OpenCall): Promise<Buffer> {
@@ -184,24 +284,15 @@ export class Gateway {
       call.cancel.abort()
     }, REQUEST_MS)
     try {
-      return await readBody(call.request, { maxBytes, reserve, signal: call.cancel.signal })
+      return await readBody(call.request, {
+        maxBytes,
+        reserve,
+        signal: call.cancel.signal,
+        onStart: call.invite,
+      })
     } finally {
       clearTimeout(timer)
     }
-  }
-
-  #untilEmpty(withinMs: number): Promise<void> {
-    if (this.#open.size === 0) return Promise.resolve()
-    return new Promise((resolve) => {
-      const done = (): void => {
-        clearTimeout(timer)
-        this.#onEmpty.delete(done)
-        resolve()
-      }
-      // Longer timers overflow in Node.js and fire at once.
-      const timer = setTimeout(done, Math.min(withinMs, 2 ** 31 - 1))
-      this.#onEmpty.add(done)
-    })
   }
 }
 

@@ -4,17 +4,25 @@
  */
 
 import { once } from 'node:events'
-import { createServer, type RequestListener, type Server } from 'node:http'
-import type { Socket } from 'node:net'
+import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http'
+import { Server as NetServer, type Socket } from 'node:net'
+import { setImmediate } from 'node:timers/promises'
 import { configError } from '../../base/config-error.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { portFault, portOf } from '../socket-options.ts'
 
+export const CALL_PATH = '/call/'
 const DEFAULT_HOST = '127.0.0.1'
 /** When there are more connections, the oldest one ends. So nobody can keep a health check out. */
 const MAX_CONNECTIONS = 1024
 /** A client that neither sends nor reads for this long is gone. */
 const IDLE_MS = 10_000
+/** Between two requests. A proxy must give up first, usually after 60 s: it cannot repeat a POST. */
+const KEEP_ALIVE_MS = 75_000
+/** How long a call waits for the start of the node. A proxy waits 60 s for its answer. */
+const START_MS = 30_000
+/** A turn of the event loop that took no longer than this had nothing to do. */
+const EMPTY_TURN_MS = 0.1
 /** For a whole request, with its body. */
 export const REQUEST_MS = 60_000
 
@@ -36,6 +44,16 @@ export interface PageOptions {
   readonly token?: string
   /** The largest body of such a call, in bytes. Default 16 MiB. A larger one gets the status 413. */
   readonly maxBody?: number
+  /**
+   * Headers of the request that the handler gets in `context.headers`, with names in lower case. With any of
+   * them, it also gets "content-type". Default: none.
+   */
+  readonly passHeaders?: readonly string[]
+  /**
+   * Whether a `status` from 400 to 499 in the error of a handler becomes the status of the response. Default
+   * false: it is 500.
+   */
+  readonly passStatus?: boolean
 }
 
 /** Where the pages of a node are served. */
@@ -57,6 +75,7 @@ export async function listenHttp({ host = DEFAULT_HOST, port: given }: HttpOptio
   server.setTimeout(IDLE_MS)
   server.headersTimeout = IDLE_MS
   server.requestTimeout = REQUEST_MS
+  server.keepAliveTimeout = KEEP_ALIVE_MS
   limitConnections(server)
   try {
     server.listen({ host, port, backlog: MAX_CONNECTIONS })
@@ -74,18 +93,66 @@ export async function listenHttp({ host = DEFAULT_HOST, port: given }: HttpOptio
   }
 }
 
-/** Until the node serves its pages, the process lives and is not ready. Returns a function that ends this. */
-export function answerWhileStarting(server: Server): () => void {
-  const answer: RequestListener = ({ url = '' }, response) => {
-    const isLive = url.split('?', 1)[0] === '/livez'
-    response.writeHead(isLive ? 200 : 503, {
-      'content-type': 'text/plain; charset=utf-8',
-      connection: 'close',
-    })
-    response.end(isLive ? 'ok\n' : 'it is starting\n')
+/** The path and query of a request, which may name a whole URL (RFC 9112, section 3.2.2). */
+export function targetOf(url = '/'): string {
+  return url.replace(/^https?:\/\/[^/?]*\/?/i, '/')
+}
+
+/**
+ * Until the node serves its pages, the process lives and is not ready. The calls of a gateway wait, because a
+ * proxy takes an open port for a ready one. Returns a function that ends this, and hands the calls on.
+ */
+export function answerWhileStarting(server: Server, isGateway = false): () => void {
+  const waiting = new Map<ServerResponse, () => boolean>()
+  const say = (response: ServerResponse, status: number, text: string): void => {
+    response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8', connection: 'close' }).end(text)
+  }
+  const answer: RequestListener = (request, response) => {
+    const [path = ''] = targetOf(request.url).split('?', 1)
+    const refuse = (): void => say(response, 503, 'it is starting\n')
+    if (path === '/livez') return say(response, 200, 'ok\n')
+    if (!isGateway || !path.startsWith(CALL_PATH) || waiting.size >= MAX_CONNECTIONS) return refuse()
+    const leave = (): boolean => {
+      clearTimeout(timer)
+      return waiting.delete(response)
+    }
+    const timer = setTimeout(() => leave() && refuse(), START_MS).unref()
+    waiting.set(response, leave)
+    // With a listener, the idle timeout spares the connection.
+    response.on('timeout', () => undefined).once('close', leave)
   }
   server.on('request', answer)
-  return () => server.off('request', answer)
+  return () => {
+    server.off('request', answer)
+    for (const [response, leave] of waiting) {
+      leave()
+      if (!response.req.socket.destroyed) server.emit('request', response.req, response)
+    }
+  }
+}
+
+/**
+ * Refuses new connections, and keeps the open ones. The system resets those that it has accepted and Node.js
+ * has not, with their requests. So this waits, for at most `withinMs`, for a moment when there are none.
+ */
+export async function stopListening(server: Server, withinMs: number): Promise<void> {
+  const dueAt = performance.now() + withinMs
+  let hasAccepted = false
+  const note = (): void => {
+    hasAccepted = true
+  }
+  server.on('connection', note)
+  // From here on, each wait is one whole turn.
+  await setImmediate()
+  for (let isEmpty = false; !isEmpty && performance.now() < dueAt; ) {
+    const startedAt = performance.now()
+    hasAccepted = false
+    await setImmediate()
+    isEmpty = !hasAccepted && performance.now() - startedAt <= EMPTY_TURN_MS
+  }
+  // The method of an HTTP server would also end idle connections, on which a request may be under way.
+  if (server.listening) NetServer.prototype.close.call(server)
+  server.off('connection', note)
 }
 
 /** Keeps a connection from making room for newer ones. Returns a function that ends this. */

@@ -27,9 +27,11 @@ export class Routes {
   readonly #node: Node
   readonly #health: Health
   readonly #guard: Guard
+  readonly #isStopping: () => boolean
   #metrics: Promise<() => Promise<string>> | undefined
 
-  constructor(node: Node, guard: Guard) {
+  constructor(node: Node, guard: Guard, isStopping = (): boolean => false) {
+    this.#isStopping = isStopping
     this.#node = node
     this.#guard = guard
     this.#health = new Health(node)
@@ -88,6 +90,7 @@ export class Routes {
     if (wanted !== null && !/^\d{1,4}$/.test(wanted))
       return { status: 400, body: '"peers" is a number, such as ?peers=2\n' }
     const faults = await this.#health.faults(wanted === null ? undefined : Number(wanted))
+    if (faults.length === 0 && this.#isStopping()) return { status: 503, body: 'its gateway is stopping\n' }
     return faults.length === 0 ? { body: 'ok\n' } : { status: 503, body: `${faults.join('\n')}\n` }
   }
 

@@ -9,9 +9,9 @@ import { Server as NetServer } from 'node:net'
 import type { Node } from '../../assembly.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import { hostOf, invalid, KnownNames } from '../../node/host.ts'
-import { CALL_PATH, Gateway, gatewaySettings } from './gateway.ts'
+import { Gateway, gatewaySettings } from './gateway.ts'
 import { AllowedHosts } from './hosts.ts'
-import { type HttpOptions, listenHttp, type PageOptions } from './listen.ts'
+import { CALL_PATH, type HttpOptions, listenHttp, type PageOptions, targetOf } from './listen.ts'
 import { PATHS, Routes } from './routes.ts'
 
 export { type CommandWorkerOptions, handleCommand } from './command-worker.ts'
@@ -19,7 +19,10 @@ export type { HttpOptions, PageOptions } from './listen.ts'
 export { handleUrl, type UrlWorkerOptions } from './url-worker.ts'
 export type { Worker, WorkerOptions } from './worker.ts'
 
-const OPTIONS = new KnownNames('serveHttp()', 'port host prefix allowedHosts call token maxBody')
+const OPTIONS = new KnownNames(
+  'serveHttp()',
+  'port host prefix allowedHosts call token maxBody passHeaders passStatus',
+)
 /** `listen` of a server may have to look up a name first. */
 const LISTEN_MS = 5000
 const DRAIN_MS = 10_000
@@ -54,21 +57,24 @@ export async function serveHttp(
   const settings = gatewaySettings(all)
   const server = where instanceof NetServer ? await listening(where) : await listenHttp(where)
   const { address, url } = placeOf(server)
-  const routes = new Routes(node, ({ headers }) => hosts.refusal(address, headers.host))
-  const gateway = settings && new Gateway(node, settings)
   const isShared = (): boolean => server.listenerCount('request') > 0
-  const release = intercept(server, (request, response) => {
-    const { method, url: whole = '/' } = request
+  const gateway = settings && new Gateway(node, settings, { server, isShared })
+  const isStopping = (): boolean => gateway?.isStopping === true
+  const routes = new Routes(node, ({ headers }) => hosts.refusal(address, headers.host), isStopping)
+  const release = intercept(server, (request, response, awaitsContinue) => {
+    const { method } = request
+    const whole = targetOf(request.url)
     const rest = whole.startsWith(`${prefix}/`) ? whole.slice(prefix.length) : ''
     const [path = ''] = rest.split('?', 1)
     if (gateway !== undefined && path.startsWith(CALL_PATH)) {
       if (isShared() && !(method === 'POST' && gateway.lists(path))) return false
-      gateway.answer(rest, request, response)
+      gateway.answer(rest, response, awaitsContinue)
       return true
     }
     const isOurs =
       (PATHS.includes(path) || (path === '/' && prefix !== '')) && /^(GET|HEAD)$/.test(`${method}`)
-    if (isShared() && !isOurs) return false
+    // A program that is a proxy gets whole URLs, for the pages of other servers.
+    if (isShared() && !(isOurs && whole === request.url)) return false
     void routes.answer(rest, request, response)
     return true
   })
@@ -80,6 +86,8 @@ export async function serveHttp(
     if (isShared()) return
     server.closeAllConnections()
     if (server.listening) await new Promise((resolve) => server.close(resolve))
+    // A drain has only closed its port; this ends its timers.
+    else if (gateway !== undefined) server.close()
   }
   // It ends when the node has closed.
   void routes.view.follow().then(() => close({ drain: 0 }))
@@ -113,14 +121,26 @@ function placeOf(server: Server): { readonly address: string; readonly url: stri
  */
 function intercept(
   server: Server,
-  take: (request: IncomingMessage, response: ServerResponse) => boolean,
+  take: (request: IncomingMessage, response: ServerResponse, awaitsContinue: boolean) => boolean,
 ): () => void {
   const emit = server.emit.bind(server) as (event: string | symbol, ...args: unknown[]) => boolean
   let isActive = true
-  server.emit = (event: string | symbol, ...args: unknown[]): boolean =>
-    (isActive && event === 'request' && take(args[0] as IncomingMessage, args[1] as ServerResponse)) ||
-    emit(event, ...args)
+  server.emit = (event: string | symbol, ...args: unknown[]): boolean => {
+    const awaitsContinue = event === 'checkContinue'
+    if (!isActive || !(awaitsContinue || event === 'request')) return emit(event, ...args)
+    const [request, response] = args as [IncomingMessage, ServerResponse]
+    if (take(request, response, awaitsContinue)) return true
+    if (!awaitsContinue || server.listeners(event).some((each) => each !== holdContinue))
+      return emit(event, ...args)
+    response.writeContinue()
+    return emit('request', ...args)
+  }
+  server.on('checkContinue', holdContinue)
   return () => {
+    if (isActive) server.off('checkContinue', holdContinue)
     isActive = false
   }
 }
+
+/** Without a listener, Node.js answers "Expect: 100-continue" before anybody could refuse the body. */
+function holdContinue(): void {}

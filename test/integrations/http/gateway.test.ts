@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers'
 import test, { type ExecutionContext } from 'ava'
 import { seededRandom } from '../../../src/base/random.ts'
 import { readQuery } from '../../../src/integrations/http/call-request.ts'
+import { answerWhileStarting, listenHttp } from '../../../src/integrations/http/listen.ts'
 import { type HttpOptions, serveHttp } from '../../../src/integrations/http/server.ts'
 import { errorOf, HeldHandler, signal, startMesh, startNode, until } from '../../support/mesh.ts'
 
@@ -178,18 +179,136 @@ test('a client that never reads holds up the generator, and then loses its place
 })
 
 for (const what of ['gateway', 'server'] as const) {
-  test(`a planned stop of the ${what} refuses new calls, and lets an open stream finish`, async (t) => {
+  test(`a planned stop of the ${what} serves calls until the earlier ones end, then closes the port`, async (t) => {
     const parts = await scene(t)
-    const { handler, second } = twoSteps()
-    parts.worker.handle('work', handler)
-    const response = await post(parts.url, EVENTS)
-    const closed = parts[what].close({ drain: 60_000 })
-    t.is(await outcome(post(parts.url, EVENTS)), '503 CLOSED')
-    second.resolve('second')
-    t.is(await text(response), `data: "first"\n\ndata: "second"\n\n${END}`)
+    const steps = [twoSteps(), twoSteps()]
+    parts.worker.handle('work', (index) => steps[index].handler())
+    const stream = (index) =>
+      post(parts.url, { ...EVENTS, ...JSON_TYPE, connection: 'keep-alive' }, `${index}`)
+    const earlier = await stream(0)
+    const closed = parts[what].close({ drain: 120_000 })
+    t.is((await fetch(`${parts.server.url}/readyz?peers=0`)).status, 503)
+    const later = await stream(1)
+    t.is(later.headers.connection, 'close')
+    const whole = `data: "first"\n\ndata: "second"\n\n${END}`
+    steps[0].second.resolve('second')
+    t.is(await text(earlier), whole)
+    await untilRefused(parts.server.url)
+    steps[1].second.resolve('second')
+    t.is(await text(later), whole)
     await closed
   })
 }
+
+async function untilRefused(url: string): Promise<void> {
+  let code: unknown
+  await until(() => {
+    const socket = connect(Number(new URL(url).port), '127.0.0.1', () => socket.destroy())
+    socket.on('error', (error) => {
+      code = error.code
+    })
+    return code === 'ECONNREFUSED'
+  }, 'a closed port')
+}
+
+test('a stop leaves a shared server to its program', async (t) => {
+  const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
+  const server = createServer((_, response) => response.end('ours')).listen(0, '127.0.0.1')
+  t.teardown(() => server.close())
+  const { url, close } = await serveHttp(node, server, { call: ['work'], token })
+  t.is(await outcome(post(`${url}/other`, { expect: '100-continue' }, 'a')), '200 ours')
+  await close()
+  t.is(await outcome(post(`${url}/call/work`, { expect: '100-continue' }, 'a')), '200 ours')
+})
+
+test('a call waits for a gateway that is starting', async (t) => {
+  const server = await listenHttp({})
+  const started = answerWhileStarting(server, true)
+  const answer = outcome(post(`http://127.0.0.1:${server.address().port}/call/work`, JSON_TYPE, '1'))
+  await once(server, 'request')
+  const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
+  node.handle('work', (body) => body + 1)
+  await serveHttp(node, server, { call: ['work'], token })
+  started()
+  t.is(await answer, '200 2')
+})
+
+test('an idle connection is kept longer than a proxy keeps it', async (t) => {
+  const { url } = await scene(t)
+  const { headers } = (await post(`${url}?wait=0`, { connection: 'keep-alive' })).resume()
+  t.is(headers['keep-alive'], 'timeout=75')
+})
+
+test('integers keep their digits, and JSON that no body can hold is refused', async (t) => {
+  const { worker, url } = await scene(t)
+  worker.handle('work', (ids) => [ids, ids.map((id) => typeof id)])
+  const ids = '[1234567890123456789,1234567890123456800]'
+  t.is(await outcome(post(url, JSON_TYPE, ids)), `200 [${ids},["bigint","number"]]`)
+  t.regex(await text(await post(url, JSON_TYPE, '['.repeat(33))), /INVALID_BODY.*deeper than 32 levels/)
+  t.regex(await text(await post(url, JSON_TYPE, '{"__proto__":1}')), /\(rename it\) at __proto__/)
+})
+
+test('encodings, weights and whole URLs are treated as HTTP says', async (t) => {
+  const { worker, url } = await scene(t)
+  worker.handle('work', () => 1)
+  t.is(await outcome(post(url, { 'content-encoding': 'gzip' }, 'a')), '415 INVALID_BODY')
+  t.is(await outcome(post(url, { 'content-encoding': 'Identity' }, 'a')), '200 1')
+  for (const weight of ['q=0', ' Q=0.00 , */*'])
+    t.is(await outcome(post(url, { accept: `text/event-stream;${weight}` })), '200 1')
+  t.is(await text(await post(url, { accept: 'a/b;q=0, text/event-stream;q=0.5' })), `data: 1\n\n${END}`)
+  const whole = request(url, { method: 'POST', path: url, headers: { authorization: `Bearer ${token}` } })
+  t.is(await text((await once(whole.end(), 'response'))[0]), '1\n')
+})
+
+test('a client that expects "100 Continue" gets it only when its body is wanted', async (t) => {
+  const { worker, url } = await scene(t, { maxBody: 3 })
+  worker.handle('work', () => 1)
+  const statuses = async (body: string, given = token): Promise<number[]> => {
+    const headers = {
+      authorization: `Bearer ${given}`,
+      expect: '100-continue',
+      'content-length': body.length,
+    }
+    const seen: number[] = []
+    const posting = request(url, { method: 'POST', headers, agent: false })
+    posting.on('continue', () => seen.push(100) && posting.end(body))
+    const [response] = await once(posting, 'response')
+    await text(response)
+    posting.destroy()
+    return [...seen, response.statusCode]
+  }
+  t.deepEqual(
+    [await statuses('abc'), await statuses('abcd'), await statuses('a', 'x')],
+    [[100, 200], [413], [401]],
+  )
+})
+
+test('only listed headers reach the handler, with the content type', async (t) => {
+  const { gateway, worker, url } = await scene(t, { passHeaders: ['X-User', 'authorization', 'constructor'] })
+  worker.handle('work', (_, { headers }) => headers)
+  const sent = { ...JSON_TYPE, 'X-USER': 'Ann', cookie: 'a', 'zmqnet.client': 'b' }
+  const passed = JSON.stringify({ 'x-user': 'Ann', authorization: `Bearer ${token}`, ...JSON_TYPE })
+  t.is(await outcome(post(url, sent)), `200 ${passed}`)
+  t.is(await text(await post(url, { ...sent, ...EVENTS })), `data: ${passed}\n\n${END}`)
+  for (const headers of [{}, EVENTS])
+    t.is(await outcome(post(url, { ...headers, 'x-user': 'a'.repeat(5000) })), '400 INVALID_ARGUMENT')
+  const plain = await serveHttp(gateway, { call: ['work'], token })
+  t.is(await outcome(post(`${plain.url}/call/work`, sent)), '200 {}')
+  for (const passHeaders of [['Zmqnet.client'], ['a b'], ['*'], 'a'])
+    t.like(await errorOf(t, serveHttp(gateway, { call: ['work'], token, passHeaders })), {
+      code: 'INVALID_ARGUMENT',
+    })
+})
+
+test('on request, the status of a handler from 400 to 499 is that of the response', async (t) => {
+  const { gateway, worker, url } = await scene(t, { passStatus: true })
+  worker.handle('work', (status) => Promise.reject(Object.assign(new Error('no'), { status })))
+  for (const [given, status] of Object.entries({ 399: 500, 400: 400, 499: 499, 503: 500, 404.5: 500 }))
+    for (const headers of [{}, EVENTS])
+      t.is(await outcome(post(url, { ...headers, ...JSON_TYPE }, given)), `${status} HANDLER_FAILED`)
+  const plain = await serveHttp(gateway, { call: ['work'], token })
+  t.is(await outcome(post(`${plain.url}/call/work`, JSON_TYPE, '404')), '500 HANDLER_FAILED')
+})
 
 for (const what of ['gateway', 'server', 'worker'] as const) {
   test(`a stream that the end of the ${what} cuts off ends with an error`, async (t) => {
