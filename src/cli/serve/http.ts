@@ -23,7 +23,7 @@ export const httpOptions = {
     describe: 'The verbs that POST /call/VERB may call, with the token in ZMQNET_HTTP_TOKEN: embed,tokens',
   },
   'http-max-body': { ...COUNT, describe: 'The largest body of such a call, in bytes. Default: 16 MiB' },
-  'http-pass-headers': {
+  'http-pass-header': {
     ...TEXTS,
     coerce: (texts: readonly string[]) => listOf(texts, 'x-user,cookie'),
     describe: 'The headers of such a call that its handler gets, with content-type: x-user,cookie',
@@ -42,7 +42,7 @@ export async function openHttp(
   for (const option of ['http-allow-host', 'http-call'] as const)
     if (values.http === undefined && values[option] !== undefined)
       throw new UsageError(`--${option} needs --http, such as --http 9100`)
-  for (const option of ['http-max-body', 'http-pass-headers', 'http-pass-status'] as const)
+  for (const option of ['http-max-body', 'http-pass-header', 'http-pass-status'] as const)
     if (values['http-call'] === undefined && (values[option] ?? false) !== false)
       throw new UsageError(`--${option} needs --http-call, such as --http-call embed`)
   if (values.http === undefined) return undefined
@@ -62,7 +62,7 @@ export async function openHttp(
 async function pageOptionsOf({ io, values }: Context<typeof httpOptions>): Promise<PageOptions> {
   const { gatewaySettings } = await import('../../integrations/http/gateway.ts')
   const { 'http-allow-host': allowedHosts, 'http-call': call, 'http-max-body': maxBody } = values
-  const { 'http-pass-headers': passHeaders, 'http-pass-status': passStatus } = values
+  const { 'http-pass-header': passHeaders, 'http-pass-status': passStatus } = values
   const token = io.env.ZMQNET_HTTP_TOKEN ?? ''
   const options = given({ allowedHosts, call, maxBody, passHeaders, passStatus, token })
   try {

@@ -24,6 +24,8 @@ const MAX_HELD_BYTES = 256 * 2 ** 20
 const LAST_WORD_MS = 200
 /** At a stop, idle connections end after so long without a call. A busy proxy has used them up by then. */
 const QUIET_MS = 250
+/** The longest that new calls wait while the port closes. */
+const PORT_CLOSE_MS = 1000
 const CHECK_MS = 5
 
 export interface GatewaySettings {
@@ -111,6 +113,8 @@ export class Gateway {
   #lastEndAt = 0
   /** The stops that wait for calls: that of the node, and those of `close`. */
   #drains = 0
+  /** New calls wait for it, so that the event loop has time to empty the backlog of the port. */
+  #portClosed: Promise<void> | undefined
   #isStopping = false
   #isRefusing = false
   #isClosed = false
@@ -186,7 +190,8 @@ export class Gateway {
       !this.#isClosed && performance.now() < startedAt + share * drainMs
     const earlier = [...this.#open]
     while (lasts(0.5) && earlier.some((call) => this.#open.has(call))) await sleep(CHECK_MS)
-    if (!isShared()) await stopListening(server, Math.min(QUIET_MS, drainMs / 4))
+    if (!isShared()) this.#portClosed ??= stopListening(server, Math.min(PORT_CLOSE_MS, drainMs / 4))
+    await this.#portClosed
     this.#isRefusing = server.listening
     this.#lastEndAt = performance.now()
     while (lasts(1) && ((await this.#mayGetCalls()) || this.#open.size > 0)) await sleep(CHECK_MS)
@@ -262,6 +267,7 @@ export class Gateway {
     const { maxPause, ...query } = readQuery(search, isStream)
     const options = { ...query, ...passedHeaders(request, this.#settings.passedHeaders), signal }
     const body = bodyOf(request, await this.#read(call)) as never
+    await this.#portClosed
     signal.throwIfAborted()
     call.hasBegun = true
     if (isStream)

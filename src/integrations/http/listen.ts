@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http'
 import { Server as NetServer, type Socket } from 'node:net'
-import { setImmediate } from 'node:timers/promises'
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { configError } from '../../base/config-error.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { portFault, portOf } from '../socket-options.ts'
@@ -22,7 +22,9 @@ const KEEP_ALIVE_MS = 75_000
 /** How long a call waits for the start of the node. A proxy waits 60 s for its answer. */
 const START_MS = 30_000
 /** A turn of the event loop that took no longer than this had nothing to do. */
-const EMPTY_TURN_MS = 0.1
+const EMPTY_TURN_MS = 0.3
+/** A pause between new connections in which a port may close. */
+const LULL_MS = 20
 /** For a whole request, with its body. */
 export const REQUEST_MS = 60_000
 
@@ -132,23 +134,23 @@ export function answerWhileStarting(server: Server, isGateway = false): () => vo
 }
 
 /**
- * Refuses new connections, and keeps the open ones. The system resets those that it has accepted and Node.js
- * has not, with their requests. So this waits, for at most `withinMs`, for a moment when there are none.
+ * Refuses new connections, and keeps the open ones. The system resets those in its backlog, with their
+ * requests, and has no way to hand them over first. So this closes right after a poll that found none. For
+ * the first half of `withinMs`, it also waits for a lull and a short turn, which make a newcomer unlikely.
  */
 export async function stopListening(server: Server, withinMs: number): Promise<void> {
-  const dueAt = performance.now() + withinMs
-  let hasAccepted = false
+  const startedAt = performance.now()
+  let acceptedAt = startedAt
   const note = (): void => {
-    hasAccepted = true
+    acceptedAt = performance.now()
   }
   server.on('connection', note)
-  // From here on, each wait is one whole turn.
-  await setImmediate()
-  for (let isEmpty = false; !isEmpty && performance.now() < dueAt; ) {
-    const startedAt = performance.now()
-    hasAccepted = false
+  for (let isSafe = false; !isSafe && performance.now() < startedAt + withinMs; ) {
+    await sleep(1)
+    const turnAt = performance.now()
     await setImmediate()
-    isEmpty = !hasAccepted && performance.now() - startedAt <= EMPTY_TURN_MS
+    const isLull = turnAt - acceptedAt > LULL_MS && performance.now() - turnAt < EMPTY_TURN_MS
+    isSafe = isLull || (acceptedAt < turnAt && turnAt > startedAt + withinMs / 2)
   }
   // The method of an HTTP server would also end idle connections, on which a request may be under way.
   if (server.listening) NetServer.prototype.close.call(server)

@@ -211,6 +211,14 @@ async function untilRefused(url: string): Promise<void> {
   }, 'a closed port')
 }
 
+test('a stop serves the connections that still wait in the backlog of its port', async (t) => {
+  const { worker, server, url } = await scene(t)
+  worker.handle('work', () => 1)
+  const answers = Array.from({ length: 50 }, () => outcome(post(url)))
+  await server.close({ drain: 60_000 })
+  t.deepEqual([...new Set(await Promise.all(answers))], ['200 1'])
+})
+
 test('a stop leaves a shared server to its program', async (t) => {
   const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
   const server = createServer((_, response) => response.end('ours')).listen(0, '127.0.0.1')

@@ -45,7 +45,7 @@ for (const [how, recipe] of [
     const [one, two, front] = await freePorts(3)
     const serve = async (port: number) => {
       const line = `serve --json -n gateway-* --bind 127.0.0.1:0 --seed ${worker.address} --drain 2m --http ${port}`
-      const calls = '--http-call greet,refuse,tokens --http-pass-headers x-user --http-pass-status'
+      const calls = '--http-call greet,refuse,tokens --http-pass-header x-user --http-pass-status'
       const gateway = start(t, `${line} ${calls}`.split(' '), { env: { ZMQNET_HTTP_TOKEN: 'secret' } })
       await gateway.until(hasEvent('http'), 'start')
       return gateway
