@@ -25,7 +25,7 @@ const LAST_WORD_MS = 200
 /** At a stop, idle connections end after so long without a call. A busy proxy has used them up by then. */
 const QUIET_MS = 250
 /** The longest that new calls wait while the port closes. */
-const PORT_CLOSE_MS = 1000
+const PORT_CLOSE_MS = 10_000
 const CHECK_MS = 5
 
 export interface GatewaySettings {

@@ -25,6 +25,8 @@ const START_MS = 30_000
 const EMPTY_TURN_MS = 0.3
 /** A pause between new connections in which a port may close. */
 const LULL_MS = 20
+/** How long a port that is to close waits for that. */
+const PATIENCE_MS = 500
 /** For a whole request, with its body. */
 export const REQUEST_MS = 60_000
 
@@ -135,11 +137,12 @@ export function answerWhileStarting(server: Server, isGateway = false): () => vo
 
 /**
  * Refuses new connections, and keeps the open ones. The system resets those in its backlog, with their
- * requests, and has no way to hand them over first. So this closes right after a poll that found none. For
- * the first half of `withinMs`, it also waits for a lull and a short turn, which make a newcomer unlikely.
+ * requests, and has no way to hand them over first. So this closes right after a poll that found none. At
+ * first, it also waits for a lull and a short turn, which make a newcomer unlikely.
  */
 export async function stopListening(server: Server, withinMs: number): Promise<void> {
   const startedAt = performance.now()
+  const patientUntil = startedAt + Math.min(PATIENCE_MS, withinMs / 2)
   let acceptedAt = startedAt
   const note = (): void => {
     acceptedAt = performance.now()
@@ -150,7 +153,7 @@ export async function stopListening(server: Server, withinMs: number): Promise<v
     const turnAt = performance.now()
     await setImmediate()
     const isLull = turnAt - acceptedAt > LULL_MS && performance.now() - turnAt < EMPTY_TURN_MS
-    isSafe = isLull || (acceptedAt < turnAt && turnAt > startedAt + withinMs / 2)
+    isSafe = isLull || (acceptedAt < turnAt && turnAt > patientUntil)
   }
   // The method of an HTTP server would also end idle connections, on which a request may be under way.
   if (server.listening) NetServer.prototype.close.call(server)

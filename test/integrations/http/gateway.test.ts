@@ -211,7 +211,7 @@ async function untilRefused(url: string): Promise<void> {
   }, 'a closed port')
 }
 
-test('a stop serves the connections that still wait in the backlog of its port', async (t) => {
+test.serial('a stop serves the connections that still wait in the backlog of its port', async (t) => {
   const { worker, server, url } = await scene(t)
   worker.handle('work', () => 1)
   const answers = Array.from({ length: 50 }, () => outcome(post(url)))
