@@ -26,7 +26,7 @@ const EMPTY_TURN_MS = 0.3
 /** A pause between new connections in which a port may close. */
 const LULL_MS = 20
 /** How long a port that is to close waits for that. */
-const PATIENCE_MS = 500
+const PATIENCE_MS = 250
 /** For a whole request, with its body. */
 export const REQUEST_MS = 60_000
 
@@ -142,7 +142,7 @@ export function answerWhileStarting(server: Server, isGateway = false): () => vo
  */
 export async function stopListening(server: Server, withinMs: number): Promise<void> {
   const startedAt = performance.now()
-  const patientUntil = startedAt + Math.min(PATIENCE_MS, withinMs / 2)
+  const patienceMs = Math.min(PATIENCE_MS, withinMs / 4)
   let acceptedAt = startedAt
   const note = (): void => {
     acceptedAt = performance.now()
@@ -152,8 +152,10 @@ export async function stopListening(server: Server, withinMs: number): Promise<v
     await sleep(1)
     const turnAt = performance.now()
     await setImmediate()
-    const isLull = turnAt - acceptedAt > LULL_MS && performance.now() - turnAt < EMPTY_TURN_MS
-    isSafe = isLull || (acceptedAt < turnAt && turnAt > patientUntil)
+    const waitedMs = turnAt - startedAt
+    const isLull = turnAt - acceptedAt > LULL_MS || waitedMs > patienceMs
+    const isShort = performance.now() - turnAt < EMPTY_TURN_MS || waitedMs > 3 * patienceMs
+    isSafe = acceptedAt < turnAt && isLull && isShort
   }
   // The method of an HTTP server would also end idle connections, on which a request may be under way.
   if (server.listening) NetServer.prototype.close.call(server)
