@@ -49,9 +49,9 @@ export async function run(context: HandleContext): Promise<number> {
 
 /** Checks the arguments before a node joins the mesh. Other commands do not load the workers. */
 async function offerOf({ io, values, words: [verb = '', ...command] }: HandleContext): Promise<Offer> {
-  const { url, concurrency, 'max-reply': maxReply, lines, 'pass-header': headers, spool } = values
+  const { url, concurrency, 'max-reply': maxReply, lines, 'pass-header': passHeaders, spool } = values
   const limits = given({ concurrency, maxReply, lines })
-  const ofServer = given({ headers, spool })
+  const ofServer = given({ passHeaders, spool })
   const dashes = io.argv.indexOf('--')
   // Without the dashes, options of the command would be taken for ours.
   if (command.length !== (dashes < 0 ? 0 : io.argv.length - dashes - 1))
@@ -61,7 +61,7 @@ async function offerOf({ io, values, words: [verb = '', ...command] }: HandleCon
   const { checkWorker } = await import('../../integrations/http/worker.ts')
   checkWorker(verb, limits)
   if (url === undefined) {
-    if (headers !== undefined || spool !== undefined)
+    if (passHeaders !== undefined || spool !== undefined)
       throw new UsageError('--pass-header and --spool are for a web server; leave them out, or use --url')
     const { handleCommand, launchOf } = await import('../../integrations/http/command-worker.ts')
     launchOf(command)

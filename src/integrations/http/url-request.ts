@@ -38,7 +38,7 @@ interface Target {
 
 /** Throws INVALID_ARGUMENT unless these are names of headers that a caller may set. */
 export function checkHeaders(names: readonly string[]): void {
-  if (!Array.isArray(names)) throw invalid('"headers" is a list of names, such as ["authorization"]')
+  if (!Array.isArray(names)) throw invalid('"passHeaders" is a list of names, such as ["authorization"]')
   for (const name of names) {
     if (typeof name !== 'string' || !HEADER_NAME.test(name))
       throw invalid(`"${String(name)}" is not the name of a header, such as authorization`)

@@ -16,7 +16,7 @@ import { replyOf } from './url-reply.ts'
 import { type Content, checkHeaders, headersOf, post } from './url-request.ts'
 import { checkWorker, failure, uploadOf, type Worker, type WorkerOptions } from './worker.ts'
 
-const OPTIONS = new KnownNames('handleUrl()', 'concurrency maxReply lines headers spool onChange')
+const OPTIONS = new KnownNames('handleUrl()', 'concurrency maxReply lines passHeaders spool onChange')
 /** How often an idle or absent server is tried. */
 const PROBE_MS = 500
 
@@ -26,7 +26,7 @@ export interface UrlWorkerOptions extends WorkerOptions {
    * The names of the headers of a call that the server gets, such as `['authorization']`. With this option,
    * it also gets `content-type`. Any caller can set them. Default: none.
    */
-  readonly headers?: readonly string[]
+  readonly passHeaders?: readonly string[]
   /**
    * Keeps each upload of up to so many bytes in a temporary file, and then sends it with its length,
    * for a server that reads no chunks. A larger one fails. Default: uploads go on at once, in chunks.
@@ -64,8 +64,8 @@ export function checkUrl(given: string | URL): URL {
 }
 
 /** Throws INVALID_ARGUMENT for a wrong one of the options that only a web server has. */
-export function checkUrlOptions({ headers = [], spool = 1 }: UrlWorkerOptions): void {
-  checkHeaders(headers)
+export function checkUrlOptions({ passHeaders = [], spool = 1 }: UrlWorkerOptions): void {
+  checkHeaders(passHeaders)
   if (!Number.isSafeInteger(spool) || spool < 1)
     throw invalid(`"spool" is the most bytes of an upload, from 1 on, not ${spool}`)
 }
@@ -142,7 +142,7 @@ class UrlWorker {
 
   async #handle(body: BodyValue, context: InnerContext): Promise<BodyValue> {
     const { signal } = context
-    const { headers: passed, spool: maxBytes } = this.#settings
+    const { passHeaders: passed, spool: maxBytes } = this.#settings
     const headers = headersOf(body, context, passed)
     // The upload is not touched before this, so that another member can still get all of it.
     const socket = await this.#dial(signal)

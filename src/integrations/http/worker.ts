@@ -9,7 +9,6 @@ import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { checkOptions, checkVerb, count, invalid, RESERVED_PREFIX } from '../../node/host.ts'
 import { parseJson, printJson } from './json.ts'
 
-export { printJson as jsonOf } from './json.ts'
 
 /** The default `maxBody` of a node. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024

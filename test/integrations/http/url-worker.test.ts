@@ -159,8 +159,8 @@ test('wrong arguments of handleUrl are refused at once, also while the server is
     ['zmqnet.a', url],
     ['a', url, { concurrency: 0 }],
     ['a', url, { maxReply: 0 }],
-    ['a', url, { headers: 'cookie' }],
-    ['a', url, { headers: ['content-length'] }],
+    ['a', url, { passHeaders: 'cookie' }],
+    ['a', url, { passHeaders: ['content-length'] }],
     ['a', url, { lines: 'yes' }],
     ['a', url, { spool: true }],
   ]
@@ -250,7 +250,7 @@ test('a web server gets only the listed headers of a call, and its type', async 
   const headers = { 'x-user': 'zoé', cookie: 'c', 'content-type': 'text/csv' }
   const plain = await scene(t, listener)
   t.is(textOf(await plain.call('a', { headers })), 'undefined undefined application/json "a"')
-  const { call } = await scene(t, listener, { headers: ['X-User'] })
+  const { call } = await scene(t, listener, { passHeaders: ['X-User'] })
   for (const body of ['a', Buffer.from('a')])
     t.is(textOf(await call(body, { headers })), 'zoé undefined text/csv a')
   t.is(textOf(await call([1], { headers })), 'zoé undefined application/json [1]')
