@@ -139,10 +139,7 @@ export function resolveNodeSettings(
   // An invitation for several nodes has the address of all of them.
   const own = invited?.endsWith('*') === true ? undefined : security?.address
   const advertise = readSeeds(toList(options.advertise ?? own), 'advertise', report)
-  const numbers = { ...readTimes(options, config, report), ...readShared(options, report) }
-  const { maxWork: maxWorkBytes } = options
-  if (maxWorkBytes !== undefined)
-    checkBytes('maxWork', maxWorkBytes, [LOWEST_WORK_BYTES, HIGHEST_WORK_BYTES], report)
+  const numbers = { ...readTimes(options, config, report), ...readBytes(options, report) }
   checkShown(options, report)
   const joined = security?.certificate.network ?? network
   const store = readStore(options, { state: mesh.state, network: joined, bind }, report)
@@ -159,7 +156,6 @@ export function resolveNodeSettings(
     labels: options.labels,
     bind,
     ...numbers,
-    ...(maxWorkBytes !== undefined && { maxWorkBytes }),
     isOpen,
     security,
     ...(store && { store }),
@@ -341,6 +337,18 @@ function readShared(
   checkBytes('maxBody', maxBody, [LOWEST_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES], report)
   checkBytes('maxPerPeer', maxPerPeer, [LOWEST_PEER_BYTES, HIGHEST_PEER_BYTES], report)
   return { maxBodyBytes: maxBody, maxPeerBytes: maxPerPeer }
+}
+
+/** The limits in bytes of a node. */
+function readBytes(
+  options: NodeOptions,
+  report: Report,
+): Pick<NodeSettings, `max${'Body' | 'Peer' | 'Work'}Bytes`> {
+  const { maxWork } = options
+  const shared = readShared(options, report)
+  if (maxWork === undefined) return shared
+  checkBytes('maxWork', maxWork, [LOWEST_WORK_BYTES, HIGHEST_WORK_BYTES], report)
+  return { ...shared, maxWorkBytes: maxWork }
 }
 
 function checkBytes(path: string, bytes: number, range: readonly [number, number], report: Report): void {

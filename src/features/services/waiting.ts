@@ -113,10 +113,8 @@ export class Waiting {
     const option = job.endsAt === undefined ? 'deadline' : 'timeout'
     const limited = candidates.find(({ refusal }) => refusal !== undefined)
     const why = limited === undefined ? '' : ` ("${limited.view.name}": ${limited.refusal})`
-    job.refuse(
-      'OVERLOADED',
-      `${job.to === undefined ? who : `"${job.to}" is`} full${why}; start more, or allow more time with "${option}"`,
-    )
+    const full = `${job.to === undefined ? who : `"${job.to}" is`} full${why}`
+    job.refuse('OVERLOADED', `${full}; start more, or allow more time with "${option}"`)
   }
 
   #listen(job: Job, signals: readonly AbortSignal[]): void {
