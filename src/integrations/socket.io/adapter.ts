@@ -2,18 +2,25 @@
  * Connects Socket.IO servers over the mesh: rooms, broadcasts, acknowledgements and the other methods of a
  * server reach the clients of all servers. Each server has a node. The work is done by the ClusterAdapter of
  * Socket.IO; servers.ts knows how its messages travel, and which servers live.
+ *
+ * ClusterAdapter awaits each publication before it serves its own clients, so later statements of the program
+ * would overtake it. The methods here do both at once, as a server without an adapter does.
  */
 
 import {
+  Adapter,
+  type BroadcastOptions,
   ClusterAdapterWithHeartbeat,
   type ClusterMessage,
   type ClusterResponse,
   MessageType,
+  type Room,
 } from 'socket.io-adapter'
 import { ZmqnetError } from '../../errors.ts'
 import type { Node } from '../../node/api/node.ts'
 import { hostOf } from '../../node/host.ts'
-import { ABSENT } from './message.ts'
+import { Acknowledgements } from './acknowledgements.ts'
+import { ABSENT, type Message } from './message.ts'
 import { OldServers } from './old-servers.ts'
 import { Servers } from './servers.ts'
 
@@ -21,6 +28,9 @@ import { Servers } from './servers.ts'
 const NEVER_MS = 2 ** 31 - 1
 /** Only servers of 0.2 learn from these messages who is there. */
 const SIGNS_OF_LIFE = [MessageType.HEARTBEAT, MessageType.ADAPTER_CLOSE]
+
+/** What a server does for its own clients. */
+const LOCAL = Adapter.prototype
 
 /** The part of a namespace of Socket.IO that is needed here. */
 interface Namespace {
@@ -68,6 +78,10 @@ function siteOf(node: Node): Site {
 class ZmqnetAdapter extends ClusterAdapterWithHeartbeat {
   readonly #name: string
   readonly #site: Site
+  /** The ids of the other servers that count. ClusterAdapter keeps its own list private. */
+  readonly #others = new Set<string>()
+  readonly #acknowledgements = new Acknowledgements()
+  #requestCount = 0
 
   constructor(space: Namespace, site: Site) {
     const { name } = space
@@ -105,6 +119,61 @@ class ZmqnetAdapter extends ClusterAdapterWithHeartbeat {
     this.#site.oldServers.greet(this.#name, this.uid)
   }
 
+  override onMessage(message: Message): void {
+    const { uid } = message
+    if (uid === this.uid) return
+    if (message.type === MessageType.ADAPTER_CLOSE) this.#others.delete(uid)
+    else this.#others.add(uid)
+    super.onMessage(message as ClusterMessage)
+    if (message.type === MessageType.ADAPTER_CLOSE) this.#acknowledgements.lose(uid)
+    else if (message.type === MessageType.BROADCAST_CLIENT_COUNT)
+      this.#acknowledgements.counted(message.data.requestId, uid, message.data.clientCount)
+    else if (message.type === MessageType.BROADCAST_ACK)
+      this.#acknowledgements.acknowledged(message.data.requestId, uid, message.data.packet)
+  }
+
+  override broadcast(packet: unknown, options: BroadcastOptions): Promise<void> {
+    this.#tellOthers(MessageType.BROADCAST, options, { packet })
+    return Promise.resolve(LOCAL.broadcast.call(this, packet, options))
+  }
+
+  override broadcastWithAck(
+    packet: unknown,
+    options: BroadcastOptions,
+    onClientCount: (count: number) => void,
+    onAcknowledgement: (value: unknown) => void,
+  ): void {
+    const requestId = `${this.uid}-${++this.#requestCount}`
+    const from = { servers: this.#others, timeoutMs: options.flags?.timeout ?? 0 }
+    // Socket.IO waits for all servers even then.
+    if (options.flags?.local) for (const _ of this.#others) onClientCount(0)
+    else this.#acknowledgements.expect(requestId, from, { onClientCount, onAcknowledgement })
+    this.#tellOthers(MessageType.BROADCAST, options, { packet, requestId })
+    LOCAL.broadcastWithAck.call(this, packet, options, onClientCount, onAcknowledgement)
+  }
+
+  override addSockets(options: BroadcastOptions, rooms: Room[]): Promise<void> {
+    this.#tellOthers(MessageType.SOCKETS_JOIN, options, { rooms })
+    return Promise.resolve(LOCAL.addSockets.call(this, options, rooms))
+  }
+
+  override delSockets(options: BroadcastOptions, rooms: Room[]): Promise<void> {
+    this.#tellOthers(MessageType.SOCKETS_LEAVE, options, { rooms })
+    return Promise.resolve(LOCAL.delSockets.call(this, options, rooms))
+  }
+
+  override disconnectSockets(options: BroadcastOptions, close: boolean): Promise<void> {
+    this.#tellOthers(MessageType.DISCONNECT_SOCKETS, options, { close })
+    return Promise.resolve(LOCAL.disconnectSockets.call(this, options, close))
+  }
+
+  /** It comes before the local part, whose listeners may emit: the others must get the cause first. */
+  #tellOthers(type: MessageType, { rooms, except = new Set(), flags }: BroadcastOptions, data: object): void {
+    if (flags?.local) return
+    const opts = { rooms: [...rooms], except: [...except], flags }
+    this.publish({ type, data: { ...data, opts } } as ClusterMessage)
+  }
+
   override serverSideEmit(packet: unknown[]): Promise<unknown> {
     const acknowledge = packet.at(-1)
     if (typeof acknowledge !== 'function') return super.serverSideEmit(packet)
@@ -118,7 +187,7 @@ class ZmqnetAdapter extends ClusterAdapterWithHeartbeat {
   protected override async doPublish(message: ClusterMessage): Promise<string> {
     if (!SIGNS_OF_LIFE.includes(message.type)) this.#site.servers.publish(message)
     this.#site.oldServers.publish(message)
-    // The clients of this server do not wait for the others.
+    // Only connectionStateRecovery needs an offset.
     return ''
   }
 

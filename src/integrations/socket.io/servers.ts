@@ -34,6 +34,8 @@ export class Servers {
   /** What was published while the node looked for its mesh, and the members that have got it. */
   #early: { readonly queue: Queue; readonly served: Set<string>; dropped: number } | undefined
   #isAnnounced = false
+  /** The node delivers its last messages. An answer that began now could be cut off, and count as lost. */
+  #isLeaving = false
 
   constructor(host: Host, adapters: ReadonlyMap<string, Receiver>) {
     this.#host = host
@@ -48,6 +50,13 @@ export class Servers {
       this.#setLiving(peer, false)
       this.#look(peer)
     })
+    host.onClose({
+      deliver: () => {
+        this.#isLeaving = true
+        this.closed()
+        return undefined
+      },
+    })
     if (!host.hasMetAll) this.#keepEarlyMessages()
     for (const { name } of host.peers()) this.#look(name)
   }
@@ -60,7 +69,7 @@ export class Servers {
 
   /** A namespace has closed. The card must not overtake the last answers of a server. */
   closed(): void {
-    if (this.#adapters.size === 0) void this.#channels.delivered().then(() => this.#announce())
+    if (!this.#hasServer) void this.#channels.delivered().then(() => this.#announce())
   }
 
   publish(message: Message): void {
@@ -86,8 +95,10 @@ export class Servers {
     if (message === undefined) return
     message.uid = UID + from
     const adapter = this.#adapters.get(message.nsp)
+    const answer = answerOfAbsent(message)
+    // Who asks stops waiting when the card shows no server.
+    if (answer !== undefined && this.#isLeaving) return
     if (adapter === undefined) {
-      const answer = answerOfAbsent(message)
       if (answer !== undefined) this.respond(message.uid, answer)
       return
     }
@@ -99,8 +110,12 @@ export class Servers {
     }
   }
 
+  get #hasServer(): boolean {
+    return this.#adapters.size > 0 && !this.#isLeaving
+  }
+
   #announce(): void {
-    const hasServer = this.#adapters.size > 0
+    const hasServer = this.#hasServer
     if (hasServer !== this.#isAnnounced) this.#host.announce(KEY, hasServer || undefined)
     this.#isAnnounced = hasServer
   }

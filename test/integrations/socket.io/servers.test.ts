@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { Server } from 'socket.io'
 import { createAdapter } from '../../../src/integrations/socket.io/adapter.ts'
+import { hostOf } from '../../../src/node/host.ts'
 import { simulate } from '../../../src/sim/index.ts'
 
 async function start(t: ExecutionContext) {
@@ -101,4 +102,56 @@ test('an event that cannot be sent or whose listener throws is reported, and cos
   here.serverSideEmit('note', 2)
   await sim.run(1000)
   t.deepEqual([heard, losses], [[2], ['here unsendable', 'there dropped', 'failed']])
+})
+
+for (const end of ['stop', 'crash'] as const) {
+  test(`emitWithAck does not wait for a server that ends with a ${end}`, async (t) => {
+    const { sim, here } = await start(t)
+    const ended = sim[end]('there')
+    const asked = here.timeout(60_000).emitWithAck('question')
+    await ended
+    t.deepEqual(await sim.settle(asked), [])
+  })
+}
+
+test('emitWithAck waits only for the servers that counted at the emit', async (t) => {
+  const { sim, here, serve } = await start(t)
+  t.deepEqual(await sim.settle(here.local.timeout(60_000).emitWithAck('question')), [])
+  serve('other')
+  await sim.run(1000)
+  sim.partition(['here'], ['other'])
+  await sim.runUntil(() =>
+    sim
+      .node('here')
+      .peers()
+      .some(({ state }) => state === 'dead'),
+  )
+  sim.heal()
+  sim.stall('there', 8000)
+  let answeredAt = 0
+  const askedAt = sim.now
+  here.timeout(60_000).emit('question', () => (answeredAt = sim.now))
+  await sim.runUntil(() => answeredAt > 0)
+  t.true(answeredAt - askedAt >= 8000)
+})
+
+test('a node that is asked while it closes reports no loss, and holds up nobody', async (t) => {
+  const { sim, here, losses } = await start(t)
+  const host = hostOf(sim.node('there'))
+  // Another feature needs longer for its last messages.
+  host.onClose({ deliver: () => host.pause(500) })
+  const waits: Promise<number>[] = []
+  const stop = sim.node('here').every(1, () => {
+    const askedAt = sim.now
+    waits.push(
+      here
+        .timeout(60_000)
+        .emitWithAck('question')
+        .then(() => sim.now - askedAt),
+    )
+  })
+  await sim.stop('there')
+  stop()
+  t.true(Math.max(...(await sim.settle(Promise.all(waits)))) < 250)
+  t.deepEqual(losses, [])
 })
