@@ -56,6 +56,8 @@ export class Documents {
 
   delete(name: string): void {
     this.#byName.delete(name)
+    // Nor must the choice of who gets its last changes.
+    this.holders.forgetAll()
     this.#announce()
   }
 

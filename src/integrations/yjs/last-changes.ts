@@ -6,6 +6,7 @@
 import type { Node } from '../../node/api/node.ts'
 import { type Host, hostOf } from '../../node/host.ts'
 import { hasArrived } from './arrival.ts'
+import { type Delivery, Outbox } from './outbox.ts'
 
 const CHECK_MS = 5
 /** How long a node that stops right after its start still looks for its mesh. */
@@ -19,12 +20,14 @@ export interface EndingDocument {
 
 export class LastChanges {
   readonly #host: Host
-  #underWay = 0
+  /** At most one for each member. */
+  readonly #outboxes = new Map<string, Outbox>()
 
   constructor(node: Node, documents: ReadonlyMap<string, EndingDocument>) {
     this.#host = hostOf(node)
     const isEarly = (): boolean =>
       [...documents.values()].some((each) => each.isUnshared()) && !hasArrived(node)
+    this.#host.on('member:forgotten', ({ member }) => this.#outboxes.delete(member))
     this.#host.onClose({
       deliver: (ms) => {
         const endsAt = this.#host.now + ms
@@ -35,17 +38,22 @@ export class LastChanges {
         if (!isEarly()) return send()
         return this.#waitWhile(isEarly, this.#host.now + Math.min(ms / 2, ARRIVAL_MS)).then(send)
       },
-      end: (cutOff) => cutOff('Changes of documents that were still on their way', this.#underWay),
+      end: (cutOff) => {
+        for (const outbox of this.#outboxes.values()) outbox.reportLosses()
+        cutOff('Changes of documents that were still on their way', this.#underWay)
+      },
     })
   }
 
   /** Keeps the node until this delivery has ended. */
-  add(delivery: Promise<unknown>): void {
-    this.#underWay += 1
-    const end = (): void => {
-      this.#underWay -= 1
-    }
-    delivery.then(end, end)
+  add(to: string, delivery: Delivery): void {
+    const outbox = this.#outboxes.get(to) ?? new Outbox(this.#host, to)
+    this.#outboxes.set(to, outbox)
+    outbox.add(delivery)
+  }
+
+  get #underWay(): number {
+    return [...this.#outboxes.values()].reduce((sum, { count }) => sum + count, 0)
   }
 
   async #waitWhile(condition: () => boolean, endsAt: number): Promise<void> {

@@ -237,14 +237,20 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     const { holders, lastChanges } = this.#documents
     let whole: Uint8Array[] | undefined
     for (const { peer: to, isAbsent } of this.#lacking(this.#count, this.#members().filter(isReachable))) {
-      if (isAbsent) continue
       const lacks = this.#count - (this.#peers.get(to)?.has ?? -1)
       const isInLog = lacks <= this.#log.length
       if (!isInLog) whole ??= [Y.encodeStateAsUpdate(this.doc)]
-      const updates = isInLog ? this.#log.slice(-lacks) : whole
-      const message = Message.encode({ name: this.#name, updates, kinds: this.#kinds.all() })
-      const send = (): Promise<unknown> => this.#host.call(VERB, message, { to, ...CALL })
-      lastChanges.add(this.#sources.has(to) ? send() : holders.mayHold(to).then((may) => may && send()))
+      const updates = isInLog ? this.#log.slice(-lacks) : (whole ?? [])
+      const content = { updates, kinds: this.#kinds.all() }
+      const call = (message: Omit<Message, 'name'>): Promise<unknown> =>
+        this.#host.call(VERB, Message.encode({ name: this.#name, ...message }), { to, ...CALL })
+      // One that was absent may have opened the document since. An empty message asks for that.
+      const shares = async (): Promise<unknown> => (await holders.mayHold(to)) && (!isAbsent || call({}))
+      const isSource = this.#sources.has(to) && !isAbsent
+      lastChanges.add(to, {
+        sizeBytes: updates.reduce((sum, { length }) => sum + length, 0),
+        send: async () => (isSource || (await shares())) && call(content),
+      })
     }
   }
 

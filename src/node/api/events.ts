@@ -94,7 +94,7 @@ export type NodeEvent =
     }
   /**
    * `count` messages to a peer (`out`) or from it (`in`) may be lost. `channel` says whose they are:
-   * "socket.io". docs/socket-io.md explains the reasons.
+   * "socket.io" or "yjs". docs/socket-io.md and docs/shared-state.md explain the reasons.
    */
   | {
       readonly kind: 'channel:lost'

@@ -431,3 +431,32 @@ test('newcomers that have met each other still wait for a seed that is late', as
   })
   t.deepEqual(await sim.settle(Promise.all(atSync)), [42, 42])
 })
+
+for (const [count, length, state] of [
+  [200, 100_000, 'synced'],
+  [2000, 10_000, 'not synced'],
+  [200, 100_000, 'just opened at the other end'],
+] as const) {
+  test(`a planned stop delivers the last changes of ${count} documents that are ${state}`, async (t) => {
+    const { sim, share } = await start(t, ['alpha', 'bravo'])
+    const open = (name: string) => Array.from({ length: count }, (_, page) => share(name, `page ${page}`).doc)
+    const sources = open('alpha')
+    if (state === 'just opened at the other end') await sim.run(1000)
+    const copies = open('bravo')
+    if (state === 'synced') await sim.run(1000)
+    for (const doc of sources) doc.getText('text').insert(0, 'x'.repeat(length))
+    await sim.stop('alpha', { drain: 15_000 })
+    t.is(copies.filter((doc) => doc.getText('text').length === length).length, count)
+  })
+}
+
+test('last changes that a member refuses, or dies without, are reported', async (t) => {
+  const { sim, alpha, bravo } = await startShared(t)
+  const losses: string[] = []
+  sim.node('alpha').on('channel:lost', ({ peer, reason, count }) => losses.push(`${peer} ${reason} ${count}`))
+  bravo.doc.getText('limits')
+  limits(alpha).set('perMinute', 600)
+  sim.crash('charlie')
+  await sim.stop('alpha', { drain: 15_000 })
+  t.deepEqual(losses.sort(), ['bravo unsendable 1', 'charlie unreachable 1'])
+})
