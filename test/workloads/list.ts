@@ -13,6 +13,7 @@ import { overload } from './applications/overload.ts'
 import { presence } from './applications/presence.ts'
 import { rollingRestart } from './applications/rolling-restart.ts'
 import { telemetry } from './applications/telemetry.ts'
+import { together } from './applications/together.ts'
 import { tokens } from './applications/tokens.ts'
 import { totalCrash } from './applications/total-crash.ts'
 import type { Workload } from './workload.ts'
@@ -31,4 +32,5 @@ export const WORKLOADS: readonly Workload[] = [
   frozenHub,
   totalCrash,
   lateNode,
+  together,
 ].flat()

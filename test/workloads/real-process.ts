@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type CloseOptions, createNode, type Node, type NodeOptions } from 'zmqnet'
+import { type CloseOptions, connect, createNode, type Node, type NodeOptions } from 'zmqnet'
 import { machineNow } from '../support/machine-clock.ts'
 import { WORKLOADS } from './list.ts'
 import type { Orders, Recorded, Workload } from './workload.ts'
@@ -21,7 +21,12 @@ const commands: Orders = {
   async start(options: NodeOptions, scale: number) {
     node = await createNode({ ...options, log: false })
     const record = (kind: string, id: number) => records.push({ kind, id, by: node.name, atMs: machineNow() })
-    orders = workload.program({ node, scale, now: machineNow, sleep, block, record, heapBytes })
+    const connectTo = (member: string) => {
+      const seeds = node.peers().flatMap(({ name, address }) => (name === member ? [address] : []))
+      return connect({ seeds, network: options.network, log: false })
+    }
+    const place = { node, scale, now: machineNow, sleep, block, record, heapBytes, connect: connectTo }
+    orders = workload.program(place)
     return node.address
   },
   ask: (order: string, args: never[]) => orders[order]?.(...args),

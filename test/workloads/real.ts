@@ -19,7 +19,7 @@ const SCALE = 10
 const MAX_PROCESS_MS = 300_000
 
 export async function runReal(workload: Workload, seed: number): Promise<Figure[]> {
-  const processes = new Processes(workload.name)
+  const processes = new Processes(workload)
   const world: World = {
     scale: SCALE,
     isReal: true,
@@ -52,7 +52,7 @@ function childrenOf({ process: { pid } }: Running): number[] {
 }
 
 class Processes {
-  readonly #workload: string
+  readonly #workload: Workload
   readonly #network = `work-${randomUUID().slice(0, 8)}`
   readonly #folder = mkdtempSync(join(tmpdir(), 'zmqnet-workload-'))
   readonly #children = new Map<string, Running>()
@@ -65,7 +65,7 @@ class Processes {
   #count = 0
   #isOver = false
 
-  constructor(workload: string) {
+  constructor(workload: Workload) {
     this.#workload = workload
   }
 
@@ -73,9 +73,12 @@ class Processes {
   async start(names: readonly string[]): Promise<void> {
     if (this.#isOver) return
     for (const name of names) this.#fork(name)
-    await Promise.all(names.map((name) => this.tell(name, 'load', [this.#workload])))
+    await Promise.all(names.map((name) => this.tell(name, 'load', [this.#workload.name])))
     const options = { network: this.#network, bind: '127.0.0.1:0', seeds: this.#seeds }
-    const start = (name?: string) => this.tell(name ?? '', 'start', [{ ...options, name }, SCALE])
+    const start = (name = '') => {
+      const store = this.#workload.store?.includes(name) ? { dir: join(this.#folder, 'store') } : undefined
+      return this.tell(name, 'start', [{ ...options, name, store }, SCALE])
+    }
     const rest = [...names]
     if (this.#seeds.length === 0) this.#seeds.push(await start(rest.shift()))
     await Promise.all(rest.map(start))

@@ -9,10 +9,10 @@ import type { Figure, Orders, Recorded, Workload, World } from './workload.ts'
 const MAX_VIRTUAL_MS = 600_000
 
 export async function runSimulated(workload: Workload, { random, simulate }: SeedRun): Promise<Figure[]> {
-  const { nodes } = workload
+  const { nodes, store = false } = workload
   const records: Recorded[] = []
   const programs = new Map<string, Orders>()
-  const sim = await simulate({ nodes, seeds: nodes.slice(0, 1) })
+  const sim = await simulate({ nodes, store, seeds: nodes.slice(0, 1) })
   const shared = { scale: 1, now: () => sim.now }
   const nextTurn = (name?: string) => new Promise<void>((resolve) => sim.after(0, resolve, name))
   const block = (name: string, ms: number): Promise<void> => {
@@ -24,6 +24,7 @@ export async function runSimulated(workload: Workload, { random, simulate }: See
     const orders = workload.program({
       ...shared,
       node,
+      connect: (member) => sim.client({ seeds: [member] }),
       sleep: (ms) => sim.sleep(Math.ceil(ms), name),
       block: (ms) => block(name, ms),
       record: (kind, id) => records.push({ kind, id, by: name, atMs: sim.now }),

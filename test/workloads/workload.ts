@@ -4,7 +4,7 @@
  */
 
 import type { Random } from '../../src/base/random.ts'
-import type { Node } from '../../src/index.ts'
+import type { Client, Node } from '../../src/index.ts'
 
 /** What a plan can ask of a process. Arguments and results must be JSON. */
 export type Orders = Record<string, (...args: never[]) => unknown>
@@ -13,6 +13,8 @@ export interface Workload<O extends Orders = Orders> {
   readonly name: string
   /** They start together. The first is the seed of the others, and must stay unless all are killed. */
   readonly nodes: readonly string[]
+  /** The nodes that serve the store. Default: none. */
+  readonly store?: readonly string[]
   /** With real processes it keeps the cores busy, so nothing runs beside it. */
   readonly isHeavy?: boolean
   /** The number of seeds in the gate. Default 1. With 0, it never runs in the simulator. */
@@ -33,6 +35,8 @@ interface Surroundings {
 /** What a program has. */
 export interface Place extends Surroundings {
   readonly node: Node
+  /** Starts a client whose only seed is this member. */
+  connect(member: string): Promise<Client>
   /** Blocks the event loop, as a computation does. */
   block(ms: number): Promise<void>
   /** Counts a piece of work. The record does not travel through the mesh. */
