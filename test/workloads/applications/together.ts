@@ -21,6 +21,8 @@ import {
 
 const SHOPS = names('shop', 3)
 const MEAN_GAP_MS = 1000
+/** Of each kind. So a run that has fallen behind still ends, and shows its figures. */
+const MAX_BATCHES = 20
 /** The time between two restarts. */
 const STEP_MS = 1000
 /** What a new node offers needs a round trip to be known. */
@@ -219,10 +221,16 @@ async function plan(world: World<Shop>, devices: Devices): Promise<Figure[]> {
     await world.sleep(STEP_MS)
   }
   const load = async (kind: string): Promise<void> => {
-    for (; isRolling; await world.sleep(world.random.below(2 * MEAN_GAP_MS))) void run.submit(kind)
+    for (let count = 0; isRolling && count < MAX_BATCHES; count += 1) {
+      void run.submit(kind)
+      await world.sleep(world.random.below(2 * MEAN_GAP_MS))
+    }
   }
   await Promise.all(SHOPS.map((shop) => run.begin(shop)))
   await world.ask(OFFICE, 'connect', SHOPS[0])
+  // A task begins when the mesh has been calm for some seconds. Only one that runs can be handed over.
+  const dueAt = world.now() + MAX_WAIT_MS
+  while ((await world.records('task')).length === 0 && world.now() < dueAt) await world.sleep(CHECK_MS)
   await Promise.all([roll().finally(() => (isRolling = false)), ...run.kinds.map(load)])
   const figures = [...(await run.judge()), ...(await judgeTheRest(world, rolledAt))]
   await world.ask(OFFICE, 'end')
