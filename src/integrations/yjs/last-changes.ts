@@ -27,6 +27,10 @@ export class LastChanges {
     this.#host = hostOf(node)
     const isEarly = (): boolean =>
       [...documents.values()].some((each) => each.isUnshared()) && !hasArrived(node)
+    this.#host.on('peer:left', ({ peer }) => {
+      this.#outboxes.get(peer)?.end()
+      this.#outboxes.delete(peer)
+    })
     this.#host.on('member:forgotten', ({ member }) => this.#outboxes.delete(member))
     this.#host.onClose({
       deliver: (ms) => {

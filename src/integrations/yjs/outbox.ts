@@ -39,6 +39,7 @@ export class Outbox {
   #openCount = 0
   #openBytes = 0
   #failsSince: number | undefined
+  #isEnded = false
 
   constructor(host: Host, peer: string) {
     this.#host = host
@@ -54,6 +55,11 @@ export class Outbox {
     if (this.count >= MAX_WAITING && !this.#host.isClosing) this.#lose('overflow')
     else this.#waiting.push(delivery)
     this.#fillWindow()
+  }
+
+  /** A member that has said goodbye wants nothing more, so the rest is not a loss. */
+  end(): void {
+    this.#isEnded = true
   }
 
   reportLosses(): void {
@@ -81,9 +87,8 @@ export class Outbox {
 
   async #mustRepeat(send: Delivery['send']): Promise<boolean> {
     const host = this.#host
+    if (this.#isEnded) return false
     const state = host.peer(this.#peer)?.state
-    // A member that has said goodbye wants nothing more.
-    if (state === 'left') return false
     const isLate = !host.isClosing && host.now - (this.#failsSince ?? host.now) > PATIENCE_MS
     if (state === undefined || state === 'dead' || isLate) return this.#lose('unreachable')
     try {

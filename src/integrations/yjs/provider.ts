@@ -110,6 +110,8 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     const stops = [
       node.every(TICK_MS, () => this.#tick()),
       node.on('link:up', () => this.#refresh()),
+      // A call that waits for a restart opens the link before its peer is a member again.
+      node.on('member:joined', () => this.#refresh()),
       node.on('peer:dead', lose),
       node.on('peer:left', lose),
       node.on('peer:restarted', lose),
