@@ -20,7 +20,8 @@ const commands: Orders = {
   },
   async start(options: NodeOptions, scale: number) {
     node = await createNode({ ...options, log: false })
-    const record = (kind: string, id: number) => records.push({ kind, id, by: node.name, atMs: machineNow() })
+    const record = (kind: string, id: number, note?: string) =>
+      records.push({ kind, id, note, by: node.name, atMs: machineNow() })
     const connectTo = (member: string) => {
       const seeds = node.peers().flatMap(({ name, address }) => (name === member ? [address] : []))
       return connect({ seeds, network: options.network, log: false })

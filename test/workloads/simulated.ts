@@ -27,7 +27,7 @@ export async function runSimulated(workload: Workload, { random, simulate }: See
       connect: (member) => sim.client({ seeds: [member] }),
       sleep: (ms) => sim.sleep(Math.ceil(ms), name),
       block: (ms) => block(name, ms),
-      record: (kind, id) => records.push({ kind, id, by: name, atMs: sim.now }),
+      record: (kind, id, note) => records.push({ kind, id, note, by: name, atMs: sim.now }),
       heapBytes: () => 0,
     })
     programs.set(name, orders)

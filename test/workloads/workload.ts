@@ -40,7 +40,7 @@ export interface Place extends Surroundings {
   /** Blocks the event loop, as a computation does. */
   block(ms: number): Promise<void>
   /** Counts a piece of work. The record does not travel through the mesh. */
-  record(kind: string, id: number): void
+  record(kind: string, id: number, note?: string): void
   /** After a garbage collection. 0 in the simulator, where all nodes share one heap. */
   heapBytes(): number
 }
@@ -73,6 +73,7 @@ export interface Recorded {
   readonly id: number
   readonly by: string
   readonly atMs: number
+  readonly note?: string
 }
 
 export interface Figure {

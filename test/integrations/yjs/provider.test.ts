@@ -474,7 +474,9 @@ test('a member that returns while a call waits for it gets later changes', async
   // This call opens the link before the member has joined again.
   const called = sim.node('bravo').call('greet', null, { to: 'charlie' })
   await sim.settle(Promise.all([worked, closed]))
-  await sim.run(20)
+  await sim.stop('charlie')
+  // Without its seed, charlie does not greet bravo first.
+  sim.stall('alpha', 500)
   await sim.restart('charlie')
   sim.node('charlie').handle('greet', () => 'hello')
   const charlie = share('charlie')

@@ -12,7 +12,7 @@ import type { Place } from '../workload.ts'
 
 export const OFFICE = 'office'
 export const TOKEN = 'a-token-for-this-workload'
-export const LOSSES = ['channel:lost', 'topic:gap', 'handler:failed'] as const
+const LOSSES = ['channel:lost', 'topic:gap', 'handler:failed'] as const
 const DOCUMENTS = 20
 const JOB_MS = 20
 const TASK_MS = 100
@@ -34,7 +34,9 @@ export const idOfTopic = (topic: string): number => Number(topic.split('/').at(-
 /** Says what failed: one text for each piece of work. */
 export async function failuresOf(works: readonly unknown[]): Promise<string[]> {
   return (await Promise.allSettled(works)).flatMap((result) =>
-    result.status === 'rejected' ? [`${result.reason.code ?? ''} ${result.reason.message}`] : [],
+    result.status === 'rejected'
+      ? [`${result.reason.code ?? ''} ${result.reason.message}`.replace(/\d+ ms/g, 'N ms')]
+      : [],
   )
 }
 
@@ -169,7 +171,8 @@ function shop(place: Place) {
   const { node, record } = place
   record('start', 0)
   setHandlers(place)
-  for (const kind of LOSSES) node.on(kind, () => record(kind, 0))
+  for (const kind of LOSSES)
+    node.on(kind, ({ verb, error, reason }) => record('loss', 0, `${kind} ${reason ?? `${verb} ${error}`}`))
   const works = worksOf(place)
   return {
     /** With real processes, it returns where the gateway and the endpoint for devices are. */

@@ -7,17 +7,7 @@
 import type { MqttClient } from 'mqtt'
 import { type Figure, figure, names, none, type Recorded, type Workload, type World } from '../workload.ts'
 import { type Devices, withDevices } from './devices.ts'
-import {
-  type Batch,
-  failuresOf,
-  idOfTopic,
-  idsOf,
-  LOSSES,
-  OFFICE,
-  program,
-  type Shop,
-  TOKEN,
-} from './shop.ts'
+import { type Batch, failuresOf, idOfTopic, idsOf, OFFICE, program, type Shop, TOKEN } from './shop.ts'
 
 const SHOPS = names('shop', 3)
 const MEAN_GAP_MS = 1000
@@ -201,8 +191,7 @@ async function judgeTheRest(world: World<Shop>, rolledAt: number): Promise<Figur
   const running = [ticks, turns].filter((records) => records.some(({ atMs }) => atMs > rolledAt))
   const numbers = new Set(turns.map(({ id }) => id))
   const skipped = Array(Math.max(0, ...numbers) - numbers.size).fill('skipped')
-  const losses: string[] = []
-  for (const kind of LOSSES) for (const { by } of await world.records(kind)) losses.push(`${kind} at ${by}`)
+  const losses = (await world.records('loss')).map(({ by, note }) => `${by}: ${note}`)
   const locks = (await world.records('lock')).length
   return [
     figure('the sum that was made under a lock', await world.ask(SHOPS[0], 'till'), ['exactly', locks]),
