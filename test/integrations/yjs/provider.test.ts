@@ -475,6 +475,7 @@ test('a member that returns while a call waits for it gets later changes', async
   const called = sim.node('bravo').call('greet', null, { to: 'charlie' })
   await sim.settle(Promise.all([worked, closed]))
   await sim.stop('charlie')
+  await sim.run(100)
   // Without its seed, charlie does not greet bravo first.
   sim.stall('alpha', 500)
   await sim.restart('charlie')

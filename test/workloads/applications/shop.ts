@@ -79,9 +79,9 @@ async function watchStore({ node, record }: Place): Promise<void> {
     for (const { key } of changes) record('store', idOfTopic(key))
 }
 
-function shareDocuments({ node, record }: Place): Y.Map<string>[] {
+function shareDocuments({ node, record }: Place, Provider: typeof ZmqnetProvider): Y.Map<string>[] {
   return Array.from({ length: DOCUMENTS }, (_, page) => {
-    const lines = new ZmqnetProvider(node, `page-${page}`, new Y.Doc()).doc.getMap<string>('lines')
+    const lines = new Provider(node, `page-${page}`, new Y.Doc()).doc.getMap<string>('lines')
     lines.observe(({ keysChanged }) => {
       for (const key of keysChanged) record('edit', Number(key))
     })
@@ -90,13 +90,15 @@ function shareDocuments({ node, record }: Place): Y.Map<string>[] {
 }
 
 /** For each kind of work: how it begins. The result has one promise for each thing that can fail. */
-function worksOf(place: Place): Record<string, (batch: Batch, text: string) => unknown[]> {
+function worksOf(
+  place: Place,
+  pages: readonly Y.Map<string>[],
+): Record<string, (batch: Batch, text: string) => unknown[]> {
   const { node, record } = place
   // Loaded here, so that the processes of other workloads do without it.
   const { Server } = createRequire(import.meta.url)('socket.io') as typeof import('socket.io')
   const server = new Server({ adapter: createAdapter(node) })
   server.of('/').on('line', (id) => record('emit', id))
-  const pages = shareDocuments(place)
   const each = (work: (id: number, text: string, batch: Batch) => unknown) => (batch: Batch, text: string) =>
     idsOf(batch).map(async (id) => work(id, text, batch))
   const addOne = async (id: number, lock): Promise<void> => {
@@ -173,10 +175,15 @@ function shop(place: Place) {
   setHandlers(place)
   for (const kind of LOSSES)
     node.on(kind, ({ verb, error, reason }) => record('loss', 0, `${kind} ${reason ?? `${verb} ${error}`}`))
-  const works = worksOf(place)
+  const pages: Y.Map<string>[] = []
+  const works = worksOf(place, pages)
   return {
     /** With real processes, it returns where the gateway and the endpoint for devices are. */
     async begin(isReal: boolean): Promise<{ url: string; port: number } | undefined> {
+      // The provider must know the errors of its node, so both come from the bundle or both from the source.
+      pages.push(
+        ...shareDocuments(place, isReal ? (await import('zmqnet/yjs')).ZmqnetProvider : ZmqnetProvider),
+      )
       await node.subscribe('news/#', (_, { topic }) => record(topic.split('/')[1], idOfTopic(topic)))
       await node.subscribe('state/#', (_, { topic }) => record('retained', idOfTopic(topic)), {
         retained: true,
