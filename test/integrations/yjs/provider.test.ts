@@ -466,7 +466,7 @@ test('a member that returns while a call waits for it gets later changes', async
   const [bravo] = ['bravo', 'alpha', 'charlie'].map((name) => share(name))
   limits(bravo).set('first', 1)
   await sim.run(1000)
-  sim.node('charlie').handle('work', () => sim.sleep(500))
+  sim.node('charlie').handle('work', () => new Promise((resolve) => sim.after(500, () => resolve(true))))
   const worked = sim.node('alpha').call('work', null, { to: 'charlie' })
   await sim.run(100)
   const closed = sim.node('charlie').close()
