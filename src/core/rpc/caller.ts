@@ -95,7 +95,7 @@ export interface Order {
   readonly isPatient?: boolean | undefined
   /** Default: wait. */
   readonly whenDown?: WhenDown | undefined
-  /** Its owner limits the memory of such calls. So its body counts for the peer only until it has arrived. */
+  /** Its owner limits the memory of such calls. They have their own room, and need it until they arrive. */
   readonly isQueued?: boolean | undefined
   /** Only the node with this name may get it. A client's link leads to whoever answers at its seeds. */
   readonly onlyAt?: string | undefined
@@ -185,7 +185,7 @@ export class Operation implements Timed {
     this.to = to
     this.startedAt = startedAt
     this.order = order
-    this.quota = to.quotas.of(order.verb)
+    this.quota = order.isQueued === true ? to.quotas.queued : to.quotas.of(order.verb)
     this.sizeBytes = order.body.bytes.length + (order.headers?.length ?? 0) + RECORD_BYTES
   }
 }

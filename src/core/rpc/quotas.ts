@@ -14,11 +14,14 @@ export const HIGHEST_WORK_BYTES = 1024 ** 4
 
 export class VerbQuotas {
   readonly users: Quota
+  /** At a caller: work that has waited in a queue, and is on its way. */
+  readonly queued: Quota
   /** Only verbs that zmqnet uses or handles come here, so there are a few dozen. */
   readonly #own = new Map<string, Quota>()
 
   constructor(users: Quota) {
     this.users = users
+    this.queued = new Quota(users.limits)
   }
 
   of(verb: string): Quota {

@@ -85,9 +85,22 @@ export class Dispatcher {
     const options = { ...job.options, to: job.to, deadline, routed, isInner: true }
     host.call(job.verb, job.snapshot, options).then(
       (reply) => job.succeed(host.now, reply),
-      (error: ZmqnetError) => job.fail(() => error),
+      (error: ZmqnetError) => this.#afterPassing(job, error),
     )
     return true
+  }
+
+  /** The member is back, and full. Its card comes in a moment, and then the job waits in line again. */
+  #afterPassing(job: Job, error: ZmqnetError): void {
+    const host = this.#host
+    const isFull = error.code === 'OVERLOADED' && error.outcome === 'rejected'
+    if (!isFull || this.#isClosed || host.now + LOOK_MS >= job.deadlineAt) job.fail(() => error)
+    else
+      void host.pause(LOOK_MS).then(() => {
+        if (this.#isClosed) return this.#refuseClosed(job)
+        this.#wait(job)
+        this.serve()
+      })
   }
 
   /** Gives the jobs that wait to members that have room, the oldest first. */

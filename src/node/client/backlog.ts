@@ -8,7 +8,7 @@ import type { Peer } from '../../core/peers/peer.ts'
 import type { Operations } from '../operations.ts'
 import { pause, type Timers } from '../waiting.ts'
 
-/** The rest of the limit for the node is for calls and messages that do not wait. */
+/** The rest is for what the sizes here leave out, such as headers. */
 const SHARE = 0.75
 const LOOK_MS = 20
 
@@ -53,8 +53,8 @@ export class Backlog {
   }
 
   #hasRoom(sizeBytes: number): boolean {
-    const { quota } = this.#parts.peer().operations
-    const { bytes, maxBytes } = quota.fullnessFor(sizeBytes)
+    const { queued } = this.#parts.peer().operations.quotas
+    const { bytes, maxBytes } = queued.fullnessFor(sizeBytes)
     return bytes === 0 || bytes + sizeBytes <= SHARE * maxBytes
   }
 

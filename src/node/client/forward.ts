@@ -324,12 +324,13 @@ export class Forwarder {
     const mayPass = mayRepeat
       ? isClosing || request.breaksWithNode === true
       : isAnswer && error.code === 'UNKNOWN_VERB'
-    if (request.retryOn?.(error) !== true && !(mayPass && this.#awaitsRestart(task, error))) return undefined
+    // The node holds too much for its clients, so the call waits here, as in a member (H6).
+    const isNodeFull =
+      request.waitsForRoom === true && !isAnswer && error.code === 'OVERLOADED' && didNotRun(error)
+    const waits = isNodeFull || request.retryOn?.(error) === true
+    if (!waits && !(mayPass && this.#awaitsRestart(task, error))) return undefined
     if (error.code === 'REJECTED') task.rejection = error
-    task.backoff ??= new Backoff(
-      FIRST_PAUSE_MS,
-      LONGEST_PAUSE_MS[request.retryOn ? 'otherwise' : 'forRestart'],
-    )
+    task.backoff ??= new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS[waits ? 'otherwise' : 'forRestart'])
     const pauseMs = hasOtherNode ? 0 : task.backoff.next()
     return leftMs > pauseMs ? pauseMs : undefined
   }

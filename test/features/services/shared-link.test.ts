@@ -71,6 +71,26 @@ for (const party of ['member', 'client']) {
     t.true(scene.runs.every(({ name }) => name === 'a'))
   })
 
+  test(`V17: they also wait for their places after a restart of the worker (${party})`, async (t) => {
+    const scene = await farm(t, ['a'], (body, { work }) => work(STEP_MS).then(() => body), { concurrency: 2 })
+    const { sim } = scene
+    const caller = await callerOf(scene)
+    await sim.stop('a')
+    const read = many(8, (index) => itemsOf(caller.stream('job', index, { to: 'a' })))
+    await sim.run(STEP_MS)
+    await sim.restart('a')
+    t.deepEqual(await sim.settle(read), await many(8, (index) => [index]))
+  })
+
+  test(`V18: a stream does not wait for room that calls with "to" hold (${party})`, async (t) => {
+    const scene = await farm(t, ['a'], (body, { work }) => work(body.length > 300_000 ? 60_000 : 1))
+    const caller = await callerOf(scene)
+    for (let job = 0; job < 60; job += 1)
+      caller.call('job', Buffer.alloc(300_001), { to: 'a', deadline: 90_000 }).catch(() => {})
+    await scene.sim.run(5000)
+    t.deepEqual(await scene.sim.settle(itemsOf(caller.stream('job', Buffer.alloc(300_000)))), [undefined])
+  })
+
   test(`V7: a broken upload is not the fault of the worker (${party})`, async (t) => {
     const scene = await farm(t, ['a', 'b'], async (_, { context }) => {
       for await (const _chunk of context.input);

@@ -5,7 +5,16 @@
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import test from 'ava'
-import { errorOf, HANGS_MS, peersOf, signal, startMesh, startNode, until } from '../../support/mesh.ts'
+import {
+  errorOf,
+  HANGS_MS,
+  peersOf,
+  signal,
+  startClient,
+  startMesh,
+  startNode,
+  until,
+} from '../../support/mesh.ts'
 
 const PATIENT = { timeout: 4 * HANGS_MS, idle: 4 * HANGS_MS, wait: HANGS_MS }
 
@@ -45,6 +54,27 @@ test.serial('R7: beyond "maxWork", the error names the option, and the room come
   const waiting = call({})
   end.resolve()
   await Promise.all([...accepted, waiting])
+  t.is(running, 3)
+})
+
+test.serial('H6: a call of a client waits while its node has no memory for it', async (t) => {
+  const peers = await peersOf(['web', 'worker'])
+  await startNode(t, { name: 'web', peers, maxWork: 1024 * 1024 })
+  const worker = await startNode(t, { name: 'worker', peers })
+  const client = await startClient(t, 'web', { peers })
+  const end = signal()
+  let running = 0
+  worker.handle('job', () => {
+    running += 1
+    return end.promise
+  })
+  const call = () => client.call('job', Buffer.alloc(400_000), { deadline: HANGS_MS, wait: HANGS_MS })
+  const all = Promise.all([call(), call(), call()])
+  await until(() => running === 2, 'two jobs run')
+  // Its answer comes after the refusal.
+  await client.ping()
+  end.resolve()
+  await all
   t.is(running, 3)
 })
 
