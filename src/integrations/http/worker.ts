@@ -9,7 +9,6 @@ import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { checkOptions, checkVerb, count, invalid, RESERVED_PREFIX } from '../../node/host.ts'
 import { parseJson, printJson } from './json.ts'
 
-
 /** The default `maxBody` of a node. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024
 /** With its string, a reply must fit into the memory of V8. */
