@@ -28,6 +28,7 @@ import { createOutput } from './shared/output.ts'
 import * as backup from './store/backup.ts'
 import * as lock from './store/lock.ts'
 import * as store from './store/store.ts'
+import { unlock, unlockOptions } from './store/unlock.ts'
 import * as topics from './topics/topics.ts'
 
 const INPUT = 'The last argument is JSON, else text; "-" reads it from standard input.'
@@ -287,6 +288,14 @@ const STORE: Readonly<Record<string, Command>> = {
     does: 'Print the keys that begin with a prefix, and then each change',
     words: '[PREFIX]',
     examples: { '$0 store watch flags/': 'Until Ctrl-C' },
+  },
+  unlock: {
+    options: unlockOptions,
+    run: unlock,
+    does: 'Free a lock by hand',
+    words: 'NAME',
+    examples: { '$0 store unlock backup --token 4711': 'Only when its work has ended' },
+    notes: 'Without --token, it names the holder and its token. The holder may still run.',
   },
   export: {
     options: store.options,

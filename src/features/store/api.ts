@@ -95,6 +95,7 @@ export interface LockOptions {
   readonly ttl?: number
   /**
    * Milliseconds to wait while another one holds it. Then the error is LOCK_BUSY. Default 30000. 0 asks once.
+   * The store itself has at least 10 s to answer.
    */
   readonly wait?: number
   /** Ends the wait with ABORTED. It does not end a lock that is held. */
@@ -196,6 +197,12 @@ export interface Store {
    * was lost before the work ended. A lock is not reentrant.
    */
   lock<Result>(name: string, work: (lock: Lock) => Result, options?: LockOptions): Promise<Awaited<Result>>
+  /**
+   * Frees a lock by hand, if its holder has this token; `status` shows it. Resolves with false when the lock
+   * is free, and rejects with LOCK_BUSY for another token. The holder may still run, and learns of the loss
+   * only at its next renewal.
+   */
+  unlock(name: string, token: number, options?: StoreOptions): Promise<boolean>
   /**
    * Who serves the store, and who holds locks. A store that cannot be used is no error. Default deadline
    * 2000.

@@ -21,6 +21,8 @@ export interface EngineSource extends StoreEngine {
  * which nobody waits: an engine settles by then, and begins no commit later.
  */
 export interface Engine {
+  /** Set when all serving members are on one machine. */
+  readonly clock?: MachineClock | undefined
   /** Linearizable: it sees each commit that any process has confirmed before. */
   read(range: Range, ms: number): Promise<Page>
   /** Resolves when the commit is on disk. All writes get one new revision, also when they change nothing. */
@@ -33,6 +35,13 @@ export interface Engine {
   follow(after: number, signal: AbortSignal): AsyncIterable<readonly Revision[] | 'gone'>
   /** Never rejects, and waits at most a second. Afterwards nothing keeps the process alive. */
   close(): Promise<void>
+}
+
+/** A time that outlasts the processes of one machine. */
+export interface MachineClock {
+  stamp(): Uint8Array
+  /** How many milliseconds have certainly passed since a stamp. 0 for bytes that prove nothing. */
+  ageOf(stamp: Uint8Array): number
 }
 
 export interface Range {

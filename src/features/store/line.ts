@@ -13,9 +13,9 @@ const MAX_WAITING_BYTES = 256 * 2 ** 20
 const OPERATION_BYTES = 1024
 
 interface Place {
-  readonly weight: number
+  weigh(): number
   /** Undefined after it has given up. */
-  admit: (() => void) | undefined
+  admit: ((weight: number) => void) | undefined
 }
 
 interface Line {
@@ -35,8 +35,8 @@ export interface Room {
 /** One operation. */
 export interface Turn {
   readonly effort: Effort
-  /** Its share of the line's width. Default 1. */
-  readonly weight?: number
+  /** Its share of the line's width, at the moment of its turn. Default 1. */
+  weigh?(): number
   readonly bytes?: number
   /** The error when its time is over before its turn. */
   late?(): ZmqnetError
@@ -59,13 +59,14 @@ export class Lines {
 
   /** Without a wait, `work` begins before this returns. */
   async run<Result>(key: string, turn: Turn, work: () => Promise<Result>): Promise<Result> {
-    const { effort, weight = 1 } = turn
+    const { effort, weigh = one } = turn
     const { asker } = this.#room
     asker.check(effort)
     const line = this.#lines.get(key) ?? { waiting: new Fifo(), used: 0, movedAt: Number.NEGATIVE_INFINITY }
     this.#lines.set(key, line)
-    if (line.waiting.size === 0 && line.used < this.#width) line.used += weight
-    else await this.#wait(line, turn)
+    const hasRoom = line.waiting.size === 0 && line.used < this.#width
+    const weight = hasRoom ? weigh() : await this.#wait(line, turn)
+    if (hasRoom) line.used += weight
     try {
       const result = await work()
       line.movedAt = asker.party.now
@@ -77,16 +78,24 @@ export class Lines {
     }
   }
 
+  /** An operation of this line gets on, so those behind it may wait longer. */
+  moved(key: string): void {
+    const line = this.#lines.get(key)
+    if (line !== undefined) line.movedAt = this.#room.asker.party.now
+  }
+
   #admit(line: Line): void {
     while (line.used < this.#width) {
       const place = line.waiting.shift()
       if (place === undefined) return
-      if (place.admit !== undefined) line.used += place.weight
-      place.admit?.()
+      if (place.admit === undefined) continue
+      const weight = place.weigh()
+      line.used += weight
+      place.admit(weight)
     }
   }
 
-  #wait(line: Line, { effort, weight = 1, bytes = 0, late }: Turn): Promise<void> {
+  #wait(line: Line, { effort, weigh = one, bytes = 0, late }: Turn): Promise<number> {
     const room = this.#room
     const { party } = room.asker
     const sizeBytes = bytes + OPERATION_BYTES
@@ -96,22 +105,22 @@ export class Lines {
       const extend = (): void => {
         if (effort.isPatient === true) effort.dueAt = Math.max(effort.dueAt, line.movedAt + DEADLINE_MS)
       }
-      const leave = (error?: ZmqnetError): void => {
+      const leave = (result: number | ZmqnetError): void => {
         room.waitingBytes -= sizeBytes
         place.admit = undefined
         cancel()
         unlisten()
         extend()
         while (line.waiting.size > 0 && line.waiting.first?.admit === undefined) line.waiting.shift()
-        if (error === undefined) resolve()
-        else reject(error)
+        if (typeof result === 'number') resolve(result)
+        else reject(result)
       }
       const look = (): void => {
         extend()
         if (party.now >= effort.dueAt) leave(late?.() ?? stuck(effort))
         else cancel = party.after(effort.dueAt - party.now, look)
       }
-      const place: Place = { weight, admit: leave }
+      const place: Place = { weigh, admit: leave }
       const { signal = room.ended } = effort
       let cancel = party.after(effort.dueAt - party.now, look)
       const unlisten = listenTo([room.ended, signal], () =>
@@ -120,6 +129,10 @@ export class Lines {
       line.waiting.push(place)
     })
   }
+}
+
+function one(): number {
+  return 1
 }
 
 function full({ action }: Effort): ZmqnetError {

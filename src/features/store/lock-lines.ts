@@ -60,10 +60,13 @@ export class LockLines {
 
   async acquire(request: Request<'acquire'>, signal: AbortSignal | undefined): Promise<Reply<'acquire'>> {
     const { name, id, waitMs } = request
+    const { table } = this.#store
     const arrivedAt = this.#clock.now
     // The table may lag, and who does not wait must not hear of a holder that has confirmed its release.
-    if (waitMs === 0 && this.#store.table.get(name) !== undefined)
-      await this.#store.table.refresh(name, COMMIT_MS)
+    if (waitMs === 0 && table.get(name) !== undefined) {
+      await table.freeIfOver(name)
+      await table.refresh(name, COMMIT_MS)
+    }
     if (signal?.aborted === true) return {}
     const line = this.#lines.get(name) ?? { name, waiters: new Map(), isBusy: false }
     this.#lines.set(name, line)
@@ -112,6 +115,17 @@ export class LockLines {
     if (lock?.owner.id === id) await this.#store.table.free(name, { ...lock, ...this.#seenAs(name, lock) })
   }
 
+  async unlock({ name, token }: Request<'unlock'>, ms: number): Promise<Reply<'unlock'>> {
+    const { table, identity } = this.#store
+    const lock = await table.refresh(name, ms)
+    if (lock === undefined) return { ok: false }
+    const held = { holder: lock.owner.holder, token: lock.acquired + lock.owner.offset }
+    if (held.token !== token) return { ok: false, held }
+    return {
+      ok: await this.release({ name, fence: { name, revision: lock.acquired, store: identity.id } }, ms),
+    }
+  }
+
   /** Answers all who wait, so that they ask another member. */
   end(): void {
     const waiters = [...this.#lines.values()].flatMap((line) => [...line.waiters.values()])
@@ -152,7 +166,8 @@ export class LockLines {
       { key: OWNERS + name, revision: former },
       { key: META, revision: identity.revision },
     ]
-    const writes = [writeOf(OWNERS + name, Owner, owner), { key: RENEWALS + name, value: RENEWAL }]
+    const renewal = { key: RENEWALS + name, value: engine.clock?.stamp() ?? RENEWAL }
+    const writes = [writeOf(OWNERS + name, Owner, owner), renewal]
     const waitedMs = this.#clock.now - (open?.arrivedAt ?? 0)
     line.isBusy = true
     try {

@@ -22,7 +22,7 @@ export class LockTable {
   readonly #clock: Pick<Host, 'after'>
   readonly #engine: Engine
   readonly #onChange: (name: string) => void
-  readonly #locks = new Map<string, SeenLock & { cancel: () => void }>()
+  readonly #locks = new Map<string, SeenLock & { cancel: () => void; isOver?: true }>()
   /** The latest revision that the engine's `follow` has given. */
   #followed: number
   #hasEnded = false
@@ -52,6 +52,7 @@ export class LockTable {
       for (let from = prefix, more = true; more; ) {
         const page = await this.#engine.read({ from, prefix, limit: 10_000 }, ms)
         for (const entry of page.entries) this.#see(entry)
+        if (prefix === RENEWALS) for (const entry of page.entries) this.#backdate(entry)
         from = `${page.entries.at(-1)?.key}\0`
         more = page.more
       }
@@ -94,6 +95,12 @@ export class LockTable {
     if (ok) this.learn(name, undefined, revision)
   }
 
+  /** For who asks only once, directly after the opening. */
+  async freeIfOver(name: string): Promise<void> {
+    const lock = this.#locks.get(name)
+    if (lock?.isOver === true) await this.free(name, lock)
+  }
+
   end(): void {
     this.#hasEnded = true
     for (const { cancel } of this.#locks.values()) cancel()
@@ -108,7 +115,20 @@ export class LockTable {
     // Both records are written and deleted together.
     if (isOwner)
       this.#set(name, value && { owner: ownerOf(key, value), acquired: revision, renewed: revision })
-    else if (known !== undefined && value !== undefined) this.#set(name, { ...known, renewed: revision })
+    else if (known !== undefined && value !== undefined)
+      this.#set(name, { owner: known.owner, acquired: known.acquired, renewed: revision })
+  }
+
+  /** The time before the opening counts as far as the stamp of the last renewal proves it (P10). */
+  #backdate({ key, value, revision }: Stored): void {
+    const name = key.slice(RENEWALS.length)
+    const lock = this.#locks.get(name)
+    const ageMs = this.#engine.clock?.ageOf(value) ?? 0
+    if (lock?.renewed !== revision || ageMs === 0) return
+    const leftMs = Math.max(0, lock.owner.ttl - ageMs)
+    lock.cancel()
+    lock.cancel = this.#clock.after(leftMs, () => this.#expire(name))
+    if (leftMs === 0) lock.isOver = true
   }
 
   #set(name: string, lock: SeenLock | undefined): void {

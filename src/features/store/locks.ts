@@ -8,16 +8,18 @@ import { ZmqnetError } from '../../errors.ts'
 import { checkOptions, invalid, KnownNames, listenTo, MAX_MS, milliseconds } from '../../node/host.ts'
 import type { Lock, LockOptions } from './api.ts'
 import { type Asker, DEADLINE_MS, type Effort } from './asking.ts'
+import { unavailable } from './failures.ts'
 import { Hold, momentOf } from './hold.ts'
 import { Lines, type Room } from './line.ts'
 import type { Request } from './messages.ts'
+import type { Pace } from './pace.ts'
 import { checkKey, shown, ttlOf } from './values.ts'
 
 const WAIT_MS = 30_000
 /** A waiter asks again after this time, which shows that it still lives. */
 const POLL_MS = 5000
-/** The first request is answered soon, so that a member that is blocked delays a free lock only briefly. */
-const FIRST_POLL_MS = 100
+/** How long it waits when the store has named no holder, although its own time is over. */
+const UNCLEAR_MS = 100
 const TRY_MS = 1000
 /** The time for the last answer, after `wait`. */
 const ANSWER_MS = 1000
@@ -28,7 +30,19 @@ const WAITERS_OF_ONE_LOCK = 64
 const WAITERS = 4096
 const OPTIONS = new KnownNames('lock()', 'ttl wait signal')
 
-type Wish = Omit<Request<'acquire'>, 'waitMs'>
+/** One wait for a lock. */
+interface Waiter {
+  readonly request: Omit<Request<'acquire'>, 'waitMs'>
+  readonly effort: Effort
+  readonly waitMs: number
+  waitsUntil: number
+  /** Whom the store named last. */
+  holder: string | undefined
+  hasAsked: boolean
+}
+
+/** The time of a waiter is over before it has a place in a line here. */
+const LATE = new ZmqnetError({ code: 'LOCK_BUSY', message: 'It is late' })
 
 export class Locks {
   /** The locks whose work runs. */
@@ -36,12 +50,15 @@ export class Locks {
   /** Releases and withdrawals that are under way. */
   leaving = 0
   readonly #asker: Asker
+  readonly #pace: Pace
   readonly #refused: AbortSignal
   readonly #ofOneLock: Lines
   readonly #all: Lines
+  #waiters = 0
 
   /** `refused` aborts when the party takes no further locks. */
-  constructor(room: Room, refused: AbortSignal) {
+  constructor(room: Room, pace: Pace, refused: AbortSignal) {
+    this.#pace = pace
     this.#asker = room.asker
     this.#refused = refused
     this.#ofOneLock = new Lines(room, WAITERS_OF_ONE_LOCK)
@@ -49,7 +66,7 @@ export class Locks {
   }
 
   get isIdle(): boolean {
-    return this.holds.size === 0 && this.leaving === 0 && this.#ofOneLock.isIdle
+    return this.holds.size === 0 && this.leaving === 0 && this.#waiters === 0
   }
 
   async lock<Result>(
@@ -92,70 +109,123 @@ export class Locks {
     for (const each of signals) if (each.aborted) stop.abort(each.reason)
     const unlisten = listenTo(signals, (reason) => stop.abort(reason))
     const waitsUntil = party.now + waitMs
-    const effort = {
-      action,
-      dueAt: waitsUntil + (waitMs === 0 ? DEADLINE_MS : ANSWER_MS),
-      signal: stop.signal,
-      tryMs: TRY_MS,
-    }
+    const dueAt = Math.max(party.now + DEADLINE_MS, waitsUntil + ANSWER_MS)
+    const effort = { action, dueAt, isPatient: true, signal: stop.signal, tryMs: TRY_MS }
     const id = [0, 1, 2].map(() => party.random.below(2 ** 32).toString(36)).join('-')
-    const wish = { name, id, holder: party.name, ttl }
-    const busy = (holder?: string): ZmqnetError => {
-      const who = holder === undefined ? 'others wait for it' : `"${holder}" holds it`
-      const message = `Cannot ${action}: ${who}${waitMs === 0 ? '' : `, after a wait of ${waitMs} ms`}`
-      return new ZmqnetError({ code: 'LOCK_BUSY', outcome: 'rejected', message })
+    const request = { name, id, holder: party.name, ttl }
+    const waiter: Waiter = { request, effort, waitMs, waitsUntil, holder: undefined, hasAsked: false }
+    this.#waiters += 1
+    try {
+      return await inLine(this.#ofOneLock, name, waiter, () => this.#acquire(waiter))
+    } finally {
+      this.#waiters -= 1
+      unlisten()
     }
-    const acquire = async (): Promise<Hold> => {
-      let result: Hold | string | undefined
-      try {
-        result = await this.#acquire(wish, effort, waitsUntil)
-        if (result instanceof Hold) return result
-        throw busy(result)
-      } finally {
-        // After LOCK_BUSY, its place must be free before it asks again.
-        const withdrawn = result instanceof Hold ? undefined : this.#leave('withdraw', { name, id })
-        if (typeof result === 'string') await withdrawn
-      }
-    }
-    const inLine = { effort: { ...effort, dueAt: waitsUntil }, late: busy }
-    return this.#ofOneLock.run(name, inLine, () => this.#all.run('', { effort }, acquire)).finally(unlisten)
   }
 
-  /** Without the lock, it gives the name of the holder. */
-  async #acquire(wish: Wish, effort: Effort, waitsUntil: number): Promise<Hold | string | undefined> {
+  async #acquire(waiter: Waiter): Promise<Hold> {
+    const { name, id } = waiter.request
+    let hold: Hold | undefined
+    try {
+      hold = await this.#askFirst(waiter)
+      if (hold === undefined && !this.#isBusy(waiter))
+        hold = await inLine(this.#all, '', waiter, () => this.#poll(waiter))
+    } catch (error) {
+      if (waiter.hasAsked) void this.#leave('withdraw', { name, id })
+      throw error
+    }
+    if (hold !== undefined) return hold
+    // After LOCK_BUSY, its place must be free before it asks again.
+    await this.#leave('withdraw', { name, id })
+    throw this.#busy(waiter)
+  }
+
+  /** The first request does not wait for a holder, so a burst of free locks goes at the pace of the store. */
+  async #askFirst(waiter: Waiter): Promise<Hold | undefined> {
+    const { party } = this.#asker
+    const { effort } = waiter
+    const since = party.now
+    const hold = await this.#pace.run({ effort }, () => this.#ask(waiter, 0))
+    waiter.waitsUntil += party.now - since
+    effort.dueAt = Math.max(effort.dueAt, waiter.waitsUntil + ANSWER_MS)
+    return hold
+  }
+
+  /** Undefined when another one holds the lock at the end of the wait. */
+  async #poll(waiter: Waiter): Promise<Hold | undefined> {
+    const { party } = this.#asker
+    const { effort } = waiter
+    do {
+      if (party.now >= effort.dueAt)
+        throw unavailable(`Cannot ${effort.action}: the store did not decide in time`)
+      const leftMs = waiter.waitsUntil - party.now
+      const waitMs = leftMs > 0 ? Math.min(POLL_MS, leftMs) : waiter.holder === undefined ? UNCLEAR_MS : 0
+      const hold = await this.#ask(waiter, Math.ceil(waitMs))
+      if (hold !== undefined) return hold
+    } while (!this.#isBusy(waiter))
+    return undefined
+  }
+
+  #isBusy({ holder, waitsUntil }: Waiter): boolean {
+    return holder !== undefined && this.#asker.party.now >= waitsUntil
+  }
+
+  #busy({ request: { name }, effort, holder, waitMs }: Waiter): ZmqnetError {
+    const isOwn =
+      holder === this.#asker.party.name && [...this.holds].some(({ fence }) => fence.name === name)
+    const after = waitMs === 0 ? '' : `, after a wait of ${waitMs} ms`
+    const hint = isOwn ? '; this node holds it itself, and a lock is not reentrant' : ''
+    const message = `Cannot ${effort.action}: "${holder}" holds it${after}${hint}`
+    return new ZmqnetError({ code: 'LOCK_BUSY', outcome: 'rejected', message })
+  }
+
+  /** One request. Without the lock, it notes the holder. */
+  async #ask(waiter: Waiter, waitMs: number): Promise<Hold | undefined> {
     const asker = this.#asker
     const { party } = asker
-    const { ttl } = wish
-    for (let pollMs = FIRST_POLL_MS; ; pollMs = POLL_MS) {
-      const { at, wallAt } = momentOf(party)
-      const waitMs = Math.max(0, Math.min(pollMs, waitsUntil - at))
-      const { grant, holder } = await asker.ask('acquire', { ...wish, waitMs }, effort)
-      if (grant === undefined && party.now >= waitsUntil) return holder
-      if (grant === undefined) continue
-      // The serving member measured the wait on its own clock, which may run a little faster.
-      const waitedMs = Math.floor((grant.waitedMs ?? 0) * 0.98)
-      let since = {
-        at: Math.min(at + waitedMs, party.now),
-        wallAt: Math.min(wallAt + waitedMs, party.wallNow),
-      }
-      if (grant.waitedMs === undefined || party.now - since.at > ttl / 3) {
-        since = momentOf(party)
-        const renewing = { ...effort, dueAt: Math.max(effort.dueAt, party.now + ANSWER_MS) }
-        if (!(await asker.ask('renew', { fence: grant.fence }, renewing)).ok) continue
-      }
-      asker.check(effort)
-      const hold = new Hold(asker, { ...grant, ttl }, since)
-      if (!hold.isHeld) continue
-      this.holds.add(hold)
-      return hold
+    const { request, effort } = waiter
+    const { ttl } = request
+    const { at, wallAt } = momentOf(party)
+    waiter.hasAsked = true
+    const { grant, holder } = await asker.ask('acquire', { ...request, waitMs }, effort)
+    waiter.holder = holder
+    if (grant === undefined) return undefined
+    // The serving member measured the wait on its own clock, which may run a little faster.
+    const waitedMs = Math.floor((grant.waitedMs ?? 0) * 0.98)
+    let since = { at: Math.min(at + waitedMs, party.now), wallAt: Math.min(wallAt + waitedMs, party.wallNow) }
+    if (grant.waitedMs === undefined || party.now - since.at > ttl / 3) {
+      since = momentOf(party)
+      const renewing = { ...effort, dueAt: Math.max(effort.dueAt, party.now + ANSWER_MS) }
+      if (!(await asker.ask('renew', { fence: grant.fence }, renewing)).ok) return undefined
     }
+    asker.check(effort)
+    const hold = new Hold(asker, { ...grant, ttl }, since)
+    if (!hold.isHeld) return undefined
+    this.holds.add(hold)
+    return hold
   }
 
   /** A failure is no error of the work: the lock expires then. */
   async #leave<K extends 'release' | 'withdraw'>(kind: K, request: Request<K>): Promise<void> {
-    const effort = { action: kind, dueAt: this.#asker.party.now + RELEASE_MS, tryMs: RELEASE_MS / 2 }
+    const asker = this.#asker
+    const effort = () => ({ action: kind, dueAt: asker.party.now + RELEASE_MS, tryMs: RELEASE_MS / 2 })
     this.leaving += 1
-    await this.#asker.ask(kind, request, effort).catch(() => {})
+    await this.#pace
+      .run({ effort: { ...effort(), isPatient: true }, isRelease: true }, () =>
+        asker.ask(kind, request, effort()),
+      )
+      .catch(() => {})
     this.leaving -= 1
+  }
+}
+
+/** Who gets no place within its wait asks all the same, because only the store knows who holds the lock. */
+async function inLine<T>(lines: Lines, key: string, waiter: Waiter, ask: () => Promise<T>): Promise<T> {
+  const effort = { ...waiter.effort, dueAt: waiter.waitsUntil, isPatient: false }
+  try {
+    return await lines.run(key, { effort, late: () => LATE }, ask)
+  } catch (error) {
+    if (error === LATE) return await ask()
+    throw error
   }
 }

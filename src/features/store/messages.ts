@@ -47,11 +47,25 @@ export type Fence = TypeOf<typeof Fence>
 const Change = tuple({ key: text, value: optional(bytes) })
 export type Change = TypeOf<typeof Change>
 
+/** The longest turn of an update, and the longest time for which one request waits for it. */
+export const LONGEST_TURN_MS = 5000
+export const TURN_WAIT_MS = 500
+
+/** The place of an update in the line of its key. Its turn lasts `ms`; with 0, it leaves. */
+const Turn = tuple({
+  id: ownerId,
+  ms: between(0, LONGEST_TURN_MS),
+  waitMs: between(0, TURN_WAIT_MS),
+  isRepeat: flag,
+})
+export type Turn = TypeOf<typeof Turn>
+
 const REQUESTS = {
-  get: tuple({ key }),
+  get: tuple({ key, turn: optional(Turn) }),
   list: tuple({ prefix, limit: between(1, MAX_LIST), after: optional(prefix) }),
   commit: tuple({
-    conditions: wholeListOf(tuple({ key, revision: count }), MAX_KEYS),
+    /** `turn` is the id of an update, whose turn ends with this commit. */
+    conditions: wholeListOf(tuple({ key, revision: count, turn: optional(ownerId) }), MAX_KEYS),
     writes: wholeListOf(tuple({ key, value: optional(sealed) }), MAX_KEYS),
     fence: optional(Fence),
   }),
@@ -62,6 +76,7 @@ const REQUESTS = {
   release: tuple({ name: key, fence: Fence }),
   /** The waiter gives up, and frees a lock that it got without knowing it. */
   withdraw: tuple({ name: key, id: ownerId }),
+  unlock: tuple({ name: key, token: count }),
   describe: tuple({}),
   /** Later tokens are higher than this one. */
   raise: tuple({ token: between(0, 2 ** 52 + 2 ** 51) }),
@@ -69,7 +84,8 @@ const REQUESTS = {
 
 const Done = tuple({ ok: flag })
 const REPLIES = {
-  get: tuple({ revision: count, value: optional(bytes) }),
+  /** `hasTurn` is set when the update has a place in a line. Then a missing value is empty. */
+  get: tuple({ revision: count, value: optional(bytes), hasTurn: optional(flag) }),
   list: tuple({
     entries: wholeListOf(tuple({ key: text, value: bytes, revision: count })),
     revision: count,
@@ -94,6 +110,8 @@ const REPLIES = {
   renew: Done,
   release: Done,
   withdraw: Done,
+  /** `held` is set when the lock has another token. */
+  unlock: tuple({ ok: flag, held: optional(tuple({ holder: text, token: count })) }),
   /** `token` is the highest that any holder can have had. */
   describe: record({
     store: text,
@@ -123,6 +141,14 @@ export function replyShape<K extends Kind>(kind: K): MessageShape<Reply<K>> {
 
 export function onlyReads(kind: Kind): boolean {
   return kind === 'get' || kind === 'list' || kind === 'changes' || kind === 'describe'
+}
+
+/** The name of the lock or key in whose line a request stands. All nodes send it to the same member. */
+export function lineOf(request: Request<Kind>): string | undefined {
+  if ('name' in request) return request.name
+  const asked: Request<Kind> = 'conditions' in request ? (request.conditions[0] ?? {}) : request
+  const { key, turn } = asked as { readonly key?: string; readonly turn?: unknown }
+  return turn === undefined ? undefined : key
 }
 
 /** How long a serving member may hold a request before it answers. */

@@ -14,44 +14,43 @@ import type {
   StoreTransaction,
   WriteOptions,
 } from './api.ts'
-import { type Asker, abortedError, DEADLINE_MS, type Effort, effortOf } from './asking.ts'
+import { type Asker, abortedError, type Effort, effortOf } from './asking.ts'
 import { fenceOf } from './hold.ts'
 import { Lines, type Room } from './line.ts'
 import type { Kind, Reply, Request } from './messages.ts'
+import type { Pace } from './pace.ts'
 import { commitOf, sizeOf } from './transaction.ts'
+import { timedOut, Update } from './update.ts'
 import { checkKey, checkPrefix, MAX_LIST, openValue, sealValue, shown } from './values.ts'
 
-/** The operations in flight, by their bytes: 256 small ones, or 4 pages. */
-const WINDOW_BYTES = 4 * 2 ** 20
-const SMALL_BYTES = WINDOW_BYTES / 256
-const PAGE_BYTES = WINDOW_BYTES / 4
+/** Four pages may be in flight. */
+const PAGE_SHARE = 1 / 4
 const DEFAULT_LIMIT = 1000
-/** An update whose function itself writes the key would never end. */
-const MAX_CONFLICTS = 10_000
 const AFTER_OTHER = 'while another update of this key runs in this process'
 
 export const READ_OPTIONS = new KnownNames('a read of the store', 'deadline timeout signal')
+const UNLOCK_OPTIONS = new KnownNames('unlock()', 'deadline timeout signal')
 const LIST_OPTIONS = new KnownNames('list()', 'after limit deadline timeout signal')
 const WRITE_NAMES = ['lock', 'deadline', 'timeout', 'signal']
 const WRITE_OPTIONS = new KnownNames('a write to the store', WRITE_NAMES.join(' '))
 
 export class Operations {
   readonly #asker: Asker
-  readonly #window: Lines
+  readonly #pace: Pace
   /** Updates of one key take turns, because all but one of them would have a conflict. */
   readonly #updates: Lines
   readonly #refusal: () => AbortSignal | undefined
 
   /** `refusal` gives a signal that has aborted when new operations are refused. */
-  constructor(room: Room, refusal: () => AbortSignal | undefined) {
+  constructor(room: Room, pace: Pace, refusal: () => AbortSignal | undefined) {
     this.#asker = room.asker
-    this.#window = new Lines(room, WINDOW_BYTES)
+    this.#pace = pace
     this.#updates = new Lines(room, 1)
     this.#refusal = refusal
   }
 
   get isIdle(): boolean {
-    return this.#window.isIdle && this.#updates.isIdle
+    return this.#pace.isIdle && this.#updates.isIdle
   }
 
   async get(key: string, options: StoreOptions = NO_OPTIONS): Promise<StoredValue | undefined> {
@@ -111,26 +110,24 @@ export class Operations {
     if (typeof change !== 'function')
       throw invalid(`Cannot ${action}: the change is a function, not ${typeof change}`)
     fenceOf(action, options.lock)
-    return await this.#updates.run(key, { effort, late: () => timedOut(action, AFTER_OTHER) }, async () => {
-      const { party } = this.#asker
-      for (let conflicts = 1; ; conflicts++) {
-        const { revision, value: stored } = await this.ask('get', { key }, effort)
-        const open = (sealed: Uint8Array): BodyValue => openValue(action, key, sealed)
-        const changed = await this.#within(effort, change(stored && open(stored)))
-        if (changed === undefined) return stored && { value: open(stored), revision }
-        if (effort.isPatient === true) effort.dueAt = party.now + DEADLINE_MS
-        else if (party.now >= effort.dueAt) throw timedOut(action, `after ${conflicts - 1} conflicts`)
-        const value = sealValue(action, key, changed)
-        const done = await this.#commit(
-          { conditions: [{ key, revision }], writes: [{ key, value }] },
-          effort,
-          options,
-        )
-        if (done.ok) return { value: open(value), revision: done.revision }
-        if (conflicts === MAX_CONFLICTS || party.now >= effort.dueAt)
-          throw timedOut(action, `after ${conflicts} conflicts`)
-      }
-    })
+    const moved = (): void => this.#updates.moved(key)
+    const parts = { asker: this.#asker, pace: this.#pace, effort, key, lock: options.lock, moved }
+    const late = (): ZmqnetError => timedOut(action, AFTER_OTHER)
+    return await this.#updates.run(key, { effort, late }, () => new Update(parts).run(change))
+  }
+
+  async unlock(name: string, token: number, options: StoreOptions = NO_OPTIONS): Promise<boolean> {
+    const effort = this.begin(`unlock ${shown(name)}`, UNLOCK_OPTIONS, options)
+    const { action } = effort
+    checkKey(action, name, 'the name of a lock')
+    if (!Number.isSafeInteger(token) || token < 0)
+      throw invalid(
+        `Cannot ${action}: the token is that of its holder in store.status(), not ${String(token)}`,
+      )
+    const { ok, held } = await this.ask('unlock', { name, token }, effort)
+    if (held === undefined) return ok
+    const message = `Cannot ${action}: "${held.holder}" holds it with the token ${held.token}`
+    throw new ZmqnetError({ code: 'LOCK_BUSY', outcome: 'rejected', safeToRetry: false, message })
   }
 
   /** Throws INVALID_ARGUMENT or CLOSED. */
@@ -155,21 +152,8 @@ export class Operations {
   /** Asks the store when there is room. */
   ask<K extends Kind>(kind: K, request: Request<K>, effort: Effort): Promise<Reply<K>> {
     const bytes = 'writes' in request ? sizeOf(request.writes) : 0
-    const weight = kind === 'list' ? PAGE_BYTES : Math.max(SMALL_BYTES, bytes)
-    return this.#window.run('', { effort, weight, bytes }, () => this.#asker.ask(kind, request, effort))
-  }
-
-  /** The function of an update may never end, and further updates of its key wait for it. */
-  async #within(effort: Effort, result: BodyValue): Promise<BodyValue> {
-    if (typeof result?.then !== 'function') return result
-    const ended = new AbortController()
-    const signal = effort.signal === undefined ? ended.signal : AbortSignal.any([ended.signal, effort.signal])
-    const timeout = async (): Promise<void> => {
-      await this.#asker.pause(effort.dueAt - this.#asker.party.now, signal)
-      this.#asker.check(effort)
-      throw timedOut(effort.action, 'while its function runs')
-    }
-    return await Promise.race([result, timeout()]).finally(() => ended.abort())
+    const share = kind === 'list' ? PAGE_SHARE : 0
+    return this.#pace.run({ effort, bytes, share }, () => this.#asker.ask(kind, request, effort))
   }
 
   #commit(
@@ -179,9 +163,4 @@ export class Operations {
   ): Promise<Reply<'commit'>> {
     return this.ask('commit', { conditions, writes, fence: fenceOf(effort.action, lock) }, effort)
   }
-}
-
-function timedOut(action: string, when: string): ZmqnetError {
-  const message = `Cannot ${action}: the time is over ${when}; nothing was written`
-  return new ZmqnetError({ code: 'TIMEOUT', outcome: 'rejected', message })
 }

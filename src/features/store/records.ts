@@ -25,7 +25,7 @@ export const AnyMeta = record({ format: count })
 export const Owner = record({ id: text, holder: text, ttl: count, offset: count })
 export type Owner = TypeOf<typeof Owner>
 
-/** Only its revision matters. */
+/** Only its revision matters. An engine with a clock has a stamp in its place. */
 export const RENEWAL = Uint8Array.of(0)
 
 export function writeOf<T>(key: string, shape: MessageShape<T>, fields: T): Write {

@@ -9,7 +9,7 @@ import type { StoreServer } from './api.ts'
 import type { Carrier } from './asking.ts'
 import { Directory, type Known } from './directory.ts'
 import { reasonOf, unavailable } from './failures.ts'
-import { type Kind, type Reply, type Request, SERVE_VERB } from './messages.ts'
+import { type Kind, lineOf, type Reply, type Request, SERVE_VERB } from './messages.ts'
 import { MEANWHILE, Server, type Serving } from './server.ts'
 import type { Try } from './session.ts'
 import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from './wire.ts'
@@ -64,7 +64,7 @@ export class Router implements Carrier {
   async attempt<K extends Kind>(kind: K, request: Request<K>, limits: Try): Promise<Reply<K>> {
     if (this.#host.now < this.#metAt && this.#host.isMeeting)
       throw unavailable('this node still meets the mesh')
-    const lock = 'name' in request ? request.name : undefined
+    const lock = lineOf(request)
     const server = this.#directory.choose(lock)
     if (!('waitMs' in request)) return this.#send(server, { kind, request }, limits)
     const stop = new AbortController()

@@ -13,6 +13,7 @@ import type { Fence, Kind, Reply, Request } from './messages.ts'
 import { type Identity, raiseTokens, readIdentity } from './meta.ts'
 import { OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
 import { type StallClock, Stalls } from './stalls.ts'
+import { UpdateTurns } from './update-turns.ts'
 import { byKey, shown } from './values.ts'
 
 /** The locks that `status` names. */
@@ -37,6 +38,7 @@ export class Session {
   readonly #clock: StallClock
   readonly #feed: Feed
   readonly #lines: LockLines
+  readonly #turns: UpdateTurns
   #following = new AbortController()
   /** Why the changes do not come. */
   #deafness: ZmqnetError | undefined
@@ -48,6 +50,7 @@ export class Session {
     this.stalls = new Stalls(clock)
     this.#feed = new Feed(clock, engine, identity.head)
     this.#lines = new LockLines(clock, this)
+    this.#turns = new UpdateTurns(clock)
     this.table = new LockTable(clock, engine, {
       revision: identity.head,
       onChange: (name) => this.#lines.advance(name),
@@ -105,29 +108,41 @@ export class Session {
   }
 
   readonly #handlers: Handlers = {
-    get: async ({ key }, { ms }) => {
-      const [entry] = (await this.engine.read({ from: VALUES + key, limit: 1 }, ms)).entries
-      return { revision: entry?.revision ?? 0, value: entry?.value }
-    },
+    get: (request, { ms }) => this.#get(request, ms),
     list: (request, { ms }) => this.#list(request, ms),
-    commit: (request, { ms }) => this.#commit(request, ms),
+    commit: (request, { ms }) => {
+      const { key = '', turn } = request.conditions[0] ?? {}
+      const committed = this.#commit(request, ms)
+      return turn === undefined ? committed : committed.finally(() => this.#turns.end(key, turn))
+    },
     changes: (request, limits) => this.#changes(request, limits),
     acquire: (request, { signal }) => this.#lines.acquire(request, signal),
     renew: async ({ fence }, { ms }) => {
       const conditions = [{ key: OWNERS + fence.name, revision: fence.revision }]
-      const writes = [{ key: RENEWALS + fence.name, value: RENEWAL }]
+      const writes = [{ key: RENEWALS + fence.name, value: this.engine.clock?.stamp() ?? RENEWAL }]
       return { ok: this.#isOurs(fence) && (await this.engine.commit({ conditions, writes }, ms)).ok }
     },
     release: async (request, { ms }) => ({
       ok: this.#isOurs(request.fence) && (await this.#lines.release(request, ms)),
     }),
     withdraw: (request, { ms }) => this.#lines.withdraw(request, ms).then(() => ({ ok: true })),
+    unlock: (request, { ms }) => this.#lines.unlock(request, ms),
     describe: (_request, { ms }) => this.#describe(ms),
     raise: async ({ token }, { ms }) => {
       await raiseTokens(this.engine, token, ms)
       await this.check(ms)
       return { ok: true }
     },
+  }
+
+  async #get({ key, turn }: Request<'get'>, ms: number): Promise<Reply<'get'>> {
+    const dueAt = this.#clock.now + ms
+    const hasTurn = turn && (await this.#turns.take(key, turn))
+    const leftMs = Math.max(1, dueAt - this.#clock.now)
+    const [entry] = (await this.engine.read({ from: VALUES + key, limit: 1 }, leftMs)).entries
+    const { revision = 0, value } = entry ?? {}
+    if (hasTurn === undefined) return { revision, value }
+    return { revision, value: (hasTurn ? value : undefined) ?? new Uint8Array(), hasTurn }
   }
 
   async #list({ prefix, after, limit }: Request<'list'>, ms: number): Promise<Reply<'list'>> {

@@ -9,6 +9,7 @@ import { Backup } from './backup.ts'
 import type { Hold } from './hold.ts'
 import { Locks } from './locks.ts'
 import { Operations } from './operations.ts'
+import { Pace } from './pace.ts'
 import { Watches } from './watch.ts'
 
 const CHECK_MS = 2
@@ -27,9 +28,10 @@ export class PartyStore {
     const { signal: refused } = this.#refused
     this.asker = new Asker(party, carrier, this.#ended.signal)
     const room = { asker: this.asker, ended: this.#ended.signal, waitingBytes: 0 }
-    const locks = new Locks(room, refused)
+    const pace = new Pace(room)
+    const locks = new Locks(room, pace, refused)
     // The work under a lock may finish.
-    const operations = new Operations(room, () =>
+    const operations = new Operations(room, pace, () =>
       refused.aborted && locks.holds.size === 0 ? refused : undefined,
     )
     const watches = new Watches(this.asker, operations, refused)
@@ -45,6 +47,7 @@ export class PartyStore {
       transaction: operations.transaction.bind(operations),
       watch: watches.watch.bind(watches),
       lock: locks.lock.bind(locks),
+      unlock: operations.unlock.bind(operations),
       export: backup.exported.bind(backup),
       import: backup.restore.bind(backup),
     }

@@ -16,6 +16,7 @@ import type {
 import { Child, cannotStart } from './child.ts'
 import { isFault, late, unavailable } from './faults.ts'
 import { clearTimeout, Lane, type Order, setImmediate, setTimeout } from './lane.ts'
+import { clockOf, thisMachine } from './machine-clock.ts'
 import {
   type Answer,
   type Changes,
@@ -44,6 +45,7 @@ export function lmdbStore(dir: string, history: History = HISTORY): EngineSource
 }
 
 class LmdbEngine implements Engine {
+  readonly clock: Engine['clock']
   readonly #dir: string
   readonly #history: History
   readonly #reads = new Lane<Query>(() => this.#whyLate())
@@ -65,6 +67,8 @@ class LmdbEngine implements Engine {
   constructor(dir: string, history: History) {
     this.#dir = dir
     this.#history = history
+    const machine = thisMachine()
+    this.clock = machine && clockOf(machine)
   }
 
   read({ from, prefix, limit }: Range, ms: number): Promise<Page> {

@@ -168,7 +168,7 @@ test('without a store, each operation says so by its deadline, and a late store 
     )
     t.true(error.ms <= 800)
     t.is((await failure(store.watch().next(), 10_000)).code, 'NO_STORE')
-    t.is((await failure(store.lock('x', t.fail, { wait: 500 }), 1500)).code, 'NO_STORE')
+    t.is((await failure(store.lock('x', t.fail, { wait: 500 }), 10_000)).code, 'NO_STORE')
     t.deepEqual(await sim.settle(store.status(), 100), { servers: [], locks: [], lockCount: 0 })
   }
   const burst = await sim.settle(Promise.allSettled(times(1000, () => storeOf('c').get('k'))), 10_001)

@@ -1,0 +1,41 @@
+/**
+ * `zmqnet store unlock`: frees a lock by hand.
+ */
+
+import { printable } from '../../base/text.ts'
+import { ZmqnetError } from '../../errors.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { Refusal, UsageError } from '../shared/faults.ts'
+import { type Context, TEXT } from '../shared/options.ts'
+import { withStore } from './access.ts'
+import { options, stepOf } from './store.ts'
+
+const MAY_RUN = 'may still run, and learns of the loss only at its next renewal'
+
+export const unlockOptions = {
+  token: { ...TEXT, coerce: readToken, describe: 'The token of its holder, which zmqnet status shows' },
+  ...options,
+} as const
+
+function readToken(text: string): number {
+  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
+  throw new RangeError(`"${text}" is not a token, which is a whole number`)
+}
+
+export async function unlock(context: Context<typeof unlockOptions>): Promise<number> {
+  const { io, out, values, words } = context
+  const [name = ''] = words
+  const { token } = values
+  // No holder has the token 0, so the error names the right one.
+  const isFreed = await withStore(context, 'refuse', (store) =>
+    store.unlock(name, token ?? 0, stepOf(context)),
+  ).catch((error: unknown) => {
+    if (token !== undefined || !(error instanceof ZmqnetError) || error.code !== 'LOCK_BUSY') throw error
+    throw new UsageError(`${error.message}; give that as --token when you are sure that its work has ended`)
+  })
+  if (!isFreed) throw new Refusal('NOT_FOUND', `Nobody holds the lock "${name}"`, EXIT.missing)
+  io.stderr.write(`Warning: the holder of "${printable(name)}" ${MAY_RUN}\n`)
+  if (values.json) out.json({ ok: true, name, token })
+  else out.lines(`${printable(name)} is unlocked`)
+  return EXIT.done
+}

@@ -1,0 +1,74 @@
+/**
+ * A time that all processes of one machine share, for the renewals of locks (P10). Only Linux names its boot.
+ */
+
+import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { hostname } from 'node:os'
+import type { MachineClock } from '../../features/store/engine.ts'
+
+const VERSION = 1
+const ID_BYTES = 8
+const BOOT_AT = 1
+const MACHINE_AT = BOOT_AT + ID_BYTES
+const MONOTONIC_AT = MACHINE_AT + ID_BYTES
+const WALL_AT = MONOTONIC_AT + 8
+const STAMP_BYTES = WALL_AT + 8
+
+export interface Machine {
+  /** The same for all processes whose monotonic clocks agree. */
+  readonly boot: string
+  /** The same after a reboot. Empty when it is unknown. */
+  readonly id: string
+  monotonicMs(): number
+  wallMs(): number
+}
+
+export function thisMachine(): Machine | undefined {
+  const boot = textOf('/proc/sys/kernel/random/boot_id')
+  if (boot === '') return undefined
+  // A container may have a monotonic clock of its own.
+  const offsets = textOf('/proc/self/timens_offsets')
+  const id = /[1-9]/.test(offsets) ? '' : textOf('/etc/machine-id')
+  return {
+    boot: `${boot} ${offsets}`,
+    id: id && `${id} ${hostname()}`,
+    monotonicMs: () => Number(process.hrtime.bigint() / 1_000_000n),
+    wallMs: Date.now,
+  }
+}
+
+export function clockOf(machine: Machine): MachineClock {
+  const head = Buffer.concat([Buffer.of(VERSION), hashOf(machine.boot), hashOf(machine.id)])
+  return {
+    stamp() {
+      const stamp = Buffer.concat([head], STAMP_BYTES)
+      stamp.writeDoubleBE(machine.monotonicMs(), MONOTONIC_AT)
+      stamp.writeDoubleBE(machine.wallMs(), WALL_AT)
+      return stamp
+    },
+    ageOf(given) {
+      const stamp = Buffer.from(given)
+      if (stamp.length !== STAMP_BYTES || stamp[0] !== VERSION) return 0
+      const isOurs = (at: number): boolean => head.compare(stamp, at, at + ID_BYTES, at, at + ID_BYTES) === 0
+      const nowMs = machine.monotonicMs()
+      // The record has no checksum, so the wall clock must agree.
+      const wallAgeMs = machine.wallMs() - stamp.readDoubleBE(WALL_AT)
+      const earlierBootMs = machine.id !== '' && isOurs(MACHINE_AT) ? nowMs : 0
+      const ageMs = isOurs(BOOT_AT) ? nowMs - stamp.readDoubleBE(MONOTONIC_AT) : earlierBootMs
+      return Math.max(0, Math.min(ageMs, wallAgeMs)) || 0
+    },
+  }
+}
+
+function hashOf(text: string): Buffer {
+  return createHash('sha256').update(text).digest().subarray(0, ID_BYTES)
+}
+
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, 'utf8').trim()
+  } catch {
+    return ''
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * Bursts, fairness and locks in operation, in the simulator.
+ */
+
+import test from 'ava'
+import { holder, scene, times } from './scene.ts'
+
+const WORK_MS = 200
+
+test('P8: a short wait gives a store that restarts its time', async (t) => {
+  const { sim, storeOf } = await scene(t, { store: ['a'] })
+  await sim.stop('a')
+  const taken = Promise.all([0, 200].map((wait) => storeOf('c').lock(`x${wait}`, () => wait, { wait })))
+  await sim.run(3000)
+  await sim.restart('a')
+  t.deepEqual(await sim.settle(taken), [0, 200])
+})
+
+test('P8: LOCK_BUSY names a holder, also behind more waiters than a line takes', async (t) => {
+  const { sim, storeOf, failure } = await scene(t)
+  holder(sim, storeOf('d'), 'x')
+  await sim.run(100)
+  times(70, () => holder(sim, storeOf('c'), 'x'))
+  const { code, message } = await failure(storeOf('c').lock('x', () => {}, { wait: 0 }))
+  t.deepEqual([code, message], ['LOCK_BUSY', 'Cannot lock "x": "d" holds it'])
+})
+
+test('a nested lock says that this node holds it', async (t) => {
+  const { storeOf, failure } = await scene(t)
+  const store = storeOf('c')
+  const { message } = await failure(store.lock('x', () => store.lock('x', () => {}, { wait: 100 })))
+  t.regex(message, /this node holds it itself, and a lock is not reentrant/)
+})
+
+test('unlock needs the token of the holder, and hands the lock to its waiter', async (t) => {
+  const { sim, storeOf, failure } = await scene(t)
+  const first = holder(sim, storeOf('c'), 'x')
+  await sim.run(100)
+  const second = holder(sim, storeOf('d'), 'x')
+  const client = await sim.client('a')
+  const { token } = first.lock
+  const { code, message } = await failure(client.store.unlock('x', token + 1))
+  t.deepEqual([code, message], ['LOCK_BUSY', `Cannot unlock "x": "c" holds it with the token ${token}`])
+  t.true(await sim.settle(client.store.unlock('x', token)))
+  await sim.run(100)
+  t.true(second.lock.token > token)
+  await sim.run(4000)
+  t.is(first.error.code, 'LOCK_LOST')
+  t.false(await sim.settle(client.store.unlock('free', 1)))
+})
+
+for (const store of [['a'], ['a', 'b']])
+  test(`P9: each process gets its share of the updates of one key (${store} serve)`, async (t) => {
+    const { sim, storeOf } = await scene(t, { store })
+    const stores = [...['a', 'b', 'c'].map(storeOf), (await sim.client('d')).store]
+    const counts = stores.map(() => 0)
+    const total = () => counts.reduce((sum, count) => sum + count)
+    const count = async (each, index) => {
+      for (; total() < 400; counts[index] += 1) await each.update('n', (value = 0) => value + 1)
+    }
+    await sim.settle(Promise.all(stores.map(count)))
+    t.is((await sim.settle(storeOf('a').get('n'))).value, total())
+    t.true(Math.min(...counts) >= 50, `${counts}`)
+  })
+
+test('P9: a slow function gets its turn beside a quick one', async (t) => {
+  const { sim, storeOf } = await scene(t, { store: ['a'] })
+  let isDone = false
+  const quick = async () => {
+    while (!isDone)
+      await storeOf('a').update('n', (value = 0) => sim.sleep(WORK_MS / 10).then(() => value + 1))
+  }
+  const running = quick()
+  await sim.settle(storeOf('c').update('n', (value = 0) => sim.sleep(5 * WORK_MS).then(() => value + 0.5)))
+  isDone = true
+  await sim.settle(running)
+  t.is((await sim.settle(storeOf('a').get('n'))).value % 1, 0.5)
+})
+
+test('P9: conflicts do not extend the time of an update, and the next one has its own', async (t) => {
+  const { sim, storeOf, failure } = await scene(t)
+  const store = storeOf('c')
+  const beaten = store.update('n', async () => {
+    await sim.sleep(WORK_MS)
+    await storeOf('d').put('n', 1)
+    return 2
+  })
+  const next = store.update('n', (value) => sim.sleep(25 * WORK_MS).then(() => value + 10))
+  const { code, ms } = await failure(beaten)
+  t.is(code, 'TIMEOUT')
+  t.true(ms >= 10_000 && ms < 10_500, `${ms} ms`)
+  t.is((await sim.settle(next)).value, 11)
+})
