@@ -12,13 +12,17 @@ import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ZmqnetError } from '../../errors.ts'
 import type { LockedCommand } from '../shared/io.ts'
+import { HAS_GROUPS, ProcessGroup } from './process-group.ts'
 
-const HAS_GROUPS = process.platform !== 'win32'
 /** No event tells that a process group is empty, so it is asked this often. */
 const POLL_MS = 20
 /** Timers stand still while a machine sleeps, so the lock is also asked this often. */
 const CHECK_MS = 250
-const ENDING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
+/** One signal often comes twice: to our whole group, and again from a parent such as npm or timeout. */
+const ECHO_MS = 250
+/** The second of these kills. SIGHUP is not among them, because many programs reload at it. */
+const STOPPING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
+const ENDING: readonly NodeJS.Signals[] = [...STOPPING, 'SIGHUP']
 const FORWARDED: readonly NodeJS.Signals[] = [...ENDING, 'SIGUSR1', 'SIGUSR2', 'SIGWINCH']
 /** It reads the group, and then a second line, which dismisses it. Its argument is the grace in seconds. */
 const GUARD =
@@ -65,15 +69,21 @@ function startGuard(graceMs: number): ChildProcess | undefined {
 }
 
 async function supervise(child: ChildProcess, { lock, graceMs }: LockedCommand): Promise<number> {
+  const group = new ProcessGroup(child)
   let stopping: Promise<void> | undefined
   let isToldToEnd = false
+  let firstStopAt: number | undefined
   const stop = (): void => {
-    stopping ??= stopGroup(child, graceMs)
+    stopping ??= stopGroup(group, graceMs)
   }
   const forward = (name: NodeJS.Signals): void => {
     isToldToEnd ||= ENDING.includes(name)
+    if (STOPPING.includes(name)) {
+      firstStopAt ??= performance.now()
+      if (performance.now() - firstStopAt > ECHO_MS) group.signal('SIGKILL')
+    }
     // A console of Windows gives Ctrl-C to the command by itself.
-    if (HAS_GROUPS) signal(child, name)
+    if (HAS_GROUPS) group.signal(name)
   }
   for (const name of FORWARDED) process.on(name, forward)
   lock.signal.addEventListener('abort', stop)
@@ -81,9 +91,11 @@ async function supervise(child: ChildProcess, { lock, graceMs }: LockedCommand):
   if (!lock.held) stop()
   try {
     const [code, name] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
-    // A shell dies of a signal at once, and leaves its children behind.
-    if (isToldToEnd) stop()
+    // A shell dies of a signal at once, while its children still clean up under the lock.
+    while (isToldToEnd && stopping === undefined && group.isRunning) await sleep(POLL_MS)
     await stopping
+    // A process that was born during the last look must not outlive the lock.
+    if (isToldToEnd) group.signal('SIGKILL')
     return code ?? 128 + constants.signals[name]
   } finally {
     clearInterval(checking)
@@ -93,21 +105,12 @@ async function supervise(child: ChildProcess, { lock, graceMs }: LockedCommand):
 }
 
 /** SIGTERM, and SIGKILL for what still runs after the grace. */
-async function stopGroup(child: ChildProcess, graceMs: number): Promise<void> {
+async function stopGroup(group: ProcessGroup, graceMs: number): Promise<void> {
   const dueAt = performance.now() + graceMs
-  let isThere = signal(child, 'SIGTERM')
+  let isThere = group.signal('SIGTERM')
   while (isThere && performance.now() < dueAt) {
     await sleep(POLL_MS)
-    isThere = signal(child, 0)
+    isThere = group.signal(0)
   }
-  if (isThere) signal(child, 'SIGKILL')
-}
-
-/** Whether a process got the signal. */
-function signal(child: ChildProcess, name: NodeJS.Signals | 0): boolean {
-  try {
-    return HAS_GROUPS && child.pid !== undefined ? process.kill(-child.pid, name) : child.kill(name)
-  } catch {
-    return false
-  }
+  if (isThere) group.signal('SIGKILL')
 }
