@@ -38,8 +38,12 @@ export function encodingOf(bytes: Uint8Array): string {
 
 /** A file of settings begins with ASCII, so a zero byte shows UTF-16 without the mark, too. */
 export function decodeSettings(bytes: Uint8Array): string {
-  if (bytes[0] !== 0 && bytes[1] !== 0) return decodeText(bytes)
-  return new TextDecoder(bytes[0] === 0 ? 'utf-16be' : 'utf-16le').decode(bytes)
+  return new TextDecoder(encodingOfSettings(bytes)).decode(bytes)
+}
+
+export function encodingOfSettings(bytes: Uint8Array): string {
+  if (bytes[0] !== 0 && bytes[1] !== 0) return encodingOf(bytes)
+  return bytes[0] === 0 ? 'utf-16be' : 'utf-16le'
 }
 
 /** Removes the quotes and spaces that cmd.exe and the env files of Docker leave around a value. */

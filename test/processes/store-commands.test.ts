@@ -138,19 +138,57 @@ test('a client with store.read only reads, and one with store.write does both', 
 test('lock passes on input, token, signals and the exit code, and is busy until its command ends', async (t) => {
   const { node, lock } = await serve(t)
   const script =
-    'trap "echo term" TERM; echo "$ZMQNET_LOCK_NAME $ZMQNET_LOCK_TOKEN"; ' +
+    'trap "echo term" TERM HUP; echo "$ZMQNET_LOCK_NAME $ZMQNET_LOCK_TOKEN"; ' +
     'until read -r code; do :; done; exit "$code"'
   const holder = start(t, lock('job', script))
   await holder.until((out) => out.includes('\n'), 'token')
   t.is(holder.out, `job ${(await node.store.status()).locks[0]?.token}\n`)
-  for (const expected of ['term\n', 'term\nterm\n']) {
-    holder.kill('SIGTERM')
-    await holder.until((out) => out.endsWith(expected), 'forwarded signal')
+  for (const [index, name] of ['SIGHUP', 'SIGHUP', 'SIGTERM'].entries()) {
+    holder.kill(name)
+    await holder.until((out) => out.endsWith('term\n'.repeat(index + 1)), 'forwarded signal')
   }
   t.like(await command(lock('job --wait 0s', 'echo ran')), { exitCode: 75, out: '' })
   holder.endInput('9\n')
   t.like(await holder.ended(), { code: 9, err: '' })
   t.is((await node.store.status()).lockCount, 0)
+})
+
+test('after a signal, lock waits for the children of its command, and a second one kills them', async (t) => {
+  const { node, lock } = await serve(t)
+  // The cleanup takes longer than the grace of a lost lock, which is 1 s.
+  const child = 'trap "trap \'\' TERM; sleep 2; echo cleaned; exec sleep 100" TERM; echo started'
+  const holder = start(t, lock('job', `(${child}; while :; do sleep 1; done) & wait`))
+  await holder.until((out) => out.includes('started'), 'start')
+  holder.kill('SIGTERM')
+  await holder.until((out) => out.includes('cleaned'), 'cleanup')
+  t.is((await node.store.status()).lockCount, 1)
+  holder.kill('SIGTERM')
+  t.is((await holder.ended()).code, 143)
+  t.is((await node.store.status()).lockCount, 0)
+})
+
+test('put warns of a number that comes back in another spelling', async (t) => {
+  const { store } = await serve(t)
+  t.regex((await store('put a 1.10')).err, /^Warning: 1.10 is stored as the number 1.1; .*--raw\n$/)
+  for (const text of ['1.0', '12e3', '-0', '1e-999', '0.12345678901234567890', '9'.repeat(30)])
+    t.regex((await store('put a', `${text}\n`)).err, /^Warning: .*\n$/, text)
+  for (const text of ['1.1', '10', '9007199254740993', '1.10.0', '"1.10"', '1.10 --raw'])
+    t.like(await store(`put a ${text}`), { exitCode: 0, err: '' }, text)
+})
+
+test('an export in UTF-16 is imported, however its bytes are split', async (t) => {
+  const { store } = (await serve(t)).node
+  await store.put('größe', '😀')
+  let text = ''
+  for await (const line of store.export()) text += line.replace('\n', '\r\n')
+  for (const mark of ['\ufeff', '']) {
+    const little = Buffer.from(mark + text, 'utf16le')
+    for (const bytes of [little, Buffer.from(little).swap16(), Buffer.from(mark + text)]) {
+      await store.delete('größe')
+      await store.import([...bytes].map((byte) => Buffer.of(byte)))
+      t.is((await store.get('größe')).value, '😀')
+    }
+  }
 })
 
 /** Its child ignores SIGTERM. It shares the output, so `ended` resolves only when it is gone, too. */

@@ -45,11 +45,21 @@ async function readInputBytes(io: Io): Promise<Buffer> {
 
 function parseValue(text: string, warn: (warning: string) => void): BodyValue {
   try {
-    return withBytes(bodyOf(text, warn))
+    const warnings: string[] = []
+    const value = withBytes(bodyOf(text, (warning) => warnings.push(warning)))
+    const [warning = changeOfNumber(text.trim(), value)] = warnings
+    if (warning !== undefined) warn(warning)
+    return value
   } catch (error) {
     if (isError(error) && error.name === 'RangeError') throw new UsageError('The value is nested too deeply')
     throw error
   }
+}
+
+/** A version such as 1.10, or an id such as 12e3, is a number to JSON and comes back as another text. */
+function changeOfNumber(written: string, value: BodyValue): string | undefined {
+  if ((typeof value !== 'number' && typeof value !== 'bigint') || String(value) === written) return undefined
+  return `${written} is stored as the number ${value}; to store the text, give it as an argument with --raw`
 }
 
 /** Turns each {"base64": "..."}, as the commands print bytes, back into bytes. */

@@ -3,9 +3,9 @@
  * the file is whole. README.md describes the format, which later releases must read.
  */
 
-import { StringDecoder } from 'node:string_decoder'
 import { crc32 } from 'node:zlib'
 import { isBytes } from '../../base/realm.ts'
+import { encodingOfSettings } from '../../base/text.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import { decodeBody, encodeBody, invalid } from '../../node/host.ts'
 import type { Change } from './messages.ts'
@@ -97,9 +97,7 @@ function fieldsOf(action: string, line: string, isHead: boolean): Fields {
 }
 
 function notAnExport(action: string): ZmqnetError {
-  return invalid(
-    `Cannot ${action}: this is not an export of a store; make one with "zmqnet store export", as UTF-8`,
-  )
+  return invalid(`Cannot ${action}: this is not an export of a store; make one with "zmqnet store export"`)
 }
 
 function tokenOf(action: string, { zmqnet, format, token }: Fields): number {
@@ -129,19 +127,35 @@ function changeOf(action: string, fields: Fields): Change {
   throw invalid(`Cannot ${action}: its "msgpack" is no valid value`)
 }
 
-async function* linesOf(source: Source): AsyncGenerator<string> {
-  const decoder = new StringDecoder('utf8')
+/** Bytes are UTF-8 or UTF-16, which the first two tell. */
+async function* textsOf(source: Source): AsyncGenerator<string> {
   const isText = typeof source === 'string' || isBytes(source)
-  let rest = ''
+  let decoder: InstanceType<typeof TextDecoder> | undefined
+  let start: Uint8Array = Buffer.alloc(0)
   for await (const chunk of isText ? [source as string | Uint8Array] : source) {
     if (typeof chunk !== 'string' && !isBytes(chunk))
       throw invalid(`Cannot import: the source gives texts or bytes, not ${typeof chunk}`)
-    const lines = (typeof chunk === 'string' ? chunk : decoder.write(chunk)).split('\n')
+    if (typeof chunk === 'string') yield chunk
+    else if (decoder !== undefined) yield decoder.decode(chunk, { stream: true })
+    else {
+      start = Buffer.concat([start, chunk])
+      if (start.length < 2) continue
+      decoder = new TextDecoder(encodingOfSettings(start))
+      yield decoder.decode(start, { stream: true })
+    }
+  }
+  yield decoder?.decode() ?? Buffer.from(start).toString()
+}
+
+async function* linesOf(source: Source): AsyncGenerator<string> {
+  let rest = ''
+  for await (const text of textsOf(source)) {
+    const lines = text.split('\n')
     lines[0] = rest + lines[0]
     rest = lines.pop() ?? ''
     yield* lines
     if (rest.length > MAX_LINE_LENGTH)
       throw invalid(`Cannot import: a line has more than ${MAX_LINE_LENGTH} characters; keep the line ends`)
   }
-  yield rest + decoder.end()
+  yield rest
 }
