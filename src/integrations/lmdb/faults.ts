@@ -48,7 +48,8 @@ export const full = (dir: string): Fault =>
 export const late = (dir: string): Fault =>
   unavailable(
     `the store in ${dir} did not answer in time; its disk is slow, or a process that uses it is frozen ` +
-      'in a write and must be continued or ended',
+      'in a write and must be continued or ended, or containers share the folder without sharing their ' +
+      'process ids (docker run --pid)',
   )
 
 export function isFault(value: unknown): value is Fault {
@@ -82,6 +83,11 @@ export function explain(error: unknown, dir: string): Fault {
       return isFull(dir)
         ? full(dir)
         : failed(`the disk of ${dir} failed or has no room (${message}); check it, and its quota`)
+    case 'ENOMEM':
+      return failed(
+        `LMDB cannot reserve addresses for the store in ${dir}, which needs 4 GiB or more; raise the limit ` +
+          'on virtual memory (ulimit -v, or LimitAS of systemd)',
+      )
     case 'EROFS':
       return failed(`the disk of ${dir} is read-only; mount it for writing, or choose another folder`)
     case 'EACCES':
