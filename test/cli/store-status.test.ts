@@ -39,11 +39,14 @@ test('status and doctor say nothing of a store that is not there, or that a node
 test('doctor names each trouble of a store once, with a cure', async (t) => {
   const full = 'the disk is full; free some space'
   const servers = [{ ...SERVER, problem: full }]
+  const warned = { ...SERVER, warnings: [{ kind: 'quota', text: 'nearly full; run defrag' }] }
+  const gone = { ...SERVER, away: true, warnings: [{ kind: 'compaction', text: 'outdated' }] }
   for (const [status, cause, fix] of [
     [{ problem: { code: 'STORE_CONFLICT', message: 'Two' } }, 'two-stores', /--store-id/],
     [{ problem: { code: 'STORE_UNAVAILABLE', message: 'No quorum' } }, 'store-unavailable', /more than half/],
     [{ problem: { code: 'STORE_FAILED', message: `No: ${full}` }, servers }, 'store-failed', /^free some/],
     [{ servers }, 'store-server', /^free some/],
+    [{ servers: [warned, warned, gone] }, 'store-warning', /^run defrag/],
   ] as const) {
     const { out, exitCode } = await run(['doctor', '--json'], { ...FINE, ...status })
     const { findings } = jsonOf(out)

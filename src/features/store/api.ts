@@ -115,6 +115,11 @@ export interface StoreServer {
   readonly problem?: string | undefined
   /** Whether the problem is only that this node does not reach it, as in a rolling restart. */
   readonly away?: boolean | undefined
+  /**
+   * What will stop its engine unless a person acts; undefined when there is nothing. `kind` is "quota" or
+   * "compaction", and later releases may add others. `text` has the reason and its cure.
+   */
+  readonly warnings?: readonly { readonly kind: string; readonly text: string }[] | undefined
 }
 
 /** A lock that is held. */

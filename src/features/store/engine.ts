@@ -33,6 +33,8 @@ export interface Engine {
    * up to date, and ends with the signal.
    */
   follow(after: number, signal: AbortSignal): AsyncIterable<readonly Revision[] | 'gone'>
+  /** What will stop the engine unless a person acts. Never rejects: what it cannot learn, it leaves out. */
+  warnings?(ms: number): Promise<readonly Warning[]>
   /** Never rejects, and waits at most a second. Afterwards nothing keeps the process alive. */
   close(): Promise<void>
 }
@@ -42,6 +44,12 @@ export interface MachineClock {
   stamp(): Uint8Array
   /** How many milliseconds have certainly passed since a stamp. 0 for bytes that prove nothing. */
   ageOf(stamp: Uint8Array): number
+}
+
+export interface Warning {
+  readonly kind: string
+  /** The reason, and after a semicolon its cure. Each change of it goes to all members. */
+  readonly text: string
 }
 
 export interface Range {

@@ -26,7 +26,13 @@ export const SERVE_VERB = 'zmqnet.store'
 /** The key on the card of a serving member. */
 export const STORE_KEY = 'zmqnet.store'
 
-export const Card = record({ engine: text, location: text, id: optional(text), problem: optional(text) })
+export const Card = record({
+  engine: text,
+  location: text,
+  id: optional(text),
+  problem: optional(text),
+  warnings: optional(wholeListOf(record({ kind: text, text }), 16)),
+})
 
 /** `id` is the store that the sender means. A client leaves it to its node. */
 export const Envelope = tuple({ kind: text, request: anything, id: optional(text) })

@@ -6,11 +6,12 @@
 
 import type { ZmqnetError } from '../../errors.ts'
 import { type Host, listenTo } from '../../node/host.ts'
-import type { Engine, EngineSource } from './engine.ts'
+import type { Engine, EngineSource, Warning } from './engine.ts'
 import { asFailure, refused, unavailable } from './failures.ts'
 import { Card, type Kind, onlyReads, type Reply, type Request, STORE_KEY } from './messages.ts'
 import { openIdentity } from './meta.ts'
 import { Session, type Try } from './session.ts'
+import { followWarnings } from './warnings.ts'
 
 const PROBE_EVERY_MS = 1000
 const PROBE_MS = 3000
@@ -54,6 +55,7 @@ export class Server {
   readonly #waiting = new Set<() => void>()
   #isClosed = false
   #isReported = false
+  #warnings: readonly Warning[] | undefined
 
   constructor(host: Host, serving: Serving, onChange: () => void) {
     this.#host = host
@@ -63,6 +65,13 @@ export class Server {
     this.#announce()
     void this.#probe()
     host.every(PROBE_EVERY_MS, () => this.#probe())
+    followWarnings(host, this.#engine, {
+      isClosed: () => this.#isClosed,
+      onChange: (warnings) => {
+        this.#warnings = warnings
+        this.#announce()
+      },
+    })
   }
 
   get isIdle(): boolean {
@@ -189,15 +198,17 @@ export class Server {
     else this.#host.reportLoss({ kind: 'store:problem', text: problem.text }, MEANWHILE)
   }
 
-  #announce(): void {
+  #announce(hasRoom = true): void {
     const { kind: engine, location } = this.#serving.source
     const problem = this.#problem?.text.slice(0, MAX_PROBLEM_LENGTH)
     const card = { engine, location: location.slice(0, MAX_PROBLEM_LENGTH), id: this.#session?.identity.id }
+    const warnings = hasRoom ? this.#warnings : undefined
     try {
-      this.#host.announce(STORE_KEY, Card.encode({ ...card, problem }))
+      this.#host.announce(STORE_KEY, Card.encode({ ...card, problem, warnings }))
     } catch (error) {
       // The card of this node has no room for the text.
-      if (problem === undefined) throw error
+      if (warnings !== undefined) this.#announce(false)
+      else if (problem === undefined) throw error
     }
     this.#onChange()
   }

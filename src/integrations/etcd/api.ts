@@ -19,7 +19,7 @@ export interface EtcdOptions {
   readonly prefix?: string | undefined
 }
 
-/** Each is PEM, or the path of a PEM file. `etcdStore()` reads the files once. */
+/** Each is PEM, or the path of a PEM file. The files are read again for each new connection. */
 export interface EtcdTls {
   /** The authority of etcd's certificates. Default: those that Node.js trusts. */
   readonly ca?: string | Uint8Array | undefined

@@ -6,8 +6,9 @@
 import { isIP } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { ICallable, IRangeRequest, IRangeResponse, ITxnRequest, ITxnResponse } from 'etcd3'
+import type { TlsFiles } from '../socket-options.ts'
 import { Fault } from './faults.ts'
-import { placeOf, type Settings } from './options.ts'
+import { placeOf } from './options.ts'
 
 /** Twice the size of a page. A larger reply is refused at its first bytes. */
 const MAX_REPLY_BYTES = 8 * 2 ** 20
@@ -63,7 +64,7 @@ export class Connection {
   }
 
   /** The socket is opened by the first request. */
-  static async open({ Etcd3 }: Package, address: string, tls: Settings['tls']): Promise<Connection> {
+  static async open({ Etcd3 }: Package, address: string, tls: TlsFiles | undefined): Promise<Connection> {
     const etcd = new Etcd3({ hosts: address })
     const { pool } = etcd as unknown as { pool: ICallable<unknown> }
     const bare = (service: 'KV' | 'Auth' | 'Watch') => pool.withConnection(service, (each) => each)
@@ -109,7 +110,7 @@ export class Connection {
 }
 
 /** etcd3 does not export gRPC, so its classes are taken from a client that etcd3 has made. */
-function clientLike({ client, resource }: Bare, address: string, tls: Settings['tls']): Bare['client'] {
+function clientLike({ client, resource }: Bare, address: string, tls: TlsFiles | undefined): Bare['client'] {
   const Client = client.constructor as new (...settings: unknown[]) => Bare['client']
   const { channelCredentials: plain } = resource as { channelCredentials: object }
   const { createSsl } = plain.constructor as unknown as { createSsl(...settings: unknown[]): object }
@@ -130,6 +131,6 @@ export async function loadEtcd3(): Promise<Package> {
     return await import('etcd3')
   } catch (error) {
     const [reason] = String((error as Error).message).split('\n')
-    throw new Fault('refused', `the package etcd3 cannot be loaded (${reason}); run npm install etcd3`)
+    throw new Fault('refused', `the package etcd3 cannot be loaded (${reason}); run npm install etcd3@1.1.2`)
   }
 }

@@ -3,20 +3,34 @@
  */
 
 import type { IRequestOp, ITxnRequest } from 'etcd3'
-import type { Committed, Engine, Page, Range, Revision, Transaction } from '../../features/store/engine.ts'
+import type {
+  Committed,
+  Engine,
+  Page,
+  Range,
+  Revision,
+  Transaction,
+  Warning,
+} from '../../features/store/engine.ts'
 import { Cluster } from './cluster.ts'
 import { Follower } from './follower.ts'
+import { readGauges } from './gauges.ts'
 import { Keys } from './keys.ts'
 import type { Settings } from './options.ts'
 import { Pages } from './pages.ts'
+import { Upkeep } from './upkeep.ts'
 
 export class EtcdEngine implements Engine {
   readonly #keys: Keys
   readonly #cluster: Cluster
   readonly #pages: Pages
-  readonly #followers = new Set<AbortController>()
+  readonly #settings: Settings
+  readonly #upkeep = new Upkeep()
+  /** Ends each follower, and each request for gauges. */
+  readonly #running = new Set<AbortController>()
 
   constructor(settings: Settings, prefix: string) {
+    this.#settings = settings
     this.#keys = new Keys(prefix)
     this.#cluster = new Cluster(settings, this.#keys)
     this.#pages = new Pages(this.#keys)
@@ -47,17 +61,34 @@ export class EtcdEngine implements Engine {
     const follower = new AbortController()
     const stop = (): void => follower.abort()
     signal.addEventListener('abort', stop)
-    this.#followers.add(follower)
+    this.#running.add(follower)
     try {
       yield* new Follower(this.#cluster, this.#keys, { after, signal: follower.signal }).items()
     } finally {
       signal.removeEventListener('abort', stop)
-      this.#followers.delete(follower)
+      this.#running.delete(follower)
     }
   }
 
+  async warnings(ms: number): Promise<readonly Warning[]> {
+    const { addresses, tls } = this.#settings
+    const files = tls?.read()
+    const answers = await Promise.all(
+      addresses.map(async (address) => {
+        const request = new AbortController()
+        const timer = setTimeout(() => request.abort(), ms)
+        this.#running.add(request)
+        const gauges = await readGauges(address, files, request.signal).catch(() => [])
+        clearTimeout(timer)
+        this.#running.delete(request)
+        return gauges
+      }),
+    )
+    return this.#upkeep.judge(answers.flat(), performance.now())
+  }
+
   close(): Promise<void> {
-    for (const follower of this.#followers) follower.abort()
+    for (const each of this.#running) each.abort()
     this.#cluster.close()
     return Promise.resolve()
   }

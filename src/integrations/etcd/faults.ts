@@ -47,16 +47,20 @@ export interface Circumstances {
   readonly address: string
   readonly prefix: string
   readonly hasUser: boolean
+  readonly hasToken: boolean
 }
 
 const FULL =
   'etcd is full; run etcdctl compact, defrag and alarm disarm, and start etcd with ' +
   '--auto-compaction-retention or a larger --quota-backend-bytes'
+const CORRUPT =
+  'etcd has found that the data of its members differ; replace the member that etcdctl alarm list names, ' +
+  'or restore a snapshot, and run etcdctl alarm disarm'
 const DEFAULT_LIMITS = 'start it with at least the defaults of --max-request-bytes and --max-txn-ops'
 
 /** Errors are told apart by their texts, as in etcd's own client, because many share one status of gRPC. */
 export function faultOf(text: string, circumstances: Circumstances): Fault {
-  const { address, prefix, hasUser } = circumstances
+  const { address, prefix, hasUser, hasToken } = circumstances
   const grant = `etcdctl role grant-permission ROLE --prefix readwrite ${prefix}`
   const known: readonly (readonly [RegExp, FaultKind, string])[] = [
     [/^(No connection established|Name resolution failed)/, 'untouched', `${address} cannot be reached`],
@@ -68,7 +72,11 @@ export function faultOf(text: string, circumstances: Circumstances): Fault {
       ? [/user name is empty/, 'token', `${address} wants a login`]
       : [/user name is empty/, 'refused', 'etcd wants a login; give it a username and a password'],
     [/authentication failed/, 'refused', 'etcd refuses the login; check the username and the password'],
-    [/etcdserver: permission denied/, 'refused', `the user of etcd lacks a permission; run ${grant}`],
+    // Without a token, etcd takes the name in the client's certificate for the user.
+    hasUser && !hasToken
+      ? [/etcdserver: permission denied/, 'token', `${address} wants a login`]
+      : [/etcdserver: permission denied/, 'refused', `the user of etcd lacks a permission; run ${grant}`],
+    [/etcdserver: corrupt cluster/, 'refused', CORRUPT],
     [/database space exceeded/, 'full', FULL],
     [
       /request is too large|too many operations in txn|grpc: received message larger/,

@@ -30,6 +30,7 @@ export class Host {
   readonly #keys: Keys
   #connection: Connection | undefined
   #needsLogin = true
+  #hasToken = false
   #probe: Slot | undefined
   #isClosed = false
 
@@ -50,10 +51,11 @@ export class Host {
     slot: Slot,
   ): Promise<Methods[Name][1]> {
     return new Promise((resolve, reject) => {
+      const hasToken = this.#hasToken
       const call = this.#open().send(name, request, (error, reply) => {
         if (slot.interrupt !== interrupt) return
         slot.interrupt = undefined
-        if (reply === undefined) return reject(this.faultOf(error?.details ?? ''))
+        if (reply === undefined) return reject(this.faultOf(error?.details ?? '', hasToken))
         if (name !== 'authenticate') this.#answered(reply.header)
         resolve(reply)
       })
@@ -75,9 +77,10 @@ export class Host {
     return this.#open().watch()
   }
 
-  faultOf(text: string): Fault {
+  /** `hasToken`: whether the request was sent with a login. */
+  faultOf(text: string, hasToken = this.#hasToken): Fault {
     const hasUser = this.#settings.user !== undefined
-    const fault = faultOf(text, { address: this.address, prefix: this.#keys.prefix, hasUser })
+    const fault = faultOf(text, { address: this.address, prefix: this.#keys.prefix, hasUser, hasToken })
     if (fault.kind === 'token') this.#needsLogin = true
     return fault
   }
@@ -110,19 +113,25 @@ export class Host {
     if (user !== undefined && this.#needsLogin) {
       const token = await this.#within(LOGIN_MS, slot, this.#login(user, slot))
       this.#open().useToken(token)
+      this.#hasToken = token !== undefined
       this.#needsLogin = false
     }
     await this.#within(PROBE_MS, slot, this.readHead(slot))
   }
 
   async #connect(slot: Slot): Promise<void> {
-    const { tls } = this.#settings
     this.#disconnect()
     const etcd3 = await loadEtcd3()
     if (this.#isClosed) throw closed()
-    await this.#within(PROBE_MS, slot, knock(this.address, tls, slot))
+    const tls = this.#settings.tls?.read()
+    const stale = this.#settings.tls?.fault
+    await this.#within(PROBE_MS, slot, knock(this.address, tls, slot)).catch((error: unknown) => {
+      if (stale === undefined || !(error instanceof Fault) || error.kind !== 'tls') throw error
+      throw new Fault('tls', `${error.message}, whose present files cannot be used (${stale})`)
+    })
     this.#connection = await Connection.open(etcd3, this.address, tls)
     this.#needsLogin = true
+    this.#hasToken = false
   }
 
   /** Requests that have left go on. Without this, gRPC would keep dialing a host that is gone. */

@@ -6,8 +6,9 @@
 
 import { connect, isIP } from 'node:net'
 import { connect as connectSecurely } from 'node:tls'
+import type { TlsFiles } from '../socket-options.ts'
 import { Fault } from './faults.ts'
-import { placeOf, type Settings } from './options.ts'
+import { placeOf } from './options.ts'
 
 /** The preface of a client and empty settings (RFC 9113, section 3.4). */
 const GREETING = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1')
@@ -25,7 +26,7 @@ interface Failure {
 }
 
 /** Rejects with a Fault unless the host answers in HTTP/2. */
-export async function knock(address: string, tls: Settings['tls'], slot: Slot): Promise<void> {
+export async function knock(address: string, tls: TlsFiles | undefined, slot: Slot): Promise<void> {
   const failure = await greet(address, tls, slot)
   if (failure === undefined) return
   const { kind, reason } = failure
@@ -42,7 +43,7 @@ export async function knock(address: string, tls: Settings['tls'], slot: Slot): 
   throw new Fault('tls', `${address} ${cure}`)
 }
 
-function greet(address: string, tls: Settings['tls'], slot: Slot): Promise<Failure | undefined> {
+function greet(address: string, tls: TlsFiles | undefined, slot: Slot): Promise<Failure | undefined> {
   const place = placeOf(address)
   const named = isIP(place.host) === 0 ? { servername: place.host } : {}
   const secure = tls && connectSecurely({ ...place, ...tls, ...named, ALPNProtocols: ['h2'] })

@@ -6,7 +6,8 @@
 import { isIPv6 } from 'node:net'
 import { configError, describeFaults, type Fault } from '../../base/config-error.ts'
 import { KnownNames } from '../../node/host.ts'
-import { portOf, type Report, readTls, type TlsFiles } from '../socket-options.ts'
+import { portOf, type Report } from '../socket-options.ts'
+import { Certificates } from './certificates.ts'
 
 const OPTIONS = new KnownNames('etcdStore()', 'hosts tls username password prefix')
 const TLS_OPTIONS = new KnownNames('the "tls" of etcdStore()', 'ca cert key')
@@ -19,7 +20,7 @@ const HOST = /^(?:(https?):\/\/)?(\w[\w.-]*|\[[\da-f:.]+\])(?::(\d{1,5}))?\/?$/i
 export interface Settings {
   /** Each is "host:port". */
   readonly addresses: readonly string[]
-  readonly tls: TlsFiles | undefined
+  readonly tls: Certificates | undefined
   readonly user: { readonly name: string; readonly password: string } | undefined
   readonly prefix: string | undefined
 }
@@ -91,14 +92,14 @@ function readPrefix(prefix: unknown, report: Report): string | undefined {
   return undefined
 }
 
-function tlsOf(tls: unknown, report: Report): TlsFiles | undefined {
-  if (typeof tls === 'boolean') return tls ? {} : undefined
+function tlsOf(tls: unknown, report: Report): Certificates | undefined {
+  if (typeof tls === 'boolean') return tls ? new Certificates({}, report) : undefined
   if (!isFields(tls)) {
     report('tls', 'expected true, or { ca, cert, key }')
     return undefined
   }
   TLS_OPTIONS.checkKeys(tls)
-  return readTls(tls, report, { isStrict: true })
+  return new Certificates(tls, report)
 }
 
 function isText(value: unknown): value is string {

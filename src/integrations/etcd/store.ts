@@ -11,7 +11,7 @@ import { readOptions } from './options.ts'
 export type { EtcdOptions, EtcdTls } from './api.ts'
 
 /**
- * Gives the value for the option `store` of a node that serves a store in etcd (tested with 3.4). It needs
+ * Gives the value for the option `store` of a node that serves a store in etcd (3.4 and 3.5). It needs
  * the package etcd3. Wrong options throw CONFIG. It does not connect: while etcd cannot be used, the node
  * runs and the operations of its store fail.
  */

@@ -12,6 +12,7 @@ import type { BroadcastResult } from '../../node/api/messages.ts'
 import type { Counters } from '../../node/api/views.ts'
 import type { Observer } from '../../node/host.ts'
 import { hostOf } from '../../node/host.ts'
+import { warningsOf } from './store-troubles.ts'
 import { storeStatusOf } from './store-view.ts'
 import { countGaps, measureTopics } from './topic-metrics.ts'
 
@@ -118,6 +119,7 @@ async function measureStore(node: Node): Promise<client.Registry> {
   const troubled = status.servers.filter(({ problem, away }) => problem !== undefined && away !== true)
   set('store_usable', '1 when this node can read the store, else 0', Number(isUsable))
   set('store_server_problems', 'Members that serve the store and report a problem', troubled.length)
+  set('store_warnings', 'Dangers to the store, such as a nearly full etcd', warningsOf(status.servers).length)
   if (isUsable) set('locks_held', 'Locks that are held in the whole store', status.lockCount)
   return registry
 }

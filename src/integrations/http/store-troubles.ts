@@ -3,13 +3,18 @@
  */
 
 import type { ErrorCode } from '../../errors.ts'
-import type { StoreStatus } from '../../features/store/api.ts'
+import type { StoreServer, StoreStatus } from '../../features/store/api.ts'
 
-export type StoreCause = 'two-stores' | 'store-unavailable' | 'store-failed' | 'store-server'
+export type StoreCause =
+  | 'two-stores'
+  | 'store-unavailable'
+  | 'store-failed'
+  | 'store-server'
+  | 'store-warning'
 
 export interface StoreTrouble {
   readonly cause: StoreCause
-  /** The member that has the problem, or "store". */
+  /** The member that has the problem, "store", or the kind of a warning. */
   readonly subject: string
   readonly text: string
   readonly fix: string
@@ -27,6 +32,7 @@ const FIXES: Readonly<Record<StoreCause, string>> = {
   'store-unavailable': 'start the members that serve it; with etcd, more than half of its members must run',
   'store-failed': 'read the log of a member that serves it',
   'store-server': 'read the log of this member',
+  'store-warning': 'read the log of etcd',
 }
 
 export function storeTroubles({ problem, servers }: StoreStatus): StoreTrouble[] {
@@ -37,8 +43,19 @@ export function storeTroubles({ problem, servers }: StoreStatus): StoreTrouble[]
       ? []
       : [trouble('store-server', name, `${name} has trouble with the store: ${reason}`)],
   )
-  if (problem === undefined) return ofServers
-  return [trouble(CAUSES[problem.code] ?? 'store-unavailable', 'store', problem.message), ...ofServers]
+  const warnings = warningsOf(servers).map(({ kind, text }) => trouble('store-warning', kind, text))
+  if (problem === undefined) return [...ofServers, ...warnings]
+  return [
+    trouble(CAUSES[problem.code] ?? 'store-unavailable', 'store', problem.message),
+    ...ofServers,
+    ...warnings,
+  ]
+}
+
+/** One of each kind, because all members have the same engine. The card of one that is away is outdated. */
+export function warningsOf(servers: readonly StoreServer[]): NonNullable<StoreServer['warnings']> {
+  const all = servers.flatMap(({ warnings = [], away }) => (away === true ? [] : warnings))
+  return [...new Map(all.map((warning) => [warning.kind, warning])).values()]
 }
 
 /** The errors of the store end with their cure, after a semicolon. */

@@ -128,6 +128,44 @@ etcdTest('a login is made when etcd demands it, renewed when it ends, and refuse
   }
 })
 
+tlsTest('each new connection reads the files again, and keeps the last good ones', async (t) => {
+  const [own, files] = [certificateIn(folder, 'server'), certificateIn(folder, 'client')]
+  const renew = () => {
+    for (const name of ['cert', 'key']) cpSync(own[name], files[name])
+  }
+  const flags = ['--client-cert-auth']
+  const { hosts } = await EtcdCluster.start(t, { size: 1, electionMs: 100, tls: own, flags })
+  const source = etcdStore({ hosts, tls: files })
+  const write = () => {
+    const engine = source.connect('shop')
+    t.teardown(() => engine.close())
+    return put(engine, 'a')
+  }
+  await t.throwsAsync(write, { message: /is not trusted/ })
+  cpSync(own.cert, files.cert)
+  await t.throwsAsync(write, { message: /present files cannot be used .*not the key of tls.cert/ })
+  renew()
+  t.true((await write()).ok)
+  rmSync(files.key)
+  t.true((await write()).ok)
+})
+
+tlsTest('a client with a certificate logs in after auth enable, and still gets warnings', async (t) => {
+  const flags = ['--client-cert-auth', '--bcrypt-cost=4', '--quota-backend-bytes=1000000']
+  const cluster = await EtcdCluster.start(t, { size: 1, electionMs: 100, tls, flags })
+  const user = { hosts: cluster.hosts, tls, username: 'shop', password: 'sesame' }
+  const [engine, stranger] = ['shop/', 'bank/'].map((prefix) => engineFor(t, { ...user, prefix }))
+  await Promise.all([put(engine, 'early', { value: 'v'.repeat(250_000) }), put(stranger, 'early')])
+  const setup = [
+    ...['user add root:root', 'user grant-role root root', 'user add shop:sesame', 'role add shop'],
+    ...['role grant-permission shop --prefix readwrite shop/', 'user grant-role shop shop', 'auth enable'],
+  ]
+  for (const command of setup) await cluster.control(...command.split(' '))
+  await t.notThrowsAsync(Promise.all([...'abcdef'].map((key) => put(engine, key))))
+  await t.throwsAsync(put(stranger, 'a'), { code: 'STORE_FAILED', message: /grant-permission/ })
+  t.like(await engine.warnings(30_000), [{ kind: 'compaction' }])
+})
+
 test.serial('without the package etcd3, the error has the command that installs it', async (t) => {
   for (const path of ['errors.js', 'base', 'integrations/etcd', 'integrations/socket-options.js'])
     cpSync(join(SOURCE, path), join(folder, 'src', path), { recursive: true })
@@ -138,5 +176,5 @@ test.serial('without the package etcd3, the error has the command that installs 
   unused.cut()
   const code = 'await read().catch((error) => console.log(error.code, error.message))'
   const { out } = await runWith({ hosts: `127.0.0.1:${unused.port}` }, code, join(folder, 'src'))
-  t.regex(out, /^STORE_FAILED the package etcd3 cannot be loaded .*; run npm install etcd3\n$/)
+  t.regex(out, /^STORE_FAILED the package etcd3 cannot be loaded .*; run npm install etcd3@1.1.2\n$/)
 })

@@ -1,0 +1,61 @@
+/** The warnings before etcd is full, from its gauges to the metrics of a node. */
+
+import test from 'ava'
+import { createNode } from '../../../src/index.ts'
+import { faultOf } from '../../../src/integrations/etcd/faults.ts'
+import { etcdStore } from '../../../src/integrations/etcd/store.ts'
+import { Upkeep } from '../../../src/integrations/etcd/upkeep.ts'
+import { createMetrics } from '../../../src/integrations/http/metrics.ts'
+import { EtcdCluster } from '../../support/etcd.ts'
+import { engineFor, etcdTest, MS, put } from './scene.ts'
+
+const DAY_MS = 86_400_000
+const FINE = { sizeBytes: 10, quotaBytes: 100, revision: 500_000, compacted: 1000 }
+const kindsOf = (warnings) => warnings.map(({ kind }) => kind).join()
+
+test('the fullest member and a long history that was never compacted give warnings', (t) => {
+  for (const [members, kinds] of [
+    [[], ''],
+    [[FINE, { ...FINE, sizeBytes: 79 }], ''],
+    [[FINE, { ...FINE, sizeBytes: 80 }, { ...FINE, quotaBytes: Number.NaN }], 'quota'],
+    [[{ ...FINE, quotaBytes: -1 }], ''],
+    [[{ ...FINE, compacted: -1 }], 'compaction'],
+    [[{ ...FINE, compacted: Number.NaN }], ''],
+    [[{ ...FINE, compacted: -1, revision: 99_999 }], ''],
+  ])
+    t.is(kindsOf(new Upkeep().judge(members, 9 * DAY_MS)), kinds, JSON.stringify(members))
+})
+
+test('a compaction that has stopped gives a warning after two days, until the next one', (t) => {
+  const upkeep = new Upkeep()
+  const at = (day, compacted) => kindsOf(upkeep.judge([{ ...FINE, compacted }], day * DAY_MS))
+  t.deepEqual([at(5, 1000), at(6, 1000), at(7, 1000), at(8, 2000)], ['', '', 'compaction', ''])
+})
+
+test('a corrupt cluster needs a person', (t) => {
+  const error = faultOf('etcdserver: corrupt cluster', { address: 'one:2379' }).toError(true)
+  t.like(error, { code: 'STORE_FAILED', outcome: 'rejected' })
+  t.regex(error.message, /etcdctl alarm list/)
+})
+
+etcdTest('a node warns while etcd still takes writes, and the cure ends the warnings', async (t) => {
+  const flags = ['--quota-backend-bytes=4000000', '--backend-batch-limit=1']
+  const cluster = await EtcdCluster.start(t, { size: 1, electionMs: 100, flags })
+  const engine = engineFor(t, { hosts: cluster.hosts })
+  t.deepEqual(await engine.warnings(MS), [])
+  while (!kindsOf(await engine.warnings(MS)).includes('quota'))
+    await put(engine, 'a', { value: 'v'.repeat(30_000) })
+  const store = etcdStore({ hosts: cluster.hosts })
+  const node = await createNode({ name: 'alpha', bind: '127.0.0.1:0', store })
+  t.teardown(() => node.close({ drain: 0 }))
+  let warnings: unknown
+  for (const end = performance.now() + MS; warnings === undefined && performance.now() < end; ) {
+    await node.store.get('a', { deadline: MS })
+    warnings = (await node.store.status()).servers[0].warnings
+  }
+  t.is(kindsOf(warnings), 'quota,compaction')
+  t.regex(await createMetrics(node)(), /^zmqnet_store_warnings 2$/m)
+  await cluster.control('compact', '--physical', String((await put(engine, 'a')).revision))
+  await cluster.control('defrag')
+  t.deepEqual(await engine.warnings(MS), [])
+})
