@@ -9,11 +9,12 @@ import type { ImportOptions, StoreOptions } from './api.ts'
 import type { Asker } from './asking.ts'
 import { ExportWriter, readExport, type Source } from './backup-format.ts'
 import type { Change } from './messages.ts'
+import { clockToken } from './meta.ts'
 import { type Operations, READ_OPTIONS } from './operations.ts'
 import { type Reader, snapshot } from './snapshot.ts'
 import { MAX_KEYS, MAX_TRANSACTION_BYTES } from './values.ts'
 
-/** The old store may give further tokens after the export. */
+/** The old store may give further tokens after the export. Only a clock that is behind needs this. */
 const TOKEN_MARGIN = 2 ** 32
 const IMPORT_OPTIONS = new KnownNames('an import', 'merge dryRun deadline timeout signal')
 
@@ -100,8 +101,10 @@ export class Backup {
         'Cannot import: the store has keys already; use an empty one, or allow it with "merge" (--merge)',
       )
     // With the microseconds of the wall clock, tokens also rise when the same backup is restored twice.
-    const least = Math.max(token + TOKEN_MARGIN, Math.min(this.#asker.party.wallNow * 1000, 2 ** 52))
-    if (dryRun !== true) await this.#operations.ask('raise', { token: Math.floor(least) }, step())
+    // Tokens do not run ahead of it without need, because a later restore has only the clock.
+    const clock = clockToken(this.#asker.party.wallNow)
+    const least = token < clock ? clock : token + TOKEN_MARGIN
+    if (dryRun !== true) await this.#operations.ask('raise', { token: least }, step())
   }
 
   #reader(action: string, names: KnownNames, options: StoreOptions): Reader {

@@ -14,7 +14,7 @@ const MAX_RECENT_BYTES = 16 * 2 ** 20
 const WRITE_BYTES = 200
 const REPLY_BYTES = 400 * 1024
 
-type Changes = Omit<Reply<'changes'>, 'store'>
+type Changes = Omit<Reply<'changes'>, 'store' | 'generation'>
 
 export class Feed {
   /** The latest revision that the engine has given. */

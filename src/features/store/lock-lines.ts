@@ -200,7 +200,7 @@ export class LockLines {
   }
 
   #tell(line: Line, waiter: Waiter, { owner, acquired }: SeenLock, waitedMs?: number): void {
-    const fence = { name: line.name, revision: acquired, store: this.#store.identity.id }
+    const fence = { name: line.name, revision: acquired, store: this.#store.identity.id, owner: owner.id }
     waiter.open?.end({ grant: { fence, token: acquired + owner.offset, waitedMs } })
     waiter.cancel()
     line.waiters.delete(owner.id)

@@ -46,8 +46,8 @@ const sealed = where<Uint8Array>(
 )
 const ownerId = where<string>((body) => typeof body === 'string' && body.length <= 64)
 
-/** One acquisition of a lock: the revision of its owner record in a store. */
-const Fence = tuple({ name: key, revision: count, store: text })
+/** One acquisition of a lock: the revision of its owner record in a store. 0.3 leaves `owner` out. */
+const Fence = tuple({ name: key, revision: count, store: text, owner: optional(ownerId) })
 export type Fence = TypeOf<typeof Fence>
 
 const Change = tuple({ key: text, value: optional(bytes) })
@@ -76,7 +76,7 @@ const REQUESTS = {
     fence: optional(Fence),
   }),
   /** It waits for a change of these keys, but not beyond the revision `until`. */
-  changes: tuple({ prefix, after: count, waitMs: count, until: optional(count) }),
+  changes: tuple({ prefix, after: count, waitMs: count, until: optional(count), generation: optional(text) }),
   acquire: tuple({ name: key, id: ownerId, holder: text, ttl: between(MIN_TTL_MS, MAX_MS), waitMs: count }),
   renew: tuple({ fence: Fence }),
   release: tuple({ name: key, fence: Fence }),
@@ -97,6 +97,7 @@ const REPLIES = {
     revision: count,
     more: flag,
     store: text,
+    generation: optional(text),
   }),
   commit: tuple({ ok: flag, revision: count }),
   /** All changes up to `revision`, unless the history is gone. */
@@ -105,6 +106,7 @@ const REPLIES = {
     revision: count,
     isGone: flag,
     store: text,
+    generation: optional(text),
   }),
   /**
    * `waitedMs` passed between the arrival of the request and the commit. Without it, that time is unknown.

@@ -3,7 +3,16 @@
  * this format, which later releases must open.
  */
 
-import { count, type MessageShape, record, type TypeOf, text } from '../../base/shapes.ts'
+import {
+  count,
+  listOf,
+  type MessageShape,
+  optional,
+  record,
+  type TypeOf,
+  text,
+  tuple,
+} from '../../base/shapes.ts'
 import { encodeBody } from '../../node/host.ts'
 import type { Write } from './engine.ts'
 import { DEFAULT_TTL_MS, openValue, seal } from './values.ts'
@@ -16,8 +25,17 @@ export const OWNERS = 'o/'
 export const RENEWALS = 'r/'
 export const META = 'm'
 
-/** A token is the revision of an owner record plus the `offset` of that time. */
-export const Meta = record({ format: count, id: text, offset: count })
+/** A generation that has ended: the revision that began it, and the last that its successor had read. */
+const Ancestor = tuple({ generation: text, from: count, head: count })
+
+/** A token is the revision of an owner record plus the `offset` of that time. 0.3 writes no generations. */
+export const Meta = record({
+  format: count,
+  id: text,
+  offset: count,
+  generation: optional(text),
+  ancestors: optional(listOf(Ancestor)),
+})
 export type Meta = TypeOf<typeof Meta>
 /** All that a later format must keep of that record. */
 export const AnyMeta = record({ format: count })

@@ -146,8 +146,9 @@ export class Server {
     const { source, pinned } = this.#serving
     let session: Session | undefined
     try {
-      const opening = { location: source.location, random: this.#host.random, pinned }
-      session = new Session(this.#host, this.#engine, await openIdentity(this.#engine, opening, PROBE_MS))
+      const opening = { location: source.location, host: this.#host, pinned }
+      const opened = await openIdentity(this.#engine, opening, PROBE_MS)
+      session = new Session(this.#host, this.#engine, { ...opened, restore: this.#session?.restore })
       await session.start(PROBE_MS)
       if (this.#isClosed) throw unavailable(`"${this.#host.name}" is closing`)
     } catch (cause) {

@@ -4,13 +4,14 @@
  */
 
 import type { ZmqnetError } from '../../errors.ts'
+import { Continuity, type ContinuityHost, type Restore, type Start } from './continuity.ts'
 import type { Engine } from './engine.ts'
 import { asFailure, refused, unavailable } from './failures.ts'
 import { Feed } from './feed.ts'
 import { LockLines } from './lock-lines.ts'
 import { LockTable } from './lock-table.ts'
 import type { Fence, Kind, Reply, Request } from './messages.ts'
-import { type Identity, raiseTokens, readIdentity } from './meta.ts'
+import type { Identity } from './meta.ts'
 import { OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
 import { type StallClock, Stalls } from './stalls.ts'
 import { UpdateTurns } from './update-turns.ts'
@@ -20,6 +21,9 @@ import { byKey, shown } from './values.ts'
 const SHOWN_LOCKS = 100
 /** The pause before the engine is followed again after an error. */
 const AGAIN_MS = 200
+const CHECK_MS = 1000
+/** A watch of 0.3 whose place is forgotten gets the state again. */
+const MAX_PLACES = 50_000
 
 /** The limits of one request. */
 export interface Try {
@@ -30,23 +34,25 @@ export interface Try {
 type Handlers = { readonly [K in Kind]: (request: Request<K>, limits: Try) => Promise<Reply<K>> }
 
 export class Session {
-  readonly engine: Engine
+  readonly engine: Continuity
   readonly table: LockTable
   readonly stalls: Stalls
-  identity: Identity
   hasEnded = false
   readonly #clock: StallClock
   readonly #feed: Feed
   readonly #lines: LockLines
   readonly #turns: UpdateTurns
+  /** The revisions and prefixes that it has given to those who may not know of generations. */
+  readonly #places = new Set<string>()
   #following = new AbortController()
   /** Why the changes do not come. */
   #deafness: ZmqnetError | undefined
 
-  constructor(clock: StallClock, engine: Engine, identity: Identity) {
+  constructor(clock: StallClock & ContinuityHost, source: Engine, start: Start) {
+    const { identity } = start
+    const engine = new Continuity(clock, source, { ...start, onBreak: () => this.end() })
     this.#clock = clock
     this.engine = engine
-    this.identity = identity
     this.stalls = new Stalls(clock)
     this.#feed = new Feed(clock, engine, identity.head)
     this.#lines = new LockLines(clock, this)
@@ -62,7 +68,18 @@ export class Session {
     return this.#feed.revision
   }
 
+  get identity(): Identity {
+    return this.engine.identity
+  }
+
+  /** A restore that the next session must still answer. */
+  get restore(): Restore | undefined {
+    return this.engine.restore
+  }
+
   async start(ms: number): Promise<void> {
+    // A store that is full still serves reads.
+    await this.engine.begin(ms).catch(() => {})
     await this.table.load(ms)
     void this.#follow()
   }
@@ -70,6 +87,7 @@ export class Session {
   end(): void {
     this.hasEnded = true
     this.#following.abort()
+    void this.engine.close()
     this.table.end()
     this.dismiss()
   }
@@ -81,15 +99,8 @@ export class Session {
   }
 
   /** Reads whether the store answers and is still the same. */
-  async check(ms: number): Promise<void> {
-    const { revision } = this
-    const { id, head } = this.identity
-    const identity = await readIdentity(this.engine, ms)
-    if (identity?.id !== id || identity.head < Math.max(revision, head)) {
-      this.end()
-      throw unavailable('the store was replaced')
-    }
-    if (identity.head >= this.identity.head) this.identity = identity
+  check(ms: number): Promise<void> {
+    return this.engine.check(ms)
   }
 
   /** Like `check`, and notices changes that do not come although the store has them. */
@@ -120,17 +131,18 @@ export class Session {
     renew: async ({ fence }, { ms }) => {
       const conditions = [{ key: OWNERS + fence.name, revision: fence.revision }]
       const writes = [{ key: RENEWALS + fence.name, value: this.engine.clock?.stamp() ?? RENEWAL }]
-      return { ok: this.#isOurs(fence) && (await this.engine.commit({ conditions, writes }, ms)).ok }
+      return {
+        ok: (await this.#isOurs(fence, ms)) && (await this.engine.commit({ conditions, writes }, ms)).ok,
+      }
     },
     release: async (request, { ms }) => ({
-      ok: this.#isOurs(request.fence) && (await this.#lines.release(request, ms)),
+      ok: (await this.#isOurs(request.fence, ms)) && (await this.#lines.release(request, ms)),
     }),
     withdraw: (request, { ms }) => this.#lines.withdraw(request, ms).then(() => ({ ok: true })),
     unlock: (request, { ms }) => this.#lines.unlock(request, ms),
     describe: (_request, { ms }) => this.#describe(ms),
     raise: async ({ token }, { ms }) => {
-      await raiseTokens(this.engine, token, ms)
-      await this.check(ms)
+      await this.engine.raise(token, ms)
       return { ok: true }
     },
   }
@@ -153,7 +165,8 @@ export class Session {
       value,
       revision,
     }))
-    return { entries, revision: page.revision, more: page.more, store: this.identity.id }
+    this.#remember(page.revision, prefix)
+    return { entries, revision: page.revision, more: page.more, ...(await this.#originOf(page.revision, ms)) }
   }
 
   async #commit({ fence, ...asked }: Request<'commit'>, ms: number): Promise<Reply<'commit'>> {
@@ -161,7 +174,7 @@ export class Session {
     const writes = asked.writes.map(({ key, value }) => ({ key: VALUES + key, value }))
     if (fence === undefined) return this.engine.commit({ conditions, writes }, ms)
     const lost = (): ZmqnetError => refused('LOCK_LOST', `the lock ${shown(fence.name)} is no longer held`)
-    if (!this.#isOurs(fence)) throw lost()
+    if (!(await this.#isOurs(fence, ms))) throw lost()
     conditions.push({ key: OWNERS + fence.name, revision: fence.revision })
     const committed = await this.engine.commit({ conditions, writes }, ms)
     if (committed.ok) return committed
@@ -174,13 +187,30 @@ export class Session {
   }
 
   async #changes(request: Request<'changes'>, { ms, signal }: Try): Promise<Reply<'changes'>> {
+    const { prefix, after, until, generation } = request
+    // Without a generation, only a place that this session has given is known to be of this history.
+    const isKnown =
+      generation === undefined
+        ? until !== undefined || this.#places.has(`${after} ${prefix}`)
+        : await this.engine.includes(generation, after, ms)
+    if (!isKnown) return { revisions: [], revision: after, isGone: true, store: this.identity.id }
+    if (this.hasEnded || signal?.aborted === true) throw unavailable('the store is being opened again')
     const changes = await this.#feed.changes(request, signal)
-    const store = this.identity.id
-    if (request.after <= this.revision || this.hasEnded || signal?.aborted === true)
-      return { ...changes, store }
-    // Either this member lags, or the store was restored from an older copy.
-    await this.check(ms)
-    return { ...changes, isGone: this.identity.head < request.after, store }
+    if (generation === undefined) this.#remember(changes.revision, prefix)
+    return { ...changes, ...(await this.#originOf(changes.revision, ms)) }
+  }
+
+  /** Another member may have begun a generation before this revision, which has not been followed yet. */
+  async #originOf(revision: number, ms: number): Promise<{ store: string; generation: string }> {
+    if (revision > Math.max(this.revision, this.identity.head)) await this.check(ms)
+    return { store: this.identity.id, generation: this.identity.generation }
+  }
+
+  #remember(revision: number, prefix: string): void {
+    const place = `${revision} ${prefix}`
+    this.#places.delete(place)
+    this.#places.add(place)
+    if (this.#places.size > MAX_PLACES) this.#places.delete(this.#places.values().next().value as string)
   }
 
   async #describe(ms: number): Promise<Reply<'describe'>> {
@@ -195,8 +225,16 @@ export class Session {
     return { store: id, revision: head, token: head + offset, locks, lockCount }
   }
 
-  #isOurs({ store }: Fence): boolean {
-    return store === this.identity.id
+  /** After a restore, another lock may have the revision of this one. */
+  async #isOurs({ store, name, revision, owner }: Fence, ms: number): Promise<boolean> {
+    if (store !== this.identity.id) return false
+    if (owner === undefined) return true
+    const seen = this.table.get(name)
+    if (seen?.acquired === revision) return seen.owner.id === owner
+    const lock = await this.table.refresh(name, ms).catch((error: unknown) => {
+      throw unavailable(asFailure(error).message, 'rejected')
+    })
+    return lock?.owner.id === owner
   }
 
   /** It goes on where it was, so that the lines and the times of the locks outlast an election in etcd. */
@@ -205,7 +243,12 @@ export class Session {
       this.#following = new AbortController()
       try {
         for await (const revisions of this.engine.follow(this.revision, this.#following.signal)) {
-          if (revisions === 'gone') return this.end()
+          if (revisions === 'gone') {
+            // The history was compacted, or the store is older than it was. The next session must know which.
+            await this.check(CHECK_MS).catch(() => {})
+            return this.end()
+          }
+          if (!this.engine.see(revisions)) return
           this.#deafness = undefined
           this.#feed.add(revisions)
           this.table.follow(revisions)

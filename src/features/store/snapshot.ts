@@ -4,7 +4,7 @@
  */
 
 import type { Asker, Effort } from './asking.ts'
-import type { Change } from './messages.ts'
+import type { Change, Reply } from './messages.ts'
 import type { Operations } from './operations.ts'
 
 const PAGE = 5000
@@ -21,6 +21,14 @@ export interface Reader {
 export interface Cursor {
   readonly store: string
   readonly revision: number
+  /** Undefined when a node of 0.3 was on the way. */
+  readonly generation?: string | undefined
+}
+
+/** Whether an answer does not continue what was read up to the cursor, or cannot vouch for that. */
+export function breaksWith(cursor: Cursor, reply: Reply<'changes'>): boolean {
+  if (reply.isGone || reply.store !== cursor.store) return true
+  return cursor.generation !== undefined && reply.generation === undefined
 }
 
 export type Part = readonly (Change & { readonly revision: number })[]
@@ -33,7 +41,7 @@ export async function* snapshot(reader: Reader, prefix: string): AsyncGenerator<
   const { asker, operations } = reader
   let page = await operations.ask('list', { prefix, limit: PAGE }, reader.step())
   const { store } = page
-  let { revision } = page
+  let { revision, generation } = page
   yield page.entries
   while (page.more) {
     page = await operations.ask(
@@ -41,11 +49,13 @@ export async function* snapshot(reader: Reader, prefix: string): AsyncGenerator<
       { prefix, limit: PAGE, after: page.entries.at(-1)?.key },
       reader.step(),
     )
-    if (page.store !== store) return undefined
+    if (page.store !== store || page.revision < revision) return undefined
     yield page.entries
   }
-  for (let effort = reader.step(); revision < page.revision; ) {
-    const request = { prefix, after: revision, until: page.revision, waitMs: WAIT_MS }
+  // Pages of two generations belong together only if the later one descends from the earlier.
+  let isInDoubt = page.generation !== generation
+  for (let effort = reader.step(); isInDoubt || revision < page.revision; isInDoubt = false) {
+    const request = { prefix, after: revision, until: page.revision, waitMs: WAIT_MS, generation }
     const reply = await asker.ask('changes', request, effort)
     if (reply.isGone || reply.store !== store) return undefined
     if (reply.revision === revision && asker.party.now >= effort.dueAt) return undefined
@@ -53,6 +63,7 @@ export async function* snapshot(reader: Reader, prefix: string): AsyncGenerator<
       yield each.writes.map((write) => ({ ...write, revision: each.revision }))
     if (reply.revision > revision) effort = reader.step()
     revision = reply.revision
+    generation = reply.generation
   }
-  return { store, revision }
+  return { store, revision, generation }
 }

@@ -1,6 +1,7 @@
 /**
  * `store.watch`: the present state, and then each revision (P6). It asks for more only when the program has
- * taken what it has, so a slow watch costs no memory. One that falls behind the history gets the state again.
+ * taken what it has, so a slow watch costs no memory. One that falls behind the history, or whose store
+ * was restored (P8), gets the state again.
  */
 
 import { ZmqnetError } from '../../errors.ts'
@@ -8,7 +9,7 @@ import { abortable, invalid, listenTo } from '../../node/host.ts'
 import type { StoreChanges, StoreOptions } from './api.ts'
 import { type Asker, DEADLINE_MS, mayPass } from './asking.ts'
 import { type Operations, READ_OPTIONS } from './operations.ts'
-import { type Cursor, type Part, type Reader, snapshot } from './snapshot.ts'
+import { breaksWith, type Cursor, type Part, type Reader, snapshot } from './snapshot.ts'
 import { byKey, checkPrefix, openValue, shown } from './values.ts'
 
 const MAX_WATCHES = 4096
@@ -77,8 +78,9 @@ async function* follow(reader: Reader, prefix: string, start: Cursor): AsyncGene
   for (let cursor = start; ; ) {
     const effort = reader.step()
     try {
-      const reply = await asker.ask('changes', { prefix, after: cursor.revision, waitMs: POLL_MS }, effort)
-      if (reply.isGone || reply.store !== cursor.store) {
+      const { revision: after, generation } = cursor
+      const reply = await asker.ask('changes', { prefix, after, generation, waitMs: POLL_MS }, effort)
+      if (breaksWith(cursor, reply)) {
         const again = await stateOf(reader, prefix)
         cursor = again.cursor
         yield again.state
