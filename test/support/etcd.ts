@@ -82,6 +82,14 @@ export class EtcdMember {
     await this.#process?.end()
   }
 
+  /** Replaces its data by a snapshot, while it does not run. */
+  async load(snapshot: string): Promise<void> {
+    const flags = this.#flags.filter((flag) => /^--(name|data-dir|initial-)/.test(flag))
+    const folder = flags.find((flag) => flag.startsWith('--data-dir=')) as string
+    rmSync(folder.slice('--data-dir='.length), { recursive: true })
+    await runOk('etcdctl', ['snapshot', 'restore', snapshot, ...flags], CONTROL)
+  }
+
   freeze(): void {
     this.isFrozen = this.#process?.kill('SIGSTOP') ?? false
   }
@@ -161,6 +169,13 @@ export class EtcdCluster {
       ...(tls ? [`--cacert=${tls.ca}`, `--cert=${tls.cert}`, `--key=${tls.key}`] : []),
     ]
     return (await runOk('etcdctl', [...flags, ...words], CONTROL)).out
+  }
+
+  /** Stops all members, and starts them from a file of `snapshot save`. */
+  async restore(snapshot: string): Promise<void> {
+    await Promise.all(this.members.map((member) => member.kill()))
+    await Promise.all(this.members.map((member) => member.load(snapshot)))
+    await this.heal()
   }
 
   /** Undoes all faults, and waits until all members take part. */

@@ -1,0 +1,52 @@
+/** The proof of restores (P8) on the real engines. Two members serve the store. */
+
+import { cpSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import test from 'ava'
+import { etcdStore } from '../../src/integrations/etcd/store.ts'
+import { EtcdCluster, skipsWithoutEtcd } from '../support/etcd.ts'
+import { HANGS_MS, peersOf, startClient, startNode, temporaryFolder } from '../support/mesh.ts'
+import { proveRestore } from './restores.ts'
+
+async function start(t, store) {
+  const peers = await peersOf(['a', 'b', 'c', 'd'])
+  const serve = () => Promise.all(['a', 'b'].map((name) => startNode(t, { name, peers, store })))
+  let servers = await serve()
+  const users = await Promise.all(['c', 'd'].map((name) => startNode(t, { name, peers })))
+  await Promise.all(users.map((node) => node.ready(HANGS_MS)))
+  const client = await startClient(t, 'c', { peers })
+  const whileDown = async (work) => {
+    await Promise.all(servers.map((node) => node.close()))
+    await work()
+    servers = await serve()
+  }
+  return { stores: [...users, client].map((party) => party.store), whileDown, pause }
+}
+
+test.serial('a folder that is put back keeps the promises of the store', async (t) => {
+  const folder = temporaryFolder(t)
+  const [dir, copy] = [join(folder, 'store'), join(folder, 'copy')]
+  const site = await start(t, { dir })
+  const backUp = () => site.whileDown(() => cpSync(dir, copy, { recursive: true }))
+  const restore = () =>
+    site.whileDown(() => {
+      rmSync(dir, { recursive: true })
+      cpSync(copy, dir, { recursive: true })
+    })
+  t.deepEqual(await proveRestore({ ...site, backUp, restore }), [])
+})
+
+for (const bumps of [0, 30])
+  test.serial(`a snapshot of etcd under running members, and ${bumps} writes of others`, async (t) => {
+    if (skipsWithoutEtcd(t)) return
+    const cluster = await EtcdCluster.start(t, { size: 1 })
+    const file = join(temporaryFolder(t), 'snapshot.db')
+    const site = await start(t, etcdStore({ hosts: cluster.hosts }))
+    const backUp = () => cluster.control('snapshot', 'save', file)
+    const restore = async () => {
+      await cluster.restore(file)
+      for (let count = 0; count < bumps; count++) await cluster.control('put', 'other', 'program')
+    }
+    t.deepEqual(await proveRestore({ ...site, backUp, restore }), [])
+  })

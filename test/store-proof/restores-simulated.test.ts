@@ -1,0 +1,114 @@
+/** The proof of restores in the simulator (P8), a planted fault, and what a restore must not be mistaken for. */
+
+import test from 'ava'
+import { META, Meta, recordOf, writeOf } from '../../src/features/store/records.ts'
+import { simulate } from '../../src/sim/index.ts'
+import { changed } from './plants.ts'
+import { Restorable } from './restorable.ts'
+import { Copy, proveRestore } from './restores.ts'
+
+const SERVERS = ['a', 'b']
+
+async function start(t, change = () => ({})) {
+  const disk = new Restorable()
+  const wrapStore = () => changed(disk.source, change, (ms) => sim.sleep(ms))
+  const sim = await simulate({ seed: 1, nodes: [...SERVERS, 'c', 'd'], store: SERVERS, wrapStore })
+  t.teardown(() => sim.close())
+  const client = await sim.client({ seeds: ['c'] })
+  const stores = [sim.node('c').store, sim.node('d').store, client.store]
+  const restart = async (meanwhile = () => {}) => {
+    for (const name of SERVERS) sim.crash(name)
+    await meanwhile()
+    await sim.sleep(1000)
+    for (const name of SERVERS) await sim.restart(name)
+    await sim.sleep(3000)
+  }
+  const run = (work) => sim.settle(work(), 300_000)
+  const site = { stores, backUp: async () => disk.backUp(), pause: (ms) => sim.sleep(ms) }
+  const prove = (restore) => run(() => proveRestore({ ...site, restore }))
+  return { sim, disk, stores, restart, run, prove }
+}
+
+const RESTORES = {
+  'while its members are down': ({ disk, restart }) => restart(() => disk.restore()),
+  'under running members': ({ disk, sim }) => sim.sleep(1000).then(() => disk.restore()),
+  'and written past its old revision before a member looks': async ({ disk, sim }) => {
+    await sim.sleep(1000)
+    await disk.restore(100)
+  },
+}
+
+for (const [how, restore] of Object.entries(RESTORES))
+  test.serial(`a store that is restored ${how} keeps its promises`, async (t) => {
+    const scene = await start(t)
+    t.deepEqual(await scene.prove(() => restore(scene)), [])
+  })
+
+test.serial('the proof of restores finds a store whose openings leave no trace', async (t) => {
+  let first: Meta | undefined
+  const keepFirstMeta = (engine) => ({
+    commit({ conditions, writes }, ms) {
+      if (writes[0]?.key !== META) return engine.commit({ conditions, writes }, ms)
+      first ??= recordOf(META, Meta, writes[0].value)
+      return engine.commit({ conditions, writes: [writeOf(META, Meta, first)] }, ms)
+    },
+  })
+  const { disk, restart, prove } = await start(t, keepFirstMeta)
+  const findings = await prove(() => restart(() => disk.restore()))
+  t.deepEqual([...new Set(findings.map(({ kind }) => kind))], ['watch', 'token'])
+})
+
+test.serial('a restart and an import neither reset a watch nor end a lock', async (t) => {
+  const { stores, restart, run } = await start(t)
+  const [store] = stores
+  const copy = new Copy(stores[2])
+  const work = async (lock) => {
+    await copy.read()
+    await store.put('flags/before', 1)
+    await restart()
+    await store.import(await Array.fromAsync(store.export()), { merge: true })
+    await store.put('flags/after', 2, { lock })
+    await copy.readUntil('flags/after')
+  }
+  await run(() => store.lock('leader', work, { ttl: 60_000 }))
+  t.like(copy, { resets: 1, values: { 'flags/before': 1, 'flags/after': 2 } })
+})
+
+test.serial('an old holder cannot write under a later lock that has the same revision', async (t) => {
+  const { disk, stores, restart, run } = await start(t)
+  const [store, other] = stores
+  const ownerRevision = async () =>
+    (await disk.source.connect('').read({ from: 'o/leader', limit: 1 })).entries[0].revision
+  await run(async () => {
+    await store.put('a', 1)
+    disk.backUp()
+    await restart()
+    const work = async (lock) => {
+      const revision = await ownerRevision()
+      await restart(() => disk.restore())
+      await other.lock('leader', async () => {
+        t.is(await ownerRevision(), revision)
+        await t.throwsAsync(store.put('a', 2, { lock }), { code: 'LOCK_LOST' })
+      })
+    }
+    await store.lock('leader', work, { ttl: 600_000 })
+  })
+})
+
+test.serial('a full store opens for reads, and raises its tokens before the first lock', async (t) => {
+  const { disk, stores, restart, run } = await start(t)
+  const [store] = stores
+  const tokenOf = () => store.lock('x', ({ token }) => token)
+  await run(async () => {
+    await store.put('a', 1)
+    disk.backUp()
+    await restart()
+    const before = await tokenOf()
+    disk.isFull = true
+    await restart(() => disk.restore())
+    t.like(await store.get('a'), { value: 1 })
+    await t.throwsAsync(tokenOf(), { code: 'STORE_FAILED' })
+    disk.isFull = false
+    t.true((await tokenOf()) > before)
+  })
+})
