@@ -1,7 +1,7 @@
 /**
- * The proof of restores (P8). A restore loses confirmed writes on purpose, so the ledger cannot judge it. Here,
- * three parties watch and one holds a lock while a backup is put back. Afterwards each watch must equal the
- * store, each token must be higher than all before, and the old holder must not write.
+ * The proof of restores (P11). A restore loses confirmed writes on purpose, so the ledger cannot judge it.
+ * Here, three parties watch and one holds a lock while a backup is put back. Afterwards each watch must equal
+ * the store, each token must be higher than all before, and the old holder must not write.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -31,14 +31,16 @@ export async function proveRestore(site: Site): Promise<Finding[]> {
 
   const copies = site.stores.map((each) => new Copy(each))
   await Promise.all(copies.map((copy) => copy.readUntil('flags/checkout')))
-  const done = Promise.withResolvers<void>()
-  const held = Promise.withResolvers<Lock>()
-  const hold = (lock: Lock): Promise<void> => {
-    held.resolve(lock)
-    return done.promise
-  }
-  const holding = other.lock('leader', hold, { ttl: TTL_MS }).catch(held.reject)
-  const lock = await held.promise
+  let release = (): void => {}
+  let holding: Promise<unknown> | undefined
+  const lock = await new Promise<Lock>((resolve, reject) => {
+    const hold = (held: Lock) =>
+      new Promise<void>((end) => {
+        release = end
+        resolve(held)
+      })
+    holding = other.lock('leader', hold, { ttl: TTL_MS }).catch(reject)
+  })
   tokens.push(lock.token)
   for (let count = 0; count < 5; count++) await takeToken()
   await store.transaction({ put: { 'flags/checkout': 'broken', 'flags/sale': true } }, PATIENT)
@@ -54,7 +56,7 @@ export async function proveRestore(site: Site): Promise<Finding[]> {
       findings.push({ kind: 'fence', text: `the old holder got ${JSON.stringify(code)}` })
   }
   await store.lock('leader', succeed, { wait: 60_000 })
-  done.resolve()
+  release()
   await holding
   await store.put('flags/notice', 'we are back', PATIENT)
   for (let count = 0; count < 20; count++) await store.put(`order/${count}`, count, PATIENT)

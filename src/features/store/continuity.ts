@@ -1,5 +1,5 @@
 /**
- * Makes sure that a session works on one history of the store (P8). After a restore, the engine gives the
+ * Makes sure that a session works on one history of the store (P11). After a restore, the engine gives the
  * same revisions again, for other writes. This wraps the engine, and ends the session at the first sign of
  * that: a revision that falls, a generation that does not descend from ours, or a past that has changed.
  */

@@ -66,6 +66,9 @@ const Turn = tuple({
 })
 export type Turn = TypeOf<typeof Turn>
 
+/** The `until` of a watch. A list cannot leave it out before a further field. */
+export const NO_END = Number.MAX_SAFE_INTEGER
+
 const REQUESTS = {
   get: tuple({ key, turn: optional(Turn) }),
   list: tuple({ prefix, limit: between(1, MAX_LIST), after: optional(prefix) }),

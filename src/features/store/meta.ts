@@ -1,6 +1,6 @@
 /**
- * The one record that says which store this is (P3), and which generation of it (P8). The first serving member
- * makes it, and each opening writes it again.
+ * The one record that says which store this is (P3), and which generation of it (P11). The first serving
+ * member makes it, and each opening writes it again.
  */
 
 import type { Random } from '../../base/random.ts'
@@ -81,8 +81,8 @@ export function clockToken(wallNow: number): number {
 }
 
 /**
- * Begins a generation whose tokens are higher than `token` and the clock. An acquisition commits only with the
- * offset that it has read. With `cuts`, no watch can go on from an earlier generation.
+ * Begins a generation whose tokens are higher than `token` and the clock. An acquisition commits only with
+ * the offset that it has read. With `cuts`, no watch can go on from an earlier generation.
  */
 export function nextGeneration(
   identity: Identity,

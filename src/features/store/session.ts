@@ -10,7 +10,7 @@ import { asFailure, refused, unavailable } from './failures.ts'
 import { Feed } from './feed.ts'
 import { LockLines } from './lock-lines.ts'
 import { LockTable } from './lock-table.ts'
-import type { Fence, Kind, Reply, Request } from './messages.ts'
+import { type Fence, type Kind, NO_END, type Reply, type Request } from './messages.ts'
 import type { Identity } from './meta.ts'
 import { OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
 import { type StallClock, Stalls } from './stalls.ts'
@@ -187,11 +187,11 @@ export class Session {
   }
 
   async #changes(request: Request<'changes'>, { ms, signal }: Try): Promise<Reply<'changes'>> {
-    const { prefix, after, until, generation } = request
+    const { prefix, after, until = NO_END, generation } = request
     // Without a generation, only a place that this session has given is known to be of this history.
     const isKnown =
       generation === undefined
-        ? until !== undefined || this.#places.has(`${after} ${prefix}`)
+        ? until !== NO_END || this.#places.has(`${after} ${prefix}`)
         : await this.engine.includes(generation, after, ms)
     if (!isKnown) return { revisions: [], revision: after, isGone: true, store: this.identity.id }
     if (this.hasEnded || signal?.aborted === true) throw unavailable('the store is being opened again')

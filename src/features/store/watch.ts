@@ -1,13 +1,14 @@
 /**
  * `store.watch`: the present state, and then each revision (P6). It asks for more only when the program has
  * taken what it has, so a slow watch costs no memory. One that falls behind the history, or whose store
- * was restored (P8), gets the state again.
+ * was restored (P11), gets the state again.
  */
 
 import { ZmqnetError } from '../../errors.ts'
 import { abortable, invalid, listenTo } from '../../node/host.ts'
 import type { StoreChanges, StoreOptions } from './api.ts'
 import { type Asker, DEADLINE_MS, mayPass } from './asking.ts'
+import { NO_END } from './messages.ts'
 import { type Operations, READ_OPTIONS } from './operations.ts'
 import { breaksWith, type Cursor, type Part, type Reader, snapshot } from './snapshot.ts'
 import { byKey, checkPrefix, openValue, shown } from './values.ts'
@@ -79,7 +80,8 @@ async function* follow(reader: Reader, prefix: string, start: Cursor): AsyncGene
     const effort = reader.step()
     try {
       const { revision: after, generation } = cursor
-      const reply = await asker.ask('changes', { prefix, after, generation, waitMs: POLL_MS }, effort)
+      const request = { prefix, after, generation, waitMs: POLL_MS, until: NO_END }
+      const reply = await asker.ask('changes', request, effort)
       if (breaksWith(cursor, reply)) {
         const again = await stateOf(reader, prefix)
         cursor = again.cursor

@@ -1,4 +1,4 @@
-/** The proof of restores in the simulator (P8), a planted fault, and what a restore must not be mistaken for. */
+/** The proof of restores in the simulator (P11), a planted fault, and what a restore must not be mistaken for. */
 
 import test from 'ava'
 import { META, Meta, recordOf, writeOf } from '../../src/features/store/records.ts'
@@ -66,7 +66,9 @@ test.serial('a restart and an import neither reset a watch nor end a lock', asyn
     await copy.read()
     await store.put('flags/before', 1)
     await restart()
-    await store.import(await Array.fromAsync(store.export()), { merge: true })
+    const lines = []
+    for await (const line of store.export()) lines.push(line)
+    await store.import(lines, { merge: true })
     await store.put('flags/after', 2, { lock })
     await copy.readUntil('flags/after')
   }

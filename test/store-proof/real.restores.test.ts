@@ -1,4 +1,4 @@
-/** The proof of restores (P8) on the real engines. Two members serve the store. */
+/** The proof of restores (P11) on the real engines. Two members serve the store. */
 
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
