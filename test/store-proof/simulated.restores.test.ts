@@ -44,16 +44,24 @@ for (const [how, restore] of Object.entries(RESTORES))
     t.deepEqual(await scene.prove(() => restore(scene)), [])
   })
 
-test.serial('the proof of restores finds a store whose openings leave no trace', async (t) => {
-  let first: Meta | undefined
-  const keepFirstMeta = (engine) => ({
+/** The planted fault: an opening raises no tokens, and claims that no earlier generation has lost anything. */
+function denyRestores(engine) {
+  const far = { from: 2 ** 40, head: 2 ** 40 }
+  return {
     commit({ conditions, writes }, ms) {
       if (writes[0]?.key !== META) return engine.commit({ conditions, writes }, ms)
-      first ??= recordOf(META, Meta, writes[0].value)
-      return engine.commit({ conditions, writes: [writeOf(META, Meta, first)] }, ms)
+      const meta = recordOf(META, Meta, writes[0].value)
+      const ancestors = [...(meta.ancestors ?? []), { generation: '' }].map((each) => ({ ...each, ...far }))
+      return engine.commit(
+        { conditions, writes: [writeOf(META, Meta, { ...meta, offset: 0, ancestors })] },
+        ms,
+      )
     },
-  })
-  const { disk, restart, prove } = await start(t, keepFirstMeta)
+  }
+}
+
+test.serial('the proof of restores finds the planted fault', async (t) => {
+  const { disk, restart, prove } = await start(t, denyRestores)
   const findings = await prove(() => restart(() => disk.restore()))
   t.deepEqual([...new Set(findings.map(({ kind }) => kind))], ['watch', 'token'])
 })
