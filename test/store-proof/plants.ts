@@ -70,8 +70,9 @@ function cacheReads(engine: Engine): Partial<Engine> {
   return {
     async read(range, ms) {
       const cached = range.from.startsWith('k/hot/') && range.prefix === undefined && cache.get(range.from)
-      if (cached && isDue()) return cached
       const page = await engine.read(range, ms)
+      // With its old revision, the member would take it for a restore.
+      if (cached && isDue()) return { ...cached, revision: page.revision }
       cache.set(range.from, page)
       return page
     },

@@ -8,6 +8,9 @@ import { Restorable } from './restorable.ts'
 import { Copy, proveRestore } from './restores.ts'
 
 const SERVERS = ['a', 'b']
+/** In virtual time. */
+const DOWN_MS = 1000
+const REJOIN_MS = 3000
 
 async function start(t, change = () => ({})) {
   const disk = new Restorable()
@@ -19,9 +22,9 @@ async function start(t, change = () => ({})) {
   const restart = async (meanwhile = () => {}) => {
     for (const name of SERVERS) sim.crash(name)
     await meanwhile()
-    await sim.sleep(1000)
+    await sim.sleep(DOWN_MS)
     for (const name of SERVERS) await sim.restart(name)
-    await sim.sleep(3000)
+    await sim.sleep(REJOIN_MS)
   }
   const run = (work) => sim.settle(work(), 300_000)
   const site = { stores, backUp: async () => disk.backUp(), pause: (ms) => sim.sleep(ms) }
@@ -31,9 +34,9 @@ async function start(t, change = () => ({})) {
 
 const RESTORES = {
   'while its members are down': ({ disk, restart }) => restart(() => disk.restore()),
-  'under running members': ({ disk, sim }) => sim.sleep(1000).then(() => disk.restore()),
+  'under running members': ({ disk, sim }) => sim.sleep(DOWN_MS).then(() => disk.restore()),
   'and written past its old revision before a member looks': async ({ disk, sim }) => {
-    await sim.sleep(1000)
+    await sim.sleep(DOWN_MS)
     await disk.restore(100)
   },
 }

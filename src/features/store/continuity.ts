@@ -27,7 +27,7 @@ export interface Restore {
 
 export interface Start {
   readonly identity: Identity
-  /** Whether this member has just made the store. */
+  /** Whether the store was made during this opening. */
   readonly isNew: boolean
   readonly restore: Restore | undefined
 }

@@ -67,7 +67,7 @@ export async function openIdentity(
       const cure = 'check the volume or the address, or change storeId'
       throw refused('STORE_CONFLICT', `storeId is ${pinned}, but ${location} has ${found}; ${cure}`)
     }
-    if (identity !== undefined) return { identity, isNew: identity.generation === own }
+    if (identity !== undefined) return { identity, isNew: own !== undefined }
     own = randomId(host.random)
     const meta = { format: FORMAT, id: own, offset: clockToken(host.wallNow), generation: own }
     // Of members that start together, one wins, and all read its record.

@@ -20,6 +20,8 @@ export function storeSuite(kind, fresh) {
       ['a', 'b', 'c'].map((name) => startNode(t, { name, peers, store: name !== 'c' && store })),
     )
     await Promise.all(nodes.map((node) => node.ready(HANGS_MS)))
+    // Each opening is a revision, which must not come between those of a test.
+    await Promise.all(nodes.slice(0, 2).map((node) => node.store.get('opened', { deadline: HANGS_MS })))
     const client = await startClient(t, 'c', { peers })
     return { own: nodes[0].store, member: nodes[2].store, client: client.store, nodes }
   }
