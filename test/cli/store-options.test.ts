@@ -48,7 +48,10 @@ test('wrong flags and words of the store are errors of usage, before any node st
     ['serve --store data --etcd-ca ca', /--etcd-ca needs --store etcd/],
     ['serve --store etcd://a --etcd-cert cert', /go together/],
     ['serve --store etcd://a --etcd-user root', /ZMQNET_ETCD_PASSWORD/],
-    ['store', /needs an action: get, put, delete, list, watch, export, import\nSee: zmqnet store --help/],
+    [
+      'store',
+      /needs an action: get, put, delete, list, watch, unlock, export, import\nSee: zmqnet store --help/,
+    ],
     ['store get a --store', /needs a folder/],
     ['store get a --store data', /There is no store in data/],
     ['store get a --store data --seed a:1', /leave out --seed/],

@@ -71,7 +71,7 @@ test('P9: a slow function gets its turn beside a quick one', async (t) => {
       await storeOf('a').update('n', (value = 0) => sim.sleep(WORK_MS / 10).then(() => value + 1))
   }
   const running = quick()
-  await sim.settle(storeOf('c').update('n', (value = 0) => sim.sleep(5 * WORK_MS).then(() => value + 0.5)))
+  await sim.settle(storeOf('c').update('n', (value = 0) => sim.sleep(WORK_MS * 5).then(() => value + 0.5)))
   isDone = true
   await sim.settle(running)
   t.is((await sim.settle(storeOf('a').get('n'))).value % 1, 0.5)
@@ -85,7 +85,7 @@ test('P9: conflicts do not extend the time of an update, and the next one has it
     await storeOf('d').put('n', 1)
     return 2
   })
-  const next = store.update('n', (value) => sim.sleep(25 * WORK_MS).then(() => value + 10))
+  const next = store.update('n', (value) => sim.sleep(WORK_MS * 25).then(() => value + 10))
   const { code, ms } = await failure(beaten)
   t.is(code, 'TIMEOUT')
   t.true(ms >= 10_000 && ms < 10_500, `${ms} ms`)
