@@ -290,7 +290,9 @@ export class Detector {
     // even within LAST_MESSAGES_MS.
     const isSilent = cause === 'silent' || cause === 'unreachable'
     // Both may also be late when an event loop is late, here or at the peer.
-    const isSecond = isSilent && isQuiet && !isBreak && !life.wasHeardSince
+    // A proxy that hangs up fails a dial at once, before that reply can be here.
+    const isEarly = reason === 'no handshake' && now - life.brokeAt < life.times.askAgainMs
+    const isSecond = isSilent && isQuiet && !isBreak && !life.wasHeardSince && !isEarly
     if (isSecond && this.#graceMs(now, life) === 0) life.isCutOff = true
     life.unreachableAt = cause === 'unreachable' ? now : Number.NEGATIVE_INFINITY
     this.#judgeCut(now, life)

@@ -270,3 +270,13 @@ test('a peer that is heard in time is hardly ever looked at because its time is 
   }
   t.is(looks, 0)
 })
+
+test('a proxy that hangs up at once is no second silence, until a reply could have come', (t) => {
+  const scene = alive()
+  const { detector } = scene
+  detector.linkDown(START + 100, 'bravo', 'closed')
+  detector.linkDown(START + 105, 'bravo', 'silent', 'no handshake')
+  t.is(scene.life.state, 'alive')
+  detector.linkDown(START + 1200, 'bravo', 'silent', 'no handshake')
+  t.is(scene.life.state, 'dead')
+})
