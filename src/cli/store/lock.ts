@@ -47,7 +47,7 @@ export async function run(context: Context<typeof options>): Promise<number> {
     if (error.code === 'LOCK_LOST' && hasStarted)
       throw new Refusal(error.code, `${error.message}; "${program}" was ended`, EXIT.lockLost)
     if (error.code === 'LOCK_BUSY' && values.store !== undefined && wait <= ttl)
-      error.message += '; if its holder is dead and no node serves this store, use a --wait above its ttl'
+      error.message += '; if its holder is dead, use a --wait above its ttl, or zmqnet store unlock'
     throw error
   }
 }

@@ -78,12 +78,6 @@ export class Lines {
     }
   }
 
-  /** An operation of this line gets on, so those behind it may wait longer. */
-  moved(key: string): void {
-    const line = this.#lines.get(key)
-    if (line !== undefined) line.movedAt = this.#room.asker.party.now
-  }
-
   #admit(line: Line): void {
     while (line.used < this.#width) {
       const place = line.waiting.shift()

@@ -5,7 +5,7 @@
 
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
-import { invalid, KnownNames, NO_OPTIONS } from '../../node/host.ts'
+import { invalid, KnownNames, MAX_MS, NO_OPTIONS } from '../../node/host.ts'
 import type {
   ListOptions,
   StoredValue,
@@ -14,18 +14,20 @@ import type {
   StoreTransaction,
   WriteOptions,
 } from './api.ts'
-import { type Asker, abortedError, type Effort, effortOf } from './asking.ts'
+import { type Asker, abortedError, DEADLINE_MS, type Effort, effortOf, mayPass } from './asking.ts'
 import { fenceOf } from './hold.ts'
 import { Lines, type Room } from './line.ts'
 import type { Kind, Reply, Request } from './messages.ts'
 import type { Pace } from './pace.ts'
 import { commitOf, sizeOf } from './transaction.ts'
-import { timedOut, Update } from './update.ts'
+import { timedOut, Update, type UpdateParts } from './update.ts'
 import { checkKey, checkPrefix, MAX_LIST, openValue, sealValue, shown } from './values.ts'
 
 /** Four pages may be in flight. */
 const PAGE_SHARE = 1 / 4
 const DEFAULT_LIMIT = 1000
+/** With less time, an update does not ask again. */
+const LAST_TRY_MS = 1000
 const AFTER_OTHER = 'while another update of this key runs in this process'
 
 export const READ_OPTIONS = new KnownNames('a read of the store', 'deadline timeout signal')
@@ -40,6 +42,8 @@ export class Operations {
   /** Updates of one key take turns, because all but one of them would have a conflict. */
   readonly #updates: Lines
   readonly #refusal: () => AbortSignal | undefined
+  /** Set when the last update has waited for the store in vain. */
+  #outage: ZmqnetError | undefined
 
   /** `refusal` gives a signal that has aborted when new operations are refused. */
   constructor(room: Room, pace: Pace, refusal: () => AbortSignal | undefined) {
@@ -110,10 +114,35 @@ export class Operations {
     if (typeof change !== 'function')
       throw invalid(`Cannot ${action}: the change is a function, not ${typeof change}`)
     fenceOf(action, options.lock)
-    const moved = (): void => this.#updates.moved(key)
-    const parts = { asker: this.#asker, pace: this.#pace, effort, key, lock: options.lock, moved }
+    const parts = { asker: this.#asker, pace: this.#pace, effort, key, lock: options.lock }
     const late = (): ZmqnetError => timedOut(action, AFTER_OTHER)
-    return await this.#updates.run(key, { effort, late }, () => new Update(parts).run(change))
+    // Each update before it ends in time, so the default deadline need not count them.
+    const inLine = effort.isPatient === true ? { ...effort, dueAt: this.#asker.party.now + MAX_MS } : effort
+    return await this.#updates.run(key, { effort: inLine, late }, () => this.#inTurn(parts, change))
+  }
+
+  /** While the store is down, the updates of a line fail together, and not one every 10 s. */
+  async #inTurn(
+    parts: UpdateParts,
+    change: (value: BodyValue) => BodyValue,
+  ): Promise<StoredValue | undefined> {
+    const { effort } = parts
+    const { now } = this.#asker.party
+    const outage = this.#outage
+    if (effort.isPatient === true && outage === undefined) effort.dueAt = now + DEADLINE_MS
+    if (outage !== undefined && now >= effort.dueAt - LAST_TRY_MS && effort.isPatient === true) {
+      const message = `Cannot ${effort.action}: the store did not answer the update before it, so it was not sent`
+      throw new ZmqnetError({ code: outage.code, message, cause: outage })
+    }
+    try {
+      const stored = await new Update(parts).run(change)
+      this.#outage = undefined
+      return stored
+    } catch (error) {
+      const isOver = mayPass(error) && this.#asker.party.now >= effort.dueAt - LAST_TRY_MS
+      this.#outage = isOver ? (error as ZmqnetError) : undefined
+      throw error
+    }
   }
 
   async unlock(name: string, token: number, options: StoreOptions = NO_OPTIONS): Promise<boolean> {

@@ -23,8 +23,6 @@ export interface UpdateParts {
   readonly effort: Effort
   readonly key: string
   readonly lock: Lock | undefined
-  /** The store works, so the updates behind this one may wait longer. */
-  moved(): void
 }
 
 export class Update {
@@ -38,11 +36,10 @@ export class Update {
     const { party } = parts.asker
     this.#parts = parts
     this.#id = [0, 1].map(() => party.random.below(2 ** 32).toString(36)).join('-')
-    this.#restartClock()
   }
 
   async run(change: (value: BodyValue) => BodyValue): Promise<StoredValue | undefined> {
-    const { asker, effort, key, moved } = this.#parts
+    const { asker, effort, key } = this.#parts
     const { party } = asker
     const { action } = effort
     const open = (sealed: Uint8Array): BodyValue => openValue(action, key, sealed)
@@ -58,7 +55,6 @@ export class Update {
         const done = await this.#commit(revision, value)
         if (done.ok) return { value: open(value), revision: done.revision }
         this.#conflicts += 1
-        moved()
         this.#checkTime()
       }
     } finally {
@@ -68,7 +64,7 @@ export class Update {
 
   /** Reads the key in its turn. A request that waits for the turn takes no room in the store. */
   async #read(): Promise<Reply<'get'>> {
-    const { asker, effort, moved } = this.#parts
+    const { asker, effort } = this.#parts
     let read = await this.#paced(0, () => asker.ask('get', this.#request(0), effort))
     for (;;) {
       this.#hasPlace = read.hasTurn !== undefined
@@ -77,9 +73,7 @@ export class Update {
       const leftMs = Math.floor(effort.dueAt - asker.party.now)
       if (leftMs < TURN_WAIT_MS / 10) throw timedOut(effort.action, 'while other processes update this key')
       read = await asker.ask('get', this.#request(Math.min(TURN_WAIT_MS, Math.floor(leftMs / 2))), effort)
-      if (read.revision === revision) continue
-      moved()
-      if (this.#conflicts === 0) this.#restartClock()
+      if (read.revision !== revision && this.#conflicts === 0) this.#restartClock()
     }
   }
 

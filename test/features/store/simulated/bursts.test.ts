@@ -91,3 +91,30 @@ test('P9: conflicts do not extend the time of an update, and the next one has it
   t.true(ms >= 10_000 && ms < 10_500, `${ms} ms`)
   t.is((await sim.settle(next)).value, 11)
 })
+
+test('P9: an update that fails or hangs does not use up the time of those behind it', async (t) => {
+  const { sim, storeOf } = await scene(t)
+  const slow = (ms, result) => storeOf('c').update('n', (value) => sim.sleep(ms).then(() => result(value)))
+  const add = (value = 0) => value + 1
+  const all = [
+    slow(6000, () => Promise.reject(new Error('no'))),
+    slow(11_000, add),
+    slow(6000, add),
+    slow(1, add),
+  ]
+  const results = await sim.settle(Promise.allSettled(all))
+  t.deepEqual(
+    results.map(({ value, reason }) => value?.value ?? reason.code ?? reason.message),
+    ['no', 'TIMEOUT', 1, 2],
+  )
+})
+
+test('P9: without a store, the updates of a line fail together, and later ones work', async (t) => {
+  const { sim, storeOf } = await scene(t, { store: ['a'] })
+  const add = () => storeOf('c').update('n', (value = 0) => value + 1)
+  sim.crash('a')
+  const results = await sim.settle(Promise.allSettled(times(100, add)), 11_000)
+  t.deepEqual([...new Set(results.map(({ reason }) => reason.code))], ['STORE_UNAVAILABLE'])
+  await sim.restart('a')
+  t.is((await sim.settle(add())).value, 1)
+})
