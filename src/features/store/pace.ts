@@ -65,8 +65,11 @@ export class Pace {
       const ms = Math.max(1, this.#party.now - startedAt)
       if (isQuiet) this.#quietMs = Math.min(ms, LONGEST_QUIET_MS)
       const factor = (2 * this.#quietMs + QUEUE_MS) / ms
-      this.#allowed.count = within(COUNT, count * factor)
-      this.#allowed.bytes = within(BYTES, bytes * factor)
+      const allowed = this.#allowed
+      // A prompt answer proves that so much fits, not that no more does.
+      const kept = factor < 1 ? 0 : 1
+      allowed.count = within(COUNT, Math.max(count * factor, kept * allowed.count))
+      allowed.bytes = within(BYTES, Math.max(bytes * factor, kept * allowed.bytes))
       return result
     } finally {
       open.count -= 1
