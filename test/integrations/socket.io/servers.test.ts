@@ -106,7 +106,9 @@ test('an event that cannot be sent or whose listener throws is reported, and cos
 
 for (const end of ['stop', 'crash'] as const) {
   test(`emitWithAck does not wait for a server that ends with a ${end}`, async (t) => {
-    const { sim, here } = await start(t)
+    const { sim, here, there } = await start(t)
+    // A crash closes nothing, and the adapter has a real timer.
+    t.teardown(() => there.of('/').adapter.close())
     const ended = sim[end]('there')
     const asked = here.timeout(60_000).emitWithAck('question')
     await ended
