@@ -21,10 +21,16 @@ import { type Kind, onlyReads, type Request } from './messages.ts'
 import { NO_STORE, STATUS_MS } from './status.ts'
 import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from './wire.ts'
 
+const WITHDRAW_MS = 5000
+
 /** Returns a function that ends the requests that wait, so that their clients ask elsewhere. */
 export function serveClients(host: Host, router: Carrier, status: Store['status']): () => void {
   const waiting = new Set<InnerContext>()
   let isClosing = false
+  /** The lock may have been granted just before. The client never learns of it, and cannot give it back. */
+  const withdraw = ({ name, id }: Request<'acquire'>): void => {
+    router.attempt('withdraw', { name, id }, { ms: WITHDRAW_MS }).catch(() => {})
+  }
   const pass = async (body: unknown, context: InnerContext): Promise<unknown> => {
     const { kind, request: sent } = unpackRequest(body)
     if (context.verb === STORE_READ_VERB && !onlyReads(kind))
@@ -42,6 +48,7 @@ export function serveClients(host: Host, router: Carrier, status: Store['status'
     } finally {
       unlisten?.()
       waiting.delete(context)
+      if (kind === 'acquire' && context.session.state === 'revoked') withdraw(request as Request<'acquire'>)
     }
   }
   host.handleReserved(STORE_READ_VERB, pass, { forClients: true })

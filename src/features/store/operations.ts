@@ -131,7 +131,8 @@ export class Operations {
     const outage = this.#outage
     if (effort.isPatient === true && outage === undefined) effort.dueAt = now + DEADLINE_MS
     if (outage !== undefined && now >= effort.dueAt - LAST_TRY_MS && effort.isPatient === true) {
-      const message = `Cannot ${effort.action}: the store did not answer the update before it, so it was not sent`
+      const why = 'the store did not answer the update before it, so it was not sent'
+      const message = `Cannot ${effort.action}: ${why}`
       throw new ZmqnetError({ code: outage.code, message, cause: outage })
     }
     try {

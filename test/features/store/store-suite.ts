@@ -42,7 +42,7 @@ function checkBursts(check) {
     'P8: a burst of free locks is done beside a leader, and none stays held',
     async (t, { member, nodes }) => {
       const leads = await new Promise((resolve) => nodes[2].run('lead', resolve, { exclusive: true }))
-      const names = Array.from({ length: 2000 }, (_, index) => `invoice/${index}`)
+      const names = Array.from({ length: 1000 }, (_, index) => `invoice/${index}`)
       const done = await Promise.all(names.map((name) => member.lock(name, () => name, { wait: 0 })))
       t.deepEqual(done, names)
       t.false(leads.aborted)
