@@ -240,6 +240,11 @@ export interface TopicsForEndpoints {
    */
   values(filter: string, withCleared?: boolean): Iterable<Received>
   /**
+   * Whether a retained value is safe although these holders are `unsaved`: another disk has it, or none of
+   * them has a disk for it.
+   */
+  isSavedWithout(topic: string, unsaved: readonly string[]): boolean
+  /**
    * Notes a connected device, with its will if it has one. When this node dies, another member publishes that
    * will, unless a device with this id is noted at another node by then. Resolves when the reachable members
    * know it.

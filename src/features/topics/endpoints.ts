@@ -45,6 +45,11 @@ export function forEndpoints(host: Host, topics: Topics): TopicsForEndpoints {
         if (withCleared || !isMarker(entry))
           yield { ...replayed(entry, host.now), value: readValue(copiedBody(entry), undefined, entry) }
     },
+    isSavedWithout(topic, unsaved) {
+      const disks = topics.values.disksFor(topic)
+      if ([...disks].some(([name, saves]) => saves && !unsaved.includes(name))) return true
+      return unsaved.every((name) => disks.get(name) === false)
+    },
     connected: async (id, will) => await wills.make(OF_DEVICE + id, will && messageOf(topics, will)),
     disconnected: (id) => wills.withdraw(OF_DEVICE + id),
     onTakenForDead(listener) {

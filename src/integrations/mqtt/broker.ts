@@ -9,7 +9,7 @@ import type { Host } from '../../node/host.ts'
 import { Device, type Hello } from './device.ts'
 import { covers, hasBadCharacters } from './filters.ts'
 import { Gate, type GateSettings } from './gate.ts'
-import type { Mesh, Publication } from './intake.ts'
+import { type Mesh, type Publication, unsavedText } from './intake.ts'
 import { type Message, messageOf, type Qos } from './message.ts'
 import { Presence } from './presence.ts'
 import { type Conduct, type Credentials, REFUSED, type Verdict } from './protocol.ts'
@@ -60,6 +60,7 @@ export class Broker implements Conduct {
     const device = new Device(socket, address, {
       mesh,
       limits,
+      excuses: this.#excuses,
       onFault: (each, text) => this.fault(each, text),
       waking: () => this.#thaw.look(),
     })
@@ -107,7 +108,7 @@ export class Broker implements Conduct {
     if (topic !== device.allowedTopic) {
       const fault = this.#gate.checkPublish(topic, device.user)
       if (fault !== undefined) {
-        this.fault(device, fault)
+        this.#forbid(device, message, fault)
         return
       }
       device.allowedTopic = topic
@@ -190,7 +191,7 @@ export class Broker implements Conduct {
       const user = users?.get(device.user.name)
       const isSame = user?.hash === device.user.hash
       const willFault = user && this.#gate.checkWill(device.hello as Hello, user)
-      if (willFault !== undefined) this.presence.forgetWill(device)
+      if (user === undefined || willFault !== undefined) this.presence.forgetWill(device)
       const fault = isSame ? willFault : 'its user was removed, or has a new password'
       if (fault !== undefined) this.fault(device, fault)
       else Object.assign(device, { user, allowedTopic: undefined })
@@ -205,6 +206,22 @@ export class Broker implements Conduct {
       if (!session.isClean) this.sessions.end(session, fault)
     }
   }
+
+  #forbid(device: Device, message: Publication, fault: string): void {
+    // No client may send such a topic to any server (MQTT 3.1.1, 1.5.3 and 4.7).
+    if (/^$|[+#\0\ufffd]/.test(message.topic)) this.fault(device, fault)
+    else {
+      this.#parts.reports.refused(device, fault)
+      device.intake.drop(message)
+    }
+  }
+
+  readonly #excuses = (topic: string, unsaved: readonly string[]): boolean => {
+    const { topics, reports } = this.#parts
+    const isSaved = topics.isSavedWithout(topic, unsaved)
+    if (isSaved) reports.excused(`${unsavedText(unsaved)}; another node has that of ${quoted(topic)}`)
+    return isSaved
+  };
 
   *#values(filter: string): Generator<Message> {
     const { topics, settings } = this.#parts

@@ -3,7 +3,7 @@
  */
 
 import type { Duplex } from 'node:stream'
-import { Intake, type Mesh, type Publication } from './intake.ts'
+import { Intake, type IntakeParts, type Mesh, type Publication } from './intake.ts'
 import { type Limits, TICK_MS } from './limits.ts'
 import type { Session } from './session.ts'
 import type { Rights } from './users-file.ts'
@@ -21,6 +21,7 @@ export interface Hello {
 export interface DeviceParts {
   readonly mesh: Mesh
   readonly limits: Limits
+  readonly excuses: IntakeParts['excuses']
   /** Must end the connection. */
   onFault(device: Device, text: string): void
   waking(): Promise<void> | undefined
@@ -49,12 +50,12 @@ export class Device {
   #quietMs = 0
 
   constructor(socket: Duplex, address: string, parts: DeviceParts) {
-    const { mesh, limits, waking } = parts
+    const { mesh, limits, waking, excuses } = parts
     const onFault = (text: string): void => parts.onFault(this, text)
     this.address = address
     this.#parts = parts
     this.wire = new Wire(socket, { onFault, onRoom: () => this.#pump(), waking }, limits)
-    this.intake = new Intake({ mesh, wire: this.wire, maxBytes: limits.unconfirmedBytes, onFault })
+    this.intake = new Intake({ mesh, wire: this.wire, maxBytes: limits.unconfirmedBytes, excuses, onFault })
   }
 
   get id(): string {

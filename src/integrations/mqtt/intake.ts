@@ -45,12 +45,20 @@ export interface IntakeParts {
   readonly mesh: Mesh
   readonly wire: Pick<Wire, 'write' | 'hold' | 'isHeld'>
   readonly maxBytes: number
+  /** Whether the message counts as confirmed, although these holders could not save it. */
+  excuses(topic: string, unsaved: readonly string[]): boolean
   onFault(text: string): void
+}
+
+interface Owed {
+  readonly type: number
+  readonly id: number
+  isDue: boolean
 }
 
 export class Intake {
   readonly #parts: IntakeParts
-  readonly #owed = new Fifo<{ readonly type: number; readonly id: number; isDue: boolean }>()
+  readonly #owed = new Fifo<Owed>()
   #open = 0
   /** Of the messages since none was open. */
   #bytes = 0
@@ -64,47 +72,71 @@ export class Intake {
   }
 
   take(message: Publication, { unreleased }: Pick<Session, 'unreleased'>): void {
-    const { mesh, wire, maxBytes } = this.#parts
-    const { qos, messageId: id = 0 } = message
+    const { mesh } = this.#parts
+    const { qos } = message
     this.#open += 1
-    this.#bytes += message.payload.length + MESSAGE_BYTES
-    if (this.#bytes > maxBytes) wire.hold(true)
+    this.#count(message.payload.length + MESSAGE_BYTES)
     if (qos === 0) {
       publishInto(mesh, message).then(this.#settle, this.#fail)
       return
     }
-    const owed = { type: qos === 1 ? PUBACK : PUBREC, id, isDue: false }
-    this.#owed.push(owed)
-    const published = qos === 1 ? publishInto(mesh, message) : this.#publishOnce(message, unreleased)
-    published.then((result) => {
-      const fault = result && faultOf(result)
-      if (fault) return this.#fail(new Error(fault))
-      owed.isDue = true
-      for (let first = this.#owed.first; first?.isDue; first = this.#owed.first) {
-        this.#owed.shift()
-        wire.write(acknowledgement(first.type, first.id))
-      }
+    const owed = this.#owe(message)
+    const confirmed = qos === 1 ? this.#confirm(message) : this.#confirmOnce(message, unreleased)
+    confirmed.then(() => {
+      this.#acknowledge(owed)
       this.#settle()
     }, this.#fail)
   }
 
+  /** Acknowledges a message in its turn, without publishing it. Otherwise the device would repeat it. */
+  drop(message: Publication): void {
+    if (message.qos === 0) return
+    const owed = this.#owe(message)
+    // It waits behind an open message, so it counts like one.
+    if (this.#open > 0) this.#count(MESSAGE_BYTES)
+    this.#acknowledge(owed)
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes
+    if (this.#bytes > this.#parts.maxBytes) this.#parts.wire.hold(true)
+  }
+
+  #owe({ qos, messageId: id = 0 }: Publication): Owed {
+    const owed = { type: qos === 1 ? PUBACK : PUBREC, id, isDue: false }
+    this.#owed.push(owed)
+    return owed
+  }
+
+  #acknowledge(owed: Owed): void {
+    owed.isDue = true
+    for (let first = this.#owed.first; first?.isDue; first = this.#owed.first) {
+      this.#owed.shift()
+      this.#parts.wire.write(acknowledgement(first.type, first.id))
+    }
+  }
+
+  #confirm(message: Publication): Promise<unknown> {
+    const { mesh, excuses } = this.#parts
+    const published = publishInto(mesh, message)
+    if (!message.retain) return published
+    return published.then(({ unsaved = [] }) => {
+      if (unsaved.length > 0 && !excuses(message.topic, unsaved)) throw new Error(unsavedText(unsaved))
+    })
+  }
+
   /** A duplicate waits for its original, which may have come on an earlier connection. */
-  #publishOnce(message: Publication, unreleased: Session['unreleased']): Promise<Published | undefined> {
+  #confirmOnce(message: Publication, unreleased: Session['unreleased']): Promise<unknown> {
     const id = message.messageId as number
     const original = unreleased.get(id)
-    if (original !== undefined) return original as Promise<Published | undefined>
-    const published = publishInto(this.#parts.mesh, message)
-    unreleased.set(id, published)
-    const note = (isConfirmed: boolean): void => {
-      if (unreleased.get(id) !== published) return
-      if (isConfirmed) unreleased.set(id, CONFIRMED)
-      else unreleased.delete(id)
-    }
-    published.then(
-      (result) => note(faultOf(result) === undefined),
-      () => note(false),
+    if (original !== undefined) return original
+    const confirmed = this.#confirm(message)
+    unreleased.set(id, confirmed)
+    confirmed.then(
+      () => unreleased.get(id) === confirmed && unreleased.set(id, CONFIRMED),
+      () => unreleased.get(id) === confirmed && unreleased.delete(id),
     )
-    return published
+    return confirmed
   }
 
   readonly #settle = (): void => {
@@ -118,7 +150,6 @@ export class Intake {
     this.#parts.onFault(`its message is not confirmed: ${error.message}`)
 }
 
-function faultOf({ unsaved }: Published): string | undefined {
-  if (unsaved === undefined || unsaved.length === 0) return undefined
+export function unsavedText(unsaved: readonly string[]): string {
   return `${unsaved.join(', ')} could not save the retained value, or did not say so in time`
 }

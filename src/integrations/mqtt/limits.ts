@@ -29,8 +29,7 @@ export const LIMITS = {
   inFlightBytes: 2 * MIB,
   /** A device that takes nothing of what waits for it is disconnected after this time. */
   stalledMs: 30_000,
-  /** Of one session, and of all. */
-  subscriptions: 1000,
+  /** Of all sessions together. One of them may have them all. */
   allSubscriptions: 200_000,
   /** Sessions without a connection. The one that has been away longest makes room. */
   absentSessions: 20_000,

@@ -33,6 +33,10 @@ export class Reports {
     this.#host.report({ kind: 'mqtt:replaced', device: id.slice(0, MAX_SHOWN), address, node })
   }
 
+  excused(text: string): void {
+    this.#host.reportLoss({ kind: 'retained:problem', text }, 'see the log of that node')
+  }
+
   dropped(id: string, count: number, text: string): void {
     this.counts.dropped += count
     const event = { kind: 'mqtt:dropped', device: id.slice(0, MAX_SHOWN), count, text } as const

@@ -12,7 +12,7 @@ import { acknowledgement, PUBREL, publishHead } from './packets.ts'
 const MESSAGE_BYTES = 96
 const ITEM_BYTES = 48
 /** For the retained values of one subscription. They are read when their turn comes. */
-const VALUES_BYTES = 4096
+const VALUES_BYTES = 256
 const MAX_ID = 65_535
 
 /** The connection of a session. */

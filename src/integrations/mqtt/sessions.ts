@@ -94,9 +94,8 @@ export class Sessions {
 
   /** Returns why it is refused. */
   subscribe(session: Session, filter: string, qos: Qos): string | undefined {
-    const { subscriptions, allSubscriptions } = this.#parts.limits
+    const { allSubscriptions } = this.#parts.limits
     this.unsubscribe(session, filter)
-    if (session.subscriptions.size >= subscriptions) return `it has ${subscriptions} subscriptions`
     if (this.#subscriptions >= allSubscriptions) return `this node has ${allSubscriptions} subscriptions`
     this.#lastName += 1
     const subscription = { name: this.#lastName.toString(36), session, qos }

@@ -19,8 +19,6 @@ const BAD: readonly (readonly [RegExp, ...Buffer[]])[] = [
   [/its id is 0/, hello('e'), packet(0x32, 'home/t', [0, 0])],
   [/malformed.*Invalid protocol/, hello('f'), hello('f')],
   [/# is not allowed/, hello('g'), packet(0x30, 'home/#')],
-  [/"\$SYS\/x": names that begin with \$ are reserved/, hello('h'), packet(0x30, '$SYS/x')],
-  [/publish on "office": this endpoint has only/, hello('i'), packet(0x30, 'office')],
   [/not UTF-8/, hello('j'), packet(0x30, [0, 6], Buffer.from('home/'), [0xff])],
   [/lasting session, and has no client id/, hello('', { isClean: false })],
   [/client id has more than/, hello('k'.repeat(2000))],
@@ -40,7 +38,32 @@ test('each bad packet ends its connection with a reason, and the other devices g
   await client.publishAsync('home/t', 'well')
   t.deepEqual(await got(1), ['home/t well q0'])
   t.like(alpha.counts(), { devices: 1, refused: BAD.length })
-  await alpha.log.first(/^warn MQTT device "i" at 127.0.0.1:\d+: it may not publish on "office"/)
+  await alpha.log.first(/^warn MQTT device "j" at 127.0.0.1:\d+: it may not publish on "home/)
+})
+
+test('a forbidden message is acknowledged in its turn, dropped and logged, and the device goes on', async (t) => {
+  const alpha = await oneEndpoint(t, { topics: 'home/#' })
+  const seen = await alpha.node.subscribe('#')
+  const messages = [
+    packet(0x32, 'home/a', [0, 1]),
+    packet(0x32, 'office', [0, 2]),
+    packet(0x34, '$SYS/x', [0, 3]),
+    packet(0x30, 'office'),
+    packet(0x32, 'home/b', [0, 4]),
+  ]
+  await new Raw(t, alpha.port, hello('a'), ...messages).has('40020001400200025002000340020004')
+  t.deepEqual([(await seen.next()).value.topic, (await seen.next()).value.topic], ['home/a', 'home/b'])
+  await alpha.reason(/publish on "office": this endpoint has only/)
+  t.like(alpha.counts(), { devices: 1, refused: 3 })
+})
+
+test('one session can have 8,000 subscriptions', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const filters = Array.from({ length: 8000 }, (_, index) => [`home/${index}`, [0]]).flat()
+  const raw = new Raw(t, alpha.port, hello('a'), packet(0x82, [0, 1], ...filters))
+  await raw.has(packet(0x90, [0, 1], Buffer.alloc(8000)).toString('hex'))
+  await alpha.node.publish('home/7999', 'x')
+  await t.notThrowsAsync(raw.has(packet(0x30, 'home/7999', [120]).toString('hex')))
 })
 
 test('damaged packets never stop the endpoint, and leave no device behind', async (t) => {
@@ -64,12 +87,12 @@ test('damaged packets never stop the endpoint, and leave no device behind', asyn
 })
 
 test('a subscription to $ topics or outside of the topics is refused, and the device stays', async (t) => {
-  const alpha = await oneEndpoint(t, { topics: 'home/#', limits: { subscriptions: 2 } })
+  const alpha = await oneEndpoint(t, { topics: 'home/#', limits: { allSubscriptions: 2 } })
   await alpha.node.publish('office', 1, { retain: true })
   await alpha.node.publish('home/\n', 1, { retain: true })
   const filters = ['$SYS/#', 'office', '#', 'home/a', 'home/b'].flatMap((filter) => [filter, [0]])
   const raw = new Raw(t, alpha.port, hello('a'), packet(0x82, [0, 1], ...filters))
-  await alpha.reason(/it has 2 subscriptions/)
+  await alpha.reason(/node has 2 subscriptions/)
   await alpha.reason(/MQTT forbids its characters/)
   raw.send(packet(0xc0))
   await raw.has('d000')

@@ -1,8 +1,10 @@
 /** Client ids and wills across the mesh (Q4, Q5), with nodes that close, are cut off, frozen or killed. */
 
+import { join } from 'node:path'
 import test from 'ava'
+import { addMqttUser, removeMqttUser } from '../../../src/integrations/mqtt/server.ts'
 import { hostOf } from '../../../src/node/host.ts'
-import { HANGS_MS, peersOf, quiet, startNode, until } from '../../support/mesh.ts'
+import { HANGS_MS, peersOf, quiet, startNode, temporaryFolder, until } from '../../support/mesh.ts'
 import { mosquittoPub, mosquittoSub, skipsWithoutMosquitto } from '../../support/mosquitto.ts'
 import { startCutMesh } from '../http/cut-mesh.ts'
 import {
@@ -10,6 +12,7 @@ import {
   endpointProcess,
   hello,
   knowsEndpoints,
+  oneEndpoint,
   packet,
   Raw,
   serve,
@@ -236,3 +239,17 @@ test('Q4: what a device left at a frozen node counts for nothing when it has mov
 test.serial('Q4: after a freeze, a node waits for a slow endpoint to say who has moved', (t) =>
   moveDuringFreeze(t, () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2500)),
 )
+
+test('Q5: the will of a removed user is dropped', async (t) => {
+  const users = join(temporaryFolder(t), 'users.json')
+  for (const name of ['keypad', 'lamp']) await addMqttUser(users, { name, password: 'secret' })
+  const alpha = await oneEndpoint(t, { users })
+  const wills = await alpha.node.subscribe('status/+')
+  const connect = (username: string) =>
+    device(t, alpha, { ...willOf(username), username, password: 'secret' })
+  const [keypad, lamp] = [await connect('keypad'), await connect('lamp')]
+  await removeMqttUser(users, 'keypad')
+  await keypad.closed()
+  lamp.client.stream.destroy()
+  t.is((await wills.next()).value.topic, 'status/lamp')
+})

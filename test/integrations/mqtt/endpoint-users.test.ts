@@ -46,9 +46,7 @@ test('Q6: the filters of a user limit its messages, its subscriptions and its wi
   const lamp = await subscriber(t, alpha, { ...LAMP, filter: 'set/lamp' })
   await t.throwsAsync(lamp.client.subscribeAsync('set/#'))
   for (const topic of ['lamp/state', 'set/door', 'lamp/later']) lamp.client.publish(topic, 'ON')
-  await lamp.closed()
-  await alpha.node.publish('end', '')
-  t.deepEqual(await got(2), ['lamp/state ON q0', 'end  q1'])
+  t.deepEqual(await got(2), ['lamp/state ON q0', 'lamp/later ON q0'])
   await alpha.reason(/"set\/door": no "publish" filter of the user "lamp"/)
 })
 

@@ -103,6 +103,23 @@ test('Q3: a retained value that the mesh refuses or cannot save gets no PUBACK',
   t.deepEqual([large.hex, unsaved.hex], ['20020000', '20020000'])
 })
 
+test('Q3: a disk that fails is excused and reported when another one has the value', async (t) => {
+  const peers = await peersOf(['alpha'])
+  const node = await startNode(t, { name: 'alpha', peers, stateDir: temporaryFolder(t) })
+  const alpha = await serve(node, { persist: true })
+  const problems: string[] = []
+  node.on('retained:problem', ({ text }) => problems.push(text))
+  const unsaved = ['bravo']
+  node.publish = async () => ({ seq: 1, ok: false, acked: [], behind: [], unsaved })
+  const raw = new Raw(t, alpha.port, hello('a'), packet(0x33, 't', [0, 1, 49]), packet(0x35, 't', [0, 2, 49]))
+  await raw.has('4002000150020002')
+  t.regex(await until(() => problems[0], 'it is reported'), /^bravo could not save/)
+  unsaved.push('alpha')
+  raw.send(packet(0x33, 't', [0, 3, 49]))
+  await raw.closed()
+  t.false(raw.hex.includes('40020003'))
+})
+
 test('Q5: retained messages are those of the mesh, with the flag only on subscribe', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const { client } = await device(t, alpha)

@@ -36,6 +36,7 @@ export class Retained {
   /** Run every second. */
   readonly refreshes = new Set<() => void>()
   readonly #parts: RetainedParts
+  readonly #name: string
   readonly #holders: Holders
   readonly #disk: Disk
   readonly #sync: Sync
@@ -54,11 +55,18 @@ export class Retained {
     this.#sync = new Sync(host, { holding, holders, isLoading: () => disk.loading })
     this.#parts = parts
     this.holding = holding
+    this.#name = host.name
     this.#holders = holders
     this.#disk = disk
     this.#pushes = pushes
     holding.onBegin = () => this.#begin()
     answerHolders({ host, holding, holders, disk, isWriting: (topic) => this.writes.isAsking(topic) })
+  }
+
+  /** By the names of this node and of the reachable holders: whether each keeps this topic on its disk. */
+  disksFor(topic: string): Map<string, boolean> {
+    const disks = new Map(this.#holders.reachable.map(({ name, saves }) => [name, saves(topic)]))
+    return disks.set(this.#name, this.#disk.covers(topic))
   }
 
   /** From now on, this node holds all values that match. Throws when it cannot persist them. */
