@@ -1,6 +1,6 @@
 /**
  * Does what the packets of devices ask for, and hands them the messages of the mesh. It knows neither the
- * listening sockets nor aedes.
+ * listening sockets nor the bytes of packets.
  */
 
 import type { Duplex } from 'node:stream'
@@ -10,10 +10,11 @@ import { Device, type Hello } from './device.ts'
 import { covers, hasBadCharacters } from './filters.ts'
 import { Gate, type GateSettings } from './gate.ts'
 import { type Mesh, type Publication, unsavedText } from './intake.ts'
-import { type Message, messageOf, type Qos } from './message.ts'
+import { type Message, messageOf } from './message.ts'
 import { Presence } from './presence.ts'
 import { type Conduct, type Credentials, REFUSED, type Verdict } from './protocol.ts'
 import { quoted, type Reports } from './reports.ts'
+import type { SubscriptionOptions } from './session.ts'
 import { Sessions } from './sessions.ts'
 import { Thaw } from './thaw.ts'
 
@@ -68,7 +69,7 @@ export class Broker implements Conduct {
     void device.wire.closed.then(() => device.state === 'ended' && this.devices.delete(device))
     if (this.#strangers.add(device).size > limits.strangers) {
       const silent = [...this.#strangers].find(({ wire }) => !wire.hasConnect) ?? device
-      // aedes must have the new one before it can end.
+      // The new one must have its reader before it can end.
       process.nextTick(() =>
         this.fault(silent, `more than ${limits.strangers} connections wait to be accepted`),
       )
@@ -94,17 +95,13 @@ export class Broker implements Conduct {
     if (device.state !== 'greeting') return
     device.state = 'connected'
     device.session?.attach(device.wire)
-    device.wire.open()
+    device.wire.resume()
   }
 
   publish(device: Device, message: Publication): void {
     const { session } = device
     const { topic, qos } = message
     if (session === undefined) return
-    if (qos > 0 && !message.messageId) {
-      this.fault(device, 'a packet is malformed: its id is 0')
-      return
-    }
     if (topic !== device.allowedTopic) {
       const fault = this.#gate.checkPublish(topic, device.user)
       if (fault !== undefined) {
@@ -123,12 +120,12 @@ export class Broker implements Conduct {
     device.intake.take(message, session)
   }
 
-  subscribe(device: Device, filter: string, qos: Qos): boolean {
+  subscribe(device: Device, filter: string, options: SubscriptionOptions): boolean {
     const { session, user, hello } = device
     if (session === undefined) return false
     let fault = this.#gate.checkSubscribe(filter, user)
     if (fault === undefined) {
-      const limit = this.sessions.subscribe(session, filter, qos)
+      const limit = this.sessions.subscribe(session, filter, options)
       if (limit === undefined) return true
       fault = `it may not subscribe to ${quoted(filter)}: ${limit}`
     }
@@ -172,7 +169,7 @@ export class Broker implements Conduct {
   /** The handler of the endpoint's subscription in the mesh. */
   readonly deliver = (value: unknown, about: About): Promise<unknown> | undefined => {
     const targets = this.sessions.match(about.topic)
-    const message = targets.length === 0 ? undefined : this.#messageOf(value, about, false)
+    const message = targets.length === 0 ? undefined : this.#messageOf(value, about)
     return message && this.sessions.deliver(message, targets)
   }
 
@@ -228,17 +225,17 @@ export class Broker implements Conduct {
     for (const received of topics.values(filter)) {
       // The node may hold more values than the endpoint shares.
       const isWanted = covers(settings.topics, received.topic) && covers(filter, received.topic)
-      const message = isWanted && this.#messageOf(received.value, received, true)
+      const message = isWanted && this.#messageOf(received.value, received)
       if (message) yield message
     }
   }
 
-  #messageOf(value: unknown, about: About, retain: boolean): Message | undefined {
+  #messageOf(value: unknown, about: About): Message | undefined {
     const { topic } = about
     try {
       if (topic !== this.#goodTopic && hasBadCharacters(topic)) throw new Error('MQTT forbids its characters')
       this.#goodTopic = topic
-      return messageOf(value, about, retain)
+      return messageOf(value, about)
     } catch (error) {
       this.#parts.reports.dropped('', 1, `the message on ${quoted(topic)}: ${(error as Error).message}`)
       return undefined

@@ -69,6 +69,23 @@ export class Device {
     return session !== undefined && session.bytes > 0 && session.stalledMs <= this.#parts.limits.paceMs
   }
 
+  /**
+   * Does something when the messages that the device has sent so far have come back from the mesh, and reads
+   * nothing until then. So a subscription finds the values that were retained just before it.
+   */
+  afterItsMessages(action: () => void): void {
+    if (this.intake.isIdle) {
+      action()
+      return
+    }
+    this.wire.pause()
+    this.intake.onIdle = () =>
+      setImmediate(() => {
+        action()
+        this.wire.resume()
+      })
+  }
+
   tick(): void {
     const { wire, session } = this
     this.#ageMs += TICK_MS

@@ -11,8 +11,9 @@ import { Broker } from './broker.ts'
 import type { Mesh } from './intake.ts'
 import { type Limits, TICK_MS } from './limits.ts'
 import { Listeners } from './listeners.ts'
+import { loadCodec } from './load.ts'
 import type { Settings } from './options.ts'
-import { openProtocol, type Protocol } from './protocol.ts'
+import { type Codec, Conversation } from './protocol.ts'
 import { Reports } from './reports.ts'
 import { CARD_KEY } from './rivals.ts'
 import { Users } from './users.ts'
@@ -28,7 +29,7 @@ export class Endpoint {
   readonly #reports: Reports
   readonly #broker: Broker
   readonly #listeners: Listeners
-  #protocol: Protocol | undefined
+  #codec: Codec | undefined
   readonly #ends: (() => void)[] = []
   #closing: Promise<void> | undefined
   #ended: Promise<void> | undefined
@@ -46,7 +47,10 @@ export class Endpoint {
     this.#reports = reports
     this.#broker = broker
     this.#listeners = new Listeners(settings, {
-      onSocket: (socket, address) => this.#protocol?.handle(broker.accept(socket, address)),
+      onSocket: (socket, address) => {
+        const device = broker.accept(socket, address)
+        device.wire.read(new Conversation(device, broker, this.#codec as Codec))
+      },
       onRefused: (address, text) => reports.refused({ id: '', address }, text),
     })
     const onChange = (fault: string | undefined): void => {
@@ -59,7 +63,7 @@ export class Endpoint {
   async start(): Promise<MqttEndpoint> {
     const host = this.#host
     try {
-      this.#protocol = await openProtocol(this.#broker)
+      this.#codec = await loadCodec()
       await this.#attach()
       const urls = await this.#listeners.open()
       if (host.isClosing) throw closedError('serve MQTT', host.name)
@@ -167,6 +171,6 @@ export class Endpoint {
     }
     for (const session of sessions.values()) sessions.end(session, undefined)
     if (!host.isClosing) host.announce(CARD_KEY, undefined)
-    await Promise.all([this.#protocol?.close(), ...Array.from(devices, ({ wire }) => wire.closed)])
+    await Promise.all(Array.from(devices, ({ wire }) => wire.closed))
   }
 }

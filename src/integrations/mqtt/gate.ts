@@ -51,7 +51,7 @@ export class Gate {
 
   checkWill({ will }: Hello, user: Rights | undefined): string | undefined {
     if (will === undefined) return undefined
-    const fault = will.qos > 2 ? 'its QoS is 3' : this.#topicFault(will.topic, user)
+    const fault = this.#topicFault(will.topic, user)
     return fault && `it may not have a will on ${quoted(will.topic)}: ${fault}`
   }
 

@@ -5,7 +5,8 @@
 
 import { Fifo } from '../../base/fifo.ts'
 import type { Published, PublishOptions, TopicsOfClient } from '../../features/topics/api.ts'
-import { QOS_HEADERS, type Qos } from './message.ts'
+import type { MessageHeaders } from '../../node/api/messages.ts'
+import { QOS_HEADERS, type Qos, SENDER_HEADER } from './message.ts'
 import { acknowledgement, PUBACK, PUBREC } from './packets.ts'
 import type { Session } from './session.ts'
 import type { Wire } from './wire.ts'
@@ -21,6 +22,8 @@ export interface Publication {
   readonly qos: Qos
   readonly retain: boolean
   readonly messageId?: number | undefined
+  /** For the mesh, beside that of the QoS. */
+  readonly headers?: MessageHeaders | undefined
 }
 
 export type Mesh = Pick<TopicsOfClient, 'publish'>
@@ -38,7 +41,10 @@ export function meshValueOf({ payload, retain }: Publication): Buffer | undefine
 }
 
 export function publishInto(mesh: Mesh, message: Publication): Promise<Published> {
-  return mesh.publish(message.topic, meshValueOf(message), OPTIONS[message.qos]?.[message.retain ? 1 : 0])
+  const { topic, qos, retain, headers } = message
+  const options = OPTIONS[qos]?.[retain ? 1 : 0]
+  const own = headers && { ...options, headers: { ...options?.headers, ...headers } }
+  return mesh.publish(topic, meshValueOf(message), own ?? options)
 }
 
 export interface IntakeParts {
@@ -57,6 +63,8 @@ interface Owed {
 }
 
 export class Intake {
+  /** Called once, when the mesh has taken all messages. */
+  onIdle: (() => void) | undefined
   readonly #parts: IntakeParts
   readonly #owed = new Fifo<Owed>()
   #open = 0
@@ -71,7 +79,13 @@ export class Intake {
     return this.#owed.size > 0
   }
 
-  take(message: Publication, { unreleased }: Pick<Session, 'unreleased'>): void {
+  get isIdle(): boolean {
+    return this.#open === 0
+  }
+
+  take(given: Publication, { unreleased, mark }: Pick<Session, 'unreleased' | 'mark'>): void {
+    const message =
+      mark === undefined ? given : { ...given, headers: { ...given.headers, [SENDER_HEADER]: mark } }
     const { mesh } = this.#parts
     const { qos } = message
     this.#open += 1
@@ -143,6 +157,8 @@ export class Intake {
     this.#open -= 1
     if (this.#open > 0) return
     this.#bytes = 0
+    this.onIdle?.()
+    this.onIdle = undefined
     if (this.#parts.wire.isHeld) this.#parts.wire.hold(false)
   }
 

@@ -1,11 +1,11 @@
 /**
- * Loads the optional packages of the endpoint when they are needed.
+ * Loads the packages of the endpoint when they are needed.
  */
 
 import { configError } from '../../base/config-error.ts'
 
-export const loadAedes = (): Promise<typeof import('aedes')> =>
-  load('aedes', async () => await import('aedes'))
+export const loadCodec = (): Promise<typeof import('mqtt-packet')> =>
+  load('mqtt-packet', async () => await import('mqtt-packet'))
 
 export const loadWs = (): Promise<typeof import('ws')> => load('ws', async () => await import('ws'))
 

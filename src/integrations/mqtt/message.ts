@@ -15,20 +15,40 @@ export const QOS_HEADERS = [
   Object.freeze({ [QOS_HEADER]: '2' }),
 ] as const
 
+/** The mark of a session that does not want its own messages back. */
+export const SENDER_HEADER = 'mqtt-sender'
+
 /** All sessions that get a message share this object. */
 export interface Message {
   readonly topic: string
   payload: Uint8Array
   readonly qos: Qos
-  /** Only set for the answer to a subscription. */
-  readonly retain: boolean
+  /** Whether it was published with `retain`. */
+  readonly isRetained: boolean
+  readonly sender: string | undefined
   /** How many sessions keep it. */
   holders: number
 }
 
+/** A message as one session gets it. */
+export interface Delivery {
+  readonly message: Message
+  readonly qos: Qos
+  readonly retain: boolean
+  /** With QoS 2: the device has it, and only PUBREL may be repeated. */
+  isReceived?: boolean
+}
+
 /** Throws for a value that JSON cannot express. */
-export function messageOf(value: unknown, { topic, headers }: About, retain: boolean): Message {
+export function messageOf(value: unknown, { topic, headers, retained }: About): Message {
   const given = headers[QOS_HEADER]
   const qos = given === '0' ? 0 : given === '2' ? 2 : 1
-  return { topic, payload: payloadOf(value), qos, retain, holders: 0 }
+  return {
+    topic,
+    payload: payloadOf(value),
+    qos,
+    isRetained: retained === true,
+    sender: headers[SENDER_HEADER],
+    holders: 0,
+  }
 }

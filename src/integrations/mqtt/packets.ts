@@ -1,20 +1,29 @@
 /**
- * The little that the endpoint knows of MQTT's bytes: the lengths of packets, which it checks before aedes
- * buffers them, and the packets that it writes itself (MQTT 3.1.1, sections 2.2 and 3.3 to 3.6).
+ * The bytes of MQTT that the endpoint handles itself: the lengths of packets, which it checks before it
+ * buffers them, and the packets that it writes for each message (MQTT 3.1.1, sections 2.2 and 3.3 to 3.7).
  */
 
 import type { Limits } from './limits.ts'
-import type { Message, Qos } from './message.ts'
+import type { Delivery } from './message.ts'
 
-const CONNECT = 0x10
+export const CONNECT = 0x10
 const PUBLISH = 0x30
 export const PUBACK = 0x40
 export const PUBREC = 0x50
 export const PUBREL = 0x62
-/** CONNACK, SUBACK, UNSUBACK and PINGRESP. At these, aedes would hang up without a reason. */
+export const PUBCOMP = 0x70
+export const SUBSCRIBE = 0x82
+export const UNSUBSCRIBE = 0xa2
+export const PINGRESP = Buffer.from([0xd0, 0])
+/** CONNACK, SUBACK, UNSUBACK and PINGRESP. */
 const NOT_OF_DEVICES = [2, 9, 11, 13]
-/** MQTT 5, section 3.2.2.2: CONNACK with "Unsupported Protocol Version". */
-export const NOT_VERSION_5 = Buffer.from([0x20, 3, 0, 0x84, 0])
+
+/** Where the fixed header of a whole packet ends. */
+export function bodyStart(packet: Buffer): number {
+  let at = 1
+  while ((packet[at] as number) >= 0x80) at += 1
+  return at + 1
+}
 
 export function acknowledgement(type: number, id: number): Buffer {
   const bytes = Buffer.allocUnsafe(4)
@@ -25,13 +34,13 @@ export function acknowledgement(type: number, id: number): Buffer {
 }
 
 /** A PUBLISH up to its payload. */
-export function publishHead(message: Message, qos: Qos, id: number, isRepeated = false): Buffer {
+export function publishHead({ message, qos, retain }: Delivery, id: number, isRepeated = false): Buffer {
   const topicBytes = Buffer.byteLength(message.topic)
   const variableBytes = 2 + topicBytes + (qos > 0 ? 2 : 0)
   let length = variableBytes + message.payload.length
   const lengthBytes = length < 2 ** 7 ? 1 : length < 2 ** 14 ? 2 : length < 2 ** 21 ? 3 : 4
   const head = Buffer.allocUnsafe(1 + lengthBytes + variableBytes)
-  head[0] = PUBLISH | (isRepeated ? 8 : 0) | (qos << 1) | (message.retain ? 1 : 0)
+  head[0] = PUBLISH | (isRepeated ? 8 : 0) | (qos << 1) | (retain ? 1 : 0)
   for (let at = 1; at <= lengthBytes; at += 1, length >>= 7)
     head[at] = (length & 0x7f) | (at < lengthBytes ? 0x80 : 0)
   head.writeUInt16BE(topicBytes, 1 + lengthBytes)
@@ -55,7 +64,11 @@ export class Framing {
     this.#limits = limits
   }
 
-  /** Returns how many bytes may pass: all, or those up to the end of CONNECT, or up to a fault. */
+  get isBetweenPackets(): boolean {
+    return this.#headBytes === 0 && this.#bodyBytes === 0
+  }
+
+  /** Returns how many bytes it has read: all, or those up to the end of a packet, or up to a fault. */
   scan(chunk: Uint8Array): number {
     let at = 0
     while (at < chunk.length) {
@@ -68,7 +81,7 @@ export class Framing {
         if (this.fault !== undefined) break
         at += 1
       }
-      if (!this.hasConnect && this.#headBytes === 0 && this.#bodyBytes === 0) {
+      if (this.isBetweenPackets) {
         this.hasConnect = true
         break
       }

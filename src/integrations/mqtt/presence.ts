@@ -94,7 +94,7 @@ export class Presence {
   /** Ends a connection at once. */
   disconnect(device: Device, withWill: boolean): void {
     this.leave(device, withWill)
-    device.wire.stream.destroy()
+    device.wire.close()
   }
 
   /** Takes its id and its session from a device. Its socket may still get a last packet. */

@@ -1,20 +1,20 @@
 /**
- * Joins aedes with the endpoint. aedes parses and checks the packets, and answers CONNECT, SUBSCRIBE,
- * UNSUBSCRIBE, PINGREQ and the later steps of QoS 2. It routes and stores nothing:
- * docs/decisions/024-aedes.md has the reasons. So it sees each connection as a new client with a lasting
- * session, and each message as QoS 0.
+ * The conversation with one device: it hands each packet to the endpoint, and writes the answer.
+ * docs/decisions/024-mqtt-packet.md says why no broker library does this.
  */
 
-import { Readable } from 'node:stream'
-import type { AedesOptions, AuthenticateError, Client } from 'aedes'
-import type { Device } from './device.ts'
+import type * as MqttPacket from 'mqtt-packet'
+import { Decoder, UNKNOWN_VERSION } from './decoder.ts'
+import type { Device, Hello } from './device.ts'
 import type { Publication } from './intake.ts'
-import { loadAedes } from './load.ts'
-import type { Qos } from './message.ts'
-import { NOT_VERSION_5 } from './packets.ts'
+import { acknowledgement, PINGRESP, PUBCOMP, PUBREL } from './packets.ts'
+import type { Session, SubscriptionOptions } from './session.ts'
 
 /** The return codes of CONNACK. */
-export const REFUSED = { id: 2, unavailable: 3, password: 4, rights: 5 } as const
+export const REFUSED = { version: 1, id: 2, unavailable: 3, password: 4, rights: 5 } as const
+const SUBSCRIPTION_FAILED = 0x80
+/** A broker that bridges in has its will here. No device could read it. */
+const BRIDGE_STATE = '$SYS/broker/connection/'
 
 export type Verdict = { readonly isPresent: boolean } | { readonly code: number; readonly text: string }
 
@@ -30,7 +30,7 @@ export interface Conduct {
   ready(device: Device): void
   publish(device: Device, message: Publication): void
   /** Returns whether it is granted. */
-  subscribe(device: Device, filter: string, qos: Qos): boolean
+  subscribe(device: Device, filter: string, options: SubscriptionOptions): boolean
   /** SUBACK is sent. */
   subscribed(device: Device, filter: string): void
   unsubscribe(device: Device, filter: string): void
@@ -38,160 +38,140 @@ export interface Conduct {
   refuse(device: Device, text: string): void
   /** Ends the connection, and reports why. */
   fault(device: Device, text: string): void
-  /** The connection has ended. It is not broken after DISCONNECT, and when there is no will. */
+  /** The connection has ended. It is not broken after DISCONNECT. */
   gone(device: Device, isBroken: boolean): void
 }
 
-export interface Protocol {
-  handle(device: Device): void
-  close(): Promise<void>
+export type Codec = Pick<typeof MqttPacket, 'parser' | 'generate'>
+
+export class Conversation {
+  readonly #device: Device
+  readonly #conduct: Conduct
+  readonly #codec: Codec
+  readonly #decoder: Decoder
+
+  constructor(device: Device, conduct: Conduct, codec: Codec) {
+    this.#device = device
+    this.#conduct = conduct
+    this.#codec = codec
+    this.#decoder = new Decoder(codec.parser())
+  }
+
+  onPacket(bytes: Buffer): void {
+    const packet = this.#decoder.decode(bytes)
+    const { session } = this.#device
+    if (packet === UNKNOWN_VERSION) this.#refuse(REFUSED.version, 'it speaks an unknown version of MQTT')
+    else if (typeof packet === 'string') this.#malformed(packet)
+    else if (packet.cmd === 'connect') void this.#connect(packet)
+    else if (session !== undefined) this.#follow(packet, session)
+  }
+
+  onEnd(): void {
+    this.#conduct.gone(this.#device, true)
+  }
+
+  #follow(packet: MqttPacket.Packet, session: Session): void {
+    const device = this.#device
+    const id = packet.messageId as number
+    switch (packet.cmd) {
+      case 'publish':
+        this.#conduct.publish(device, packet as Publication)
+        break
+      case 'puback':
+      case 'pubrec':
+      case 'pubcomp':
+        this.#acknowledged(packet, session)
+        break
+      case 'pubrel':
+        session.unreleased.delete(id)
+        device.wire.write(acknowledgement(PUBCOMP, id))
+        break
+      case 'subscribe':
+        device.afterItsMessages(() => this.#subscribe(packet))
+        break
+      case 'unsubscribe':
+        for (const filter of packet.unsubscriptions) this.#conduct.unsubscribe(device, filter)
+        this.#write({ cmd: 'unsuback', messageId: id, granted: [] })
+        break
+      case 'pingreq':
+        device.wire.write(PINGRESP)
+        break
+      case 'disconnect':
+        this.#conduct.gone(device, false)
+        break
+      default:
+        this.#malformed(`${packet.cmd.toUpperCase()} is not expected`)
+    }
+  }
+
+  async #connect(packet: MqttPacket.IConnectPacket): Promise<void> {
+    const device = this.#device
+    device.wire.pause()
+    device.hello = helloOf(packet)
+    if (device.hello.version === 5) {
+      device.wire.write(NOT_VERSION_5)
+      this.#conduct.fault(device, VERSION_5)
+      return
+    }
+    const verdict = await this.#conduct
+      .admit(device, { name: packet.username, password: packet.password })
+      .catch((error: Error) => ({ code: REFUSED.unavailable, text: error.message }))
+    if ('code' in verdict) {
+      this.#refuse(verdict.code, verdict.text)
+      return
+    }
+    // MQTT 3.1 has no such flag.
+    const sessionPresent = verdict.isPresent && device.hello.version > 3
+    this.#write({ cmd: 'connack', returnCode: 0, sessionPresent })
+    this.#conduct.ready(device)
+  }
+
+  #refuse(code: number, text: string): void {
+    this.#conduct.refuse(this.#device, text)
+    this.#write({ cmd: 'connack', returnCode: code, sessionPresent: false })
+    this.#device.wire.close()
+  }
+
+  #acknowledged({ cmd, messageId: id = 0 }: MqttPacket.Packet, session: Session): void {
+    const awaited = session.awaited(id)
+    // PUBREC may come again when PUBREL was lost.
+    if (awaited !== undefined && awaited !== cmd && !(cmd === 'pubrec' && awaited === 'pubcomp'))
+      this.#malformed(`it is ${cmd.toUpperCase()} in place of ${awaited.toUpperCase()}`)
+    else if (cmd === 'pubrec') {
+      session.received(id)
+      this.#device.wire.write(acknowledgement(PUBREL, id))
+    } else session.acknowledged(id)
+  }
+
+  #subscribe({ subscriptions, messageId = 0 }: MqttPacket.ISubscribePacket): void {
+    const [device, conduct] = [this.#device, this.#conduct]
+    const granted = subscriptions.map(({ topic, qos, nl = false, rap = false }) =>
+      conduct.subscribe(device, topic, { qos, noLocal: nl, keepsRetain: rap }) ? qos : SUBSCRIPTION_FAILED,
+    )
+    this.#write({ cmd: 'suback', messageId, granted })
+    for (const [index, { topic }] of subscriptions.entries())
+      if (granted[index] !== SUBSCRIPTION_FAILED) conduct.subscribed(device, topic)
+  }
+
+  #malformed(text: string): void {
+    this.#conduct.fault(this.#device, `a packet is malformed or not allowed: ${text}`)
+  }
+
+  #write(packet: MqttPacket.Packet): void {
+    this.#device.wire.write(this.#codec.generate(packet))
+  }
 }
 
-interface Link {
-  readonly device: Device
-  isPresent: boolean
-}
-
-/** The links by the client of aedes, and by the id that aedes knows. */
-interface Links {
-  of(client: Client): Link
-  readonly byId: Map<string, Link>
-}
-
-/** aedes sets `sessionPresent` when it finds a subscription. This one is never granted. */
-const PRESENT = { topic: '$present', qos: 0 }
+/** MQTT 5, section 3.2.2.2: CONNACK with "Unsupported Protocol Version". */
+const NOT_VERSION_5 = Buffer.from([0x20, 3, 0, 0x84, 0])
 const VERSION_5 =
   'it speaks MQTT 5, and the endpoint only 3.1 and 3.1.1; set its version, or keep its broker and ' +
   'use the bridge (bridgeMqtt, --mqtt-bridge)'
 
-export async function openProtocol(conduct: Conduct): Promise<Protocol> {
-  const { Aedes } = await loadAedes()
-  const byClient = new WeakMap<Client, Link>()
-  const links: Links = { of: (client) => byClient.get(client) as Link, byId: new Map() }
-  const broker = await Aedes.createBroker({
-    ...connectionHooks(conduct, links),
-    ...messageHooks(conduct, links),
-    persistence: persistenceOf(conduct, links),
-    mq: NO_ROUTING,
-    // The endpoint has a deadline of its own, which a frozen node does not miss.
-    connectTimeout: 2 ** 31 - 1,
-  })
-  const onError = (client: Client, { message }: Error): void => {
-    const { device } = links.of(client)
-    conduct.fault(device, `a packet is malformed or not allowed: ${message}`)
-  }
-  broker.on('clientError', onError).on('connectionError', onError)
-  broker.on('clientReady', (client) => conduct.ready(links.of(client).device))
-  broker.on('subscribe', (subscriptions, client) => {
-    for (const { topic, qos } of subscriptions)
-      if (qos <= 2) conduct.subscribed(links.of(client).device, topic)
-  })
-  return {
-    handle(device) {
-      const { stream } = device.wire
-      const link = { device, isPresent: false }
-      byClient.set(broker.handle(stream), link)
-      links.byId.set(String(device.serial), link)
-      // By then, aedes has asked for the will, if that is due.
-      stream.once('close', () =>
-        setImmediate(() => {
-          links.byId.delete(String(device.serial))
-          conduct.gone(device, false)
-        }),
-      )
-    },
-    close: () => new Promise((resolve) => broker.close(resolve)),
-  }
-}
-
-function connectionHooks(conduct: Conduct, links: Links): AedesOptions {
-  return {
-    preConnect(client, packet, done) {
-      const { device } = links.of(client)
-      const { clientId: id, protocolVersion: version = 4, clean = true, keepalive = 0 } = packet
-      const will = packet.will as Publication | undefined
-      device.hello = { id, version, isClean: clean, keepAliveMs: keepalive * 1000, will }
-      if (version === 5) {
-        device.wire.write(NOT_VERSION_5)
-        conduct.fault(device, VERSION_5)
-      }
-      Object.assign(packet, { clientId: String(device.serial), clean: false, keepalive: 0 })
-      done(null, version !== 5)
-    },
-    authenticate(client, name, password, done) {
-      const link = links.of(client)
-      const answer = (verdict: Verdict): void => {
-        if ('isPresent' in verdict) {
-          link.isPresent = verdict.isPresent
-          done(null, true)
-          return
-        }
-        conduct.refuse(link.device, verdict.text)
-        done(Object.assign(new Error(verdict.text), { returnCode: verdict.code }) as AuthenticateError, false)
-      }
-      conduct
-        .admit(link.device, { name, password: password as Buffer | undefined })
-        .then(answer, (error: Error) => answer({ code: REFUSED.unavailable, text: error.message }))
-    },
-  }
-}
-
-function messageHooks(conduct: Conduct, links: Links): AedesOptions {
-  return {
-    authorizePublish(client, packet, done) {
-      const { device } = links.of(client as Client)
-      const message = packet as Publication
-      if (message === device.hello?.will) {
-        conduct.gone(device, true)
-        return done(new Error('The endpoint publishes the will'))
-      }
-      if (!device.wire.stream.destroyed) conduct.publish(device, message)
-      packet.qos = 0
-      packet.retain = false
-      done()
-    },
-    authorizeSubscribe(client, subscription, done) {
-      const { topic, qos } = subscription
-      const isGranted = subscription !== PRESENT && conduct.subscribe(links.of(client).device, topic, qos)
-      done(null, isGranted ? subscription : null)
-    },
-  }
-}
-
-/** The interface of aedes-persistence, as far as aedes uses it here. */
-function persistenceOf(conduct: Conduct, links: Links): object {
-  type WithId = { readonly messageId: number }
-  const nothing = async (): Promise<void> => {}
-  const none = (): Readable => Readable.from([])
-  const sessionOf = (client: Client) => links.of(client).device.session
-  return {
-    setup: nothing,
-    addSubscriptions: nothing,
-    putWill: nothing,
-    delWill: nothing,
-    streamWill: none,
-    outgoingStream: none,
-    createRetainedStreamCombi: none,
-    subscriptionsByClient: async ({ id }: Client) => (links.byId.get(id)?.isPresent ? [PRESENT] : []),
-    async removeSubscriptions(client: Client, filters: readonly string[]) {
-      for (const filter of filters) conduct.unsubscribe(links.of(client).device, filter)
-    },
-    outgoingUpdate: async (client: Client, { messageId }: WithId) => sessionOf(client)?.received(messageId),
-    outgoingClearMessageId: async (client: Client, { messageId }: WithId) =>
-      sessionOf(client)?.acknowledged(messageId),
-    // aedes asks only for PUBREL. Nothing is left for it to delete then.
-    async incomingGetPacket(client: Client, { messageId }: WithId) {
-      sessionOf(client)?.unreleased.delete(messageId)
-    },
-  }
-}
-
-type Done = (() => void) | undefined
-
-/** The interface of mqemitter. */
-const NO_ROUTING = {
-  on: (_filter: string, _listener: unknown, done: Done) => done?.(),
-  removeListener: (_filter: string, _listener: unknown, done: Done) => done?.(),
-  emit: (_packet: unknown, done: Done) => done?.(),
-  close: (done: Done) => done?.(),
+function helloOf(packet: MqttPacket.IConnectPacket): Hello {
+  const { clientId: id, protocolVersion: version = 4, clean = true, keepalive = 0 } = packet
+  const will = packet.will?.topic.startsWith(BRIDGE_STATE)
+    ? undefined
+    : (packet.will as Publication | undefined)
+  return { id, version, isClean: clean, keepAliveMs: keepalive * 1000, will }
 }

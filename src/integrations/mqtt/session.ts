@@ -5,7 +5,7 @@
 
 import { Fifo } from '../../base/fifo.ts'
 import { type Limits, TICK_MS } from './limits.ts'
-import type { Message, Qos } from './message.ts'
+import type { Delivery, Message, Qos } from './message.ts'
 import { acknowledgement, PUBREL, publishHead } from './packets.ts'
 
 /** What a message takes in memory beside its topic and payload, and what each session adds. */
@@ -28,19 +28,19 @@ export interface Shared {
   queuedBytes: number
 }
 
-interface Delivery {
-  readonly message: Message
-  readonly qos: Qos
-  /** With QoS 2: the device has it, and only PUBREL may be repeated. */
-  isReceived?: boolean
-}
-
 type Item = Delivery | { readonly values: Iterator<Message>; readonly qos: Qos }
 
-export interface Subscription {
+export interface SubscriptionOptions {
+  readonly qos: Qos
+  /** Whether the messages of the session itself stay away. */
+  readonly noLocal: boolean
+  /** Whether new messages keep their retain flag. */
+  readonly keepsRetain: boolean
+}
+
+export interface Subscription extends SubscriptionOptions {
   readonly name: string
   readonly session: Session
-  readonly qos: Qos
 }
 
 export class Session {
@@ -51,6 +51,8 @@ export class Session {
   readonly subscriptions = new Map<string, Subscription>()
   /** The QoS 2 messages of the device that it has not released, with their way into the mesh. */
   readonly unreleased = new Map<number, Promise<unknown>>()
+  /** Its messages carry this from its first subscription with `noLocal` on. */
+  mark: string | undefined
   outlet: Outlet | undefined
   /** When its last connection began, and when that ended. */
   connectedAt = 0
@@ -86,20 +88,22 @@ export class Session {
   attach(outlet: Outlet): void {
     this.outlet = outlet
     this.stalledMs = 0
-    for (const [id, { message, qos, isReceived }] of this.#inFlight) {
-      outlet.write(isReceived ? acknowledgement(PUBREL, id) : publishHead(message, qos, id, true))
+    for (const [id, delivery] of this.#inFlight) {
+      const { message, isReceived } = delivery
+      outlet.write(isReceived ? acknowledgement(PUBREL, id) : publishHead(delivery, id, true))
       if (!isReceived) outlet.write(message.payload)
     }
     this.pump()
   }
 
-  offer(message: Message, qos: Qos): void {
+  offer(delivery: Delivery): void {
+    const { message, qos } = delivery
     if (this.#queue.size === 0 && this.#maySend(qos)) {
       if (qos > 0) this.#keep(message)
-      this.#send(message, qos)
+      this.#send(delivery)
     } else {
       this.#keep(message)
-      this.#queue.push({ message, qos })
+      this.#queue.push(delivery)
     }
   }
 
@@ -116,7 +120,7 @@ export class Session {
       this.stalledMs = 0
       if ('message' in item) {
         this.#queue.shift()
-        this.#send(item.message, item.qos)
+        this.#send(item)
         if (item.qos === 0) this.#release(item.message)
         continue
       }
@@ -125,10 +129,16 @@ export class Session {
       else {
         const qos = Math.min(item.qos, value.qos) as Qos
         if (qos > 0) this.#keep(value)
-        this.#send(value, qos)
+        this.#send({ message: value, qos, retain: true })
       }
     }
     if (this.bytes < before) this.onProgress?.()
+  }
+
+  /** The packet that the device owes for this id. */
+  awaited(id: number): 'puback' | 'pubrec' | 'pubcomp' | undefined {
+    const delivery = this.#inFlight.get(id)
+    return delivery && (delivery.qos === 1 ? 'puback' : delivery.isReceived ? 'pubcomp' : 'pubrec')
   }
 
   /** PUBREC has come. */
@@ -181,15 +191,16 @@ export class Session {
     return this.#inFlight.size < inFlight && this.#inFlightBytes < inFlightBytes
   }
 
-  #send(message: Message, qos: Qos): void {
+  #send(delivery: Delivery): void {
+    const { message, qos } = delivery
     const outlet = this.outlet as Outlet
     if (qos > 0) {
       do this.#lastId = (this.#lastId % MAX_ID) + 1
       while (this.#inFlight.has(this.#lastId))
-      this.#inFlight.set(this.#lastId, { message, qos })
+      this.#inFlight.set(this.#lastId, delivery)
       this.#inFlightBytes += message.payload.length
     }
-    outlet.write(publishHead(message, qos, this.#lastId))
+    outlet.write(publishHead(delivery, this.#lastId))
     outlet.write(message.payload)
     this.#shared.counts.sent += 1
   }

@@ -3,10 +3,11 @@
  * queues within the limits.
  */
 
+import { randomBytes } from 'node:crypto'
 import { Filters } from './filters.ts'
 import { type Limits, TICK_MS } from './limits.ts'
 import type { Message, Qos } from './message.ts'
-import { Session, type Shared, type Subscription } from './session.ts'
+import { Session, type Shared, type Subscription, type SubscriptionOptions } from './session.ts'
 
 export interface SessionsParts {
   readonly limits: Limits
@@ -14,6 +15,11 @@ export interface SessionsParts {
   onDropped(id: string, count: number, why: string): void
   /** The queue of a connected device is full, and it reads nothing or would lose more than QoS 0. */
   onOverflow(session: Session): void
+}
+
+/** The matching subscriptions of one session, as one. */
+interface Target extends Subscription {
+  readonly parts?: readonly Subscription[]
 }
 
 /** The endpoint waits for a device until its queue has shrunk to `bytes`. */
@@ -30,8 +36,8 @@ export class Sessions {
   /** In the order in which they left. */
   readonly #absent = new Set<Session>()
   readonly #filters = new Filters<Subscription>()
-  /** Of each answer of the filters, the one subscription of each session with the highest QoS. */
-  readonly #targets = new WeakMap<readonly Subscription[], readonly Subscription[]>()
+  /** Of each answer of the filters, one target for each session. */
+  readonly #targets = new WeakMap<readonly Subscription[], readonly Target[]>()
   #subscriptions = 0
   #lastName = 0
   readonly #waits = new Map<Session, Wait>()
@@ -93,12 +99,13 @@ export class Sessions {
   }
 
   /** Returns why it is refused. */
-  subscribe(session: Session, filter: string, qos: Qos): string | undefined {
+  subscribe(session: Session, filter: string, options: SubscriptionOptions): string | undefined {
     const { allSubscriptions } = this.#parts.limits
     this.unsubscribe(session, filter)
     if (this.#subscriptions >= allSubscriptions) return `this node has ${allSubscriptions} subscriptions`
     this.#lastName += 1
-    const subscription = { name: this.#lastName.toString(36), session, qos }
+    const subscription = { name: this.#lastName.toString(36), session, ...options }
+    if (options.noLocal) session.mark ??= randomBytes(9).toString('base64url')
     session.subscriptions.set(filter, subscription)
     this.#filters.add(filter, subscription)
     this.#subscriptions += 1
@@ -114,25 +121,30 @@ export class Sessions {
   }
 
   /** Who gets the messages of a topic. */
-  match(topic: string): readonly Subscription[] {
+  match(topic: string): readonly Target[] {
     const all = this.#filters.match(topic)
     if (all.length < 2) return all
     let targets = this.#targets.get(all)
     if (targets === undefined) {
-      const rising = [...all].sort((one, other) => one.qos - other.qos)
-      targets = [...new Map(rising.map((each) => [each.session, each])).values()]
+      const bySession = new Map(all.map(({ session }): [Session, Subscription[]] => [session, []]))
+      for (const each of all) bySession.get(each.session)?.push(each)
+      targets = Array.from(bySession.values(), (parts) => merged(parts) as Target)
       this.#targets.set(all, targets)
     }
     return targets
   }
 
   /** Returns a promise when the next message should wait for a device. */
-  deliver(message: Message, targets: readonly Subscription[]): Promise<unknown> | undefined {
+  deliver(message: Message, targets: readonly Target[]): Promise<unknown> | undefined {
     let waits: Promise<void>[] | undefined
-    for (const { session, qos: most } of targets) {
+    for (const target of targets) {
+      const isOwn = message.sender !== undefined && message.sender === target.session.mark
+      const wanted = isOwn ? merged((target.parts ?? [target]).filter(({ noLocal }) => !noLocal)) : target
+      if (wanted === undefined) continue
+      const { session, qos: most, keepsRetain } = wanted
       const qos = most < message.qos ? most : message.qos
       if (qos === 0 && session.outlet === undefined) continue
-      session.offer(message, qos)
+      session.offer({ message, qos, retain: keepsRetain && message.isRetained })
       if (session.waiting === 0) continue
       this.trim(session)
       const wait = this.#waitFor(session)
@@ -198,4 +210,10 @@ export class Sessions {
     this.#waits.get(session)?.resolve()
     this.#waits.delete(session)
   }
+}
+
+function merged(parts: readonly Subscription[]): Target | undefined {
+  if (parts.length < 2) return parts[0]
+  const qos = parts.reduce<number>((most, each) => Math.max(most, each.qos), 0) as Qos
+  return { ...(parts[0] as Subscription), qos, keepsRetain: parts.some((each) => each.keepsRetain), parts }
 }

@@ -1,9 +1,9 @@
 /**
- * Stands between the socket of a device and aedes. Inwards, it refuses packets by their declared length, and
- * holds the input back until CONNACK and while the mesh is behind. Outwards, it joins the writes of one turn.
+ * The socket of a device. Inwards, it cuts the bytes into packets, refuses those that are too large, and
+ * holds them back while the endpoint or the mesh is behind. Outwards, it joins the writes of one turn.
  */
 
-import { Duplex } from 'node:stream'
+import type { Duplex } from 'node:stream'
 import type { Limits } from './limits.ts'
 import { Framing } from './packets.ts'
 
@@ -23,21 +23,28 @@ export interface WireListener {
   waking(): Promise<void> | undefined
 }
 
+export interface PacketReader {
+  onPacket(bytes: Buffer): void
+  /** No more packets come, whichever side has ended the connection. */
+  onEnd(): void
+}
+
 export class Wire {
-  /** What aedes takes for the socket. */
-  readonly stream: Duplex
   readonly closed: Promise<void>
   /** Set by each byte that arrives. Its reader resets it. */
   wasHeard = false
   readonly #socket: Duplex
   readonly #listener: WireListener
   readonly #framing: Framing
-  /** What has arrived and has not gone to aedes. */
+  #reader: PacketReader | undefined
+  /** What has arrived and is not read. */
   readonly #input: Buffer[] = []
-  #isOpen = false
+  /** The beginning of a packet. */
+  #pieces: Buffer[] = []
+  #isPaused = false
   #isHeld = false
   #isWaking = false
-  #isWanted = true
+  #isClosed = false
   #hasInputEnded = false
   #output: Uint8Array[] = []
   #outputBytes = 0
@@ -47,47 +54,32 @@ export class Wire {
     this.#listener = listener
     this.#framing = new Framing(limits)
     this.closed = new Promise((resolve) => socket.once('close', () => resolve()))
-    const stream = new Duplex({
-      read: () => {
-        if (this.#isWanted) return
-        this.#isWanted = true
-        // The parser of aedes may be running, and cannot be entered twice.
-        process.nextTick(this.#feed)
-      },
-      destroy: (_error, done) => {
-        this.#close()
-        done(null)
-      },
-    })
-    // aedes writes each field of a packet by itself, which is too slow for a real stream.
-    const write = (bytes: Uint8Array | string): boolean => {
-      this.write(typeof bytes === 'string' ? Buffer.from(bytes) : bytes)
-      return true
-    }
-    this.stream = Object.assign(stream, { write, cork: undefined })
-    this.#listen()
   }
 
   get hasConnect(): boolean {
     return this.#framing.hasConnect
   }
 
-  /** Whether the device has hung up, and all that it sent has gone to aedes. */
+  /** Whether the device has hung up, and all that it sent is read. */
   get isExhausted(): boolean {
     return this.#hasInputEnded && this.#input.length === 0
   }
 
   get isHeld(): boolean {
-    return this.#isHeld || this.#isWaking
+    return this.#isHeld || this.#isPaused || this.#isWaking
   }
 
   get isFull(): boolean {
     return this.#socket.writableLength >= FULL_BYTES
   }
 
-  /** Lets the packets after CONNECT pass. */
-  open(): void {
-    this.#isOpen = true
+  /** The next packet waits until the present one is answered. */
+  pause(): void {
+    this.#isPaused = true
+  }
+
+  resume(): void {
+    this.#isPaused = false
     this.#feed()
   }
 
@@ -97,19 +89,21 @@ export class Wire {
   }
 
   write(bytes: Uint8Array): void {
+    if (this.#isClosed) return
     if (this.#output.length === 0) process.nextTick(this.#flush)
     this.#output.push(bytes)
     this.#outputBytes += bytes.length
     if (this.#outputBytes >= BATCH_BYTES) this.#flush()
   }
 
-  #listen(): void {
+  read(reader: PacketReader): void {
+    this.#reader = reader
     const onEnd = (): void => {
       this.#hasInputEnded = true
       this.#feed()
     }
     this.#socket.on('data', (chunk: Buffer) => {
-      if (this.stream.destroyed) return
+      if (this.#isClosed) return
       this.wasHeard = true
       this.#input.push(chunk)
       this.#feed()
@@ -120,25 +114,30 @@ export class Wire {
     })
   }
 
-  readonly #feed = (): void => {
-    const { stream } = this
-    const framing = this.#framing
-    if (stream.destroyed || framing.fault !== undefined || this.#awaitsWaking()) return
-    const mayPass = (): boolean => this.#isWanted && !this.#isHeld && (this.#isOpen || !framing.hasConnect)
-    while (this.#input.length > 0 && mayPass()) {
-      const chunk = this.#input.shift() as Buffer
-      const length = framing.scan(chunk)
-      if (length > 0) this.#isWanted = stream.push(chunk.subarray(0, length))
-      if (framing.fault !== undefined) {
-        // The packets before the fault still count.
-        setImmediate(() => this.#listener.onFault(framing.fault as string))
-        return
-      }
-      if (length < chunk.length) this.#input.unshift(chunk.subarray(length))
-    }
+  #feed(): void {
+    if (this.#isClosed || this.#awaitsWaking()) return
+    while (this.#input.length > 0 && !this.#isHeld && !this.#isPaused) this.#readPacket()
+    if (this.#isClosed) return
     if (this.#input.length > 0) this.#socket.pause()
     else if (!this.#hasInputEnded) this.#socket.resume()
-    else if (this.#isOpen || !framing.hasConnect) stream.push(null)
+    else if (!this.#isPaused) this.#reader?.onEnd()
+  }
+
+  #readPacket(): void {
+    const framing = this.#framing
+    const chunk = this.#input[0] as Buffer
+    const length = framing.scan(chunk)
+    if (framing.fault !== undefined) {
+      this.#listener.onFault(framing.fault)
+      this.close()
+      return
+    }
+    if (length < chunk.length) this.#input[0] = chunk.subarray(length)
+    else this.#input.shift()
+    const piece = chunk.subarray(0, length)
+    if (!framing.isBetweenPackets) this.#pieces.push(piece)
+    else if (this.#pieces.length === 0) this.#reader?.onPacket(piece)
+    else this.#reader?.onPacket(Buffer.concat([...this.#pieces.splice(0), piece]))
   }
 
   /** It reads a little further meanwhile, to see whether the device has hung up. */
@@ -168,14 +167,18 @@ export class Wire {
   }
 
   readonly #onWritten = (error?: Error | null): void => {
-    if (!error && !this.stream.destroyed) this.#listener.onRoom()
+    if (!error && !this.#isClosed) this.#listener.onRoom()
   }
 
   /** Unread input would make the system reset the connection, and the device could miss the last bytes. */
-  #close(): void {
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    process.nextTick(() => this.#reader?.onEnd())
     const socket = this.#socket
     this.#flush()
     this.#input.length = 0
+    this.#pieces = []
     if (socket.destroyed) return
     const timer = setTimeout(() => socket.destroy(), LINGER_MS)
     socket.once('close', () => clearTimeout(timer))

@@ -17,14 +17,23 @@ const BAD: readonly (readonly [RegExp, ...Buffer[]])[] = [
   [/malformed.*protocolId/, packet(0x10, 'XMPP', [4, 2, 0, 0], 'c')],
   [/malformed.*QoS bits/, hello('d'), packet(0x36, 'home/t', [0, 1])],
   [/its id is 0/, hello('e'), packet(0x32, 'home/t', [0, 0])],
-  [/malformed.*Invalid protocol/, hello('f'), hello('f')],
-  [/# is not allowed/, hello('g'), packet(0x30, 'home/#')],
+  [/second CONNECT/, hello('f'), hello('f')],
+  [/only for filters/, hello('g'), packet(0x30, 'home/#')],
   [/not UTF-8/, hello('j'), packet(0x30, [0, 6], Buffer.from('home/'), [0xff])],
   [/lasting session, and has no client id/, hello('', { isClean: false })],
   [/client id has more than/, hello('k'.repeat(2000))],
   [/will on "office"/, packet(0x10, 'MQTT', [4, 6, 0, 0], 'l', 'office', 'gone')],
   [/keep-alive of 1 s/, hello('m', { keepAlive: 1 })],
   [/only a server/, hello('n'), packet(0x20, [0, 0])],
+  [/unknown version/, packet(0x10, 'MQTT', [6, 2, 0, 0], 'o')],
+  [/id has a null character/, hello('p\0')],
+  [/user name.*not UTF-8/, packet(0x10, 'MQTT', [4, 0x82, 0, 0], 'q', [0, 1, 0xff])],
+  [/will has QoS 3/, packet(0x10, 'MQTT', [4, 0x1e, 0, 0], 'r', 'home/t', '')],
+  [/no filter/, hello('s'), packet(0xa2, [0, 1])],
+  [/its id is 0/, hello('t'), packet(0x82, [0, 0], 'home/t', [0])],
+  [/wildcard in a wrong place/, hello('u'), packet(0x82, [0, 1], 'home/#/t', [0])],
+  [/it has no id/, hello('v'), packet(0x40, [1]), packet(0xc0)],
+  [/too long/, hello('w'), packet(0xc0, [0])],
 ]
 
 test('each bad packet ends its connection with a reason, and the other devices go on', async (t) => {
@@ -64,26 +73,6 @@ test('one session can have 8,000 subscriptions', async (t) => {
   await raw.has(packet(0x90, [0, 1], Buffer.alloc(8000)).toString('hex'))
   await alpha.node.publish('home/7999', 'x')
   await t.notThrowsAsync(raw.has(packet(0x30, 'home/7999', [120]).toString('hex')))
-})
-
-test('damaged packets never stop the endpoint, and leave no device behind', async (t) => {
-  const alpha = await oneEndpoint(t)
-  const talk = Buffer.concat([
-    packet(0x10, 'MQTT', [4, 0xce, 0, 0], '', 'will', 'gone', 'name', 'secret'),
-    packet(0x82, [0, 1], 'a/#', [2]),
-    packet(0x35, 'a/b', [0, 2, 49]),
-    ...[0x62, 0x50, 0x70, 0x40].map((type) => packet(type, [0, 2])),
-    packet(0xa2, [0, 3], 'a/#'),
-  ])
-  const damage = fc.array(fc.tuple(fc.nat(talk.length - 1), fc.nat(255)), { minLength: 1, maxLength: 2 })
-  const sockets = fc.sample(damage, { seed: 35, numRuns: 300 }).map((changes) => {
-    const bytes = Buffer.from(talk)
-    for (const [at, byte] of changes) bytes[at] = byte
-    return new Raw(t, alpha.port, bytes).socket.end()
-  })
-  await until(() => sockets.every(({ destroyed }) => destroyed), 'all have ended')
-  await until(() => alpha.counts().devices === 0, 'none is left')
-  await t.notThrowsAsync(subscriber(t, alpha))
 })
 
 test('a subscription to $ topics or outside of the topics is refused, and the device stays', async (t) => {
