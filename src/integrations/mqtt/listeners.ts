@@ -7,11 +7,13 @@ import { once } from 'node:events'
 import type { IncomingMessage, RequestListener } from 'node:http'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { createServer as createTlsServer } from 'node:tls'
+import { createServer as createTlsServer, Server as TlsServer } from 'node:tls'
 import { ZmqnetError } from '../../errors.ts'
+import type { TlsFiles } from '../socket-options.ts'
+import { followCertificate } from './certificate.ts'
 import type { Limits } from './limits.ts'
 import { loadWs } from './load.ts'
-import { isLoopback, type Place, type Settings, urlOf } from './options.ts'
+import { isLoopback, isSecure, type Place, type Settings, urlOf } from './options.ts'
 import { quoted } from './reports.ts'
 
 /** The system finds devices that have vanished, also those that want no keep-alive of MQTT. */
@@ -29,6 +31,7 @@ export class Listeners {
   readonly #servers: Server[] = []
   /** The sockets in a handshake, the oldest first. TLS wraps them, so their addresses are the keys. */
   readonly #shaking = new Map<string, { readonly socket: Socket; readonly timer: NodeJS.Timeout }>()
+  #unfollow: (() => void) | undefined
 
   constructor(settings: Settings & { readonly limits: Limits }, arrivals: Arrivals) {
     this.#settings = settings
@@ -46,12 +49,27 @@ export class Listeners {
       server.on('error', ({ message }) => this.#arrivals.onRefused(urlOf(place), message))
       urls.push(urlOf({ ...place, port: (server.address() as AddressInfo).port }))
     }
+    this.#followCertificate()
     return urls
   }
 
   close(): void {
+    this.#unfollow?.()
     for (const server of this.#servers.splice(0)) server.close()
     for (const { socket } of this.#shaking.values()) socket.destroy()
+  }
+
+  /** Connections that are open keep their certificate. */
+  #followCertificate(): void {
+    const { tls, tlsPaths, places } = this.#settings
+    const place = places.find(isSecure)
+    if (place === undefined || this.#servers.length === 0 || Object.keys(tlsPaths).length === 0) return
+    this.#unfollow = followCertificate(tls as TlsFiles, tlsPaths, {
+      onRenewed: (files) => {
+        for (const server of this.#servers) if (server instanceof TlsServer) server.setSecureContext(files)
+      },
+      onFault: (text) => this.#arrivals.onRefused(urlOf(place), text),
+    })
   }
 
   async #serverFor({ scheme }: Place): Promise<Server> {
@@ -72,7 +90,7 @@ export class Listeners {
     return server
   }
 
-  async #webServer(isSecure: boolean): Promise<Server> {
+  async #webServer(hasTls: boolean): Promise<Server> {
     const { WebSocketServer, createWebSocketStream } = await loadWs()
     const { tls, limits } = this.#settings
     const sockets = new WebSocketServer({
@@ -85,7 +103,7 @@ export class Listeners {
       response.writeHead(426, { 'content-type': 'text/plain', upgrade: 'websocket', connection: 'close' })
       response.end('This port speaks MQTT over WebSocket.\n')
     }
-    const server = isSecure
+    const server = hasTls
       ? (await import('node:https')).createServer({ ...SOCKET_OPTIONS, ...tls }, explain)
       : (await import('node:http')).createServer(SOCKET_OPTIONS, explain)
     return server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {

@@ -8,6 +8,7 @@ import { configError, describeFaults, type Fault } from '../../base/config-error
 import { checkOptions, KnownNames } from '../../node/host.ts'
 import { portFault, portOf, type Report, readTls } from '../socket-options.ts'
 import type { MqttOptions, MqttTls } from './api.ts'
+import { type TlsPaths, tlsPathsOf } from './certificate.ts'
 import { filterFault } from './filters.ts'
 
 const OPTIONS = new KnownNames('serveMqtt()', 'port host listen tls users anonymous topics persist')
@@ -24,6 +25,7 @@ export interface Place {
 export interface Settings {
   readonly places: readonly Place[]
   readonly tls: TlsOptions | undefined
+  readonly tlsPaths: TlsPaths
   readonly users: MqttOptions['users']
   readonly anonymous: boolean
   readonly topics: string
@@ -71,7 +73,7 @@ export function settingsOf(options: MqttOptions): Settings {
     note('tls', 'no URL in "listen" uses it; write mqtts:// or wss://')
   const tls = options.tls === undefined ? undefined : tlsOf(options.tls, note)
   if (faults.length > 0) throw configError(describeFaults('the options of the MQTT endpoint', faults))
-  return { places, tls, users, anonymous, topics, persist }
+  return { places, tls, tlsPaths: tlsPathsOf(options.tls), users, anonymous, topics, persist }
 }
 
 function placesOf({ port, host, listen, tls }: MqttOptions, note: Report): readonly Place[] {

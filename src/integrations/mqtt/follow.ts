@@ -1,0 +1,25 @@
+/**
+ * Notices when the files of a running endpoint change: those of its users and of its certificate.
+ */
+
+import { unwatchFile, watchFile } from 'node:fs'
+
+const INTERVAL_MS = 500
+/** After a change, an editor gets this time to write the rest. */
+const PAUSE_MS = 200
+
+/** Calls `read` at first, too, since a file may have just changed. Returns a function that ends this. */
+export function followFiles(paths: readonly string[], read: () => void): () => void {
+  let timer: NodeJS.Timeout | undefined
+  const readSoon = (): void => {
+    clearTimeout(timer)
+    timer = setTimeout(read, PAUSE_MS).unref()
+  }
+  // Unlike `watch`, this also works on network file systems, and for files and links that are replaced.
+  for (const path of new Set(paths)) watchFile(path, { interval: INTERVAL_MS, persistent: false }, readSoon)
+  readSoon()
+  return () => {
+    clearTimeout(timer)
+    for (const path of paths) unwatchFile(path, readSoon)
+  }
+}
