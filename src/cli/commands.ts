@@ -337,6 +337,16 @@ const MQTT: Readonly<Record<string, Command>> = {
     words: 'NAME',
     examples: { '$0 mqtt remove-user lamp --users users.json': 'It cannot log in any more' },
   },
+  'import-users': {
+    options: mqttUsers.importOptions,
+    run: mqttUsers.importUsers,
+    does: 'Take the users of a password file of mosquitto into that file',
+    words: 'FILE',
+    examples: {
+      '$0 mqtt import-users passwd --acl acl --users users.json': 'The devices keep their passwords',
+    },
+    notes: 'It never widens a right, and lists each user and each rule that it cannot carry over.',
+  },
 }
 
 const GROUPS = {
@@ -354,9 +364,9 @@ const GROUPS = {
   },
   mqtt: {
     commands: MQTT,
-    does: 'Add and remove the users of MQTT endpoints',
+    does: 'Add, remove and import the users of MQTT endpoints',
     examples: { '$0 mqtt add-user lamp --users users.json': 'Asks for the password' },
-    actions: 'add-user or remove-user',
+    actions: 'add-user, remove-user or import-users',
   },
 }
 

@@ -15,6 +15,7 @@ import { ZmqnetError } from '../errors.ts'
 import { browse, connect, createNode, loadPeers } from '../index.ts'
 import { etcdStore } from '../integrations/etcd/store.ts'
 import { addMqttUser, bridgeMqtt, removeMqttUser, serveMqtt } from '../integrations/mqtt/server.ts'
+import { importMqttUsers } from '../integrations/mqtt/users-import.ts'
 import { exitCodeOfInterrupt } from './shared/exit-code.ts'
 import { isMissing, isPublic, openSource, updateFile, writeBackup } from './shared/files.ts'
 import { linesOf } from './shared/input.ts'
@@ -38,6 +39,7 @@ const library: Library = {
   bridgeMqtt,
   addMqttUser,
   removeMqttUser,
+  importMqttUsers,
 }
 
 function missingPackage(name: string): string | undefined {

@@ -1,4 +1,4 @@
-/** `zmqnet mqtt add-user` and `remove-user`, and the prompt that hides a password. */
+/** The actions of `zmqnet mqtt`, and the prompt that hides a password. */
 
 import { PassThrough } from 'node:stream'
 import test from 'ava'
@@ -36,6 +36,18 @@ test('add-user writes nothing without a file and one sure password', async (t) =
     t.deepEqual([exitCode, calls], [2, []])
     t.regex(err, message)
   }
+})
+
+test('import-users lists what it has left out, and warns without an ACL file', async (t) => {
+  const importMqttUsers = async (_file: string, { passwords, acl }) => ({
+    imported: [passwords],
+    omitted: acl ? [{ file: acl, line: 3, text: 'why' }] : [],
+  })
+  const run = async (rest: string) =>
+    (await mqtt(`import-users pw --users u.json${rest}`, { library: { importMqttUsers } })).out
+  t.is(await run(' --acl acl'), 'Imported 1 user into u.json\nNot carried over:\n  acl:3: why\n')
+  t.regex(await run(''), /may use all topics/)
+  t.deepEqual(jsonOf(await run(' --json')), { ok: true, file: 'u.json', imported: ['pw'], omitted: [] })
 })
 
 test('the hidden prompt shows no key, knows backspace, and ends at Ctrl-C and Ctrl-D', async (t) => {

@@ -1,6 +1,6 @@
 /**
- * `zmqnet mqtt add-user` and `remove-user` change the file of `serve --mqtt-users`. A password is never an
- * argument, because other users of the machine can read a command line, and shells remember it.
+ * The actions of `zmqnet mqtt` change the file of `serve --mqtt-users`. A password is never an argument,
+ * because other users of the machine can read a command line, and shells remember it.
  */
 
 import { printable } from '../../base/text.ts'
@@ -23,6 +23,11 @@ export const addOptions = {
   subscribe: { ...TEXTS, describe: 'A filter of the topics that it may read; may be repeated. Default: all' },
 } as const
 
+export const importOptions = {
+  ...removeOptions,
+  acl: { ...TEXT, describe: 'The acl_file of mosquitto. Without it, new users may use all topics' },
+} as const
+
 export async function add({ io, out, values, words: [name = ''] }: Context<typeof addOptions>) {
   const { users: file, publish, subscribe } = values
   const password = await readPassword(io, name)
@@ -37,6 +42,25 @@ export async function remove({ io, out, values, words: [name = ''] }: Context<ty
   await io.library.removeMqttUser(file, name)
   if (values.json) out.json({ ok: true, name, file })
   else out.lines(printable(`Removed the user "${name}" from ${file}`))
+  return EXIT.done
+}
+
+export async function importUsers({
+  io,
+  out,
+  values,
+  words: [passwords = ''],
+}: Context<typeof importOptions>) {
+  const { users: file, acl } = values
+  const { imported, omitted } = await io.library.importMqttUsers(file, { passwords, acl })
+  const lines = [
+    `Imported ${imported.length} ${imported.length === 1 ? 'user' : 'users'} into ${file}`,
+    ...(acl === undefined ? ['Without --acl, the new users may use all topics'] : []),
+    ...(omitted.length > 0 ? ['Not carried over:'] : []),
+    ...omitted.map((each) => `  ${each.file}:${each.line}: ${each.text}`),
+  ]
+  if (values.json) out.json({ ok: true, file, imported, omitted })
+  else for (const line of lines) out.lines(printable(line))
   return EXIT.done
 }
 

@@ -6,6 +6,7 @@
 import type { Client, ConnectOptions, LanNode, LoadedPeers, Lock, Node, NodeOptions } from '../../index.ts'
 import type { etcdStore } from '../../integrations/etcd/store.ts'
 import type * as mqtt from '../../integrations/mqtt/server.ts'
+import type { importMqttUsers } from '../../integrations/mqtt/users-import.ts'
 import type { Knock } from './knock.ts'
 
 /** An output stream for text. */
@@ -37,6 +38,7 @@ export interface Library
   createNode(options: NodeOptions): Promise<Node>
   /** Without a name, `seeds` selects the node. */
   connect(node: string | undefined, options: ConnectOptions): Promise<Client>
+  readonly importMqttUsers: typeof importMqttUsers
   readonly etcdStore: typeof etcdStore
   browse(waitMs: number): Promise<readonly LanNode[]>
   loadPeers(source: string | undefined, env: Readonly<Record<string, string | undefined>>): LoadedPeers

@@ -9,7 +9,7 @@ import { covers, filterFault, hasBadCharacters, overlaps, topicFault } from './f
 import type { Limits } from './limits.ts'
 import { type Credentials, REFUSED, type Verdict } from './protocol.ts'
 import { quoted } from './reports.ts'
-import type { Users } from './users.ts'
+import type { Client, Users } from './users.ts'
 import type { Rights } from './users-file.ts'
 
 const BAD_CHARACTERS = 'it has control characters, or is not UTF-8'
@@ -36,15 +36,16 @@ export class Gate {
       return { code: REFUSED.id, text: `its client id has more than ${limits.idLength} characters` }
     if (hello.id === '' && !hello.isClean)
       return { code: REFUSED.id, text: 'it wants a lasting session, and has no client id' }
+    const id = hello.id === '' ? `auto-${randomUUID()}` : hello.id
     if (users !== undefined) {
       if (name === undefined) return { code: REFUSED.rights, text: 'it has sent no user name and password' }
       const isWanted = (): boolean => device.state !== 'ended' && !device.wire.isExhausted
       const origin = device.address.replace(/:\d+$/, '')
       const found = await users.check(name, password ?? Buffer.alloc(0), { origin, isWanted })
       if (typeof found === 'string') return { code: REFUSED.password, text: found }
-      device.user = found
+      device.user = users.get(name, id) ?? found
     }
-    if (hello.id === '') device.hello = { ...hello, id: `auto-${randomUUID()}` }
+    if (hello.id === '') device.hello = { ...hello, id }
     const text = this.checkWill(hello, device.user)
     return text === undefined ? undefined : { code: REFUSED.rights, text }
   }
@@ -63,6 +64,24 @@ export class Gate {
   checkSubscribe(filter: string, user: Rights | undefined): string | undefined {
     const fault = this.#filterFault(filter, user)
     return fault && `it may not subscribe to ${quoted(filter)}: ${fault}`
+  }
+
+  /** By the rights of this moment. Each message and each retained value must pass here. */
+  mayRead(client: Client, topic: string): boolean {
+    const { users } = this.#settings
+    return users === undefined || (users.of(client)?.subscribe.some((each) => covers(each, topic)) ?? false)
+  }
+
+  /** The subscriptions whose sessions may read the topic. */
+  readers<T extends { readonly session: Client }>(matches: readonly T[], topic: string): readonly T[] {
+    if (this.#settings.users === undefined) return matches
+    return matches.filter(({ session }) => this.mayRead(session, topic))
+  }
+
+  /** After a change of the users, for a session that keeps messages. */
+  checkQueue(client: Client): string | undefined {
+    if (!this.#settings.users?.hasNarrowed(client)) return undefined
+    return 'messages wait for it, and its user may now read less'
   }
 
   #topicFault(topic: string, user: Rights | undefined): string | undefined {

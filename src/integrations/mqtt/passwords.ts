@@ -1,22 +1,24 @@
 /**
  * Hashes passwords with scrypt, and checks them without holding up the node: few at a time, in turns by the
- * address that asks, and a right password only once.
+ * address that asks, and a right password only once. It also checks the hashes of mosquitto.
  */
 
-import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
+import { createHash, createHmac, pbkdf2, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
+import { promisify } from 'node:util'
 import { Fifo } from '../../base/fifo.ts'
 
 /** The PHC string format. The cost is that of Node.js: 16 MiB, and about 50 ms. */
 const COST = { ln: 14, r: 8, p: 1 }
 const FORM = /^\$scrypt\$ln=(\d\d?),r=(\d\d?),p=(\d)\$([A-Za-z0-9+/]{11,88})\$([A-Za-z0-9+/]{22,88})$/
+/** Those of mosquitto: `$6$` is SHA-512 of the password and the salt, and `$7$ROUNDS$` is PBKDF2 with it. */
+const FOREIGN_FORM = /^\$(?:6|7\$([1-9]\d{0,6}))\$([A-Za-z0-9+/]{11,88}={0,2})\$([A-Za-z0-9+/]{86}(?:==)?)$/
 const MAX_MEMORY_BYTES = 128 * 2 ** 20
 /** Node.js has four threads for this, which also read files and look up names. */
 const MAX_RUNNING = 2
 
 interface Hash {
-  readonly cost: typeof COST
-  readonly salt: Buffer
   readonly key: Buffer
+  derive(password: Buffer): Promise<Buffer>
 }
 
 /** Who waits for a check. */
@@ -32,18 +34,44 @@ interface Check {
 
 export async function hashPassword(password: string): Promise<string> {
   const salt = randomBytes(16)
-  return textOf(salt, await derive(Buffer.from(password), { cost: COST, salt, key: Buffer.alloc(32) }))
+  return textOf(salt, await scryptKey(Buffer.from(password), salt, { ...COST, bytes: 32 }))
 }
 
 /** No password has this hash. */
 export const NO_HASH = textOf(Buffer.alloc(16), Buffer.alloc(32))
 
+/** No password has this hash either, and its check takes as long as that of `hash`. */
+export function decoyOf(hash: string): string {
+  return hash.replace(/[^$=]+(?==*$)/, (key) => 'A'.repeat(key.length))
+}
+
+export function isForeignHash(text: string): boolean {
+  return FOREIGN_FORM.test(text)
+}
+
 export function parseHash(text: string): Hash | undefined {
+  return parseScrypt(text) ?? parseForeign(text)
+}
+
+function parseForeign(text: string): Hash | undefined {
+  const [, rounds, saltText, key] = FOREIGN_FORM.exec(text) ?? []
+  if (!saltText || !key) return undefined
+  const salt = Buffer.from(saltText, 'base64')
+  const derive = async (password: Buffer): Promise<Buffer> =>
+    rounds === undefined
+      ? createHash('sha512').update(password).update(salt).digest()
+      : await promisify(pbkdf2)(password, salt, Number(rounds), 64, 'sha512')
+  return { key: Buffer.from(key, 'base64'), derive }
+}
+
+function parseScrypt(text: string): Hash | undefined {
   const [, ln, r, p, salt, key] = FORM.exec(text) ?? []
   const cost = { ln: Number(ln), r: Number(r), p: Number(p) }
   const isSane = cost.ln > 0 && cost.ln < 16 * cost.r && cost.p > 0
   if (!salt || !key || !isSane || 128 * cost.r * 2 ** cost.ln > MAX_MEMORY_BYTES) return undefined
-  return { cost, salt: Buffer.from(salt, 'base64'), key: Buffer.from(key, 'base64') }
+  const bytes = Buffer.from(key, 'base64')
+  const work = { ...cost, bytes: bytes.length }
+  return { key: bytes, derive: (password) => scryptKey(password, Buffer.from(salt, 'base64'), work) }
 }
 
 function textOf(salt: Buffer, key: Buffer): string {
@@ -51,10 +79,10 @@ function textOf(salt: Buffer, key: Buffer): string {
   return `$scrypt$ln=${COST.ln},r=${COST.r},p=${COST.p}$${encoded.join('$')}`
 }
 
-function derive(password: Buffer, { cost, salt, key }: Hash): Promise<Buffer> {
+function scryptKey(password: Buffer, salt: Buffer, cost: typeof COST & { bytes: number }): Promise<Buffer> {
   const options = { N: 2 ** cost.ln, r: cost.r, p: cost.p, maxmem: 2 * MAX_MEMORY_BYTES }
   return new Promise((resolve, reject) =>
-    scrypt(password, salt, key.length, options, (error, made) => (error ? reject(error) : resolve(made))),
+    scrypt(password, salt, cost.bytes, options, (error, made) => (error ? reject(error) : resolve(made))),
   )
 }
 
@@ -77,7 +105,7 @@ export class Passwords {
     const result = this.#inTurn(asker.origin, async () => {
       const parsed = parseHash(hash) as Hash
       return (
-        askers.some((each) => each.isWanted()) && timingSafeEqual(await derive(password, parsed), parsed.key)
+        askers.some((each) => each.isWanted()) && timingSafeEqual(await parsed.derive(password), parsed.key)
       )
     })
     this.#checks.set(digest, { askers, result })

@@ -3,16 +3,27 @@
  * and its comments stay.
  */
 
+import { randomUUID } from 'node:crypto'
 import { mkdir, open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { configError, describeFaults } from '../../base/config-error.ts'
 import { editJson, withoutItem } from '../../base/json.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { invalid } from '../../node/host.ts'
-import type { MqttUser, MqttUsers } from './api.ts'
-import { hashPassword } from './passwords.ts'
-import { isObject, parseUsers, readUsersText, unknownKeys, userFaults } from './users-file.ts'
+import type { MqttUser } from './api.ts'
+import { hashPassword, isForeignHash } from './passwords.ts'
+import { hasPlaceholder } from './placeholders.ts'
+import {
+  type Entry,
+  isObject,
+  parseUsers,
+  readUsersText,
+  type UsersFile,
+  unknownKeys,
+  userFaults,
+} from './users-file.ts'
 
 const EMPTY_FILE = '{\n  "version": 1,\n  "users": []\n}\n'
 const LOCK_MS = 5000
@@ -34,33 +45,72 @@ export async function addMqttUser(path: string, user: MqttUser): Promise<void> {
   if (typeof password !== 'string' || password === '' || Buffer.byteLength(password) > 16_384)
     faults.push({ path: 'password', message: 'expected a text of 1 to 16384 bytes' })
   if (faults.length > 0) throw invalid(describeFaults('the new MQTT user', faults))
-  const fields = {
+  const entry = {
+    name,
     hash: await hashPassword(password),
     ...(publish && { publish }),
     ...(subscribe && { subscribe }),
   }
-  await edit(path, true, (text, { users }) => {
-    const index = users.findIndex((each) => each.name === name)
-    if (index < 0) return editJson(text, ['users', users.length], { name, ...fields })
-    return Object.entries(fields).reduce(
-      (made, [key, value]) => editJson(made, ['users', index, key], value),
-      text,
+  // Within a level, it may be text, as in "caf%c3%a9", and must not change the meaning of a file.
+  const hasPlaceholders = filtersIn(entry).some((filter) => /(^|\/)%[cu](\/|$)/.test(filter))
+  await editUsers(path, true, (text, contents) =>
+    withUsers(text, contents, { users: [entry], hasPlaceholders }),
+  )
+}
+
+/** Adds these users, or sets the given keys of those that exist. Raises the version if they need it. */
+export function withUsers(
+  text: string,
+  contents: UsersFile,
+  { users, hasPlaceholders }: { readonly users: readonly Entry[]; readonly hasPlaceholders: boolean },
+): string {
+  const isRaised = contents.version === 1 && hasPlaceholders && users.some(needsVersion2)
+  const literal = isRaised ? contents.users.flatMap(filtersIn).find(hasPlaceholder) : undefined
+  if (literal !== undefined)
+    throw configError(
+      `Cannot raise the users file to version 2: its filter "${literal}" would get a placeholder; ` +
+        'change that filter, or set "version": 2 if this is meant',
     )
-  })
+  const places = new Map(contents.users.map(({ name }, index) => [name, index]))
+  let made = isRaised ? editJson(text, ['version'], 2) : text
+  for (const user of users) {
+    const index = places.get(user.name)
+    if (index === undefined) continue
+    for (const [key, value] of Object.entries(user))
+      if (!isDeepStrictEqual(value, contents.users[index]?.[key as keyof Entry]))
+        made = editJson(made, ['users', index, key], value)
+  }
+  const added = users.filter(({ name }) => !places.has(name))
+  if (added.length === 0) return made
+  // Each edit parses the whole file, so all new users take the place of one mark.
+  const mark = randomUUID()
+  const listed = added.map((user) => JSON.stringify(user, undefined, 2)).join(',\n')
+  const lineEnd = made.includes('\r\n') ? '\r\n' : '\n'
+  return editJson(made, ['users', places.size], mark).replace(`"${mark}"`, () =>
+    listed.replaceAll('\n', `${lineEnd}    `),
+  )
+}
+
+function filtersIn({ publish = [], subscribe = [] }: Entry): string[] {
+  return [...publish, ...subscribe]
+}
+
+function needsVersion2(user: Entry): boolean {
+  return isForeignHash(user.hash) || filtersIn(user).some(hasPlaceholder)
 }
 
 /** Removes a user, whose devices are then disconnected. Throws INVALID_ARGUMENT when there is none. */
 export async function removeMqttUser(path: string, name: string): Promise<void> {
-  await edit(path, false, (text, { users }) => {
+  await editUsers(path, false, (text, { users }) => {
     const index = users.findIndex((each) => each.name === name)
     if (index < 0) throw invalid(`Cannot remove the MQTT user "${String(name)}": ${path} has no such user`)
     return withoutItem(text, ['users'], index)
   })
 }
 
-type Change = (text: string, contents: MqttUsers) => string
+type Change = (text: string, contents: UsersFile) => string
 
-async function edit(given: string, mayCreate: boolean, change: Change): Promise<void> {
+export async function editUsers(given: string, mayCreate: boolean, change: Change): Promise<void> {
   if (typeof given !== 'string' || given === '') throw invalid('Cannot change MQTT users: name their file')
   const absolute = resolve(given)
   const done = lastEdit.then(async () => {
@@ -86,8 +136,9 @@ async function replace(path: string, mayCreate: boolean, change: Change): Promis
     const found = former === undefined && mayCreate ? '' : readUsersText(path)
     const text = found.trim() === '' ? EMPTY_FILE : found
     const made = change(text, parseUsers(text, title))
-    parseUsers(made, title)
-    await file.writeFile(made)
+    const { version, users } = parseUsers(made, title)
+    // zmqnet 0.3 reads only version 1.
+    await file.writeFile(version > 1 && !users.some(needsVersion2) ? editJson(made, ['version'], 1) : made)
     // The service must still be able to read what root has changed.
     if (former !== undefined && process.getuid?.() === 0) await file.chown(former.uid, former.gid)
     await file.sync()

@@ -9,11 +9,18 @@ import { misspelt } from '../../base/spelling.ts'
 import { decodeSettings } from '../../base/text.ts'
 import type { MqttUsers } from './api.ts'
 import { filterFault } from './filters.ts'
-import { parseHash } from './passwords.ts'
+import { isForeignHash, parseHash } from './passwords.ts'
 
 const MAX_FILE_BYTES = 16 * 2 ** 20
 const MAX_NAME_LENGTH = 256
 const USER_KEYS = ['name', 'hash', 'publish', 'subscribe']
+
+export type Entry = MqttUsers['users'][number]
+
+export interface UsersFile {
+  readonly version: 1 | 2
+  readonly users: readonly Entry[]
+}
 
 /** A user, with the defaults filled in. */
 export interface Rights {
@@ -27,6 +34,11 @@ type Fields = Readonly<Record<string, unknown>>
 
 /** Throws CONFIG. */
 export function readUsersText(path: string): string {
+  return readSettingsText(path, `the users file ${path}`, '; adding a user makes it')
+}
+
+/** Throws CONFIG. `cure` is for a file that is missing. */
+export function readSettingsText(path: string, title: string, cure = ''): string {
   try {
     const stats = statSync(path)
     if (!stats.isFile()) throw new Error('it is not a file')
@@ -34,13 +46,13 @@ export function readUsersText(path: string): string {
     return decodeSettings(readFileSync(path))
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    const why = code === 'ENOENT' ? 'it does not exist; adding a user makes it' : message
-    throw configError(`Cannot read the users file ${path}: ${why}`, error)
+    const why = code === 'ENOENT' ? `it does not exist${cure}` : message
+    throw configError(`Cannot read ${title}: ${why}`, error)
   }
 }
 
 /** Throws CONFIG with all faults. */
-export function parseUsers(text: string, title: string): MqttUsers {
+export function parseUsers(text: string, title: string): UsersFile {
   const json = readJson(text, 'lenient')
   if (json.ok) return checkUsers(json.value, title)
   // What was found there may be a secret.
@@ -49,19 +61,19 @@ export function parseUsers(text: string, title: string): MqttUsers {
 }
 
 /** Throws CONFIG with all faults. */
-export function checkUsers(data: unknown, title: string): MqttUsers {
+export function checkUsers(data: unknown, title: string): UsersFile {
   const faults = fileFaults(data)
   if (faults.length > 0) throw configError(describeFaults(title, faults))
-  return data as MqttUsers
+  return data as UsersFile
 }
 
 function fileFaults(data: unknown): readonly Fault[] {
   if (!isObject(data)) return [{ path: '', message: 'expected { "version": 1, "users": [...] }' }]
   const { version, users } = data
-  if (typeof version === 'number' && version > 1)
-    return [{ path: 'version', message: `it is ${version}, and this zmqnet reads only 1; update zmqnet` }]
+  if (typeof version === 'number' && version > 2)
+    return [{ path: 'version', message: `it is ${version}, and this zmqnet reads 1 and 2; update zmqnet` }]
   const faults = unknownKeys(data, ['version', 'users', '$schema'], '')
-  if (version !== 1) faults.push({ path: 'version', message: 'expected the number 1' })
+  if (version !== 1 && version !== 2) faults.push({ path: 'version', message: 'expected the number 1 or 2' })
   if (!Array.isArray(users)) return [...faults, { path: 'users', message: 'expected a list' }]
   const names = new Set<unknown>()
   for (const [index, user] of users.entries()) {
@@ -76,6 +88,8 @@ function fileFaults(data: unknown): readonly Fault[] {
       faults.push({ path: `${at}.name`, message: `an earlier user is named ${JSON.stringify(name)}, too` })
     if (typeof hash !== 'string' || parseHash(hash) === undefined)
       faults.push({ path: `${at}.hash`, message: 'expected a hash of scrypt; add the user again to get one' })
+    else if (version === 1 && isForeignHash(hash))
+      faults.push({ path: `${at}.hash`, message: 'a hash of mosquitto needs "version": 2' })
     names.add(name)
   }
   return faults

@@ -2,23 +2,36 @@
  * The users of a running endpoint. It follows their file, and a file that cannot be used changes nothing.
  */
 
-import { unwatchFile, watchFile } from 'node:fs'
 import { resolve } from 'node:path'
 import type { MqttUsers } from './api.ts'
-import { type Asker, NO_HASH, Passwords } from './passwords.ts'
+import { covers } from './filters.ts'
+import { followFiles } from './follow.ts'
+import { type Asker, decoyOf, NO_HASH, Passwords } from './passwords.ts'
+import { filled } from './placeholders.ts'
 import { quoted } from './reports.ts'
-import { checkUsers, parseUsers, type Rights, readUsersText } from './users-file.ts'
+import { checkUsers, parseUsers, type Rights, readUsersText, type UsersFile } from './users-file.ts'
 
-const INTERVAL_MS = 500
-/** After a change, an editor gets this time to write the rest. */
-const PAUSE_MS = 200
+/** Whose rights are asked for, such as a session. */
+export interface Client {
+  readonly id: string
+  readonly user: string | undefined
+}
+
+interface Table {
+  readonly byName: ReadonlyMap<string, Rights>
+  readonly hasPlaceholders: boolean
+  /** Each message asks for these. */
+  readonly ofClients: WeakMap<Client, Rights | undefined>
+}
 
 export class Users {
   readonly #passwords = new Passwords()
   readonly #path: string | undefined
   /** What was last read of the file. */
   #text: string | undefined
-  #byName: ReadonlyMap<string, Rights> = new Map()
+  #table: Table = { byName: new Map(), hasPlaceholders: false, ofClients: new WeakMap() }
+  #former = this.#table
+  #decoy = NO_HASH
 
   /** Takes a path, or the contents of a file as an object or a text. Throws CONFIG. */
   constructor(source: string | MqttUsers) {
@@ -30,15 +43,29 @@ export class Users {
     }
   }
 
-  get(name: string): Rights | undefined {
-    return this.#byName.get(name)
+  /** With the placeholders filled in. Without a client id, the filters with `%c` are left out. */
+  get(name: string, id = ''): Rights | undefined {
+    return rightsIn(this.#table, name, id)
+  }
+
+  of(client: Client): Rights | undefined {
+    const { ofClients } = this.#table
+    if (!ofClients.has(client)) ofClients.set(client, this.get(client.user ?? '', client.id))
+    return ofClients.get(client)
+  }
+
+  /** Whether the last change may have taken a topic from what it may read. */
+  hasNarrowed(client: Client): boolean {
+    const former = rightsIn(this.#former, client.user ?? '', client.id)?.subscribe ?? []
+    const present = this.of(client)?.subscribe ?? []
+    return former.some((filter) => !present.some((allowed) => covers(allowed, filter)))
   }
 
   /** Resolves with the user, or with the reason for the log. An unknown name takes as long as a known one. */
   async check(name: string, password: Buffer, asker: Asker): Promise<Rights | string> {
-    const hash = this.#byName.get(name)?.hash ?? NO_HASH
+    const hash = this.get(name)?.hash ?? this.#decoy
     const isRight = await this.#passwords.isRight(password, hash, asker)
-    const user = this.#byName.get(name)
+    const user = this.get(name)
     if (user === undefined) return `the user ${quoted(name)} is unknown`
     return isRight && user.hash === hash ? user : `the password of the user ${quoted(name)} is wrong`
   }
@@ -47,8 +74,7 @@ export class Users {
   follow(onChange: (fault: string | undefined) => void): () => void {
     const path = this.#path
     if (path === undefined) return () => {}
-    let timer: NodeJS.Timeout | undefined
-    const read = (): void => {
+    return followFiles([path], () => {
       try {
         if (!this.#read(path)) return
       } catch (error) {
@@ -56,18 +82,7 @@ export class Users {
         return
       }
       onChange(undefined)
-    }
-    const readSoon = (): void => {
-      clearTimeout(timer)
-      timer = setTimeout(read, PAUSE_MS).unref()
-    }
-    // Unlike `watch`, this also works on network file systems, and for files that are replaced.
-    watchFile(path, { interval: INTERVAL_MS, persistent: false }, readSoon)
-    readSoon()
-    return () => {
-      clearTimeout(timer)
-      unwatchFile(path, readSoon)
-    }
+    })
   }
 
   /** Returns whether it has changed. */
@@ -80,13 +95,22 @@ export class Users {
     return true
   }
 
-  #set({ users }: MqttUsers): void {
-    this.#byName = new Map(
+  #set({ version, users }: UsersFile): void {
+    const byName = new Map(
       users.map(({ name, hash, publish = ['#'], subscribe = ['#'] }) => [
         name,
         { name, hash, publish: [...publish], subscribe: [...subscribe] },
       ]),
     )
+    this.#former = this.#table
+    this.#table = { byName, hasPlaceholders: version > 1, ofClients: new WeakMap() }
+    this.#decoy = decoyOf(users[0]?.hash ?? NO_HASH)
     this.#passwords.keepOnly(new Set(users.map(({ hash }) => hash)))
   }
+}
+
+function rightsIn({ byName, hasPlaceholders }: Table, name: string, id: string): Rights | undefined {
+  const user = byName.get(name)
+  if (user === undefined || !hasPlaceholders) return user
+  return { ...user, publish: filled(user.publish, name, id), subscribe: filled(user.subscribe, name, id) }
 }

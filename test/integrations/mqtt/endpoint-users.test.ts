@@ -124,7 +124,7 @@ test('a users file is refused with all its faults and their paths', (t) => {
   const paths = ['version', 'users[0].pubish', 'users[1].subscribe[0]', 'users[1].name', 'users[1].hash']
   t.deepEqual(message.match(/(?<=\n {2})[^:]+/g), paths)
   t.notRegex(message, /secret/)
-  t.throws(() => checkUsers({ version: 2 }, 'the file'), { message: /update zmqnet/ })
+  t.throws(() => checkUsers({ version: 3 }, 'the file'), { message: /update zmqnet/ })
   const user = fc.dictionary(fc.constantFrom('name', 'hash', 'publish', 'subscribe'), fc.jsonValue())
   for (const list of fc.sample(fc.array(user, { minLength: 1 }), { seed: 35, numRuns: 50 }))
     t.throws(() => checkUsers({ version: 1, users: list }, 'the file'), { code: 'CONFIG' })

@@ -1,0 +1,22 @@
+/**
+ * The placeholders of a users file of version 2: `%c` is the client id, and `%u` is the user name.
+ */
+
+const PLACEHOLDER = /%[cu]/g
+
+export function hasPlaceholder(filter: string): boolean {
+  return filter.search(PLACEHOLDER) >= 0
+}
+
+/** A wildcard or a further level would reach the topics of others. */
+export function fillsPlaceholder(name: string): boolean {
+  return name !== '' && !/[+#/]/.test(name)
+}
+
+/** Leaves out each filter with a placeholder that cannot be filled. */
+export function filled(filters: readonly string[], user: string, id: string): string[] {
+  const nameFor = (placeholder: string): string => (placeholder === '%u' ? user : id)
+  return filters
+    .filter((filter) => (filter.match(PLACEHOLDER) ?? []).map(nameFor).every(fillsPlaceholder))
+    .map((filter) => filter.replace(PLACEHOLDER, nameFor))
+}
