@@ -14,7 +14,7 @@ import { type Message, messageOf } from './message.ts'
 import { Presence } from './presence.ts'
 import { type Conduct, type Credentials, REFUSED, type Verdict } from './protocol.ts'
 import { quoted, type Reports } from './reports.ts'
-import type { SubscriptionOptions } from './session.ts'
+import type { Session, SubscriptionOptions } from './session.ts'
 import { Sessions } from './sessions.ts'
 import { Thaw } from './thaw.ts'
 
@@ -138,7 +138,7 @@ export class Broker implements Conduct {
   subscribed({ session }: Device, filter: string): void {
     const subscription = session?.subscriptions.get(filter)
     if (session === undefined || subscription === undefined) return
-    session.offerValues(this.#values(filter), subscription.qos)
+    session.offerValues(this.#values(filter, session), subscription.qos)
     this.sessions.trim(session)
   }
 
@@ -168,7 +168,7 @@ export class Broker implements Conduct {
 
   /** The handler of the endpoint's subscription in the mesh. */
   readonly deliver = (value: unknown, about: About): Promise<unknown> | undefined => {
-    const targets = this.sessions.match(about.topic)
+    const targets = this.#gate.readers(this.sessions.match(about.topic), about.topic)
     const message = targets.length === 0 ? undefined : this.#messageOf(value, about)
     return message && this.sessions.deliver(message, targets)
   }
@@ -185,7 +185,7 @@ export class Broker implements Conduct {
     const { users } = this.#parts.settings
     for (const device of this.devices) {
       if (device.user === undefined || device.state === 'ended') continue
-      const user = users?.get(device.user.name)
+      const user = users?.get(device.user.name, device.id)
       const isSame = user?.hash === device.user.hash
       const willFault = user && this.#gate.checkWill(device.hello as Hello, user)
       if (user === undefined || willFault !== undefined) this.presence.forgetWill(device)
@@ -194,8 +194,9 @@ export class Broker implements Conduct {
       else Object.assign(device, { user, allowedTopic: undefined })
     }
     for (const session of this.sessions.values()) {
-      const user = users?.get(session.user as string)
+      const user = users?.of(session)
       const faults = Array.from(session.subscriptions.keys(), (each) => this.#gate.checkSubscribe(each, user))
+      if (session.bytes > 0) faults.push(this.#gate.checkQueue(session))
       const fault = user === undefined ? 'its user was removed' : faults.find((each) => each !== undefined)
       if (fault === undefined) continue
       const device = this.presence.holderOf(session.id)
@@ -220,9 +221,10 @@ export class Broker implements Conduct {
     return isSaved
   };
 
-  *#values(filter: string): Generator<Message> {
+  *#values(filter: string, session: Session): Generator<Message> {
     const { topics, settings } = this.#parts
     for (const received of topics.values(filter)) {
+      if (!this.#gate.mayRead(session, received.topic)) continue
       // The node may hold more values than the endpoint shares.
       const isWanted = covers(settings.topics, received.topic) && covers(filter, received.topic)
       const message = isWanted && this.#messageOf(received.value, received)
