@@ -95,10 +95,12 @@ export class Gate {
 
   #filterFault(filter: string, user: Rights | undefined): string | undefined {
     const { topics } = this.#settings
-    const fault = hasBadCharacters(filter) ? BAD_CHARACTERS : filterFault(filter)
-    if (fault !== undefined) return fault
+    // Tools subscribe to the statistics of a broker unasked, and give up at a refusal. Nothing comes there.
+    const isSystem = /^\$SYS(\/|$)/.test(filter)
+    const fault = hasBadCharacters(filter) ? BAD_CHARACTERS : filterFault(isSystem ? filter.slice(1) : filter)
+    if (fault !== undefined || isSystem) return fault
     if (!overlaps(topics, filter)) return `this endpoint has only the topics "${topics}"`
-    if (user === undefined || user.subscribe.some((allowed) => covers(allowed, filter))) return undefined
-    return `no "subscribe" filter of the user ${quoted(user.name)} covers it`
+    if (user === undefined || user.subscribe.some((allowed) => overlaps(allowed, filter))) return undefined
+    return `no "subscribe" filter of the user ${quoted(user.name)} allows a part of it`
   }
 }

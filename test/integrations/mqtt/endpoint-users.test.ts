@@ -44,7 +44,7 @@ test('Q6: the filters of a user limit its messages, its subscriptions and its wi
   const { got } = await subscriber(t, alpha, PANEL)
   await t.throwsAsync(device(t, alpha, { ...LAMP, ...willOf('lamp') }), { message: /Not authorized/ })
   const lamp = await subscriber(t, alpha, { ...LAMP, filter: 'set/lamp' })
-  await t.throwsAsync(lamp.client.subscribeAsync('set/#'))
+  await t.throwsAsync(lamp.client.subscribeAsync('get/#'))
   for (const topic of ['lamp/state', 'set/door', 'lamp/later']) lamp.client.publish(topic, 'ON')
   t.deepEqual(await got(2), ['lamp/state ON q0', 'lamp/later ON q0'])
   await alpha.reason(/"set\/door": no "publish" filter of the user "lamp"/)
@@ -78,9 +78,45 @@ test('changes of the users file apply at once, and a broken file keeps the forme
   await lamp.closed()
   t.true(panel.client.connected)
   await t.throwsAsync(device(t, alpha, LAMP))
-  writeFileSync(users, readFileSync(users, 'utf8').replace('"name"', '"subscribe": ["a"], "name"'))
+  writeFileSync(users, readFileSync(users, 'utf8').replace('"name"', '"subscribe": [], "name"'))
   await panel.closed()
   await alpha.reason(/may not subscribe to "#"/)
+})
+
+test('a subscription that is wider than the rights gets only what they allow, also when they shrink', async (t) => {
+  const users = await usersFile(t)
+  const allow = (subscribe: string[]) =>
+    writeFileSync(users, JSON.stringify({ version: 2, users: [{ name: 'lamp', hash, subscribe }] }))
+  const hash = new Users(users).get('lamp')?.hash
+  allow(['of/%c', 'all/#'])
+  const alpha = await oneEndpoint(t, { users })
+  const publish = async (value: string) => {
+    for (const topic of ['of/other', 'all/news', 'of/here', 'of/away'])
+      await alpha.node.publish(topic, value, { retain: true, until: 'all' })
+  }
+  const away = { ...LAMP, clientId: 'away', clean: false }
+  await (await subscriber(t, alpha, away)).client.endAsync()
+  await until(() => alpha.counts().devices === 0, 'it has left')
+  await publish('1')
+  const here = await subscriber(t, alpha, { ...LAMP, clientId: 'here', qos: 0 })
+  t.like(await here.client.subscribeAsync('$SYS/#'), [{ qos: 0 }])
+  t.deepEqual([...(await here.got(2))].sort(), ['all/news 1 q0 retained', 'of/here 1 q0 retained'])
+  allow(['of/%c'])
+  await alpha.reason(/messages wait for it, and its user may now read less/)
+  await publish('2')
+  t.deepEqual((await here.got(3)).slice(2), ['of/here 2 q0'])
+  t.false((await device(t, alpha, away)).isPresent)
+})
+
+test('only what its user may read waits for a device that is away', async (t) => {
+  const alpha = await oneEndpoint(t, { users: await usersFile(t) })
+  const id = { clientId: 'away', clean: false }
+  await (await subscriber(t, alpha, { ...LAMP, ...id })).client.endAsync()
+  await until(() => alpha.counts().devices === 0, 'it has left')
+  for (const topic of ['hidden', 'set/lamp']) await alpha.node.publish(topic, 'x', { until: 'all' })
+  const raw = new Raw(t, alpha.port, packet(0x10, 'MQTT', [4, 0xc0, 0, 0], 'away', 'lamp', LAMP.password))
+  await raw.has(Buffer.from('set/lamp').toString('hex'))
+  t.false(raw.hex.includes(Buffer.from('hidden').toString('hex')))
 })
 
 test('adding a user keeps the comments and its former filters, and only the owner can read the file', async (t) => {

@@ -7,7 +7,9 @@ import { decoyOf, NO_HASH, parseHash } from '../../../src/integrations/mqtt/pass
 import { addMqttUser, removeMqttUser } from '../../../src/integrations/mqtt/server.ts'
 import { Users } from '../../../src/integrations/mqtt/users.ts'
 import { importMqttUsers } from '../../../src/integrations/mqtt/users-import.ts'
-import { temporaryFolder } from '../../support/mesh.ts'
+import { temporaryFolder, until } from '../../support/mesh.ts'
+import { Mosquitto, skipsWithoutMosquitto } from '../../support/mosquitto.ts'
+import { device, oneEndpoint, subscriber } from './endpoint-scene.ts'
 
 /** What mosquitto_passwd 2.0.11 has made of "sécret" and of "other". */
 const SHA =
@@ -106,4 +108,27 @@ test('placeholders are text in version 1, and a name with +, # or / fills none',
   const users = new Users(path)
   t.deepEqual(users.get('%c', '$&%u').publish, ['u/%c', 'c/x-$&%u'])
   for (const id of ['+', '#', 'a/b', '']) t.deepEqual(users.get('a/b', id).publish, [])
+})
+
+test('with an imported ACL file, a device reads what it reads at mosquitto', async (t) => {
+  if (skipsWithoutMosquitto(t)) return
+  const acl = [
+    ...['topic open', 'user lamp', 'topic read a/+', 'topic write b', 'topic read c d', 'topic deny e'],
+    ...['pattern read id/x-%c', 'pattern of/%u/#', 'pattern read e', 'user panel', 'topic #'],
+    ...['user lamp', 'topic read end'],
+  ]
+  const { path, run } = filesOf(t, PASSWORDS, acl)
+  await run()
+  const broker = await Mosquitto.start(t, { users: { lamp: 'sécret', panel: 'other' }, acl })
+  for (const at of [{ urls: [broker.url] }, await oneEndpoint(t, { users: path })]) {
+    const { lines } = await subscriber(t, at, { username: 'lamp', password: 'sécret', clientId: 'one' })
+    const { client } = await device(t, at, { username: 'panel', password: 'other' })
+    for (const topic of 'open,a/1,a/1/2,b,c d,e,id/x-one,id/x-two,of/lamp,of/panel,end'.split(','))
+      await client.publishAsync(topic, '', { qos: 1 })
+    await until(() => lines.includes('end  q1'), 'the last message has come')
+    t.deepEqual(
+      lines,
+      ['a/1', 'c d', 'id/x-one', 'of/lamp', 'end'].map((topic) => `${topic}  q1`),
+    )
+  }
 })
