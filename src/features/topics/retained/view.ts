@@ -4,7 +4,7 @@
  */
 
 import { trim } from '../../../base/trim.ts'
-import type { Replays } from '../subscribing/subscription.ts'
+import type { Replays, Subscription } from '../subscribing/subscription.ts'
 import { type Entry, isMarker, isNewer, type Version } from './entry.ts'
 import type { Table } from './table.ts'
 
@@ -28,7 +28,10 @@ export class View implements Replays {
   /** A set finds its first item ever more slowly after deletions, so one iterator goes through it. */
   #dueTopics: Iterator<string> | undefined
   /** The topics whose value should come as a message. */
-  readonly #expected = new Set<string>()
+  #expected = new Set<string>()
+  /** Those that were expected at the last refresh already, and how many items had been queued by then. */
+  #overdue = new Set<string>()
+  #queuedBefore = 0
 
   constructor(table: Table, settings: ViewSettings) {
     this.#table = table
@@ -39,20 +42,31 @@ export class View implements Replays {
     return this.#due.size > 0
   }
 
-  changed(topic: string, isLive: boolean): void {
-    const topics = isLive ? this.#expected : this.#due
+  /** `isExpected`: its message may still come, and the value must not overtake what was published before. */
+  changed(topic: string, isExpected: boolean): void {
+    this.#overdue.delete(topic)
+    const topics = isExpected ? this.#expected : this.#due
     if (topics.size < MAX_SEEN) topics.add(topic)
   }
 
-  /** Call this when no message waits: what has not come by now will not come. */
-  stopExpecting(): void {
-    for (const topic of this.#expected) this.#due.add(topic)
-    this.#expected.clear()
+  /** The handler knows these values by other means. */
+  skip(entries: Iterable<Entry>): void {
+    for (const entry of entries) this.#see(entry)
+  }
+
+  /** Call this every second. A message that has had a second, and its turn in the queue, will not come. */
+  refresh({ queued, handed }: Pick<Subscription, 'queued' | 'handed'>): void {
+    if (handed < this.#queuedBefore) return
+    for (const topic of this.#overdue) this.#due.add(topic)
+    this.#overdue = this.#expected
+    this.#expected = new Set()
+    this.#queuedBefore = queued
   }
 
   close(): void {
     this.#due.clear()
     this.#expected.clear()
+    this.#overdue.clear()
   }
 
   /** Whether the handler gets this message. */
@@ -62,6 +76,7 @@ export class View implements Replays {
     const isOlder = seen !== undefined && isNewer(seen, entry)
     if (!isNewer(entry, seen) && !(isOlder && this.#settings.getsAll)) return false
     this.#see(entry)
+    this.#overdue.delete(topic)
     const held = this.#table.get(topic)
     if (held !== undefined && isNewer(held, entry)) this.#expected.add(topic)
     else this.#expected.delete(topic)

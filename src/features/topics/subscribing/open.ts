@@ -14,6 +14,9 @@ import { View } from '../retained/view.ts'
 import { ReceivedMessages } from './received-messages.ts'
 import type { Subscription, SubscriptionSettings } from './subscription.ts'
 
+/** The message of a value that is younger than this may be on its way, although a holder was faster. */
+const UNDER_WAY_MS = 3000
+
 export interface SubscribingParts {
   readonly host: Host
   readonly retained: Retained
@@ -122,9 +125,14 @@ function followValues(
   const { filter } = subscription.settings
   let isOpen = true
   let isWaking = false
+  let isStarting = endpoint !== undefined
+  const isUnderWay = (topic: string): boolean =>
+    endpoint !== undefined && host.now - (retained.holding.table.get(topic)?.at ?? 0) < UNDER_WAY_MS
   const changed = (topic: string, isLive: boolean): void => {
-    view.changed(topic, isLive)
-    if (isLive || isWaking) return
+    if (isStarting) return
+    const isExpected = isLive || subscription.queued > subscription.handed || isUnderWay(topic)
+    view.changed(topic, isExpected)
+    if (isExpected || isWaking) return
     isWaking = true
     host.inNextTurn(() => {
       isWaking = false
@@ -138,7 +146,7 @@ function followValues(
     changed,
   })
   const refresh = (): void => {
-    if (!subscription.isBusy) view.stopExpecting()
+    view.refresh(subscription)
     subscription.run()
   }
   retained.refreshes.add(refresh)
@@ -147,8 +155,11 @@ function followValues(
     // A value that is published from now on comes as a message.
     await parts.announce()
     await held.pull()
-    if (!isOpen || endpoint !== undefined) return
-    for (const { topic } of retained.holding.table.matching([filter])) view.changed(topic, false)
+    if (!isOpen) return
+    isStarting = false
+    const present = retained.holding.table.matching([filter])
+    if (endpoint !== undefined) return view.skip(present)
+    for (const { topic } of present) view.changed(topic, false)
     subscription.resume(view)
     subscription.run()
   }

@@ -94,6 +94,8 @@ export class Subscription {
   readonly feeds = new Set<Feed>()
   /** When the handler last took a message. */
   movedAt = 0
+  /** How many messages and gaps have left the queue. */
+  handed = 0
   readonly consumer = new Consumer()
   readonly #host: Host
   readonly #onRoom: () => void
@@ -121,6 +123,11 @@ export class Subscription {
 
   get isBusy(): boolean {
     return this.#isRunning || this.#queue.size > 0
+  }
+
+  /** How many have entered it. */
+  get queued(): number {
+    return this.handed + this.#queue.size
   }
 
   get isUnread(): boolean {
@@ -286,6 +293,7 @@ export class Subscription {
   /** Returns whether the next item may follow at once. Otherwise, the subscription continues by itself. */
   #hand({ feed, message, gap }: Item): boolean {
     const { from, incarnation } = feed
+    this.handed += 1
     feed.queued -= 1
     feed.taken = message?.seq ?? gap?.last ?? feed.taken
     if (feed.taken >= feed.mark) feed.onMark?.()

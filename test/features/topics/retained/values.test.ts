@@ -4,6 +4,7 @@
 
 import test from 'ava'
 import { randomFor } from '../../../../src/sim/index.ts'
+import { signal } from '../../../support/mesh.ts'
 import { endpointOf, RETAIN, scene, times } from './scene.ts'
 
 const HOUR_MS = 3_600_000
@@ -295,3 +296,63 @@ for (const seed of [1, 2, 3, 4])
     }
     t.deepEqual(sim.errors, [])
   })
+
+test('an endpoint is not given the values that were there before it', async (t) => {
+  const { sim } = await scene(t, { nodes: ['a', 'b'] })
+  await sim.settle(Promise.all(times(300, (index) => sim.node('a').publish(`t/${index}`, 'OPEN', RETAIN))))
+  await sim.run(1000)
+  const [endpoint, seen] = [endpointOf(sim.node('b')), []]
+  await sim.settle(endpoint.attach('#', (_, { topic }) => seen.push(topic), {}))
+  await sim.run(35_000)
+  t.is([...endpoint.values('#')].length, 300)
+  t.deepEqual(seen, [])
+})
+
+for (const who of ['an endpoint', 'a subscription'])
+  test(`values of holders do not overtake the messages that wait for ${who}`, async (t) => {
+    const { sim, read } = await scene(t, { nodes: ['a', 'b'] })
+    const [gate, seen] = [signal(), []]
+    const onMessage = (value, { replayed }) => seen.push(replayed ? 'replayed' : value) && gate.promise
+    const node = sim.node('b')
+    await sim.settle(
+      who === 'an endpoint'
+        ? endpointOf(node).attach('#', onMessage, {})
+        : node.subscribe('#', onMessage, { retained: true }),
+    )
+    await sim.run(500)
+    const send = (index) =>
+      sim.node('a').publish(`t/${index}`, index, { retain: index % 2 === 0, until: 'all' })
+    await sim.settle(Promise.all(times(20, send)))
+    await read('b', 't/10')
+    await sim.run(4000)
+    gate.resolve()
+    await sim.run(4000)
+    t.deepEqual(seen, times(20, Number))
+  })
+
+test('an endpoint gets each message of two writers once, and ends with the newest value', async (t) => {
+  const { sim, read } = await scene(t, { nodes: ['a', 'b'] })
+  const [lists, gate] = [[[], []], signal()]
+  for (const [index, name] of sim.names.entries()) {
+    const onMessage = (value, { replayed }) => lists[index].push({ value, replayed }) && gate.promise
+    await sim.settle(endpointOf(sim.node(name)).attach('#', onMessage, {}))
+  }
+  await sim.run(500)
+  const sent = []
+  for (let index = 0; index < 100; index++) {
+    sent.push(index)
+    void sim.node(sim.names[index % 2]).publish('x', index, { retain: true, until: 'all' })
+    await sim.run(index % 3)
+  }
+  await sim.run(500)
+  gate.resolve()
+  await sim.run(5000)
+  for (const seen of lists) {
+    const messages = seen.filter(({ replayed }) => !replayed).map(({ value }) => value)
+    t.deepEqual(
+      messages.sort((one, other) => one - other),
+      sent,
+    )
+    t.is(seen.at(-1).value, await read('a', 'x'))
+  }
+})
