@@ -207,3 +207,30 @@ brokerTest('Q7 a node that closes delivers its last messages and its will', asyn
   t.deepEqual(reports, ['connected'])
   await until(() => /Client zmqnet\w+ disconnected\./.test(broker.log), 'the goodbye')
 })
+
+brokerTest('Q7 a broker that comes back with an older file does not set the mesh back', async (t) => {
+  const [broker, node] = await Promise.all([Mosquitto.start(t, { lines: ['persistence true'] }), lone(t)])
+  const [proxy, reports] = [await TcpProxy.start(t, broker.port), reportsOf(node)]
+  await bridgeMqtt(node, `mqtt://${proxy.address}`, { topics: '#' })
+  const say = async (values) => {
+    const device = await deviceAt(t, broker)
+    for (const [name, value] of Object.entries(values)) await device.say(`v/${name}`, value, true)
+  }
+  await say({ door: 'closed', gone: 'old', fresh: 'old' })
+  await settled(t, node, broker)
+  await broker.kill('SIGTERM')
+  await broker.restart()
+  await has(reports, 'connected', 2)
+  await say({ door: 'open', gone: '', fresh: 'lost', sensor: 'new' })
+  await settled(t, node, broker)
+  proxy.cut()
+  await broker.kill()
+  await broker.restart()
+  await say({ fresh: 'newest' })
+  proxy.mend()
+  await has(reports, 'connected', 3)
+  await settled(t, node, broker)
+  const values = ['v/door open', 'v/fresh newest', 'v/sensor new']
+  t.deepEqual(await valuesIn(node, ['door', 'gone', 'fresh', 'sensor']), values)
+  t.deepEqual(await valuesAt(t, broker), values)
+})

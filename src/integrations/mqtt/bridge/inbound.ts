@@ -34,6 +34,9 @@ export class Inbound {
   #filters: readonly string[]
   /** The last retained message of each topic, until they are compared. */
   #collected: Map<string, AtBroker> | undefined = new Map()
+  /** The collected topics that the session has brought: they were published while the bridge was away. */
+  readonly #news = new Set<string>()
+  #hasSubscribed = false
   #collectedBytes = 0
   #isComplete = true
   #openBytes = 0
@@ -49,6 +52,7 @@ export class Inbound {
   async collect(): Promise<void> {
     const { host, settings, reports } = this.#parts
     const link = this.#link
+    this.#hasSubscribed = true
     for (const [index, filter] of settings.filters.entries()) {
       const refusal = await link.subscribe(filter, settings.filters.length > 1 ? index + 1 : undefined)
       if (refusal === undefined || link.isEnded) continue
@@ -67,7 +71,8 @@ export class Inbound {
   }
 
   /** Lets the winners cross. All that the mesh wrote before `syncedAt` had reached the broker. */
-  compare(syncedAt: number, hasForgotten: boolean): void {
+  compare(known: { syncedAt: number; hasForgotten: boolean; lostSince: number | undefined }): void {
+    const { syncedAt, hasForgotten, lostSince = Number.POSITIVE_INFINITY } = known
     const { mesh, backlog, settings } = this.#parts
     const collected = this.#collected ?? new Map<string, AtBroker>()
     this.#collected = undefined
@@ -79,7 +84,8 @@ export class Inbound {
       const isWaiting = backlog.hasRetained(topic)
       const isUnsent = isWaiting || (value !== undefined && value.writtenAt > syncedAt)
       const isComplete = this.#isComplete && ownerOf(this.#filters, topic) !== undefined
-      const winner = winnerOf(value, atBroker, { isUnsent, hasForgotten, isComplete })
+      const isLost = value !== undefined && value.writtenAt >= lostSince && !this.#news.has(topic)
+      const winner = winnerOf(value, atBroker, { isUnsent, hasForgotten, isComplete, isLost })
       if (winner === 'broker') void this.#publish(topic, atBroker ?? CLEARED, true)
       else if (winner === 'mesh' && !(isWaiting && value?.origin === 'mesh')) backlog.owe(topic)
     }
@@ -107,6 +113,7 @@ export class Inbound {
     const moreBytes = payload.length - (known?.payload.length ?? -(topic.length + RECORD_BYTES))
     if (this.#collectedBytes + moreBytes <= 2 * MAX_BACKLOG_BYTES) {
       this.#collectedBytes += moreBytes
+      if (!this.#hasSubscribed) this.#news.add(topic)
       collected.set(topic, { payload: Buffer.from(payload), mark })
     } else {
       this.#isComplete = false

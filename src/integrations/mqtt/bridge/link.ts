@@ -21,6 +21,7 @@ const MAX_FLYING = 256
 const NO_MQTT_5 = [1, 0x84]
 const BAD_LOGIN = [0x86, 0x87, 0x8a, 0x8c]
 const TAKEN_OVER = 0x8e
+const FIRST_FAILURE = 0x80
 
 export type Package = Pick<typeof import('mqtt'), 'connect'>
 
@@ -54,8 +55,12 @@ export class Link {
   onIncoming: OnIncoming = () => false
   /** While this gives a promise, messages wait. With false, another copy has had them, and the link ends. */
   holdsInput = (): Promise<boolean> | undefined => undefined
+  /** Called for each retained message that the broker has sent or confirmed. */
+  onRetained = (): void => {}
   isEnded = false
   readonly #client: MqttClient
+  /** Ends the questions that have no answer yet. */
+  readonly #waiting = new Set<() => void>()
   #connack: IConnackPacket | undefined
   #error: (Error & { readonly code?: unknown }) | undefined
 
@@ -88,6 +93,7 @@ export class Link {
       client.once('close', () => {
         this.isEnded = true
         client.end(true)
+        for (const finish of this.#waiting) finish()
         resolve(this.#trouble())
       })
     })
@@ -114,7 +120,7 @@ export class Link {
   }
 
   /** Resolves with the reason of a refusal. */
-  subscribe(filter: string, number: number | undefined): Promise<string | undefined> {
+  subscribe(filter: string | string[], number: number | undefined): Promise<string | undefined> {
     const isNumbered =
       number !== undefined && this.#connack?.properties?.subscriptionIdentifiersAvailable !== false
     const properties = isNumbered ? { properties: { subscriptionIdentifier: number } } : {}
@@ -128,9 +134,20 @@ export class Link {
     )
   }
 
+  /** Resolves with whether each subscription existed; with an empty list when the broker does not say. */
+  async unsubscribe(filters: string[]): Promise<readonly boolean[]> {
+    const codes = await this.#answer<readonly number[]>((resolve) =>
+      this.#client.unsubscribe(filters, (_error, packet) =>
+        resolve(packet?.cmd === 'unsuback' ? packet.granted : undefined),
+      ),
+    )
+    const isClear = codes?.length === filters.length && codes.every((code) => code < FIRST_FAILURE)
+    return isClear ? codes.map((code) => code === 0) : []
+  }
+
   /** A round trip behind all that the broker has sent. It ends a subscription that does not exist. */
   async roundTrip(): Promise<void> {
-    await this.#answer((resolve) => this.#client.unsubscribe('zmqnet/bridge/none', () => resolve(undefined)))
+    await this.unsubscribe(['zmqnet/bridge/none'])
   }
 
   /** `done` gets the reason of a refusal. It is not called after the end of the connection. */
@@ -139,6 +156,7 @@ export class Link {
     const qos = this.#connack?.properties?.maximumQoS === 0 ? 0 : 1
     const options = { qos, retain: retain && this.canRetain, properties: { userProperties } } as const
     this.#client.publish(topic, payload, options, (error) => {
+      if (retain) this.onRetained()
       // With QoS 0 this is called at once, and the caller would nest its next call in this one.
       if (qos === 0) setImmediate(() => this.isEnded || done(error ?? undefined))
       else if (!this.isEnded) done(error ?? undefined)
@@ -155,14 +173,21 @@ export class Link {
     this.#client.stream.destroy()
   }
 
-  #answer(ask: (resolve: (text: string | undefined) => void) => void): Promise<string | undefined> {
+  #answer<T>(ask: (resolve: (answer: T | undefined) => void) => void): Promise<T | undefined> {
     return new Promise((resolve) => {
-      void this.ended.then(() => resolve(undefined))
-      if (!this.isEnded) ask(resolve)
+      if (this.isEnded) return resolve(undefined)
+      if (this.#client.disconnecting) return void this.ended.then(() => resolve(undefined))
+      const finish = (answer?: T): void => {
+        this.#waiting.delete(finish)
+        resolve(answer)
+      }
+      this.#waiting.add(finish)
+      ask(finish)
     })
   }
 
   #receive({ topic, payload, retain, properties }: IPublishPacket, done: (error?: Error) => void): void {
+    if (retain) this.onRetained()
     const wait =
       !this.isEnded &&
       this.onIncoming({

@@ -5,6 +5,7 @@
 
 import type { Host, ReservedHandler } from '../../../node/host.ts'
 import { type Item, MAX_TOPICS } from './backlog.ts'
+import { Counts } from './counter.ts'
 import type { Parts } from './inbound.ts'
 import { digestOf } from './options.ts'
 
@@ -24,6 +25,8 @@ interface Notice {
   readonly syncedAgoMs: number
   /** Null when the broker has never had a session with this id. */
   readonly connectedAgoMs: number | null
+  /** The count in the session. A node of 0.3 has none. */
+  readonly count?: number
   /** The highest number that is done, by publisher and topic. */
   readonly done: readonly (readonly [stream: string, seq: number])[]
 }
@@ -37,6 +40,7 @@ export interface Memory {
   connectedAt: number | undefined
   /** The broker has lost the session too early, and the retained values were not compared since. */
   hasForgotten: boolean
+  readonly counts: Counts
   /** Gets the calls of the other copies while the bridge is open. A reserved verb keeps its first handler. */
   answer?: ((body: unknown, from: string) => unknown) | undefined
 }
@@ -60,6 +64,7 @@ export class Progress {
   readonly #upToDate = new Set<string>()
   #heard: { readonly from: string; readonly clientId: string; readonly at: number } | undefined
   #toldAt = Number.NEGATIVE_INFINITY
+  #toldCount = 0
   #stop = (): void => {}
 
   constructor(parts: Parts) {
@@ -68,7 +73,13 @@ export class Progress {
     const known = memories.get(host) ?? new Map<string, Memory>()
     // Each broker must accept an id of 23 letters and digits.
     const clientId = `zmqnet${id}`
-    const fresh: Memory = { clientId, syncedAt: host.now, connectedAt: undefined, hasForgotten: false }
+    const fresh: Memory = {
+      clientId,
+      syncedAt: host.now,
+      connectedAt: undefined,
+      hasForgotten: false,
+      counts: new Counts(),
+    }
     this.memory = known.get(id) ?? fresh
     this.#verb = `zmqnet.bridge.${id}`
     if (!known.has(id)) host.handleReserved(this.#verb, answerWith(fresh))
@@ -113,6 +124,7 @@ export class Progress {
     this.#stop = host.every(TELL_MS, () => {
       const isDue =
         this.#untold.size > 0 ||
+        this.#toldCount !== this.memory.counts.last ||
         host.now - this.#toldAt >= IDLE_MS ||
         this.others.length > this.#upToDate.size
       if (this.isTelling && isDue) void this.tell()
@@ -151,10 +163,12 @@ export class Progress {
     if (backlog.isDrained) this.advance()
     const { clientId, syncedAt, connectedAt } = this.memory
     const { now } = host
+    const count = this.memory.counts.last
     const news = [...this.#untold]
     this.#note(news)
     this.#untold.clear()
     this.#toldAt = now
+    this.#toldCount = count
     const connectedAgoMs = connectedAt === undefined ? null : now - connectedAt
     const calls: Promise<void>[] = []
     const { others } = this
@@ -165,7 +179,9 @@ export class Progress {
       this.#upToDate.add(name)
       for (let start = 0; start === 0 || start < done.length; start += PAGE_STREAMS) {
         const page = done.slice(start, start + PAGE_STREAMS)
-        calls.push(this.#call(name, { clientId, syncedAgoMs: now - syncedAt, connectedAgoMs, done: page }))
+        calls.push(
+          this.#call(name, { clientId, syncedAgoMs: now - syncedAt, connectedAgoMs, count, done: page }),
+        )
       }
     }
     await Promise.all(calls)
@@ -181,7 +197,7 @@ export class Progress {
     for (const [stream, seq] of done) this.#done.set(stream, Math.max(seq, this.#done.get(stream) ?? 0))
   }
 
-  #hear(from: string, { clientId, syncedAgoMs, connectedAgoMs, done }: Notice): void {
+  #hear(from: string, { clientId, syncedAgoMs, connectedAgoMs, count = 0, done }: Notice): void {
     const { host, backlog } = this.#parts
     const { now } = host
     this.#heard = { from, clientId, at: now }
@@ -191,6 +207,7 @@ export class Progress {
     const syncedAt = now - syncedAgoMs
     const connectedAt = connectedAgoMs === null ? undefined : now - connectedAgoMs
     Object.assign(this.memory, { clientId, syncedAt, connectedAt })
+    this.memory.counts.note(count, now)
     const isDone = (item: Item): boolean => item.arrivedAt < syncedAt - SLACK_MS || this.isDelivered(item)
     while (backlog.first !== undefined && isDone(backlog.first)) backlog.drop()
   }
@@ -208,11 +225,12 @@ function streamOf({ writer, topic }: Item): string {
 }
 
 function isNotice(body: unknown): body is Notice {
-  const { clientId, syncedAgoMs, connectedAgoMs, done } = Object(body)
+  const { clientId, syncedAgoMs, connectedAgoMs, count = 0, done } = Object(body)
   return (
     typeof clientId === 'string' &&
     Number.isFinite(syncedAgoMs) &&
     (connectedAgoMs === null || Number.isFinite(connectedAgoMs)) &&
+    Number.isSafeInteger(count) &&
     Array.isArray(done) &&
     done.every((pair) => typeof pair?.[0] === 'string' && Number.isFinite(pair[1]) && Array.isArray(pair))
   )

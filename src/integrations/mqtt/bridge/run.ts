@@ -4,6 +4,7 @@
 
 import { Backoff } from '../../../node/host.ts'
 import { Thaw } from '../thaw.ts'
+import { Counter } from './counter.ts'
 import { Inbound, type Parts } from './inbound.ts'
 import { Link, type Package, SESSION_SECONDS } from './link.ts'
 import { Outbound } from './outbound.ts'
@@ -137,9 +138,13 @@ export class Run {
     const openedAt = host.now
     const wasExpected = openedAt - (memory.connectedAt ?? Number.NEGATIVE_INFINITY) < SESSION_SECONDS * 1000
     memory.hasForgotten ||= wasExpected && !link.hadSession
+    const counter = new Counter(host, link, memory.counts)
+    link.onRetained = counter.step
+    await counter.open()
     await inbound.collect()
     if (!link.isEnded && !this.#over.isOpen) {
-      if (!inbound.isStopped) inbound.compare(memory.syncedAt, memory.hasForgotten)
+      if (!inbound.isStopped) inbound.compare({ ...memory, lostSince: memory.counts.lostSince })
+      memory.counts.lostSince = undefined
       memory.hasForgotten = false
       backlog.isDrained = true
       backlog.onAdd = outbound.send

@@ -24,6 +24,8 @@ export interface Knowledge {
   readonly isUnsent: boolean
   /** Whether the broker is known to have lost its memory. */
   readonly hasForgotten: boolean
+  /** Whether the broker has come back with a file that may be older than the value of the mesh. */
+  readonly isLost: boolean
   /** Whether the broker has told all its values, so that it has none for any other topic. */
   readonly isComplete: boolean
 }
@@ -32,17 +34,18 @@ export interface Knowledge {
 export function winnerOf(
   mesh: InMesh | undefined,
   broker: AtBroker | undefined,
-  { isUnsent, hasForgotten, isComplete }: Knowledge,
+  { isUnsent, hasForgotten, isComplete, isLost }: Knowledge,
 ): 'mesh' | 'broker' | undefined {
   if (mesh === undefined) return broker?.payload.length ? 'broker' : undefined
   if (broker === undefined) {
     if (mesh.payload.length === 0 || mesh.origin === 'elsewhere') return undefined
-    if (mesh.origin === 'mesh' || hasForgotten) return 'mesh'
+    if (mesh.origin === 'mesh' || hasForgotten || isLost) return 'mesh'
     return isComplete ? 'broker' : undefined
   }
   if (mesh.payload.equals(broker.payload)) return undefined
   const isNewHere = mesh.origin === 'mesh' && isUnsent
-  if (broker.mark === undefined) return isNewHere ? 'mesh' : 'broker'
+  if (broker.mark === undefined)
+    return isNewHere || (isLost && mesh.origin !== 'elsewhere') ? 'mesh' : 'broker'
   // Clocks are asked last, because they may differ.
   if (isNewHere && broker.mark.isOwn) return 'mesh'
   return broker.mark.writtenAt > mesh.writtenAt ? 'broker' : 'mesh'
