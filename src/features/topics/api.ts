@@ -84,7 +84,7 @@ export interface TopicSubscription<Value = BodyValue> extends AsyncIterableItera
 export interface PublishOptions {
   /**
    * Makes it the retained value of its topic, which later subscribers can get. undefined clears that. It has
-   * at most 1 MiB, and no `expiry`. With `until: 'all'`, it also waits for the disk of each reachable node
+   * at most 4 MiB, and no `expiry`. With `until: 'all'`, it also waits for the disk of each reachable node
    * with `persist`.
    */
   readonly retain?: boolean

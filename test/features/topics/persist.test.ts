@@ -103,3 +103,16 @@ test('a client needs the permission to subscribe for a retained value', async (t
   t.is(await reader.retained('lamp'), 'ON')
   t.regex((await errorOf(t, writer.retained('lamp'))).message, /with "subscribe" in --allow/)
 })
+
+test('values of 4 MiB are there after a restart', async (t) => {
+  const folder = temporaryFolder(t)
+  const first = await keeper(t, folder)
+  const values = [1, 2, 3].map((byte) => Buffer.alloc(2 ** 22, byte))
+  for (const { ok } of await Promise.all(
+    values.map((value) => first.publish(`${value[0]}`, value, CONFIRMED)),
+  ))
+    t.true(ok)
+  await first.close({ drain: HANGS_MS })
+  const second = await keeper(t, folder)
+  for (const value of values) t.true(value.equals(await second.retained(`${value[0]}`)))
+})

@@ -121,18 +121,12 @@ brokerTest('each kind of message that is refused is reported once, and the other
     await node.publish('shut/door', 'open')
     await node.publish('open/\n', 'x')
     await node.publish('open/large', Buffer.alloc(3_000_000))
-    await device.say('open/large', Buffer.alloc(1_500_000), true)
   }
   await Promise.all([node.publish('open/down', 1), device.say('open/up', '1')])
   await Promise.all([has(device.lines, 'open/down 1'), has(heard, 'open/up 1')])
-  for (const cure of [
-    /forbids this topic; allow/,
-    /control characters; rename/,
-    /raise its limits/,
-    /publish less at/,
-  ])
+  for (const cure of [/forbids this topic; allow/, /control characters; rename/, /raise its limits/])
     t.is(reports.filter((text) => cure.test(text)).length, 1, `${cure} in ${reports.join('\n')}`)
-  t.is(reports.length, 5)
+  t.is(reports.length, 4)
   // mosquitto ends the connection for a topic with more than 200 levels.
   await node.publish(`open/${'a/'.repeat(300)}`, 'x')
   await node.publish('open/down', 2)
@@ -154,4 +148,18 @@ brokerTest('a bridge checks the certificate of its broker, and shows its own', a
     bridgeMqtt(node, broker.url, { topics: 'b', tls: { ...tls, ca: other.ca } }),
   ])
   t.regex(reports.sort().join('\n'), /^TLS fails \(self.signed certificate\); check .*\nconnected$/)
+})
+
+brokerTest('retained values of 4 MiB cross, and a larger one is reported', async (t) => {
+  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+  const [reports, device] = [reportsOf(node), await deviceAt(t, broker)]
+  const large = 'x'.repeat(2 ** 22)
+  await device.say('too-large', `${large}x`, true)
+  await device.say('up', large, true)
+  await node.publish('down', Buffer.from(large), { retain: true })
+  const heard = await heardBy(node)
+  await bridgeMqtt(node, broker.url, { topics: '#' })
+  await until(() => heard.includes(`up ${large}`) && device.lines.includes(`down ${large}`), 'both values')
+  t.true((await node.retained('up', { as: 'text' })) === large)
+  t.is(reports.filter((text) => /"too-large".*publish less at once/.test(text)).length, 1)
 })

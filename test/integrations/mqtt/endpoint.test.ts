@@ -94,13 +94,16 @@ test('Q3: a duplicate of QoS 2 is not published again, also on a new connection'
 
 test('Q3: a retained value that the mesh refuses or cannot save gets no PUBACK', async (t) => {
   const alpha = await oneEndpoint(t)
-  const large = new Raw(t, alpha.port, hello('a'), packet(0x33, 't', [0, 1], Buffer.alloc(2 ** 20 + 1)))
-  await alpha.reason(/not confirmed.*limit is 1048576/)
+  alpha.node.defineTopic('t', {
+    '~standard': { version: 1, validate: () => ({ issues: [{ message: 'no' }] }) },
+  })
+  const refused = new Raw(t, alpha.port, hello('a'), packet(0x33, 't', [0, 1, 49]))
+  await alpha.reason(/not confirmed.*its schema/)
   alpha.node.publish = async () => ({ seq: 1, ok: false, acked: [], behind: [], unsaved: ['bravo'] })
   const unsaved = new Raw(t, alpha.port, hello('b'), packet(0x33, 't', [0, 1, 49]))
   await alpha.reason(/bravo could not save/)
-  await Promise.all([large.closed(), unsaved.closed()])
-  t.deepEqual([large.hex, unsaved.hex], ['20020000', '20020000'])
+  await Promise.all([refused.closed(), unsaved.closed()])
+  t.deepEqual([refused.hex, unsaved.hex], ['20020000', '20020000'])
 })
 
 test('Q3: a disk that fails is excused and reported when another one has the value', async (t) => {

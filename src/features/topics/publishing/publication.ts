@@ -25,7 +25,6 @@ export const DEFAULT_KEEP = 100
 export const MAX_KEEP = 65_536
 /** A message has to fit into what is kept (16 MiB), together with others. */
 const MAX_MESSAGE_BYTES = 4 * 1024 * 1024
-const MAX_RETAINED_BYTES = 1024 * 1024
 /** The headers of a retained value or a will leave this room for those of zmqnet. */
 const OWN_HEADER_BYTES = 256
 
@@ -36,9 +35,8 @@ export function orderOf(topic: string, value: BodyValue, options: PublishOptions
   const expiryMs = expiry === undefined ? Number.POSITIVE_INFINITY : milliseconds('expiry', expiry)
   const { body, headers } = encode(topic, value, options.headers === undefined ? NO_HEADERS : options.headers)
   const { length } = body.bytes
-  const limit = retain ? MAX_RETAINED_BYTES : MAX_MESSAGE_BYTES
-  if (length > limit) {
-    const message = `Cannot publish on "${topic}": it has ${length} bytes, the limit is ${limit}`
+  if (length > MAX_MESSAGE_BYTES) {
+    const message = `Cannot publish on "${topic}": it has ${length} bytes, the limit is ${MAX_MESSAGE_BYTES}`
     throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
   }
   if (retain) checkRoomInHeaders(topic, headers)

@@ -16,12 +16,13 @@ import {
   DIFFERENCES,
   Differences,
   Different,
-  PAGE_BYTES,
+  fitsPage,
   type Packed,
   PUSH,
   Push,
   Pushed,
   packed,
+  roomAt,
   Told,
   unpacked,
   wireBytes,
@@ -44,39 +45,45 @@ export function answerHolders(parts: Answering): void {
   host.handleReserved(ASK, (body, { from }) => {
     const ask = bodyAs(Ask, body)
     if (ask.isWriting) holders.noteWriter(from)
-    return whenLoaded(() => Told.encode(tell(parts, ask)))
+    return whenLoaded(() => Told.encode(tell(parts, ask, new Page(roomAt(host, from)))))
   })
   host.handleReserved(COMPARE, (body) =>
     whenLoaded(() => Compared.encode(compare(parts, bodyAs(Compare, body)))),
   )
-  host.handleReserved(DIFFERENCES, (body) => Different.encode(differences(parts, bodyAs(Differences, body))))
+  host.handleReserved(DIFFERENCES, (body, { from }) =>
+    Different.encode(differences(parts, bodyAs(Differences, body), new Page(roomAt(host, from)))),
+  )
   host.handleReserved(PUSH, async (body) => Pushed.encode(await take(parts, bodyAs(Push, body))))
 }
 
 /** Collects entries for one reply. */
 class Page {
   readonly entries: Packed[] = []
+  readonly #roomBytes: number
   #bytes = 0
 
-  get isFull(): boolean {
-    return this.#bytes >= PAGE_BYTES
+  constructor(roomBytes: number) {
+    this.#roomBytes = roomBytes
   }
 
-  add(entry: Entry, now: number): void {
+  /** Returns false when it must wait for the next page. One that fits no page is left out. */
+  add(entry: Entry, now: number): boolean {
+    const sizeBytes = wireBytes(entry)
+    if (sizeBytes > this.#roomBytes) return true
+    if (!fitsPage(this.#bytes, entry)) return false
     this.entries.push(packed(entry, now))
-    this.#bytes += wireBytes(entry)
+    this.#bytes += sizeBytes
+    return true
   }
 }
 
-function tell({ host, holding, isWriting }: Answering, ask: Ask): Told {
-  const page = new Page()
+function tell({ host, holding, isWriting }: Answering, ask: Ask, page: Page): Told {
   const owned: string[] = []
   let answered = 0
   for (const { topic, hash } of ask.topics) {
-    if (page.isFull) break
-    answered += 1
     const entry = holding.table.get(topic)
-    if (entry !== undefined && hashOf(entry) !== hash) page.add(entry, host.now)
+    if (entry !== undefined && hashOf(entry) !== hash && !page.add(entry, host.now)) break
+    answered += 1
     if (!ask.isWriting) continue
     if (entry !== undefined) entry.isContested = true
     if (entry?.isOwn === true || isWriting(topic)) owned.push(topic)
@@ -93,15 +100,13 @@ function compare({ holding }: Answering, { filters, known }: Compare): Compared 
   }
 }
 
-function differences({ host, holding }: Answering, { filters, buckets }: Differences): Different {
-  const page = new Page()
+function differences({ host, holding }: Answering, { filters, buckets }: Differences, page: Page): Different {
   const isWanted = matcher(filters)
   for (const [answered, { bucket, hashes }] of buckets.entries()) {
     const known = new Set(hashes)
     for (const entry of holding.table.inBucket(bucket)) {
       if (known.has(hashOf(entry)) || !isWanted(entry.topic)) continue
-      if (page.isFull) return { answered, entries: page.entries }
-      page.add(entry, host.now)
+      if (!page.add(entry, host.now)) return { answered, entries: page.entries }
     }
   }
   return { answered: buckets.length, entries: page.entries }

@@ -14,7 +14,7 @@ import {
   tuple,
   where,
 } from '../../../base/shapes.ts'
-import type { Body } from '../../../node/host.ts'
+import type { Body, Host } from '../../../node/host.ts'
 import { filterFault, topicFault } from '../filters.ts'
 import type { Entry } from './entry.ts'
 
@@ -25,6 +25,7 @@ export const bodyType = where<Body['type']>((body) => body === 'none' || body ==
 /** A message has about this size at most, unless one value is larger. */
 export const PAGE_BYTES = 400 * 1024
 export const PAGE_TOPICS = 1000
+const ENVELOPE_BYTES = 4096
 
 /** On the card of a holder: the filters whose values it keeps, and those that it has on disk. */
 export const RETAINED_KEY = 'zmqnet.retained'
@@ -60,7 +61,17 @@ export function unpacked(
 
 /** The bytes of an entry in a message, roughly. */
 export function wireBytes({ topic, body, headers }: Entry): number {
-  return 100 + topic.length + body.bytes.length + (headers?.length ?? 0)
+  return 100 + Buffer.byteLength(topic) + body.bytes.length + (headers?.length ?? 0)
+}
+
+/** Whether an entry may join a message with so many bytes. A large one travels alone, and so fails alone. */
+export function fitsPage(pageBytes: number, entry: Entry): boolean {
+  return pageBytes === 0 || pageBytes + wireBytes(entry) <= PAGE_BYTES
+}
+
+/** How many such bytes a member takes in one body. Its `maxBody` may be less than one value. */
+export function roomAt(host: Host, member: string): number {
+  return host.maxBodyBytes(member) - ENVELOPE_BYTES
 }
 
 /** Asks for the values of some topics, except those with the given hash. */

@@ -8,7 +8,7 @@ import type { Host } from '../../../node/host.ts'
 import type { Entry } from './entry.ts'
 import type { Holders } from './holders.ts'
 import type { Holding } from './holding.ts'
-import { PAGE_BYTES, PUSH, Push, Pushed, packed, wireBytes } from './messages.ts'
+import { fitsPage, PUSH, Push, Pushed, packed, roomAt, wireBytes } from './messages.ts'
 
 /** It includes the disk of the holder. */
 const PUSH_MS = 10_000
@@ -36,7 +36,7 @@ export class Pushes {
 
   async push(to: string, entry: Entry): Promise<Fate> {
     let parcel = this.#open.get(to)
-    if (parcel === undefined || parcel.bytes >= PAGE_BYTES) {
+    if (parcel === undefined || !fitsPage(parcel.bytes, entry)) {
       const entries: Entry[] = []
       const fates = Promise.resolve().then(() => {
         if (this.#open.get(to)?.entries === entries) this.#open.delete(to)
@@ -98,6 +98,7 @@ export class Pushes {
     entries: readonly Entry[],
     { isHandover, ms }: { isHandover: boolean; ms: number },
   ): Promise<(topic: string) => Fate> {
+    if (entries.some((entry) => wireBytes(entry) > roomAt(this.#host, to))) return () => 'unsaved'
     const { now } = this.#host
     const body = Push.encode({ entries: entries.map((entry) => packed(entry, now)), isHandover })
     try {
@@ -115,11 +116,12 @@ export class Pushes {
 function* pagesOf(all: readonly Entry[]): Generator<Entry[]> {
   let [page, bytes] = [[] as Entry[], 0]
   for (const entry of all) {
+    if (!fitsPage(bytes, entry)) {
+      yield page
+      ;[page, bytes] = [[], 0]
+    }
     page.push(entry)
     bytes += wireBytes(entry)
-    if (bytes < PAGE_BYTES) continue
-    yield page
-    ;[page, bytes] = [[], 0]
   }
   if (page.length > 0) yield page
 }
