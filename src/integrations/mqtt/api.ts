@@ -14,7 +14,7 @@ export interface MqttTls {
 export interface MqttRights {
   /** The filters of the topics on which it may publish, also as a will. Default: all. */
   readonly publish?: readonly string[] | undefined
-  /** One of these filters must cover each filter to which it subscribes. Default: all. */
+  /** The filters of the topics that it may read. Default: all. */
   readonly subscribe?: readonly string[] | undefined
 }
 
@@ -26,7 +26,8 @@ export interface MqttUser extends MqttRights {
 
 /** The contents of a users file. `hash` is what `addMqttUser` has made of the password. */
 export interface MqttUsers {
-  readonly version: 1
+  /** 2 allows `%c` and `%u` in filters, and the hashes of mosquitto. */
+  readonly version: 1 | 2
   readonly users: readonly (MqttRights & { readonly name: string; readonly hash: string })[]
 }
 
