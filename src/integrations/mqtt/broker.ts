@@ -11,6 +11,7 @@ import { covers, hasBadCharacters } from './filters.ts'
 import { Gate, type GateSettings } from './gate.ts'
 import { type Mesh, type Publication, unsavedText } from './intake.ts'
 import { type Message, messageOf } from './message.ts'
+import { REASON } from './packets.ts'
 import { Presence } from './presence.ts'
 import { type Conduct, type Credentials, REFUSED, type Verdict } from './protocol.ts'
 import { quoted, type Reports } from './reports.ts'
@@ -62,7 +63,8 @@ export class Broker implements Conduct {
       mesh,
       limits,
       excuses: this.#excuses,
-      onFault: (each, text) => this.fault(each, text),
+      onFault: (each, text, reason) => this.fault(each, text, reason),
+      onRefused: (each, text) => this.#parts.reports.refused(each, text),
       waking: () => this.#thaw.look(),
     })
     this.devices.add(device)
@@ -94,7 +96,7 @@ export class Broker implements Conduct {
   ready(device: Device): void {
     if (device.state !== 'greeting') return
     device.state = 'connected'
-    device.session?.attach(device.wire)
+    device.session?.attach(device.wire, device.hello as Hello)
     device.wire.resume()
   }
 
@@ -120,25 +122,27 @@ export class Broker implements Conduct {
     device.intake.take(message, session)
   }
 
-  subscribe(device: Device, filter: string, options: SubscriptionOptions): boolean {
+  subscribe(device: Device, filter: string, options: SubscriptionOptions): number | undefined {
     const { session, user, hello } = device
-    if (session === undefined) return false
+    if (session === undefined) return REASON.unspecified
+    let reason: number = filter.startsWith('$share/') ? REASON.noSharedSubscriptions : REASON.notAuthorized
     let fault = this.#gate.checkSubscribe(filter, user)
     if (fault === undefined) {
       const limit = this.sessions.subscribe(session, filter, options)
-      if (limit === undefined) return true
+      if (limit === undefined) return undefined
+      reason = REASON.quotaExceeded
       fault = `it may not subscribe to ${quoted(filter)}: ${limit}`
     }
     // The SUBACK of MQTT 3.1 cannot refuse.
     if (hello?.version === 3) this.fault(device, fault)
     else this.#parts.reports.refused(device, fault)
-    return false
+    return reason
   }
 
   subscribed({ session }: Device, filter: string): void {
     const subscription = session?.subscriptions.get(filter)
     if (session === undefined || subscription === undefined) return
-    session.offerValues(this.#values(filter, session), subscription.qos)
+    session.offerValues(this.#values(filter, session), subscription)
     this.sessions.trim(session)
   }
 
@@ -151,13 +155,13 @@ export class Broker implements Conduct {
     this.presence.leave(device, false)
   }
 
-  fault(device: Device, text: string): void {
+  fault(device: Device, text: string, reason: number = REASON.unspecified): void {
     const { state, session, id } = device
     if (state === 'ended') return
     const { reports } = this.#parts
     reports.refused(device, text)
     if (session?.isClean && session.waiting > 0) reports.dropped(id, session.waiting, 'it was disconnected')
-    this.presence.disconnect(device, true)
+    this.presence.disconnect(device, true, reason)
   }
 
   gone(device: Device, isBroken: boolean): void {
@@ -177,6 +181,7 @@ export class Broker implements Conduct {
     if (this.#thaw.look() !== undefined) return
     for (const device of this.devices) if (device.state !== 'ended') device.tick()
     this.sessions.tick(this.#parts.host.now)
+    this.presence.tick()
     this.presence.rivals.refresh()
   }
 
@@ -193,6 +198,11 @@ export class Broker implements Conduct {
       if (fault !== undefined) this.fault(device, fault)
       else Object.assign(device, { user, allowedTopic: undefined })
     }
+    for (const device of this.presence.awaited()) {
+      const user = users?.get(device.user?.name as string, device.id)
+      if (user === undefined || this.#gate.checkWill(device.hello as Hello, user) !== undefined)
+        this.presence.endDelay(device.id, false)
+    }
     for (const session of this.sessions.values()) {
       const user = users?.of(session)
       const faults = Array.from(session.subscriptions.keys(), (each) => this.#gate.checkSubscribe(each, user))
@@ -207,10 +217,10 @@ export class Broker implements Conduct {
 
   #forbid(device: Device, message: Publication, fault: string): void {
     // No client may send such a topic to any server (MQTT 3.1.1, 1.5.3 and 4.7).
-    if (/^$|[+#\0\ufffd]/.test(message.topic)) this.fault(device, fault)
+    if (/^$|[+#\0\ufffd]/.test(message.topic)) this.fault(device, fault, REASON.malformed)
     else {
       this.#parts.reports.refused(device, fault)
-      device.intake.drop(message)
+      device.intake.drop(message, REASON.notAuthorized)
     }
   }
 

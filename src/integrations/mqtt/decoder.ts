@@ -5,6 +5,7 @@
 
 import type { IConnectPacket, Packet, Parser } from 'mqtt-packet'
 import { bodyStart, CONNECT, PUBREL, SUBSCRIBE, UNSUBSCRIBE } from './packets.ts'
+import { Fields, readProperties } from './properties.ts'
 
 export const UNKNOWN_VERSION = 'Invalid protocol version'
 const DUP = 8
@@ -12,6 +13,25 @@ const DUP = 8
 const NOT_UTF8 = '\ufffd'
 const BAD_FILTER = /^$|\0|#.|[^/][+#]|\+[^/]/s
 
+/** Beside user properties. Those of a message are checked where they are read. */
+const PROPERTIES: Partial<Record<Packet['cmd'], readonly string[]>> = {
+  connect: [
+    'sessionExpiryInterval',
+    'receiveMaximum',
+    'maximumPacketSize',
+    'topicAliasMaximum',
+    'requestResponseInformation',
+    'requestProblemInformation',
+    'authenticationMethod',
+    'authenticationData',
+  ],
+  subscribe: ['subscriptionIdentifier'],
+  unsubscribe: [],
+  disconnect: ['sessionExpiryInterval', 'reasonString'],
+}
+const NEVER_ZERO = ['receiveMaximum', 'maximumPacketSize', 'subscriptionIdentifier']
+
+/** A PUBLISH or a will of MQTT 5 also gets the `headers` for the mesh. */
 export class Decoder {
   readonly #parser: Parser
   #version: number | undefined
@@ -31,35 +51,60 @@ export class Decoder {
     if (type === CONNECT && this.#version !== undefined) return 'it is a second CONNECT'
     // Only MQTT 3.1 marks these when it repeats them.
     if (this.#version === 3 && [PUBREL, SUBSCRIBE, UNSUBSCRIBE].includes(type ^ DUP)) bytes[0] = type ^ DUP
-    const packet = this.#parse(bytes)
-    if (typeof packet === 'string') return packet
-    if (packet.cmd !== 'connect') return faultOf(packet, this.#version as number) ?? packet
-    this.#version = packet.protocolVersion
-    if (packet.clientId.includes(NOT_UTF8)) packet.clientId = foreignIdOf(bytes)
-    return connectFault(packet) ?? packet
-  }
-
-  #parse(bytes: Buffer): Packet | string {
-    this.#result = undefined
     try {
-      this.#parser.parse(bytes)
+      return this.#parse(bytes)
     } catch (error) {
       return (error as Error).message
     }
-    return this.#result ?? 'it is incomplete'
+  }
+
+  #parse(bytes: Buffer): Packet | string {
+    this.#parser.parse(bytes)
+    const packet = this.#result ?? 'it is incomplete'
+    this.#result = undefined
+    if (typeof packet === 'string') return packet
+    if (packet.cmd === 'connect') {
+      this.#version = packet.protocolVersion
+      completeConnect(packet, bytes)
+      return connectFault(packet) ?? propertiesFault(packet) ?? packet
+    }
+    const fault = faultOf(packet, this.#version as number)
+    if (fault !== undefined || this.#version !== 5) return fault ?? packet
+    if (packet.cmd !== 'publish') return propertiesFault(packet) ?? packet
+    const start = bodyStart(bytes)
+    const fields = new Fields(bytes, start + 2 + bytes.readUInt16BE(start) + (packet.qos > 0 ? 2 : 0))
+    return Object.assign(packet, { headers: readProperties(fields, false) })
   }
 }
 
-/** Old firmware has ids in Latin-1. The mark at the end keeps them apart from each id in UTF-8. */
-function foreignIdOf(connect: Buffer): string {
-  const name = bodyStart(connect)
-  const id = name + 2 + connect.readUInt16BE(name) + 4
-  return connect.toString('latin1', id + 2, id + 2 + connect.readUInt16BE(id)) + NOT_UTF8
+function completeConnect(packet: IConnectPacket, bytes: Buffer): void {
+  const fields = new Fields(bytes, bodyStart(bytes))
+  const hasProperties = packet.protocolVersion === 5
+  // The name of the protocol, its version, the flags and the keep-alive.
+  fields.take(fields.number(2) + 4)
+  if (hasProperties) fields.take(fields.variable())
+  const id = fields.binary()
+  // Old firmware has ids in Latin-1. The mark at the end keeps them apart from each id in UTF-8.
+  if (packet.clientId.includes(NOT_UTF8)) packet.clientId = id.toString('latin1') + NOT_UTF8
+  if (hasProperties && packet.will) Object.assign(packet.will, { headers: readProperties(fields, true) })
+}
+
+/** The parser makes a list of a repeated property, and -1, null or false of one that is cut off. */
+function propertiesFault(packet: Packet): string | undefined {
+  const allowed = PROPERTIES[packet.cmd] ?? ['reasonString']
+  for (const [name, value] of Object.entries((packet as IConnectPacket).properties ?? {})) {
+    if (name === 'userProperties') continue
+    const isWrong =
+      Array.isArray(value) || value === -1 || value === null || (!value && NEVER_ZERO.includes(name))
+    if (isWrong || !allowed.includes(name)) return `its property ${name} is wrong`
+  }
+  return undefined
 }
 
 function connectFault({ clientId, username = '', will }: IConnectPacket): string | undefined {
   if (clientId.includes('\0')) return 'its client id has a null character'
   if (/[\0\ufffd]/.test(username)) return 'its user name has a null character, or is not UTF-8'
+  if (Array.isArray(will?.properties?.willDelayInterval)) return 'its will has two delays'
   return (will?.qos ?? 0) > 2 ? 'its will has QoS 3' : undefined
 }
 
@@ -74,6 +119,7 @@ function faultOf(packet: Packet, version: number): string | undefined {
     case 'unsubscribe':
       return filtersFault(packet.unsubscriptions)
     default:
+      if (version === 5 && packet.cmd !== 'pingreq') return undefined
       return packet.length === (packet.messageId === undefined ? 0 : 2) ? undefined : 'it is too long'
   }
 }

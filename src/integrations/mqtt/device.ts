@@ -5,17 +5,21 @@
 import type { Duplex } from 'node:stream'
 import { Intake, type IntakeParts, type Mesh, type Publication } from './intake.ts'
 import { type Limits, TICK_MS } from './limits.ts'
-import type { Session } from './session.ts'
+import { disconnection, REASON } from './packets.ts'
+import type { Session, Terms } from './session.ts'
 import type { Rights } from './users-file.ts'
 import { Wire } from './wire.ts'
 
 /** What CONNECT says, without the password. */
-export interface Hello {
+export interface Hello extends Terms {
   readonly id: string
-  readonly version: number
+  /** Whether a former session ends. */
   readonly isClean: boolean
+  /** How long the new one outlasts the connection. */
+  readonly expiryMs: number
   readonly keepAliveMs: number
   readonly will: Publication | undefined
+  readonly willDelayMs: number
 }
 
 export interface DeviceParts {
@@ -23,7 +27,8 @@ export interface DeviceParts {
   readonly limits: Limits
   readonly excuses: IntakeParts['excuses']
   /** Must end the connection. */
-  onFault(device: Device, text: string): void
+  onFault(device: Device, text: string, reason?: number): void
+  onRefused(device: Device, text: string): void
   waking(): Promise<void> | undefined
 }
 
@@ -51,11 +56,23 @@ export class Device {
 
   constructor(socket: Duplex, address: string, parts: DeviceParts) {
     const { mesh, limits, waking, excuses } = parts
-    const onFault = (text: string): void => parts.onFault(this, text)
+    const onFault = (text: string, reason?: number): void => parts.onFault(this, text, reason)
     this.address = address
     this.#parts = parts
     this.wire = new Wire(socket, { onFault, onRoom: () => this.#pump(), waking }, limits)
-    this.intake = new Intake({ mesh, wire: this.wire, maxBytes: limits.unconfirmedBytes, excuses, onFault })
+    this.intake = new Intake({
+      mesh,
+      wire: this.wire,
+      maxBytes: limits.unconfirmedBytes,
+      excuses,
+      onFault,
+      hasReasons: () => this.hello?.version === 5,
+      onRefused: (text) => parts.onRefused(this, text),
+    })
+  }
+
+  get limits(): Limits {
+    return this.#parts.limits
   }
 
   get id(): string {
@@ -86,6 +103,11 @@ export class Device {
       })
   }
 
+  /** Only MQTT 5 has a packet for this. */
+  announceEnd(reason: number): void {
+    if (this.state === 'connected' && this.hello?.version === 5) this.wire.write(disconnection(reason))
+  }
+
   tick(): void {
     const { wire, session } = this
     this.#ageMs += TICK_MS
@@ -94,7 +116,14 @@ export class Device {
     wire.wasHeard = false
     if (this.state === 'connected') session?.tick()
     const fault = this.#overdue()
-    if (fault !== undefined) this.#parts.onFault(this, fault)
+    if (fault !== undefined)
+      this.#parts.onFault(this, fault, this.#isSilent() ? REASON.keepAliveTimeout : undefined)
+  }
+
+  /** MQTT 3.1.1, 3.1.2.10. */
+  #isSilent(): boolean {
+    const keepAliveMs = this.hello?.keepAliveMs ?? 0
+    return keepAliveMs > 0 && this.#quietMs >= keepAliveMs * 1.5
   }
 
   #pump(): void {
@@ -108,8 +137,7 @@ export class Device {
       return this.#ageMs > connectMs ? `it has sent no CONNECT within ${connectMs / 1000} s` : undefined
     if (this.state !== 'connected')
       return this.#ageMs > admissionMs ? 'too many passwords wait for their check' : undefined
-    // MQTT 3.1.1, 3.1.2.10.
-    if (hello.keepAliveMs > 0 && this.#quietMs >= hello.keepAliveMs * 1.5)
+    if (this.#isSilent())
       return `it has been silent for longer than its keep-alive of ${hello.keepAliveMs / 1000} s`
     if (session !== undefined && session.waiting > 0 && session.stalledMs > stalledMs)
       return `it does not read or acknowledge its messages, for ${stalledMs / 1000} s now`

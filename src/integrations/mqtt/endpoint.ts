@@ -13,6 +13,7 @@ import { type Limits, TICK_MS } from './limits.ts'
 import { Listeners } from './listeners.ts'
 import { loadCodec } from './load.ts'
 import type { Settings } from './options.ts'
+import { REASON } from './packets.ts'
 import { type Codec, Conversation } from './protocol.ts'
 import { Reports } from './reports.ts'
 import { CARD_KEY } from './rivals.ts'
@@ -96,6 +97,7 @@ export class Endpoint {
     const host = this.#host
     const { presence, devices } = this.#broker
     const onTakenForDead = (): void => {
+      for (const { id } of presence.awaited()) presence.endDelay(id, false)
       for (const device of devices) {
         if (device.state !== 'connected') continue
         presence.forgetWill(device)
@@ -140,6 +142,7 @@ export class Endpoint {
     await this.#drain()
     this.#broker.phase = 'silent'
     for (const device of devices) if (device.state === 'connected') void presence.publishWill(device)
+    for (const { id } of presence.awaited()) presence.endDelay(id, true)
     await this.#drain()
     await this.#end()
   }
@@ -165,6 +168,7 @@ export class Endpoint {
     for (const session of sessions.values())
       if (session.waiting > 0) this.#reports.dropped(session.id, session.waiting, 'the endpoint closes')
     for (const device of devices) {
+      device.announceEnd(REASON.shuttingDown)
       // A closing node leaves the wills that it could not publish to the others, so they stay noted.
       if (host.isClosing) device.state = 'ended'
       presence.disconnect(device, false)

@@ -34,7 +34,7 @@ export class Gate {
     const hello = device.hello as Hello
     if (hello.id.length > limits.idLength)
       return { code: REFUSED.id, text: `its client id has more than ${limits.idLength} characters` }
-    if (hello.id === '' && !hello.isClean)
+    if (hello.id === '' && !hello.isClean && hello.version < 5)
       return { code: REFUSED.id, text: 'it wants a lasting session, and has no client id' }
     const id = hello.id === '' ? `auto-${randomUUID()}` : hello.id
     if (users !== undefined) {

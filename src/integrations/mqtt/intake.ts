@@ -7,13 +7,19 @@ import { Fifo } from '../../base/fifo.ts'
 import type { Published, PublishOptions, TopicsOfClient } from '../../features/topics/api.ts'
 import type { MessageHeaders } from '../../node/api/messages.ts'
 import { QOS_HEADERS, type Qos, SENDER_HEADER } from './message.ts'
-import { acknowledgement, PUBACK, PUBREC } from './packets.ts'
+import { acknowledgement, PUBACK, PUBREC, REASON } from './packets.ts'
 import type { Session } from './session.ts'
 import type { Wire } from './wire.ts'
 
 /** What a message takes in memory while it waits, beside its payload. */
 const MESSAGE_BYTES = 256
 const CONFIRMED = Promise.resolve(undefined)
+
+/** The errors of the mesh that a repetition would get again. */
+const REFUSALS: Readonly<Record<string, number>> = {
+  TOO_LARGE: REASON.quotaExceeded,
+  INVALID_ARGUMENT: REASON.notAccepted,
+}
 
 /** A PUBLISH or a will. */
 export interface Publication {
@@ -53,6 +59,9 @@ export interface IntakeParts {
   readonly maxBytes: number
   /** Whether the message counts as confirmed, although these holders could not save it. */
   excuses(topic: string, unsaved: readonly string[]): boolean
+  /** Whether the device can be told that a message is refused, as in MQTT 5. */
+  hasReasons(): boolean
+  onRefused(text: string): void
   onFault(text: string): void
 }
 
@@ -60,6 +69,7 @@ interface Owed {
   readonly type: number
   readonly id: number
   isDue: boolean
+  reason?: number | undefined
 }
 
 export class Intake {
@@ -96,19 +106,22 @@ export class Intake {
     }
     const owed = this.#owe(message)
     const confirmed = qos === 1 ? this.#confirm(message) : this.#confirmOnce(message, unreleased)
-    confirmed.then(() => {
-      this.#acknowledge(owed)
-      this.#settle()
-    }, this.#fail)
+    confirmed.then(
+      () => {
+        this.#acknowledge(owed)
+        this.#settle()
+      },
+      (error: Error) => this.#fail(error, owed),
+    )
   }
 
   /** Acknowledges a message in its turn, without publishing it. Otherwise the device would repeat it. */
-  drop(message: Publication): void {
+  drop(message: Publication, reason: number): void {
     if (message.qos === 0) return
     const owed = this.#owe(message)
     // It waits behind an open message, so it counts like one.
     if (this.#open > 0) this.#count(MESSAGE_BYTES)
-    this.#acknowledge(owed)
+    this.#acknowledge(owed, this.#parts.hasReasons() ? reason : undefined)
   }
 
   #count(bytes: number): void {
@@ -122,11 +135,12 @@ export class Intake {
     return owed
   }
 
-  #acknowledge(owed: Owed): void {
+  #acknowledge(owed: Owed, reason?: number): void {
+    owed.reason = reason
     owed.isDue = true
     for (let first = this.#owed.first; first?.isDue; first = this.#owed.first) {
       this.#owed.shift()
-      this.#parts.wire.write(acknowledgement(first.type, first.id))
+      this.#parts.wire.write(acknowledgement(first.type, first.id, first.reason))
     }
   }
 
@@ -162,8 +176,16 @@ export class Intake {
     if (this.#parts.wire.isHeld) this.#parts.wire.hold(false)
   }
 
-  readonly #fail = (error: Error): void =>
-    this.#parts.onFault(`its message is not confirmed: ${error.message}`)
+  readonly #fail = ({ message, code = '' }: Error & { code?: string }, owed?: Owed): void => {
+    const reason = this.#parts.hasReasons() ? REFUSALS[code] : undefined
+    if (reason === undefined) {
+      this.#parts.onFault(`its message is not confirmed: ${message}`)
+      return
+    }
+    this.#parts.onRefused(`its message is refused: ${message}`)
+    if (owed !== undefined) this.#acknowledge(owed, reason)
+    this.#settle()
+  }
 }
 
 export function unsavedText(unsaved: readonly string[]): string {

@@ -4,6 +4,7 @@
 
 import type { About } from '../../features/topics/api.ts'
 import { payloadOf } from './payload.ts'
+import { propertiesOf } from './properties.ts'
 
 export type Qos = 0 | 1 | 2
 
@@ -26,6 +27,10 @@ export interface Message {
   /** Whether it was published with `retain`. */
   readonly isRetained: boolean
   readonly sender: string | undefined
+  /** For devices of MQTT 5. */
+  readonly properties: Buffer
+  /** On the clock of `performance`. */
+  readonly expiresAt: number | undefined
   /** How many sessions keep it. */
   holders: number
 }
@@ -35,12 +40,20 @@ export interface Delivery {
   readonly message: Message
   readonly qos: Qos
   readonly retain: boolean
+  /** The identifiers of the subscriptions that it matches. */
+  readonly ids: readonly number[]
+  isRepeated?: boolean
   /** With QoS 2: the device has it, and only PUBREL may be repeated. */
   isReceived?: boolean
 }
 
+/** Most messages have the very headers of the one before. */
+let last = { headers: {}, ...propertiesOf({}) }
+
 /** Throws for a value that JSON cannot express. */
-export function messageOf(value: unknown, { topic, headers, retained }: About): Message {
+export function messageOf(value: unknown, { topic, headers, retained, ageMs }: About): Message {
+  if (headers !== last.headers) last = { headers, ...propertiesOf(headers) }
+  const expiresAt = last.expiryMs && performance.now() - ageMs + last.expiryMs
   const given = headers[QOS_HEADER]
   const qos = given === '0' ? 0 : given === '2' ? 2 : 1
   return {
@@ -49,6 +62,8 @@ export function messageOf(value: unknown, { topic, headers, retained }: About): 
     qos,
     isRetained: retained === true,
     sender: headers[SENDER_HEADER],
+    properties: last.bytes,
+    expiresAt,
     holders: 0,
   }
 }

@@ -18,6 +18,29 @@ export const PINGRESP = Buffer.from([0xd0, 0])
 /** CONNACK, SUBACK, UNSUBACK and PINGRESP. */
 const NOT_OF_DEVICES = [2, 9, 11, 13]
 
+/** The reason codes of MQTT 5 (section 2.4). */
+export const REASON = {
+  noSubscription: 0x11,
+  unspecified: 0x80,
+  malformed: 0x81,
+  protocolError: 0x82,
+  notAccepted: 0x83,
+  notAuthorized: 0x87,
+  shuttingDown: 0x8b,
+  badAuthenticationMethod: 0x8c,
+  keepAliveTimeout: 0x8d,
+  takenOver: 0x8e,
+  unknownPacketId: 0x92,
+  topicAliasInvalid: 0x94,
+  packetTooLarge: 0x95,
+  quotaExceeded: 0x97,
+  noSharedSubscriptions: 0x9e,
+} as const
+
+export function disconnection(reason: number): Buffer {
+  return Buffer.of(0xe0, 2, reason, 0)
+}
+
 /** Where the fixed header of a whole packet ends. */
 export function bodyStart(packet: Buffer): number {
   let at = 1
@@ -25,7 +48,9 @@ export function bodyStart(packet: Buffer): number {
   return at + 1
 }
 
-export function acknowledgement(type: number, id: number): Buffer {
+/** Only MQTT 5 has a `reason`. */
+export function acknowledgement(type: number, id: number, reason?: number): Buffer {
+  if (reason !== undefined) return Buffer.of(type, 3, id >> 8, id, reason)
   const bytes = Buffer.allocUnsafe(4)
   bytes[0] = type
   bytes[1] = 2
@@ -33,10 +58,14 @@ export function acknowledgement(type: number, id: number): Buffer {
   return bytes
 }
 
-/** A PUBLISH up to its payload. */
-export function publishHead({ message, qos, retain }: Delivery, id: number, isRepeated = false): Buffer {
+/** A PUBLISH up to its payload. Only MQTT 5 has `properties`. */
+export function publishHead(
+  { message, qos, retain, isRepeated }: Delivery,
+  id: number,
+  properties?: Buffer,
+): Buffer {
   const topicBytes = Buffer.byteLength(message.topic)
-  const variableBytes = 2 + topicBytes + (qos > 0 ? 2 : 0)
+  const variableBytes = 2 + topicBytes + (qos > 0 ? 2 : 0) + (properties?.length ?? 0)
   let length = variableBytes + message.payload.length
   const lengthBytes = length < 2 ** 7 ? 1 : length < 2 ** 14 ? 2 : length < 2 ** 21 ? 3 : 4
   const head = Buffer.allocUnsafe(1 + lengthBytes + variableBytes)
@@ -45,7 +74,8 @@ export function publishHead({ message, qos, retain }: Delivery, id: number, isRe
     head[at] = (length & 0x7f) | (at < lengthBytes ? 0x80 : 0)
   head.writeUInt16BE(topicBytes, 1 + lengthBytes)
   head.write(message.topic, 3 + lengthBytes)
-  if (qos > 0) head.writeUInt16BE(id, head.length - 2)
+  if (qos > 0) head.writeUInt16BE(id, 3 + lengthBytes + topicBytes)
+  properties?.copy(head, head.length - properties.length)
   return head
 }
 
@@ -54,6 +84,7 @@ export class Framing {
   hasConnect = false
   /** Why the bytes cannot be accepted. */
   fault: string | undefined
+  reason: number = REASON.malformed
   readonly #limits: Pick<Limits, 'connectBytes' | 'packetBytes'>
   /** How many bytes of the fixed header are read; 0 between packets and in a body. */
   #headBytes = 0
@@ -106,6 +137,7 @@ export class Framing {
     this.#bodyBytes = this.#length
     const limit = this.hasConnect ? this.#limits.packetBytes : this.#limits.connectBytes
     if (this.#length <= limit) return undefined
+    this.reason = REASON.packetTooLarge
     return `a packet is too large: it declares ${this.#length} bytes, the limit is ${limit}`
   }
 }

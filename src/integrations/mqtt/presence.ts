@@ -8,6 +8,7 @@ import type { Host } from '../../node/host.ts'
 import type { Device, Hello } from './device.ts'
 import { type Mesh, meshValueOf, type Publication, publishInto } from './intake.ts'
 import { QOS_HEADERS } from './message.ts'
+import { REASON } from './packets.ts'
 import { REFUSED, type Verdict } from './protocol.ts'
 import type { Reports } from './reports.ts'
 import { type Connection, mayTakeOver, Rivals } from './rivals.ts'
@@ -37,6 +38,8 @@ export class Presence {
   readonly #wills = new Map<string, Promise<unknown>>()
   /** The devices whose wills are published or void. */
   readonly #withoutWill = new WeakSet<Device>()
+  /** The wills that wait for their delay. They stay noted in the mesh, and end with their session. */
+  readonly #delayed = new Map<string, { readonly device: Device; readonly dueAt: number }>()
 
   constructor(parts: PresenceParts) {
     this.#parts = parts
@@ -65,14 +68,16 @@ export class Presence {
 
   async enter(device: Device): Promise<Verdict> {
     const { host, sessions, topics } = this.#parts
-    const { id, isClean, will } = device.hello as Hello
+    const { id, isClean, expiryMs, will } = device.hello as Hello
     const user = device.user?.name
     const isIn = (state: Device['state']): boolean => device.state === state
+    if (isClean || this.#delayed.get(id)?.device.user?.name !== user) this.endDelay(id, true)
     await this.#patiently(this.#wills.get(id))
     if (!isIn('stranger')) return TAKEN
     const former = this.#holders.get(id)
     if (former && !mayTakeOver(user, former.user?.name)) return { code: REFUSED.id, text: OF_ANOTHER_USER }
     this.#holders.set(id, device)
+    this.endDelay(id, false)
     if (former !== undefined) this.#replace(former, host.name)
     device.state = 'greeting'
     device.since = host.now
@@ -87,28 +92,58 @@ export class Presence {
     if (!isIn('greeting')) return TAKEN
     const { session, isPresent } = sessions.open({ id, user, isClean })
     device.session = session
+    session.expiryMs = expiryMs
     session.connectedAt = device.since
     return { isPresent }
   }
 
-  /** Ends a connection at once. */
-  disconnect(device: Device, withWill: boolean): void {
+  /** Ends a connection at once. A device of MQTT 5 is told the `reason`. */
+  disconnect(device: Device, withWill: boolean, reason?: number): void {
+    if (reason !== undefined) device.announceEnd(reason)
     this.leave(device, withWill)
     device.wire.close()
   }
 
   /** Takes its id and its session from a device. Its socket may still get a last packet. */
   leave(device: Device, withWill: boolean): void {
-    const { host, sessions, topics } = this.#parts
-    const { id, state, session } = device
+    const { host, sessions } = this.#parts
+    const { id, state, session, hello } = device
     if (state === 'ended') return
     device.state = 'ended'
     device.session = undefined
     if (session !== undefined) sessions.leave(session, host.now)
     if (this.#holders.get(id) !== device) return
     this.#holders.delete(id)
-    const withdraw = (): unknown => this.#holders.has(id) || topics.disconnected(id)
-    if (withWill && state === 'connected') void this.publishWill(device).then(withdraw)
+    const isDue = withWill && state === 'connected' && !this.#withoutWill.has(device)
+    const delayMs = Math.min(hello?.willDelayMs ?? 0, session?.expiryMs ?? 0)
+    if (isDue && delayMs > 0) this.#delayed.set(id, { device, dueAt: host.now + delayMs })
+    else this.#settleWill(device, withWill && state === 'connected')
+  }
+
+  /** The devices that have gone, and whose wills wait for their delay. */
+  awaited(): Device[] {
+    return Array.from(this.#delayed.values(), ({ device }) => device)
+  }
+
+  endDelay(id: string, withWill: boolean): void {
+    const delayed = this.#delayed.get(id)
+    if (delayed === undefined) return
+    this.#delayed.delete(id)
+    this.#settleWill(delayed.device, withWill)
+  }
+
+  tick(): void {
+    const { host, sessions } = this.#parts
+    if (host.isClosing) return
+    for (const [id, { dueAt }] of this.#delayed)
+      if (host.now >= dueAt || sessions.get(id) === undefined) this.endDelay(id, true)
+  }
+
+  #settleWill(device: Device, withWill: boolean): void {
+    const { id } = device
+    const withdraw = (): unknown =>
+      this.#holders.has(id) || this.#delayed.has(id) || this.#parts.topics.disconnected(id)
+    if (withWill) void this.publishWill(device).then(withdraw)
     else withdraw()
   }
 
@@ -182,13 +217,14 @@ export class Presence {
 
   #replace(device: Device, node: string): void {
     this.#parts.reports.replaced(device, node)
-    this.disconnect(device, false)
+    this.disconnect(device, false, REASON.takenOver)
   }
 
   #moved({ id, ageMs, user }: Connection, node: string): Promise<unknown> | undefined {
     const { host, sessions } = this.#parts
     const session = sessions.get(id)
     if (session !== undefined && host.now - ageMs >= session.connectedAt) {
+      this.endDelay(id, session.user !== user)
       const loss = session.waiting > 0 ? `it has moved to ${node}` : undefined
       sessions.end(session, session.user === user ? loss : `another user has its id, at ${node}`)
     }
@@ -211,6 +247,6 @@ export class Presence {
 }
 
 function willOf(will: Publication): Parameters<TopicsForEndpoints['connected']>[1] {
-  const headers = QOS_HEADERS[will.qos]
-  return { topic: will.topic, value: meshValueOf(will), retain: will.retain, ...(headers && { headers }) }
+  const headers = { ...QOS_HEADERS[will.qos], ...will.headers }
+  return { topic: will.topic, value: meshValueOf(will), retain: will.retain, headers }
 }

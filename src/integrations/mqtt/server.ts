@@ -17,7 +17,7 @@ export { bridgeMqtt } from './bridge/bridge.ts'
 export { addMqttUser, removeMqttUser } from './users-edit.ts'
 
 /**
- * Lets devices with MQTT 3.1 and 3.1.1 use the topics of the mesh. Resolves when it has
+ * Lets devices with MQTT 3.1, 3.1.1 and 5 use the topics of the mesh. Resolves when it has
  * the retained values and listens. Throws CONFIG or ADDRESS_IN_USE.
  */
 export async function serveMqtt(

@@ -7,6 +7,7 @@ import { Fifo } from '../../base/fifo.ts'
 import { type Limits, TICK_MS } from './limits.ts'
 import type { Delivery, Message, Qos } from './message.ts'
 import { acknowledgement, PUBREL, publishHead } from './packets.ts'
+import { propertyBlock } from './properties.ts'
 
 /** What a message takes in memory beside its topic and payload, and what each session adds. */
 const MESSAGE_BYTES = 96
@@ -14,6 +15,7 @@ const ITEM_BYTES = 48
 /** For the retained values of one subscription. They are read when their turn comes. */
 const VALUES_BYTES = 256
 const MAX_ID = 65_535
+const NO_PROPERTIES = Buffer.of(0)
 
 /** The connection of a session. */
 export interface Outlet {
@@ -21,14 +23,25 @@ export interface Outlet {
   write(bytes: Uint8Array): void
 }
 
+/** What a device has said that it can take. */
+export interface Terms {
+  readonly version: number
+  /** Messages that it has not acknowledged. */
+  readonly maxInFlight: number
+  readonly maxPacketBytes: number
+}
+
 /** What the sessions of an endpoint share. */
 export interface Shared {
   readonly limits: Limits
   readonly counts: { sent: number }
   queuedBytes: number
+  onDropped(id: string, count: number, why: string): void
 }
 
-type Item = Delivery | { readonly values: Iterator<Message>; readonly qos: Qos }
+type Item =
+  | Delivery
+  | { readonly values: Iterator<Message>; readonly qos: Qos; readonly ids: readonly number[] }
 
 export interface SubscriptionOptions {
   readonly qos: Qos
@@ -36,6 +49,8 @@ export interface SubscriptionOptions {
   readonly noLocal: boolean
   /** Whether new messages keep their retain flag. */
   readonly keepsRetain: boolean
+  /** Its identifier, if it has one. */
+  readonly ids: readonly number[]
 }
 
 export interface Subscription extends SubscriptionOptions {
@@ -46,8 +61,8 @@ export interface Subscription extends SubscriptionOptions {
 export class Session {
   readonly id: string
   readonly user: string | undefined
-  /** Whether it ends with its connection. */
-  readonly isClean: boolean
+  /** How long it outlasts its connection. */
+  expiryMs = 0
   readonly subscriptions = new Map<string, Subscription>()
   /** The QoS 2 messages of the device that it has not released, with their way into the mesh. */
   readonly unreleased = new Map<number, Promise<unknown>>()
@@ -66,14 +81,21 @@ export class Session {
   readonly #shared: Shared
   readonly #queue = new Fifo<Item>()
   readonly #inFlight = new Map<number, Delivery>()
+  /** The ids in flight that the present connection has not got yet. */
+  #toRepeat = new Set<number>()
+  #terms: Terms = { version: 4, maxInFlight: 0, maxPacketBytes: 0 }
   #inFlightBytes = 0
   #lastId = 0
 
-  constructor(shared: Shared, { id, user, isClean }: Pick<Session, 'id' | 'user' | 'isClean'>) {
+  constructor(shared: Shared, { id, user }: Pick<Session, 'id' | 'user'>) {
     this.#shared = shared
     this.id = id
     this.user = user
-    this.isClean = isClean
+  }
+
+  /** Whether it ends with its connection. */
+  get isClean(): boolean {
+    return this.expiryMs === 0
   }
 
   get waiting(): number {
@@ -85,14 +107,11 @@ export class Session {
   }
 
   /** MQTT 3.1.1, 4.4: what was in flight goes first, with its former ids. */
-  attach(outlet: Outlet): void {
+  attach(outlet: Outlet, terms: Terms): void {
     this.outlet = outlet
     this.stalledMs = 0
-    for (const [id, delivery] of this.#inFlight) {
-      const { message, isReceived } = delivery
-      outlet.write(isReceived ? acknowledgement(PUBREL, id) : publishHead(delivery, id, true))
-      if (!isReceived) outlet.write(message.payload)
-    }
+    this.#terms = terms
+    this.#toRepeat = new Set(this.#inFlight.keys())
     this.pump()
   }
 
@@ -107,15 +126,16 @@ export class Session {
     }
   }
 
-  offerValues(values: Iterator<Message>, qos: Qos): void {
+  offerValues(values: Iterator<Message>, { qos, ids }: SubscriptionOptions): void {
     this.#count(VALUES_BYTES)
-    this.#queue.push({ values, qos })
+    this.#queue.push({ values, qos, ids })
     this.pump()
   }
 
   /** Call this when the device has taken something. */
   pump(): void {
     const before = this.bytes
+    if (this.#toRepeat.size > 0) this.#repeat()
     for (let item = this.#queue.first; item && this.#maySend(item.qos); item = this.#queue.first) {
       this.stalledMs = 0
       if ('message' in item) {
@@ -129,7 +149,7 @@ export class Session {
       else {
         const qos = Math.min(item.qos, value.qos) as Qos
         if (qos > 0) this.#keep(value)
-        this.#send({ message: value, qos, retain: true })
+        this.#send({ message: value, qos, retain: true, ids: item.ids })
       }
     }
     if (this.bytes < before) this.onProgress?.()
@@ -149,11 +169,8 @@ export class Session {
 
   /** PUBACK or PUBCOMP has come. */
   acknowledged(id: number): void {
-    const delivery = this.#inFlight.get(id)
-    if (delivery === undefined) return
-    this.#inFlight.delete(id)
-    this.#inFlightBytes -= delivery.message.payload.length
-    this.#release(delivery.message)
+    if (!this.#inFlight.has(id)) return
+    this.#finish(id)
     this.stalledMs = 0
     this.pump()
     this.onProgress?.()
@@ -180,29 +197,66 @@ export class Session {
     while (this.#queue.size > 0) this.dropOldest()
     for (const { message } of this.#inFlight.values()) this.#release(message)
     this.#inFlight.clear()
+    this.#toRepeat.clear()
     this.#inFlightBytes = 0
     return size
   }
 
   #maySend(qos: Qos): boolean {
-    if (this.outlet === undefined || this.outlet.isFull) return false
+    if (this.outlet === undefined || this.outlet.isFull || this.#toRepeat.size > 0) return false
     if (qos === 0) return true
     const { inFlight, inFlightBytes } = this.#shared.limits
-    return this.#inFlight.size < inFlight && this.#inFlightBytes < inFlightBytes
+    return (
+      this.#inFlight.size < Math.min(inFlight, this.#terms.maxInFlight) && this.#inFlightBytes < inFlightBytes
+    )
+  }
+
+  #repeat(): void {
+    for (const id of this.#toRepeat) {
+      if (this.outlet === undefined || this.#inFlight.size - this.#toRepeat.size >= this.#terms.maxInFlight)
+        return
+      this.#toRepeat.delete(id)
+      const delivery = this.#inFlight.get(id) as Delivery
+      delivery.isRepeated = true
+      if (delivery.isReceived) this.outlet.write(acknowledgement(PUBREL, id))
+      else if (!this.#write(delivery, id)) this.#finish(id)
+    }
   }
 
   #send(delivery: Delivery): void {
     const { message, qos } = delivery
-    const outlet = this.outlet as Outlet
     if (qos > 0) {
       do this.#lastId = (this.#lastId % MAX_ID) + 1
       while (this.#inFlight.has(this.#lastId))
       this.#inFlight.set(this.#lastId, delivery)
       this.#inFlightBytes += message.payload.length
     }
-    outlet.write(publishHead(delivery, this.#lastId))
-    outlet.write(message.payload)
-    this.#shared.counts.sent += 1
+    const isExpired = message.expiresAt !== undefined && message.expiresAt <= performance.now()
+    if (!isExpired && this.#write(delivery, this.#lastId)) this.#shared.counts.sent += 1
+    else if (qos > 0) this.#finish(this.#lastId)
+  }
+
+  /** Returns false when it is too large for the device. */
+  #write(delivery: Delivery, id: number): boolean {
+    const { version, maxPacketBytes } = this.#terms
+    const outlet = this.outlet as Outlet
+    const { payload } = delivery.message
+    const head = publishHead(delivery, id, version === 5 ? propertiesFor(delivery) : undefined)
+    if (head.length + payload.length > maxPacketBytes) {
+      this.#shared.onDropped(this.id, 1, `it takes no packet of more than ${maxPacketBytes} bytes`)
+      return false
+    }
+    outlet.write(head)
+    outlet.write(payload)
+    return true
+  }
+
+  #finish(id: number): void {
+    const { message } = this.#inFlight.get(id) as Delivery
+    this.#inFlight.delete(id)
+    this.#toRepeat.delete(id)
+    this.#inFlightBytes -= message.payload.length
+    this.#release(message)
   }
 
   #keep(message: Message): void {
@@ -232,6 +286,11 @@ export class Session {
   }
 }
 
-function sizeOf({ topic, payload }: Message): number {
-  return MESSAGE_BYTES + topic.length + payload.length
+function sizeOf({ topic, payload, properties }: Message): number {
+  return MESSAGE_BYTES + topic.length + payload.length + properties.length
+}
+
+function propertiesFor({ message: { properties, expiresAt }, ids }: Delivery): Buffer {
+  if (properties.length === 0 && ids.length === 0 && expiresAt === undefined) return NO_PROPERTIES
+  return propertyBlock(properties, ids, expiresAt && expiresAt - performance.now())
 }

@@ -48,7 +48,7 @@ export class Sessions {
 
   constructor(parts: SessionsParts) {
     this.#parts = parts
-    this.#shared = { limits: parts.limits, counts: parts.counts, queuedBytes: 0 }
+    this.#shared = { limits: parts.limits, counts: parts.counts, queuedBytes: 0, onDropped: parts.onDropped }
   }
 
   get(id: string): Session | undefined {
@@ -60,7 +60,10 @@ export class Sessions {
   }
 
   /** The session for a new connection: the former one, or a new one. */
-  open(wish: Pick<Session, 'id' | 'user' | 'isClean'>): { session: Session; isPresent: boolean } {
+  open(wish: Pick<Session, 'id' | 'user'> & { readonly isClean: boolean }): {
+    session: Session
+    isPresent: boolean
+  } {
     const known = this.#all.get(wish.id)
     if (known !== undefined && known.user === wish.user && !wish.isClean) {
       this.#absent.delete(known)
@@ -141,10 +144,10 @@ export class Sessions {
       const isOwn = message.sender !== undefined && message.sender === target.session.mark
       const wanted = isOwn ? merged((target.parts ?? [target]).filter(({ noLocal }) => !noLocal)) : target
       if (wanted === undefined) continue
-      const { session, qos: most, keepsRetain } = wanted
+      const { session, qos: most, keepsRetain, ids } = wanted
       const qos = most < message.qos ? most : message.qos
       if (qos === 0 && session.outlet === undefined) continue
-      session.offer({ message, qos, retain: keepsRetain && message.isRetained })
+      session.offer({ message, qos, retain: keepsRetain && message.isRetained, ids })
       if (session.waiting === 0) continue
       this.trim(session)
       const wait = this.#waitFor(session)
@@ -181,8 +184,9 @@ export class Sessions {
     }
     for (const session of this.#slow) if (session.bytes < limits.queueBytes / 4) this.#slow.delete(session)
     for (const session of this.#absent) {
-      if (now - session.leftAt < limits.sessionMs) break
-      this.end(session, 'the device has been away for too long')
+      if (now - session.leftAt < session.expiryMs) continue
+      const isAsWished = session.expiryMs < limits.sessionMs && session.waiting === 0
+      this.end(session, isAsWished ? undefined : 'the device has been away for too long')
     }
     this.reportOverflows()
   }
@@ -215,5 +219,12 @@ export class Sessions {
 function merged(parts: readonly Subscription[]): Target | undefined {
   if (parts.length < 2) return parts[0]
   const qos = parts.reduce<number>((most, each) => Math.max(most, each.qos), 0) as Qos
-  return { ...(parts[0] as Subscription), qos, keepsRetain: parts.some((each) => each.keepsRetain), parts }
+  const ids = parts.flatMap((each) => each.ids)
+  return {
+    ...(parts[0] as Subscription),
+    qos,
+    ids,
+    keepsRetain: parts.some((each) => each.keepsRetain),
+    parts,
+  }
 }

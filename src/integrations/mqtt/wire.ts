@@ -16,7 +16,7 @@ const MAX_UNREAD_BYTES = 8 * 1024 * 1024
 const LINGER_MS = 1000
 
 export interface WireListener {
-  onFault(text: string): void
+  onFault(text: string, reason?: number): void
   /** The socket has taken some bytes. */
   onRoom(): void
   /** A promise while the node wakes from a freeze. Nothing passes meanwhile, not even the end. */
@@ -128,7 +128,7 @@ export class Wire {
     const chunk = this.#input[0] as Buffer
     const length = framing.scan(chunk)
     if (framing.fault !== undefined) {
-      this.#listener.onFault(framing.fault)
+      this.#listener.onFault(framing.fault, framing.reason)
       this.close()
       return
     }

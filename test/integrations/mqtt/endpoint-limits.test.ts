@@ -6,7 +6,6 @@ import { covers, Filters, overlaps } from '../../../src/integrations/mqtt/filter
 import { LIMITS } from '../../../src/integrations/mqtt/limits.ts'
 import { Framing } from '../../../src/integrations/mqtt/packets.ts'
 import { until } from '../../support/mesh.ts'
-import { mosquittoPub, skipsWithoutMosquitto } from '../../support/mosquitto.ts'
 import { device, hello, oneEndpoint, packet, Raw, subscriber } from './endpoint-scene.ts'
 
 const BAD: readonly (readonly [RegExp, ...Buffer[]])[] = [
@@ -86,14 +85,6 @@ test('a subscription to $ topics or outside of the topics is refused, and the de
   raw.send(packet(0xc0))
   await raw.has('d000')
   t.is(raw.hex, '20020000900700018080000080d000')
-})
-
-test('a client of MQTT 5 is told its fault in its own version, and the log names the bridge', async (t) => {
-  const alpha = await oneEndpoint(t)
-  await t.throwsAsync(device(t, alpha, { protocolVersion: 5 }), { message: /Unsupported Protocol Version/ })
-  await alpha.log.first(/speaks MQTT 5.*bridge/)
-  if (skipsWithoutMosquitto(t)) return
-  t.regex((await mosquittoPub(alpha.port, ['-V', '5', '-t', 't', '-n'])).err, /Unsupported Protocol Version/)
 })
 
 for (const scheme of ['mqtt', 'ws'])

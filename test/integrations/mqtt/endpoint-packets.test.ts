@@ -1,4 +1,4 @@
-/** The packets of MQTT 3.1 and 3.1.1 at their edges, and damaged ones. */
+/** The packets of MQTT at their edges, and damaged ones. */
 
 import test from 'ava'
 import fc from 'fast-check'
@@ -84,7 +84,25 @@ test('a broker that bridges in gets no echo, and keeps the retain flag', async (
   t.deepEqual(await got(2), ['own 1 q0', 'mode 2 q0'])
 })
 
+const USER = [0x26, 0, 1, 97, 0, 1, 98]
 const TALKS = {
+  '5': [
+    packet(
+      0x10,
+      'MQTT',
+      [5, 0x0e, 0, 0, 8, 0x21, 0, 5, 0x27, 0, 0, 1, 0],
+      '',
+      [5, 0x18, 0, 0, 0, 1],
+      'will',
+      'gone',
+    ),
+    packet(0x82, [0, 1, 2, 0x0b, 7], 'a/#', [0x1a]),
+    packet(0x35, 'a/b', [0, 2, 22, ...USER, 1, 1, 2, 0, 0, 0, 9, 8, 0, 1, 97, 9, 0, 1, 0, 49]),
+    ...[0x62, 0x50, 0x70, 0x40].map((type) => packet(type, [0, 9, 0, 7, ...USER])),
+    packet(0xa2, [0, 3, 0], 'a/#'),
+    PING,
+    packet(0xe0, [0, 5, 0x11, 0, 0, 0, 0]),
+  ],
   '3.1.1': [
     packet(0x10, 'MQTT', [4, 0xce, 0, 0], '', 'will', 'gone', 'name', 'secret'),
     packet(0x82, [0, 1], 'a/#', [2]),

@@ -1,0 +1,184 @@
+/** What MQTT 5 adds: properties, options of subscriptions, expiry, delays, limits and reason codes. */
+
+import test from 'ava'
+import { until } from '../../support/mesh.ts'
+import { device, oneEndpoint, packet, Raw, subscriber, twoEndpoints, willOf } from './endpoint-scene.ts'
+
+const V5 = { protocolVersion: 5 } as const
+const PING = packet(0xc0)
+const hex = (...packets: Buffer[]) => Buffer.concat(packets).toString('hex')
+const LASTING = [0x11, 0, 0, 1, 0]
+const hello = (id: string, properties: number[] = []) =>
+  packet(0x10, 'MQTT', [5, 0, 0, 0, properties.length, ...properties], id)
+const user = (name: string, value: string) => [
+  0x26,
+  ...packet(0, name, value).subarray(-4 - name.length - value.length),
+]
+
+function delayed(id: string, willDelayInterval: number, sessionExpiryInterval = 600) {
+  const will = { ...willOf(id).will, properties: { willDelayInterval, contentType: 'text/plain' } }
+  return { ...V5, clientId: id, clean: false, will, properties: { sessionExpiryInterval } }
+}
+
+test('Q2: properties cross the mesh in their order, as headers that cannot be taken for others', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  const seen = await bravo.node.subscribe('t')
+  const old = await subscriber(t, bravo)
+  const reader = new Raw(t, bravo.port, hello('reader'), packet(0x82, [0, 1, 0], 't', [0]))
+  await reader.has('9004')
+  const users = [...user('b', ''), ...user('mqtt-qos', '2'), ...user('b', 'x')]
+  const properties = [1, 1, 3, 0, 1, 99, 8, 0, 1, 114, 9, 0, 2, 0, 255, ...users]
+  const message = packet(0x30, 't', [properties.length, ...properties, 49])
+  new Raw(t, alpha.port, hello('writer'), message)
+  await reader.has(hex(message))
+  t.deepEqual((await seen.next()).value.headers, {
+    'mqtt-qos': '0',
+    'mqtt-payload-format': '1',
+    'mqtt-content-type': 'c',
+    'mqtt-response-topic': 'r',
+    'mqtt-correlation-data': 'AP8=',
+    'mqtt-user-b': '',
+    'mqtt-user-mqtt-qos': '2',
+    'mqtt-user2-b': 'x',
+  })
+  t.deepEqual(await old.got(1), ['t 1 q0'])
+  await alpha.node.publish('t', '2', {
+    headers: { 'mqtt-user-a': 'b', 'mqtt-response-topic': '#', key: 'c' },
+  })
+  await reader.has(hex(packet(0x30, 't', [7, ...user('a', 'b'), 50])))
+})
+
+test('one copy has the identifiers of all matches, except those with "no local" for an own message', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const subscriptions = [
+    packet(0x82, [0, 1, 2, 11, 5], '#', [0]),
+    packet(0x82, [0, 2, 3, 11, 128, 1], 't', [12]),
+  ]
+  const raw = new Raw(t, alpha.port, hello('a'), ...subscriptions, packet(0x31, 't', [0, 49]))
+  await raw.has(hex(packet(0x30, 't', [2, 11, 5, 49])))
+  await alpha.node.publish('t', '2', { retain: true })
+  await t.notThrowsAsync(raw.has(hex(packet(0x31, 't', [5, 11, 5, 11, 128, 1, 50]))))
+})
+
+test('retain handling gives the values always, to a new subscription, or never', async (t) => {
+  const alpha = await oneEndpoint(t)
+  await alpha.node.publish('t', '1', { retain: true, until: 'all' })
+  const { client, got } = await device(t, alpha, V5)
+  for (const [filter, rh] of [
+    ['#', 2],
+    ['t', 1],
+    ['t', 1],
+    ['t', 0],
+  ] as const)
+    await client.subscribeAsync(filter, { qos: 0, rh })
+  await alpha.node.publish('end', '')
+  t.deepEqual(await got(3), ['t 1 q0 retained', 't 1 q0 retained', 'end  q0'])
+})
+
+test('sessions, waiting messages and retained values expire as their devices have asked', async (t) => {
+  const alpha = await oneEndpoint(t)
+  for (const [id, seconds] of [
+    ['long', 200],
+    ['short', 2],
+  ] as const) {
+    const properties = { sessionExpiryInterval: seconds }
+    await (await subscriber(t, alpha, { ...V5, clientId: id, properties })).client.endAsync()
+    if (id === 'short') break
+    const { client } = await device(t, alpha, V5)
+    for (const [topic, messageExpiryInterval] of [
+      ['a', 1],
+      ['b', 250],
+    ] as const)
+      await client.publishAsync(topic, '1', { qos: 1, retain: true, properties: { messageExpiryInterval } })
+  }
+  await until(() => alpha.counts().devices === 1, 'they have left')
+  await alpha.node.publish('c', '1')
+  await alpha.reason(/away for too long/)
+  t.false((await device(t, alpha, { ...V5, clientId: 'short', clean: false })).isPresent)
+  const raw = new Raw(t, alpha.port, hello('long'), packet(0x82, [0, 1, 0], '+', [0]), PING)
+  await raw.has('d000')
+  t.notRegex(raw.hex, /000161/)
+  const [, left] = /000162....0502000000(..)31/.exec(raw.hex)
+  t.true(Number.parseInt(left, 16) <= 248)
+  t.regex(raw.hex, /310a0001620502/)
+})
+
+test('CONNACK has an assigned id, and a shorter session than the one that was asked for', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const raw = new Raw(t, alpha.port, hello('', [0x11, 255, 255, 255, 255]))
+  await raw.has('1100093a80')
+  t.regex(raw.hex, new RegExp(`^20..0000.*2a00120029${Buffer.from('auto-').toString('hex')}`))
+})
+
+test('Q5: a will waits for its delay or its session, and not at all for a planned stop', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  const wills = await bravo.node.subscribe('status/+')
+  const next = async () => (await wills.next()).value
+  const breaks = async (options: object) => {
+    ;(await device(t, alpha, options)).client.stream.destroy()
+    await until(() => alpha.counts().devices === 0, 'it has left')
+  }
+  for (const id of ['here', 'there', 'stop']) await breaks(delayed(id, 500))
+  await device(t, bravo, delayed('there', 500))
+  await (await device(t, alpha, delayed('here', 500))).client.endAsync()
+  await breaks(delayed('delay', 1))
+  t.like(await next(), { topic: 'status/delay', headers: { 'mqtt-content-type': 'text/plain' } })
+  await breaks(delayed('session', 500, 1))
+  t.is((await next()).topic, 'status/session')
+  await (await device(t, alpha, { ...V5, ...willOf('asked') })).client.endAsync({ reasonCode: 4 })
+  t.is((await next()).topic, 'status/asked')
+  await alpha.close()
+  await alpha.node.publish('status/end', '')
+  t.deepEqual([(await next()).topic, (await next()).topic], ['status/stop', 'status/end'])
+})
+
+test('a device gets no more and no larger messages than it has stated, also when it comes back', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const terms = (count: number) => hello('a', [...LASTING, 0x21, 0, count, 0x27, 0, 0, 0, 50])
+  const first = new Raw(t, alpha.port, terms(2), packet(0x82, [0, 1, 0], 't', [1]))
+  await first.has('9004')
+  for (const text of ['x'.repeat(50), '1', '2', '3']) await alpha.node.publish('t', text)
+  await alpha.reason(/no packet of more than 50 bytes/)
+  await first.has(hex(packet(0x32, 't', [0, 3, 0, 50])))
+  const second = new Raw(t, alpha.port, terms(1), PING)
+  await Promise.all([first.closed(), second.has('d000')])
+  t.true(first.hex.endsWith(`${hex(packet(0x32, 't', [0, 3, 0, 50]))}e0028e00`))
+  t.true(second.hex.endsWith(hex(packet(0x3a, 't', [0, 2, 0, 49]), packet(0xd0))))
+  second.send(packet(0x40, [0, 2]), packet(0x40, [0, 3]))
+  await second.has(hex(packet(0x3a, 't', [0, 3, 0, 50]), packet(0x32, 't', [0, 4, 0, 51])))
+})
+
+test('refusals have reason codes, and the connection stays until the endpoint closes', async (t) => {
+  const alpha = await oneEndpoint(t, { topics: 'home/#' })
+  const large = user('a', 'x'.repeat(5000))
+  const raw = new Raw(
+    t,
+    alpha.port,
+    hello('a'),
+    packet(0x32, 'office', [0, 1, 0]),
+    packet(0x34, 'home/t', [0, 2, (large.length & 127) | 128, large.length >> 7, ...large]),
+    packet(0x82, [0, 3, 0], '$share/a/home/t', [0], 'office', [0]),
+    packet(0xa2, [0, 4, 0], 'home/t'),
+    packet(0x62, [0, 5]),
+  )
+  await raw.has('4003000187500300028390050003009e87b004000400117003000592')
+  await alpha.close()
+  await t.notThrowsAsync(raw.has('e0028b00'))
+})
+
+test('what is declined or malformed ends the connection with its reason code', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const cases = [
+    ['2003008c00', hello('a', [0x15, 0, 1, 97])],
+    ['e0029400', hello('b'), packet(0x30, 't', [3, 0x23, 0, 1])],
+    ['e0029500', hello('c'), Buffer.from([0x30, 0xff, 0xff, 0xff, 0x7f])],
+    ['e0028100', hello('d'), packet(0x30, 't', [4, 1, 1, 1, 1])],
+    ['e0028100', hello('e'), packet(0x82, [0, 1, 2, 11, 0], 't', [0])],
+    ['e0028200', hello('f'), packet(0xe0, [0, 5, ...LASTING])],
+  ] as const
+  for (const [end, ...packets] of cases) {
+    const raw = new Raw(t, alpha.port, ...packets)
+    await raw.closed()
+    t.is(raw.hex.slice(-end.length), end)
+  }
+})
