@@ -133,7 +133,10 @@ test('hosts find each other by IPv6 alone, and after their interface was replace
   lan.configure('bravo', 'addr add 10.78.0.9/24 dev eth0', 'link set eth0 up')
   await until(() => alive(other) === 'alpha', 'bravo finds alpha when its interface is back', MINUTE_MS)
   await until(() => alive(alpha) === 'bravo', 'alpha hears bravo', MINUTE_MS)
-  const { peers } = await alpha.status()
+  // The first message of bravo may be older than its new card.
+  const giveUpAt = performance.now() + MINUTE_MS
+  let { peers } = await alpha.status()
+  while (peers[0]?.addresses.length !== 2 && performance.now() < giveUpAt) ({ peers } = await alpha.status())
   t.deepEqual(
     peers[0]?.addresses,
     ['10.78.0.9:7000', '[fe80::9]:7000'],

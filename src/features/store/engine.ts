@@ -82,7 +82,7 @@ export interface Write {
   readonly value?: Uint8Array | undefined
 }
 
-/** Each list has at most 110 keys, and each key once. The values have about 1 MiB in total at most. */
+/** Each list has at most 110 keys, and each key once. The values have about 4 MiB in total at most. */
 export interface Transaction {
   /** Each key must have this revision. 0: it must not exist. */
   readonly conditions: readonly { readonly key: string; readonly revision: number }[]

@@ -26,6 +26,8 @@ export interface Message {
   readonly qos: Qos
   /** Whether it was published with `retain`. */
   readonly isRetained: boolean
+  /** A retained value that comes late. It has the retain flag, so that it does not look like news. */
+  readonly isOld: boolean
   readonly sender: string | undefined
   /** For devices of MQTT 5. */
   readonly properties: Buffer
@@ -51,7 +53,7 @@ export interface Delivery {
 let last = { headers: {}, ...propertiesOf({}) }
 
 /** Throws for a value that JSON cannot express. */
-export function messageOf(value: unknown, { topic, headers, retained, ageMs }: About): Message {
+export function messageOf(value: unknown, { topic, headers, retained, replayed, ageMs }: About): Message {
   if (headers !== last.headers) last = { headers, ...propertiesOf(headers) }
   const expiresAt = last.expiryMs && performance.now() - ageMs + last.expiryMs
   const given = headers[QOS_HEADER]
@@ -61,6 +63,7 @@ export function messageOf(value: unknown, { topic, headers, retained, ageMs }: A
     payload: payloadOf(value),
     qos,
     isRetained: retained === true,
+    isOld: replayed === true,
     sender: headers[SENDER_HEADER],
     properties: last.bytes,
     expiresAt,

@@ -147,7 +147,7 @@ export class Sessions {
       const { session, qos: most, keepsRetain, ids } = wanted
       const qos = most < message.qos ? most : message.qos
       if (qos === 0 && session.outlet === undefined) continue
-      session.offer({ message, qos, retain: keepsRetain && message.isRetained, ids })
+      session.offer({ message, qos, retain: message.isOld || (keepsRetain && message.isRetained), ids })
       if (session.waiting === 0) continue
       this.trim(session)
       const wait = this.#waitFor(session)

@@ -78,7 +78,7 @@ test('a subscription to $ topics or outside of the topics is refused, and the de
   const alpha = await oneEndpoint(t, { topics: 'home/#', limits: { allSubscriptions: 2 } })
   await alpha.node.publish('office', 1, { retain: true })
   await alpha.node.publish('home/\n', 1, { retain: true })
-  const filters = ['$SYS/#', 'office', '#', 'home/a', 'home/b'].flatMap((filter) => [filter, [0]])
+  const filters = ['$other/#', 'office', '#', 'home/a', 'home/b'].flatMap((filter) => [filter, [0]])
   const raw = new Raw(t, alpha.port, hello('a'), packet(0x82, [0, 1], ...filters))
   await alpha.reason(/node has 2 subscriptions/)
   await alpha.reason(/MQTT forbids its characters/)
