@@ -6,6 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { mock } from 'node:test'
 import test from 'ava'
 import { createNode } from '../../src/index.ts'
+import { until } from '../support/mesh.ts'
 
 test.serial('V15: no handler, listener or timer runs in the context of another request', async (t) => {
   const user = new AsyncLocalStorage()
@@ -21,6 +22,7 @@ test.serial('V15: no handler, listener or timer runs in the context of another r
   await node.subscribe('x', () => seen.push(user.getStore()))
   const work = () => Promise.allSettled([node.publish('x', 1), node.call('look'), node.call('fail')])
   await Promise.all(['a', 'b'].map((name) => user.run(name, work)))
+  await until(() => seen.length === 6, 'both messages have arrived')
   await new Promise((resolve) => node.every(1, () => resolve(look())))
   t.deepEqual(seen, Array(7).fill(undefined))
 })
