@@ -111,8 +111,6 @@ test('an MQTT users file of 0.3 keeps its passwords and rights', withRelease, as
   await t.throwsAsync(device.subscribeAsync('cellar/lamp'))
   await device.publishAsync('status/lamp', 'online', { qos: 1, retain: true })
   t.is(await node.retained('status/lamp', { as: 'text' }), 'online')
-  const ended = new Promise((resolve) => device.once('close', resolve))
-  device.publish('status/door', 'open', { retain: true })
-  await ended
+  await device.publishAsync('status/door', 'open', { qos: 1, retain: true })
   t.is(await node.retained('status/door'), undefined)
 })
