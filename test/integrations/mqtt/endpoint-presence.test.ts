@@ -4,7 +4,15 @@ import { join } from 'node:path'
 import test from 'ava'
 import { addMqttUser, removeMqttUser } from '../../../src/integrations/mqtt/server.ts'
 import { hostOf } from '../../../src/node/host.ts'
-import { HANGS_MS, peersOf, quiet, startNode, temporaryFolder, until } from '../../support/mesh.ts'
+import {
+  HANGS_MS,
+  peersOf,
+  quiet,
+  startClient,
+  startNode,
+  temporaryFolder,
+  until,
+} from '../../support/mesh.ts'
 import { mosquittoPub, mosquittoSub, skipsWithoutMosquitto } from '../../support/mosquitto.ts'
 import { startCutMesh } from '../http/cut-mesh.ts'
 import {
@@ -29,6 +37,12 @@ async function withProcess(t) {
   await node.ready(HANGS_MS)
   const bravo = await serve(node)
   await knowsEndpoints(node, 1)
+  // A node that is frozen before it has the card of the other endpoint has nobody to ask.
+  const client = await startClient(t, 'alpha', { peers })
+  const giveUpAt = performance.now() + HANGS_MS
+  while ((await client.status()).peers[0]?.announced['zmqnet.mqtt'] === undefined)
+    if (performance.now() > giveUpAt) throw new Error('alpha does not learn of the endpoint of bravo')
+  await client.close()
   return { alpha, bravo }
 }
 
