@@ -240,6 +240,13 @@ class MeshNode implements RunningNode {
   }
 
   applyPeers(peers: readonly LoadedPeer[]): void {
+    const [before, now] = [this.#listed, peers].map(
+      (all) => all.find(({ name }) => name === this.name)?.address,
+    )
+    if (before !== undefined && now !== undefined && now !== before)
+      this.#reporter.warn(
+        `the peers file now gives "${this.name}" the address ${now}; restart it to listen there`,
+      )
     this.#listed = peers
     this.#driver.setListed(listedOf(peers))
     this.#reporter.report({ kind: 'peers:applied' })

@@ -124,3 +124,18 @@ test.serial('a thousand peers that are added and removed leave nothing behind', 
   }
   await until(() => openFiles() <= before + 5, 'the descriptors of all of them are free')
 })
+
+test('a node says that its own new address needs a restart', async (t) => {
+  const [first, second] = await freePorts(2)
+  const path = join(temporaryFolder(t), 'peers.json')
+  const write = (port: number | undefined): void =>
+    writeFileSync(path, JSON.stringify({ peers: [{ name: 'alpha', address: local(port) }] }))
+  write(first)
+  const log = new LogLines()
+  const alpha = await startNode(t, { name: 'alpha', peers: path, log, watch: false })
+  alpha.reload()
+  t.deepEqual(log.matching(/^warn/), [])
+  write(second)
+  alpha.reload()
+  t.is(log.matching(new RegExp(`^warn .*"alpha" the address .*:${second}; restart it`)).length, 1)
+})
