@@ -154,6 +154,8 @@ export interface Host
   report(event: NodeEvent): void
   /** Like `report`, for a loss. Without a listener and a log, the process gets one warning for each cure. */
   reportLoss(event: NodeEvent, cure: string): void
+  /** Logs a loss that has no event. Without a log, the process gets one warning for each kind. */
+  lost(kind: string, text: string): void
   /**
    * Whether the node has met the listed members and those that its seeds know. Unlike `ready()`, it needs the
    * outcome of each seed, because the first to answer may be another newcomer.

@@ -104,6 +104,10 @@ export class NodeHost implements Host {
       reporter.lost(cure, `${lineOf(event)[1]}; ${cure}`)
   }
 
+  lost(kind: string, text: string): void {
+    this.#parts.reporter.lost(kind, text)
+  }
+
   get now(): number {
     return this.#parts.driver.now
   }

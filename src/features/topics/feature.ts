@@ -3,7 +3,15 @@
  */
 
 import type { BodyValue } from '../../node/api/messages.ts'
-import { checkOptions, type Feature, invalid, KnownNames, NO_OPTIONS, signalsOf } from '../../node/host.ts'
+import {
+  checkOptions,
+  type Feature,
+  type Host,
+  invalid,
+  KnownNames,
+  NO_OPTIONS,
+  signalsOf,
+} from '../../node/host.ts'
 import type { EngineSource } from '../store/engine.ts'
 import type {
   KeepOptions,
@@ -15,6 +23,7 @@ import type {
 } from './api.ts'
 import { ClientTopics } from './clients/client-topics.ts'
 import { forEndpoints, makeWill } from './endpoints.ts'
+import { foreignWildcardIn } from './filters.ts'
 import { checkAs, readValue } from './reading.ts'
 import { Topics } from './topics.ts'
 
@@ -34,7 +43,7 @@ export const topics: Feature = {
       own.keepFor(filter, isObject ? options : { keep: options })
     }
     return {
-      ...methodsOf(own),
+      ...methodsOf(own, host),
       keepFor,
       will: makeWill.bind(undefined, own),
       defineTopic: own.defineTopic.bind(own),
@@ -44,7 +53,7 @@ export const topics: Feature = {
   forClient(host) {
     const own = new ClientTopics(host)
     host.onClose(own)
-    return methodsOf(own)
+    return methodsOf(own, host)
   },
 }
 
@@ -53,7 +62,7 @@ const PUBLISH_OPTIONS = new KnownNames('publish()', 'headers retain keep expiry 
 const KEEP_OPTIONS = new KnownNames('keepFor()', 'keep persist')
 const READ_OPTIONS = new KnownNames('retained()', 'as')
 
-function methodsOf(backend: TopicsBackend): object {
+function methodsOf(backend: TopicsBackend, host: Pick<Host, 'lost'>): object {
   return {
     subscribe: async (
       filter: string,
@@ -67,6 +76,8 @@ function methodsOf(backend: TopicsBackend): object {
       SUBSCRIBE_OPTIONS.checkKeys(options)
       signalsOf(action, undefined, options)
       checkAs(options.as)
+      const warning = foreignWildcardIn(String(filter))
+      if (warning !== undefined) host.lost('foreign wildcard', warning)
       const { history, retained, as, self, onGap, signal } = options
       return backend.subscribe(filter, onMessage, {
         history,

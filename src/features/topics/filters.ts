@@ -36,6 +36,14 @@ export function filterFault(filter: unknown): string | undefined {
   return mixed === undefined ? undefined : `+ and # stand for whole levels, unlike in "${mixed}"`
 }
 
+/** A warning for a filter that is written as in NATS, Moleculer or cote. It is valid, but seldom meant. */
+export function foreignWildcardIn(filter: string): string | undefined {
+  const [wildcard] = /(?<=^|[./])(?:\*\*?(?=$|[./])|>$)/.exec(filter) ?? []
+  if (wildcard === undefined) return undefined
+  const cure = 'separate levels with /, and use + for one level or # for the rest'
+  return `The filter ${JSON.stringify(filter)} takes "${wildcard}" as text, not as a wildcard; ${cure}`
+}
+
 /** The levels from one fork to the next. Each branch but the root has an owner, or two branches below. */
 interface Branch<T> {
   /** Any filter that leads through here. The levels are read from it, so they need no copy. */

@@ -6,6 +6,7 @@ import { simulate } from '../../../src/sim/index.ts'
 import { authorityOf } from '../../../src/sim/keys.ts'
 import {
   errorOf,
+  LogLines,
   peersOf,
   portOf,
   rerouted,
@@ -289,4 +290,17 @@ test('T5: a client that cannot move loses nothing when it replaces its link to a
   await sim.node('alpha').publish('x', 2)
   await sim.run(5000)
   t.deepEqual(got, [1, 2])
+})
+
+test('a node and a client warn of the wildcards of other systems, and take them as text', async (t) => {
+  const peers = await peersOf(['alpha'])
+  const logs = [new LogLines(), new LogLines()]
+  const alpha = await startNode(t, { name: 'alpha', peers, log: logs[0] })
+  const client = await startClient(t, 'alpha', { peers, log: logs[1] })
+  const topics: string[] = []
+  for (const each of [alpha, client]) await each.subscribe('site.*', (_, { topic }) => topics.push(topic))
+  for (const log of logs) t.is(log.matching(/^warn .*"site\.\*" takes "\*" as text.*use \+/).length, 1)
+  for (const topic of ['site.a', 'site.*']) await alpha.publish(topic, 1)
+  await until(() => topics.length === 2, 'both have a message')
+  t.deepEqual(topics, ['site.*', 'site.*'])
 })

@@ -4,7 +4,13 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import test from 'ava'
 import fc from 'fast-check'
-import { Filters, filterFault, matching, topicFault } from '../../../src/features/topics/filters.ts'
+import {
+  Filters,
+  filterFault,
+  foreignWildcardIn,
+  matching,
+  topicFault,
+} from '../../../src/features/topics/filters.ts'
 import { matcher } from '../../../src/features/topics/retained/table.ts'
 import { TopicMap } from '../../../src/features/topics/topic-map.ts'
 import { simulate } from '../../../src/sim/index.ts'
@@ -31,6 +37,13 @@ test('wildcards stand for whole levels, and # ends a filter', (t) => {
     ['$x/#', /reserved/],
   ] as const)
     t.regex(filterFault(filter) ?? '', fault)
+})
+
+test('only a whole level in the style of another system counts as its wildcard', (t) => {
+  for (const filter of ['*', '>', 'site.*', 'site.*.door', 'site.>', 'site.**', 'site/*', '*/door'])
+    t.regex(foreignWildcardIn(filter) ?? '', /as text, not as a wildcard/, filter)
+  for (const filter of ['site/+', '#', 'a*b', 'rating/5*', 'a->b', 'a/>/b', 'site.door'])
+    t.is(foreignWildcardIn(filter), undefined, filter)
 })
 
 /** The same in a few lines, as slow as it likes. */
