@@ -80,7 +80,7 @@ export interface NodeOptions {
   readonly maxPerPeer?: number
   /**
    * The memory for the bodies of all calls, streams and messages that this node has accepted and not
-   * finished, in bytes, from 1 MiB on. Beyond it, work is refused as OVERLOADED, although places are free. By
+   * finished, in bytes, from 1 MiB on. Beyond it, work is refused as OVERLOADED, although slots are free. By
    * default it is 256 MiB, and beyond that each caller still gets 8 MiB and two large bodies.
    */
   readonly maxWork?: number

@@ -106,7 +106,7 @@ export interface MapOptions<Input = BodyValue>
     Partial<Recipient> {
   /** Whether the results come in the order of the inputs. Default false: as the jobs end. */
   readonly ordered?: boolean
-  /** The most jobs at a time. Default: as many as the members have places, or take without a long wait. */
+  /** The most jobs at a time. Default: as many as the members have slots, or take without a long wait. */
   readonly concurrency?: number
   /** The `key` of all jobs, or of each. */
   readonly key?: CallOptions['key'] | ((input: Input) => CallOptions['key'])

@@ -69,7 +69,7 @@ export type NodeEvent =
       readonly connection: string
       readonly text: string
     }
-  /** The peers file was read again, and is now in effect. */
+  /** The peers file was read again, and its list of peers is now in effect. */
   | { readonly kind: 'peers:applied' }
   /** The peers file changed, but is wrong for this reason. The former settings stay in effect. */
   | { readonly kind: 'peers:invalid'; readonly text: string }
@@ -85,7 +85,7 @@ export type NodeEvent =
       readonly messageKind: HandlerContext['kind'] | 'task'
       readonly error: unknown
     }
-  /** A handler still runs, `overdueMs` after its signal has aborted. It keeps its place until it ends. */
+  /** A handler still runs, `overdueMs` after its signal has aborted. It keeps its slot until it ends. */
   | {
       readonly kind: 'handler:overdue'
       readonly verb: string

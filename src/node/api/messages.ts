@@ -151,7 +151,7 @@ export interface CallOptions {
 export interface StreamOptions
   extends Pick<CallOptions, 'headers' | 'signal' | 'id' | 'wait' | 'key' | 'where' | 'whenDown'>,
     Partial<Recipient> {
-  /** Milliseconds until a handler must have begun, with the wait for a free place. Default 10000. */
+  /** Milliseconds until a handler must have begun, with the wait for a free slot. Default 10000. */
   readonly timeout?: number
   /** Milliseconds in which nothing comes while the reader waits. Default 60000. */
   readonly idle?: number
