@@ -5,11 +5,13 @@
  * terminal reaches only the node, which lets the command finish.
  */
 
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import type { Socket } from 'node:net'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { closeSync } from 'node:fs'
+import { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { interrupted } from '../../node/host.ts'
+import { openPipes, type Pipes } from './pipes.ts'
 import { failure } from './worker.ts'
 
 /** The end of stderr that an error shows. The whole message of a handler has at most 1 KiB. */
@@ -30,9 +32,39 @@ export interface Launch {
   readonly graceMs: number
 }
 
+/** Our ends of the standard streams of a command. */
+interface Streams {
+  readonly stdin: Socket
+  readonly stdout: Socket
+  readonly stderr: Socket
+}
+
+/** Resolves when the command runs. Without `pipes`, it gets the sockets of Node.js. */
+async function launched(launch: Launch, pipes: Pipes | undefined): Promise<[ChildProcess, Streams]> {
+  const { program, args, cwd, env } = launch
+  const theirs = pipes && [pipes[0].read, pipes[1].write, pipes[2].write]
+  const ours = pipes && {
+    stdin: new Socket({ fd: pipes[0].write, readable: false }),
+    stdout: new Socket({ fd: pipes[1].read, writable: false }),
+    stderr: new Socket({ fd: pipes[2].read, writable: false }),
+  }
+  try {
+    const stdio = theirs ?? 'pipe'
+    const child = spawn(program, args, { cwd, env, stdio, detached: HAS_GROUPS, windowsHide: true })
+    await new Promise((resolve, reject) => child.once('spawn', resolve).on('error', reject))
+    return [child, ours ?? (child as unknown as Streams)]
+  } catch (error) {
+    for (const stream of Object.values(ours ?? {})) stream.destroy()
+    throw error
+  } finally {
+    for (const descriptor of theirs ?? []) closeSync(descriptor)
+  }
+}
+
 export class CommandProcess {
   readonly #launch: Launch
-  readonly #child: ChildProcessWithoutNullStreams
+  readonly #child: ChildProcess
+  readonly #streams: Streams
   readonly #onOutput: () => void
   /** Resolves when the command has exited, with an error if it has failed. */
   readonly #ended: Promise<Error | undefined>
@@ -43,30 +75,31 @@ export class CommandProcess {
 
   /** Resolves when the command runs. `onOutput` is called for each piece of stdout or stderr. */
   static async start(launch: Launch, onOutput: () => void): Promise<CommandProcess> {
-    const { program, args, cwd, env } = launch
+    const pipes = await openPipes()
     try {
-      const child = spawn(program, args, { cwd, env, detached: HAS_GROUPS, windowsHide: true })
-      await new Promise((resolve, reject) => child.once('spawn', resolve).on('error', reject))
-      return new CommandProcess(launch, child, onOutput)
+      return new CommandProcess(launch, await launched(launch, pipes), onOutput)
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
       const why = code === 'ENOENT' ? 'it does not exist, or its interpreter or folder does not' : message
-      throw failure(`Cannot start "${program}": ${why}`, { code })
+      throw failure(`Cannot start "${launch.program}": ${why}`, { code })
     }
   }
 
-  private constructor(launch: Launch, child: ChildProcessWithoutNullStreams, onOutput: () => void) {
+  private constructor(launch: Launch, [child, streams]: [ChildProcess, Streams], onOutput: () => void) {
     this.#onOutput = onOutput
     this.#launch = launch
     this.#child = child
+    this.#streams = streams
+    const { stdin, stderr } = streams
     // A command need not read its input.
-    child.stdin.on('error', () => {})
-    child.stderr.on('data', (bytes: Buffer) => {
+    stdin.on('error', () => {})
+    stderr.on('data', (bytes: Buffer) => {
       if (!this.#isOver) onOutput()
       this.#stderr = Buffer.concat([this.#stderr, bytes.subarray(-STDERR_BYTES)]).subarray(-STDERR_BYTES)
     })
     this.#ended = new Promise((resolve) => {
       child.once('exit', (code, signal) => {
+        stdin.destroy()
         if (code === 0) return resolve(undefined)
         // The children of a killed command would hold its stdout, for a reply that nobody gets.
         if (code === null && this.#stopping === undefined) this.#signal('SIGTERM')
@@ -76,19 +109,20 @@ export class CommandProcess {
         }
         // After a stall of this process, the rest of stderr is read before the immediate runs.
         const timer = setTimeout(() => setImmediate(fail), STDERR_MS)
-        child.once('close', fail)
+        if (stderr.closed) fail()
+        else stderr.once('close', fail)
       })
     })
   }
 
   get stdin(): Writable {
-    return this.#child.stdin
+    return this.#streams.stdin
   }
 
   /** Its stdout, as it is written. The loop ends normally only after the exit code 0. */
   async *output(): AsyncGenerator<Buffer> {
     try {
-      for await (const piece of this.#child.stdout.iterator({ destroyOnReturn: false })) {
+      for await (const piece of this.#streams.stdout.iterator({ destroyOnReturn: false })) {
         this.#onOutput()
         yield piece
       }
@@ -97,8 +131,8 @@ export class CommandProcess {
     }
     const error = await this.#ended
     // A failed run is stopped with its children. Those of a good one may go on, and write to stderr.
-    this.#isOver = error === undefined || this.#child.stderr.readableEnded
-    ;(this.#child.stderr as Socket).unref()
+    this.#isOver = error === undefined || this.#streams.stderr.readableEnded
+    this.#streams.stderr.unref()
     if (this.#stopReason !== undefined || error !== undefined) throw this.#stopReason ?? error
   }
 
@@ -115,7 +149,7 @@ export class CommandProcess {
   }
 
   async #stop(): Promise<void> {
-    const { stdin, stdout, stderr } = this.#child
+    const { stdin, stdout, stderr } = this.#streams
     const dueAt = performance.now() + this.#launch.graceMs
     let isThere = this.#signal('SIGTERM')
     while (isThere && performance.now() < dueAt) {

@@ -1,6 +1,6 @@
 /** A command handles a verb, with real nodes and processes. */
 
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { type CommandWorkerOptions, handleCommand } from '../../../src/integrations/http/command-worker.ts'
@@ -143,4 +143,36 @@ test('with "lines", the lines of a command are items; parts of them and stderr k
     }
   }
   t.deepEqual(await drain(stream(undefined, { input: input() })), { items: [12, {}] })
+})
+
+test('a command can open its standard streams by name, also after all of its input is written', async (t) => {
+  const script = 'cat >/dev/null; cat /dev/stdin; echo half >/dev/stdout; echo why >/dev/stderr; exit 3'
+  const { items, error } = await drain((await scene(t, ['sh', '-c', script])).stream(1))
+  t.deepEqual([textOf(items), error?.remote?.message], ['half\n', '"sh" exited with 3: why'])
+  const { call } = await scene(t, ['sh', '-c', 'cat /dev/stdin | wc -c'], { concurrency: 4 })
+  const sizes = [0, 1, 2, 3, 4, 300_000]
+  t.deepEqual(await Promise.all(sizes.map((size) => call(Buffer.alloc(size)))), sizes)
+})
+
+const onLinux = process.platform === 'linux' ? test.serial : test.serial.skip
+
+onLinux('commands leave no pipe open, and get pipes also after their maker was killed', async (t) => {
+  const path = join(temporaryFolder(t), 'tool')
+  writeFileSync(path, '#!/bin/sh\ncat /dev/stdin\n', { mode: 0o755 })
+  const { call } = await scene(t, [path])
+  const countPipes = () =>
+    readdirSync('/proc/self/fd').filter((name) =>
+      statSync(`/proc/self/fd/${name}`, { throwIfNoEntry: false })?.isFIFO(),
+    ).length
+  t.is(await call(1), 1)
+  const before = countPipes()
+  const makers = readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8')
+    .split(' ')
+    .filter((pid) => pid !== '' && readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('hold()'))
+  t.is(makers.length, 1)
+  process.kill(-Number(makers[0]), 'SIGKILL')
+  for (const body of [2, 3, 4]) t.is(await call(body), body)
+  rmSync(path)
+  for (const _ of [1, 2]) t.regex((await errorOf(t, call())).message, /Cannot start/)
+  await until(() => countPipes() <= before, 'the close of all pipes')
 })
