@@ -86,6 +86,7 @@ export function post(socket: Socket, target: Target, content: Content): Promise<
   const { url, server, keepAlive } = target
   const { upload } = content
   const headers = { ...content.headers, host: url.host }
+  const writing = readPastBrokenWrites(socket)
   // The socket has done TLS already.
   const posting = request(url, { protocol: 'http:', method: 'POST', headers, createConnection: () => socket })
   // The server may have something to say before the first item of an upload.
@@ -97,7 +98,7 @@ export function post(socket: Socket, target: Target, content: Content): Promise<
       reject(failure(`${server} answered 101, but a worker cannot switch protocols`, { status: 101 })),
     )
     posting.on('error', ({ code, message }: NodeJS.ErrnoException) => {
-      const hint = code === 'EPIPE' ? '; it closed before it had the whole body, perhaps for its size' : ''
+      const hint = writing.hasBroken ? '; it closed before it had the whole body, perhaps for its size' : ''
       const error = failure(`${server} gave no answer, and may have done the work: ${message}${hint}`)
       // A server that does not speak HTTP has not died.
       reject(code?.startsWith('HPE_') ? error : interrupted(error))
@@ -110,6 +111,28 @@ export function post(socket: Socket, target: Target, content: Content): Promise<
         posting.destroy(error)
       })
   })
+}
+
+/**
+ * A server may answer and close before it has the whole body, as with 413 or 401. The next write then fails,
+ * and Node.js would destroy the socket with the answer unread. So such a write reports only when the socket
+ * has closed, which its reading side brings about: it gives what has arrived, and then ends.
+ */
+function readPastBrokenWrites(socket: Socket): { readonly hasBroken: boolean } {
+  const writing = { hasBroken: false }
+  const held =
+    (done: (error?: Error | null) => void) =>
+    (error?: NodeJS.ErrnoException | null): void => {
+      if (socket.destroyed || (error?.code !== 'EPIPE' && error?.code !== 'ECONNRESET')) done(error)
+      else {
+        writing.hasBroken = true
+        socket.once('close', () => done(error))
+      }
+    }
+  const { _write: write, _writev: writev } = socket
+  socket._write = (piece, encoding, done) => write.call(socket, piece, encoding, held(done))
+  socket._writev = (pieces, done) => writev?.call(socket, pieces, held(done))
+  return writing
 }
 
 /** A text has no quotes when its caller gave it another type than JSON. */
