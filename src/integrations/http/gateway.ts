@@ -23,8 +23,12 @@ const MAX_OPEN_CALLS = 4096
 const MAX_HELD_BYTES = 256 * 2 ** 20
 /** Responses that a stop has cut off get this time to send their error. */
 const LAST_WORD_MS = 200
-/** At a stop, idle connections end after so long without a call. A busy proxy has used them up by then. */
-const QUIET_MS = 250
+/**
+ * At a stop, idle connections end after a quarter of the drain without a call, within these bounds. A busy
+ * proxy has used them up by then, also one that has stalled for a moment.
+ */
+const MIN_QUIET_MS = 250
+const MAX_QUIET_MS = 1000
 /** The longest that new calls wait while the port closes. */
 const PORT_CLOSE_MS = 10_000
 const CHECK_MS = 5
@@ -111,7 +115,8 @@ export class Gateway {
   readonly #open = new Set<OpenCall>()
   readonly #port: Port
   #heldBytes = 0
-  #lastEndAt = 0
+  /** Since the end of the last call, in checks of a drain. So a stall of this process is not quiet. */
+  #quietMs = 0
   /** The stops that wait for calls: that of the node, and those of `close`. */
   #drains = 0
   /** New calls wait for it, so that the event loop has time to empty the backlog of the port. */
@@ -194,17 +199,21 @@ export class Gateway {
     if (!isShared()) this.#portClosed ??= stopListening(server, Math.min(PORT_CLOSE_MS, drainMs / 4))
     await this.#portClosed
     this.#isRefusing = server.listening
-    this.#lastEndAt = performance.now()
-    while (lasts(1) && ((await this.#mayGetCalls()) || this.#open.size > 0)) await sleep(CHECK_MS)
+    const wantedMs = Math.max(MIN_QUIET_MS, Math.min(MAX_QUIET_MS, drainMs / 4))
+    this.#quietMs = 0
+    while (lasts(1) && ((await this.#mayGetCalls(wantedMs)) || this.#open.size > 0)) {
+      this.#quietMs += CHECK_MS
+      await sleep(CHECK_MS)
+    }
     this.#isRefusing = true
     if (!isShared()) server.closeIdleConnections()
     this.#drains -= 1
   }
 
   /** Whether a call may be under way on a connection that has outlasted the port. */
-  async #mayGetCalls(): Promise<boolean> {
+  async #mayGetCalls(wantedQuietMs: number): Promise<boolean> {
     const { server } = this.#port
-    if (this.#isRefusing || performance.now() > this.#lastEndAt + QUIET_MS) return false
+    if (this.#isRefusing || this.#quietMs >= wantedQuietMs) return false
     return (
       (await promisify(server.getConnections)
         .call(server)
@@ -253,7 +262,7 @@ export class Gateway {
       this.#heldBytes -= call.heldBytes
       call.answer.abandon()
       call.cancel.abort()
-      this.#lastEndAt = performance.now()
+      this.#quietMs = 0
     }
     const release = holdConnection(call.request.socket, end)
     this.#open.add(call)

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, request } from 'node:http'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { setImmediate } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { seededRandom } from '../../../src/base/random.ts'
 import { readQuery } from '../../../src/integrations/http/call-request.ts'
@@ -217,6 +218,26 @@ test.serial('a stop serves the connections that still wait in the backlog of its
   const answers = Array.from({ length: 50 }, () => outcome(post(url)))
   await server.close({ drain: 60_000 })
   t.deepEqual([...new Set(await Promise.all(answers))], ['200 1'])
+})
+
+test.serial('a stop serves a call on an idle connection that arrives while the gateway stalls', async (t) => {
+  const { worker, server, url } = await scene(t)
+  worker.handle('work', () => 1)
+  const call = `POST /call/work HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer ${token}\r\n\r\n`
+  const socket = connect(Number(new URL(url).port), '127.0.0.1')
+  let answers = ''
+  socket.on('error', () => {}).on('data', (bytes) => (answers += bytes))
+  socket.write(call)
+  await until(() => answers.endsWith('1\n'), 'the first answer')
+  const closed = server.close({ drain: 60_000 })
+  await untilRefused(server.url)
+  // From here, the event loop runs its timers before it reads.
+  await setImmediate()
+  socket.write(call)
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100)
+  await closed
+  await until(() => socket.closed, 'the end of the connection')
+  t.is(answers.match(/200 OK/g)?.length, 2)
 })
 
 test('a stop leaves a shared server to its program', async (t) => {
