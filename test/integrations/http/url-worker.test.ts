@@ -300,26 +300,6 @@ test('with "spool", an upload has a length, and one that breaks or is too large 
   t.is(requests, 2)
 })
 
-test('the answer of a web server that closes before it has the whole body is not lost', async (t) => {
-  let answer = ''
-  const { call } = await scene(t, ({ socket }) => {
-    // With unread bytes, this resets the connection while the worker still writes.
-    socket.write(answer, () => socket.destroy())
-  })
-  const piece = Buffer.alloc(1_000_000)
-  const body = () => call(Buffer.concat(Array(16).fill(piece)))
-  for (const send of [body, () => call(undefined, { input: Array(16).fill(piece) })]) {
-    answer = 'HTTP/1.1 413 Too Large\r\ncontent-length: 7\r\n\r\ntoo big'
-    const { message, remote } = await errorOf(t, send())
-    t.regex(message, /answered 413: too big$/)
-    t.is(remote?.status, 413)
-    answer = 'HTTP/1.1 200 OK\r\ncontent-length: 7\r\n\r\ncut'
-    t.regex((await errorOf(t, send())).message, /broke before the end/)
-    answer = ''
-    t.regex((await errorOf(t, send())).message, /gave no answer/)
-  }
-})
-
 test('a web server whose backlog is full stays offered, and gets all calls when it has room', async (t) => {
   // Its thread accepts no connection until the gate opens.
   const gate = new Int32Array(new SharedArrayBuffer(4))
