@@ -8,6 +8,7 @@ import type { Job } from './job.ts'
 import { Line } from './line.ts'
 import type { Members } from './members.ts'
 import type { Pool } from './pool.ts'
+import type { Provider } from './provider.ts'
 
 /** The limits for all jobs that wait in one node. */
 const MAX_JOBS = 262_144
@@ -114,7 +115,10 @@ export class Waiting {
     const limited = candidates.find(({ refusal }) => refusal !== undefined)
     const why = limited === undefined ? '' : ` ("${limited.view.name}": ${limited.refusal})`
     const full = `${job.to === undefined ? who : `"${job.to}" is`} full${why}`
-    job.refuse('OVERLOADED', `${full}; start more, or allow more time with "${option}"`)
+    // With direct sockets, a stopped process is not dead, and its places stay taken (L25).
+    const stalled = candidates.filter((each) => each.view.hung || each.isStalled(this.#parts.host.now))
+    const advice = stalled.length === 0 ? 'start more' : adviceFor(stalled)
+    job.refuse('OVERLOADED', `${full}; ${advice}, or allow more time with "${option}"`)
   }
 
   #listen(job: Job, signals: readonly AbortSignal[]): void {
@@ -138,4 +142,10 @@ export class Waiting {
     total.jobs += change
     total.bytes += change * job.snapshot.body.bytes.length
   }
+}
+
+function adviceFor(stalled: readonly Provider[]): string {
+  const others = stalled.length > 1 ? ` (and ${stalled.length - 1} more)` : ''
+  const cause = 'its process is stopped, or its event loop is blocked'
+  return `"${stalled[0]?.view.name}"${others} does not answer: ${cause}; resume or restart it`
 }

@@ -155,6 +155,21 @@ test('V3: without a member for the verb, a call fails after "wait" and says why'
   t.is(await sim.settle(late), 'done')
 })
 
+test('V3: OVERLOADED names a member that does not answer, and does not advise to start more', async (t) => {
+  const setup = (node: Node, name: string): void => {
+    if (name === 'bravo') node.handle('work', () => 'done', { concurrency: 1 })
+  }
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, setup })
+  await sim.run(1000)
+  sim.stall('bravo', 30_000)
+  void fateOf(sim.node('alpha').call('work', 1, { timeout: 60_000 }))
+  for (const deadline of [3000, 12_000])
+    t.regex(
+      await sim.settle(fateOf(sim.node('alpha').call('work', 2, { deadline }))),
+      /OVERLOADED not-sent: .* is full; "bravo" does not answer: its process is stopped, .*; resume or/,
+    )
+})
+
 test('V3: a call that waits ends at its deadline, with its signal, and with its node', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'bravo') node.handle('work', () => new Promise(() => {}), { concurrency: 1 })
