@@ -50,17 +50,21 @@ export async function createNode<Contract = AnyTopics>(options: NodeOptions): Pr
 
 /**
  * Connects as a client to the node called `name`, or to the first node that answers at an address in `seeds`
- * or in the invitation. Without `name`, the client moves to another member when its node goes away.
- * With both, it connects to the seed that has this name. The promise resolves at once, and calls wait
- * for the link. With `timeout`, it resolves when the link is open. With `spread`, it waits up to 3 s for the
- * member that it chooses.
+ * or in the invitation. With only `network`, it looks on this machine, as `createNode` does. Without `name`,
+ * the client moves to another member when its node goes away. With `name` and `seeds`, it connects to the
+ * seed that has this name. The promise resolves at once, and calls wait for the link. With `timeout`, it
+ * resolves when the link is open. With `spread`, it waits up to 3 s for the member that it chooses.
  *
  * Throws a ZmqnetError. CONFIG: the peers list is wrong or does not have the name. NOT_SENT or REFUSED: the
  * link did not open within `timeout`.
  */
 export async function connect<Contract = AnyTopics>(
   options: ConnectOptions &
-    (Pick<Required<ConnectOptions>, 'seeds'> | Pick<Required<ConnectOptions>, 'invite'>),
+    (
+      | Pick<Required<ConnectOptions>, 'seeds'>
+      | Pick<Required<ConnectOptions>, 'invite'>
+      | Pick<Required<ConnectOptions>, 'network'>
+    ),
 ): Promise<Client<Contract>>
 export async function connect<Contract = AnyTopics>(
   name: string,

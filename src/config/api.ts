@@ -158,7 +158,7 @@ export interface ConnectOptions {
   readonly move?: boolean
   /**
    * Only a node of this network is accepted. Default: as in the invitation; else any with `seeds`; else as in
-   * the peers list, or "zmqnet".
+   * the peers list, or "zmqnet". With nothing else, the client looks for such a node on this machine.
    */
   readonly network?: string
   /** Milliseconds to wait for the connection. Default 0: `connect` does not wait, but calls do. */

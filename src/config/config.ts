@@ -229,8 +229,9 @@ export function resolveClientSettings(
   checkOptions('the client options', options, CLIENT_OPTIONS, CLIENT_EXAMPLE)
   const { invite, peers } = options
   const withInvite = invite === undefined ? env : { ...env, ZMQNET_INVITE: invite }
-  const config = options.seeds === undefined ? loadPeers(peers, withInvite) : loadPeersIfNamed(peers, env)
-  const given = options.seeds ?? (config.peers.length === 0 ? config.seeds : undefined)
+  const addresses = knowsOnlyNetwork(name, options, withInvite) ? LOCAL_SEEDS : options.seeds
+  const config = addresses === undefined ? loadPeers(peers, withInvite) : loadPeersIfNamed(peers, env)
+  const given = addresses ?? (config.peers.length === 0 ? config.seeds : undefined)
   const faults: Fault[] = []
   const report: Report = (path, message) => faults.push({ path, message })
   const seeds = readSeeds(given, 'seeds', report)
@@ -265,6 +266,16 @@ export function resolveClientSettings(
     logLevel: config.logLevel,
     log: undefined,
   }
+}
+
+/** Whether a client looks for its node on this machine (D4), because nothing tells it an address. */
+function knowsOnlyNetwork(name: string | undefined, options: ConnectOptions, env: Environment): boolean {
+  const { network, seeds, peers } = options
+  if (network === undefined || seeds !== undefined) return false
+  if (namesList(peers, env) || env.ZMQNET_INVITE !== undefined) return false
+  if (!existsSync(DEFAULT_PEERS_PATH)) return true
+  // The members in the default file serve only a client that names one.
+  return name === undefined && loadPeers(undefined, env).peers.length > 0
 }
 
 /** Warns of options that do not exist. This comes first, because a misspelt one causes other faults. */

@@ -89,6 +89,24 @@ test('a missing file is named with its origin', (t) => {
   )
 })
 
+test('D4: a client with nothing but a network looks where the nodes of this machine do', (t) => {
+  const before = process.cwd()
+  process.chdir(folder(t))
+  try {
+    const { seeds } = resolveNodeSettings({ name: 'alpha', network: 'home' }, {})
+    const settingsOf = (name?: string) => resolveClientSettings(name, { network: 'home' }, {})
+    t.like(settingsOf(), { network: 'home', target: { addresses: seeds } })
+    t.deepEqual(settingsOf('bravo').target, { name: 'bravo', addresses: seeds })
+    writeFileSync('peers.json', JSON.stringify({ peers: [{ name: 'bravo', address: '127.0.0.1:7' }] }))
+    t.deepEqual(settingsOf().target.addresses, seeds)
+    t.deepEqual(settingsOf('bravo').target.addresses, ['tcp://127.0.0.1:7'])
+    writeFileSync('peers.json', JSON.stringify({ seeds: ['127.0.0.1:8'] }))
+    t.deepEqual(settingsOf().target.addresses, ['tcp://127.0.0.1:8'])
+  } finally {
+    process.chdir(before)
+  }
+})
+
 test('without a peers file, the error says what to do in a program and on the command line', (t) => {
   const before = process.cwd()
   process.chdir(folder(t))
