@@ -138,8 +138,6 @@ export class Inbound {
         this.#receive(now, served, message)
         continue
       }
-      // Otherwise, two nodes could ask each other forever.
-      if (message.kind === 'say-hello') continue
       // The session has ended, and the other party does not know it yet. One answer for all these messages is
       // enough.
       this.#out.send(connection, { kind: 'say-hello' })
@@ -305,7 +303,7 @@ export class Inbound {
   #greeted(now: number, connection: ConnectionId, message: Message): boolean {
     const { credentials } = this.#settings
     if (message.kind === 'hello') this.sessions.hello(now, connection, message)
-    else if (message.kind === 'say-hello' && credentials !== undefined)
+    else if (message.kind === 'say-hello' && (credentials !== undefined || !this.#served.has(connection)))
       this.sessions.challenge(connection, credentials)
     else if (message.kind === 'signed-hello') {
       const hello = readContent(message.hello, now)

@@ -50,7 +50,7 @@ export type OutboundEvent =
 /** Up to this number of peers, heartbeats have their shortest interval. */
 const TICK_MEMBERS = 64
 
-type ResetCause = 'lifeless' | 'mute' | 'peer-is-back'
+type ResetCause = 'lifeless' | 'half-open' | 'mute' | 'peer-is-back'
 
 /** The parts that an outbound side needs. */
 export interface OutboundSettings {
@@ -237,11 +237,16 @@ export class Outbound {
 
   /**
    * The node of a client hangs, or the network has lost the connection. The attempts of subscriptions are too
-   * long to report the lifeless link in time.
+   * long to report the lifeless link in time, and a plain node before 0.4 does not say which it is (S17).
    */
   checkSubscriptions(now: number, peer: Peer): void {
     if (peer.operations.pending.size > 0 && onlyListens(peer))
       this.#onCaller({ kind: 'link-lifeless', peer: peer.name, now })
+  }
+
+  /** The event loop of a peer answers on another connection, while its link stays silent. */
+  replaceHalfOpen({ link }: Peer): void {
+    this.#out.emit({ kind: 'reset-link', link, why: 'half-open' })
   }
 
   /** A peer is quiet: it gets a heartbeat that wants a reply and says that nothing was heard. */
@@ -452,6 +457,6 @@ function isFromPeer({ reason }: Refuse): boolean {
 }
 
 /** The request of a subscription is always open, and says nothing about how urgent an answer is. */
-function onlyListens({ operations }: Peer): boolean {
+export function onlyListens({ operations }: Peer): boolean {
   return operations.pending.first(({ order }) => order.verb !== SUBSCRIBE_VERB) === undefined
 }

@@ -11,6 +11,7 @@ import type { PublicKey } from '../base/keys.ts'
 import { Core, type CoreEvent, type CoreSettings } from '../core/core.ts'
 import type { Listed, SeedSource } from '../core/membership/membership.ts'
 import type { Net } from '../core/mesh.ts'
+import type { Link } from '../core/peers/links.ts'
 import { SlowPeers } from '../core/peers/slow-peers.ts'
 import type { Credentials } from '../core/security/credentials.ts'
 import { decodeFrames } from '../core/wire/batch.ts'
@@ -61,6 +62,7 @@ export class Driver implements TransportListener {
   readonly #later: (() => void)[] = []
   /** In secure mode, adds the key to an address. */
   #withKey = (address: string): string => address
+  #side: (SideListener & { readonly connection: ConnectionId }) | undefined
   #onIdle: (() => void) | undefined
   #isHandingOn = false
   #isTurnOpen = false
@@ -110,6 +112,22 @@ export class Driver implements TransportListener {
           this.transport.hangUp(connection)
           this.#sendQueues.clear(connection)
         }),
+    }
+  }
+
+  /** Dials the address of a link once more, past the core. There is one such connection at a time. */
+  dialBeside(link: Link, listener: SideListener): SideConnection {
+    assert(this.#side === undefined, 'the last side connection has ended')
+    const endpoint = this.transport.describe(link.connection)
+    const connection = this.transport.dial([link.serverKey ? `${link.serverKey}@${endpoint}` : endpoint])
+    this.#side = { ...listener, connection }
+    return {
+      send: (message) => void this.#sendQueues.push(connection, message),
+      end: () => {
+        this.#side = undefined
+        this.transport.hangUp(connection)
+        this.#sendQueues.clear(connection)
+      },
     }
   }
 
@@ -214,7 +232,8 @@ export class Driver implements TransportListener {
 
   up(connection: ConnectionId, serverKey?: PublicKey): void {
     if (this.#isDeaf) return
-    this.core.linkUp(this.now, connection, serverKey)
+    if (connection === this.#side?.connection) this.#side.up()
+    else this.core.linkUp(this.now, connection, serverKey)
     this.afterCommand()
   }
 
@@ -252,7 +271,8 @@ export class Driver implements TransportListener {
     const decoded = decodeFrames(frames, now)
     this.#counts.framesReceived += 1
     this.#counts.received += decoded.messages.length
-    if (decoded.messages.length > 0) this.core.receive(now, connection, decoded.messages)
+    if (connection === this.#side?.connection) for (const each of decoded.messages) this.#side?.receive(each)
+    else if (decoded.messages.length > 0) this.core.receive(now, connection, decoded.messages)
     if (decoded.malformed !== undefined) this.#violation(connection, withAdvice(decoded.malformed, frames))
     if (decoded.unknown > 0) this.#violation(connection, `${decoded.unknown} envelopes of an unknown kind`)
     this.#handOn()
@@ -486,6 +506,16 @@ export class Driver implements TransportListener {
 }
 
 export type DriverSettings = Omit<CoreSettings, 'credentials'>
+
+export interface SideListener {
+  up(): void
+  receive(message: Message): void
+}
+
+export interface SideConnection {
+  send(message: Message): void
+  end(): void
+}
 
 /** The callbacks of a driver. */
 export interface DriverOwner {

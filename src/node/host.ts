@@ -219,6 +219,8 @@ export interface ClientHost
   onLeave(leave: () => void): void
   /** The present node. */
   pin(): Pinned
+  /** The same, or another member while the present node is silent. For requests that any member can do. */
+  pinAnswering(): Pinned
 }
 
 /** A registered symbol, because each integration is bundled with its own copy of this file. */

@@ -100,6 +100,13 @@ export class Connection {
     this.#close(this.#acceptor, this.#dialer, true)
   }
 
+  /** Makes it half-open, if this host has dialed it. */
+  forget(host: string): void {
+    if (this.#dialer.side.process.host !== host) return
+    this.toAcceptor.forget()
+    this.toDialer.forget()
+  }
+
   /** Call this when a direction was cut or healed. */
   pathChanged(): void {
     for (const end of [this.#dialer, this.#acceptor]) {

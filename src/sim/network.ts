@@ -117,6 +117,11 @@ export class Network implements ConnectionObserver {
     }
   }
 
+  /** The present connections that this host has dialed become half-open. New ones work. */
+  forgetConnections(host: string): void {
+    for (const connection of this.#connections) connection.forget(host)
+  }
+
   /** The current delay of a packet of the operating system, in milliseconds. */
   delayMs(from: string, to: string): number {
     const [shortest, longest] = this.conditions.faults(from, to).delayMs

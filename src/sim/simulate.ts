@@ -249,6 +249,12 @@ export class Simulation implements AsyncDisposable {
     this.#network.conditions.cut(this.#member(from).name, this.#member(to).name)
   }
 
+  /** @internal Makes the connections that this party has dialed half-open. New ones work. */
+  forgetConnections(name: string): void {
+    this.#note(`forget the connections of ${name}`)
+    this.#network.forgetConnections(this.#member(name).name)
+  }
+
   /** Removes one cut of that direction. */
   mend(from: string, to: string): void {
     this.#note(`mend ${from} -> ${to}`)

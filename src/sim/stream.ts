@@ -64,6 +64,7 @@ export class Stream {
   #inFlightBytes = 0
   #broken = false
   #isReset = false
+  #isForgotten = false
 
   constructor(world: StreamWorld, ends: StreamEnds) {
     this.#world = world
@@ -110,6 +111,11 @@ export class Stream {
     this.#startRelease()
   }
 
+  /** A proxy or NAT has forgotten the connection: nothing arrives any more, not even its end. */
+  forget(): void {
+    this.#isForgotten = true
+  }
+
   /** Call this when the direction was cut or healed. */
   pathChanged(): void {
     this.#startRelease()
@@ -154,7 +160,9 @@ export class Stream {
   }
 
   #arrive(item: Item): void {
-    if (item === 'end') {
+    if (this.#isForgotten) {
+      if (item !== 'end') this.#ends.lost(item, 'half-open')
+    } else if (item === 'end') {
       if (!this.#broken) this.#ends.ended()
     } else if (this.#ends.to.alive) {
       this.#ends.to.runTurn(() => this.#reach(item))

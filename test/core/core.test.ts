@@ -199,6 +199,17 @@ test('S13: a message before Hello is answered with one say-hello, and what came 
   t.deepEqual(alpha.take('call'), [])
 })
 
+test('S17: say-hello without a session is answered with the name of the node, and opens none', (t) => {
+  const mesh = new CoreMesh()
+  const alpha = mesh.start('alpha', ['bravo'])
+  mesh.start('bravo', ['alpha'])
+  mesh.isLost = (_from, _to, message) => message.kind === 'hello'
+  mesh.connect('bravo', 'alpha')
+  mesh.forge('bravo', 'alpha', { kind: 'say-hello' })
+  t.deepEqual(alpha.takeSent('bravo'), ['challenge'])
+  t.deepEqual([alpha.take('violation'), alpha.take('session-opened')], [[], []])
+})
+
 test('S13: what comes in one message behind Hello is served', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', ['bravo'])

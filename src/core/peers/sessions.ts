@@ -23,6 +23,7 @@ import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
 import type { ConnectionId, Incarnation } from '../../base/ids.ts'
 import { type Certificate, covers } from '../security/certificate.ts'
 import type { Credentials, Proof, Verdict } from '../security/credentials.ts'
+import { NONCE_BYTES } from '../wire/limits.ts'
 import type { Hello, RefuseReason, Role } from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
 import { type Identity, judgeHello, type Refusal } from './identity.ts'
@@ -50,6 +51,9 @@ const REPEATED_MS = 400
 const CLAIM_HEARTBEAT = 2
 /** How long a wrong proof counts for all greetings on its connection, at most. */
 const WRONG_PROOF_MS = 1000
+
+/** The fields of a Challenge in plain mode, where only its name counts. */
+const NO_PROOF = { nonce: new Uint8Array(NONCE_BYTES), certificate: new Uint8Array(0) }
 
 /** A session without any message for this time is removed; its owner says Hello again if it comes back. */
 export const SESSION_IDLE_MS = 30_000
@@ -242,12 +246,12 @@ export class Sessions {
     })
   }
 
-  /** In secure mode, a party that connects learns first who is here. */
-  challenge(connection: ConnectionId, credentials: Credentials): void {
+  /** Tells a party who is here (S17). In secure mode, each greeting begins so. */
+  challenge(connection: ConnectionId, credentials: Credentials | undefined): void {
     this.#out.send(connection, {
       kind: 'challenge',
       name: this.#self.name,
-      ...credentials.challenge(connection),
+      ...(credentials?.challenge(connection) ?? NO_PROOF),
     })
   }
 

@@ -31,6 +31,7 @@ import { pause } from '../waiting.ts'
 import type { World } from '../world.ts'
 import { changed } from './errors.ts'
 import { Forwarder } from './forward.ts'
+import { HalfOpenCheck } from './half-open.ts'
 import { Roaming, SPREAD_MS } from './roaming.ts'
 
 /**
@@ -72,6 +73,7 @@ class MeshClient implements RunningClient {
   readonly #operations: Operations
   readonly #reporter: Reporter
   readonly #forwarder: Forwarder
+  readonly #halfOpen: HalfOpenCheck
   readonly #closing: Closing
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
@@ -107,6 +109,7 @@ class MeshClient implements RunningClient {
       onChange: () => {},
     })
     this.#forwarder = this.#forward()
+    this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
     this.#closing = this.#planClosing()
     this.incarnation = newIncarnation(world.clock.wallNow(), world.random.below(2048))
     const { name, incarnation } = this
@@ -172,6 +175,8 @@ class MeshClient implements RunningClient {
     const settled = (): void => this.#settled.abort()
     const moved = (from: string): void => {
       this.#reporter.info(`${this.name} moves from ${from} to ${this.node}`)
+      // The link of a standby has opened before.
+      this.#reached()
       this.#forwarder.moved()
     }
     const parts = { driver: this.#driver, operations: this.#operations, random: this.#world.random }
@@ -181,6 +186,7 @@ class MeshClient implements RunningClient {
   #onEvent(event: CoreEvent): void {
     if (event.kind === 'progress') reportProgress(event)
     this.#roaming?.onEvent(event)
+    this.#halfOpen.onEvent(event, this.#peer)
     // What happens to the other members that it dials, or has left, says nothing about its node.
     if ('link' in event && event.link !== this.#link) return
     if ('peer' in event && event.peer !== this.#peer.name) return
@@ -292,6 +298,7 @@ class MeshClient implements RunningClient {
       after: (ms, run) => this.#driver.after(ms, run),
       inNextTurn: (task) => this.#driver.inNextTurn(task),
       pin: () => this.#forwarder.pin(),
+      pinAnswering: () => this.#forwarder.pin(this.#roaming?.answering()),
       pause: (ms, ...signals) => pause(this.#driver, ms, ...signals),
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),

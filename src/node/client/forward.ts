@@ -111,8 +111,7 @@ export class Forwarder {
     this.#change = new AbortController()
   }
 
-  pin(): Pinned {
-    const peer = this.#parts.peer()
+  pin(peer = this.#parts.peer()): Pinned {
     const known = this.#pins.get(peer)
     if (known !== undefined) return known
     const { self } = this.#parts.driver.core

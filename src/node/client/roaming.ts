@@ -1,6 +1,6 @@
 /**
- * Which node a client without the name of a node talks to (N1 to N3 and N5 in ../README.md). Each node is a
- * peer of the client's core, so a node that closes can finish its calls while the next one gets the new
+ * Which node a client without the name of a node talks to (N1 to N3, N5 and N6 in ../README.md). Each node is
+ * a peer of the client's core, so a node that closes can finish its calls while the next one gets the new
  * calls. forward.ts decides what happens to the calls that a move ends.
  */
 
@@ -21,6 +21,8 @@ const STEP_MS = 250
 /** A client that spreads stays with its seed when no other member has answered in this time. */
 export const SPREAD_MS = 3000
 
+const CHANGES = new Set<CoreEvent['kind']>(['link-opened', 'link-closed', 'peer-state', 'peer-hung'])
+
 export interface RoamingParts {
   readonly settings: ClientSettings
   readonly driver: Driver
@@ -39,7 +41,7 @@ export class Roaming {
   current: Peer
   readonly #parts: RoamingParts
   readonly #members: OtherMembers
-  /** The members that are dialed. The first one that answers is the next node. */
+  /** The members that are dialed. The first one that answers is the next node, or the standby. */
   readonly #dialed = new Set<Peer>()
   /** Nodes that close, and still have calls of this client. */
   readonly #former = new Set<Peer>()
@@ -50,6 +52,8 @@ export class Roaming {
   /** With `spread`: whether the choice is still to be made, and until when it tries to reach its choice. */
   #mustChoose: boolean
   #spreadsUntil: number | undefined
+  /** Whether the client has had requests that cannot wait for a silent node. */
+  #wantsStandby = false
   #isClosing = false
   #isStopped = false
 
@@ -87,6 +91,28 @@ export class Roaming {
     return peer === this.#seedLink.peer ? this.#seedLink.name : peer
   }
 
+  /** The node for a request that cannot wait: a standby while the present one is silent (N6). */
+  answering(): Peer {
+    this.#wantsStandby = true
+    if (!this.current.life.isSilent) return this.current
+    this.#advance()
+    return this.#standby ?? this.current
+  }
+
+  get #standby(): Peer | undefined {
+    return [...this.#dialed].find(
+      ({ link, life }) => link.state === 'open' && life.state === 'alive' && !life.isSilent,
+    )
+  }
+
+  /** A link that only broke is no reason: the same node can still answer what it has got. */
+  get #mustMove(): boolean {
+    const { state, isHung } = this.current.life
+    return (
+      this.#isClosing || isHung || state === 'dead' || state === 'left' || this.#spreadsUntil !== undefined
+    )
+  }
+
   /** This node has refused work because it closes. */
   closes(peer: Peer): void {
     if (peer !== this.current || this.#isClosing || this.#isStopped) return
@@ -99,15 +125,15 @@ export class Roaming {
   onEvent(event: CoreEvent): void {
     if (this.#isStopped) return
     if (event.kind === 'peer-closing' && event.peer === this.current.name) this.closes(this.current)
-    if (event.kind === 'link-opened') {
-      const next = [...this.#dialed].find(({ link }) => link === event.link)
-      if (next !== undefined) this.#moveTo(next)
-      if (event.link !== this.current.link) return
-      this.#isClosing = false
-      this.#members.begin()
-    } else if (event.kind !== 'peer-state' && event.kind !== 'peer-hung' && event.kind !== 'link-closed')
-      return
-    this.#advance()
+    // A member that answers is alive before its link has opened.
+    if (event.kind === 'peer-state' && [...this.#dialed].some(({ name }) => name === event.peer)) return
+    if (event.kind === 'link-opened' && event.link === this.current.link) this.#arrive()
+    if (CHANGES.has(event.kind) || (event.kind === 'peer-busy' && this.#wantsStandby)) this.#advance()
+  }
+
+  #arrive(): void {
+    this.#isClosing = false
+    this.#members.begin()
   }
 
   /** The client closes, and stays where it is. */
@@ -133,16 +159,16 @@ export class Roaming {
   #advance(): void {
     if (this.#isStopped) return
     const { driver } = this.#parts
+    const next = this.#mustMove ? this.#standby : undefined
+    if (next !== undefined) this.#moveTo(next)
     for (const peer of this.#former)
       if (peer.operations.pending.size === 0 || !canAnswer(peer)) this.#remove(peer)
     if (this.#spreadsUntil !== undefined && driver.now >= this.#spreadsUntil) this.#settle()
-    const { state, isHung } = this.current.life
-    // A link that only broke is no reason: the same node can still answer what it has got.
-    const isLost = this.#isClosing || isHung || state === 'dead' || state === 'left'
-    const mustMove = isLost || this.#spreadsUntil !== undefined
-    if (!mustMove) for (const peer of this.#dialed) this.#remove(peer)
-    else if (driver.now >= this.#dialedAt + STEP_MS) this.#dialNext()
-    const isBusy = (mustMove && this.#nextMember() !== undefined) || this.#dialed.size + this.#former.size > 0
+    const needsOther = this.#mustMove || (this.#wantsStandby && this.current.life.isSilent)
+    if (!needsOther) for (const peer of this.#dialed) this.#remove(peer)
+    else if (this.#standby === undefined && driver.now >= this.#dialedAt + STEP_MS) this.#dialNext()
+    const isBusy =
+      (needsOther && this.#nextMember() !== undefined) || this.#dialed.size + this.#former.size > 0
     driver.schedule(this.#step, isBusy ? driver.now + STEP_MS : Number.POSITIVE_INFINITY)
   }
 
@@ -176,16 +202,17 @@ export class Roaming {
   #moveTo(next: Peer): void {
     const { driver } = this.#parts
     const old = this.current
+    this.#dialed.delete(next)
     this.#members.stop()
     this.#parts.leaving()
     if (this.#isClosing) this.#members.forget(old.link.name)
-    this.#dialed.delete(next)
     this.#former.add(old)
     this.current = next
     if (next.name === this.#seedLink.peer) this.#seedLink = next.link
     // What still waits for the old node fails now, and can go to the new one.
     driver.core.outbound.caller.movedOn(driver.now, old.operations)
     this.#parts.moved(old.link.name)
+    this.#arrive()
     if (this.#spreadsUntil === undefined) return
     this.#settle()
     // If this member ends at once, the next one is dialed without a pause.
