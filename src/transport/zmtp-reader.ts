@@ -2,7 +2,8 @@
  * Cuts the bytes of one connection into the handshake, commands and messages of ZMTP (zmtp.ts). It never
  * throws on them, and refuses a frame by its header, before the frame takes memory.
  *
- * A frame that lies in one chunk is a view of it. Any other one is copied once, or read into its place.
+ * A frame that lies in one chunk is a view of it, unless it would keep much more memory than it needs. Any
+ * other one is copied once, or read into its place.
  */
 
 import {
@@ -24,6 +25,10 @@ import {
 export const MAX_FRAMES = 8
 /** READY has a few short properties, and PING has 23 bytes. */
 export const MAX_COMMAND_BYTES = 8192
+
+/** A view may keep this many times its size in memory, or a pool of Node.js, as a frame of libzmq does. */
+const MAX_KEPT_RATIO = 8
+const POOL_BYTES = 8192
 
 const NOTHING = Buffer.alloc(0)
 
@@ -112,7 +117,8 @@ export class ZmtpReader {
     this.#flags = flags
     if (start + size <= chunk.length) {
       this.#at = start + size
-      return chunk.subarray(start, this.#at)
+      const view = chunk.subarray(start, this.#at)
+      return chunk.buffer.byteLength > Math.max(POOL_BYTES, size * MAX_KEPT_RATIO) ? Buffer.from(view) : view
     }
     this.#partial = Buffer.allocUnsafe(size)
     this.#filled = chunk.copy(this.#partial, 0, start)

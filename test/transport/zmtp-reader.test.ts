@@ -109,3 +109,15 @@ test('a PONG repeats at most 16 bytes of the context of its PING, and nothing el
   t.deepEqual(pongFor(Buffer.from(`\x04PING\0\x05${'c'.repeat(300)}`)), command(`\x04PONG${'c'.repeat(16)}`))
   t.is(pongFor(Buffer.from('\x04PONG')), undefined)
 })
+
+test('a small frame does not keep a large chunk in memory, and a frame that fills one is not copied', (t) => {
+  const [small, large] = [Buffer.alloc(10, 1), Buffer.alloc(60_000, 2)]
+  const chunk = Buffer.concat([OPENING, encode([small, large])])
+  const reader = new ZmtpReader('ROUTER', large.length)
+  reader.push(chunk)
+  t.deepEqual(reader.next(), { kind: 'ready' })
+  const frames = reader.next() as [Buffer, Buffer]
+  t.deepEqual(frames, [small, large])
+  t.true(frames[0].buffer.byteLength <= Buffer.poolSize)
+  t.is(frames[1].buffer, chunk.buffer)
+})
