@@ -294,7 +294,8 @@ export class Link {
     this.#isRoundTripGuessed = handshakeMs > MIN_PROBE_MS && guessMs > 2 * this.#roundTripMs
     if (!this.#isRoundTripGuessed) return
     this.#roundTripMs = guessMs
-    this.probe(false)
+    // The peer may have direct sockets, and be blocked again. It has not said yet which kind it has.
+    this.probe(false, 'connection')
   }
 
   /** `reason` is for a connection that never came up. */

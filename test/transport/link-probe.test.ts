@@ -1,6 +1,7 @@
 /** Which answers to a probe end a link, over pretended sockets. */
 
 import test from 'ava'
+import type { DialEvents } from '../../src/transport/sockets.ts'
 import { linked } from './fake-link.ts'
 
 test('L18: a link that is up is probed at its address, one probe at a time, and is silent without an answer', async (t) => {
@@ -122,4 +123,29 @@ test('L25: a silent link is kept while its peer only accepts probes, and replace
   t.deepEqual(recorder.downs, [])
   answer('lives')
   t.deepEqual(recorder.downs, ['closed'])
+})
+
+test('L25: the probe after a slow handshake does not end the link to a busy peer with direct sockets', async (t) => {
+  const answers: (() => void)[] = []
+  const dials: DialEvents[] = []
+  const { recorder } = linked(t, { dialTimeoutMs: 30_000 }, undefined, {
+    sockets: {
+      hasThread: true,
+      dial: (_endpoint, _key, events) => {
+        dials.push(events)
+        events.connected()
+        return { send: () => {}, close: () => {} }
+      },
+    },
+    openProbe: (_endpoint, _timeoutMs, over, sign) => {
+      answers.push(() => over(sign === 'connection' ? 'accepts' : 'silent'))
+      return { end: () => {} }
+    },
+  })
+  // The dial is reported as silent after a second.
+  await recorder.first(({ kind }) => kind === 'down')
+  dials[0]?.ready()
+  t.is(answers.length, 1)
+  answers[0]?.()
+  t.is(recorder.seen.at(-1)?.kind, 'up')
 })
