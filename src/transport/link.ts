@@ -68,6 +68,7 @@ export class Link {
   readonly #options: LinkOptions
   #socket: DialedSocket | undefined
   #probe: { end(): void } | undefined
+  #probeSign: SignOfLife = 'greeting'
   #diagnosis: { end(): void } | undefined
   readonly #addresses: DialAddresses
   /** How long the present attempt may take. */
@@ -159,7 +160,10 @@ export class Link {
   probe(isDeaf: boolean, sign: SignOfLife = 'greeting'): void {
     if (isDeaf) this.#isDeaf = true
     const endpoint = this.#address
-    if (this.#state !== 'up' || this.#probe !== undefined) return
+    if (this.#state !== 'up' || (this.#probe !== undefined && this.#probeSign === sign)) return
+    // A probe that asks for another sign cannot answer this question.
+    this.#probe?.end()
+    this.#probeSign = sign
     const heard = this.#heard
     this.#isDeaf = isDeaf
     const timeoutMs = Math.max(MIN_PROBE_MS, this.#roundTripMs * ROUND_TRIPS_PER_PROBE)

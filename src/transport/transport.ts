@@ -139,8 +139,8 @@ export interface Transport {
    * blocked. If there is no answer, and no message arrives meanwhile, the connection goes down as `silent` or
    * `unreachable`; otherwise nothing is reported. With `isDeaf`, the other end does not receive our messages:
    * then a message that arrives meanwhile does not keep an unreachable connection up. The call does nothing
-   * while another probe of this connection is running, or when the connection is not up. `sign` is `greeting`
-   * by default.
+   * while a probe of this connection for the same `sign` is running, or when the connection is not up. `sign`
+   * is `greeting` by default.
    */
   probe(connection: ConnectionId, isDeaf: boolean, sign?: SignOfLife): void
   /**

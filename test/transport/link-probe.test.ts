@@ -149,3 +149,13 @@ test('L25: the probe after a slow handshake does not end the link to a busy peer
   answers[0]?.()
   t.is(recorder.seen.at(-1)?.kind, 'up')
 })
+
+test('L25: a probe for a greeting takes the place of one that a connection would satisfy', async (t) => {
+  const { link, recorder, probes, attempt } = linked(t)
+  const socket = await attempt(0)
+  socket.emit('connect', 'handshake')
+  await recorder.first(({ kind }) => kind === 'up')
+  link.probe(false, 'connection')
+  link.probe(false, 'greeting')
+  t.like(probes, [{ isEnded: true }, { isEnded: false }])
+})
