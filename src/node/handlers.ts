@@ -25,6 +25,8 @@ import { destroy, isStreamed, STREAMS } from './streaming.ts'
  */
 const SLICE_MS = 5
 const LONG_MS = 2
+/** The longest time for which handlers wait while connections are accepted: enough for some hundreds. */
+const MAX_ACCEPTING_MS = 250
 /** A handler that runs on for so long after its signal is reported (V12). */
 const OVERDUE_MS = 5000
 
@@ -41,8 +43,8 @@ export class Handlers {
   readonly #builtIn: Map<string, Handler>
   /** Whether a slice is running or scheduled. */
   #isRunning = false
-  /** Whether the last slice took LONG_MS. Then more has arrived meanwhile. */
-  #wasLong = false
+  /** How long the last slice took. After LONG_MS, more has arrived meanwhile. */
+  #lastSliceMs = 0
 
   constructor(settings: HandlersSettings, builtIn: Map<string, Handler>) {
     this.#settings = settings
@@ -90,7 +92,7 @@ export class Handlers {
     else if (this.#isRunning || !driver.core.inbound.responder.hasNext) return
     // Otherwise, a chain of own calls would never let the sockets be read (V9). And calls for slow handlers
     // would wait unread, where their time is not counted (V8).
-    else if (call.caller.isSelf || this.#wasLong) this.#runLater()
+    else if (call.caller.isSelf || this.#lastSliceMs >= LONG_MS) this.#runLater()
     else this.#runSlice(driver.handingOnSince)
   }
 
@@ -107,15 +109,25 @@ export class Handlers {
       if (call === undefined) break
       this.#begin(call)
     }
-    this.#wasLong = driver.now - since >= LONG_MS
+    this.#lastSliceMs = driver.now - since
     this.#isRunning = false
     if (responder.hasNext) this.#runLater()
   }
 
-  #runLater(): void {
+  /**
+   * Direct sockets accept one connection in each turn. With a slow handler in each, probes and repeated dials
+   * would pile up, and no newcomer would get a link. So a slice waits until a turn has accepted nothing, but
+   * no longer than the last slice took: a flood of connections leaves handlers half of the time.
+   */
+  #runLater(latestAt = this.#settings.driver.now + Math.min(this.#lastSliceMs, MAX_ACCEPTING_MS)): void {
     const { driver } = this.#settings
+    const { acceptedCount } = driver.transport
     this.#isRunning = true
     driver.inNextTurn(() => {
+      if (driver.transport.acceptedCount !== acceptedCount && driver.now < latestAt) {
+        this.#runLater(latestAt)
+        return
+      }
       this.#runSlice(driver.now)
       driver.afterCommand()
     })

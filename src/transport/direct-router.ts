@@ -37,6 +37,10 @@ export class DirectRouter implements ListeningSocket {
     this.#events = events
   }
 
+  get acceptedCount(): number {
+    return this.#lastId
+  }
+
   open(): Promise<void> {
     return Promise.resolve()
   }

@@ -65,6 +65,10 @@ class RealTransport implements Transport {
     })
   }
 
+  get acceptedCount(): number | undefined {
+    return this.#listening.acceptedCount
+  }
+
   listen(endpoint: string, dialedAt?: string): Promise<string> {
     return this.#listening.listen(endpoint, dialedAt)
   }

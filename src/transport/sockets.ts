@@ -59,6 +59,8 @@ export interface MonitorEvent {
 
 /** Accepts connections, in the role of a ROUTER: each one has a routing id. */
 export interface ListeningSocket {
+  /** See Transport. */
+  readonly acceptedCount?: number
   /** Gets ready to bind endpoints like this one. Follows the start or `unbind`. */
   open(endpoint: string): Promise<void>
   /**

@@ -104,6 +104,11 @@ export interface TransportKeys {
 /** Carries messages of frames between processes. */
 export interface Transport {
   /**
+   * How many connections the event loop has accepted. Node.js accepts only one in each turn, so while this
+   * grows, more may wait. Absent where a thread accepts them.
+   */
+  readonly acceptedCount?: number | undefined
+  /**
    * Starts to accept connections. Returns the endpoint that was bound, with the real port in place of port 0.
    * The endpoint may have a range of ports, such as "tcp://127.0.0.1:3264-3279": the first free one is bound.
    * Rejects with an Error that has a `code`: EADDRINUSE when the address is still in use after a second.

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { connect as dial } from 'node:net'
+import { connect as dial, type Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { resolveClientSettings, resolveNodeSettings } from '../../src/config/config.ts'
@@ -99,3 +99,26 @@ test('without the add-on, a plain node takes direct sockets and says so; the oth
   t.regex(out, /CONFIG Cannot use libzmq: .*sockets: "direct"/)
   t.regex(out, /CONFIG A secure mesh needs libzmq: /)
 })
+
+test.serial(
+  'a node with direct sockets accepts the connections that wait before its next slow handler',
+  async (t) => {
+    const peers = await peersOf(['worker'])
+    const node = await startNode(t, { name: 'worker', peers, sockets: 'direct' })
+    const [jobs, newcomers] = [6, 8]
+    const sockets: Socket[] = []
+    t.teardown(() => {
+      for (const socket of sockets) socket.destroy()
+    })
+    node.handle('job', () => {
+      while (sockets.length < newcomers) sockets.push(dial(portOf(peers, 'worker'), '127.0.0.1').resume())
+      const greeted = sockets.filter(({ bytesRead }) => bytesRead > 0).length
+      if (greeted < newcomers) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250)
+      return greeted
+    })
+    const calls = Array.from({ length: jobs }, () =>
+      node.call('job', 0, { to: 'worker', deadline: HANGS_MS }),
+    )
+    t.is(Math.max(...((await Promise.all(calls)) as number[])), newcomers)
+  },
+)
