@@ -1,6 +1,7 @@
 /** The proof of restores in the simulator (P11), a planted fault, and what a restore must not be mistaken for. */
 
 import test from 'ava'
+import { unavailable } from '../../src/features/store/failures.ts'
 import { META, Meta, recordOf, writeOf } from '../../src/features/store/records.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { changed } from './plants.ts'
@@ -159,4 +160,42 @@ test.serial('a restart does not make an update run again', async (t) => {
     await stores[0].update('a', () => restart().then(() => ++runs), { deadline: 60_000 })
   })
   t.is(runs, 1)
+})
+
+test.serial('a member that was cut off since before the backup keeps the promises', async (t) => {
+  let [engines, isCut] = [0, false]
+  const reach = (): void => {
+    if (isCut) throw unavailable('it is cut off')
+  }
+  const cuttable = (engine) => ({
+    read: async (range, ms) => reach() ?? engine.read(range, ms),
+    commit: async (transaction, ms) => reach() ?? engine.commit(transaction, ms),
+    async *follow(after, signal) {
+      for await (const item of engine.follow(after, signal)) yield reach() ?? item
+    },
+  })
+  const { sim, disk, run } = await start(t, (engine) => (engines++ === 0 ? cuttable(engine) : {}))
+  const { store } = sim.node('c')
+  const copy = new Copy(store)
+  const tokenOf = () => store.lock('x', ({ token }) => token)
+  await run(async () => {
+    await sim.sleep(REJOIN_MS)
+    isCut = true
+    await sim.sleep(REJOIN_MS)
+    await store.put('flags/kept', 1)
+    disk.backUp()
+    await tokenOf()
+    const highest = await tokenOf()
+    await store.put('flags/lost', 1)
+    await copy.readUntil('flags/lost')
+    await sim.stop('b')
+    await disk.restore()
+    isCut = false
+    await sim.sleep(REJOIN_MS)
+    const token = await tokenOf()
+    for (let count = 0; count < 10; count++) await store.put('other', count)
+    await store.put('flags/last', 1)
+    await copy.readUntil('flags/last')
+    t.deepEqual([token > highest, Object.keys(copy.values)], [true, ['flags/kept', 'flags/last']])
+  })
 })

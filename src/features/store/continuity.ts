@@ -2,7 +2,8 @@
  * Makes sure that a session works on one history of the store (P11). After a restore, the engine gives the
  * same revisions again, for other writes. This wraps the engine, and ends the session at the first sign of
  * that: a revision that falls, a generation that does not descend from ours, or a past that has changed.
- * Each commit names the highest revision that it knows, so that none lands in a store that has gone back.
+ * Each commit names its generation and the highest revision that it knows, so that none lands in another
+ * history. A member that was away may have missed all signs, so it begins a generation, as at an opening.
  */
 
 import type { Host } from '../../node/host.ts'
@@ -21,6 +22,8 @@ import { META, OWNERS } from './records.ts'
 
 /** No engine is stopped, restored and started in less time. So a busy store needs no look into its past. */
 const SILENCE_MS = 200
+/** The server reads each second. Within this time, nobody saves a store, writes to it and restores it. */
+const ABSENCE_MS = 2000
 const HISTORY_MS = 3000
 const AGAIN_MS = 500
 
@@ -57,6 +60,7 @@ export class Continuity implements Engine {
   /** The generation that this member is writing. After a cut, it descends from none. */
   #own: string | undefined
   #hasBegun: boolean
+  #answeredAt: number
   #beginning: Promise<void> | undefined
 
   constructor(host: ContinuityHost, engine: Engine, start: Start & { onBreak(): void }) {
@@ -67,6 +71,7 @@ export class Continuity implements Engine {
     this.restore = start.restore
     this.#highest = start.identity.head
     this.#hasBegun = start.isNew
+    this.#answeredAt = host.now
   }
 
   get clock(): Engine['clock'] {
@@ -94,7 +99,7 @@ export class Continuity implements Engine {
       const cuts = lineageOf(identity).some((name) => restore?.lineage.includes(name))
       const { generation, transaction } = nextGeneration(identity, this.#host, { token, cuts })
       this.#own = generation
-      const { ok, revision } = await this.#engine.commit(transaction, ms)
+      const { ok, revision } = await this.#send(transaction, ms)
       const written = identityOf({ value: transaction.writes[0]?.value, revision })
       if (ok && revision <= identity.head) throw this.#break()
       if (ok && written !== undefined && revision > this.identity.revision) this.#adopt(written)
@@ -127,20 +132,23 @@ export class Continuity implements Engine {
   async read(range: Range, ms: number): Promise<Page> {
     const floor = this.#highest
     const page = await this.#engine.read(range, ms)
+    this.#answered()
     if (!this.#rises(floor, page.revision)) throw this.#break()
     return page
   }
 
   async commit(transaction: Transaction, ms: number): Promise<Committed> {
-    if (!this.#hasBegun) await this.begin(ms)
     const { conditions, writes } = transaction
-    // The revision of an owner record names a lock only in the generation that this member knows.
+    // The engine may have another store by now, and a revision names a lock only in one generation.
     const isFenced =
-      conditions.some(({ key }) => key.startsWith(OWNERS)) && !conditions.some(({ key }) => key === META)
+      (this.#engine.refusesRestores !== true || conditions.some(({ key }) => key.startsWith(OWNERS))) &&
+      !conditions.some(({ key }) => key === META)
     for (;;) {
+      this.#noteAbsence()
+      if (!this.#hasBegun) await this.begin(ms)
       const [floor, { identity }] = [this.#highest, this]
       const all = isFenced ? [...conditions, unchanged(identity)] : conditions
-      const committed = await this.#engine.commit({ conditions: all, writes, floor }, ms)
+      const committed = await this.#send({ conditions: all, writes, floor }, ms)
       if (!this.#rises(committed.ok && writes.length > 0 ? floor + 1 : floor, committed.revision)) {
         const error = this.#break()
         // An engine that ignores the floor has written a value all the same. A lock's token would be too low.
@@ -180,6 +188,24 @@ export class Continuity implements Engine {
   close(): Promise<void> {
     this.#ended.abort()
     return Promise.resolve()
+  }
+
+  /** A commit that waits for the engine through an absence must not reach it. */
+  async #send(transaction: Transaction, ms: number): Promise<Committed> {
+    const sendWithinMs = this.#answeredAt + ABSENCE_MS - this.#host.now
+    const committed = await this.#engine.commit({ ...transaction, sendWithinMs }, ms)
+    this.#answered()
+    return committed
+  }
+
+  #answered(): void {
+    this.#noteAbsence()
+    this.#answeredAt = this.#host.now
+  }
+
+  #noteAbsence(): void {
+    const isAway = this.#host.now - this.#answeredAt >= ABSENCE_MS
+    if (isAway && this.#engine.refusesRestores !== true) this.#hasBegun = false
   }
 
   #continues(known: Identity, found: Identity): boolean {

@@ -23,6 +23,8 @@ export interface EngineSource extends StoreEngine {
 export interface Engine {
   /** Set when all serving members are on one machine. */
   readonly clock?: MachineClock | undefined
+  /** Set when it refuses by itself a store that was replaced while it was open. */
+  readonly refusesRestores?: boolean
   /** Linearizable: it sees each commit that any process has confirmed before. */
   read(range: Range, ms: number): Promise<Page>
   /** Resolves when the commit is on disk. All writes get one new revision, also when they change nothing. */
@@ -92,13 +94,16 @@ export interface Condition {
 
 /**
  * Each list has at most 110 keys, and each key once. The values have about 4 MiB in total at most. Only an
- * engine that may be restored while it is open must compare `floor` and the values of conditions (P11).
+ * engine that may be restored while it is open must heed `floor`, `sendWithinMs` and the values of conditions
+ * (P11).
  */
 export interface Transaction {
   readonly conditions: readonly Condition[]
   readonly writes: readonly Write[]
   /** A further condition: the store must have at least this revision. */
   readonly floor?: number | undefined
+  /** When it cannot be sent within this time, it fails as `not-sent`. */
+  readonly sendWithinMs?: number | undefined
 }
 
 export interface Committed {

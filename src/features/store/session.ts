@@ -5,14 +5,14 @@
 
 import type { ZmqnetError } from '../../errors.ts'
 import { Continuity, type ContinuityHost, type Restore, type Start } from './continuity.ts'
-import type { Engine } from './engine.ts'
+import type { Condition, Engine } from './engine.ts'
 import { asFailure, refused, unavailable } from './failures.ts'
 import { Feed } from './feed.ts'
 import { LockLines } from './lock-lines.ts'
 import { LockTable } from './lock-table.ts'
 import { type Fence, type Kind, NO_END, type Reply, type Request } from './messages.ts'
-import type { Identity } from './meta.ts'
-import { META, OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
+import { type Identity, unchanged } from './meta.ts'
+import { OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
 import { type StallClock, Stalls } from './stalls.ts'
 import { UpdateTurns } from './update-turns.ts'
 import { byKey, shown } from './values.ts'
@@ -176,12 +176,15 @@ export class Session {
   }
 
   async #commit({ fence, ...asked }: Request<'commit'>, ms: number): Promise<Reply<'commit'>> {
-    const conditions = asked.conditions.map(({ key, revision }) => ({ key: VALUES + key, revision }))
+    const conditions: Condition[] = asked.conditions.map(({ key, revision }) => ({
+      key: VALUES + key,
+      revision,
+    }))
     const writes = asked.writes.map(({ key, value }) => ({ key: VALUES + key, value }))
     const { revision = 0, generation } = asked.conditions[0] ?? {}
     // After a restore, another value may have the revision that an update has read.
     if (generation !== undefined && revision > 0) {
-      conditions.push({ key: META, revision: this.identity.revision })
+      conditions.push(unchanged(this.identity))
       const isKnown = await this.engine.includes(generation, revision, ms).catch((error: unknown) => {
         throw unavailable(asFailure(error).message, 'rejected')
       })

@@ -13,6 +13,7 @@ import type {
   Warning,
 } from '../../features/store/engine.ts'
 import { Cluster } from './cluster.ts'
+import { Fault } from './faults.ts'
 import { Follower } from './follower.ts'
 import { readGauges } from './gauges.ts'
 import { Keys } from './keys.ts'
@@ -47,10 +48,16 @@ export class EtcdEngine implements Engine {
   async commit(transaction: Transaction, ms: number): Promise<Committed> {
     const isWrite = transaction.writes.length > 0
     const request = this.#requestFor(transaction)
+    const sendByMs = performance.now() + (transaction.sendWithinMs ?? Number.POSITIVE_INFINITY)
     const { succeeded, header, responses } = await this.#cluster.run({
       ms,
       isWrite,
-      attempt: (host, slot) => host.send('txn', request, slot),
+      attempt: (host, slot) => {
+        // A Fault would count against the host.
+        if (performance.now() >= sendByMs)
+          throw new Fault('untouched', 'etcd was out of reach').toError(false)
+        return host.send('txn', request, slot)
+      },
     })
     if (succeeded && isWrite) return { ok: true, revision: Number(header.revision) }
     return { ok: succeeded, revision: Number(responses[0]?.response_range.kvs[0]?.mod_revision ?? 0) }

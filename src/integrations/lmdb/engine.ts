@@ -46,6 +46,7 @@ export function lmdbStore(dir: string, history: History = HISTORY): EngineSource
 
 class LmdbEngine implements Engine {
   readonly clock: Engine['clock']
+  readonly refusesRestores = true
   readonly #dir: string
   readonly #history: History
   readonly #reads = new Lane<Query>(() => this.#whyLate())

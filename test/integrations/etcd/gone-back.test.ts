@@ -18,16 +18,22 @@ test.before(async () => {
 })
 test.after.always(() => cluster?.close())
 
-/** After `blind()`, the member learns nothing from etcd until its next commit has ended. */
+/** `blind(event)` happens during the next commit. Until that has ended, the member learns nothing. */
 async function serve(t, prefix, options = {}) {
   const source = etcdStore({ hosts: cluster.hosts, prefix })
-  let sight: Promise<void> | undefined
-  let see = (): void => {}
+  let sight: Promise<unknown> | undefined
+  let event: (() => Promise<unknown>) | undefined
   const connect = (network) => {
     const engine = source.connect(network)
     return {
       read: (range, ms) => engine.read(range, ms).finally(() => sight),
-      commit: (transaction, ms) => engine.commit(transaction, ms).finally(see),
+      commit(transaction, ms) {
+        if (event === undefined) return engine.commit(transaction, ms)
+        const committed = event().then(() => engine.commit(transaction, ms))
+        event = undefined
+        sight = committed.catch(() => {})
+        return committed
+      },
       async *follow(after, signal) {
         for await (const item of engine.follow(after, signal)) {
           await sight
@@ -39,10 +45,8 @@ async function serve(t, prefix, options = {}) {
   }
   const peers = await peersOf(['a'])
   const node = await startNode(t, { name: 'a', peers, store: { ...source, connect }, ...options })
-  const blind = (): void => {
-    sight = new Promise((resolve) => {
-      see = resolve
-    })
+  const blind = (next): void => {
+    event = next
   }
   return { node, store: node.store, blind }
 }
@@ -55,8 +59,7 @@ etcdTest('the first lock after a restore has a higher token than all before', as
   await cluster.control('snapshot', 'save', file)
   await take()
   const highest = await take()
-  blind()
-  await cluster.restore(file)
+  blind(() => cluster.restore(file))
   t.true((await take()) > highest)
 })
 
@@ -64,8 +67,7 @@ etcdTest('the first put to an etcd that has lost the store goes into a whole new
   const prefix = `${randomUUID()}/`
   const { store, blind } = await serve(t, prefix)
   await store.put('a', 1, PATIENT)
-  blind()
-  await cluster.control('del', '--prefix', prefix)
+  blind(() => cluster.control('del', '--prefix', prefix))
   await store.put('b', 2, PATIENT)
   t.like(await store.list('', PATIENT), { entries: [{ key: 'b', value: 2 }] })
 })
@@ -78,10 +80,32 @@ etcdTest('with storeId, a put to an etcd that has lost the store writes nothing'
   await first.node.close()
   const { store, blind } = await serve(t, prefix, { storeId: id })
   await store.get('a', PATIENT)
-  blind()
-  await cluster.control('del', '--prefix', prefix)
+  blind(() => cluster.control('del', '--prefix', prefix))
   await t.throwsAsync(store.put('b', 2, PATIENT), { code: 'STORE_CONFLICT', message: /has no store/ })
   t.like(await get(engineFor(t, { hosts: cluster.hosts, prefix }), 'k/b'), { revision: 0 })
+})
+
+etcdTest('with storeId, a put under way does not land in another store with a higher revision', async (t) => {
+  const prefix = `${randomUUID()}/`
+  const first = await serve(t, prefix)
+  const { id } = await first.store.status(PATIENT)
+  await first.node.close()
+  const { store, blind } = await serve(t, prefix, { storeId: id })
+  await store.put('a', 1, PATIENT)
+  blind(async () => {
+    await cluster.control('del', '--prefix', prefix)
+    await (await serve(t, prefix)).store.put('theirs', 1, PATIENT)
+  })
+  await t.throwsAsync(store.put('b', 2, PATIENT), { code: 'STORE_CONFLICT' })
+  t.deepEqual((await get(engineFor(t, { hosts: cluster.hosts, prefix }), 'k/b')).entries, [])
+})
+
+etcdTest('a commit that gets its host too late is not sent', async (t) => {
+  const engine = engineFor(t, { hosts: cluster.hosts })
+  const commit = (sendWithinMs) => engine.commit({ conditions: [], writes: [{ key: 'a' }], sendWithinMs }, MS)
+  t.like(await t.throwsAsync(commit(0)), { code: 'STORE_UNAVAILABLE', outcome: 'not-sent' })
+  t.like(await get(engine, 'a'), { revision: 0 })
+  t.like(await commit(MS), { ok: true })
 })
 
 etcdTest('a commit compares its floor, and the value of a condition', async (t) => {
