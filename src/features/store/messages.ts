@@ -84,7 +84,8 @@ const REQUESTS = {
   /** It waits for a change of these keys, but not beyond the revision `until`. */
   changes: tuple({ prefix, after: count, waitMs: count, until: optional(count), generation: optional(text) }),
   acquire: tuple({ name: key, id: ownerId, holder: text, ttl: between(MIN_TTL_MS, MAX_MS), waitMs: count }),
-  renew: tuple({ fence: Fence }),
+  /** With `others`, all are renewed or none. 0.3 ignores them. */
+  renew: tuple({ fence: Fence, others: optional(wholeListOf(Fence, MAX_KEYS - 1)) }),
   release: tuple({ name: key, fence: Fence }),
   /** The waiter gives up, and frees a lock that it got without knowing it. */
   withdraw: tuple({ name: key, id: ownerId }),
@@ -126,7 +127,8 @@ const REPLIES = {
     grant: optional(tuple({ fence: Fence, token: count, waitedMs: optional(count) })),
     holder: optional(text),
   }),
-  renew: Done,
+  /** `hasAll`: the `others` are renewed, too. */
+  renew: tuple({ ok: flag, hasAll: optional(flag) }),
   release: Done,
   withdraw: Done,
   /** `held` is set when the lock has another token. */

@@ -128,13 +128,7 @@ export class Session {
     },
     changes: (request, limits) => this.#changes(request, limits),
     acquire: (request, { signal }) => this.#lines.acquire(request, signal),
-    renew: async ({ fence }, { ms }) => {
-      const conditions = [{ key: OWNERS + fence.name, revision: fence.revision }]
-      const writes = [{ key: RENEWALS + fence.name, value: this.engine.clock?.stamp() ?? RENEWAL }]
-      return {
-        ok: (await this.#isOurs(fence, ms)) && (await this.engine.commit({ conditions, writes }, ms)).ok,
-      }
-    },
+    renew: (request, { ms }) => this.#renew(request, ms),
     release: async (request, { ms }) => ({
       ok: (await this.#isOurs(request.fence, ms)) && (await this.#lines.release(request, ms)),
     }),
@@ -202,6 +196,23 @@ export class Session {
     })
     if (lock?.acquired !== fence.revision) throw lost()
     return committed
+  }
+
+  async #renew({ fence, others = [] }: Request<'renew'>, ms: number): Promise<Reply<'renew'>> {
+    const fences = [fence, ...others]
+    if (new Set(fences.map(({ name }) => name)).size < fences.length) return { ok: false }
+    const conditions = fences.map(({ name, revision }) => ({ key: OWNERS + name, revision }))
+    const value = this.engine.clock?.stamp() ?? RENEWAL
+    const writes = fences.map(({ name }) => ({ key: RENEWALS + name, value }))
+    try {
+      const areOurs = await Promise.all(fences.map((each) => this.#isOurs(each, ms)))
+      const ok = !areOurs.includes(false) && (await this.engine.commit({ conditions, writes }, ms)).ok
+      return ok && others.length > 0 ? { ok, hasAll: true } : { ok }
+    } catch (error) {
+      // A damaged record must cost only its own lock. The sender now renews each by itself.
+      if (others.length > 0 && asFailure(error).code === 'STORE_DAMAGED') return { ok: false }
+      throw error
+    }
   }
 
   async #changes(request: Request<'changes'>, { ms, signal }: Try): Promise<Reply<'changes'>> {

@@ -10,6 +10,7 @@ import type { Hold } from './hold.ts'
 import { Locks } from './locks.ts'
 import { Operations } from './operations.ts'
 import { Pace } from './pace.ts'
+import { Renewals } from './renewals.ts'
 import { Watches } from './watch.ts'
 
 const CHECK_MS = 2
@@ -26,7 +27,7 @@ export class PartyStore {
 
   constructor(party: Party, carrier: Carrier) {
     const { signal: refused } = this.#refused
-    this.asker = new Asker(party, carrier, this.#ended.signal)
+    this.asker = new Asker(party, new Renewals(party, carrier), this.#ended.signal)
     const room = { asker: this.asker, ended: this.#ended.signal, waitingBytes: 0 }
     const pace = new Pace(room)
     const locks = new Locks(room, pace, refused)
