@@ -98,6 +98,7 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
   'service:missing': ({ verb, text }) => ['warn', `"${verb}" is missing: ${text}`],
   'service:available': ({ verb }) => ['info', `"${verb}" is available again`],
   'store:problem': ({ text }) => ['warn', `the store cannot be used: ${text}`, 'store'],
+  'store:incomplete': ({ text }) => ['warn', text],
   'store:available': () => ['info', 'the store works again'],
   'retained:problem': ({ text }) => ['warn', text, 'retained'],
   'mqtt:refused': ({ device, address, text }) => [

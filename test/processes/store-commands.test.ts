@@ -133,7 +133,10 @@ test('an interrupted import says how far it came, and that --merge completes it'
   t.is(await run({ ...io, interrupt: interrupt.signal, openSource: open }), 143)
   t.regex(io.err(), /Interrupted by SIGTERM; the import is incomplete, with at least 100 of .*--merge/)
   t.is((await node.store.list()).entries.length, 100)
-  t.regex((await store('import -', lines.join(''))).err, /--merge\), which also completes an import/)
+  t.like((await node.store.status()).servers[0].warnings, [{ kind: 'import' }])
+  t.is((await store('import -', lines.join(''))).exitCode, 0)
+  t.is((await node.store.status()).servers[0].warnings, undefined)
+  t.is((await node.store.list()).entries.length, 250)
   t.is((await store('import - --merge', lines.join(''))).exitCode, 0)
   t.is((await node.store.list()).entries.length, 250)
 })
@@ -254,4 +257,16 @@ test.serial('the command and its children do not outlive a killed zmqnet lock', 
   holder.kill('SIGKILL')
   t.is((await holder.ended()).signal, 'SIGKILL')
   t.is((await zmqnet(t, ['lock', 'job', ...where, '--', 'sh', '-c', 'kill -TERM $$'])).code, 143)
+})
+
+test('a command that opens a store by itself warns of an import that has not finished', async (t) => {
+  const dir = join(await makeFolder(t), 'store')
+  const head = { zmqnet: 'store', format: 1, id: 'old', token: 1 }
+  const keys = Array.from({ length: 150 }, (_, index) => ({ key: `k${index}`, value: index }))
+  const lines = [head, ...keys, { end: true }].map((line) => `${JSON.stringify(line)}\n`)
+  const node = await createNode({ bind: '127.0.0.1:0', seeds: [], peers: { peers: [] }, store: { dir } })
+  await t.throwsAsync(node.store.import(lines.slice(0, -1))).finally(() => node.close())
+  const exported = await command(['store', 'export', '--store', dir])
+  t.regex(`${exported.exitCode} ${exported.err}`, /^0 Warning: an import of the store "old" has not finished/)
+  t.like(await command(['store', 'import', '-', '--store', dir], lines.join('')), { exitCode: 0, err: '' })
 })

@@ -56,7 +56,12 @@ export async function withStore<R>(
   if (absent === 'refuse') await checkExists(context, location, { ...options, network })
   const node = await io.library.createNode({ ...lonely(network), ...options })
   try {
-    return await work(node.store)
+    const result = await work(node.store)
+    // Without a mesh, no status and no doctor can tell of it.
+    const { servers } = await node.store.status()
+    const unfinished = servers[0]?.warnings?.find(({ kind }) => kind === 'import')
+    if (unfinished !== undefined) io.stderr.write(`Warning: ${printable(unfinished.text)}\n`)
+    return result
   } finally {
     await node.close()
   }

@@ -116,8 +116,8 @@ export interface StoreServer {
   /** Whether the problem is only that this node does not reach it, as in a rolling restart. */
   readonly away?: boolean | undefined
   /**
-   * What will stop its engine unless a person acts; undefined when there is nothing. `kind` is "quota" or
-   * "compaction", and later releases may add others. `text` has the reason and its cure.
+   * What needs a person; undefined when there is nothing. `kind` is "quota", "compaction" or
+   * "import", and later releases may add others. `text` has the reason and its cure.
    */
   readonly warnings?: readonly { readonly kind: string; readonly text: string }[] | undefined
 }
@@ -148,6 +148,7 @@ export interface StoreStatus {
 export interface ImportOptions extends StoreOptions {
   /**
    * Whether the store may have keys already. Those of the export are replaced, others stay. Default false.
+   * An import that was interrupted can be repeated without it.
    */
   readonly merge?: boolean
   /** Only checks that the export is whole and that the store would take it. Default false. */

@@ -8,7 +8,7 @@ import { isBytes } from '../../base/realm.ts'
 import { encodingOfSettings } from '../../base/text.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import { decodeBody, encodeBody, invalid } from '../../node/host.ts'
-import type { Change } from './messages.ts'
+import type { Change, Mark } from './messages.ts'
 import { checkKey, MAX_VALUE_BYTES, openValue, seal, sealValue, unseal } from './values.ts'
 
 const FORMAT = 1
@@ -56,8 +56,8 @@ function isJson(value: unknown, bytes: Uint8Array): boolean {
   }
 }
 
-/** Gives the token of the head, and then the changes. Throws INVALID_ARGUMENT or TOO_LARGE, with the line. */
-export async function* readExport(source: Source): AsyncGenerator<number | Change> {
+/** Gives the head, and then the changes. Throws INVALID_ARGUMENT or TOO_LARGE, with the line. */
+export async function* readExport(source: Source): AsyncGenerator<Mark | Change> {
   let [number, checksum] = [0, 0]
   let part: 'head' | 'keys' | 'nothing' = 'head'
   for await (const whole of linesOf(source)) {
@@ -68,7 +68,7 @@ export async function* readExport(source: Source): AsyncGenerator<number | Chang
     const action = `import line ${number}`
     const fields = fieldsOf(action, line, part === 'head')
     if (part === 'nothing') throw invalid(`Cannot ${action}: the export has ended before it`)
-    if (part === 'head') yield tokenOf(action, fields)
+    if (part === 'head') yield { source: sourceOf(fields), token: tokenOf(action, fields) }
     else if (fields.end !== true) yield changeOf(action, fields)
     else if (fields.crc32 !== undefined && fields.crc32 !== checksum)
       throw invalid(
@@ -108,6 +108,11 @@ function tokenOf(action: string, { zmqnet, format, token }: Fields): number {
     )
   if (typeof token === 'number' && Number.isInteger(token) && token >= 0 && token <= MAX_TOKEN) return token
   throw invalid(`Cannot ${action}: its "token" is not a whole number from 0 to ${MAX_TOKEN}`)
+}
+
+/** It becomes part of a key, and an export that was written by hand may have anything there. */
+function sourceOf({ id }: Fields): string {
+  return typeof id === 'string' ? id.replace(/[^\w.-]/g, '_').slice(0, 64) : ''
 }
 
 function changeOf(action: string, fields: Fields): Change {

@@ -8,7 +8,7 @@ import { abortable, invalid, KnownNames, listenTo } from '../../node/host.ts'
 import type { ImportOptions, StoreOptions } from './api.ts'
 import type { Asker } from './asking.ts'
 import { ExportWriter, readExport, type Source } from './backup-format.ts'
-import type { Change } from './messages.ts'
+import type { Change, Mark } from './messages.ts'
 import { clockToken } from './meta.ts'
 import { type Operations, READ_OPTIONS } from './operations.ts'
 import { type Reader, snapshot } from './snapshot.ts'
@@ -70,8 +70,11 @@ export class Backup {
     let [keys, bytes] = [0, 0]
     /** The keys that are confirmed. Undefined while certainly nothing is written. */
     let written: number | undefined
+    let mark: Mark | undefined
+    const setMark = (isOver: boolean) => operations.ask('raise', { token: 0, mark, isOver }, step())
     const flush = async (): Promise<void> => {
       if (!dryRun && batch.size > 0) {
+        if (written === undefined) await setMark(false)
         await operations.ask('commit', { conditions: [], writes: [...batch.values()] }, step())
         written = keys
       }
@@ -80,7 +83,8 @@ export class Backup {
     }
     try {
       for await (const item of readExport(source)) {
-        if (typeof item === 'number') {
+        if ('source' in item) {
+          mark = item
           await this.#prepare(item, { merge, dryRun }, step)
           continue
         }
@@ -91,6 +95,7 @@ export class Backup {
         if (item.value !== undefined) keys += 1
       }
       await flush()
+      if (!dryRun) await setMark(true)
       return { keys }
     } catch (error) {
       if (error instanceof ZmqnetError && error.outcome === 'unknown' && !dryRun) written ??= 0
@@ -98,18 +103,23 @@ export class Backup {
     }
   }
 
-  async #prepare(token: number, { merge, dryRun }: ImportOptions, step: Reader['step']): Promise<void> {
+  async #prepare(mark: Mark, { merge, dryRun }: ImportOptions, step: Reader['step']): Promise<void> {
+    const { token } = mark
     const { entries } = await this.#operations.ask('list', { prefix: '', limit: 1 }, step())
-    if (entries.length > 0 && merge !== true)
+    if (entries.length > 0 && merge !== true && !(await this.#isUnfinished(mark, step)))
       throw invalid(
-        'Cannot import: the store has keys already; use an empty one, or allow it with "merge" (--merge), ' +
-          'which also completes an import that was interrupted',
+        'Cannot import: the store has keys already; use an empty one, or allow it with "merge" (--merge)',
       )
     // With the microseconds of the wall clock, tokens also rise when the same backup is restored twice.
     // Tokens do not run ahead of it without need, because a later restore has only the clock.
     const clock = clockToken(this.#asker.party.wallNow)
     const least = token < clock ? clock : token + TOKEN_MARGIN
     if (dryRun !== true) await this.#operations.ask('raise', { token: least }, step())
+  }
+
+  async #isUnfinished({ source, token }: Mark, step: Reader['step']): Promise<boolean> {
+    const { imports = [] } = await this.#operations.ask('describe', {}, step())
+    return imports.some((mark) => mark.source === source && mark.token === token)
   }
 
   #reader(action: string, names: KnownNames, options: StoreOptions): Reader {

@@ -50,6 +50,10 @@ const ownerId = where<string>((body) => typeof body === 'string' && body.length 
 const Fence = tuple({ name: key, revision: count, store: text, owner: optional(ownerId) })
 export type Fence = TypeOf<typeof Fence>
 
+/** An export: the id of its store, and its token. */
+const Mark = tuple({ source: ownerId, token: count })
+export type Mark = TypeOf<typeof Mark>
+
 const Change = tuple({ key: text, value: optional(bytes) })
 export type Change = TypeOf<typeof Change>
 
@@ -91,8 +95,11 @@ const REQUESTS = {
   withdraw: tuple({ name: key, id: ownerId }),
   unlock: tuple({ name: key, token: count }),
   describe: tuple({}),
-  /** Later tokens are higher than this one. */
-  raise: tuple({ token: between(0, 2 ** 52 + 2 ** 51) }),
+  /**
+   * Later tokens are higher than this one. With `mark`, it only says that an import begins or is over. That
+   * has no kind of its own, because 0.3 would refuse it; this one it ignores.
+   */
+  raise: tuple({ token: between(0, 2 ** 52 + 2 ** 51), mark: optional(Mark), isOver: optional(flag) }),
 }
 
 const Done = tuple({ ok: flag })
@@ -140,6 +147,7 @@ const REPLIES = {
     token: count,
     locks: wholeListOf(record({ name: text, holder: text, token: count, ttl: count })),
     lockCount: count,
+    imports: optional(wholeListOf(Mark)),
   }),
   raise: Done,
 }

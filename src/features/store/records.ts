@@ -24,6 +24,8 @@ export const VALUES = 'k/'
 export const OWNERS = 'o/'
 export const RENEWALS = 'r/'
 export const META = 'm'
+/** The prefix of the marks of imports that have not finished (P13). */
+export const IMPORTS = 'i/'
 
 /** A generation that has ended: the revision that began it, and the last that its successor had read. */
 const Ancestor = tuple({ generation: text, from: count, head: count })
@@ -42,6 +44,9 @@ export const AnyMeta = record({ format: count })
 
 export const Owner = record({ id: text, holder: text, ttl: count, offset: count })
 export type Owner = TypeOf<typeof Owner>
+
+/** The token in the head of the export, which tells it from other exports of that store. */
+export const Import = record({ token: count })
 
 /** Only its revision matters. An engine with a clock has a stamp in its place. */
 export const RENEWAL = Uint8Array.of(0)

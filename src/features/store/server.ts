@@ -23,6 +23,8 @@ const MAX_WAITING = 50_000
 /** The engine gets less time than the request has, because its error says more. */
 const WAY_BACK_MS = 100
 const MAX_PROBLEM_LENGTH = 600
+/** An import that began under the eyes of this member may still run. It is reported after this time. */
+const IMPORT_MS = 60_000
 
 /** Ends the warning of a process without a log. */
 export const MEANWHILE = 'its operations fail meanwhile'
@@ -56,6 +58,8 @@ export class Server {
   #isClosed = false
   #isReported = false
   #warnings: readonly Warning[] | undefined
+  /** The warning of an unfinished import, and how to call off its report. */
+  #unfinished: { readonly text: string; cancel(): void } | undefined
 
   constructor(host: Host, serving: Serving, onChange: () => void) {
     this.#host = host
@@ -148,7 +152,14 @@ export class Server {
     try {
       const opening = { location: source.location, host: this.#host, pinned }
       const opened = await openIdentity(this.#engine, opening, PROBE_MS)
-      session = new Session(this.#host, this.#engine, { ...opened, restore: this.#session?.restore })
+      const onImports = (): void => {
+        if (session === this.#session) this.#noteImports(IMPORT_MS)
+      }
+      session = new Session(this.#host, this.#engine, {
+        ...opened,
+        restore: this.#session?.restore,
+        onImports,
+      })
       await session.start(PROBE_MS)
       if (this.#isClosed) throw unavailable(`"${this.#host.name}" is closing`)
     } catch (cause) {
@@ -159,8 +170,21 @@ export class Server {
     }
     this.#session = session
     this.#setProblem(undefined)
-    this.#announce()
+    this.#noteImports(0)
     return session
+  }
+
+  #noteImports(reportMs: number): void {
+    if (this.#isClosed) return
+    this.#announce()
+    const text = this.#session?.imports.warning?.text
+    if (text === this.#unfinished?.text) return
+    this.#unfinished?.cancel()
+    this.#unfinished = undefined
+    if (text === undefined) return
+    const report = (): void =>
+      this.#host.reportLoss({ kind: 'store:incomplete', text }, 'the store works meanwhile')
+    this.#unfinished = { text, cancel: this.#host.after(reportMs, report) }
   }
 
   async #probe(): Promise<void> {
@@ -203,7 +227,8 @@ export class Server {
     const { kind: engine, location } = this.#serving.source
     const problem = this.#problem?.text.slice(0, MAX_PROBLEM_LENGTH)
     const card = { engine, location: location.slice(0, MAX_PROBLEM_LENGTH), id: this.#session?.identity.id }
-    const warnings = hasRoom ? this.#warnings : undefined
+    const all = [this.#session?.imports.warning ?? [], this.#warnings ?? []].flat()
+    const warnings = hasRoom && all.length > 0 ? all : undefined
     try {
       this.#host.announce(STORE_KEY, Card.encode({ ...card, problem, warnings }))
     } catch (error) {

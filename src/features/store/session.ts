@@ -8,6 +8,7 @@ import { Continuity, type ContinuityHost, type Restore, type Start } from './con
 import type { Condition, Engine } from './engine.ts'
 import { asFailure, refused, unavailable } from './failures.ts'
 import { Feed } from './feed.ts'
+import { ImportMarks } from './import-marks.ts'
 import { LockLines } from './lock-lines.ts'
 import { LockTable } from './lock-table.ts'
 import { type Fence, type Kind, NO_END, type Reply, type Request } from './messages.ts'
@@ -37,6 +38,7 @@ export class Session {
   readonly engine: Continuity
   readonly table: LockTable
   readonly stalls: Stalls
+  readonly imports: ImportMarks
   hasEnded = false
   readonly #clock: StallClock
   readonly #feed: Feed
@@ -48,12 +50,13 @@ export class Session {
   /** Why the changes do not come. */
   #deafness: ZmqnetError | undefined
 
-  constructor(clock: StallClock & ContinuityHost, source: Engine, start: Start) {
+  constructor(clock: StallClock & ContinuityHost, source: Engine, start: Start & { onImports(): void }) {
     const { identity } = start
     const engine = new Continuity(clock, source, { ...start, onBreak: () => this.end() })
     this.#clock = clock
     this.engine = engine
     this.stalls = new Stalls(clock)
+    this.imports = new ImportMarks(engine, start.onImports)
     this.#feed = new Feed(clock, engine, identity.head)
     this.#lines = new LockLines(clock, this)
     this.#turns = new UpdateTurns(clock)
@@ -80,7 +83,7 @@ export class Session {
   async start(ms: number): Promise<void> {
     // A store that is full still serves reads.
     await this.engine.begin(ms).catch(() => {})
-    await this.table.load(ms)
+    await Promise.all([this.table.load(ms), this.imports.read(ms)])
     void this.#follow()
   }
 
@@ -109,6 +112,7 @@ export class Session {
     this.stalls.look()
     const isBehind = revision < this.identity.head
     await this.check(ms)
+    await this.imports.refresh(ms)
     if (!isBehind || this.revision > revision) return
     this.#following.abort()
     if (this.#deafness !== undefined) throw this.#deafness
@@ -135,8 +139,8 @@ export class Session {
     withdraw: (request, { ms }) => this.#lines.withdraw(request, ms).then(() => ({ ok: true })),
     unlock: (request, { ms }) => this.#lines.unlock(request, ms),
     describe: (_request, { ms }) => this.#describe(ms),
-    raise: async ({ token }, { ms }) => {
-      await this.engine.raise(token, ms)
+    raise: async ({ token, mark, isOver = false }, { ms }) => {
+      await (mark === undefined ? this.engine.raise(token, ms) : this.imports.write(mark, isOver, ms))
       return { ok: true }
     },
   }
@@ -244,14 +248,18 @@ export class Session {
 
   async #describe(ms: number): Promise<Reply<'describe'>> {
     const range = { from: OWNERS, prefix: OWNERS, limit: SHOWN_LOCKS }
-    const [{ entries, more }] = await Promise.all([this.engine.read(range, ms), this.check(ms)])
+    const [{ entries, more }] = await Promise.all([
+      this.engine.read(range, ms),
+      this.check(ms),
+      this.imports.read(ms),
+    ])
     const locks = entries.map(({ key, value, revision }) => {
       const { holder, ttl, offset } = ownerOf(key, value)
       return { name: key.slice(OWNERS.length), holder, token: revision + offset, ttl }
     })
     const { id, head, offset } = this.identity
     const lockCount = more ? Math.max(this.table.size, locks.length + 1) : locks.length
-    return { store: id, revision: head, token: head + offset, locks, lockCount }
+    return { store: id, revision: head, token: head + offset, locks, lockCount, imports: this.imports.all }
   }
 
   /** After a restore, another lock may have the revision of this one. */
@@ -281,6 +289,7 @@ export class Session {
           this.#deafness = undefined
           this.#feed.add(revisions)
           this.table.follow(revisions)
+          this.imports.follow(revisions)
         }
       } catch (error) {
         this.#deafness = asFailure(error)

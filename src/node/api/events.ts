@@ -135,6 +135,8 @@ export type NodeEvent =
   | { readonly kind: 'store:problem'; readonly text: string }
   /** The store that this node serves works again. */
   | { readonly kind: 'store:available' }
+  /** The store that this node serves has an import that was unfinished at its opening, or is after 60 s. */
+  | { readonly kind: 'store:incomplete'; readonly text: string }
   /** This node has no room for a retained value, cannot use its disk for them, or cannot publish a will. */
   | { readonly kind: 'retained:problem'; readonly text: string }
   /**

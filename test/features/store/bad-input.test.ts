@@ -183,8 +183,9 @@ test('an export gives the same bytes again, in chunks of any size and with the l
   const property = fc.asyncProperty(fc.array(fc.tuple(key, value)), fc.nat(), async (entries, cut) => {
     const { changes, bytes } = exportOf(entries)
     const at = cut % bytes.length
-    t.deepEqual(await all(readExport([bytes.subarray(0, at), bytes.subarray(at)])), [7, ...changes])
-    t.deepEqual(await all(readExport(`\ufeff${bytes.toString().replaceAll('\n', '\r\n')}`)), [7, ...changes])
+    const items = [{ source: 'id', token: 7 }, ...changes]
+    t.deepEqual(await all(readExport([bytes.subarray(0, at), bytes.subarray(at)])), items)
+    t.deepEqual(await all(readExport(`\ufeff${bytes.toString().replaceAll('\n', '\r\n')}`)), items)
   })
   await fc.assert(property, { ...SEEDED, numRuns: 60 })
 })
