@@ -13,6 +13,8 @@ import { shown } from './values.ts'
 
 const VALID_SHARE = 0.8
 const RENEW_SHARE = 1 / 3
+/** Renewals are brought forward to a common beat, so that those of many locks go together (P12). */
+const BEAT_SHARE = 1 / 12
 
 /** A time on both clocks. The monotonic one may stand still while the machine sleeps. */
 export interface Moment {
@@ -103,6 +105,11 @@ export class Hold {
     return this.#since.at + this.#ttl * VALID_SHARE
   }
 
+  #renewalAfter(at: number): number {
+    const beatMs = Math.floor(this.#ttl * BEAT_SHARE)
+    return Math.floor((at + this.#ttl * RENEW_SHARE) / beatMs) * beatMs
+  }
+
   #watch(): void {
     const { party } = this.#asker
     if (this.isHeld) this.#cancel = party.after(this.#validUntil - party.now, () => this.#watch())
@@ -111,7 +118,7 @@ export class Hold {
   async #keep(): Promise<void> {
     const { party } = this.#asker
     const { fence, signal } = this
-    for (let nextAt = this.#since.at + this.#ttl * RENEW_SHARE; ; ) {
+    for (let nextAt = this.#renewalAfter(this.#since.at); ; ) {
       await this.#asker.pause(nextAt - party.now, signal)
       if (!this.isHeld) return
       const sent = momentOf(party)
@@ -126,7 +133,7 @@ export class Hold {
         if (!ok) this.end('the store has freed it')
         else if (this.isHeld) this.#since = sent
         this.#trouble = undefined
-        nextAt = sent.at + this.#ttl * RENEW_SHARE
+        nextAt = this.#renewalAfter(sent.at)
       } catch (error) {
         const { code, message } = error as ZmqnetError
         if (code === 'CLOSED') this.end(`"${party.name}" has closed`, code)
