@@ -16,7 +16,7 @@ const WILL_DELAY = 0x18
 const TOPIC_ALIAS = 0x23
 const USER = 0x26
 
-const EXPIRY_HEADER = 'mqtt-expiry'
+export const EXPIRY_HEADER = 'mqtt-expiry'
 const HEADERS = new Map([
   [FORMAT, 'mqtt-payload-format'],
   [EXPIRY, EXPIRY_HEADER],

@@ -247,3 +247,24 @@ brokerTest('Q7 the broker gets the expiry of a value, and no value that has expi
   t.deepEqual(lines, ['v/new 2'])
   t.true(seconds[0] > 500 && seconds[0] <= 600)
 })
+
+brokerTest('Q7 the mesh gets the expiry of messages and values, also one that was renewed', async (t) => {
+  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+  const { client } = await deviceAt(t, broker)
+  const say = (topic, messageExpiryInterval, retain = true) =>
+    client.publishAsync(topic, 'on', { qos: 1, retain, properties: { messageExpiryInterval } })
+  const hours = []
+  await node.subscribe('v/#', (_value, { topic, headers }) =>
+    hours.push(`${topic} ${Math.round(Number(headers['mqtt-expiry']) / 3600)}`),
+  )
+  await Promise.all([say('v/renewed', 3600), say('v/same', 3600)])
+  const first = await bridgeMqtt(node, broker.url, { topics: '#' })
+  await say('v/message', 7200, false)
+  await settled(t, node, broker)
+  await first.close()
+  t.deepEqual(hours.splice(0).sort(), ['v/message 2', 'v/renewed 1', 'v/same 1'])
+  await say('v/renewed', 3 * 3600)
+  await bridgeMqtt(node, broker.url, { topics: '#' })
+  await settled(t, node, broker)
+  t.deepEqual(hours, ['v/renewed 3'])
+})

@@ -91,30 +91,31 @@ export class Inbound {
     }
   }
 
-  #receive({ topic, payload, retain, properties, through }: Incoming): Promise<void> | undefined {
-    const { marks, settings, backlog } = this.#parts
+  #receive({ topic, payload, retain, properties, leftMs, through }: Incoming): Promise<void> | undefined {
+    const { host, marks, settings, backlog } = this.#parts
     if (through.length > 0) {
       const owner = ownerOf(this.#filters, topic)
       if (!through.some((number) => settings.filters[number - 1] === owner)) return undefined
     }
     const mark = marks.read(properties)
-    if (retain && this.#collected !== undefined) return this.#keep(this.#collected, topic, { payload, mark })
+    const message = { payload, mark, expiresAt: leftMs === undefined ? undefined : host.now + leftMs }
+    if (retain && this.#collected !== undefined) return this.#keep(this.#collected, topic, message)
     if (mark?.isOwn) return undefined
     // The broker had this one before the value that it has not confirmed yet, so that one stays there.
     if (retain && backlog.hasRetained(topic))
       for (const item of backlog.flying)
         if (item.topic === topic && item.writtenAt !== undefined) return undefined
-    const published = this.#publish(topic, { payload, mark }, retain)
+    const published = this.#publish(topic, message, retain)
     return this.#openBytes > MAX_OPEN_BYTES ? published : undefined
   }
 
-  #keep(collected: Map<string, AtBroker>, topic: string, { payload, mark }: AtBroker): undefined {
+  #keep(collected: Map<string, AtBroker>, topic: string, { payload, mark, expiresAt }: AtBroker): undefined {
     const known = collected.get(topic)
     const moreBytes = payload.length - (known?.payload.length ?? -(topic.length + RECORD_BYTES))
     if (this.#collectedBytes + moreBytes <= 2 * MAX_BACKLOG_BYTES) {
       this.#collectedBytes += moreBytes
       if (!this.#hasSubscribed) this.#news.add(topic)
-      collected.set(topic, { payload: Buffer.from(payload), mark })
+      collected.set(topic, { payload: Buffer.from(payload), mark, expiresAt })
     } else {
       this.#isComplete = false
       const text = `the broker has more retained values than a node can hold, such as ${quoted(topic)}`

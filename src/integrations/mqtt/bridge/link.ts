@@ -30,6 +30,8 @@ export interface Incoming {
   readonly payload: Buffer
   readonly retain: boolean
   readonly properties: UserProperties | undefined
+  /** How long it lasts from now on, if it expires. */
+  readonly leftMs: number | undefined
   /** The numbers of the subscriptions through which it has come; empty when the broker does not say. */
   readonly through: readonly number[]
 }
@@ -151,10 +153,7 @@ export class Link {
   }
 
   /** `done` gets the reason of a refusal. It is not called after the end of the connection. */
-  publish(
-    message: Omit<Incoming, 'through'> & { leftMs: number | undefined },
-    done: (refusal: Error | undefined) => void,
-  ): void {
+  publish(message: Omit<Incoming, 'through'>, done: (refusal: Error | undefined) => void): void {
     const { topic, payload, retain, leftMs, properties: userProperties = {} } = message
     const properties = { userProperties, ...(leftMs && { messageExpiryInterval: Math.ceil(leftMs / 1000) }) }
     const qos = this.#connack?.properties?.maximumQoS === 0 ? 0 : 1
@@ -192,6 +191,7 @@ export class Link {
 
   #receive({ topic, payload, retain, properties }: IPublishPacket, done: (error?: Error) => void): void {
     if (retain) this.onRetained()
+    const seconds = properties?.messageExpiryInterval
     const wait =
       !this.isEnded &&
       this.onIncoming({
@@ -199,6 +199,7 @@ export class Link {
         payload: payload as Buffer,
         retain,
         properties: properties?.userProperties,
+        leftMs: seconds === undefined ? undefined : seconds * 1000,
         through: [properties?.subscriptionIdentifier ?? []].flat(),
       })
     if (wait === undefined) done()

@@ -9,7 +9,7 @@ import type { ZmqnetError } from '../../../errors.ts'
 import type { About, Received, TopicsForEndpoints } from '../../../features/topics/api.ts'
 import type { Host } from '../../../node/host.ts'
 import { payloadOf } from '../payload.ts'
-import { expiryMsOf } from '../properties.ts'
+import { EXPIRY_HEADER, expiryMsOf } from '../properties.ts'
 import { quoted } from '../reports.ts'
 import { type Backlog, type Item, MAX_TOPICS } from './backlog.ts'
 import { ownerOf } from './filters.ts'
@@ -96,9 +96,12 @@ export class Mesh {
   }
 
   /** Publishes a message of the broker. It does not reject, but reports what the mesh refuses. */
-  async publish(topic: string, { payload, mark }: AtBroker, retain: boolean): Promise<void> {
+  async publish(topic: string, { payload, mark, expiresAt }: AtBroker, retain: boolean): Promise<void> {
     const { host, settings, backlog, reports } = this.#parts
-    const headers = headersOf(settings.brokerId, mark)
+    const headers: Record<string, string> = headersOf(settings.brokerId, mark)
+    // In the mesh, 0 would mean that it never expires.
+    if (expiresAt !== undefined)
+      headers[EXPIRY_HEADER] = `${Math.max(1, Math.ceil((expiresAt - host.now) / 1000))}`
     const value = retain && payload.length === 0 ? undefined : payload
     if (retain) {
       backlog.owed.delete(topic)

@@ -6,10 +6,14 @@
 
 import type { Mark } from './marks.ts'
 
+/** An expiry crosses in whole seconds, and both sides round it. */
+const EXPIRY_SLACK_MS = 2000
+
 /** An empty payload says that the value was cleared. */
 export interface InMesh {
   readonly payload: Buffer
   readonly writtenAt: number
+  readonly expiresAt?: number | undefined
   /** `broker`: a device of this broker. `elsewhere`: another broker, or a mesh through a broker. */
   readonly origin: 'mesh' | 'broker' | 'elsewhere'
 }
@@ -17,6 +21,8 @@ export interface InMesh {
 export interface AtBroker {
   readonly payload: Buffer
   readonly mark: Mark | undefined
+  /** On the clock of this node. */
+  readonly expiresAt?: number | undefined
 }
 
 export interface Knowledge {
@@ -42,11 +48,19 @@ export function winnerOf(
     if (mesh.origin === 'mesh' || hasForgotten || isLost) return 'mesh'
     return isComplete ? 'broker' : undefined
   }
-  if (mesh.payload.equals(broker.payload)) return undefined
   const isNewHere = mesh.origin === 'mesh' && isUnsent
+  if (mesh.payload.equals(broker.payload)) {
+    // A device that repeats its value renews the expiry.
+    const mayBeRenewed = broker.payload.length > 0 && !broker.mark?.isOwn && !isNewHere && !isLost
+    return mayBeRenewed && !expireTogether(mesh.expiresAt, broker.expiresAt) ? 'broker' : undefined
+  }
   if (broker.mark === undefined)
     return isNewHere || (isLost && mesh.origin !== 'elsewhere') ? 'mesh' : 'broker'
   // Clocks are asked last, because they may differ.
   if (isNewHere && broker.mark.isOwn) return 'mesh'
   return broker.mark.writtenAt > mesh.writtenAt ? 'broker' : 'mesh'
+}
+
+function expireTogether(one: number | undefined, other: number | undefined): boolean {
+  return one === undefined || other === undefined ? one === other : Math.abs(one - other) <= EXPIRY_SLACK_MS
 }
