@@ -120,7 +120,7 @@ test('a start that fails closes the node, leaves no will, and does not say that 
   const line = `--keep-for k --mqtt 0 ${BRIDGE} mqtt://broker --will a=1 --will b=2`
   for (const [failing, expected] of Object.entries({
     keepFor: 'keepFor close',
-    endpoint: 'keepFor endpoint close',
+    endpoint: 'keepFor endpoint bridge close',
     bridge: 'keepFor endpoint bridge close',
     b: 'keepFor endpoint bridge will will withdraw close',
   })) {

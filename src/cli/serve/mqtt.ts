@@ -51,12 +51,13 @@ export function planMqtt(context: MqttContext): (node: Node) => Promise<readonly
   const { persist } = values
   const settings = given({ listen, users, anonymous, topics: filter, persist, tls: tls.endpoint })
   return async (node) => {
-    // Both end with the node.
-    const endpoint = listen && (await io.library.serveMqtt(node, settings))
-    if (broker !== undefined && topics !== undefined) {
+    const bridge = async (): Promise<void> => {
+      if (broker === undefined || topics === undefined) return
       const { url, ...login } = broker
       await io.library.bridgeMqtt(node, url, { topics, ...given({ ...login, tls: tls.bridge }) })
     }
+    // Both end with the node. Started together, the endpoint takes no message that the bridge would miss.
+    const [endpoint] = await Promise.all([listen && io.library.serveMqtt(node, settings), bridge()])
     return endpoint?.urls
   }
 }

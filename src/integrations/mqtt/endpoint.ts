@@ -19,6 +19,7 @@ import { REASON } from './packets.ts'
 import { type Codec, Conversation } from './protocol.ts'
 import { Reports } from './reports.ts'
 import { CARD_KEY } from './rivals.ts'
+import { afterStep, takeStep } from './start-order.ts'
 import { Users } from './users.ts'
 
 /** For each step of a `close()` of the endpoint alone. That of the node has its `drain`. */
@@ -72,8 +73,8 @@ export class Endpoint {
   async start(): Promise<MqttEndpoint> {
     const host = this.#host
     try {
-      this.#codec = await loadCodec()
-      await this.#attach()
+      await takeStep(host, 'values', this.#attach())
+      await afterStep(host, 'bridge')
       const urls = await this.#listeners.open()
       if (host.isClosing) throw closedError('serve MQTT', host.name)
       host.announce(CARD_KEY, { urls })
@@ -86,6 +87,7 @@ export class Endpoint {
   }
 
   async #attach(): Promise<void> {
+    this.#codec = await loadCodec()
     const { topics: filter, persist } = this.#settings
     const broker = this.#broker
     const onGap = ({ reason, from }: { reason: string; from: string }): void => {

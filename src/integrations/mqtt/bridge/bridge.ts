@@ -7,6 +7,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Node } from '../../../assembly.ts'
 import { ZmqnetError } from '../../../errors.ts'
 import { closedError, type Host, hostOf, invalid } from '../../../node/host.ts'
+import { afterStep, takeStep } from '../start-order.ts'
 import type { MqttBridge, MqttBridgeOptions } from './api.ts'
 import { Backlog, MAX_BACKLOG_BYTES } from './backlog.ts'
 import type { Parts } from './inbound.ts'
@@ -37,7 +38,19 @@ const bridges = new WeakMap<Host, Map<string, Bridge>>()
 export async function bridgeMqtt(node: Node, url: string, options: MqttBridgeOptions): Promise<MqttBridge> {
   const host = hostOf(node)
   const settings = settingsOf(url, options)
+  const { bridge, close } = await takeStep(host, 'bridge', standBy(node, settings))
+  const trouble = await bridge.started.promise
+  if (trouble?.kind !== 'version') return { close }
+  await close()
+  const message = `Cannot bridge to ${settings.url}: ${trouble.text}`
+  throw new ZmqnetError({ code: 'CONFIG', safeToRetry: false, message })
+}
+
+/** Resolves when the new bridge gets the messages of the mesh. */
+async function standBy(node: Node, settings: Settings): Promise<MqttBridge & { readonly bridge: Bridge }> {
+  const host = hostOf(node)
   const mqtt = await loadMqtt()
+  await afterStep(host, 'values')
   const action = `bridge to ${settings.url}`
   if (host.isClosing) throw closedError(action, host.name)
   const open = bridgesOf(host)
@@ -51,13 +64,8 @@ export async function bridgeMqtt(node: Node, url: string, options: MqttBridgeOpt
     return closing
   }
   try {
-    const trouble = await bridge.start()
-    if (trouble?.kind !== 'version') return { close }
-    throw new ZmqnetError({
-      code: 'CONFIG',
-      safeToRetry: false,
-      message: `Cannot ${action}: ${trouble.text}`,
-    })
+    await bridge.start()
+    return { bridge, close }
   } catch (error) {
     await close()
     throw error
@@ -84,14 +92,16 @@ function bridgesOf(host: Host): Map<string, Bridge> {
 class Bridge {
   /** It outlives its task while the node closes, so that the last messages and the wills still cross. */
   run: Run | undefined
+  /** Opens with the trouble of the first attempt, if this node has made it. */
+  readonly started = new Latch<Trouble | undefined>()
   readonly #node: Node
   readonly #mqtt: Package
   readonly #parts: Parts
   readonly #progress: Progress
-  readonly #started = new Latch<Trouble | undefined>()
   readonly #stops: (() => void)[] = []
   #stopTask = (): void => {}
   #signal: AbortSignal | undefined
+  #isClosing = false
 
   constructor(node: Node, settings: Settings, mqtt: Package) {
     const host = hostOf(node)
@@ -100,7 +110,7 @@ class Bridge {
     this.#mqtt = mqtt
     this.#parts = { ...shared, mesh: new Mesh(node, shared), marks: new Marks(host) }
     this.#progress = new Progress(this.#parts)
-    this.#progress.onHeard = () => this.#started.open(undefined)
+    this.#progress.onHeard = () => this.started.open(undefined)
     this.#progress.onSuccessor = (since) => this.#handOver(since)
     const text =
       `more than ${MAX_BACKLOG_BYTES / 2 ** 20} MiB wait for the broker, so the oldest messages are lost; ` +
@@ -108,40 +118,38 @@ class Bridge {
     shared.backlog.onDrop = () => this.run && shared.reports.lost({ kind: 'backlog', text })
   }
 
-  /** Resolves with the trouble of the first attempt, if this node has made it. */
-  async start(): Promise<Trouble | undefined> {
+  async start(): Promise<void> {
     const { host, settings, mesh, marks } = this.#parts
     await mesh.attach()
-    if (host.isClosing) return undefined
+    if (host.isClosing) return this.started.open(undefined)
     this.#progress.begin()
     this.#stops.push(
       host.every(MEMBERS_MS, () => marks.refresh()),
-      host.after(START_MS, () => this.#started.open(undefined)),
+      host.after(START_MS, () => this.started.open(undefined)),
     )
     this.#stopTask = this.#node.run(settings.task, (signal) => this.#work(signal))
-    return await this.#started.promise
   }
 
   async close(): Promise<void> {
     // What the program has just published reaches the backlog in the next turn.
     await nextTurn()
+    this.#isClosing = true
     this.#stopTask()
-    await this.run?.finish(ALL, FINISH_MS)
+    await this.#sendRest(FINISH_MS)
     await this.end()
   }
 
   async deliver(ms: number): Promise<void> {
-    if (this.run === undefined) return
     await nextTurn()
-    await this.run?.finish(ALL, ms)
+    await this.#sendRest(ms)
   }
 
   async end(): Promise<void> {
     const { backlog, mesh } = this.#parts
     this.run?.abandon()
     await this.run?.ended
-    if (this.#progress.others.length === 0) this.#reportLeftovers(ALL)
-    this.#started.open(undefined)
+    this.#reportLeftovers(this.#progress.sharedSince)
+    this.started.open(undefined)
     this.#progress.end()
     mesh.detach()
     for (const stop of this.#stops) stop()
@@ -151,25 +159,55 @@ class Bridge {
   async #work(signal: AbortSignal): Promise<void> {
     await this.run?.ended
     if (signal.aborted) return
-    const run = new Run(this.#parts, this.#progress, this.#mqtt)
+    const run = this.#begin(signal, this.#progress.awaitPredecessors())
+    await Promise.race([run.ended, aborted(signal)])
+    if (!this.#parts.host.isClosing) await run.finish(ALL, FINISH_MS)
+  }
+
+  /** `signal` says when it may leave the broker to a successor. */
+  #begin(signal: AbortSignal, turn: Promise<void>): Run {
+    const run = new Run(this.#parts, this.#progress, { mqtt: this.#mqtt, turn })
     this.run = run
     this.#signal = signal
-    void run.tried.promise.then((trouble) => this.#started.open(trouble))
+    if (this.#parts.host.isClosing || this.#isClosing) run.stopReceiving()
+    void run.tried.promise.then((trouble) => this.started.open(trouble))
     const forget = (): void => {
       this.run = undefined
     }
     void run.ended.then(forget, forget)
-    await Promise.race([run.ended, aborted(signal)])
-    if (!this.#parts.host.isClosing) await run.finish(ALL, FINISH_MS)
+    return run
+  }
+
+  /** While no copy runs, one that stands by sends its backlog itself. */
+  async #sendRest(ms: number): Promise<void> {
+    const progress = this.#progress
+    if (this.run === undefined && ms > 0 && this.#holdsMessages(progress.sharedSince) && progress.isVacant)
+      // The notice makes a successor ask before it connects.
+      this.#begin(AbortSignal.abort(), progress.tell())
+    await this.run?.finish(ALL, ms)
+  }
+
+  /** Whether it has messages from before this time that the broker lacks. */
+  #holdsMessages(before: number): boolean {
+    const { backlog } = this.#parts
+    while (backlog.first !== undefined && this.#progress.isDelivered(backlog.first)) backlog.drop()
+    return backlog.first !== undefined && backlog.first.arrivedAt < before
   }
 
   /** Only the task decides who runs. Its signal comes when this node sees that the successor has begun. */
   async #handOver(since: number): Promise<void> {
     const { run } = this
-    if (run === undefined || this.#signal === undefined) return
+    if (run === undefined || this.#signal === undefined) return await this.#sendOlder(since)
     await this.#parts.host.pause(HANDOVER_MS / 3, this.#signal)
     if (!this.#signal.aborted) return
     await run.finish(since, HANDOVER_MS / 3)
+    this.#reportLeftovers(since)
+  }
+
+  /** A copy that stands by may have messages from before the start of the successor. */
+  async #sendOlder(since: number): Promise<void> {
+    if (!this.#holdsMessages(since)) return
+    await this.#begin(AbortSignal.abort(), Promise.resolve()).finish(since, (2 * HANDOVER_MS) / 3)
     this.#reportLeftovers(since)
   }
 
@@ -177,7 +215,7 @@ class Bridge {
     const { backlog, reports } = this.#parts
     let count = 0
     // A successor compares the retained values, so then they are not lost.
-    while (backlog.first !== undefined && backlog.first.arrivedAt < before)
+    while (this.#holdsMessages(before))
       if (backlog.drop().writtenAt === undefined || before === ALL) count += 1
     const text = `the bridge has stopped here before the broker had all messages, and ${count} are lost`
     const cure = 'run it on a second node, or stop it while the broker is up and with a longer "drain"'

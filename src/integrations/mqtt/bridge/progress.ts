@@ -3,6 +3,7 @@
  * doubles messages, and takes over the session at the broker.
  */
 
+import type { PeerView } from '../../../node/api/views.ts'
 import type { Host, ReservedHandler } from '../../../node/host.ts'
 import { type Item, MAX_TOPICS } from './backlog.ts'
 import { Counts } from './counter.ts'
@@ -62,6 +63,8 @@ export class Progress {
   readonly #untold = new Map<string, number>()
   /** The nodes that have had all notices so far. Any other gets all that is done. */
   readonly #upToDate = new Set<string>()
+  /** Since when the life of each other node has this bridge, as far as this one has seen. */
+  #seenSince = new Map<string, number>()
   #heard: { readonly from: string; readonly clientId: string; readonly at: number } | undefined
   #toldAt = Number.NEGATIVE_INFINITY
   #toldCount = 0
@@ -101,12 +104,30 @@ export class Progress {
 
   /** The other live nodes that have this bridge. */
   get others(): readonly string[] {
-    const { host, settings } = this.#parts
-    return host
-      .peers()
-      .filter(({ state }) => state === 'alive' || state === 'suspect')
-      .filter(({ announced }) => Object.hasOwn(Object(announced.tasks), settings.task))
-      .map(({ name }) => name)
+    return this.#copies.map(({ name }) => name)
+  }
+
+  /** Another live node has the messages that arrived from this time on. Infinite when there is none. */
+  get sharedSince(): number {
+    this.#noteCopies(this.#parts.host.now)
+    return Math.min(...this.#seenSince.values())
+  }
+
+  /** Whether no other live node uses the session at the broker, or is about to. */
+  get isVacant(): boolean {
+    const { task } = this.#parts.settings
+    return !this.#live.some(
+      ({ name, announced }) => name === this.#runner?.from || Object(announced.tasks)[task] === true,
+    )
+  }
+
+  get #live(): readonly PeerView[] {
+    return this.#parts.host.peers().filter(({ state }) => state === 'alive' || state === 'suspect')
+  }
+
+  get #copies(): readonly PeerView[] {
+    const { task } = this.#parts.settings
+    return this.#live.filter(({ announced }) => Object.hasOwn(Object(announced.tasks), task))
   }
 
   get #runner(): { readonly from: string; readonly clientId: string } | undefined {
@@ -121,7 +142,9 @@ export class Progress {
       if (typeof body === 'number') return this.onSuccessor(host.now - body)
       return isNotice(body) ? this.#hear(from, body) : undefined
     }
+    this.#noteCopies(Number.NEGATIVE_INFINITY)
     this.#stop = host.every(TELL_MS, () => {
+      this.#noteCopies(host.now)
       const isDue =
         this.#untold.size > 0 ||
         this.#toldCount !== this.memory.counts.last ||
@@ -153,9 +176,15 @@ export class Progress {
     this.memory.connectedAt = undefined
   }
 
-  /** Resolves when the copy that ran last has left the broker and told all, or does not answer. */
-  async awaitPredecessor(): Promise<void> {
-    if (this.#runner !== undefined) await this.#call(this.#runner.from, this.#parts.host.now - this.#since)
+  /**
+   * Resolves when the copy that ran last has left the broker and told all, and the others have sent what is
+   * older than this copy, or do not answer. They are asked one by one, because they share the client id.
+   */
+  async awaitPredecessors(): Promise<void> {
+    const last = this.#runner === undefined ? [] : [this.#runner.from]
+    const others = this.#copies.filter(({ state }) => state === 'alive').map(({ name }) => name)
+    for (const name of new Set([...last, ...others]))
+      await this.#call(name, this.#parts.host.now - this.#since)
   }
 
   async tell(): Promise<void> {
@@ -190,6 +219,11 @@ export class Progress {
   #call(to: string, body: Notice | number): Promise<void> {
     const options = { to, timeout: HANDOVER_MS, retries: 0, idempotent: true, whenDown: 'fail' } as const
     return this.#parts.host.call(this.#verb, body, options).then(ignore, () => void this.#upToDate.delete(to))
+  }
+
+  #noteCopies(newSince: number): void {
+    const lives = this.#copies.map(({ name, incarnation }) => `${name} ${incarnation}`)
+    this.#seenSince = new Map(lives.map((life) => [life, this.#seenSince.get(life) ?? newSince]))
   }
 
   #note(done: Notice['done']): void {

@@ -44,12 +44,13 @@ export class Run {
   #wasReplaced = false
   #shortLives = 0
 
-  constructor(parts: Parts, progress: Progress, mqtt: Package) {
+  /** It connects when `turn` has resolved, because all copies share one client id. */
+  constructor(parts: Parts, progress: Progress, { mqtt, turn }: { mqtt: Package; turn: Promise<void> }) {
     this.#parts = parts
     this.#progress = progress
     this.#mqtt = mqtt
     this.#stalls = new Thaw(parts.host)
-    this.ended = this.#run().finally(parts.host.every(LOOK_MS, () => void this.#stalls.look()))
+    this.ended = this.#run(turn).finally(parts.host.every(LOOK_MS, () => void this.#stalls.look()))
   }
 
   /** The broker keeps further messages for the next copy. */
@@ -77,11 +78,11 @@ export class Run {
     this.#over.open()
   }
 
-  async #run(): Promise<void> {
+  async #run(turn: Promise<void>): Promise<void> {
     const { reports } = this.#parts
     const progress = this.#progress
     void this.#over.promise.then(() => this.#leave())
-    await Promise.race([progress.awaitPredecessor(), this.#over.promise])
+    await Promise.race([turn, this.#over.promise])
     progress.isRunning = true
     while (!this.#over.isOpen) {
       const trouble = await this.#connect()
