@@ -5,7 +5,7 @@
 import { connectAsync } from 'mqtt'
 import { bridgeMqtt, serveMqtt } from '../../../src/integrations/mqtt/server.ts'
 import { hostOf } from '../../../src/node/host.ts'
-import { HANGS_MS, startMesh, until } from '../../support/mesh.ts'
+import { HANGS_MS, startMesh, startNode, until } from '../../support/mesh.ts'
 import { Mosquitto } from '../../support/mosquitto.ts'
 import { brokerTest, deviceAt, has, lone, reportsOf } from './bridge-scene.ts'
 
@@ -74,4 +74,22 @@ brokerTest('Q7 a node that closes while the broker is down reports what newer no
   await standBy(bravo, broker.url, alpha)
   await alpha.close()
   t.regex(reports.join(), /before the broker had all messages, and 1 are lost/)
+})
+
+brokerTest('Q7 a node that has just restarted does not count as the copy that ran there', async (t) => {
+  const [broker, mesh] = await Promise.all([Mosquitto.start(t), startMesh(t, ['alpha', 'bravo'])])
+  const { alpha, bravo, peers } = mesh
+  for (const node of [alpha, bravo]) reportsOf(node)
+  const { lines } = await deviceAt(t, broker)
+  await bridgeMqtt(alpha, broker.url, { topics })
+  // Without its task, it is like a node that has not waited long enough to take over.
+  bravo.run = (name) => hostOf(bravo).announce('tasks', { [name]: false }) ?? (() => {})
+  await bridgeMqtt(bravo, broker.url, { topics })
+  await alpha.close()
+  await (await startNode(t, { name: 'alpha', peers })).ready(HANGS_MS)
+  await bravo.ready(HANGS_MS)
+  await bravo.publish('n', 1)
+  await bravo.close({ drain: HANGS_MS })
+  await has(lines, 'n 1')
+  t.deepEqual(lines, ['n 1'])
 })

@@ -32,6 +32,14 @@ interface Notice {
   readonly done: readonly (readonly [stream: string, seq: number])[]
 }
 
+/** The last notice of another copy. */
+interface Heard {
+  readonly from: string
+  readonly incarnation: number | undefined
+  readonly clientId: string
+  readonly at: number
+}
+
 /** What outlives a bridge that is closed and made again at one node. */
 export interface Memory {
   clientId: string
@@ -65,7 +73,7 @@ export class Progress {
   readonly #upToDate = new Set<string>()
   /** Since when the life of each other node has this bridge, as far as this one has seen. */
   #seenSince = new Map<string, number>()
-  #heard: { readonly from: string; readonly clientId: string; readonly at: number } | undefined
+  #heard: Heard | undefined
   #toldAt = Number.NEGATIVE_INFINITY
   #toldCount = 0
   #stop = (): void => {}
@@ -116,8 +124,11 @@ export class Progress {
   /** Whether no other live node uses the session at the broker, or is about to. */
   get isVacant(): boolean {
     const { task } = this.#parts.settings
+    const runner = this.#runner
     return !this.#live.some(
-      ({ name, announced }) => name === this.#runner?.from || Object(announced.tasks)[task] === true,
+      ({ name, incarnation, announced }) =>
+        (name === runner?.from && incarnation === runner.incarnation) ||
+        Object(announced.tasks)[task] === true,
     )
   }
 
@@ -130,7 +141,7 @@ export class Progress {
     return this.#live.filter(({ announced }) => Object.hasOwn(Object(announced.tasks), task))
   }
 
-  get #runner(): { readonly from: string; readonly clientId: string } | undefined {
+  get #runner(): Heard | undefined {
     return this.#heard !== undefined && this.#parts.host.now - this.#heard.at < SILENT_MS
       ? this.#heard
       : undefined
@@ -234,7 +245,8 @@ export class Progress {
   #hear(from: string, { clientId, syncedAgoMs, connectedAgoMs, count = 0, done }: Notice): void {
     const { host, backlog } = this.#parts
     const { now } = host
-    this.#heard = { from, clientId, at: now }
+    const incarnation = host.peers().find(({ name }) => name === from)?.incarnation
+    this.#heard = { from, incarnation, clientId, at: now }
     this.#note(done)
     this.onHeard()
     if (this.isRunning) return
