@@ -5,7 +5,7 @@
 import { connectAsync } from 'mqtt'
 import { bridgeMqtt, serveMqtt } from '../../../src/integrations/mqtt/server.ts'
 import { hostOf } from '../../../src/node/host.ts'
-import { HANGS_MS, startMesh, startNode, until } from '../../support/mesh.ts'
+import { HANGS_MS, quiet, startMesh, startNode, until } from '../../support/mesh.ts'
 import { Mosquitto } from '../../support/mosquitto.ts'
 import { brokerTest, deviceAt, has, lone, reportsOf } from './bridge-scene.ts'
 
@@ -18,10 +18,24 @@ async function standBy(node, url, observer): Promise<void> {
   await until(() => hostOf(observer).peers().some(isIt), `the bridge of ${node.name}`)
 }
 
+/** Resolves when the message has passed `other`, so that a later bridge there does not get it. */
+async function publishPast(node, topic, other): Promise<void> {
+  const messages = await other.subscribe(topic)
+  await node.publish(topic, 1)
+  await messages.next()
+}
+
 brokerTest('Q7 an endpoint that starts with a bridge listens only when its messages cross', async (t) => {
   const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
   const { lines } = await deviceAt(t, broker)
-  const bridging = bridgeMqtt(node, broker.url, { topics })
+  const inMesh = node[Symbol.for('zmqnet.topics')]
+  const attach = inMesh.attach.bind(inMesh)
+  // The bridge is the slower one, as when it has to load its package.
+  inMesh.attach = async (filter, ...rest) => {
+    if (filter === 'n') await quiet(1000)
+    return attach(filter, ...rest)
+  }
+  const bridging = bridgeMqtt(node, broker.url, { topics: 'n' })
   const { urls } = await serveMqtt(node, { port: 0 })
   t.truthy(hostOf(node).members()[0].announced.tasks)
   const client = await connectAsync(urls[0], { reconnectPeriod: 0 })
@@ -35,7 +49,7 @@ brokerTest('Q7 a node that closes before any copy has run sends what the others 
   for (const node of [alpha, bravo]) reportsOf(node)
   const { lines } = await deviceAt(t, broker)
   await standBy(alpha, broker.url, bravo)
-  await alpha.publish('n', 1)
+  await publishPast(alpha, 'n', bravo)
   await standBy(bravo, broker.url, alpha)
   await alpha.publish('n', 2)
   await alpha.close({ drain: HANGS_MS })
@@ -52,7 +66,7 @@ brokerTest('Q7 a copy that stands by sends what is older than the one that gets 
     const mesh = await startMesh(t, [older, newer], { network: older })
     for (const name of [older, newer]) reportsOf(mesh[name])
     await standBy(mesh[older], broker.url, mesh[newer])
-    await mesh[older].publish(older, 1)
+    await publishPast(mesh[older], older, mesh[newer])
     await bridgeMqtt(mesh[newer], broker.url, { topics })
     await mesh[older].publish(older, 2)
     await has(lines, `${older} 2`)
@@ -70,7 +84,7 @@ brokerTest('Q7 a node that closes while the broker is down reports what newer no
   const [reports] = [alpha, bravo].map(reportsOf)
   await broker.kill()
   await standBy(alpha, broker.url, bravo)
-  await alpha.publish('n', 1)
+  await publishPast(alpha, 'n', bravo)
   await standBy(bravo, broker.url, alpha)
   await alpha.close()
   t.regex(reports.join(), /before the broker had all messages, and 1 are lost/)
