@@ -17,7 +17,8 @@ import type { NodeParts } from './parts.ts'
 /** Asks a caller whether `member` waits for its call with this number. The reply is true or false. */
 export const AWAITS_VERB = 'zmqnet.awaits'
 const Awaits = tuple({ member: text, sequence: count })
-const ASK = { deadline: 2000, whenDown: 'fail' } as const
+export const QUESTION_MS = 2000
+const ASK = { deadline: QUESTION_MS, whenDown: 'fail' } as const
 
 export class DrainingWork {
   readonly #node: NodeParts

@@ -4,6 +4,7 @@
  * inside.
  */
 
+import { QUESTION_MS } from '../node/draining-work.ts'
 import type { Remains } from './chronicle.ts'
 import { latestMs } from './due-times.ts'
 import type { Asked, History } from './history.ts'
@@ -20,24 +21,28 @@ export const MAX_PENDING_PER_PEER = 65_536 + 32_768 + 65_536 + 2 * 16_384
  * settle, one for each callee and one for the whole, calls that have come in and wait for their turn, and
  * handlers that run. A broadcast that is over, because it waits for nobody any more, still goes out to those
  * who may come back, until its deadline. Nobody outside sees when a call comes in: it may wait from when it
- * was asked until a handler runs for it or its time is over.
+ * was asked until a handler runs for it or its time is over. An operation that has met a closing node may
+ * leave one question behind (E5).
  */
 export function staysBounded(history: History): string[] {
   const faults: string[] = []
   const underWay = new UnderWay()
   const most = MAX_PENDING_PER_PEER * Math.max(1, history.names.length - 1)
   let nextIncident = 0
-  const broadcasts = new Map<string, Asked>()
+  const operations = new Map<string, Asked>()
   const calls = new Map<string, Call>()
   const wait = ({ id, callees, dueMs }: Call, callee: string): void => {
     if (!callees.has(callee)) return
     underWay.add(callee, waitOf(id, callee), 1)
     underWay.endAfter(waitOf(id, callee), dueMs)
   }
-  const settle = (id: string): void => {
-    const broadcast = broadcasts.get(id)
-    if (broadcast === undefined) underWay.end(id)
-    else underWay.endAfter(id, latestMs(history, broadcast))
+  const settle = (id: string, atMs: number): void => {
+    const asked = operations.get(id)
+    if (asked?.operation === 'broadcast') return underWay.endAfter(id, latestMs(history, asked))
+    underWay.end(id)
+    if (asked === undefined || !hasMetStop(history, asked, atMs)) return
+    underWay.add(asked.caller, id, 1)
+    underWay.endAfter(id, latestMs(history, { ...asked, atMs, deadlineMs: QUESTION_MS }))
   }
   for (const entry of history.entries) {
     for (; nextIncident < history.incidents.length; nextIncident += 1) {
@@ -53,11 +58,11 @@ export function staysBounded(history: History): string[] {
       // An abort that comes after the end takes nothing back.
       const { deadlineMs, wholeMs = deadlineMs } = entry
       const whole = { ...entry, deadlineMs: wholeMs }
-      if (entry.operation === 'broadcast') broadcasts.set(entry.id, whole)
+      operations.set(entry.id, whole)
       const call = { id: entry.id, callees: new Set(entry.callees), dueMs: latestMs(history, whole) }
       calls.set(entry.id, call)
       for (const callee of call.callees) wait(call, callee)
-    } else if (entry.kind === 'settled') settle(entry.id)
+    } else if (entry.kind === 'settled') settle(entry.id, entry.atMs)
     else if (entry.kind === 'handled') {
       underWay.end(waitOf(entry.id, entry.callee))
       underWay.add(entry.callee, runOf(entry), 1)
@@ -91,6 +96,17 @@ export function nothingRemains(history: History): string[] {
     ]
     return what.length === 0 ? [] : [`${name} closed at ${atMs} ms and left ${what.join(', ')}`]
   })
+}
+
+/** Whether a callee was in a planned stop at some time from the asking until `untilMs`. */
+function hasMetStop({ incidents }: History, { callees, atMs }: Asked, untilMs: number): boolean {
+  const stopping = new Set<string>()
+  for (const incident of incidents) {
+    if (incident.atMs > untilMs || !callees.includes(incident.name)) continue
+    if (incident.kind === 'stop') stopping.add(incident.name)
+    else if (incident.kind === 'up' && incident.atMs < atMs) stopping.delete(incident.name)
+  }
+  return stopping.size > 0
 }
 
 /** How many handlers of a run had begun and not ended when it closed. */

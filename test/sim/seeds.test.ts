@@ -9,7 +9,8 @@ const SEEDS = [0, 1, 2, 3, 4]
 
 const FORMER: Partial<Record<ScenarioName, readonly number[]>> = {
   // A late Hello took the session of a newer connection, whose proof was then one for another connection.
-  guarded: [313],
+  // The judge took the question about a closing node for a leak (2239).
+  guarded: [313, 2239],
 }
 
 for (const scenario of Object.keys(SCENARIOS) as ScenarioName[]) {
