@@ -13,7 +13,7 @@ import type { CoreEvent } from '../core/core.ts'
 import type { Peer } from '../core/peers/peer.ts'
 import type { Failure, Operation, OperationOutcome, Order, WhenDown } from '../core/rpc/caller.ts'
 import type { Call } from '../core/rpc/responder.ts'
-import { decodeBody, encodeBody } from '../core/wire/body.ts'
+import { decodeBody, encodeBody, encodeCopy } from '../core/wire/body.ts'
 import { ECHO_VERB, isUsersVerb, RESERVED_PREFIX } from '../core/wire/built-in-verbs.ts'
 import { NO_BODY } from '../core/wire/frequent-messages.ts'
 import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../core/wire/headers.ts'
@@ -452,7 +452,7 @@ class Ticket implements Order {
     checkVerb(this, this.verb)
     checkOptions(this, options)
     try {
-      this.body = encodeBody(value)
+      this.body = isUsersVerb(this.verb) ? encodeCopy(value) : encodeBody(value)
       if (options.headers !== undefined) this.headers = encodeHeaders(options.headers)
     } catch (cause) {
       throw invalid(`Cannot ${this}: ${isError(cause) ? cause.message : String(cause)}`, cause)

@@ -170,51 +170,48 @@ test.serial('10,000 alarms that are set later and later are one timer', async (t
   t.is(timers, 1)
 })
 
-test.serial(
-  'a small body is copied once on its way out, into its batch, and the batch once as a whole',
-  async (t) => {
-    const mesh = new CountedMesh()
-    const [alpha, bravo] = await mesh.start('alpha', 'bravo')
-    if (alpha === undefined || bravo === undefined) return t.fail('not started')
-    const { set } = Uint8Array.prototype
-    const { copy } = Buffer.prototype
-    const body = Buffer.alloc(EXTERNAL_BODY_BYTES - 1)
-    const count = 50
-    let bodyCopies = 0
-    let otherBytes = 0
-    Uint8Array.prototype.set = function (this: Uint8Array, source, offset) {
-      if (source === body) bodyCopies += 1
-      else otherBytes += source.length
-      set.call(this, source, offset)
-    }
-    Buffer.prototype.copy = function (this: Buffer, ...args: Parameters<Buffer['copy']>) {
-      const copied = copy.apply(this, args)
-      otherBytes += copied
-      return copied
-    }
-    const sends = Array.from({ length: count }, () => alpha.send('note', body, { to: 'bravo' }))
-    try {
-      await mesh.turn()
-      for (let turn = 0; turn < 20; turn += 1) await mesh.turn()
-    } finally {
-      Uint8Array.prototype.set = set
-      Buffer.prototype.copy = copy
-    }
-    await mesh.settle()
-    await Promise.allSettled(sends)
-    const sent = mesh.takeSent()
-    const sentBytes = carrying(sent, 'alpha', 'send').reduce(
-      (sum, { frames }) => sum + (frames[0]?.length ?? 0),
-      0,
-    )
-    const allBytes = sent.reduce((sum, { frames }) => sum + (frames[0]?.length ?? 0), 0)
-    t.is(bodyCopies, count)
-    t.true(sentBytes >= count * body.length)
-    t.true(otherBytes <= allBytes, `${otherBytes} bytes were copied for ${allBytes} bytes of frames`)
-  },
-)
+test.serial('a small body is copied once into its batch, and the batch once as a whole', async (t) => {
+  const mesh = new CountedMesh()
+  const [alpha, bravo] = await mesh.start('alpha', 'bravo')
+  if (alpha === undefined || bravo === undefined) return t.fail('not started')
+  const { set } = Uint8Array.prototype
+  const { copy } = Buffer.prototype
+  const body = Buffer.alloc(EXTERNAL_BODY_BYTES - 1)
+  const count = 50
+  let bodyCopies = 0
+  let otherBytes = 0
+  Uint8Array.prototype.set = function (this: Uint8Array, source, offset) {
+    if (source.length === body.length) bodyCopies += 1
+    else otherBytes += source.length
+    set.call(this, source, offset)
+  }
+  Buffer.prototype.copy = function (this: Buffer, ...args: Parameters<Buffer['copy']>) {
+    const copied = copy.apply(this, args)
+    otherBytes += copied
+    return copied
+  }
+  const sends = Array.from({ length: count }, () => alpha.send('note', body, { to: 'bravo' }))
+  try {
+    await mesh.turn()
+    for (let turn = 0; turn < 20; turn += 1) await mesh.turn()
+  } finally {
+    Uint8Array.prototype.set = set
+    Buffer.prototype.copy = copy
+  }
+  await mesh.settle()
+  await Promise.allSettled(sends)
+  const sent = mesh.takeSent()
+  const sentBytes = carrying(sent, 'alpha', 'send').reduce(
+    (sum, { frames }) => sum + (frames[0]?.length ?? 0),
+    0,
+  )
+  const allBytes = sent.reduce((sum, { frames }) => sum + (frames[0]?.length ?? 0), 0)
+  t.is(bodyCopies, count)
+  t.true(sentBytes >= count * body.length)
+  t.true(otherBytes <= allBytes, `${otherBytes} bytes were copied for ${allBytes} bytes of frames`)
+})
 
-test('a large body is not copied on its way out: its frame is the buffer of the user', async (t) => {
+test('a large body has a frame of its own: a copy for a call or send, and the buffer of a reply', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, bravo] = await mesh.start('alpha', 'bravo')
   if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -229,7 +226,7 @@ test('a large body is not copied on its way out: its frame is the buffer of the 
     sent.filter((one) => one.from === from && one.frames.length === 2).map(({ frames }) => frames[1])
   const sent = mesh.takeSent()
   t.deepEqual(
-    seconds('alpha').map((frame) => frame === body),
+    seconds('alpha').map((frame) => frame !== body && body.equals(frame as Buffer)),
     [true, true],
   )
   t.deepEqual(

@@ -91,13 +91,21 @@ function unpackLeaf(bytes: Buffer, start: number, end: number): unknown {
   return packr.unpack(bytes, { start, end })
 }
 
+/**
+ * Like `encodeBody`, but bytes are copied. The user may change them when a call has ended, and after a
+ * timeout or an abort a socket may still hold them.
+ */
+export function encodeCopy(value: unknown): Body {
+  return isBytes(value) ? { type: 'raw', bytes: Buffer.from(value) } : encodeBody(value)
+}
+
 /** A value as it is now, for a message that is sent later. `encodeBody` takes it in place of the value. */
 export class Snapshot {
   readonly body: Body
 
   /** Throws like `encodeBody`. */
   constructor(value: unknown) {
-    this.body = encodeBody(value)
+    this.body = encodeCopy(value)
   }
 }
 
