@@ -3,13 +3,13 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import type { IncomingMessage } from 'node:http'
 import type { BodyValue } from '../../node/api/messages.ts'
 import { interrupted } from '../../node/host.ts'
 import { decoded, encodingsOf } from './content-encoding.ts'
 import { EventParser } from './event-parser.ts'
 import { parseJson } from './json.ts'
 import { itemsOfLines } from './lines.ts'
+import type { Answer } from './url-request.ts'
 import { collect, failure, guessValue, pastLimits } from './worker.ts'
 
 /** So much of an error page is read. */
@@ -31,13 +31,13 @@ export interface Reading {
 }
 
 /** The reply, or an async iterable. It hangs up when it has read all that it needs. */
-export async function replyOf(response: IncomingMessage, reading: Reading): Promise<BodyValue> {
+export async function replyOf(answer: Answer, reading: Reading): Promise<BodyValue> {
   const { server, isStream, maxReplyBytes } = reading
-  const { statusCode: status = 0, headers } = response
+  const { statusCode: status = 0, headers } = answer.response
   const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase() ?? ''
-  const pieces = decoded(piecesOf(response, reading), encodingsOf(headers), reading)
+  const pieces = decoded(piecesOf(answer, reading), encodingsOf(headers), reading)
   reading.keepAlive()
-  if (status < 200 || status > 299) {
+  if (!isSuccess(answer)) {
     const error = reported(`${server} answered ${status}`, await startOf(pieces), status)
     throw status === 503 ? interrupted(error) : error
   }
@@ -48,11 +48,13 @@ export async function replyOf(response: IncomingMessage, reading: Reading): Prom
     throw failure(`${server} answers with an event stream: use stream() in place of call()`)
   }
   const isJson = JSON_TYPE.test(type)
+  // JSON and events show by themselves whether they are whole.
+  const whole = hasClearEnd || status === 204 ? pieces : unlessReset(pieces, answer, server)
   // Some servers give their lines the type of JSON. One value, which may have many lines, has a length.
   if (isStream && reading.wantsLines && status !== 204 && !(isJson && 'content-length' in headers))
-    return itemsOfLines(pieces, { who: server, maxReplyBytes, hasClearEnd })
+    return itemsOfLines(whole, { who: server, maxReplyBytes, hasClearEnd })
   if (isStream && !isJson && hasClearEnd && status !== 204) return pieces
-  const bytes = await collect(pieces, maxReplyBytes, server)
+  const bytes = await collect(isJson ? pieces : whole, maxReplyBytes, server)
   if (status === 204) return undefined
   if (!isJson) return bytes
   if (bytes.length === 0 && hasClearEnd) return undefined
@@ -67,15 +69,36 @@ export async function replyOf(response: IncomingMessage, reading: Reading): Prom
   throw interrupted(failure(`${what}; it may have died, which only a Content-Length or chunks would show`))
 }
 
-async function* piecesOf(response: IncomingMessage, reading: Reading): AsyncGenerator<Buffer> {
+function isSuccess({ response: { statusCode = 0 } }: Answer): boolean {
+  return statusCode >= 200 && statusCode <= 299
+}
+
+function broken(server: string): Error {
+  const why = 'the server died, or closed without reading the whole request'
+  return interrupted(failure(`The connection to ${server} broke before the end of its reply: ${why}`))
+}
+
+/** A reply without a length is whole only after a regular close (RFC 9112, 8). */
+async function* unlessReset(
+  pieces: AsyncIterable<Buffer>,
+  answer: Answer,
+  server: string,
+): AsyncGenerator<Buffer> {
+  yield* pieces
+  if (answer.isReset()) throw broken(server)
+}
+
+async function* piecesOf(answer: Answer, reading: Reading): AsyncGenerator<Buffer> {
   try {
-    for await (const piece of response) {
+    for await (const piece of answer.response) {
       reading.keepAlive()
       yield piece
     }
+    // A server may accept a request first, and read it then.
+    if (isSuccess(answer)) await answer.sent()
   } catch {
     reading.signal.throwIfAborted()
-    throw interrupted(failure(`The connection to ${reading.server} broke before the end of its reply`))
+    throw broken(reading.server)
   } finally {
     reading.hangUp()
   }

@@ -8,8 +8,11 @@ import { isBytes } from '../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { interrupted, invalid } from '../../node/host.ts'
 import { printJson } from './json.ts'
+import { Connection } from './url-connection.ts'
 import { besideUpload, failure, uploadOf, writeUpload } from './worker.ts'
 
+/** A larger body is written in pieces, which show whether the server reads on. */
+const PIECE_BYTES = 1024 * 1024
 const BYTES_TYPE = 'application/octet-stream'
 const JSON_TYPE = /^\s*application\/([\w.-]+\+)?json\s*(;|$)/i
 /** RFC 9110, 5.1 and 5.5. */
@@ -36,6 +39,14 @@ interface Target {
   keepAlive(): void
 }
 
+export interface Answer {
+  readonly response: IncomingMessage
+  /** Whether the connection has ended without a regular close. */
+  isReset(): boolean
+  /** Resolves when the server has got as much of the request as it wants. */
+  sent(): Promise<void>
+}
+
 /** Throws INVALID_ARGUMENT unless these are names of headers that a caller may set. */
 export function checkHeaders(names: readonly string[]): void {
   if (!Array.isArray(names)) throw invalid('"passHeaders" is a list of names, such as ["authorization"]')
@@ -59,6 +70,7 @@ export function headersOf(
   // Any other value leaves as JSON, and no other type may be claimed for it.
   const isTrue = isRaw || typeof body === 'string' || JSON_TYPE.test(type ?? '')
   return {
+    // Otherwise a server that leaves the body unread could take it for a second request.
     connection: 'close',
     accept: `${context.isStream ? 'text/event-stream, ' : ''}application/json, */*`,
     'accept-encoding': 'identity',
@@ -82,28 +94,34 @@ function passedHeaders({ headers }: HandlerContext, names: readonly string[]): R
 }
 
 /** Resolves with the head of the response. */
-export function post(socket: Socket, target: Target, content: Content): Promise<IncomingMessage> {
+export function post(socket: Socket, target: Target, content: Content): Promise<Answer> {
   const { url, server, keepAlive } = target
-  const { upload } = content
-  const headers = { ...content.headers, host: url.host }
-  const writing = readPastBrokenWrites(socket)
+  const payload = content.upload === undefined ? payloadOf(content) : undefined
+  const upload = payload && payload.length > PIECE_BYTES ? piecesOf(payload) : content.upload
+  const headers = { ...content.headers, host: url.host, ...(payload && { 'content-length': payload.length }) }
+  const connection = new Connection(socket)
   // The socket has done TLS already.
   const posting = request(url, { protocol: 'http:', method: 'POST', headers, createConnection: () => socket })
   // The server may have something to say before the first item of an upload.
   if (upload !== undefined) posting.flushHeaders()
   return new Promise((resolve, reject) => {
-    posting.once('response', resolve).on('information', keepAlive)
+    posting.on('information', keepAlive).once('response', (response) => {
+      connection.outlast(posting, response)
+      resolve({ response, isReset: () => connection.isReset, sent: () => connection.sent(posting) })
+    })
     // Without this listener, Node.js says nothing at all about such an answer.
     posting.once('upgrade', () =>
       reject(failure(`${server} answered 101, but a worker cannot switch protocols`, { status: 101 })),
     )
     posting.on('error', ({ code, message }: NodeJS.ErrnoException) => {
-      const hint = writing.hasBroken ? '; it closed before it had the whole body, perhaps for its size' : ''
+      const hint = connection.hasRefusedBytes
+        ? '; it closed before it had the whole body, perhaps for its size'
+        : ''
       const error = failure(`${server} gave no answer, and may have done the work: ${message}${hint}`)
       // A server that does not speak HTTP has not died.
       reject(code?.startsWith('HPE_') ? error : interrupted(error))
     })
-    if (upload === undefined) posting.end(payloadOf(content))
+    if (upload === undefined) posting.end(payload)
     else
       writeUpload(upload, posting).catch((error: Error) => {
         reject(error)
@@ -113,26 +131,9 @@ export function post(socket: Socket, target: Target, content: Content): Promise<
   })
 }
 
-/**
- * A server may answer and close before it has the whole body, as with 413 or 401. The next write then fails,
- * and Node.js would destroy the socket with the answer unread. So such a write reports only when the socket
- * has closed, which its reading side brings about: it gives what has arrived, and then ends.
- */
-function readPastBrokenWrites(socket: Socket): { readonly hasBroken: boolean } {
-  const writing = { hasBroken: false }
-  const held =
-    (done: (error?: Error | null) => void) =>
-    (error?: NodeJS.ErrnoException | null): void => {
-      if (socket.destroyed || (error?.code !== 'EPIPE' && error?.code !== 'ECONNRESET')) done(error)
-      else {
-        writing.hasBroken = true
-        socket.once('close', () => done(error))
-      }
-    }
-  const { _write: write, _writev: writev } = socket
-  socket._write = (piece, encoding, done) => write.call(socket, piece, encoding, held(done))
-  socket._writev = (pieces, done) => writev?.call(socket, pieces, held(done))
-  return writing
+async function* piecesOf(payload: Uint8Array): AsyncGenerator<Uint8Array> {
+  for (let start = 0; start < payload.length; start += PIECE_BYTES)
+    yield payload.subarray(start, start + PIECE_BYTES)
 }
 
 /** A text has no quotes when its caller gave it another type than JSON. */

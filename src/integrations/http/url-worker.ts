@@ -189,9 +189,9 @@ class UrlWorker {
     socket.once('close', () => signal.removeEventListener('abort', hangUp))
     try {
       signal.throwIfAborted()
-      const response = await post(socket, { url, server, keepAlive }, content)
+      const answer = await post(socket, { url, server, keepAlive }, content)
       const reading = { server, maxReplyBytes, isStream, wantsLines, signal, hangUp, keepAlive }
-      return await replyOf(response, reading)
+      return await replyOf(answer, reading)
     } catch (error) {
       hangUp()
       signal.throwIfAborted()

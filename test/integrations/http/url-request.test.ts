@@ -20,7 +20,7 @@ async function postAfter(t: ExecutionContext, answer: string, content: Content) 
   const url = new URL(`http://127.0.0.1:${port}`)
   const posted = post(socket, { url, server: 'It', keepAlive() {} }, content)
   socket.resume()
-  return posted
+  return (await posted).response
 }
 
 async function* endless() {

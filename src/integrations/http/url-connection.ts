@@ -1,0 +1,119 @@
+/**
+ * The connection of one call of `handleUrl`, for a web server that answers before it has read the request.
+ *
+ * Node.js takes the end of either direction for the end of both. It drops the answer when a write fails,
+ * drops the rest of the request when the answer is whole, and takes a reset for the end of a reply that has
+ * no length. This keeps the two directions apart. It knows nothing of statuses or bodies.
+ */
+
+import type { ClientRequest, IncomingMessage } from 'node:http'
+import type { Socket } from 'node:net'
+
+/** A server that has answered, and then reads nothing for so long, does not want the rest of the request. */
+const UNREAD_MS = 2000
+const NOTHING = Buffer.alloc(0)
+
+type Written = (error?: NodeJS.ErrnoException | null) => void
+
+export class Connection {
+  readonly #socket: Socket
+  #hasRefusedBytes = false
+  #isReset = false
+  /** Called when a write begins or ends. */
+  #onProgress = (): void => {}
+
+  constructor(socket: Socket) {
+    this.#socket = socket
+    socket.on('error', (error) => this.#note(error))
+    this.#readPastBrokenWrites()
+    this.#checkTheEnd()
+  }
+
+  /** Whether the server closed before it had the whole request. */
+  get hasRefusedBytes(): boolean {
+    return this.#hasRefusedBytes
+  }
+
+  /** Whether it ended without a regular close, so that the last bytes of the server may be lost. */
+  get isReset(): boolean {
+    return this.#isReset
+  }
+
+  /** Lets the request go on after the end of its response, where Node.js would end the socket. */
+  outlast(request: ClientRequest, response: IncomingMessage): void {
+    response.prependOnceListener('end', () => {
+      request.shouldKeepAlive = !request.writableFinished
+    })
+  }
+
+  /** Resolves when the request has left, or when the server has closed or does not read on. */
+  sent(request: ClientRequest): Promise<void> {
+    const socket = this.#socket
+    return new Promise((resolve) => {
+      if (request.writableFinished || socket.destroyed || socket.readableEnded) return resolve()
+      let hasMoved = false
+      const end = (): void => {
+        clearTimeout(timer)
+        this.#onProgress = () => {}
+        resolve()
+      }
+      const timer = setTimeout(() => {
+        hasMoved = false
+        // After a stall of this process, writes go on before the immediate runs. With nothing to write, it is
+        // the caller's upload that pauses, and that has a limit of its own.
+        setImmediate(() => !hasMoved && socket.writableLength > 0 && end())
+      }, UNREAD_MS)
+      this.#onProgress = () => {
+        hasMoved = true
+        timer.refresh()
+      }
+      request.once('finish', end)
+      socket.once('end', end).once('close', end)
+    })
+  }
+
+  #note({ code }: NodeJS.ErrnoException): void {
+    // The system says EPIPE for a reset that came after the regular close, and so after all bytes.
+    if (code !== 'EPIPE') this.#isReset = true
+  }
+
+  /**
+   * A server may answer and close before it has the whole body, as with 413 or 401. The next write then
+   * fails, and Node.js would destroy the socket with the answer unread. So such a write reports only when the
+   * socket has closed, which its reading side brings about: it gives what has arrived, and then ends.
+   */
+  #readPastBrokenWrites(): void {
+    const socket = this.#socket
+    const held = (done: Written): Written => {
+      this.#onProgress()
+      return (error) => {
+        this.#onProgress()
+        if (socket.destroyed || (error?.code !== 'EPIPE' && error?.code !== 'ECONNRESET')) return done(error)
+        this.#hasRefusedBytes = true
+        this.#note(error)
+        socket.once('close', () => done(error))
+      }
+    }
+    const { _write: write, _writev: writev } = socket
+    socket._write = (piece, encoding, done) => write.call(socket, piece, encoding, held(done))
+    socket._writev = (pieces, done) => writev?.call(socket, pieces, held(done))
+  }
+
+  /**
+   * libuv reports a reset as a regular end when it finds it together with the last bytes. Only a write then
+   * shows it: an empty one, or one that is under way and fails in this turn of the event loop.
+   */
+  #checkTheEnd(): void {
+    const socket = this.#socket
+    const push = socket.push.bind(socket)
+    socket.push = (piece, encoding) => {
+      if (piece !== null) return push(piece, encoding)
+      if (socket.writable) socket.write(NOTHING)
+      setImmediate(() => {
+        push(null)
+        socket.read(0)
+      })
+      return false
+    }
+  }
+}
