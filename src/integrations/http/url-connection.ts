@@ -11,7 +11,6 @@ import type { Socket } from 'node:net'
 
 /** A server that has answered, and then reads nothing for so long, does not want the rest of the request. */
 const UNREAD_MS = 2000
-const NOTHING = Buffer.alloc(0)
 
 type Written = (error?: NodeJS.ErrnoException | null) => void
 
@@ -101,14 +100,15 @@ export class Connection {
 
   /**
    * libuv reports a reset as a regular end when it finds it together with the last bytes. Only a write then
-   * shows it: an empty one, or one that is under way and fails in this turn of the event loop.
+   * shows it: a last one, or one that is under way and fails in this turn of the event loop.
    */
   #checkTheEnd(): void {
     const socket = this.#socket
     const push = socket.push.bind(socket)
     socket.push = (piece, encoding) => {
       if (piece !== null) return push(piece, encoding)
-      if (socket.writable) socket.write(NOTHING)
+      // TLS hides the failure of an empty write. Servers ignore an empty line after a request.
+      if (socket.writable) socket.end('encrypted' in socket ? '\r\n' : '')
       setImmediate(() => {
         push(null)
         socket.read(0)

@@ -3,6 +3,8 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import tls from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
 import { type Content, post } from '../../../src/integrations/http/url-request.ts'
 
@@ -39,3 +41,37 @@ for (const [what, content] of Object.entries({
     await t.throwsAsync(postAfter(t, '', content()), { message: /no answer.*before it had the whole body/ })
   })
 }
+
+test('a reset that comes with the last bytes is seen through TLS, and a regular close is none', async (t) => {
+  // With a shared key, TLS needs no certificate.
+  const psk = Buffer.alloc(16, 1)
+  const ciphers = 'PSK+HIGH'
+  for (const isReset of [true, false]) {
+    const server = tls.createServer({ noDelay: true, ciphers, pskCallback: () => psk }).listen(0, '127.0.0.1')
+    t.teardown(() => void server.close())
+    await once(server, 'listening')
+    const { port } = server.address() as AddressInfo
+    const secret = { ciphers, pskCallback: () => ({ psk, identity: 'a' }), checkServerIdentity() {} }
+    const socket = tls.connect({ port, host: '127.0.0.1', ...secret })
+    t.teardown(() => void socket.destroy())
+    const [[plain], [theirs]] = await Promise.all([
+      once(server, 'connection'),
+      once(server, 'secureConnection'),
+      once(socket, 'secureConnect'),
+    ])
+    theirs.on('error', () => {})
+    const url = new URL(`https://127.0.0.1:${port}`)
+    const posted = post(socket, { url, server: 'It', keepAlive() {} }, { headers: {}, body: 1 })
+    await once(theirs, 'data')
+    await new Promise((resolve) => theirs.write('HTTP/1.0 200 OK\r\n\r\n', resolve))
+    const answer = await posted
+    const read = text(answer.response)
+    // In one turn of the event loop, so that both are there before the next read.
+    await nextTurn()
+    theirs.write('ok')
+    if (isReset) plain.resetAndDestroy()
+    else theirs.end()
+    await read
+    t.is(answer.isReset(), isReset)
+  }
+})
