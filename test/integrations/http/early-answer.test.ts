@@ -14,8 +14,9 @@ const ACCEPTED = 'HTTP/1.1 202 Accepted\r\ncontent-length: 2\r\n\r\nok'
 
 /** `answer` gets a paused socket, on which a request has begun. */
 async function scene(t: ExecutionContext, answer: (socket: Socket) => void, options: UrlWorkerOptions = {}) {
+  const sockets: Socket[] = []
   const server = createServer((socket) => {
-    t.teardown(() => void socket.destroy())
+    sockets.push(socket)
     socket
       .on('error', () => {})
       .once('data', (start) => {
@@ -23,7 +24,10 @@ async function scene(t: ExecutionContext, answer: (socket: Socket) => void, opti
         answer(socket)
       })
   }).listen(0, '127.0.0.1')
-  t.teardown(() => void server.close())
+  t.teardown(() => {
+    server.close()
+    for (const socket of sockets) socket.destroy()
+  })
   const [{ alpha }] = await Promise.all([startMesh(t, ['alpha']), once(server, 'listening')])
   const { port } = server.address() as AddressInfo
   await handleUrl(alpha, 'work', `http://127.0.0.1:${port}`, options)
