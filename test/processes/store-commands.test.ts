@@ -134,6 +134,7 @@ test('an interrupted import says how far it came, and that --merge completes it'
   t.regex(io.err(), /Interrupted by SIGTERM; the import is incomplete, with at least 100 of .*--merge/)
   t.is((await node.store.list()).entries.length, 100)
   t.like((await node.store.status()).servers[0].warnings, [{ kind: 'import' }])
+  t.regex((await store('export')).err, /^Warning: an import of the store .* has not finished/)
   t.is((await store('import -', lines.join(''))).exitCode, 0)
   t.is((await node.store.status()).servers[0].warnings, undefined)
   t.is((await node.store.list()).entries.length, 250)

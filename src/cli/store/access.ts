@@ -58,13 +58,18 @@ export async function withStore<R>(
   try {
     const result = await work(node.store)
     // Without a mesh, no status and no doctor can tell of it.
-    const { servers } = await node.store.status()
-    const unfinished = servers[0]?.warnings?.find(({ kind }) => kind === 'import')
-    if (unfinished !== undefined) io.stderr.write(`Warning: ${printable(unfinished.text)}\n`)
+    await warnOfImport(context, node.store)
     return result
   } finally {
     await node.close()
   }
+}
+
+/** Says when the store may lack keys. */
+export async function warnOfImport({ io }: Pick<AccessContext, 'io'>, store: Store): Promise<void> {
+  const { servers } = await store.status()
+  const unfinished = servers.flatMap(({ warnings = [] }) => warnings).find(({ kind }) => kind === 'import')
+  if (unfinished !== undefined) io.stderr.write(`Warning: ${printable(unfinished.text)}\n`)
 }
 
 /** The default prefix in etcd has the name of the network. A folder does not depend on it. */

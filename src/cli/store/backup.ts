@@ -9,7 +9,7 @@ import { Unfinished, UsageError } from '../shared/faults.ts'
 import type { Io } from '../shared/io.ts'
 import { type Context, FLAG } from '../shared/options.ts'
 import { plural } from '../shared/output.ts'
-import { withStore } from './access.ts'
+import { warnOfImport, withStore } from './access.ts'
 import { options, stepOf } from './store.ts'
 
 export const importOptions = {
@@ -27,6 +27,8 @@ export async function exportStore(context: Context<typeof options>): Promise<num
   const [path = '-'] = words
   if (path === '') throw new UsageError('The name of the file is empty')
   await withStore(context, 'refuse', async (store) => {
+    // The export will look whole. With --store, each command has this warning.
+    if (values.store === undefined) await warnOfImport(context, store).catch(() => {})
     const lines = store.export(stepOf(context))
     if (path !== '-') return await io.writeBackup(path, lines)
     for await (const line of lines) {
