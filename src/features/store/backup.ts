@@ -8,6 +8,7 @@ import { abortable, invalid, KnownNames, listenTo } from '../../node/host.ts'
 import type { ImportOptions, StoreOptions } from './api.ts'
 import type { Asker } from './asking.ts'
 import { ExportWriter, readExport, type Source } from './backup-format.ts'
+import { ImportTrail } from './import-trail.ts'
 import type { Change, Mark } from './messages.ts'
 import { clockToken } from './meta.ts'
 import { type Operations, READ_OPTIONS } from './operations.ts'
@@ -52,14 +53,15 @@ export class Backup {
     for (; part.done !== true; part = await parts.next())
       for (const change of part.value) yield writer.entry(action, change)
     if (part.value?.store === store) return yield writer.end(part.value.revision)
-    const message = `Cannot ${action}: it changed faster than it was read; try again when it is less busy`
+    const why = 'it was restored meanwhile, or changed faster than it was read'
+    const message = `Cannot ${action}: ${why}; try again when it is less busy`
     throw new ZmqnetError({ code: 'STORE_UNAVAILABLE', message })
   }
 
   async restore(source: Source, options: ImportOptions = {}): Promise<{ keys: number }> {
     const action = 'import'
-    const { step } = this.#reader(action, IMPORT_OPTIONS, options)
-    const operations = this.#operations
+    const reader = this.#reader(action, IMPORT_OPTIONS, options)
+    const { operations, step } = reader
     step()
     const { merge = false, dryRun = false } = options
     if (typeof merge !== 'boolean' || typeof dryRun !== 'boolean')
@@ -71,11 +73,15 @@ export class Backup {
     /** The keys that are confirmed. Undefined while certainly nothing is written. */
     let written: number | undefined
     let mark: Mark | undefined
+    const trail = new ImportTrail(reader)
     const setMark = (isOver: boolean) => operations.ask('raise', { token: 0, mark, isOver }, step())
     const flush = async (): Promise<void> => {
       if (!dryRun && batch.size > 0) {
         if (written === undefined) await setMark(false)
-        await operations.ask('commit', { conditions: [], writes: [...batch.values()] }, step())
+        await trail.write(async () => {
+          await operations.ask('commit', { conditions: [], writes: [...batch.values()] }, step())
+          written ??= 0
+        })
         written = keys
       }
       batch.clear()
@@ -86,6 +92,7 @@ export class Backup {
         if ('source' in item) {
           mark = item
           await this.#prepare(item, { merge, dryRun }, step)
+          if (!dryRun) await trail.look()
           continue
         }
         const size = item.value?.length ?? 0
@@ -95,9 +102,14 @@ export class Backup {
         if (item.value !== undefined) keys += 1
       }
       await flush()
-      if (!dryRun) await setMark(true)
+      if (!dryRun) await trail.write(() => setMark(true))
       return { keys }
     } catch (error) {
+      if (trail.isLost && written !== undefined) {
+        written = 0
+        // The mark may have gone with the keys. Without it, the error still tells the caller.
+        await setMark(false).catch(() => {})
+      }
       if (error instanceof ZmqnetError && error.outcome === 'unknown' && !dryRun) written ??= 0
       throw written === undefined ? error : partly(error, written)
     }

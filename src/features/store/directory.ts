@@ -18,6 +18,7 @@ export interface Known extends StoreServer {
   /** 0: it works. 1: it may work. 2: it answers, perhaps with its problem. Undefined: out of reach. */
   readonly rank: number | undefined
   readonly hasLeft: boolean
+  readonly hasSwitched?: boolean | undefined
 }
 
 export class Directory {
@@ -65,13 +66,14 @@ export class Directory {
     return best.server
   }
 
-  /** Why no store may be used; undefined when one may. */
+  /** Why no store may be used until a person acts. */
   get conflict(): string | undefined {
     try {
       this.#ofOneStore()
       return undefined
     } catch (error) {
-      return (error as ZmqnetError).message
+      const { code, message } = error as ZmqnetError
+      return code === 'STORE_CONFLICT' ? message : undefined
     }
   }
 
@@ -94,6 +96,9 @@ export class Directory {
       throw refused('STORE_CONFLICT', `storeId is ${pinned}, but the mesh has only ${storesOf(present)}`)
     }
     if (present.every(({ id }) => id === present[0]?.id)) return servers
+    // Members of one etcd notice one after the other that it has another store.
+    if (present.some(({ hasSwitched, rank }) => hasSwitched === true && rank !== undefined))
+      throw unavailable(`the store was replaced, and not all members have noticed it: ${storesOf(present)}`)
     const cure = 'stop the members of the wrong one, and "zmqnet forget" those that are dead'
     throw refused('STORE_CONFLICT', `the mesh has more than one store: ${storesOf(present)}; ${cure}`)
   }

@@ -32,6 +32,8 @@ export const Card = record({
   id: optional(text),
   problem: optional(text),
   warnings: optional(wholeListOf(record({ kind: text, text }), 16)),
+  /** The engine of this member has had another store a moment ago. */
+  hasSwitched: optional(flag),
 })
 
 /** `id` is the store that the sender means. A client leaves it to its node. */

@@ -42,7 +42,7 @@ export class Router implements Carrier {
   }
 
   get servers(): readonly StoreServer[] {
-    return this.#directory.servers.map(({ rank, hasLeft, ...server }) => server)
+    return this.#directory.servers.map(({ rank, hasLeft, hasSwitched, ...server }) => server)
   }
 
   changed(): void {

@@ -25,6 +25,8 @@ const WAY_BACK_MS = 100
 const MAX_PROBLEM_LENGTH = 600
 /** An import that began under the eyes of this member may still run. It is reported after this time. */
 const IMPORT_MS = 60_000
+/** When the engine has got another store, the other members have this time to notice it, too. */
+const SWITCH_MS = 10_000
 
 /** Ends the warning of a process without a log. */
 export const MEANWHILE = 'its operations fail meanwhile'
@@ -60,6 +62,8 @@ export class Server {
   #warnings: readonly Warning[] | undefined
   /** The warning of an unfinished import, and how to call off its report. */
   #unfinished: { readonly text: string; cancel(): void } | undefined
+  /** Set while the card says that the id has changed. */
+  #cancelSwitch: (() => void) | undefined
 
   constructor(host: Host, serving: Serving, onChange: () => void) {
     this.#host = host
@@ -168,10 +172,19 @@ export class Server {
       // Whatever happened to the record with the id, no request of a user has begun.
       throw refused(code, message)
     }
+    if (this.#session !== undefined && this.#session.identity.id !== session.identity.id) this.#noteSwitch()
     this.#session = session
     this.#setProblem(undefined)
     this.#noteImports(0)
     return session
+  }
+
+  #noteSwitch(): void {
+    this.#cancelSwitch?.()
+    this.#cancelSwitch = this.#host.after(SWITCH_MS, () => {
+      this.#cancelSwitch = undefined
+      if (!this.#isClosed) this.#announce()
+    })
   }
 
   #noteImports(reportMs: number): void {
@@ -229,8 +242,9 @@ export class Server {
     const card = { engine, location: location.slice(0, MAX_PROBLEM_LENGTH), id: this.#session?.identity.id }
     const all = [this.#session?.imports.warning ?? [], this.#warnings ?? []].flat()
     const warnings = hasRoom && all.length > 0 ? all : undefined
+    const hasSwitched = this.#cancelSwitch === undefined ? undefined : true
     try {
-      this.#host.announce(STORE_KEY, Card.encode({ ...card, problem, warnings }))
+      this.#host.announce(STORE_KEY, Card.encode({ ...card, problem, warnings, hasSwitched }))
     } catch (error) {
       // The card of this node has no room for the text.
       if (warnings !== undefined) this.#announce(false)
