@@ -62,7 +62,8 @@ export class Driver implements TransportListener {
   readonly #later: (() => void)[] = []
   /** In secure mode, adds the key to an address. */
   #withKey = (address: string): string => address
-  #side: (SideListener & { readonly connection: ConnectionId }) | undefined
+  /** At most two: one of the half-open check, and one of the seed search. */
+  readonly #sides = new Map<ConnectionId, SideListener>()
   #onIdle: (() => void) | undefined
   #isHandingOn = false
   #isTurnOpen = false
@@ -115,20 +116,31 @@ export class Driver implements TransportListener {
     }
   }
 
-  /** Dials the address of a link once more, past the core. There is one such connection at a time. */
-  dialBeside(link: Link, listener: SideListener): SideConnection {
-    assert(this.#side === undefined, 'the last side connection has ended')
-    const endpoint = this.transport.describe(link.connection)
-    const connection = this.transport.dial([link.serverKey ? `${link.serverKey}@${endpoint}` : endpoint])
-    this.#side = { ...listener, connection }
+  /** Dials an address past the core. */
+  dialSide(address: string, listener: SideListener): SideConnection {
+    const connection = this.transport.dial([this.#withKey(address)])
+    this.#sides.set(connection, listener)
     return {
       send: (message) => void this.#sendQueues.push(connection, message),
       end: () => {
-        this.#side = undefined
+        this.#sides.delete(connection)
         this.transport.hangUp(connection)
         this.#sendQueues.clear(connection)
       },
     }
+  }
+
+  /** Drops the connection of a link, and dials these addresses in their order. */
+  redial({ connection }: Link, addresses: readonly string[]): void {
+    this.transport.redirect(connection, addresses.map(this.#withKey))
+    this.#reset(connection)
+    this.afterCommand()
+  }
+
+  #reset(connection: ConnectionId): void {
+    this.core.linkDown(this.now, connection, 'reset')
+    this.transport.reset(connection)
+    this.#sendQueues.clear(connection)
   }
 
   /** The peers file names these members now. */
@@ -232,7 +244,8 @@ export class Driver implements TransportListener {
 
   up(connection: ConnectionId, serverKey?: PublicKey): void {
     if (this.#isDeaf) return
-    if (connection === this.#side?.connection) this.#side.up()
+    const side = this.#sides.get(connection)
+    if (side !== undefined) side.up()
     else this.core.linkUp(this.now, connection, serverKey)
     this.afterCommand()
   }
@@ -246,8 +259,12 @@ export class Driver implements TransportListener {
 
   allFailed(connection: ConnectionId, reason: DownReason): void {
     if (this.#isDeaf) return
-    this.core.allFailed(this.now, connection)
-    this.#owner.onAllFailed?.(reason)
+    const side = this.#sides.get(connection)
+    if (side !== undefined) side.failed?.()
+    else {
+      this.core.allFailed(this.now, connection)
+      this.#owner.onAllFailed?.(reason)
+    }
     this.afterCommand()
   }
 
@@ -271,7 +288,8 @@ export class Driver implements TransportListener {
     const decoded = decodeFrames(frames, now)
     this.#counts.framesReceived += 1
     this.#counts.received += decoded.messages.length
-    if (connection === this.#side?.connection) for (const each of decoded.messages) this.#side?.receive(each)
+    if (this.#sides.has(connection))
+      for (const each of decoded.messages) this.#sides.get(connection)?.receive(each)
     else if (decoded.messages.length > 0) this.core.receive(now, connection, decoded.messages)
     if (decoded.malformed !== undefined) this.#violation(connection, withAdvice(decoded.malformed, frames))
     if (decoded.unknown > 0) this.#violation(connection, `${decoded.unknown} envelopes of an unknown kind`)
@@ -279,6 +297,8 @@ export class Driver implements TransportListener {
   }
 
   fault(connection: ConnectionId | undefined, text: string): void {
+    // The link to the same address reports it, and only once.
+    if (connection !== undefined && this.#sides.has(connection)) return
     const place = connection === undefined ? '' : `${this.transport.describe(connection)}: `
     const isSearch = connection !== undefined && this.#core?.mesh?.isContact(connection) === true
     this.#owner.onFault(`${place}${text}`, isSearch)
@@ -426,15 +446,11 @@ export class Driver implements TransportListener {
       case 'request-retried':
         this.#counts.retries += 1
         break
-      case 'reset-link': {
+      case 'reset-link':
         // The other reason does not mean that the link had failed.
         if (event.why !== 'peer-is-back') this.#counts.resets += 1
-        const { connection } = event.link
-        this.core.linkDown(this.now, connection, 'reset')
-        this.transport.reset(connection)
-        this.#sendQueues.clear(connection)
+        this.#reset(event.link.connection)
         break
-      }
       case 'probe-peer': {
         const peer = this.core.peers.get(event.peer)
         const sign = peer?.link.hasDirectSockets === true ? 'connection' : 'greeting'
@@ -509,6 +525,8 @@ export type DriverSettings = Omit<CoreSettings, 'credentials'>
 
 export interface SideListener {
   up(): void
+  /** No connection was made. The transport dials again, until the end. */
+  failed?(): void
   receive(message: Message): void
 }
 

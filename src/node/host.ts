@@ -219,8 +219,11 @@ export interface ClientHost
   onLeave(leave: () => void): void
   /** The present node. */
   pin(): Pinned
-  /** The same, or another member while the present node is silent. For requests that any member can do. */
-  pinAnswering(): Pinned
+  /**
+   * One try of a request that any member can do: at the present node, or at another member while that is
+   * silent. It fails with ABORTED when such a member answers first, and should then be repeated.
+   */
+  askAnswering(request: ClientRequest): Promise<BodyValue>
 }
 
 /** A registered symbol, because each integration is bundled with its own copy of this file. */

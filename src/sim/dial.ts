@@ -79,6 +79,8 @@ export class Dial implements ConnectionSide {
   #synSentAtMs = 0
   #roundTripMs = 0
   #hungUp = false
+  /** Whether it got other addresses since it last chose one. */
+  #isRedirected = false
   /** The end of the running probe. */
   #probeEnd: Task | undefined
   /**
@@ -120,11 +122,16 @@ export class Dial implements ConnectionSide {
   redirect(endpoints: readonly string[]): void {
     this.#endpoints = endpoints
     this.#round = endpoints.filter((each) => each !== this.endpoint)
+    this.#isRedirected = true
   }
 
   /** Drops the connection and dials at once. */
   reset(): void {
     this.#drop()
+    if (this.#isRedirected) {
+      this.#round = [...this.#endpoints]
+      this.#next()
+    }
     this.#redialMs = REDIAL_MIN_MS
     this.#dial()
   }
@@ -306,6 +313,7 @@ export class Dial implements ConnectionSide {
     const { key, endpoint } = splitKey(address)
     assert(key === undefined || this.#keys !== undefined, 'a plain node does not dial a key')
     this.#address = address
+    this.#isRedirected = false
     this.endpoint = endpoint
     this.#serverKey = key ?? this.#keys?.own.publicKey
     this.#peerHost = parseEndpoint(endpoint).host

@@ -111,3 +111,29 @@ test('N6: a client that renews through a standby stays with its node, which answ
   t.is(client.node, 'alpha')
   t.true(sim.trace.some((line) => /client-1.* hang up tcp:\/\/bravo/.test(line)))
 })
+
+for (const afterMs of [3000, 3200, 3300])
+  test(`N6: a renewal does not wait at a node that blocks after ${afterMs} ms when a standby is there`, async (t) => {
+    const started = await start({ seeds: ['alpha'] })
+    await using sim = started.sim
+    sim.setFaults({ delayMs: [430, 430] }, { from: 'client-1', to: 'bravo' })
+    sim.setFaults({ delayMs: [430, 430] }, { from: 'bravo', to: 'client-1' })
+    const held = hold(sim, started.client, 12_000)
+    await sim.run(afterMs)
+    sim.stall('alpha', 6000)
+    t.true(await sim.settle(held))
+  })
+
+for (const afterMs of [2000, 3200])
+  test(`N6: a client with a late event loop keeps its lock when its node blocks after ${afterMs} ms`, async (t) => {
+    const started = await start({ seeds: ['alpha'] })
+    await using sim = started.sim
+    const held = hold(sim, started.client, 12_000)
+    await sim.run(afterMs)
+    sim.stall('alpha', 8000)
+    for (let turn = 0; turn < 20; turn += 1) {
+      sim.stall('client-1', 350)
+      await sim.run(400)
+    }
+    t.true(await sim.settle(held))
+  })

@@ -24,7 +24,8 @@ export class TcpProxy {
   delayMs = 0
   /** Above 0, what is carried goes on in pieces of so many bytes, each in a turn of its own. */
   dribbleBytes = 0
-  readonly #targetPort: number
+  /** Where new connections go. */
+  targetPort: number
   readonly #server: Server
   readonly #pairs = new Set<Pair>()
   #isStalled = false
@@ -32,7 +33,7 @@ export class TcpProxy {
 
   private constructor(port: number, targetPort: number) {
     this.port = port
-    this.#targetPort = targetPort
+    this.targetPort = targetPort
     this.#server = createServer({ allowHalfOpen: true }, (near) => this.#accept(near))
   }
 
@@ -122,7 +123,7 @@ export class TcpProxy {
     const pair = { near, far }
     this.#pairs.add(pair)
     far.on('error', () => this.#destroy(pair))
-    far.connect(this.#targetPort, '127.0.0.1')
+    far.connect(this.targetPort, '127.0.0.1')
     this.#carry(pair, near, far, 'toTarget')
     this.#carry(pair, far, near, 'toDialer')
     if (!this.#isStalled) return

@@ -67,10 +67,11 @@ export function carrierOf(client: ClientHost): Carrier {
     async attempt(kind, request, { ms, signal }) {
       const verb = onlyReads(kind) ? STORE_READ_VERB : STORE_WRITE_VERB
       const options = { deadline: Math.ceil(ms), ...(signal && { signal }) }
+      const asked = { verb, body: packRequest(kind, request), options, isInner: true, isPlain: true }
       // A lock would run out before the client leaves a node that is only silent.
-      const node = kind === 'renew' ? client.pinAnswering() : client.pin()
-      const asked = { verb, body: packRequest(kind, request), options, node }
-      const answered = await client.ask({ ...asked, isInner: true, isPlain: true }).catch(notPassed)
+      const asking =
+        kind === 'renew' ? client.askAnswering(asked) : client.ask({ ...asked, node: client.pin() })
+      const answered = await asking.catch(notPassed)
       // The node has closed, and not this client.
       if (answered?.error?.code === 'CLOSED' || answered?.error?.code === 'NAME_TAKEN')
         throw unavailable(answered.error.message, answered.error.outcome)

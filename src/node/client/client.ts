@@ -32,7 +32,9 @@ import type { World } from '../world.ts'
 import { changed } from './errors.ts'
 import { Forwarder } from './forward.ts'
 import { HalfOpenCheck } from './half-open.ts'
+import type { ClientRequest } from './request.ts'
 import { Roaming, SPREAD_MS } from './roaming.ts'
+import { SeedSearch } from './seed-search.ts'
 
 /**
  * A restarting node listens again within this time. When an address refuses connections for longer, no node
@@ -74,6 +76,7 @@ class MeshClient implements RunningClient {
   readonly #reporter: Reporter
   readonly #forwarder: Forwarder
   readonly #halfOpen: HalfOpenCheck
+  readonly #search: SeedSearch
   readonly #closing: Closing
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
@@ -110,6 +113,7 @@ class MeshClient implements RunningClient {
     })
     this.#forwarder = this.#forward()
     this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
+    this.#search = new SeedSearch(this.#driver, target)
     this.#closing = this.#planClosing()
     this.incarnation = newIncarnation(world.clock.wallNow(), world.random.below(2048))
     const { name, incarnation } = this
@@ -124,6 +128,7 @@ class MeshClient implements RunningClient {
     })
     this.#first = this.#driver.core.peers.get(target.name) as Peer
     this.#roaming = isName(target.name) || settings.move === false ? undefined : this.#roam(settings)
+    this.#search.check()
     if (!target.addresses.every((address) => isLocal(splitKey(address).endpoint)))
       watchAddresses(this.#driver, world)
   }
@@ -187,6 +192,7 @@ class MeshClient implements RunningClient {
     if (event.kind === 'progress') reportProgress(event)
     this.#roaming?.onEvent(event)
     this.#halfOpen.onEvent(event, this.#peer)
+    this.#search.check(event)
     // What happens to the other members that it dials, or has left, says nothing about its node.
     if ('link' in event && event.link !== this.#link) return
     if ('peer' in event && event.peer !== this.#peer.name) return
@@ -209,7 +215,9 @@ class MeshClient implements RunningClient {
   }
 
   #allFailed(reason: string): void {
-    if (reason !== 'refused' || this.#isRefusing || this.#link.problem?.text !== reason) return
+    if (this.#link.problem?.text !== reason) return
+    if (reason !== 'refused') this.#endRefusing()
+    if (reason !== 'refused' || this.#isRefusing) return
     this.#isRefusing = true
     this.#driver.schedule(this.#refusing, this.#driver.now + REFUSED_MS)
   }
@@ -298,13 +306,21 @@ class MeshClient implements RunningClient {
       after: (ms, run) => this.#driver.after(ms, run),
       inNextTurn: (task) => this.#driver.inNextTurn(task),
       pin: () => this.#forwarder.pin(),
-      pinAnswering: () => this.#forwarder.pin(this.#roaming?.answering()),
+      askAnswering: (request) => this.#askAnswering(request),
       pause: (ms, ...signals) => pause(this.#driver, ms, ...signals),
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (part) => this.#closing.add(part),
       onLeave: (leave) => this.#leaves.add(leave),
     }
+  }
+
+  #askAnswering(request: ClientRequest): Promise<BodyValue> {
+    const ask = (peer?: Peer, signal?: AbortSignal): Promise<BodyValue> => {
+      const options = { ...request.options, ...(signal && { signal }) }
+      return this.#forwarder.ask({ ...request, options, node: this.#forwarder.pin(peer) })
+    }
+    return this.#roaming?.withAnswering(ask, request.options?.signal) ?? ask()
   }
 
   #every(ms: number, run: () => void): () => void {
@@ -334,10 +350,14 @@ class MeshClient implements RunningClient {
   #reached(): void {
     if (this.#revoked.signal.aborted) return
     this.#refusal = undefined
+    this.#endRefusing()
+    this.#onContact?.()
+  }
+
+  #endRefusing(): void {
     this.#isRefusing = false
     this.#driver.schedule(this.#refusing, Number.POSITIVE_INFINITY)
     if (this.#refused.signal.aborted) this.#refused = new AbortController()
-    this.#onContact?.()
   }
 
   /** With a single attempt, a call does not wait for a node whose address refuses connections. */

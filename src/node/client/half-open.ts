@@ -75,7 +75,9 @@ export class HalfOpenCheck {
   }
 
   #dial(silence: Silence): void {
-    silence.side = this.#driver.dialBeside(silence.peer.link, {
+    const { connection, serverKey } = silence.peer.link
+    const endpoint = this.#driver.transport.describe(connection)
+    silence.side = this.#driver.dialSide(serverKey ? `${serverKey}@${endpoint}` : endpoint, {
       up: () => {
         silence.step = 'asked'
         silence.side?.send({ kind: 'say-hello' })

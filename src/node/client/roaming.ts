@@ -54,6 +54,8 @@ export class Roaming {
   #spreadsUntil: number | undefined
   /** Whether the client has had requests that cannot wait for a silent node. */
   #wantsStandby = false
+  /** Aborts each such request that is open at the present node. The store limits their number. */
+  readonly #urgent = new Set<() => void>()
   #isClosing = false
   #isStopped = false
 
@@ -91,12 +93,38 @@ export class Roaming {
     return peer === this.#seedLink.peer ? this.#seedLink.name : peer
   }
 
-  /** The node for a request that cannot wait: a standby while the present one is silent (N6). */
-  answering(): Peer {
+  /**
+   * Makes a request that cannot wait: at a standby while the present node is silent (N6). One at the present
+   * node is aborted as soon as a standby is there, so that the next try goes to that one.
+   */
+  async withAnswering<T>(
+    ask: (peer: Peer, signal?: AbortSignal) => Promise<T>,
+    signal: AbortSignal | undefined,
+  ): Promise<T> {
     this.#wantsStandby = true
-    if (!this.current.life.isSilent) return this.current
-    this.#advance()
-    return this.#standby ?? this.current
+    const standby = this.#isQuiet ? this.#standby : undefined
+    if (standby !== undefined || signal?.aborted === true) return ask(standby ?? this.current, signal)
+    const end = new AbortController()
+    const abort = (): void => end.abort(signal?.reason)
+    this.#urgent.add(abort)
+    signal?.addEventListener('abort', abort)
+    if (this.#urgent.size === 1) this.#advance()
+    try {
+      return await ask(this.current, end.signal)
+    } finally {
+      this.#urgent.delete(abort)
+      signal?.removeEventListener('abort', abort)
+    }
+  }
+
+  /**
+   * Whether its node is silent. The detector waits seconds longer while this event loop is late, because a
+   * wrong verdict costs much. A needless standby costs little, and a lock does not have that time.
+   */
+  get #isQuiet(): boolean {
+    const { link, life } = this.current
+    const { now } = this.#parts.driver
+    return life.isSilent || (link.state === 'open' && now - (life.heardAt ?? now) >= life.times.suspectMs)
   }
 
   get #standby(): Peer | undefined {
@@ -164,11 +192,13 @@ export class Roaming {
     for (const peer of this.#former)
       if (peer.operations.pending.size === 0 || !canAnswer(peer)) this.#remove(peer)
     if (this.#spreadsUntil !== undefined && driver.now >= this.#spreadsUntil) this.#settle()
-    const needsOther = this.#mustMove || (this.#wantsStandby && this.current.life.isSilent)
+    const needsOther = this.#mustMove || (this.#wantsStandby && this.#isQuiet)
     if (!needsOther) for (const peer of this.#dialed) this.#remove(peer)
     else if (this.#standby === undefined && driver.now >= this.#dialedAt + STEP_MS) this.#dialNext()
+    if (this.#isQuiet && this.#standby !== undefined) for (const abort of this.#urgent) abort()
     const isBusy =
-      (needsOther && this.#nextMember() !== undefined) || this.#dialed.size + this.#former.size > 0
+      (needsOther && this.#nextMember() !== undefined) ||
+      this.#dialed.size + this.#former.size + this.#urgent.size > 0
     driver.schedule(this.#step, isBusy ? driver.now + STEP_MS : Number.POSITIVE_INFINITY)
   }
 

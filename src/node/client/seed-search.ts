@@ -1,0 +1,124 @@
+/**
+ * Looks for a seed that answers, while the link at the seeds leads nowhere (H8 in ../README.md). The link
+ * alone is not enough: it stays at a node whose event loop is blocked, because the connection stands, and it
+ * pauses after each address that fails, so a round over 16 ports outlasts the deadline of a call.
+ *
+ * It asks on a second connection, which opens no session. So the link keeps its place at a blocked node when
+ * there is no other one.
+ */
+
+import { Task } from '../../base/deadlines.ts'
+import { splitKey } from '../../base/keys.ts'
+import type { CoreEvent } from '../../core/core.ts'
+import type { Listed } from '../../core/membership/membership.ts'
+import type { Peer } from '../../core/peers/peer.ts'
+import type { Driver, SideConnection } from '../driver.ts'
+
+/** The pause before each round. Usually the link opens by itself within the first one. */
+const PAUSE_MS = 1000
+/** The time for one seed to answer. It doubles with each round, so that distant seeds are found too. */
+const ANSWER_MS = { least: 1000, most: 4000 }
+
+export class SeedSearch {
+  readonly #driver: Driver
+  readonly #target: Listed
+  readonly #next = new Task(() => this.#step())
+  /** The peer at the seeds, while the search runs. */
+  #peer: Peer | undefined
+  /** The seeds that were not asked in this round. */
+  #round: string[] = []
+  #answerMs = ANSWER_MS.least
+  #side: SideConnection | undefined
+  /** Whether the link tries the seed that has just answered. */
+  #isTrying = false
+
+  constructor(driver: Driver, target: Listed) {
+    this.#driver = driver
+    this.#target = target
+  }
+
+  /** Call this at the start, and with each event. */
+  check(event?: CoreEvent): void {
+    if (this.#target.addresses.length < 2) return
+    const peer = this.#driver.core.peers.get(this.#target.name)
+    if (this.#peer !== undefined && (this.#peer !== peer || peer.link.state === 'open')) {
+      this.#peer = undefined
+      this.#stepIn(Number.POSITIVE_INFINITY)
+    }
+    if (this.#peer === undefined && peer !== undefined && isLost(peer)) {
+      this.#peer = peer
+      this.#answerMs = ANSWER_MS.least
+      this.#beginRound()
+    }
+    // The answer does not name the network, so only the link finds out that it is another one.
+    if (this.#isTrying && event?.kind === 'link-refused' && event.link === peer?.link) this.#stepIn(0)
+  }
+
+  #beginRound(): void {
+    this.#round = [...this.#target.addresses]
+    this.#stepIn(PAUSE_MS)
+  }
+
+  /** Ends the present question. */
+  #stepIn(ms: number): void {
+    this.#side?.end()
+    this.#side = undefined
+    this.#isTrying = false
+    this.#driver.schedule(this.#next, this.#driver.now + ms)
+  }
+
+  #step(): void {
+    const peer = this.#peer
+    // A roaming client removes the peer without an event.
+    if (peer === undefined || !this.#driver.core.peerAt(peer.connection)) this.check()
+    // A node of its own mesh that refuses the client speaks for all.
+    else if (this.#round.length === 0 || peer.life.refusesUs) {
+      this.#answerMs = Math.min(this.#answerMs * 2, ANSWER_MS.most)
+      this.#beginRound()
+    } else this.#ask(peer, this.#round.shift() as string)
+  }
+
+  #ask(peer: Peer, seed: string): void {
+    if (this.#isAt(peer, seed)) {
+      this.#stepIn(0)
+      return
+    }
+    this.#stepIn(this.#answerMs)
+    this.#side = this.#driver.dialSide(seed, {
+      up: () => this.#side?.send({ kind: 'say-hello' }),
+      failed: () => this.#stepIn(0),
+      receive: (message) => {
+        if (message.kind === 'challenge') this.#answered(peer, seed, message.name)
+      },
+    })
+  }
+
+  #answered(peer: Peer, seed: string, name: string): void {
+    const { link } = peer
+    const isWanted = link.expects === '' || link.expects === name
+    if (!isWanted || !this.#driver.core.peerAt(link.connection) || this.#isAt(peer, seed)) {
+      this.#stepIn(0)
+      return
+    }
+    // A greeting takes longer than this answer, and the next answer must not cut it short.
+    this.#stepIn(2 * this.#answerMs)
+    this.#isTrying = true
+    // When that node refuses, the link goes back to where it was.
+    const others = this.#target.addresses.filter((each) => each !== seed)
+    const present = others.filter((each) => this.#isAt(peer, each))
+    this.#driver.redial(link, [...new Set([seed, ...present, ...others])])
+  }
+
+  /** Whether the link has a connection to this seed. */
+  #isAt({ link }: Peer, seed: string): boolean {
+    return (
+      link.state !== 'down' && splitKey(seed).endpoint === this.#driver.transport.describe(link.connection)
+    )
+  }
+}
+
+/** A link that only broke is not lost: the same node can still answer what it has got. */
+function isLost({ link, life }: Peer): boolean {
+  if (link.state === 'open') return false
+  return link.openedAt === 0 || life.isHung || life.state === 'dead' || life.state === 'left'
+}

@@ -1,0 +1,60 @@
+/** A client with several seeds, of which the first ones do not answer. */
+
+import test from 'ava'
+import type { Node } from '../../src/index.ts'
+import { simulate } from '../../src/sim/index.ts'
+
+const seeds = ['alpha', 'bravo', 'charlie']
+
+function start(nodes = seeds, secure = false) {
+  const setup = (node: Node, name: string): void => {
+    node.handle('who', () => name)
+  }
+  return simulate({ nodes, seed: 1, secure, setup })
+}
+
+for (const secure of [false, true])
+  for (const move of [false, true])
+    test(`H8: a new client passes two blocked seeds (secure: ${secure}, move: ${move})`, async (t) => {
+      await using sim = await start(seeds, secure)
+      sim.stall('alpha', 30_000)
+      sim.stall('bravo', 30_000)
+      const client = await sim.client({ seeds, move })
+      t.is(await sim.settle(client.call('who'), 3000), 'charlie')
+    })
+
+test('H8: a new client stays at a blocked seed when no other one answers', async (t) => {
+  await using sim = await start()
+  sim.crash('bravo')
+  sim.crash('charlie')
+  sim.stall('alpha', 5000)
+  const client = await sim.client({ seeds })
+  t.is(await sim.settle(client.call('who'), 5200), 'alpha')
+})
+
+test('H8: a client that has waited for long finds each of many seeds soon after its start', async (t) => {
+  const many = [...'abcdefghijkl']
+  await using sim = await start(many)
+  for (const name of many) sim.crash(name)
+  const client = await sim.client({ seeds: many })
+  for (const name of ['l', 'c', 'g']) {
+    await sim.run(20_000)
+    await sim.restart(name)
+    t.is(await sim.settle(client.call('who'), 3000), name)
+    sim.crash(name)
+  }
+})
+
+test('H8: a client reaches one of several distant seeds, and then dials no more', async (t) => {
+  await using sim = await start(seeds, true)
+  const client = await sim.client({ seeds, move: false })
+  sim.setFaults({ delayMs: [700, 700] }, { from: 'client-1' })
+  await sim.settle(client.ping())
+  await sim.run(1000)
+  const before = sim.trace.length
+  await sim.run(20_000)
+  t.deepEqual(
+    sim.trace.slice(before).filter((line) => /client-1.* (dial|reset|hang up) /.test(line)),
+    [],
+  )
+})
