@@ -43,6 +43,8 @@ export function openPipes(): Promise<Pipes | undefined> {
 }
 
 async function take(): Promise<Pipes | undefined> {
+  // Bun cannot unref the stdin of the shell, and Deno makes no socket of a descriptor that it has opened.
+  if (process.versions.bun !== undefined || process.versions.deno !== undefined) return undefined
   if (maker === undefined && !hasMeans()) return undefined
   try {
     maker ??= new PipeMaker()

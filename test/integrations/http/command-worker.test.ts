@@ -156,6 +156,15 @@ test('a command can open its standard streams by name, also after all of its inp
 
 const onLinux = process.platform === 'linux' ? test.serial : test.serial.skip
 
+onLinux('on Bun and Deno, a command gets the streams of the runtime, and no pipes of a shell', async (t) => {
+  const { call } = await scene(t, ['sh', '-c', 'if [ -p /dev/stdin ]; then echo 0; else cat; fi'])
+  t.is(await call(7), 0)
+  for (const name of ['bun', 'deno']) {
+    process.versions[name] = '1'
+    t.is(await call(7).finally(() => delete process.versions[name]), 7)
+  }
+})
+
 onLinux('commands leave no pipe open, and get pipes also after their maker was killed', async (t) => {
   const path = join(temporaryFolder(t), 'tool')
   writeFileSync(path, '#!/bin/sh\ncat /dev/stdin\n', { mode: 0o755 })
