@@ -187,6 +187,9 @@ export class Outbound {
       case 'transfer-unsent':
         for (let copy = 0; copy < event.copies; copy += 1) this.unsent(now, peer, event.message, event.cause)
         return
+      case 'transfer-copied':
+        if (event.message.kind !== 'reply') this.caller.copied(peer.operations, event.message)
+        return
       case 'transfer-room':
         return
       default:

@@ -11,6 +11,8 @@ const FORMER: Partial<Record<ScenarioName, readonly number[]>> = {
   // A late Hello took the session of a newer connection, whose proof was then one for another connection.
   // The judge took the question about a closing node for a leak (2239).
   guarded: [313, 2239],
+  // A cut request ran, and was told NOT_SENT when its second, whole copy expired in the queue.
+  narrow: [3873],
 }
 
 for (const scenario of Object.keys(SCENARIOS) as ScenarioName[]) {

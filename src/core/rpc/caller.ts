@@ -393,6 +393,12 @@ export class Caller {
     }
   }
 
+  /** One more copy of a message was put into the send queue. */
+  copied(to: PeerOperations, { sequence }: Request | Send): void {
+    const operation = to.pending.get(sequence)
+    if (operation !== undefined) operation.sentCount += 1
+  }
+
   /** A message was not sent. */
   unsent(now: number, to: PeerOperations, { sequence }: Request | Send, cause: UnsentCause): void {
     const operation = to.pending.get(sequence)

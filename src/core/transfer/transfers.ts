@@ -25,7 +25,16 @@ import { checkPace, type OutgoingEvent, OutgoingTransfers, type Pace } from './o
 import { Pieces } from './pieces.ts'
 import { SingleChunks } from './single-chunks.ts'
 
-export type TransferEvent = IncomingEvent | OutgoingEvent
+export type TransferEvent =
+  | IncomingEvent
+  | OutgoingEvent
+  /** A cut message is sent once more, whole. Each of the two copies may arrive, or come back unsent. */
+  | {
+      readonly kind: 'transfer-copied'
+      readonly now: number
+      readonly connection: ConnectionId
+      readonly message: BodyMessage
+    }
 
 /** For this time after slow progress, the network of this node counts as full. */
 const LOADED_MS = 1000
@@ -160,6 +169,7 @@ export class Transfers {
     if (goBack) {
       // The receiver has dropped pieces, for lack of memory for transfers. A whole message needs none.
       pieces.keepWhole(head)
+      this.#out.emit({ kind: 'transfer-copied', now, connection, message: head })
       this.#out.send(connection, { kind: 'withdraw', transfer })
       this.#out.send(connection, head)
       return
