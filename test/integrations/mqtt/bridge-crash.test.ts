@@ -3,10 +3,11 @@
  */
 
 import test from 'ava'
+import { bridgeMqtt } from '../../../src/integrations/mqtt/server.ts'
 import { startProgram } from '../../support/child.ts'
 import { freePorts, HANGS_MS, peersOf, startNode, until } from '../../support/mesh.ts'
 import { Mosquitto } from '../../support/mosquitto.ts'
-import { brokerTest, count, deviceAt, has, heardBy } from './bridge-scene.ts'
+import { brokerTest, count, deviceAt, has, heardBy, reportsOf } from './bridge-scene.ts'
 
 const PROGRAM = `
   const { createNode } = await import('zmqnet')
@@ -43,6 +44,30 @@ brokerTest(
     t.deepEqual([count(heard, 'up first'), count(device.lines, 'down first')], [1, 1])
   },
 )
+
+brokerTest('Q7 after a crash, what a new node lacks crosses before the task has moved', async (t) => {
+  const [broker, peers] = await Promise.all([Mosquitto.start(t), peersOf(['alpha', 'bravo', 'user'])])
+  const copies = ['alpha', 'bravo'].map((name) => bridgeProcess(t, [name, peers, broker.url]))
+  const user = await startNode(t, { name: 'user', peers })
+  reportsOf(user)
+  await until(() => copies.every(({ output }) => output.includes('begun')), 'both have the bridge')
+  const runners = () =>
+    user
+      .members()
+      .filter(({ state, announced }) => state !== 'dead' && Object.values(announced.tasks ?? {})[0])
+  await until(() => runners().length === 1, 'one runs it')
+  const device = await deviceAt(t, broker)
+  await copies[runners()[0].name === 'alpha' ? 0 : 1].end()
+  await until(() => runners().length === 0, 'it is dead')
+  await user.publish('down', 'first', { until: 1 })
+  const bridge = bridgeMqtt(user, broker.url, { topics: '#' })
+  await has(device.lines, 'down first')
+  t.is(runners().length, 0)
+  await bridge
+  await user.publish('down', 'last')
+  await has(device.lines, 'down last')
+  t.is(count(device.lines, 'down first'), 1)
+})
 
 brokerTest('Q7 a bridge that was frozen does not repeat what its successor has carried', async (t) => {
   const [broker, peers] = await Promise.all([Mosquitto.start(t), peersOf(['alpha', 'bravo', 'user'])])

@@ -125,6 +125,7 @@ class Bridge {
     this.#progress.begin()
     this.#stops.push(
       host.every(MEMBERS_MS, () => marks.refresh()),
+      host.every(MEMBERS_MS, () => this.#sendUnshared()),
       host.after(START_MS, () => this.started.open(undefined)),
     )
     this.#stopTask = this.#node.run(settings.task, (signal) => this.#work(signal))
@@ -185,6 +186,19 @@ class Bridge {
       // The notice makes a successor ask before it connects.
       this.#begin(AbortSignal.abort(), progress.tell())
     await this.run?.finish(ALL, ms)
+  }
+
+  /**
+   * After a crash, the task waits until the members are calm, and each restart makes that longer. A further
+   * crash would lose what the newcomers lack. Without a newcomer it waits, because a copy that is only frozen
+   * would send the same again. So it does at a common start, where each may take the other for the newcomer.
+   */
+  #sendUnshared(): void {
+    const progress = this.#progress
+    if (this.run !== undefined || this.#isClosing || this.#parts.host.isClosing) return
+    const since = progress.sharedSince
+    if (progress.hasLostCopy && since !== ALL && progress.isVacant && this.#holdsMessages(since))
+      void this.#begin(AbortSignal.abort(), progress.tell()).finish(since, FINISH_MS)
   }
 
   /** Whether it has messages from before this time that the broker lacks. */

@@ -61,6 +61,8 @@ export class Progress {
   /** Set while the task runs here and has tried to connect. */
   isTelling = false
   isRunning = false
+  /** Whether a node with this bridge has ever gone while this one was there. */
+  hasLostCopy = false
   onHeard = (): void => {}
   /** A successor asks for the session. It has the messages that arrived from this time on. */
   onSuccessor = (_since: number): Promise<void> | undefined => undefined
@@ -234,6 +236,7 @@ export class Progress {
 
   #noteCopies(newSince: number): void {
     const lives = this.#copies.map(({ name, incarnation }) => `${name} ${incarnation}`)
+    this.hasLostCopy ||= [...this.#seenSince.keys()].some((life) => !lives.includes(life))
     this.#seenSince = new Map(lives.map((life) => [life, this.#seenSince.get(life) ?? newSince]))
   }
 
