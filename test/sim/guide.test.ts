@@ -16,6 +16,7 @@ const USES: Readonly<Record<string, (sim: Simulation) => unknown>> = {
   crash: (sim) => sim.crash('bravo'),
   cut: (sim) => sim.cut('alpha', 'bravo'),
   cutStore: (sim) => sim.cutStore('alpha'),
+  forgetConnections: (sim) => sim.forgetConnections('alpha'),
   heal: (sim) => sim.heal(),
   isUp: (sim) => sim.isUp('alpha'),
   launch: (sim) => sim.launch('charlie'),
