@@ -62,7 +62,7 @@ export class Driver implements TransportListener {
   readonly #later: (() => void)[] = []
   /** In secure mode, adds the key to an address. */
   #withKey = (address: string): string => address
-  /** At most two: one of the half-open check, and one of the seed search. */
+  /** One for each peer in the half-open check, and one of the seed search. */
   readonly #sides = new Map<ConnectionId, SideListener>()
   #onIdle: (() => void) | undefined
   #isHandingOn = false

@@ -35,6 +35,7 @@ import { Closing } from './closing.ts'
 import { AWAITS_VERB, DrainingWork } from './draining-work.ts'
 import { Driver } from './driver.ts'
 import { forget, forgetHere } from './forgetting.ts'
+import { HalfOpenCheck } from './half-open.ts'
 import { Handlers } from './handlers.ts'
 import { HOST, type Host } from './host.ts'
 import { NameConflict } from './name-conflict.ts'
@@ -84,6 +85,7 @@ class MeshNode implements RunningNode {
   readonly #draining: DrainingWork
   readonly #conflict: NameConflict
   readonly #host: Host
+  readonly #halfOpen: HalfOpenCheck
   readonly #statusTask = new Task(() => this.#logStatus())
   /** The members in the peers file that is in effect. */
   #listed: readonly LoadedPeer[]
@@ -113,6 +115,7 @@ class MeshNode implements RunningNode {
       describe: (connection) => addressOf(this.#driver.transport.describe(connection)),
       onChange: () => this.#onChange(),
     })
+    this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
     this.#operations = new Operations(this.#driver, name)
     this.#readiness = new Readiness({
       name,
@@ -360,6 +363,7 @@ class MeshNode implements RunningNode {
   }
 
   #onEvent(event: CoreEvent): void {
+    this.#halfOpen.onEvent(event)
     switch (event.kind) {
       case 'call':
         this.#handlers.call(event.call)

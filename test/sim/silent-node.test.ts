@@ -137,3 +137,17 @@ for (const afterMs of [2000, 3200])
     }
     t.true(await sim.settle(held))
   })
+
+for (const secure of [false, true])
+  test(`H7: members replace two half-open links, and keep a lock (secure: ${secure})`, async (t) => {
+    const started = await start('alpha', secure)
+    await using sim = started.sim
+    const held = hold(sim, started.client, 15_000)
+    await sim.run(3000)
+    sim.forgetConnections('alpha')
+    sim.forgetConnections('bravo')
+    const there = sim.node('alpha').call('who', undefined, { to: 'bravo' })
+    const back = sim.node('bravo').call('who', undefined, { to: 'alpha' })
+    t.deepEqual(await sim.settle(Promise.all([there, back]), 6000), ['bravo', 'alpha'])
+    t.true(await sim.settle(held))
+  })

@@ -1,17 +1,15 @@
 /**
  * Finds out whether a silent connection is half-open: a proxy or NAT has forgotten it, while the node is
- * healthy (H7 in ../README.md). A probe cannot tell, because it also succeeds while the event loop of the
+ * healthy (H7 in README.md). A probe cannot tell, because it also succeeds while the event loop of the
  * node is blocked. So this asks the event loop, on a second connection that opens no session.
- *
- * Members do without it: they hear each other on two connections anyway.
  */
 
-import type { Random } from '../../base/random.ts'
-import type { CoreEvent } from '../../core/core.ts'
-import { onlyListens } from '../../core/outbound.ts'
-import type { Peer } from '../../core/peers/peer.ts'
-import type { Message } from '../../core/wire/messages.ts'
-import type { Driver, SideConnection } from '../driver.ts'
+import type { Random } from '../base/random.ts'
+import type { CoreEvent } from '../core/core.ts'
+import { onlyListens } from '../core/outbound.ts'
+import type { Peer } from '../core/peers/peer.ts'
+import type { Message } from '../core/wire/messages.ts'
+import type { Driver, SideConnection } from './driver.ts'
 
 /**
  * A client that only listens lets up to so many probes pass first. Otherwise all clients of a blocked node
@@ -35,27 +33,31 @@ interface Silence {
 export class HalfOpenCheck {
   readonly #driver: Driver
   readonly #random: Random
-  #silence: Silence | undefined
+  /** At most one for each peer. */
+  readonly #silences = new Map<string, Silence>()
 
   constructor(driver: Driver, random: Random) {
     this.#driver = driver
     this.#random = random
   }
 
-  /** `peer` is the present node. It is probed once in each tick while it is silent, which sets the pace. */
-  onEvent(event: CoreEvent, peer: Peer): void {
-    if (this.#silence !== undefined && (this.#silence.peer !== peer || !this.#lasts(this.#silence)))
-      this.#end()
-    if (event.kind !== 'probe-peer' || event.why !== 'quiet' || event.peer !== peer.name) return
-    if (!this.#isSilent(peer)) return
-    this.#silence ??= {
+  /**
+   * A peer is probed once in each tick while it is silent, which sets the pace. A client checks `only` its
+   * present node.
+   */
+  onEvent(event: CoreEvent, only?: Peer): void {
+    if (this.#silences.size > 0) this.#endPast(only)
+    if (event.kind !== 'probe-peer' || event.why !== 'quiet') return
+    const peer = only ?? this.#driver.core.peers.get(event.peer)
+    if (peer?.name !== event.peer || !this.#isSilent(peer)) return
+    const silence = this.#silences.get(peer.name) ?? {
       peer,
       heardAt: peer.life.heardAt,
       probesToSkip: this.#random.below(MAX_SKIPPED_PROBES + 1),
       side: undefined,
       step: 'asked',
     }
-    const silence = this.#silence
+    this.#silences.set(peer.name, silence)
     if (silence.side === undefined) {
       if (silence.probesToSkip > 0 && onlyListens(peer)) silence.probesToSkip -= 1
       else this.#dial(silence)
@@ -87,19 +89,24 @@ export class HalfOpenCheck {
   }
 
   #receive(silence: Silence, message: Message): void {
-    if (message.kind !== 'challenge' || silence !== this.#silence) return
+    if (message.kind !== 'challenge' || silence !== this.#silences.get(silence.peer.name)) return
     const { peer } = silence
     // Behind a load balancer, another node may answer. The next probe dials again.
-    if (message.name !== peer.link.name || !this.#lasts(silence)) this.#end()
+    if (message.name !== peer.link.name || !this.#lasts(silence)) this.#end(silence)
     else if (silence.step === 'asked') silence.step = 'answered'
     else if (silence.step === 'asked again') {
-      this.#end()
+      this.#end(silence)
       this.#driver.core.outbound.replaceHalfOpen(peer)
     }
   }
 
-  #end(): void {
-    this.#silence?.side?.end()
-    this.#silence = undefined
+  #endPast(only: Peer | undefined): void {
+    for (const silence of this.#silences.values())
+      if ((only !== undefined && silence.peer !== only) || !this.#lasts(silence)) this.#end(silence)
+  }
+
+  #end({ peer, side }: Silence): void {
+    this.#silences.delete(peer.name)
+    side?.end()
   }
 }
