@@ -117,7 +117,8 @@ export class Presence {
     for (let inVain = 0; host.now < device.since + HANDOVER_MS; ) {
       await handovers.moving(id)
       const wasMoving = await patiently(this.rivals.claim(id), isLacking() ? SEARCH_MS + 100 : PATIENCE_MS)
-      await handovers.moving(id)
+      // Another handover may take the place of one that ends.
+      while (handovers.moving(id) !== undefined) await handovers.moving(id)
       if (!isLacking()) return true
       const { expectsMore } = this.rivals
       inVain = wasMoving === true || expectsMore ? 0 : inVain + 1

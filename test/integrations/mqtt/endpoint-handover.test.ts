@@ -189,6 +189,28 @@ test('Q8: a session whose handover breaks stays whole, and moves at the next cla
   t.deepEqual(await (await wake(t, bravo)).upTo('waited'), ['waited'])
 })
 
+test('Q8: a handover that its giver has given up does not cost the session in the next one', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  await sleeper(t, alpha)
+  await alpha.node.publish('t', 'waited', { until: 'all' })
+  const host = hostOf(alpha.node)
+  const call = host.call.bind(host)
+  let failures = 1
+  host.call = async (verb, body, options) => {
+    if (verb !== HANDOVER || failures-- <= 0) return await call(verb, body, options)
+    // A frozen taker reads the page late, so the session seems newer, and its reply comes too late.
+    await call(verb, { ...body, sessions: [{ ...body.sessions[0], connectedAgoMs: 0 }] }, options)
+    throw new Error()
+  }
+  const woken = wake(t, bravo)
+  await until(() => failures <= 0, 'the first handover has begun')
+  const closing = alpha.node.close({ drain: HANGS_MS })
+  const { isPresent, upTo } = await woken
+  t.true(isPresent)
+  t.deepEqual(await upTo('waited'), ['waited'])
+  await closing
+})
+
 test('Q8: an endpoint that takes no sessions gets none, and the loss is counted', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await sleeper(t, alpha)

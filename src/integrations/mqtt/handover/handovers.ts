@@ -136,6 +136,7 @@ export class Handovers {
     try {
       if (page.sessions.some(({ id }) => this.#leaving.has(id)))
         throw new Refusal('overloaded', 'A session with one of these ids is leaving this node')
+      this.#endGivenUp(page, taking)
       for (const id of arrival.read(page)) {
         taking.ids.push(id)
         this.#moving.set(id, taking.done)
@@ -148,6 +149,16 @@ export class Handovers {
       this.#endTaking(key)
       throw error
     }
+  }
+
+  /**
+   * A giver that offers a session again has given up its earlier handover, as after a freeze of this node.
+   * The half of the session that came with that one must not pass for a newer session.
+   */
+  #endGivenUp(page: Page, taking: Taking): void {
+    const moves = new Set(page.sessions.map(({ id }) => this.#moving.get(id)))
+    for (const [key, other] of this.#takings)
+      if (other !== taking && other.from === taking.from && moves.has(other.done)) this.#endTaking(key)
   }
 
   #checkRoom(): void {
