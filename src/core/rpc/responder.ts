@@ -141,6 +141,8 @@ export class Responder {
   #lastStepMs = 0
   /** The same, when it happens again and again. One stall says nothing about the next handlers. */
   #stepMs = 0
+  /** The turn of this node as a caller, while it lasts. */
+  #ownTurn: { readonly caller: RemoteCaller; readonly endsAt: number } | undefined
   #pendingCount = 0
 
   constructor(timers: Timers, settings: ResponderSettings, out: Out<ResponderEvent>) {
@@ -207,7 +209,7 @@ export class Responder {
       this.#lastStepMs = now - this.#beganAt
     }
     this.#beganAt = undefined
-    for (let caller = this.#turns.shift(); caller !== undefined; caller = this.#turns.shift()) {
+    for (let caller = this.#takeTurn(now); caller !== undefined; caller = this.#takeTurn(now)) {
       const { line, replies } = caller
       const { waitsSince = now, deadlineAt = now } = line[0] ?? {}
       const isStale = now - waitsSince >= Math.max(STALE_MS, deadlineAt - now)
@@ -221,6 +223,21 @@ export class Responder {
       this.#refuse(call, 'expired')
     }
     return undefined
+  }
+
+  /**
+   * The line of this node has the calls of all its clients. With one call in each turn, each of them would
+   * wait for a slow handler of another caller. So its turn lasts as long as the step before it.
+   */
+  #takeTurn(now: number): RemoteCaller | undefined {
+    const own = this.#ownTurn
+    const place = own !== undefined && now < own.endsAt ? this.#turns.indexOf(own.caller) : -1
+    if (place >= 0) return this.#turns.splice(place, 1)[0]
+    const caller = this.#turns.shift()
+    // The step that ended its own turn gives it no time.
+    const isDue = caller?.isSelf === true && own === undefined && this.#lastStepMs > 0
+    this.#ownTurn = isDue ? { caller, endsAt: now + this.#lastStepMs } : undefined
+    return caller
   }
 
   /**

@@ -21,6 +21,20 @@ test('callers take turns, and the calls of each begin in their order', (t) => {
   t.false(scene.responder.hasNext)
 })
 
+test('the turn of the node itself, which calls for its clients, lasts as long as the step before it', (t) => {
+  const scene = new Scene()
+  const own = scene.meet()
+  own.isSelf = true
+  scene.receive(1, 3)
+  scene.receive(1, 6, { caller: own })
+  const begun = [0, 50, 50, 51, 100, 100, 100].map((now) => next(scene, now))
+  const expected = ['0 1', '1 1', '1 2', '1 3', '0 2', '1 4', '0 3']
+  t.deepEqual(
+    begun,
+    expected.map((each) => `caller-${each}`),
+  )
+})
+
 test('when the oldest call of a caller has waited for half of its time, the newest begins first', (t) => {
   const scene = new Scene()
   scene.receive(1, 4, { deadlineAt: 1000 })
