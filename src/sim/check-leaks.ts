@@ -38,11 +38,11 @@ export function staysBounded(history: History): string[] {
   }
   const settle = (id: string, atMs: number): void => {
     const asked = operations.get(id)
-    if (asked?.operation === 'broadcast') return underWay.endAfter(id, latestMs(history, asked))
-    underWay.end(id)
-    if (asked === undefined || !hasMetStop(history, asked, atMs)) return
-    underWay.add(asked.caller, id, 1)
-    underWay.endAfter(id, latestMs(history, { ...asked, atMs, deadlineMs: QUESTION_MS }))
+    if (asked?.operation === 'broadcast') underWay.endAfter(id, latestMs(history, asked))
+    else if (asked !== undefined && hasMetStop(history, asked, atMs)) {
+      underWay.add(asked.caller, id, 1)
+      underWay.endAfter(id, latestMs(history, { ...asked, atMs, deadlineMs: QUESTION_MS }))
+    } else underWay.end(id)
   }
   for (const entry of history.entries) {
     for (; nextIncident < history.incidents.length; nextIncident += 1) {
