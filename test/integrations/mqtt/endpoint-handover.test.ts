@@ -275,7 +275,8 @@ test('Q8: when no endpoint confirms the handover, the wills come with the stop',
   const wills = await bravo.node.subscribe('status/#')
   await device(t, alpha, { ...willOf('lamp'), clean: false })
   aroundPages(alpha, (step, send) => (step === 'probe' ? send() : Promise.reject(new Error())))
-  await alpha.node.close()
+  // After the drain, bravo would publish the will in its place.
+  await alpha.node.close({ drain: HANGS_MS })
   t.like((await wills.next()).value, { topic: 'status/lamp', from: 'alpha' })
 })
 
