@@ -122,7 +122,9 @@ test.serial(
   async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'zmqnet-start-'))
     t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-    const { out, code } = await startOnce(t, { TMPDIR: folder }, '--secure', '--once')
+    // From 22.1 on, Node.js would keep its compile cache there.
+    const variables = { TMPDIR: folder, NODE_DISABLE_COMPILE_CACHE: '1' }
+    const { out, code } = await startOnce(t, variables, '--secure', '--once')
     t.is(code, 0, out)
     // The system could give a higher port to another program before alpha starts.
     t.true(Number(/--address 127.0.0.1:(\d+)/.exec(out)?.[1]) < 32_768)

@@ -55,7 +55,9 @@ async function gitUrl(t: ExecutionContext): Promise<string> {
 /** Without scripts, because other tests are using the build. */
 async function tarball(t: ExecutionContext): Promise<string> {
   const folder = temporaryFolder(t)
-  return join(folder, await run('.', 'npm', 'pack', '--ignore-scripts', '--pack-destination', folder))
+  const output = await run('.', 'npm', 'pack', '--ignore-scripts', '--pack-destination', folder)
+  // npm 10 runs `prepare` all the same, and prints that before the name.
+  return join(folder, output.split('\n').at(-1))
 }
 
 for (const [source, make] of Object.entries({ 'a git URL': gitUrl, 'the tarball': tarball })) {
