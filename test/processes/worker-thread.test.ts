@@ -51,3 +51,17 @@ test('a worker that ends while large bodies are on their way ends alone', async 
   const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
   t.is(out, 'the program goes on\n')
 })
+
+test('a worker with direct sockets can be terminated', async (t) => {
+  const peers = JSON.stringify(await peersOf(['alpha', 'bravo']))
+  const worker = `
+    import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
+      await createNode({ name: 'alpha', peers: ${peers}, sockets: 'direct' })
+      require('node:worker_threads').parentPort.postMessage('runs')
+    })`
+  const program = `
+    const worker = new (require('node:worker_threads').Worker)(${JSON.stringify(worker)}, { eval: true })
+    worker.on('message', () => worker.terminate().then(() => console.log('the program goes on')))`
+  const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
+  t.is(out, 'the program goes on\n')
+})
