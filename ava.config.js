@@ -15,6 +15,18 @@ TapReporter.prototype.writeTimeout = function ({ pendingTests, period }) {
     for (const title of titles) this.writeTest({ testFile, title, err }, { passed: false })
 }
 
+// It also crashes at an error whose stack has no frames, and so hides which test has failed.
+const { writeTest } = TapReporter.prototype
+TapReporter.prototype.writeTest = function (event, flags) {
+  try {
+    writeTest.call(this, event, flags)
+  } catch {
+    const { stack, formattedDetails = [] } = event.err
+    const formattedError = [stack, ...formattedDetails.map(({ formatted }) => formatted)].join('\n')
+    writeTest.call(this, { ...event, err: { type: 'unknown', formattedError } }, flags)
+  }
+}
+
 // No test may write into the state folder of the user.
 const stateDir = mkdtempSync(join(tmpdir(), 'zmqnet-state-'))
 process.once('exit', () => rmSync(stateDir, { recursive: true, force: true }))
