@@ -63,7 +63,7 @@ test('a message to a node that never comes is not sent', async (t) => {
   t.like(error, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true, peer: 'bravo' })
 })
 
-test('10,000 messages arrive once each and in order', async (t) => {
+test.serial('10,000 messages arrive once each and in order', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const heard: number[] = []
   bravo.handle('note', (body) => {
@@ -80,7 +80,7 @@ test('10,000 messages arrive once each and in order', async (t) => {
   )
 })
 
-test('a burst far above what may be under way waits its turn and arrives in order', async (t) => {
+test.serial('a burst far above what may be under way waits its turn and arrives in order', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const heard: number[] = []
   bravo.handle('note', (body: Buffer) => {
@@ -106,31 +106,34 @@ test('a burst far above what may be under way waits its turn and arrives in orde
   t.is(alpha.status().pending, 0)
 })
 
-test('who never awaits is refused by a typed error when too much waits, and what was taken is delivered', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  let heard = 0
-  bravo.handle('note', () => {
-    heard += 1
-  })
-  const body = Buffer.alloc(500_000)
-  const results = await Promise.allSettled(
-    Array.from({ length: 200 }, () => alpha.send('note', body, { to: 'bravo', timeout: 60_000 })),
-  )
-  const refused = results.filter((result) => result.status === 'rejected')
-  for (const { reason } of refused) {
-    t.like(reason, { code: 'QUEUE_FULL', outcome: 'not-sent', safeToRetry: true, peer: 'bravo' })
-    t.regex(
-      reason.message,
-      /^Cannot send "note" to "bravo": 33 operations wait for it \(at most 65536\), 16533792 bytes /,
+test.serial(
+  'who never awaits is refused by a typed error when too much waits, and what was taken is delivered',
+  async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    let heard = 0
+    bravo.handle('note', () => {
+      heard += 1
+    })
+    const body = Buffer.alloc(500_000)
+    const results = await Promise.allSettled(
+      Array.from({ length: 200 }, () => alpha.send('note', body, { to: 'bravo', timeout: 60_000 })),
     )
-  }
-  // 8 bodies are under way and 25 wait: with 1 KiB each, 16 MiB have no room for one more.
-  t.is(refused.length, 200 - 8 - 25)
-  await until(() => heard === 200 - refused.length, 'what was taken is handled')
-  t.is(alpha.status().counters.dropped, 0)
-})
+    const refused = results.filter((result) => result.status === 'rejected')
+    for (const { reason } of refused) {
+      t.like(reason, { code: 'QUEUE_FULL', outcome: 'not-sent', safeToRetry: true, peer: 'bravo' })
+      t.regex(
+        reason.message,
+        /^Cannot send "note" to "bravo": 33 operations wait for it \(at most 65536\), 16533792 bytes /,
+      )
+    }
+    // 8 bodies are under way and 25 wait: with 1 KiB each, 16 MiB have no room for one more.
+    t.is(refused.length, 200 - 8 - 25)
+    await until(() => heard === 200 - refused.length, 'what was taken is handled')
+    t.is(alpha.status().counters.dropped, 0)
+  },
+)
 
-test('a loop that awaits each, and one that keeps 1000 in flight, are never refused', async (t) => {
+test.serial('a loop that awaits each, and one that keeps 1000 in flight, are never refused', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   let heard = 0
   bravo.handle('note', () => {
@@ -152,7 +155,7 @@ test('a loop that awaits each, and one that keeps 1000 in flight, are never refu
   t.true(most > 900 && most <= 1000, `${most} were pending`)
 })
 
-test('when requests have filled the queue, messages wait for room instead of failing', async (t) => {
+test.serial('when requests have filled the queue, messages wait for room instead of failing', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const heard: number[] = []
   bravo.handle('note', (body) => {
