@@ -143,6 +143,8 @@ for (const sockets of ['libzmq', 'direct'] as const) {
       const client = await startClient(t, 'bravo', { peers, sockets, timeout: HANGS_MS })
       await alpha.ready(HANGS_MS)
       const events = new EventLog(alpha)
+      // A link that was silent for longer than bravo's own connection would rightly be replaced.
+      await alpha.call('who', undefined, { to: 'bravo', deadline: HANGS_MS })
       bravo.signal('SIGSTOP')
       // Each attempt without an answer asks for a new link, which could not come up.
       const patient = { timeout: 100, retries: 1000 }
