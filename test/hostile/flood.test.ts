@@ -27,7 +27,8 @@ function rude(random: Random): Message {
   const sequence = 1 + random.below(2 ** 32)
   const menu: (() => Message)[] = [
     () => hello({ name: `guest-${random.below(50)}`, incarnation: (1 + random.below(5)) as Incarnation }),
-    () => hello({ role: 'node', name: 'alpha', incarnation: (1 + random.below(9)) as Incarnation }),
+    // In a plain mesh, an older incarnation that repeats its Hello rightly gets the name (S11).
+    () => hello({ role: 'node', name: 'alpha', incarnation: sequence as Incarnation }),
     () => hello({ role: 'node', name: `nobody-${random.below(1000)}` }),
     () => hello({ network: 'other' }),
     () => hello({ minVersion: 200, maxVersion: 201 }),

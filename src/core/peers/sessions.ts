@@ -288,7 +288,8 @@ export class Sessions {
       return
     }
     const claim = this.#claims.get(connection)
-    if (claim?.isFirst === true && now - claim.since >= REPEATED_MS) this.#takeOver(now, claim)
+    const isRepeated = claim !== undefined && isSameIncarnation(claim.hello, hello)
+    if (isRepeated && claim.isFirst && now - claim.since >= REPEATED_MS) this.#takeOver(now, claim)
     if (present !== undefined) {
       this.#out.emit({ kind: 'session-opened', session: present, now })
       return

@@ -216,3 +216,17 @@ test('S11: replies of others do not defend a name', (t) => {
   if (other !== undefined) sessions.replied(other, 2)
   t.deepEqual(out.sent(), [])
 })
+
+test('S11: an older run gets the name by repeating its own Hello, and not by any other', (t) => {
+  for (const [second, ownerAfter] of [
+    [run(1), NEW],
+    [run(2), OLD],
+    [hello({ role: 'client', name: 'guest' }), OLD],
+  ] as const) {
+    const { sessions } = scene()
+    sessions.hello(0, OLD, run(3))
+    sessions.hello(100, NEW, run(1))
+    sessions.hello(600, NEW, second)
+    t.is(sessions.ofNode('bravo')?.connection, ownerAfter)
+  }
+})
