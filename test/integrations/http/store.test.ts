@@ -5,7 +5,7 @@ import { createNode } from '../../../src/index.ts'
 import { MeshView } from '../../../src/integrations/http/mesh-view.ts'
 import { createMetrics } from '../../../src/integrations/http/metrics.ts'
 import { makeFolder } from '../../cli/processes.ts'
-import { freePorts, HANGS_MS } from '../../support/mesh.ts'
+import { freePorts, HANGS_MS, until } from '../../support/mesh.ts'
 
 async function startLone(t, options = {}) {
   const node = await createNode({ name: 'alpha', bind: '127.0.0.1:0', ...options })
@@ -28,7 +28,9 @@ test('the view and the metrics have the store and its locks', async (t) => {
 
 test('a store that cannot be used is the headline, with its cure', async (t) => {
   const wrong = { store: { dir: await makeFolder(t) }, storeId: '0123456789abcdef' }
-  const { look, measure } = await startLone(t, wrong)
+  const { node, look, measure } = await startLone(t, wrong)
+  const isOpened = () => node.status().events.some(({ text }) => text.includes(wrong.storeId))
+  await until(isOpened, 'the store has been opened and refused')
   const [headline] = (await look()).findings
   t.like(headline, { level: 'bad', label: 'store' })
   t.regex(`${headline.text} ${headline.detail}`, /0123456789abcdef.*To fix it: \w/)
