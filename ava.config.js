@@ -15,15 +15,17 @@ TapReporter.prototype.writeTimeout = function ({ pendingTests, period }) {
     for (const title of titles) this.writeTest({ testFile, title, err }, { passed: false })
 }
 
-// It also crashes at an error whose stack has no frames, and so hides which test has failed.
-const { writeTest } = TapReporter.prototype
-TapReporter.prototype.writeTest = function (event, flags) {
-  try {
-    writeTest.call(this, event, flags)
-  } catch {
-    const { stack, formattedDetails = [] } = event.err
-    const formattedError = [stack, ...formattedDetails.map(({ formatted }) => formatted)].join('\n')
-    writeTest.call(this, { ...event, err: { type: 'unknown', formattedError } }, flags)
+// It also crashes at an error whose stack has no frames, and so hides what has failed.
+for (const name of ['writeTest', 'writeCrash']) {
+  const write = TapReporter.prototype[name]
+  TapReporter.prototype[name] = function (event, how) {
+    try {
+      write.call(this, event, how)
+    } catch {
+      const { stack, formattedDetails = [] } = event.err
+      const formattedError = [stack, ...formattedDetails.map(({ formatted }) => formatted)].join('\n')
+      write.call(this, { ...event, err: { type: 'unknown', stack, formattedError } }, how)
+    }
   }
 }
 
