@@ -48,7 +48,8 @@ test('a worker that ends while large bodies are on their way ends alone', async 
       await node.close()
       console.log('the program goes on')
     })`
-  const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
+  // Each of the workers fills 200 MB, which takes a busy machine more than 5 s.
+  const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: 3 * HANGS_MS })
   t.is(out, 'the program goes on\n')
 })
 
