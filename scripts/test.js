@@ -93,8 +93,8 @@ function ownNetwork() {
 /** A crash of ava counts as one failure. */
 async function runAva(files, env, prefix = []) {
   if (files.length === 0) return
-  // Many tests wait, and the simulations need no core of their own.
-  const options = ['--tap', `--concurrency=${availableParallelism() + 2}`]
+  // Many tests wait, and the simulations need no core of their own. The long tests start many processes.
+  const options = ['--tap', `--concurrency=${availableParallelism() + (isAll ? 1 : 2)}`]
   const program = [process.execPath, modulePath('ava/entrypoints/cli.mjs'), ...options]
   const [command, ...args] = [...prefix, ...program, ...files.map((file) => `dist/test/${file}`)]
   const ava = spawn(command, args, { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] })
