@@ -2,6 +2,7 @@
 
 import test from 'ava'
 import type { Node } from '../../src/index.ts'
+import { startNode } from '../../src/node/node.ts'
 import { simulate } from '../../src/sim/index.ts'
 
 const seeds = ['alpha', 'bravo', 'charlie']
@@ -30,6 +31,20 @@ test('H8: a new client stays at a blocked seed when no other one answers', async
   sim.stall('alpha', 5000)
   const client = await sim.client({ seeds })
   t.is(await sim.settle(client.call('who'), 5200), 'alpha')
+})
+
+test('H8: a client leaves a blocked seed only once for a node of another network', async (t) => {
+  const nodes = ['bravo', 'alpha']
+  await using sim = await simulate({
+    nodes,
+    seed: 1,
+    startNode: (settings, world) =>
+      startNode(settings.name === 'alpha' ? { ...settings, network: 'other' } : settings, world),
+  })
+  sim.stall('bravo', 6000)
+  const client = await sim.client({ seeds: nodes })
+  await sim.settle(client.ping(), 6200)
+  t.is(sim.trace.filter((line) => /client-1 reset .*bravo/.test(line)).length, 1)
 })
 
 test('H8: a client that has waited for long finds each of many seeds soon after its start', async (t) => {

@@ -29,8 +29,10 @@ export class SeedSearch {
   #round: string[] = []
   #answerMs = ANSWER_MS.least
   #side: SideConnection | undefined
-  /** Whether the link tries the seed that has just answered. */
-  #isTrying = false
+  /** The seed that has just answered, while the link tries it. */
+  #tried: { readonly seed: string; readonly name: string } | undefined
+  /** By seed, the name of the node that has refused the link in this search. */
+  readonly #refusers = new Map<string, string>()
 
   constructor(driver: Driver, target: Listed) {
     this.#driver = driver
@@ -48,10 +50,14 @@ export class SeedSearch {
     if (this.#peer === undefined && peer !== undefined && isLost(peer)) {
       this.#peer = peer
       this.#answerMs = ANSWER_MS.least
+      this.#refusers.clear()
       this.#beginRound()
     }
     // The answer does not name the network, so only the link finds out that it is another one.
-    if (this.#isTrying && event?.kind === 'link-refused' && event.link === peer?.link) this.#stepIn(0)
+    if (this.#tried !== undefined && event?.kind === 'link-refused' && event.link === peer?.link) {
+      this.#refusers.set(this.#tried.seed, this.#tried.name)
+      this.#stepIn(0)
+    }
   }
 
   #beginRound(): void {
@@ -63,7 +69,7 @@ export class SeedSearch {
   #stepIn(ms: number): void {
     this.#side?.end()
     this.#side = undefined
-    this.#isTrying = false
+    this.#tried = undefined
     this.#driver.schedule(this.#next, this.#driver.now + ms)
   }
 
@@ -95,14 +101,16 @@ export class SeedSearch {
 
   #answered(peer: Peer, seed: string, name: string): void {
     const { link } = peer
-    const isWanted = link.expects === '' || link.expects === name
+    // Each try leaves an old Hello at a blocked node, which may then take the session from the present one.
+    const isInVain = link.state === 'greeting' && this.#refusers.get(seed) === name
+    const isWanted = !isInVain && (link.expects === '' || link.expects === name)
     if (!isWanted || !this.#driver.core.peerAt(link.connection) || this.#isAt(peer, seed)) {
       this.#stepIn(0)
       return
     }
     // A greeting takes longer than this answer, and the next answer must not cut it short.
     this.#stepIn(2 * this.#answerMs)
-    this.#isTrying = true
+    this.#tried = { seed, name }
     // When that node refuses, the link goes back to where it was.
     const others = this.#target.addresses.filter((each) => each !== seed)
     const present = others.filter((each) => this.#isAt(peer, each))
