@@ -37,6 +37,8 @@ import { type Answer, bytesOf, type HeldReply, Replies } from './replies.ts'
  * Scale", ACM Queue 13(8), 2015: adaptive LIFO)
  */
 export const STALE_MS = 100
+/** Without this limit, the other callers would wait for one stall of this process a second time. */
+const MAX_OWN_TURN_MS = 500
 
 /** One message whose handler has not ended. The owner returns it with the outcome. */
 export class Call implements Timed {
@@ -236,7 +238,7 @@ export class Responder {
     const caller = this.#turns.shift()
     // The step that ended its own turn gives it no time.
     const isDue = caller?.isSelf === true && own === undefined && this.#lastStepMs > 0
-    this.#ownTurn = isDue ? { caller, endsAt: now + this.#lastStepMs } : undefined
+    this.#ownTurn = isDue ? { caller, endsAt: now + Math.min(this.#lastStepMs, MAX_OWN_TURN_MS) } : undefined
     return caller
   }
 

@@ -35,6 +35,18 @@ test('the turn of the node itself, which calls for its clients, lasts as long as
   )
 })
 
+test('after a long stall, the turn of the node itself ends after 500 ms', (t) => {
+  const scene = new Scene()
+  const own = scene.meet()
+  own.isSelf = true
+  scene.receive(1, 2, { deadlineAt: 60_000 })
+  scene.receive(1, 3, { caller: own, deadlineAt: 60_000 })
+  t.deepEqual(
+    [0, 5000, 5499, 5500].map((now) => next(scene, now)),
+    ['0 1', '1 1', '1 2', '0 2'].map((each) => `caller-${each}`),
+  )
+})
+
 test('when the oldest call of a caller has waited for half of its time, the newest begins first', (t) => {
   const scene = new Scene()
   scene.receive(1, 4, { deadlineAt: 1000 })
