@@ -201,10 +201,15 @@ export class Server {
   }
 
   async #probe(): Promise<void> {
-    if (this.#isProbing || this.#isClosed) return
+    if (this.#isClosed) return
+    const session = this.#session
+    if (this.#isProbing) {
+      // A slow engine then still answers once a second, so its delay is no absence (P11).
+      if (session?.hasEnded === false) await session.check(PROBE_MS).catch(() => {})
+      return
+    }
     this.#isProbing = true
     try {
-      const session = this.#session
       if (session?.hasEnded === false) await session.probe(PROBE_MS)
       else await this.#open()
       if ((this.#session?.revision ?? 0) > (this.#problem?.until ?? -1)) this.#setProblem(undefined)
