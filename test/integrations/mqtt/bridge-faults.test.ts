@@ -147,7 +147,7 @@ brokerTest('a bridge checks the certificate of its broker, and shows its own', a
     bridgeMqtt(node, broker.url, { topics: 'a', tls }),
     bridgeMqtt(node, broker.url, { topics: 'b', tls: { ...tls, ca: other.ca } }),
   ])
-  t.regex(reports.sort().join('\n'), /^TLS fails \(self.signed certificate\); check .*\nconnected$/)
+  t.regex(reports.sort().join('\n'), /^TLS fails \(self.signed certificate.*\); check .*\nconnected$/)
 })
 
 brokerTest('retained values of 4 MiB cross, and a larger one is reported', async (t) => {
