@@ -34,6 +34,9 @@ export const SIMULATED = [
 /** They send multicast, so they get a network namespace, which nothing can leave. */
 export const MULTICAST = ['docs.', 'lan/sockets.', 'processes/doctor']
 
+/** They overload a node on purpose, and judge what it still gets done. So nothing runs beside them. */
+export const SOLO = ['hostile/flood.', 'processes/overload.']
+
 /** Only `npm test -- --all` runs these. Each of their features has quicker tests too. */
 export const LONG = [
   'features/store/engines.',

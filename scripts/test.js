@@ -14,7 +14,7 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join, relative, sep } from 'node:path'
 import { build, filesUnder, ROOT } from './setup.js'
 import { TapCounter } from './tap-counter.js'
-import { isIn, LONG, MULTICAST, PURE, SIMULATED } from './test-plan.js'
+import { isIn, LONG, MULTICAST, PURE, SIMULATED, SOLO } from './test-plan.js'
 
 const STDERR_KEPT = 64 * 1024
 const SLOWEST_SHOWN = 10
@@ -67,8 +67,8 @@ async function runTests(files) {
   const [pure, simulated] = [PURE, SIMULATED].map((list) =>
     files.filter((file) => isGate && isIn(list, file)),
   )
-  const multicast = files.filter((file) => isIn(MULTICAST, file))
-  const alone = files.filter((file) => ![pure, simulated, multicast].some((group) => group.includes(file)))
+  const [multicast, solo] = [MULTICAST, SOLO].map((list) => files.filter((file) => isIn(list, file)))
+  const alone = files.filter((file) => ![...pure, ...simulated, ...multicast, ...solo].includes(file))
   const env = {
     ...testEnvironment(),
     ZMQNET_ONE_PROCESS: pure.join(),
@@ -76,6 +76,7 @@ async function runTests(files) {
   }
   writeFileSync(timesPath, '')
   await runAva(isGate ? ['simulations.js', 'one-process.js', ...alone] : alone, env)
+  for (const file of solo) await runAva([file], env)
   if (multicast.length === 0) return
   const prefix = ownNetwork()
   if (prefix !== undefined) await runAva(multicast, env, prefix)
