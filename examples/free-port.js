@@ -7,9 +7,13 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 
+const given = new Set()
+
 export async function freePort() {
   for (;;) {
     const port = 16_000 + Math.floor(Math.random() * 16_000)
+    if (given.has(port)) continue
+    given.add(port)
     const server = createServer()
     try {
       await once(server.listen(port, '127.0.0.1'), 'listening')
