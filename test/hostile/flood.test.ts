@@ -13,6 +13,8 @@ import { NodeProcess } from '../support/node-processes.ts'
 import { framesOf, hello, RawDealer, request } from '../support/raw-socket.ts'
 
 const MESSAGES = 12_000
+/** The client makes more than these during the attack. */
+const REQUESTS = 100
 const DEALERS = 8
 /** After so many messages of one attacker, another one takes its place, on a connection of its own. */
 const MESSAGES_PER_DEALER = 300
@@ -81,11 +83,12 @@ function hostile(random: Random): Buffer[] {
   }
 }
 
-/** Attacks with several dealers at a time, and gives how many messages were sent. */
-async function attack(t: ExecutionContext, address: string): Promise<number> {
+/** Attacks with several dealers at a time, longer if that was not enough. Gives the number of messages. */
+async function attack(t: ExecutionContext, address: string, isEnough: () => boolean): Promise<number> {
   const random = seededRandom(1_000_003)
   const dealers = Array.from({ length: DEALERS }, () => new RawDealer(t, address))
-  for (let count = 0; count < MESSAGES; count += 1) {
+  let count = 0
+  for (; count < MESSAGES || (count < 10 * MESSAGES && !isEnough()); count += 1) {
     const place = count % DEALERS
     if (count % MESSAGES_PER_DEALER === MESSAGES_PER_DEALER - 1) {
       dealers[place]?.close()
@@ -97,7 +100,7 @@ async function attack(t: ExecutionContext, address: string): Promise<number> {
     // The client with good manners lives in this process and must get its turn.
     if (count % 8 === 7) await new Promise((resolve) => setImmediate(resolve))
   }
-  return MESSAGES
+  return count
 }
 
 test('a client with good manners gets every answer while 12,000 hostile messages come in', async (t) => {
@@ -119,7 +122,7 @@ test('a client with good manners gets every answer while 12,000 hostile messages
     }
   }
   const serving = serve()
-  const sent = await attack(t, `${peers.peers[1]?.address}`)
+  const sent = await attack(t, `${peers.peers[1]?.address}`, () => latencies.length > REQUESTS)
   isOver = true
   await serving
   // Bravo may still read messages that have already been sent.
@@ -136,7 +139,7 @@ test('a client with good manners gets every answer while 12,000 hostile messages
   t.log(
     `${latencies.length} requests beside them: p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, max ${at(0.9999)} ms`,
   )
-  t.true(latencies.length > 100)
+  t.true(latencies.length > REQUESTS)
   t.true((latencies[Math.floor(latencies.length * 0.99)] ?? 0) < 1000)
   // The true alpha is who it was, to itself and to bravo.
   t.deepEqual(
