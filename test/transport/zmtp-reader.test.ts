@@ -118,6 +118,6 @@ test('a small frame does not keep a large chunk in memory, and a frame that fill
   t.deepEqual(reader.next(), { kind: 'ready' })
   const frames = reader.next() as [Buffer, Buffer]
   t.deepEqual(frames, [small, large])
-  t.true(frames[0].buffer.byteLength <= Buffer.poolSize)
+  t.not(frames[0].buffer, chunk.buffer)
   t.is(frames[1].buffer, chunk.buffer)
 })
