@@ -10,6 +10,7 @@ import {
   portOf,
   rerouted,
   startNode,
+  until,
 } from '../support/mesh.ts'
 import { NodeProcess } from '../support/node-processes.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
@@ -47,6 +48,9 @@ test('S11: two processes with one name never split the mesh, also when the membe
     charlie: await startNode(t, { name: 'charlie', peers: after }),
   }
   const first = await startNode(t, { name: 'bravo', peers: before })
+  // When both start together, a stall of this process may give the name to the second one.
+  const isLinked = (node) => node.peers().every(({ link }) => link === 'open')
+  await until(() => [first, ...Object.values(members)].every(isLinked), 'the first one is a member')
   const second = await startNode(t, { name: 'bravo', peers: after })
   for (const node of Object.values(members)) node.handle('hello', () => 'served')
   first.handle('which', () => 'first')
