@@ -39,30 +39,32 @@ export const SOLO = ['hostile/flood.', 'processes/overload.']
 
 /** Only `npm test -- --all` runs these. Each of their features has quicker tests too. */
 export const LONG = [
-  'features/store/engines.',
-  'features/store/guide.',
-  'features/topics/planted.',
-  'features/topics/promise.',
-  'hostile/zmtp.',
-  'integrations/etcd/access.',
-  'integrations/etcd/engine.',
-  'integrations/etcd/faults.',
-  'integrations/etcd/history.',
-  'integrations/http/nginx.',
-  'integrations/http/page.',
+  ...filesOf('features/services', 'busy-day large-work ledger shared-link'),
+  ...filesOf('features/store', 'engines guide simulated/bursts'),
+  ...filesOf('features/topics', 'pace persist planted promise'),
+  'features/parties/work.',
+  ...filesOf('hostile', 'callee flood zmtp'),
+  ...filesOf('integrations/etcd', 'access engine faults history'),
+  ...filesOf('integrations/http', 'nginx page'),
+  ...filesOf('integrations/lmdb', 'damage folder processes'),
   'integrations/mqtt/bridge-',
+  ...filesOf('integrations/mqtt', 'endpoint-handover endpoint-packets endpoint-presence guide'),
   'integrations/yjs/promise.',
-  ...'cluster doctor install joining launch new-address one-way process-io store-commands worker-thread'
-    .split(' ')
-    .map((name) => `processes/${name}.`),
+  ...filesOf('node', 'large-bodies many-answers'),
+  ...filesOf('processes', 'cluster crash deploy doctor ending install joining launch new-address one-way'),
+  ...filesOf('processes', 'overload process-io recipes settings slow store-commands tokens worker-thread'),
   'readme.',
-  'releases/0.2/command.',
-  'releases/0.3/command.',
-  'sim/seeds.',
-  'store-proof/real.',
-  'store-proof/simulated.',
+  ...filesOf('releases/0.2', 'command programs'),
+  ...filesOf('releases/0.3', 'command programs'),
+  ...filesOf('sim', 'scenarios seeds'),
+  ...filesOf('store-proof', 'real simulated'),
+  'transport/process.',
   'workloads/',
 ]
+
+function filesOf(folder, names) {
+  return names.split(' ').map((name) => `${folder}/${name}.`)
+}
 
 /** Whether a list names this path below test/. */
 export function isIn(list, path) {
