@@ -156,9 +156,11 @@ for (const sockets of ['libzmq', 'direct'] as const) {
       const hungAt = alpha.peers()[0]?.lastSeenMs ?? 0
       await until(() => (alpha.peers()[0]?.lastSeenMs ?? 0) > 2 * hungAt, 'it has hung for as long again')
       t.like(alpha.peers()[0], { state: 'alive', hung: true, link: 'open' })
+      // When it wakes, its heartbeat may come before its answer, and the silent link may be replaced.
+      t.is(events.count('link:down bravo'), 0)
       bravo.signal('SIGCONT')
       for (const answer of await Promise.all(calls)) t.like(answer, { pid: bravo.pid })
-      t.deepEqual([events.count('peer:dead bravo'), events.count('link:down bravo')], [0, 0])
+      t.is(events.count('peer:dead bravo'), 0)
     },
   )
 }
