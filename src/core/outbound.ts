@@ -430,10 +430,13 @@ export class Outbound {
       return
     }
     const peer = this.peers.get(event.peer)
-    // No new link to it could come up, and without a link it would count as dead (L25).
-    if (peer?.link.hasDirectSockets === true && peer.life.isHung) return
-    if (peer !== undefined && this.#settings.detector.mayReset(event.now, peer.life))
-      this.#out.emit({ kind: 'reset-link', link: peer.link, why: 'lifeless' })
+    if (peer === undefined) return
+    const { detector } = this.#settings
+    // With direct sockets, only a running event loop takes a new link. Without a link, it is dead (L25).
+    const mayReset = peer.link.hasDirectSockets
+      ? detector.isRunning(event.now, peer.life)
+      : detector.mayReset(event.now, peer.life)
+    if (mayReset) this.#out.emit({ kind: 'reset-link', link: peer.link, why: 'lifeless' })
   }
 
   /**

@@ -255,6 +255,14 @@ export class Detector {
     return life.isHung || (life.heardAt !== undefined && now - life.heardAt < life.times.suspectMs)
   }
 
+  /**
+   * Whether the peer was heard long after the start of a request that found its link lifeless. A message from
+   * about that start may have been the last one before its event loop stopped.
+   */
+  isRunning(now: number, life: Life): boolean {
+    return life.heardAt !== undefined && now - life.heardAt < life.times.suspectMs / 2
+  }
+
   linkUp(now: number, life: Life): void {
     life.linkIsUp = true
     life.refusesUs = false

@@ -41,6 +41,13 @@ test('a link may be reset while its peer is heard otherwise, not while it is bus
   t.true(detector.mayReset(START + 20_000, 'bravo'))
 })
 
+test('L25: a message from about the start of an unanswered request does not show that a peer runs', (t) => {
+  const { detector } = alive()
+  detector.heard(START + 100, 'bravo')
+  t.true(detector.isRunning(START + 1100, 'bravo'))
+  t.false(detector.isRunning(START + 2500, 'bravo'))
+})
+
 test('L15: a peer whose address does not answer the dial after its link fell silent is dead', (t) => {
   const scene = alive()
   const { detector } = scene
