@@ -8,8 +8,8 @@ import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import { Backoff, checkOptions, type Host, type KnownNames, milliseconds } from '../../node/host.ts'
 import type { StoreOptions } from './api.ts'
 import { asFailure } from './failures.ts'
+import type { Try } from './messages.ts'
 import { type Kind, onlyReads, type Reply, type Request, waitOf } from './messages.ts'
-import type { Try } from './session.ts'
 
 export const DEADLINE_MS = 10_000
 /**

@@ -10,10 +10,9 @@ import type { Asker } from './asking.ts'
 import { ExportWriter, readExport, type Source } from './backup-format.ts'
 import { ImportTrail } from './import-trail.ts'
 import type { Change, Mark } from './messages.ts'
-import { clockToken } from './meta.ts'
 import { type Operations, READ_OPTIONS } from './operations.ts'
 import { type Reader, snapshot } from './snapshot.ts'
-import { MAX_KEYS, MAX_TRANSACTION_BYTES } from './values.ts'
+import { clockToken, MAX_KEYS, MAX_TRANSACTION_BYTES } from './values.ts'
 
 /** The old store may give further tokens after the export. Only a clock that is behind needs this. */
 const TOKEN_MARGIN = 2 ** 32

@@ -26,6 +26,12 @@ export const SERVE_VERB = 'zmqnet.store'
 /** The key on the card of a serving member. */
 export const STORE_KEY = 'zmqnet.store'
 
+/** The limits of one request. */
+export interface Try {
+  readonly ms: number
+  readonly signal?: AbortSignal | undefined
+}
+
 export const Card = record({
   engine: text,
   location: text,

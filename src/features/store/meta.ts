@@ -8,10 +8,10 @@ import type { Host } from '../../node/host.ts'
 import type { Condition, Engine, Transaction } from './engine.ts'
 import { refused } from './failures.ts'
 import { AnyMeta, FORMAT, META, Meta, recordOf, writeOf } from './records.ts'
+import { clockToken } from './values.ts'
 
 /** A watch that has missed more openings gets the state again. */
 const MAX_ANCESTORS = 32
-const MAX_CLOCK_TOKEN = 2 ** 52
 
 /** The record as it was read. */
 export interface Identity extends Meta {
@@ -81,11 +81,6 @@ export async function openIdentity(
     // Of members that start together, one wins, and all read its record.
     await engine.commit({ conditions: [{ key: META, revision: 0 }], writes: [writeOf(META, Meta, meta)] }, ms)
   }
-}
-
-/** No store commits a million times a second, so no earlier token is higher than this, in any copy. */
-export function clockToken(wallNow: number): number {
-  return Math.floor(Math.min(Math.max(0, wallNow) * 1000, MAX_CLOCK_TOKEN))
 }
 
 /**

@@ -7,8 +7,7 @@
 import { listenTo } from '../../node/host.ts'
 import type { Carrier, Party } from './asking.ts'
 import { unavailable } from './failures.ts'
-import type { Fence, Kind, Reply, Request } from './messages.ts'
-import type { Try } from './session.ts'
+import type { Fence, Kind, Reply, Request, Try } from './messages.ts'
 import { MAX_KEYS } from './values.ts'
 
 /** A renewal waits so long for others, but at most this share of its try: under 1% of the `ttl`. */

@@ -9,9 +9,9 @@ import type { StoreServer } from './api.ts'
 import type { Carrier } from './asking.ts'
 import { Directory, type Known } from './directory.ts'
 import { reasonOf, unavailable } from './failures.ts'
+import type { Try } from './messages.ts'
 import { type Kind, lineOf, type Reply, type Request, SERVE_VERB } from './messages.ts'
 import { MEANWHILE, Server, type Serving } from './server.ts'
-import type { Try } from './session.ts'
 import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from './wire.ts'
 
 /** For so long, a new node waits for its first greetings, which may show that the mesh has another store. */

@@ -8,9 +8,10 @@ import type { ZmqnetError } from '../../errors.ts'
 import { type Host, listenTo } from '../../node/host.ts'
 import type { Engine, EngineSource, Warning } from './engine.ts'
 import { asFailure, refused, unavailable } from './failures.ts'
+import type { Try } from './messages.ts'
 import { Card, type Kind, onlyReads, type Reply, type Request, STORE_KEY } from './messages.ts'
 import { openIdentity } from './meta.ts'
-import { Session, type Try } from './session.ts'
+import { Session } from './session.ts'
 import { followWarnings } from './warnings.ts'
 
 const PROBE_EVERY_MS = 1000

@@ -11,7 +11,7 @@ import { Feed } from './feed.ts'
 import { ImportMarks } from './import-marks.ts'
 import { LockLines } from './lock-lines.ts'
 import { LockTable } from './lock-table.ts'
-import { type Fence, type Kind, NO_END, type Reply, type Request } from './messages.ts'
+import { type Fence, type Kind, NO_END, type Reply, type Request, type Try } from './messages.ts'
 import { type Identity, unchanged } from './meta.ts'
 import { OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
 import { type StallClock, Stalls } from './stalls.ts'
@@ -25,12 +25,6 @@ const AGAIN_MS = 200
 const CHECK_MS = 1000
 /** A watch of 0.3 whose place is forgotten gets the state again. */
 const MAX_PLACES = 50_000
-
-/** The limits of one request. */
-export interface Try {
-  readonly ms: number
-  readonly signal?: AbortSignal | undefined
-}
 
 type Handlers = { readonly [K in Kind]: (request: Request<K>, limits: Try) => Promise<Reply<K>> }
 

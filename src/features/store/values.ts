@@ -17,6 +17,7 @@ export const MAX_TRANSACTION_BYTES = 2 ** 20
 export const MAX_LIST = 10_000
 export const MIN_TTL_MS = 500
 export const DEFAULT_TTL_MS = 10_000
+const MAX_CLOCK_TOKEN = 2 ** 52
 
 export const HEADER_BYTES = 5
 export const MAX_SEALED_BYTES = MAX_VALUE_BYTES + HEADER_BYTES
@@ -107,4 +108,9 @@ function damaged(action: string, key: string): ZmqnetError {
   const cure = 'put it again, delete it, or import a backup'
   const message = `Cannot ${action}: the stored value of ${JSON.stringify(key)} is damaged; ${cure}`
   return new ZmqnetError({ code: 'STORE_DAMAGED', outcome: 'rejected', safeToRetry: false, message })
+}
+
+/** No store commits a million times a second, so no earlier token is higher than this, in any copy. */
+export function clockToken(wallNow: number): number {
+  return Math.floor(Math.min(Math.max(0, wallNow) * 1000, MAX_CLOCK_TOKEN))
 }

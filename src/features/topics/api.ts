@@ -6,8 +6,7 @@ import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import type { Body, StandardSchema } from '../../node/host.ts'
 import type { Gap } from './gap.ts'
 
-export type { Gap } from './gap.ts'
-export type { GapReason } from './log.ts'
+export type { Gap, GapReason } from './gap.ts'
 
 /**
  * The types of the values, by topic. A key may be a pattern: `` [topic: `site/${string}/temperature`]: number

@@ -2,7 +2,8 @@
  * How a subscription learns that messages are missing, and what its user can do about that.
  */
 
-import type { GapReason } from './log.ts'
+/** Why messages are missing. */
+export type GapReason = 'expired' | 'evicted' | 'slow' | 'publisher-gone' | 'interrupted' | 'closed'
 
 /** Missing messages. Without numbers, it is not known which ones are missing, or whether there were any. */
 export interface Gap {

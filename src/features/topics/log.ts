@@ -15,9 +15,6 @@ const MAX_TIMES = 128
  */
 const MERGED_PART = 0.2
 
-/** Why messages are missing. */
-export type GapReason = 'expired' | 'evicted' | 'slow' | 'publisher-gone' | 'interrupted' | 'closed'
-
 /** Messages that follow each other: the first number, and the time of the last one. */
 interface Group {
   readonly seq: number

@@ -5,7 +5,7 @@
 import * as shape from '../../base/shapes.ts'
 import type { PublishOptions } from './api.ts'
 import { filterFault, topicFault } from './filters.ts'
-import type { GapReason } from './log.ts'
+import type { GapReason } from './gap.ts'
 import { isCount } from './message.ts'
 
 const { anything, bytes, count, flag, listOf, number, optional, orElse, record, text, tuple, where } = shape

@@ -3,7 +3,7 @@
  * reader passes them on in order and once, and knows what is missing. Somebody else fetches it. It is pure.
  */
 
-import type { GapReason } from '../log.ts'
+import type { GapReason } from '../gap.ts'
 import { type Message, sizeOf } from '../message.ts'
 
 /** Counts the messages that wait for one handler. What does not fit is fetched again later (T12). */

@@ -4,7 +4,7 @@
  */
 
 import type { Host } from '../../../node/host.ts'
-import type { GapReason } from '../log.ts'
+import type { GapReason } from '../gap.ts'
 import { ownCopy, unpackMessages } from '../message.ts'
 import { EFFORT, FETCH, Fetch, Fetched } from '../messages.ts'
 import type { Origins } from '../origins.ts'

@@ -2,7 +2,7 @@
  * One incarnation of a publisher, as a subscriber knows it.
  */
 
-import type { GapReason } from '../log.ts'
+import type { GapReason } from '../gap.ts'
 import { TopicMap } from '../topic-map.ts'
 import type { Feed } from './subscription.ts'
 
