@@ -11,7 +11,7 @@ import { Authority, createNode } from '../dist/library/index.js'
 import { helloOf } from '../dist/src/core/peers/identity.js'
 import { contentOf, pack } from '../dist/src/core/wire/batch.js'
 import { readInvite } from '../dist/src/keys/invite.js'
-import { realWorld } from '../dist/src/node/real-world.js'
+import { realWorld } from '../dist/src/node/runtime/real-world.js'
 import { measure } from './load.js'
 import { Results } from './table.js'
 

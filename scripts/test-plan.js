@@ -7,9 +7,8 @@
 export const PURE = [
   ...['base', 'cli', 'core', 'features/services', 'house', 'keys'].map((folder) => `${folder}/`),
   ...['config/duration.', 'config/peers-file.', 'config/schema.', 'lan/packet.', 'lan/search.'],
-  ...'default-log driver event-stream failures options remote-error send-queues status-line warnings'
-    .split(' ')
-    .map((name) => `node/${name}.`),
+  ...filesOf('node', 'checks/options errors/failures errors/remote-error runtime/driver runtime/send-queues'),
+  ...filesOf('node/report', 'default-log event-stream status-line warnings'),
 ]
 
 /** These share another process. They use no real time. */
@@ -50,7 +49,7 @@ export const LONG = [
   'integrations/mqtt/bridge-',
   ...filesOf('integrations/mqtt', 'endpoint-handover endpoint-packets endpoint-presence guide'),
   'integrations/yjs/promise.',
-  ...filesOf('node', 'large-bodies many-answers'),
+  ...filesOf('node/calls', 'large-bodies many-answers'),
   ...filesOf('processes', 'cluster crash deploy doctor ending install joining launch new-address one-way'),
   ...filesOf('processes', 'overload process-io recipes settings slow store-commands tokens worker-thread'),
   'readme.',

@@ -18,7 +18,7 @@ import type { RunningClient } from './node/client/client.ts'
 import { tellMembers } from './node/client/other-members.ts'
 import type { Feature, FeatureOptions } from './node/host.ts'
 import { hostOf } from './node/host.ts'
-import type { RunningNode } from './node/node.ts'
+import type { RunningNode } from './node/member/node.ts'
 
 const FEATURES: readonly Feature[] = [store, services, topics, streams]
 

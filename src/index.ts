@@ -10,9 +10,9 @@ import { lmdbStore } from './integrations/lmdb/engine.ts'
 import { loadTraces } from './integrations/traces/load.ts'
 import type { LanNode } from './lan/api.ts'
 import { startClient } from './node/client/client.ts'
-import { chooseLog } from './node/default-log.ts'
-import { startNode } from './node/node.ts'
-import { realWorld } from './node/real-world.ts'
+import { startNode } from './node/member/node.ts'
+import { chooseLog } from './node/report/default-log.ts'
+import { realWorld } from './node/runtime/real-world.ts'
 
 /**
  * Starts a node. It listens, dials every other peer of the list, and keeps these links open until it is
@@ -196,4 +196,4 @@ export type {
   SaveReceipt,
   SeedView,
 } from './node/api/views.ts'
-export type { StandardSchema } from './node/schema.ts'
+export type { StandardSchema } from './node/checks/schema.ts'

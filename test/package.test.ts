@@ -19,7 +19,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { publint } from 'publint'
-import { VERSION } from '../src/node/own-card.ts'
+import { VERSION } from '../src/node/member/own-card.ts'
 import { runOk, runToEnd } from './support/child.ts'
 
 const require = createRequire(import.meta.url)

@@ -8,10 +8,10 @@ import { isName } from '../core/wire/names.ts'
 import type { BodyValue, CallOptions, Receipt, SendOptions } from '../node/api/messages.ts'
 import type { Client, MessageResult } from '../node/api/node.ts'
 import type { NodeStatus, PeerView } from '../node/api/views.ts'
+import { invalid } from '../node/checks/options.ts'
 import type { RunningClient } from '../node/client/client.ts'
 import { hostOf } from '../node/host.ts'
-import type { RunningNode } from '../node/node.ts'
-import { invalid } from '../node/options.ts'
+import type { RunningNode } from '../node/member/node.ts'
 
 /** @deprecated Use `CallOptions`. */
 export type RequestOptions = CallOptions

@@ -4,11 +4,11 @@
  */
 
 import type { ZmqnetError } from '../errors.ts'
-import { type Awaiter, awaiters } from './awaiters.ts'
-import type { Driver } from './driver.ts'
-import { closedError } from './operations.ts'
-import type { Reporter } from './reporter.ts'
-import { pause } from './waiting.ts'
+import { type Awaiter, awaiters } from './async/awaiters.ts'
+import { pause } from './async/waiting.ts'
+import { closedError } from './calls/operations.ts'
+import type { Reporter } from './report/reporter.ts'
+import type { Driver } from './runtime/driver.ts'
 
 const CHECK_MS = 5
 /** When the work has used up the drain, its last replies and messages still get this time to arrive. */

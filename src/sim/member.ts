@@ -4,7 +4,7 @@
  */
 
 import type { RevocationStore } from '../keys/invite.ts'
-import type { World } from '../node/world.ts'
+import type { World } from '../node/runtime/world.ts'
 import { type ClockSkew, SimClock } from './clock.ts'
 import type { Network } from './network.ts'
 import { SimProcess } from './process.ts'

@@ -9,7 +9,7 @@ import { DEFAULT_MAX_BODY_BYTES } from '../core/wire/limits.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { EngineSource } from '../features/store/engine.ts'
 import type { Node as PlainNode } from '../node/api/node.ts'
-import type { World } from '../node/world.ts'
+import type { World } from '../node/runtime/world.ts'
 import { type ClockSkew, skewFaults } from './clock.ts'
 import { type LinkFaults, linkFaultsFaults } from './conditions.ts'
 

@@ -3,7 +3,7 @@
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import type { RunningNode } from '../../src/node/node.ts'
+import type { RunningNode } from '../../src/node/member/node.ts'
 import {
   EventLog,
   errorOf,

@@ -10,7 +10,7 @@ import { ZmqnetError } from '../../src/errors.ts'
 import type { BodyValue, Handler, HandlerContext } from '../../src/node/api/messages.ts'
 import type { Node } from '../../src/node/api/node.ts'
 import type { NodeStatus, PeerView } from '../../src/node/api/views.ts'
-import type { World } from '../../src/node/world.ts'
+import type { World } from '../../src/node/runtime/world.ts'
 import type { Transport } from '../../src/transport/transport.ts'
 
 interface Ask {

@@ -2,9 +2,9 @@
 
 import test from 'ava'
 import type { NodeSettings } from '../../src/config/settings.ts'
-import { Driver } from '../../src/node/driver.ts'
-import { startNode } from '../../src/node/node.ts'
-import type { World } from '../../src/node/world.ts'
+import { startNode } from '../../src/node/member/node.ts'
+import { Driver } from '../../src/node/runtime/driver.ts'
+import type { World } from '../../src/node/runtime/world.ts'
 import { type Simulation, simulate } from '../../src/sim/index.ts'
 import { errorOf } from '../support/mesh.ts'
 

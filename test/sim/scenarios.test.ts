@@ -3,8 +3,8 @@
 import test from 'ava'
 import type { NodeSettings } from '../../src/config/settings.ts'
 import type { Node } from '../../src/node/api/node.ts'
-import { startNode } from '../../src/node/node.ts'
-import type { World } from '../../src/node/world.ts'
+import { startNode } from '../../src/node/member/node.ts'
+import type { World } from '../../src/node/runtime/world.ts'
 import { runScenario } from '../../src/sim/scenarios.ts'
 import { startNaiveNode } from './naive-node.ts'
 

@@ -6,7 +6,7 @@
 import test from 'ava'
 import type { Client, Node } from '../../src/node/api/node.ts'
 import type { RevokeResult } from '../../src/node/api/views.ts'
-import { startNode } from '../../src/node/node.ts'
+import { startNode } from '../../src/node/member/node.ts'
 import { type SimOptions, type Simulation, simulate } from '../../src/sim/index.ts'
 import { authorityOf } from '../../src/sim/keys.ts'
 

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import type { Node } from '../../src/index.ts'
-import { startNode } from '../../src/node/node.ts'
+import { startNode } from '../../src/node/member/node.ts'
 import { simulate } from '../../src/sim/index.ts'
 
 const seeds = ['alpha', 'bravo', 'charlie']

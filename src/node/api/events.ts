@@ -1,5 +1,5 @@
 /**
- * The events of a node. node/event-text.ts has the words for each.
+ * The events of a node. node/report/event-text.ts has the words for each.
  */
 
 import type { HandlerContext } from './messages.ts'

@@ -5,8 +5,8 @@
 
 import { Fifo } from '../../base/fifo.ts'
 import type { Peer } from '../../core/peers/peer.ts'
-import type { Operations } from '../operations.ts'
-import { pause, type Timers } from '../waiting.ts'
+import { pause, type Timers } from '../async/waiting.ts'
+import type { Operations } from '../calls/operations.ts'
 
 /** The rest is for what the sizes here leave out, such as headers. */
 const SHARE = 0.75

@@ -3,7 +3,7 @@
  */
 
 import { type ErrorDetails, ZmqnetError } from '../../errors.ts'
-import type { ClientRequest } from './request.ts'
+import type { ClientRequest } from '../calls/client-request.ts'
 
 export function inUsersTerms(error: ZmqnetError, { verb, action, needs }: ClientRequest): ZmqnetError {
   if (action === undefined) return error

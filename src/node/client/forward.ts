@@ -14,8 +14,9 @@ import { encodeHeaders, TURN_HEADER } from '../../core/wire/headers.ts'
 import { isName } from '../../core/wire/names.ts'
 import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../api/messages.ts'
-import type { Driver } from '../driver.ts'
-import { type InHandler, type Operations, signalsOf } from '../operations.ts'
+import { Backoff, pause } from '../async/waiting.ts'
+import type { ClientRequest, Pinned } from '../calls/client-request.ts'
+import { type InHandler, type Operations, signalsOf } from '../calls/operations.ts'
 import {
   checkOptions,
   DEFAULT_SEND_TIMEOUT_MS,
@@ -24,13 +25,12 @@ import {
   NO_OPTIONS,
   REQUEST_EFFORT,
   timesOf,
-} from '../options.ts'
-import { encodeTurn } from '../turns.ts'
-import { Backoff, pause } from '../waiting.ts'
+} from '../checks/options.ts'
+import { encodeTurn } from '../client-sessions/reorder-buffer.ts'
+import type { Driver } from '../runtime/driver.ts'
 import { Backlog, type Waiting } from './backlog.ts'
 import { changed, inUsersTerms } from './errors.ts'
 import { OrderedQueue, type Slot, type Start } from './ordered-queue.ts'
-import type { ClientRequest, Pinned } from './request.ts'
 
 /** The pauses before a request goes to the same node again. A move ends them. */
 const FIRST_PAUSE_MS = 100

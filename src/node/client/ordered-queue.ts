@@ -1,12 +1,12 @@
 /**
  * Keeps requests of a client in their order (H5). Several are on their way at a time, with numbers by which
- * the node sorts them (../turns.ts). A burst waits here, so that no limit refuses a request in the middle.
+ * the node sorts them (../client-sessions/reorder-buffer.ts). A burst waits here, so that no limit refuses a request in the middle.
  * Numbers hold only at one incarnation of one node, so the queue runs empty before it goes on at another.
  */
 
 import { Fifo } from '../../base/fifo.ts'
 import type { Incarnation } from '../../base/ids.ts'
-import type { Turn } from '../turns.ts'
+import type { Turn } from '../client-sessions/reorder-buffer.ts'
 
 /** Half of what a node takes from one caller. Each request counts with at least 1 KiB. */
 const MAX_OPEN_BYTES = 4 * 1024 * 1024

@@ -15,8 +15,8 @@ import { isName } from '../../core/wire/names.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../api/messages.ts'
 import type { PeerView } from '../api/views.ts'
-import type { Driver } from '../driver.ts'
 import type { Host } from '../host.ts'
+import type { Driver } from '../runtime/driver.ts'
 
 /** How many members a client knows. They are chosen by chance, so the clients of a lost node spread. */
 const MAX_KNOWN = 8

@@ -12,8 +12,8 @@ import type { CoreEvent } from '../../core/core.ts'
 import type { Listed } from '../../core/membership/membership.ts'
 import { Link } from '../../core/peers/links.ts'
 import type { Peer } from '../../core/peers/peer.ts'
-import type { Driver } from '../driver.ts'
-import type { Operations } from '../operations.ts'
+import type { Operations } from '../calls/operations.ts'
+import type { Driver } from '../runtime/driver.ts'
 import { OtherMembers } from './other-members.ts'
 
 /** The next member is dialed when the others have not answered in this time, as in RFC 8305. */

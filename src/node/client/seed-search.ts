@@ -12,7 +12,7 @@ import { splitKey } from '../../base/keys.ts'
 import type { CoreEvent } from '../../core/core.ts'
 import type { Listed } from '../../core/membership/membership.ts'
 import type { Peer } from '../../core/peers/peer.ts'
-import type { Driver, SideConnection } from '../driver.ts'
+import type { Driver, SideConnection } from '../runtime/driver.ts'
 
 /** The pause before each round. Usually the link opens by itself within the first one. */
 const PAUSE_MS = 1000

@@ -14,7 +14,7 @@ import { Reader, Room } from '../../../src/features/topics/subscribing/reader.ts
 import { Subscription } from '../../../src/features/topics/subscribing/subscription.ts'
 import type { About, Gap, Node } from '../../../src/index.ts'
 import { hostOf } from '../../../src/node/host.ts'
-import { startNode } from '../../../src/node/node.ts'
+import { startNode } from '../../../src/node/member/node.ts'
 import { simulate } from '../../../src/sim/index.ts'
 
 const message = (

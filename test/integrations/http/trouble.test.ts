@@ -5,7 +5,7 @@ import { MeshView } from '../../../src/integrations/http/mesh-view.ts'
 import type { Mesh } from '../../../src/integrations/http/page/mesh.ts'
 import { groupOf } from '../../../src/integrations/http/page/words.ts'
 import { Figures, hostOf } from '../../../src/node/host.ts'
-import { Tally } from '../../../src/node/tally.ts'
+import { Tally } from '../../../src/node/report/tally.ts'
 import { farm } from '../../support/farm.ts'
 
 /** In the time of the simulator. */

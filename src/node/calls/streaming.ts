@@ -1,0 +1,52 @@
+/**
+ * What the node knows of streams: how to recognize one, and what the feature that carries them must offer.
+ */
+
+import type { Readable } from 'node:stream'
+import type { BodyValue, CallOptions, Handler, HandlerContext, StreamOptions } from '../api/messages.ts'
+import type { ClientSession } from '../client-sessions/client-sessions.ts'
+
+/** Completes a sentence about a verb that was called in the wrong way. */
+export const STREAMS = 'streams; read it with stream()'
+
+/** The context of a handler as features see it. */
+export interface InnerContext extends HandlerContext {
+  input: HandlerContext['input']
+  isStream: boolean
+  /** Tells the reader of a stream that its handler gets on without an item, so that it is not idle. */
+  keepAlive(): void
+  readonly streamHeader: string | undefined
+  readonly isFromClient: boolean
+  /** What this node knows of the calling client. */
+  readonly session: ClientSession
+  allows(verb: string): boolean
+  abort(reason: 'cancelled' | 'unreachable'): void
+}
+
+export interface Streaming {
+  stream(verb: string, body?: BodyValue, options?: StreamOptions): AsyncIterableIterator<BodyValue>
+  /** A call with an `input`. */
+  upload(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue>
+  /** Runs a handler whose call has a `streamHeader`. */
+  provide(handler: Handler, body: BodyValue, context: InnerContext): Promise<BodyValue>
+}
+
+export const NO_INPUT: AsyncIterable<never> = Object.freeze({ async *[Symbol.asyncIterator]() {} })
+
+/** An array is a reply. But whoever writes `function*` means a stream. */
+export function isStreamed(result: unknown): result is AsyncIterable<unknown> | Generator<unknown> {
+  if (typeof result !== 'object' || result === null) return false
+  return (
+    Symbol.asyncIterator in result ||
+    (Symbol.toStringTag in result && result[Symbol.toStringTag] === 'Generator')
+  )
+}
+
+/** Frees what a Readable holds. Other sources hold nothing before they are read. */
+export function destroy(source: unknown): void {
+  const readable = source as Partial<Readable>
+  if (typeof readable.pipe !== 'function') return
+  // It may still fail, as when its file is missing. Without a listener, that would end the process.
+  readable.on?.('error', () => {})
+  readable.destroy?.()
+}

@@ -1,0 +1,121 @@
+/**
+ * Checks the options of a call. The error is one sentence that names the option and the value. It also checks
+ * what the types forbid, because some users write JavaScript.
+ */
+
+import { KnownNames } from '../../config/mistakes.ts'
+import { MAX_VERB_BYTES } from '../../core/wire/limits.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { CloseOptions } from '../api/node.ts'
+
+/** A longer duration is probably a mistake. The limit is one week. */
+export const MAX_MS = 7 * 24 * 3600 * 1000
+const MAX_COUNT = 1000
+
+const INNER = {
+  inner: 'handlerSignal servedCall onlyAt behind isQueued takesTurns isInner routed isAhead stream',
+}
+export const CALL_OPTIONS = new KnownNames(
+  'call()',
+  'to headers timeout retries deadline signal idempotent id wait key where whenDown onProgress input idle',
+  INNER,
+)
+export const SEND_OPTIONS = new KnownNames('send()', 'to headers timeout whenDown signal onProgress', INNER)
+export const BROADCAST_OPTIONS = new KnownNames(
+  'broadcast()',
+  'to headers timeout retries until deadline signal',
+  INNER,
+)
+const CLOSE_OPTIONS = new KnownNames('close()', 'drain')
+
+/** A duration in whole milliseconds, at least 1. Throws INVALID_ARGUMENT. */
+export function milliseconds(name: string, value: number): number {
+  if (typeof value === 'number' && value > 0 && value <= MAX_MS) return Math.ceil(value)
+  const what = typeof value === 'string' ? 'milliseconds, as a number' : 'milliseconds'
+  throw invalid(`"${name}" is ${what} above 0 and at most ${MAX_MS}, not ${String(value)}`)
+}
+
+/** A whole number from 0 to 1000. Throws INVALID_ARGUMENT. */
+export function count(name: string, value: number): number {
+  if (Number.isInteger(value) && value >= 0 && value <= MAX_COUNT) return value
+  throw invalid(`"${name}" is a whole number from 0 to ${MAX_COUNT}, not ${String(value)}`)
+}
+
+/** How long running handlers and pending requests may take when a node or client closes. */
+const DEFAULT_DRAIN_MS = 1000
+
+/** The milliseconds of `drain`. Throws INVALID_ARGUMENT. */
+export function drainOf(options: CloseOptions): number {
+  checkOptions('close', options)
+  CLOSE_OPTIONS.checkKeys(options)
+  const { drain = DEFAULT_DRAIN_MS } = options
+  return drain === 0 ? 0 : milliseconds('drain', drain)
+}
+
+/** The options of a call without options. Frozen, because all calls share it. */
+export const NO_OPTIONS = Object.freeze({})
+
+/** The default times and retries of an operation. */
+export interface Effort {
+  readonly timeout: number
+  readonly retries: number
+}
+
+export const REQUEST_EFFORT: Effort = { timeout: 2500, retries: 3 }
+export const BROADCAST_EFFORT: Effort = { timeout: 2000, retries: 0 }
+export const DEFAULT_SEND_TIMEOUT_MS = 5000
+
+/** The times of an operation that starts at `now`. */
+export interface Times {
+  readonly timeoutMs: number
+  readonly retries: number
+  readonly deadlineAt: number
+}
+
+/** Combines the options of an operation with its default times. Throws INVALID_ARGUMENT. */
+export function timesOf(
+  now: number,
+  options: Partial<Effort> & { readonly deadline?: number },
+  defaults: Effort,
+): Times {
+  const timeoutMs = milliseconds('timeout', options.timeout ?? defaults.timeout)
+  const retries = count('retries', options.retries ?? defaults.retries)
+  const wholeMs = milliseconds('deadline', options.deadline ?? timeoutMs * (retries + 1))
+  return { timeoutMs, retries, deadlineAt: now + wholeMs }
+}
+
+/** The name of the checked call. The text is created only for an error. */
+export interface Named {
+  toString(): string
+}
+
+/** Checks that a verb is not empty and not too long. Throws INVALID_ARGUMENT. */
+export function checkVerb(action: Named, verb: string): void {
+  if (typeof verb === 'string' && verb !== '') {
+    // A UTF-16 unit takes at most three bytes in UTF-8, so the bytes of short verbs need not be counted.
+    if (verb.length * 3 <= MAX_VERB_BYTES || Buffer.byteLength(verb) <= MAX_VERB_BYTES) return
+  }
+  throw invalid(`Cannot ${action}: a verb is a string of 1 to ${MAX_VERB_BYTES} bytes`)
+}
+
+/** Checks that the options are an object with a valid signal. Throws INVALID_ARGUMENT. */
+export function checkOptions(action: Named, options: object): void {
+  if (typeof options !== 'object' || options === null) {
+    throw invalid(`Cannot ${action}: the options are an object, not ${String(options)}`)
+  }
+  const { onProgress, onGap, whenDown, signal } = options as Readonly<Record<string, unknown>>
+  if (onProgress !== undefined && typeof onProgress !== 'function')
+    throw invalid(`Cannot ${action}: "onProgress" is a function, not ${typeof onProgress}`)
+  if (onGap !== undefined && typeof onGap !== 'function')
+    throw invalid(`Cannot ${action}: "onGap" is a function, not ${typeof onGap}`)
+  if (whenDown !== undefined && whenDown !== 'wait' && whenDown !== 'fail') {
+    throw invalid(`Cannot ${action}: "whenDown" is wait or fail, not ${String(whenDown)}`)
+  }
+  if (signal === undefined || signal instanceof AbortSignal) return
+  throw invalid(`Cannot ${action}: "signal" is an AbortSignal, not ${typeof signal}`)
+}
+
+/** The error for wrong arguments. */
+export function invalid(message: string, cause?: unknown): ZmqnetError {
+  return new ZmqnetError({ code: 'INVALID_ARGUMENT', safeToRetry: false, message, cause })
+}

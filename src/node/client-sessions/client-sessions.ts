@@ -1,0 +1,86 @@
+/**
+ * What a node knows of each incarnation of a client: whether it is there (H1 to H3 in README.md). All
+ * features ask here, so they agree on it. A node cannot dial a client, and only a message shows that a
+ * connection has ended. So a quiet client for which the node works gets a heartbeat.
+ */
+
+import { Task } from '../../base/deadlines.ts'
+import type { Presence } from '../../core/inbound.ts'
+import type { RemoteCaller } from '../../core/rpc/responder.ts'
+import type { Driver } from '../runtime/driver.ts'
+import { Turns } from './reorder-buffer.ts'
+
+const CHECK_MS = 500
+/** A link that only broke is back within this time. */
+const RETURN_MS = 3000
+
+export type ClientState = Presence | 'gone'
+
+export class ClientSession {
+  state: ClientState = 'there'
+  /** Runs the requests that the client has numbered in their order. */
+  readonly turns = new Turns()
+  readonly listeners = new Set<(state: ClientState) => void>()
+
+  /** Whether nobody should wait for it. A client that is gone may still come back. */
+  get isGone(): boolean {
+    return this.state !== 'there' && this.state !== 'disconnected'
+  }
+
+  /** Returns a function that removes the listener. */
+  onChange(listener: (state: ClientState) => void): () => void {
+    this.listeners.add(listener)
+    return () => this.listeners.delete(listener)
+  }
+}
+
+export class ClientSessions {
+  readonly #driver: Driver
+  readonly #sessions = new WeakMap<RemoteCaller, ClientSession>()
+  /** The clients that are there or disconnected, and when each was last known to have a connection. */
+  readonly #connectedAt = new Map<RemoteCaller, number>()
+  readonly #check = new Task(() => this.#checkAll())
+
+  constructor(driver: Driver) {
+    this.#driver = driver
+  }
+
+  /** The session of a member never changes its state. */
+  of(caller: RemoteCaller): ClientSession {
+    const session = this.#sessions.get(caller) ?? new ClientSession()
+    this.#sessions.set(caller, session)
+    return session
+  }
+
+  change(caller: RemoteCaller, state: ClientState): void {
+    const driver = this.#driver
+    const session = this.of(caller)
+    session.state = state
+    if (session.isGone) this.#connectedAt.delete(caller)
+    else if (state === 'there') {
+      if (this.#connectedAt.size === 0) driver.schedule(this.#check, driver.now + CHECK_MS)
+      this.#connectedAt.set(caller, driver.now)
+    }
+    for (const listener of session.listeners) listener(state)
+    // As for members, silence is not enough to end a call (V12).
+    if (!session.isGone || state === 'silent') return
+    driver.core.inbound.responder.orphan(caller)
+    driver.afterCommand()
+  }
+
+  #checkAll(): void {
+    const driver = this.#driver
+    const { now, core } = driver
+    for (const [caller, connectedAt] of this.#connectedAt) {
+      const { connection, pending } = caller
+      if (connection === undefined) {
+        if (now - connectedAt >= RETURN_MS) this.change(caller, 'gone')
+        continue
+      }
+      this.#connectedAt.set(caller, now)
+      if (pending.size > 0 || this.of(caller).listeners.size > 0) core.probeClient(now - CHECK_MS, connection)
+    }
+    if (this.#connectedAt.size > 0) driver.schedule(this.#check, now + CHECK_MS)
+    driver.afterCommand()
+  }
+}

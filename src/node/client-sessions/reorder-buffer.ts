@@ -1,0 +1,95 @@
+/**
+ * Runs the numbered requests of one client in their order (H5), although a small request overtakes a large
+ * one, and one that was lost comes late. client/ordered-queue.ts gives the numbers.
+ */
+
+import { trim } from '../../base/trim.ts'
+import type { BodyValue, HandlerContext } from '../api/messages.ts'
+import { Refusal } from '../errors/refusal.ts'
+
+/** A client has one queue for its publications, and one for each member to which it sends. */
+const MAX_QUEUES = 8192
+
+/** The place of a request in a queue. The client waits for no number below `floor`. */
+export interface Turn {
+  readonly number: number
+  readonly floor: number
+  readonly queue: string
+}
+
+export function encodeTurn({ number, floor, queue }: Turn): string {
+  return `${number} ${floor} ${queue}`
+}
+
+interface Queue {
+  next: number
+  /** By number. Each is a pending call, so the limits of a caller bound them. */
+  readonly early: Map<number, (isInTurn: boolean) => void>
+}
+
+export class Turns {
+  readonly #queues = new Map<string, Queue>()
+
+  /** Calls `run` when all earlier requests have begun. */
+  take(header: string, context: Pick<HandlerContext, 'signal'>, run: () => BodyValue): BodyValue {
+    const [, numberText, floorText, name] = /^(\d{1,15}) (\d{1,15}) (.*)$/.exec(header) ?? []
+    if (name === undefined)
+      throw new Refusal('bad-body', 'Its number in the order of the client is malformed')
+    const number = Number(numberText)
+    const queue = this.#queueOf(name)
+    raise(queue, Math.min(number, Number(floorText)))
+    if (number < queue.next) throw outOfTurn()
+    if (number > queue.next) return later(queue, { number, signal: context.signal }, run)
+    try {
+      return run()
+    } finally {
+      queue.next += 1
+      advance(queue)
+    }
+  }
+
+  #queueOf(name: string): Queue {
+    const known = this.#queues.get(name)
+    if (known !== undefined) return known
+    const queue = { next: 0, early: new Map() }
+    this.#queues.set(name, queue)
+    trim(this.#queues, MAX_QUEUES, () => {})
+    return queue
+  }
+}
+
+function later(
+  { early }: Queue,
+  { number, signal }: { number: number; signal: AbortSignal },
+  run: () => BodyValue,
+): Promise<BodyValue> {
+  return new Promise((resolve, reject) => {
+    const begin = (isInTurn: boolean): void => {
+      if (early.get(number) !== begin) return
+      early.delete(number)
+      if (isInTurn) resolve(new Promise((settle) => settle(run())))
+      else reject(outOfTurn())
+    }
+    early.get(number)?.(false)
+    early.set(number, begin)
+    signal.addEventListener('abort', () => begin(false), { once: true })
+  })
+}
+
+function raise(queue: Queue, floor: number): void {
+  if (floor <= queue.next) return
+  queue.next = floor
+  for (const [number, begin] of queue.early) if (number < floor) begin(false)
+  advance(queue)
+}
+
+function advance(queue: Queue): void {
+  for (let begin = queue.early.get(queue.next); begin !== undefined; begin = queue.early.get(queue.next)) {
+    queue.next += 1
+    begin(true)
+  }
+}
+
+function outOfTurn(): Refusal {
+  return new Refusal('overloaded', 'It could not run in its order, because an earlier message was held up')
+}

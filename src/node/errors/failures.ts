@@ -1,0 +1,114 @@
+/**
+ * Turns a failure of the core into the error for the caller: with its outcome, and whether a retry is safe.
+ */
+
+import { unreachable } from '../../base/assert.ts'
+import type { Fullness } from '../../base/quota.ts'
+import { type Failure, RECORD_BYTES } from '../../core/rpc/caller.ts'
+import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
+import type { Reject, RejectReason } from '../../core/wire/messages.ts'
+import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../../errors.ts'
+import { unpackError } from './remote-error.ts'
+
+/** The operation that failed: "request" or "send", the verb and the peer, and its duration. */
+export interface Attempted {
+  readonly action: { toString(): string }
+  readonly peer: string
+  readonly ms: number
+  readonly attempts: number
+  readonly bodyBytes: number
+  readonly isIdempotent: boolean
+  /** An earlier incarnation of the peer may have run the request. */
+  readonly mayHaveRunBefore?: boolean
+  /** The reason of the caller's signal, if it aborted. */
+  readonly abortReason?: unknown
+}
+
+/** An error without the action and the peer. */
+type Details = Omit<ErrorDetails, 'message' | 'peer'> & { readonly why: string }
+
+/** The error for a failed request or one-way message. */
+export function errorOf(attempted: Attempted, failure: Failure): ZmqnetError {
+  const { why, ...details } = detailsOf(attempted, failure)
+  return new ZmqnetError({ ...details, peer: attempted.peer, message: `Cannot ${attempted.action}: ${why}` })
+}
+
+function detailsOf(attempted: Attempted, failure: Failure): Details {
+  const { peer, ms, attempts, isIdempotent, bodyBytes, abortReason } = attempted
+  const unknown = { outcome: 'unknown', safeToRetry: isIdempotent } as const
+  const fate = 'sent' in failure && failure.sent ? unknown : {}
+  switch (failure.kind) {
+    case 'not-sent': {
+      // With chunks, a part of the body may have been sent.
+      const isWhole = bodyBytes < TRANSFER_BODY_BYTES
+      const why = isWhole
+        ? `not reached within ${ms} ms, nothing was sent`
+        : `not reached with the whole body within ${ms} ms, so nothing was handled`
+      return { code: 'NOT_SENT', why }
+    }
+    case 'full':
+      return { code: 'QUEUE_FULL', why: `${textOfQuota(failure.fullness)}; make fewer at a time` }
+    case 'timeout': {
+      const times = attempts > 1 ? ` and ${attempts} attempts` : ''
+      return { code: 'TIMEOUT', ...unknown, why: `no answer within ${ms} ms${times}` }
+    }
+    case 'restarted':
+      return { code: 'PEER_RESTARTED', ...unknown, why: `it restarted after ${ms} ms, before it answered` }
+    case 'down': {
+      const { state, text } = failure.absence
+      const hasLeft = state === 'left'
+      if (failure.sent)
+        return {
+          code: 'PEER_DOWN',
+          ...fate,
+          why: `"${peer}" ${hasLeft ? 'stopped' : 'died, froze or was cut off'} before it answered`,
+        }
+      return { code: 'NOT_SENT', why: hasLeft ? `"${peer}" has left` : `"${peer}" is dead: ${text}` }
+    }
+    case 'aborted':
+      return { code: 'ABORTED', ...fate, cause: abortReason, why: `the caller aborted it after ${ms} ms` }
+    case 'closed':
+      return { code: 'CLOSED', ...fate, why: `this node closed after ${ms} ms` }
+    case 'rejected':
+      return detailsOfReject(attempted, failure.reject)
+    default:
+      return unreachable(failure)
+  }
+}
+
+function textOfQuota({ items, maxItems, bytes, maxBytes }: Fullness): string {
+  const each = `with ${RECORD_BYTES} bytes for each operation`
+  return `${items} operations wait for it (at most ${maxItems}), ${bytes} bytes ${each} (at most ${maxBytes})`
+}
+
+const CODES: Readonly<Record<RejectReason, ErrorCode>> = {
+  'unknown-verb': 'UNKNOWN_VERB',
+  'handler-failed': 'HANDLER_FAILED',
+  expired: 'EXPIRED',
+  overloaded: 'OVERLOADED',
+  forgotten: 'FORGOTTEN',
+  cancelled: 'REJECTED',
+  closing: 'REJECTED',
+  'bad-body': 'INVALID_BODY',
+  'too-large': 'TOO_LARGE',
+  'not-allowed': 'NOT_ALLOWED',
+}
+
+function detailsOfReject({ isIdempotent, mayHaveRunBefore }: Attempted, reject: Reject): Details {
+  const { reason, text, code: remoteCode } = reject
+  const code = CODES[reason]
+  if (reason === 'handler-failed') {
+    return {
+      code,
+      outcome: 'handled',
+      safeToRetry: isIdempotent,
+      remote: unpackError(reject),
+      ...(remoteCode !== '' && { remoteCode }),
+      why: `its handler failed: ${text}`,
+    }
+  }
+  // For the other reasons, this incarnation ran no handler.
+  const mayHaveRun = mayHaveRunBefore === true || reason === 'forgotten' || reason === 'cancelled'
+  if (mayHaveRun) return { code, outcome: 'unknown', safeToRetry: isIdempotent, why: text }
+  return { code, outcome: 'rejected', why: text }
+}

@@ -1,0 +1,131 @@
+/**
+ * The verbs that every node handles itself: the message of a client, which is broadcast to all other nodes,
+ * and verbs that the command line uses to inspect a node. All except `message` begin with "zmqnet." and
+ * cannot be replaced.
+ */
+
+import { isBytes } from '../../base/realm.ts'
+import { showBody } from '../../core/wire/body.ts'
+import {
+  CAST_VERB,
+  ECHO_VERB,
+  FORGET_VERB,
+  MESSAGE_VERB,
+  RELAY_VERB,
+  REVOKE_VERB,
+  REVOKED_VERB,
+  SINK_VERB,
+  STATUS_VERB,
+} from '../../core/wire/built-in-verbs.ts'
+import { CLIENT_HEADER } from '../../core/wire/headers.ts'
+import type { BodyValue, BroadcastResult, Handler } from '../api/messages.ts'
+import type { Connected, NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
+import type { Context } from './context.ts'
+
+/** The longest time for the broadcast of one client message, in milliseconds. */
+const FAN_OUT_MS = 2000
+/**
+ * The part of the client's time that is reserved for sending the result back: a fifth, but at least 20 ms.
+ */
+const WAY_BACK = 0.2
+const WAY_BACK_MIN_MS = 20
+
+/** The result of the broadcast, as it is sent to a client. */
+export type TallyBody = Pick<BroadcastResult, 'ok' | 'expected' | 'acked' | 'missing' | 'ms'>
+
+/** What the built-in verbs need from their node. */
+export interface BuiltInSettings {
+  readonly status: () => NodeStatus
+  readonly log: (text: string) => void
+  /**
+   * Forgets a member in the whole mesh, or only at this node. Returns whether it was known, or why it stays.
+   */
+  readonly forget: (name: string, isHereOnly: boolean) => boolean | string | Promise<boolean | string>
+  /** Learns a revocation. Returns the parties with this name that are still connected. */
+  readonly revoke: (name: string, statement: Uint8Array) => readonly Connected[]
+  /** Returns why they could not be saved, if so. */
+  readonly saveRevocations: () => string | undefined
+  /** The current handler of `message`. */
+  readonly messageHandler: () => Handler | undefined
+}
+
+export function builtInVerbs(settings: BuiltInSettings): Map<string, Handler> {
+  return new Map<string, Handler>([
+    [MESSAGE_VERB, (body, { from }) => settings.log(`message from ${from}: ${shorten(body)}`)],
+    [RELAY_VERB, (body, context) => relay(settings, body, context as Context)],
+    [ECHO_VERB, (body) => body],
+    [SINK_VERB, () => undefined],
+    [CAST_VERB, (body, context) => fanOut(context as Context, ECHO_VERB, body)],
+    [STATUS_VERB, () => statusFor(settings.status())],
+    [FORGET_VERB, (name, { kind }) => settings.forget(String(name), kind === 'broadcast')],
+    [REVOKE_VERB, (body, context) => revoke(settings, body, context as Context)],
+    [REVOKED_VERB, (body) => learn(settings, body)],
+  ])
+}
+
+/** Leaves out the question for the status itself, so that an idle node has no open work. */
+function statusFor(status: NodeStatus): NodeStatus {
+  return { ...status, pending: status.pending - 1 }
+}
+
+/** The node learns the revocation itself, and then tells all other members. */
+async function revoke(settings: BuiltInSettings, body: BodyValue, context: Context): Promise<RevokeAnswer> {
+  const connected = learn(settings, body)
+  const { name, peers } = settings.status()
+  const to = peers.filter(({ link }) => link === 'open').map((peer) => peer.name)
+  const { acked, missing } = await fanOut(context, REVOKED_VERB, body, to)
+  const others = acked.flatMap(({ reply }) => reply as RevokeAnswer['connected'])
+  return { told: [name, ...acked.map(({ peer }) => peer)], missing, connected: [...connected, ...others] }
+}
+
+/**
+ * The statement is signed, so it does not matter who sends it. The receipt is an item of the list, because
+ * that is all that a member of 0.2 passes back. The command of 0.2 does not ask for one.
+ */
+function learn(settings: BuiltInSettings, body: BodyValue): RevokeAnswer['connected'] {
+  const { name, statement, wantsReceipt } = (body ?? {}) as Record<string, unknown>
+  if (typeof name !== 'string' || !isBytes(statement)) throw new Error('This is no revocation')
+  const connected = settings.revoke(name, statement)
+  if (wantsReceipt !== true) return connected
+  // Also when it knew the revocation: the last try to save it may have failed.
+  const problem = settings.saveRevocations()
+  const receipt: SaveReceipt = { peer: settings.status().name, ...(problem !== undefined && { problem }) }
+  return [...connected, receipt]
+}
+
+/** The node handles the message itself, and broadcasts it to all other nodes. */
+async function relay(settings: BuiltInSettings, body: BodyValue, context: Context): Promise<TallyBody> {
+  const result = fanOut(context, MESSAGE_VERB, body)
+  const own = context.as(MESSAGE_VERB, 'message')
+  try {
+    await settings.messageHandler()?.(body, own)
+  } catch (error) {
+    // The result covers the other nodes only, so the client does not get this error.
+    own.failed(error)
+  }
+  return Object.assign(await result, { attempts: context.attempt })
+}
+
+async function fanOut(
+  context: Context,
+  verb: string,
+  body: BodyValue,
+  to?: readonly string[],
+): Promise<TallyBody> {
+  const reserveMs = Math.max(WAY_BACK_MIN_MS, context.remainingMs * WAY_BACK)
+  const timeout = Math.max(1, Math.min(FAN_OUT_MS, context.remainingMs - reserveMs))
+  // The others believe this header, so it must not come from a client.
+  const { [CLIENT_HEADER]: _, ...headers } = context.headers
+  return context.broadcast(verb, body, {
+    headers,
+    timeout,
+    deadline: timeout,
+    ...(to && { to }),
+  })
+}
+
+/** A body for a log line, which escapes its control characters. */
+function shorten(body: BodyValue): string {
+  const text = typeof body === 'string' ? body : showBody(body)
+  return text.length <= 200 ? text : `${text.slice(0, 200)}…`
+}

@@ -1,0 +1,41 @@
+/**
+ * What a node of a secure mesh does for later: it keeps revocations, and warns before its invitation ends.
+ */
+
+import { formatDuration } from '../../config/duration.ts'
+import type { NodeParts } from './parts.ts'
+
+export const DAY_MS = 86_400_000
+/** From this time before the end of an invitation, each day has a warning. */
+const EXPIRY_WARNING_MS = 14 * DAY_MS
+
+/** Returns why they could not be saved, if so. */
+export function trySavingRevocations({ settings, driver }: NodeParts): string | undefined {
+  const { credentials } = driver
+  try {
+    if (credentials !== undefined) settings.security?.save(credentials)
+    return undefined
+  } catch (error) {
+    return (error as Error).message
+  }
+}
+
+export function saveRevocations(parts: NodeParts): void {
+  const problem = trySavingRevocations(parts)
+  if (problem === undefined) return
+  parts.reporter.warn(`${parts.settings.name} cannot keep revocations for its next start: ${problem}`)
+}
+
+/** Warns of a state folder that cannot be read, and while there is time to invite this node again. */
+export function checkCertificate({ settings, world, driver, reporter }: NodeParts): void {
+  const { credentials } = driver
+  const problem = settings.security?.storeProblem
+  if (problem !== undefined)
+    reporter.warn(`${settings.name} started without its kept revocations: ${problem}`)
+  const { until = Number.POSITIVE_INFINITY, name } = credentials?.own ?? {}
+  const leftMs = until - world.clock.wallNow()
+  if (leftMs >= EXPIRY_WARNING_MS) return
+  const when = leftMs > 0 ? `expires in ${formatDuration(leftMs)}` : 'has expired'
+  const text = `the invitation of ${settings.name} ${when}: make a new one with zmqnet keys invite '${name}'`
+  reporter.warn(text)
+}

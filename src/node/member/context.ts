@@ -1,0 +1,273 @@
+/**
+ * What a handler knows about its message, and the operations that inherit its deadline and its signal.
+ */
+
+import { assert } from '../../base/assert.ts'
+import { merged } from '../../base/merged.ts'
+import { isError } from '../../base/realm.ts'
+import type { Core } from '../../core/core.ts'
+import type { AbortReason, Call } from '../../core/rpc/responder.ts'
+import {
+  CLIENT_HEADER,
+  decodeHeaders,
+  ID_HEADER,
+  type MessageHeaders,
+  NO_HEADERS,
+  STREAM_HEADER,
+  TURN_HEADER,
+} from '../../core/wire/headers.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type {
+  BodyValue,
+  BroadcastOptions,
+  BroadcastResult,
+  CallOptions,
+  HandlerContext,
+  Receipt,
+  Recipient,
+  SendOptions,
+  StreamOptions,
+} from '../api/messages.ts'
+import { type Awaiter, mark } from '../async/awaiters.ts'
+import type { Operations } from '../calls/operations.ts'
+import { type InnerContext, NO_INPUT } from '../calls/streaming.ts'
+import {
+  BROADCAST_EFFORT,
+  DEFAULT_SEND_TIMEOUT_MS,
+  type Effort,
+  MAX_MS,
+  REQUEST_EFFORT,
+} from '../checks/options.ts'
+import type { ClientSession, ClientSessions } from '../client-sessions/client-sessions.ts'
+import type { Reporter } from '../report/reporter.ts'
+import type { Tally } from '../report/tally.ts'
+import type { Driver } from '../runtime/driver.ts'
+
+/** What the handlers of one node need. */
+export interface HandlersSettings {
+  readonly driver: Driver
+  readonly operations: Operations
+  readonly reporter: Reporter
+  readonly clients: ClientSessions
+  /** A handler threw an error, or a one-way message had no handler. */
+  readonly onFailure: (context: HandlerContext, error: unknown) => void
+}
+
+type Reason = AbortReason | 'unreachable'
+
+/** The context of a handler. The signal is created on first use, because most handlers do not need it. */
+export class Context implements InnerContext {
+  input: HandlerContext['input'] = NO_INPUT
+  isStream = false
+  keepAlive = nothing
+  /** Settles after the promise of the handler. */
+  running: Promise<void> | Awaiter | undefined = undefined
+  readonly #settings: HandlersSettings
+  readonly #call: Call
+  readonly verb: string
+  readonly kind: HandlerContext['kind']
+  /** The core that gets the outcome. A node that lost its name has a new one meanwhile. */
+  readonly core: Core
+  #headers: MessageHeaders | undefined
+  #streamHeader: string | undefined
+  #turnHeader: string | undefined
+  #abort: AbortController | undefined
+  #abortReason: Reason | undefined
+  /** Set while a handler of the user runs. */
+  #tally: Tally | undefined
+  #weight = 0
+  #startedAt = 0
+
+  constructor(settings: HandlersSettings, call: Call, verb: string, kind: HandlerContext['kind']) {
+    this.#settings = settings
+    this.core = settings.driver.core
+    this.#call = call
+    this.verb = verb
+    this.kind = kind
+  }
+
+  get from(): string {
+    return this.#call.caller.name
+  }
+
+  get headers(): MessageHeaders {
+    return this.#headers ?? this.#readHeaders()
+  }
+
+  get streamHeader(): string | undefined {
+    if (this.#headers === undefined) this.#readHeaders()
+    return this.#streamHeader
+  }
+
+  /** Handlers may pass their headers on, and those of a stream or a turn would mislead the next call. */
+  #readHeaders(): MessageHeaders {
+    const { headers } = this.#call.message
+    this.#headers = headers === undefined ? NO_HEADERS : decodeHeaders(headers)
+    if ((this.#headers[STREAM_HEADER] ?? this.#headers[TURN_HEADER]) === undefined) return this.#headers
+    const { [STREAM_HEADER]: ofStream, [TURN_HEADER]: turn, ...others } = this.#headers
+    this.#turnHeader = turn
+    this.#streamHeader = ofStream
+    this.#headers = Object.freeze(others)
+    return this.#headers
+  }
+
+  /** Stands for this handler among the awaiters of a promise. */
+  get awaiter(): Awaiter | undefined {
+    if (typeof this.running === 'object') this.running = mark(this.running)
+    return this.running
+  }
+
+  get session(): ClientSession {
+    return this.#settings.clients.of(this.#call.caller)
+  }
+
+  get turnHeader(): string | undefined {
+    if (this.#headers === undefined) this.#readHeaders()
+    return this.#turnHeader
+  }
+
+  get id(): string | undefined {
+    return this.headers[ID_HEADER]
+  }
+
+  get client(): string | undefined {
+    // A client could write anything there.
+    return this.#call.caller.isClient ? undefined : this.headers[CLIENT_HEADER]
+  }
+
+  get isCutOff(): boolean {
+    return this.#abortReason === 'closing'
+  }
+
+  get isFromClient(): boolean {
+    return this.#call.caller.isClient
+  }
+
+  /** Whether the caller may use a verb at this node. */
+  allows(verb: string): boolean {
+    return this.#call.caller.allows(verb)
+  }
+
+  get attempt(): number {
+    const { message } = this.#call
+    return message.kind === 'request' ? message.attempt : 1
+  }
+
+  get remainingMs(): number {
+    return Math.max(0, this.#call.deadlineAt - this.#settings.driver.now)
+  }
+
+  get signal(): AbortSignal {
+    if (this.#abort === undefined) {
+      this.#abort = new AbortController()
+      if (this.#abortReason !== undefined) this.#abort.abort(abortError(this, this.#abortReason))
+    }
+    return this.#abort.signal
+  }
+
+  call(verb: string, body: BodyValue, options: CallOptions & Partial<Recipient> = {}): Promise<BodyValue> {
+    const own = options.input === undefined ? this.#inherited(options, REQUEST_EFFORT) : this.#bounds(options)
+    return this.#settings.operations.call(options.to, verb, body, merged(options, own))
+  }
+
+  stream(verb: string, body?: BodyValue, options: StreamOptions = {}): AsyncIterableIterator<BodyValue> {
+    const { streaming } = this.#settings.operations
+    assert(streaming !== undefined, 'a node has its features')
+    return streaming.stream(verb, body, merged(options, this.#bounds(options)))
+  }
+
+  #bounds({ deadline = MAX_MS }: StreamOptions) {
+    const leftMs = Math.max(1, Math.min(deadline, this.remainingMs))
+    return { deadline: leftMs, handlerSignal: this.signal, servedCall: this.#call }
+  }
+
+  request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
+    return this.call(verb, body, merged(options, { to: String(peer) }))
+  }
+
+  send(verb: string, body: BodyValue, options: SendOptions & Partial<Recipient> = {}): Promise<Receipt> {
+    const { to, timeout = DEFAULT_SEND_TIMEOUT_MS } = options
+    const leftMs = Math.max(1, Math.min(timeout, this.remainingMs))
+    const own = { timeout: leftMs, handlerSignal: this.signal, servedCall: this.#call }
+    return this.#settings.operations.send(to, verb, body, merged(options, own))
+  }
+
+  broadcast(verb: string, body?: BodyValue, options: BroadcastOptions = {}): Promise<BroadcastResult> {
+    const own = this.#inherited(options, BROADCAST_EFFORT)
+    return this.#settings.operations.broadcast(verb, body, merged(options, own))
+  }
+
+  /** The same context with another verb and kind, for built-in handlers that call a handler of the user. */
+  as(verb: string, kind: HandlerContext['kind']): Context {
+    const inner = new Context(this.#settings, this.#call, verb, kind)
+    this.signal.addEventListener('abort', () => inner.abort(this.#abortReason ?? 'cancelled'), { once: true })
+    return inner
+  }
+
+  countBegin(tally: Tally): void {
+    this.#tally = tally
+    this.#weight = tally.begin()
+    if (this.#weight > 0) this.#startedAt = this.#settings.driver.now
+  }
+
+  /** A message that was refused for lack of a place is tried elsewhere. */
+  countEnd(end: 'done' | 'full' | 'HANDLER_FAILED' | 'REJECTED', error?: unknown): void {
+    const tally = this.#tally
+    if (tally === undefined) return
+    this.#tally = undefined
+    tally.running -= 1
+    if (end === 'full') return
+    const { driver } = this.#settings
+    if (this.#weight > 0) tally.took(driver.now - this.#startedAt, this.#weight)
+    if (end === 'done') tally.succeeded()
+    else if (!this.#isStop(error)) tally.failed(driver.now, end, error)
+  }
+
+  abort(reason: Reason): void {
+    this.#abortReason = reason
+    this.#abort?.abort(abortError(this, reason))
+  }
+
+  /**
+   * Reports an error that the handler threw. When a handler stops because its signal aborted, this is not a
+   * failure; but a one-way message is then lost.
+   */
+  failed(error: unknown): void {
+    if (this.kind === 'send' || !this.#isStop(error)) this.#settings.onFailure(this, error)
+  }
+
+  #isStop(error: unknown): boolean {
+    const signal = this.#abort?.signal
+    if (signal?.aborted !== true) return false
+    // `fetch` rejects with the reason itself; timers and requests reject with an error whose cause it is.
+    return error === signal.reason || (isError(error) && error.cause === signal.reason)
+  }
+
+  #inherited(options: Partial<Effort> & { readonly deadline?: number }, defaults: Effort) {
+    // The options are checked by the call itself, which rejects instead of throwing.
+    const { timeout = defaults.timeout, retries = defaults.retries } = options
+    const wholeMs = options.deadline ?? timeout * (retries + 1)
+    return {
+      deadline: Math.max(1, Math.min(wholeMs, this.remainingMs)),
+      handlerSignal: this.signal,
+      servedCall: this.#call,
+    }
+  }
+}
+
+function nothing(): void {}
+
+function abortError({ verb, from, isFromClient }: Context, reason: Reason): ZmqnetError {
+  const why = {
+    cancelled: 'its caller cancelled it',
+    expired: 'its deadline passed',
+    closing: 'this node is closing',
+    unreachable: 'its caller is out of reach',
+    orphaned: isFromClient ? 'its client is gone' : 'the process of its caller has ended',
+  }
+  return new ZmqnetError({
+    code: reason === 'expired' ? 'EXPIRED' : reason === 'closing' ? 'CLOSED' : 'ABORTED',
+    outcome: 'unknown',
+    message: `"${verb}" of "${from}" was aborted: ${why[reason]}`,
+  })
+}

@@ -1,0 +1,35 @@
+/**
+ * Removes a dead member from the lists of all members, before they would forget it by themselves.
+ */
+
+import { foldName } from '../../base/text.ts'
+import { FORGET_VERB } from '../../core/wire/built-in-verbs.ts'
+import { ZmqnetError } from '../../errors.ts'
+import { invalid } from '../checks/options.ts'
+import type { Driver } from '../runtime/driver.ts'
+import type { NodeParts } from './parts.ts'
+
+export async function forget({ driver, operations }: NodeParts, given: string): Promise<void> {
+  const name = foldName(given)
+  const own = forgetHere(driver, name)
+  if (typeof own === 'string') throw invalid(`Cannot forget a member: ${own}`)
+  const { acked, missing } = await operations.broadcast(FORGET_VERB, name)
+  const refused = acked.find(({ reply }) => typeof reply === 'string')
+  if (refused !== undefined) throw invalid(`${refused.peer} cannot forget a member: ${refused.reply}`)
+  const silent = missing.filter(({ reason }) => reason !== 'dead').map(({ peer }) => peer)
+  if (silent.length > 0) {
+    const message = `Not all members have confirmed that they forget "${name}": ${silent.join(', ')}`
+    throw new ZmqnetError({ code: 'TIMEOUT', safeToRetry: true, message })
+  }
+  if (!own && acked.every(({ reply }) => reply === false))
+    throw invalid(`Cannot forget "${name}": no member has this name`)
+}
+
+/** Returns whether the member was known, or why it stays. */
+export function forgetHere(driver: Driver, name: string): boolean | string {
+  const { membership } = driver.core.mesh ?? {}
+  const isKnown = membership?.members.has(name) === true || membership?.introduced.has(name) === true
+  const refusal = membership?.forget(driver.now, name)
+  driver.afterCommand()
+  return refusal ?? isKnown
+}

@@ -1,0 +1,259 @@
+/**
+ * Runs the user's handlers: finds the handler of a verb, passes the decoded body and the context, and reports
+ * the result or the error to the core. The core handles deadlines, duplicates and refusals.
+ */
+
+import { assert } from '../../base/assert.ts'
+import { Task } from '../../base/deadlines.ts'
+import type { AbortReason, Call, CallOutcome } from '../../core/rpc/responder.ts'
+import { decodeBody, encodeBody } from '../../core/wire/body.ts'
+import { RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
+import { MAX_TEXT_BYTES } from '../../core/wire/limits.ts'
+import type { Body } from '../../core/wire/messages.ts'
+import type { BodyValue, Handler } from '../api/messages.ts'
+import { detached } from '../async/detached.ts'
+import { destroy, isStreamed, STREAMS } from '../calls/streaming.ts'
+import { checkVerb, invalid } from '../checks/options.ts'
+import { Refusal } from '../errors/refusal.ts'
+import { packError } from '../errors/remote-error.ts'
+import { Context, type HandlersSettings } from './context.ts'
+
+/**
+ * How long handlers run before the event loop reads new messages, in milliseconds. Until messages are read,
+ * they cannot expire or be cancelled, and heartbeats are late. A shorter time would cost throughput with fast
+ * handlers.
+ */
+const SLICE_MS = 5
+const LONG_MS = 2
+/** The longest time for which handlers wait while connections are accepted: enough for some hundreds. */
+const MAX_ACCEPTING_MS = 250
+/** A handler that runs on for so long after its signal is reported (V12). */
+const OVERDUE_MS = 5000
+
+type Failed = Extract<CallOutcome, { kind: 'failed' }>
+
+/** The outcome of a one-way message, for which nobody waits. */
+const NOTHING: CallOutcome = { kind: 'done', body: encodeBody(undefined) }
+
+/** The handlers of one node. */
+export class Handlers {
+  readonly #settings: HandlersSettings
+  readonly #handlers = new Map<string, Handler>()
+  /** The built-in handlers by verb. All except `message` begin with RESERVED_PREFIX. */
+  readonly #builtIn: Map<string, Handler>
+  /** Whether a slice is running or scheduled. */
+  #isRunning = false
+  /** How long the last slice took. After LONG_MS, more has arrived meanwhile. */
+  #lastSliceMs = 0
+
+  constructor(settings: HandlersSettings, builtIn: Map<string, Handler>) {
+    this.#settings = settings
+    this.#builtIn = builtIn
+  }
+
+  has(verb: string): boolean {
+    return this.#handlers.has(verb) || this.#builtIn.has(verb)
+  }
+
+  get(verb: string): Handler | undefined {
+    return this.#handlers.get(verb) ?? this.#builtIn.get(verb)
+  }
+
+  /** Sets a handler of the user. Throws INVALID_ARGUMENT when the verb is not allowed. */
+  set(verb: string, handler: Handler): void {
+    checkVerb(`handle ${JSON.stringify(verb)}`, verb)
+    if (verb.startsWith(RESERVED_PREFIX)) {
+      throw invalid(`Cannot handle "${verb}": verbs that begin with "${RESERVED_PREFIX}" are reserved`)
+    }
+    if (typeof handler !== 'function') throw invalid(`Cannot handle "${verb}": the handler is not a function`)
+    this.#handlers.set(verb, handler)
+  }
+
+  /** Sets a built-in handler. */
+  setReserved(verb: string, handler: Handler): void {
+    assert(verb.startsWith(RESERVED_PREFIX), `our own verbs begin with "${RESERVED_PREFIX}"`)
+    assert(!this.#builtIn.has(verb), `"${verb}" has one handler`)
+    this.#builtIn.set(verb, handler)
+  }
+
+  /** The verbs with a handler of the user. */
+  get verbs(): readonly string[] {
+    return [...this.#handlers.keys()]
+  }
+
+  delete(verb: string): boolean {
+    return this.#handlers.delete(verb)
+  }
+
+  /** Runs the handler of a call now, or in the next slice when handlers have already run for long enough. */
+  call(call: Call): void {
+    const { driver } = this.#settings
+    if (call.isUrgent) this.#begin(call)
+    else if (this.#isRunning || !driver.core.inbound.responder.hasNext) return
+    // Otherwise, a chain of own calls would never let the sockets be read (V9). And calls for slow handlers
+    // would wait unread, where their time is not counted (V8).
+    else if (call.caller.isSelf || this.#lastSliceMs >= LONG_MS) this.#runLater()
+    else this.#runSlice(driver.handingOnSince)
+  }
+
+  /**
+   * Runs the waiting handlers. When the time is over, the rest waits for the next slice, after new messages
+   * were read.
+   */
+  #runSlice(since: number): void {
+    const { driver } = this.#settings
+    const { responder } = driver.core.inbound
+    this.#isRunning = true
+    for (let { now } = driver; now - since < SLICE_MS; { now } = driver) {
+      const call = responder.next(now)
+      if (call === undefined) break
+      this.#begin(call)
+    }
+    this.#lastSliceMs = driver.now - since
+    this.#isRunning = false
+    if (responder.hasNext) this.#runLater()
+  }
+
+  /**
+   * Direct sockets accept one connection in each turn. With a slow handler in each, probes and repeated dials
+   * would pile up, and no newcomer would get a link. So a slice waits until a turn has accepted nothing, but
+   * no longer than the last slice took: a flood of connections leaves handlers half of the time.
+   */
+  #runLater(latestAt = this.#settings.driver.now + Math.min(this.#lastSliceMs, MAX_ACCEPTING_MS)): void {
+    const { driver } = this.#settings
+    const { acceptedCount } = driver.transport
+    this.#isRunning = true
+    driver.inNextTurn(() => {
+      if (driver.transport.acceptedCount !== acceptedCount && driver.now < latestAt) {
+        this.#runLater(latestAt)
+        return
+      }
+      this.#runSlice(driver.now)
+      driver.afterCommand()
+    })
+  }
+
+  /** Runs the handler of a call and reports its outcome to the core. */
+  #begin(call: Call): void {
+    const { message } = call
+    const kind = message.kind === 'send' ? 'send' : message.requestKind === 'request' ? 'call' : 'broadcast'
+    const context = new Context(this.#settings, call, message.verb, kind)
+    call.ticket = context
+    const { verb, body } = message
+    const ofUser = this.#handlers.get(verb)
+    const handler = ofUser ?? this.#builtIn.get(verb)
+    if (handler === undefined) {
+      this.#refuse(call, context, 'unknown-verb', `No handler for "${verb}"`)
+      return
+    }
+    const decoded = decodeBody(body)
+    if (!decoded.ok) {
+      this.#refuse(call, context, 'bad-body', decoded.error)
+      return
+    }
+    if (ofUser !== undefined) context.countBegin(this.#settings.operations.meter.ofHandler(verb))
+    let result: BodyValue
+    try {
+      result = detached(handler, decoded.value, context)
+      if (isThenable(result)) {
+        this.#await(call, context, result)
+        return
+      }
+    } catch (error) {
+      this.#threw(call, context, error)
+      return
+    }
+    this.#returned(call, context, result)
+  }
+
+  #await(call: Call, context: Context, result: PromiseLike<BodyValue>): void {
+    context.running = settled(result).then(
+      (value) => this.#returned(call, context, value),
+      (error: unknown) => this.#threw(call, context, error),
+    )
+  }
+
+  #end(call: Call, outcome: CallOutcome): void {
+    const { driver } = this.#settings
+    const { core, isCutOff } = call.ticket as Context
+    // What it returns or throws now is not its result. The caller learns that this node stopped (E4).
+    core.inbound.responder.finish(call, isCutOff ? undefined : outcome)
+    driver.afterCommand()
+  }
+
+  /** No handler runs. The sender of a one-way message does not learn it, so this node reports it. */
+  #refuse(call: Call, context: Context, reason: Failed['reason'], text: string): void {
+    if (call.message.kind === 'send') context.failed(withoutStack(text))
+    this.#end(call, { kind: 'failed', reason, code: '', text: text.slice(0, MAX_TEXT_BYTES) })
+  }
+
+  #returned(call: Call, context: Context, value: BodyValue): void {
+    if (call.message.kind === 'send') {
+      context.countEnd('done')
+      this.#end(call, NOTHING)
+      return
+    }
+    let body: Body
+    try {
+      if (isStreamed(value)) {
+        destroy(value)
+        throw withoutStack(`"${context.verb}" ${STREAMS}`)
+      }
+      body = encodeBody(value)
+      const limitBytes = Math.min(this.#settings.driver.core.self.maxBodyBytes, call.caller.maxBodyBytes)
+      if (body.bytes.length > limitBytes)
+        throw withoutStack(`Its reply has ${body.bytes.length} bytes, the limit is ${limitBytes}`)
+    } catch (error) {
+      this.#threw(call, context, error)
+      return
+    }
+    context.countEnd('done')
+    this.#end(call, { kind: 'done', body })
+  }
+
+  #threw(call: Call, context: Context, error: unknown): void {
+    if (error instanceof Refusal) {
+      context.countEnd(error.reason === 'overloaded' ? 'full' : 'REJECTED', error.message)
+      this.#refuse(call, context, error.reason, error.message)
+      return
+    }
+    context.countEnd('HANDLER_FAILED', error)
+    context.failed(error)
+    this.#end(call, { kind: 'failed', reason: 'handler-failed', ...packError(error) })
+  }
+
+  /** The core reports that nobody waits for a call any more, or that the node closes. */
+  abort(call: Call, reason: AbortReason): void {
+    const { ticket, caller, sequence, message } = call
+    if (!(ticket instanceof Context)) return
+    detached(() => ticket.abort(reason))
+    if (call.isUrgent) return
+    const { driver, reporter } = this.#settings
+    const event = {
+      kind: 'handler:overdue',
+      verb: message.verb,
+      from: caller.name,
+      overdueMs: OVERDUE_MS,
+    } as const
+    const check = new Task(() => caller.pending.get(sequence) !== undefined && reporter.report(event))
+    driver.schedule(check, driver.now + OVERDUE_MS)
+  }
+}
+
+/**
+ * Returns a native promise, which settles once and never throws, whatever the thenable of the handler does.
+ */
+function settled(result: PromiseLike<BodyValue>): Promise<BodyValue> {
+  return new Promise((resolve) => resolve(result))
+}
+
+/** An error that is not caused by the handler's code. A stack would show only functions of zmqnet. */
+function withoutStack(text: string): Error {
+  const error = new Error(text)
+  error.stack = `${error}`
+  return error
+}
+
+function isThenable(value: unknown): value is PromiseLike<BodyValue> {
+  return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function'
+}

@@ -1,0 +1,214 @@
+/**
+ * The host of a running node. host.ts says what each member means.
+ */
+
+import { Task } from '../../base/deadlines.ts'
+import type { Random } from '../../base/random.ts'
+import { foldName } from '../../base/text.ts'
+import { RETURN_MS } from '../../core/rpc/caller.ts'
+import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
+import type { NodeEvent } from '../api/events.ts'
+import type { BodyValue, Handler, HandlerContext } from '../api/messages.ts'
+import { detached } from '../async/detached.ts'
+import { pause } from '../async/waiting.ts'
+import type { Operations } from '../calls/operations.ts'
+import { STREAMS, type Streaming } from '../calls/streaming.ts'
+import { milliseconds } from '../checks/options.ts'
+import type { Closing } from '../closing.ts'
+import { Refusal } from '../errors/refusal.ts'
+import type { Host, ReservedHandler } from '../host.ts'
+import { lineOf } from '../report/event-text.ts'
+import { FIGURES_VERB, Figures } from '../report/stats.ts'
+import { HANDLES, peerView, peerViews } from '../report/views.ts'
+import type { Context } from './context.ts'
+import type { Handlers } from './handlers.ts'
+import type { OwnCard } from './own-card.ts'
+import type { NodeParts } from './parts.ts'
+import type { Readiness } from './readiness.ts'
+
+const MEET_MS = 10
+
+interface Parts extends NodeParts {
+  readonly card: OwnCard
+  readonly handlers: Handlers
+  readonly readiness: Readiness
+  readonly closing: Closing
+}
+
+export class NodeHost implements Host {
+  readonly name: string
+  readonly network: string
+  readonly random: Random
+  readonly work = { handled: 0, published: 0 }
+  readonly meter: Host['meter']
+  readonly #parts: Parts
+  /** By the name of a member. Each has a pending call, so the limits of calls bound them. */
+  readonly #meetings = new Map<string, Promise<void>>()
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.name = parts.settings.name
+    this.network = parts.settings.network
+    this.random = parts.world.random
+    this.meter = parts.operations.meter
+    this.handleReserved(FIGURES_VERB, () => Figures.encode(this.meter.figures()))
+    this.handleReserved(SKIP_VERB, () => undefined, { forClients: true })
+  }
+
+  readonly call: Host['call'] = (verb, body, options) =>
+    this.#parts.operations.call(options.to, verb, body, options)
+  readonly send: Host['send'] = (verb, body, options) =>
+    this.#parts.operations.send(options.to, verb, body, options)
+  readonly broadcast: Host['broadcast'] = (...args) => this.#parts.operations.broadcast(...args)
+  readonly confirmArrival: Host['confirmArrival'] = (peer) => this.#parts.operations.confirmArrival(peer)
+  readonly observe: Host['observe'] = (observer) => this.#parts.operations.observe(observer)
+  readonly announce: Host['announce'] = (key, value) => this.#parts.card.announce(key, value)
+  readonly members: Host['members'] = () => [this.#parts.card.view(), ...this.peers()]
+  readonly peers: Host['peers'] = () => peerViews(this.#parts.driver.core, this.now)
+  readonly peer: Host['peer'] = (name) => peerView(this.#parts.driver.core, this.now, name)
+  readonly on: Host['on'] = (kind, listener) => this.#parts.reporter.events.on(kind, listener)
+  readonly report: Host['report'] = (event) => this.#parts.reporter.report(event)
+  readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
+  readonly pause: Host['pause'] = (ms, ...signals) => pause(this, ms, ...signals)
+  readonly stalledMs: Host['stalledMs'] = (now) => this.#parts.driver.stalledMs(now)
+  readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)
+  readonly onClose: Host['onClose'] = (part) => this.#parts.closing.add(part)
+
+  get incarnation(): number {
+    return this.#parts.card.incarnation
+  }
+
+  get isClosing(): boolean {
+    return this.#parts.closing.hasBegun
+  }
+
+  get hasMetAll(): boolean {
+    return this.#parts.readiness.isReady && !this.isMeeting
+  }
+
+  get isMeeting(): boolean {
+    return this.#parts.driver.core.mesh?.membership.isMeeting === true
+  }
+
+  get awaitsMembers(): boolean {
+    const { peers, mesh } = this.#parts.driver.core
+    return (
+      peers.size === 0 && mesh?.membership.seeds.every(({ answeredBy }) => answeredBy === this.name) === true
+    )
+  }
+
+  reportLoss(event: NodeEvent, cure: string): void {
+    const { reporter, settings } = this.#parts
+    reporter.report(event)
+    if (settings.log === undefined && !reporter.events.isHeard(event.kind))
+      reporter.lost(cure, `${lineOf(event)[1]}; ${cure}`)
+  }
+
+  lost(kind: string, text: string): void {
+    this.#parts.reporter.lost(kind, text)
+  }
+
+  get now(): number {
+    return this.#parts.driver.now
+  }
+
+  get wallNow(): number {
+    return this.#parts.world.clock.wallNow()
+  }
+
+  after(ms: number, run: () => void): () => void {
+    return this.#parts.driver.after(ms, run)
+  }
+
+  every(ms: number, run: () => unknown): () => void {
+    const periodMs = milliseconds('ms', ms)
+    const task = new Task(() => {
+      this.#parts.driver.schedule(task, this.#parts.driver.now + periodMs)
+      new Promise((resolve) => resolve(detached(run))).catch((error: unknown) => {
+        // Errors while the node closes are expected.
+        if (!this.#parts.closing.hasBegun) this.#parts.reporter.failed('a repeated task failed', error)
+      })
+    })
+    this.#parts.driver.schedule(task, this.#parts.driver.now + periodMs)
+    return () => this.#parts.driver.schedule(task, Number.POSITIVE_INFINITY)
+  }
+
+  handle(verb: string, handler: Handler): void {
+    this.#parts.handlers.set(verb, handler)
+    try {
+      this.announce(HANDLES, this.#parts.handlers.verbs)
+    } catch (error) {
+      // Only a new verb can be one too many.
+      this.#parts.handlers.delete(verb)
+      throw error
+    }
+  }
+
+  handlerFailed({ verb, from, kind }: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void {
+    this.report({ kind: 'handler:failed', verb, from, messageKind: kind, error })
+  }
+
+  unhandle(verb: string): boolean {
+    const wasThere = this.#parts.handlers.delete(verb)
+    this.announce(HANDLES, this.#parts.handlers.verbs)
+    return wasThere
+  }
+
+  handleReserved(verb: string, handler: ReservedHandler, { forClients } = { forClients: false }): void {
+    this.#parts.handlers.setReserved(verb, (body, given) => {
+      const context = given as Context
+      if (context.isFromClient && !forClients) throw new Refusal('not-allowed', `Only members use "${verb}"`)
+      const turn = context.isFromClient ? context.turnHeader : undefined
+      if (turn === undefined) return handler(body, context)
+      return context.session.turns.take(turn, context, () => handler(body, context))
+    })
+  }
+
+  untilMet(name: unknown): Promise<void> | undefined {
+    const member = foldName(String(name))
+    const waiting = this.#meetings.get(member)
+    if (name === undefined || waiting !== undefined || !this.#mayMeet(member)) return waiting
+    const meet = async (): Promise<void> => {
+      do await this.pause(MEET_MS)
+      while (this.#mayMeet(member))
+      this.#meetings.delete(member)
+    }
+    this.#meetings.set(member, meet())
+    return this.#meetings.get(member)
+  }
+
+  #mayMeet(member: string): boolean {
+    const { card, driver } = this.#parts
+    const { peers } = driver.core
+    if (member === this.name || peers.has(member) || this.now - card.startedAt >= RETURN_MS) return false
+    return peers.size === 0 || this.isMeeting
+  }
+
+  routeStreams(streaming: Streaming): void {
+    this.#parts.operations.streaming = streaming
+  }
+
+  invoke(handler: Handler, body: BodyValue, given: HandlerContext): BodyValue {
+    const context = given as Context
+    const { streaming } = this.#parts.operations
+    const isGenerator =
+      (handler as { [Symbol.toStringTag]?: string })[Symbol.toStringTag] === 'AsyncGeneratorFunction'
+    if (context.streamHeader !== undefined && streaming !== undefined)
+      return streaming.provide(handler, body, context)
+    if (isGenerator) throw new Refusal('bad-body', `"${context.verb}" ${STREAMS}`)
+    return handler(body, context)
+  }
+
+  refusal(text: string): Error {
+    return new Refusal('overloaded', text)
+  }
+
+  maxBodyBytes(peer: string): number {
+    const { self, peers } = this.#parts.driver.core
+    return Math.min(self.maxBodyBytes, peers.get(peer)?.operations.maxBodyBytes ?? self.maxBodyBytes)
+  }
+
+  routeCalls(call: NonNullable<Operations['callAnyone']>): void {
+    this.#parts.operations.callAnyone = call
+  }
+}

@@ -1,0 +1,420 @@
+/**
+ * A member of the mesh: puts the parts of a node together, and gives them the methods of api/node.ts.
+ */
+
+import { Task } from '../../base/deadlines.ts'
+import { addressOf } from '../../base/endpoint.ts'
+import type { LoadedPeer } from '../../config/api.ts'
+import { loadPeers } from '../../config/config.ts'
+import { followPeersFile } from '../../config/peers-watch.ts'
+import type { NodeSettings } from '../../config/settings.ts'
+import type { CoreEvent } from '../../core/core.ts'
+import { DEFAULT_FORGET_MS, type Listed } from '../../core/membership/membership.ts'
+import { MESSAGE_VERB } from '../../core/wire/built-in-verbs.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { LanConnection } from '../../lan/sockets.ts'
+import type { EventOf, ListenedKind, NodeEvent } from '../api/events.ts'
+import type {
+  BodyValue,
+  BroadcastOptions,
+  BroadcastResult,
+  CallOptions,
+  Handler,
+  HandlerContext,
+  Receipt,
+  Recipient,
+  SendOptions,
+} from '../api/messages.ts'
+import type { CloseOptions, Node } from '../api/node.ts'
+import type { NodeStatus, PeerView } from '../api/views.ts'
+import { closedError, Operations, reportProgress } from '../calls/operations.ts'
+import { escapedKey, withUsersKeys } from '../checks/card-keys.ts'
+import { drainOf, invalid, milliseconds, NO_OPTIONS } from '../checks/options.ts'
+import { ClientSessions } from '../client-sessions/client-sessions.ts'
+import { Closing } from '../closing.ts'
+import { HOST, type Host } from '../host.ts'
+import { Reporter } from '../report/reporter.ts'
+import { introducedViews, peerViews, seedViews, statusLine } from '../report/views.ts'
+import { Driver } from '../runtime/driver.ts'
+import { HalfOpenCheck } from '../runtime/half-open.ts'
+import type { World } from '../runtime/world.ts'
+import { builtInVerbs } from './built-in-verbs.ts'
+import { checkCertificate, DAY_MS, saveRevocations, trySavingRevocations } from './certificates.ts'
+import { AWAITS_VERB, DrainingWork } from './deadlock-check.ts'
+import { forget, forgetHere } from './forgetting.ts'
+import { Handlers } from './handlers.ts'
+import { NameConflict } from './name-conflict.ts'
+import { NodeHost } from './node-host.ts'
+import { OwnCard } from './own-card.ts'
+import type { NodeParts } from './parts.ts'
+import { Readiness } from './readiness.ts'
+import { joinLan, listen, logStart } from './start.ts'
+
+const DEFAULT_READY_MS = 10_000
+/** Changes within this time make one status line. */
+const STATUS_DELAY_MS = 100
+
+/** Starts a node: first it listens, then it dials. Throws ADDRESS_IN_USE, or CONFIG when it cannot listen. */
+export async function startNode(settings: NodeSettings, world: World): Promise<RunningNode> {
+  const node = new MeshNode(settings, world)
+  await node.start()
+  return node
+}
+
+/** A node with the methods that are not part of the public API. */
+export interface RunningNode extends Node {
+  /**
+   * Replaces the members of the peers file while the node runs. New members are dialed, and
+   * connections to removed members end.
+   */
+  applyPeers(peers: readonly LoadedPeer[]): void
+}
+
+class MeshNode implements RunningNode {
+  readonly name: string
+  readonly #settings: NodeSettings
+  readonly #driver: Driver
+  readonly #operations: Operations
+  readonly #reporter: Reporter
+  readonly #parts: NodeParts
+  readonly #card: OwnCard
+  readonly #handlers: Handlers
+  readonly #readiness: Readiness
+  readonly #closing: Closing
+  readonly #clients: ClientSessions
+  readonly #draining: DrainingWork
+  readonly #conflict: NameConflict
+  readonly #host: Host
+  readonly #halfOpen: HalfOpenCheck
+  readonly #statusTask = new Task(() => this.#logStatus())
+  /** The members in the peers file that is in effect. */
+  #listed: readonly LoadedPeer[]
+  #closed: Promise<void> | undefined
+  #lan: LanConnection | undefined
+
+  constructor(settings: NodeSettings, world: World) {
+    const { name, log } = settings
+    this.name = name
+    this.#settings = settings
+    this.#listed = settings.peers
+    this.#driver = new Driver(
+      world,
+      {
+        onEvent: (event) => this.#onEvent(event),
+        onFault: (text, isSearch) => this.#onFault(text, isSearch === true),
+        onStranger: (connection) => {
+          const text = 'not-proven: it has no invitation to this mesh'
+          this.#reporter.report({ kind: 'security:refused', party: undefined, connection, text })
+        },
+      },
+      settings.security,
+    )
+    this.#reporter = new Reporter({
+      log,
+      now: () => this.#driver.now,
+      describe: (connection) => addressOf(this.#driver.transport.describe(connection)),
+      onChange: () => this.#onChange(),
+    })
+    this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
+    this.#operations = new Operations(this.#driver, name)
+    this.#readiness = new Readiness({
+      name,
+      driver: this.#driver,
+      isOnOneMachine: settings.isOnOneMachine === true,
+      hasLooked: () => this.#lan?.hasLooked !== false,
+    })
+    this.#parts = {
+      settings,
+      world,
+      driver: this.#driver,
+      reporter: this.#reporter,
+      operations: this.#operations,
+    }
+    this.#card = new OwnCard(this.#parts)
+    this.#closing = new Closing({ ...this.#parts, name, refuse: (...how) => this.#operations.refuse(...how) })
+    this.#closing.add({ stop: () => this.#card.withdraw() })
+    this.#clients = new ClientSessions(this.#driver)
+    this.#draining = new DrainingWork(this.#parts, () => this.#closing.hasBegun)
+    const onFailure = (context: HandlerContext, error: unknown): void =>
+      this.#host.handlerFailed(context, error)
+    this.#handlers = new Handlers({ ...this.#parts, clients: this.#clients, onFailure }, this.#builtInVerbs())
+    const parts = { ...this.#parts, card: this.#card, readiness: this.#readiness, closing: this.#closing }
+    this.#conflict = new NameConflict({ ...parts, enter: () => this.#enter() })
+    this.#host = new NodeHost({ ...parts, handlers: this.#handlers })
+    this.#host.handleReserved(AWAITS_VERB, (body, { from }) => this.#draining.answer(body, from))
+  }
+
+  #builtInVerbs(): Map<string, Handler> {
+    return builtInVerbs({
+      status: () => this.status(),
+      revoke: (name, statement) => this.#driver.revoke(name, statement),
+      saveRevocations: () => trySavingRevocations(this.#parts),
+      log: (text) => this.#reporter.info(text),
+      forget: (member, isHereOnly) =>
+        isHereOnly
+          ? forgetHere(this.#driver, member)
+          : this.forget(member).then(
+              () => true,
+              (error: Error) => error.message,
+            ),
+      messageHandler: () => this.#handlers.get(MESSAGE_VERB),
+    })
+  }
+
+  get [HOST](): Host {
+    return this.#host
+  }
+
+  get address(): string {
+    return this.#card.address
+  }
+
+  get incarnation(): number {
+    return this.#card.incarnation
+  }
+
+  async start(): Promise<void> {
+    try {
+      await this.#start()
+    } catch (error) {
+      // An open socket would keep the process running.
+      await this.#driver.close()
+      throw error
+    }
+  }
+
+  async #start(): Promise<void> {
+    const parts = this.#parts
+    const { discover, statusEveryMs } = this.#settings
+    const bound = await listen(parts, this.#card)
+    this.#enter()
+    if (discover === true) this.#lan = await joinLan(parts, this.#card, bound)
+    this.#closing.add({ end: () => this.#lan?.close() })
+    logStart(parts, this.#card, bound)
+    this.#followPeersFile()
+    this.#driver.schedule(this.#statusTask, this.#driver.now + Math.min(STATUS_DELAY_MS, statusEveryMs))
+    checkCertificate(parts)
+    this.every(DAY_MS, () => checkCertificate(parts))
+  }
+
+  /** Enters the mesh. After the name was taken, this happens again, as another incarnation. */
+  #enter(): void {
+    const { name, network, tickMs, maxBodyBytes, maxPeerBytes, maxWorkBytes, pace } = this.#settings
+    const { seeds = [], forgetMs = DEFAULT_FORGET_MS } = this.#settings
+    const { incarnation, current: card } = this.#card
+    const others = this.#listed.filter((peer) => peer.name !== name)
+    const hasDirectSockets = this.#parts.world.sockets === 'direct'
+    this.#driver.begin({
+      self: { name, role: 'node', incarnation, network, maxBodyBytes, hasDirectSockets },
+      membership: {
+        card,
+        seeds: [...seeds, ...this.#conflict.formerPeers],
+        listed: listedOf(others),
+        forgetMs,
+      },
+      tickMs,
+      pace,
+      maxPeerBytes,
+      maxWorkBytes,
+      hasVerb: (verb) => this.#handlers.has(verb),
+    })
+  }
+
+  #followPeersFile(): void {
+    const { peersPath: path, watch } = this.#settings
+    if (path === undefined || watch === false) return
+    const stop = followPeersFile({
+      path,
+      current: () => this.#listed,
+      apply: (peers) => this.applyPeers(peers),
+      onInvalid: (text) => this.#reporter.report({ kind: 'peers:invalid', text }),
+    })
+    this.#closing.add({ stop })
+  }
+
+  reload(): void {
+    if (this.#closing.hasBegun) throw closedError('read the peers again', this.name)
+    const { peersPath } = this.#settings
+    if (peersPath === undefined) {
+      const message = `Cannot read the peers of "${this.name}" again: its list is not from a file`
+      throw new ZmqnetError({ code: 'CONFIG', safeToRetry: false, message })
+    }
+    this.applyPeers(loadPeers(peersPath).peers)
+  }
+
+  applyPeers(peers: readonly LoadedPeer[]): void {
+    const [before, now] = [this.#listed, peers].map(
+      (all) => all.find(({ name }) => name === this.name)?.address,
+    )
+    if (before !== undefined && now !== undefined && now !== before)
+      this.#reporter.warn(
+        `the peers file now gives "${this.name}" the address ${now}; restart it to listen there`,
+      )
+    this.#listed = peers
+    this.#driver.setListed(listedOf(peers))
+    this.#reporter.report({ kind: 'peers:applied' })
+  }
+
+  handle(verb: string, handler: Handler): void {
+    this.#host.handle(verb, handler)
+  }
+
+  unhandle(verb: string): boolean {
+    return this.#host.unhandle(verb)
+  }
+
+  announce(key: string, value: BodyValue): void {
+    this.#card.announce(escapedKey(String(key)), value)
+  }
+
+  setLabels(labels: Readonly<Record<string, string>>): void {
+    this.#card.setLabels(labels)
+  }
+
+  call(
+    verb: string,
+    body: BodyValue,
+    options: CallOptions & Partial<Recipient> = NO_OPTIONS,
+  ): Promise<BodyValue> {
+    return this.#operations.call(options?.to, verb, body, options)
+  }
+
+  send(
+    verb: string,
+    body: BodyValue,
+    options: SendOptions & Partial<Recipient> = NO_OPTIONS,
+  ): Promise<Receipt> {
+    return this.#operations.send(options?.to, verb, body, options)
+  }
+
+  broadcast(verb: string, body?: BodyValue, options?: BroadcastOptions): Promise<BroadcastResult> {
+    return this.#operations.broadcast(verb, body, options)
+  }
+
+  events(): AsyncIterableIterator<NodeEvent> {
+    return this.#reporter.events.read()
+  }
+
+  on<K extends ListenedKind>(kind: K, listener: (event: EventOf<K>) => void): () => void {
+    return this.#reporter.events.on(kind, listener)
+  }
+
+  every(ms: number, run: () => unknown): () => void {
+    if (typeof run !== 'function') throw invalid(`Cannot repeat a task: it is ${typeof run}, not a function`)
+    return this.#host.every(ms, () => this.#closing.hasBegun || run())
+  }
+
+  members(): readonly PeerView[] {
+    return [withUsersKeys(this.#card.view()), ...this.peers()]
+  }
+
+  peers(): readonly PeerView[] {
+    return peerViews(this.#driver.core, this.#driver.now).map(withUsersKeys)
+  }
+
+  status(): NodeStatus {
+    return {
+      name: this.name,
+      problem: this.#conflict.error?.('join the mesh').message ?? '',
+      timeMs: this.#parts.world.clock.wallNow(),
+      network: this.#settings.network,
+      address: this.address,
+      sockets: this.#parts.world.sockets ?? 'libzmq',
+      incarnation: this.incarnation,
+      uptimeMs: this.#driver.now - this.#card.startedAt,
+      peers: this.peers(),
+      introduced: introducedViews(this.#driver.core),
+      seeds: seedViews(this.#driver.core, this.#settings.isOnOneMachine === true),
+      lan: this.#lan?.state,
+      refused: this.#reporter.refusals(),
+      events: this.#reporter.latest(),
+      pending: this.#driver.core.pendingCount,
+      transfers: this.#driver.core.transfers.count,
+      counters: { ...this.#driver.counters, ...this.#host.work },
+    }
+  }
+
+  forget(name: string): Promise<void> {
+    return forget(this.#parts, name)
+  }
+
+  async ready(timeout = DEFAULT_READY_MS): Promise<void> {
+    await this.#readiness.wait(milliseconds('timeout', timeout))
+  }
+
+  async close(options: CloseOptions = {}): Promise<void> {
+    const drainMs = drainOf(options)
+    // A listener to the signal of a task may call this while the first call has not returned.
+    if (!this.#closing.hasBegun) this.#closed = this.#close(drainMs)
+    await Promise.all([this.#closed, this.#closing.noteClosers()])
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #close(drainMs: number): Promise<void> {
+    this.#reporter.info(`${this.name} is closing`)
+    this.#readiness.refuse((action) => closedError(action, this.name))
+    this.#driver.schedule(this.#statusTask, Number.POSITIVE_INFINITY)
+    await this.#closing.run(drainMs)
+    this.#reporter.info(`${this.name} is closed: ${statusLine(this.status())}`)
+    this.#reporter.end()
+  }
+
+  #onEvent(event: CoreEvent): void {
+    this.#halfOpen.onEvent(event)
+    switch (event.kind) {
+      case 'call':
+        this.#handlers.call(event.call)
+        return
+      case 'call-aborted':
+        this.#handlers.abort(event.call, event.reason)
+        return
+      case 'progress':
+        reportProgress(event)
+        return
+      case 'peer-closing':
+        this.#draining.check(event.operation)
+        return
+      case 'client-presence':
+        this.#clients.change(event.caller, event.presence)
+        return
+      case 'link-refused':
+        if (event.refuse.reason === 'name-taken') this.#conflict.lose(event.link.peer, event.refuse)
+        break
+      case 'link-opened':
+        this.#conflict.confirm()
+        break
+      case 'revocations-changed':
+        saveRevocations(this.#parts)
+        return
+      case 'seed-failed':
+        this.#onFault(`seed ${event.address}: ${event.problem}`, true)
+        return
+      default:
+    }
+    this.#reporter.reportCore(event)
+  }
+
+  #onFault(text: string, isSearch: boolean): void {
+    const { isOnOneMachine, discover } = this.#settings
+    // Any program may listen on the ports of this machine where nodes look for each other, and anybody may
+    // send records in the local network.
+    if (isSearch && (isOnOneMachine === true || discover === true)) this.#reporter.debug(text)
+    else this.#reporter.warn(text)
+  }
+
+  #onChange(): void {
+    if (!this.#closing.hasBegun) this.#driver.schedule(this.#statusTask, this.#driver.now + STATUS_DELAY_MS)
+  }
+
+  #logStatus(): void {
+    this.#reporter.info(statusLine(this.status()))
+    this.#driver.schedule(this.#statusTask, this.#driver.now + this.#settings.statusEveryMs)
+  }
+}
+
+function listedOf(peers: readonly LoadedPeer[]): readonly Listed[] {
+  return peers.map(({ name, address }) => ({ name, addresses: [address] }))
+}

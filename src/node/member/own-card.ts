@@ -1,0 +1,148 @@
+/**
+ * What a node says about itself: its incarnation, addresses, labels and announced values.
+ */
+
+import { addressOf, parseAddress } from '../../base/endpoint.ts'
+import { type Incarnation, newIncarnation } from '../../base/ids.ts'
+import { type Card, CLOSING, encodeCard } from '../../core/membership/card.ts'
+import type { BodyValue } from '../api/messages.ts'
+import type { PeerView } from '../api/views.ts'
+import { invalid } from '../checks/options.ts'
+import { HANDLES } from '../report/views.ts'
+import type { NodeParts } from './parts.ts'
+
+/** The version of zmqnet that a node reports to the others; the same as in package.json. */
+export const VERSION = '0.4.0'
+
+export class OwnCard {
+  readonly name: string
+  readonly startedAt: number
+  incarnation: Incarnation
+  readonly #parts: NodeParts
+  /** Where it listens. */
+  #address = ''
+  /** Where peers reach this node. */
+  #addresses: readonly string[] = []
+  #labels: Readonly<Record<string, string>>
+  #announced: Readonly<Record<string, BodyValue>> = {}
+  #isChanged = false
+
+  constructor(parts: NodeParts) {
+    this.#parts = parts
+    this.name = parts.settings.name
+    this.startedAt = parts.driver.now
+    this.#labels = parts.settings.labels ?? {}
+    this.incarnation = this.renew()
+  }
+
+  get address(): string {
+    // Nobody can dial all interfaces.
+    return parseAddress(this.#address).ok ? this.#address : addressOf(this.#addresses[0] ?? '')
+  }
+
+  get current(): Card {
+    return this.#with({})
+  }
+
+  /** Makes this node another incarnation. */
+  renew(): Incarnation {
+    const { clock, random } = this.#parts.world
+    this.incarnation = newIncarnation(clock.wallNow(), random.below(2048))
+    return this.incarnation
+  }
+
+  /** The node listens on `address`, and peers reach it at `addresses`. */
+  place(address: string, addresses: readonly string[]): void {
+    const hasMoved = this.#address !== '' && addresses.join() !== this.#addresses.join()
+    this.#address = address
+    this.#addresses = addresses
+    if (hasMoved) this.#changed()
+  }
+
+  /** This node in the list of members. It has no link to itself, so nothing is measured. */
+  view(): PeerView {
+    const isSecure = this.#parts.driver.credentials !== undefined
+    return {
+      name: this.name,
+      address: this.address,
+      addresses: this.#addresses.map(addressOf),
+      handles: this.#announced[HANDLES] ?? [],
+      announced: this.#announced,
+      labels: this.#labels,
+      version: VERSION,
+      state: 'alive',
+      busy: false,
+      hung: false,
+      link: 'open',
+      problem: undefined,
+      rttMs: undefined,
+      incarnation: this.incarnation,
+      lastSeenMs: 0,
+      outages: { count: 0, longestMs: 0, totalMs: 0 },
+      openMs: this.#parts.driver.now - this.startedAt,
+      encrypted: isSecure,
+      proven: isSecure,
+    }
+  }
+
+  announce(key: string, value: BodyValue): void {
+    const { [key]: _, ...others } = this.#announced
+    const announced = value === undefined ? others : { ...others, [key]: value }
+    this.#with({ announced })
+    this.#announced = announced
+    this.#changed()
+  }
+
+  /** The others see no verbs of this node any more. The node itself does, for the work that it finishes. */
+  withdraw(): void {
+    this.#announced = { ...this.#announced, [CLOSING]: true }
+    this.#changed()
+  }
+
+  setLabels(labels: Readonly<Record<string, string>>): void {
+    const copy = { ...labels }
+    this.#with({ labels: copy })
+    this.#labels = copy
+    this.#changed()
+  }
+
+  /** What this node says about itself. Throws INVALID_ARGUMENT when the others would refuse it. */
+  #with(change: Partial<Pick<Card, 'labels' | 'announced'>>): Card {
+    const card = {
+      name: this.name,
+      incarnation: this.incarnation,
+      revision: 1,
+      addresses: this.#addresses,
+      labels: this.#labels,
+      version: VERSION,
+      announced: this.#announced,
+      pattern: this.#parts.settings.pattern,
+      ...change,
+    }
+    try {
+      // The number of a later revision takes more bytes.
+      encodeCard({ ...card, revision: Number.MAX_SAFE_INTEGER })
+    } catch (error) {
+      throw invalid((error as Error).message, error)
+    }
+    return card
+  }
+
+  /** All changes of one turn make one revision of the card. */
+  #changed(): void {
+    if (this.#isChanged) return
+    this.#isChanged = true
+    this.#parts.driver.inNextTurn(() => {
+      this.#isChanged = false
+      try {
+        const own = this.#announced
+        const announced = own[CLOSING] === true ? { ...own, [HANDLES]: [] } : own
+        const change = { addresses: this.#addresses, labels: this.#labels, announced }
+        this.#parts.driver.core.mesh?.membership.change(this.#parts.driver.now, change)
+        this.#parts.driver.afterCommand()
+      } catch (error) {
+        this.#parts.reporter.warn(`The other members do not learn what changed: ${String(error)}`)
+      }
+    })
+  }
+}

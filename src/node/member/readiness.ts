@@ -1,0 +1,121 @@
+/**
+ * `ready()`: a node is ready when it has met the listed members and those that its seeds know. Not all of
+ * this is an event, so it is checked again and again while somebody waits.
+ */
+
+import { Task } from '../../base/deadlines.ts'
+import { addressOf } from '../../base/endpoint.ts'
+import type { Peer } from '../../core/peers/peer.ts'
+import { ZmqnetError } from '../../errors.ts'
+import { rejection } from '../errors/rejection.ts'
+import type { Driver } from '../runtime/driver.ts'
+
+const CHECK_MS = 10
+/** What `ready` does, for errors. */
+const READY = 'get ready'
+
+/** One call of `ready` that waits. */
+interface Wait {
+  readonly resolve: (failure?: Promise<never>) => void
+  readonly timeoutMs: number
+  readonly endsAt: number
+}
+
+export interface ReadinessParts {
+  readonly name: string
+  readonly driver: Driver
+  /** The seeds are the usual ports of this machine, where other programs may listen. */
+  readonly isOnOneMachine: boolean
+  /** Whether the node has searched the local network, or does not search there. */
+  readonly hasLooked: () => boolean
+}
+
+export class Readiness {
+  readonly #parts: ReadinessParts
+  readonly #waits = new Set<Wait>()
+  readonly #task = new Task(() => this.#check())
+  readonly #features: ((ms: number) => Promise<void>)[] = []
+  #refusal: ((action: string) => ZmqnetError) | undefined
+
+  constructor(parts: ReadinessParts) {
+    this.#parts = parts
+  }
+
+  get isReady(): boolean {
+    return this.#missing().length === 0 && this.#hasFoundMesh()
+  }
+
+  /** Adds the wait of a feature. */
+  add(wait: (ms: number) => Promise<void>): void {
+    this.#features.push(wait)
+  }
+
+  /** Resolves when the node is ready, or rejects with TIMEOUT, which says what is missing. */
+  async wait(timeoutMs: number): Promise<void> {
+    if (this.#refusal !== undefined) throw this.#refusal(READY)
+    const { driver } = this.#parts
+    const endsAt = driver.now + timeoutMs
+    await new Promise((resolve) => {
+      this.#waits.add({ resolve, timeoutMs, endsAt })
+      this.#check()
+    })
+    for (const wait of this.#features) await wait(endsAt - driver.now)
+  }
+
+  /** Ends all waits with this error, also later ones. Undefined allows them again. */
+  refuse(makeError: ((action: string) => ZmqnetError) | undefined): void {
+    this.#refusal = makeError
+    if (makeError === undefined) return
+    for (const { resolve } of this.#waits) resolve(rejection(() => makeError(READY)))
+    this.#waits.clear()
+  }
+
+  #check(): void {
+    const { driver } = this.#parts
+    const { isReady } = this
+    for (const wait of this.#waits) {
+      if (isReady) wait.resolve()
+      else if (driver.now >= wait.endsAt) wait.resolve(rejection(() => this.#timeout(wait.timeoutMs)))
+      else continue
+      this.#waits.delete(wait)
+    }
+    if (this.#waits.size > 0) driver.schedule(this.#task, driver.now + CHECK_MS)
+  }
+
+  /** The listed peers that are not there. */
+  #missing(): readonly Peer[] {
+    const { core } = this.#parts.driver
+    const members = core.mesh?.membership.members
+    return [...core.peers.values()].filter(({ name, life, link }) => {
+      const isThere = life.state === 'alive' && link.state === 'open'
+      return !isThere && members?.get(name)?.isListed === true
+    })
+  }
+
+  /** Whether a seed has answered, and everybody on its list was met or tried; or there is nobody to find. */
+  #hasFoundMesh(): boolean {
+    const { name, driver, isOnOneMachine, hasLooked } = this.#parts
+    const { membership } = driver.core.mesh ?? {}
+    if (membership === undefined || membership.hasMetAll) return true
+    if (!hasLooked()) return false
+    return membership.seeds.every(({ source, answeredBy, problem }) => {
+      const mayBeWrong = isOnOneMachine || source === 'lan'
+      return answeredBy === name || (mayBeWrong && problem !== '')
+    })
+  }
+
+  #timeout(timeoutMs: number): ZmqnetError {
+    const { name, driver } = this.#parts
+    const each = this.#missing().map(
+      ({ name, life, link }) => `${name} is ${life.state} (link ${link.state})`,
+    )
+    if (!this.#hasFoundMesh()) {
+      for (const { address, answeredBy, problem } of driver.core.mesh?.membership.seeds ?? [])
+        each.push(`seed ${addressOf(address)}: ${answeredBy === '' ? problem || 'no answer' : answeredBy}`)
+    }
+    return new ZmqnetError({
+      code: 'TIMEOUT',
+      message: `"${name}" was not ready within ${timeoutMs} ms: ${each.join(', ')}`,
+    })
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * The start of a node: it listens, finds out where others reach it, and says so in the log.
+ */
+
+import { addressOf, isLocal } from '../../base/endpoint.ts'
+import { splitKey } from '../../base/keys.ts'
+import { misspelt } from '../../base/spelling.ts'
+import type { NodeSettings } from '../../config/settings.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { LanConnection } from '../../lan/sockets.ts'
+import { watchAddresses } from '../runtime/address-watch.ts'
+import type { OwnCard } from './own-card.ts'
+import type { NodeParts } from './parts.ts'
+
+/** Returns the endpoint that was bound. Throws ADDRESS_IN_USE, or CONFIG when the node cannot listen. */
+export async function listen(parts: NodeParts, card: OwnCard): Promise<string> {
+  const { settings, driver } = parts
+  const listed = listedAddress(settings)
+  let bound: string
+  try {
+    bound = await driver.transport.listen(settings.bind, listed && splitKey(listed).endpoint)
+  } catch (cause) {
+    throw listenError(settings.name, settings.bind, cause)
+  }
+  await locate(parts, card, bound)
+  const warn = (error: unknown): void => parts.reporter.warn(`cannot find its new address: ${String(error)}`)
+  if (!isLocal(bound)) watchAddresses(driver, parts.world, () => locate(parts, card, bound).catch(warn))
+  return bound
+}
+
+export function joinLan(parts: NodeParts, card: OwnCard, bound: string): Promise<LanConnection> | undefined {
+  const { settings, world, driver, reporter } = parts
+  return world.joinLan?.({
+    driver,
+    network: settings.network,
+    key: settings.security?.certificate.curveKey ?? '',
+    bound,
+    random: world.random,
+    warn: (text) => reporter.warn(`cannot search everywhere in the local network: ${text}`),
+    moved: () => locate(parts, card, bound),
+  })
+}
+
+export function logStart(parts: NodeParts, card: OwnCard, bound: string): void {
+  const { settings, driver, reporter } = parts
+  const listens = `${settings.name} listens on ${addressOf(bound)}`
+  reporter.info(`${listens} in network ${settings.network}, ${driver.core.peers.size} peers`)
+  logSurprises(parts, card)
+  const risk = 'whoever reaches it can read everything and speak for anybody'
+  if (settings.isOpen === true) reporter.warn(`${listens} without an invitation: ${risk}`)
+}
+
+/** Finds where peers reach this node (D5). A socket that listens on all interfaces does not say it. */
+async function locate({ settings, world }: NodeParts, card: OwnCard, bound: string): Promise<void> {
+  const { advertise, seeds = [], discover = false, isOnOneMachine, security } = settings
+  const listed = listedAddress(settings)
+  // The usual ports of this machine do not say where other machines reach it.
+  const known = isOnOneMachine === true ? [] : seeds
+  const addresses = advertise ??
+    (listed ? [listed] : await world.addressesOf?.(bound, known, discover)) ?? [bound]
+  // In secure mode, an address contains the key of its node.
+  const keyed = (address: string): string =>
+    security === undefined ? address : `${security.certificate.curveKey}@${splitKey(address).endpoint}`
+  card.place(addressOf(keyed(bound)), addresses.map(keyed))
+}
+
+function listedAddress({ peers, name }: NodeSettings): string | undefined {
+  return peers.find((peer) => peer.name === name)?.address
+}
+
+/** Says what a user may not expect: an unlisted name, or nobody to find. */
+function logSurprises({ settings, reporter }: NodeParts, card: OwnCard): void {
+  const { peers, seeds = [], isOnOneMachine, isOpen, network, security } = settings
+  const names = peers.map((peer) => peer.name)
+  if (!names.includes(settings.name) && names.length > 0) {
+    const meant = misspelt(settings.name, names)
+    const hint = meant === undefined ? '' : `; did you mean "${meant}"?`
+    reporter.warn(`${settings.name} joins, but is not in the peers list: ${names.join(', ')}${hint}`)
+  }
+  // Nodes of one machine find each other.
+  const isFound = seeds.length > 0 && (isOnOneMachine !== true || isOpen !== true)
+  if (names.every((name) => name === settings.name) && !isFound) {
+    const open = isOpen === true ? ' --insecure' : ''
+    const access = security === undefined ? `--network ${network}${open}` : '--invite FILE'
+    const address = addressOf(card.current.addresses[0] ?? '')
+    reporter.info(`others can join with: zmqnet serve --seed ${address} ${access}`)
+  }
+  if (isOnOneMachine === true) reporter.debug('it looks for other nodes on this machine')
+}
+
+function listenError(name: string, bind: string, cause: unknown): ZmqnetError {
+  const { code, message = String(cause) } = Object(cause) as Partial<NodeJS.ErrnoException>
+  const isTaken = code === 'EADDRINUSE'
+  let why = isTaken ? 'the address is in use' : message
+  if (code === 'EADDRNOTAVAIL')
+    why =
+      'this machine does not have this address; listen on another one, such as bind: "*:7001" (serve --bind)'
+  return new ZmqnetError({
+    code: isTaken ? 'ADDRESS_IN_USE' : 'CONFIG',
+    safeToRetry: isTaken,
+    message: `Cannot start "${name}" on ${addressOf(bind)}: ${why}`,
+    cause,
+  })
+}

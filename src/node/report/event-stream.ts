@@ -1,0 +1,98 @@
+/**
+ * Delivers events to listeners and async iterators. Each iterator has a limited queue of its own. So a slow
+ * reader uses a limited amount of memory, and gets an event that says how many it has lost.
+ */
+
+import type { EventOf, ListenedKind, NodeEvent } from '../api/events.ts'
+import { detached } from '../async/detached.ts'
+import { DONE, PullIterator } from '../async/iterator.ts'
+import { invalid } from '../checks/options.ts'
+import { EVENT_NAMES } from './event-text.ts'
+
+/** The most events that wait for one reader. At a few hundred bytes each, this is well below 1 MiB. */
+const MAX_WAITING = 1024
+
+/** The events that wait for one reader. */
+interface Reader {
+  readonly waiting: NodeEvent[]
+  lost: number
+  readonly wake: () => void
+}
+
+/** A listener for the events of one kind. */
+interface Listener {
+  readonly kind: ListenedKind
+  readonly call: (event: never) => void
+}
+
+/** All readers and listeners of one node's events. */
+export class EventStream {
+  readonly #readers = new Set<Reader>()
+  readonly #listeners = new Set<Listener>()
+  readonly #onFailure: (kind: ListenedKind, error: unknown) => void
+  #isEnded = false
+
+  /** `onFailure` gets the errors that listeners throw. */
+  constructor(onFailure: (kind: ListenedKind, error: unknown) => void) {
+    this.#onFailure = onFailure
+  }
+
+  push(event: NodeEvent): void {
+    for (const reader of this.#readers) {
+      if (reader.waiting.length < MAX_WAITING) reader.waiting.push(event)
+      else reader.lost += 1
+      reader.wake()
+    }
+    for (const { kind, call } of this.#listeners) {
+      if (kind !== event.kind) continue
+      try {
+        detached(call, event as never)
+      } catch (error) {
+        this.#onFailure(kind, error)
+      }
+    }
+  }
+
+  /** Whether the program learns of events of this kind. */
+  isHeard(kind: NodeEvent['kind']): boolean {
+    return [...this.#listeners].some((listener) => listener.kind === kind)
+  }
+
+  /** Returns a function that removes the listener. */
+  on<K extends ListenedKind>(kind: K, call: (event: EventOf<K>) => void): () => void {
+    if (typeof call !== 'function')
+      throw invalid(`Cannot listen to "${kind}": the listener is not a function`)
+    EVENT_NAMES.check(String(kind))
+    const listener = { kind, call }
+    if (!this.#isEnded) this.#listeners.add(listener)
+    return () => {
+      this.#listeners.delete(listener)
+    }
+  }
+
+  /** All events from now on. */
+  read(): AsyncIterableIterator<NodeEvent> {
+    const reader: Reader = { waiting: [], lost: 0, wake: () => events.wake() }
+    const events = new PullIterator<NodeEvent>({
+      take: () => this.#take(reader),
+      end: () => void this.#readers.delete(reader),
+    })
+    this.#readers.add(reader)
+    return events
+  }
+
+  #take(reader: Reader): IteratorResult<NodeEvent, undefined> | undefined {
+    const event = reader.waiting.shift()
+    if (event !== undefined) return { done: false, value: event }
+    const count = reader.lost
+    reader.lost = 0
+    if (count > 0) return { done: false, value: { kind: 'events:lost', count } }
+    return this.#isEnded ? DONE : undefined
+  }
+
+  end(): void {
+    this.#isEnded = true
+    for (const { wake } of this.#readers) wake()
+    this.#listeners.clear()
+  }
+}

@@ -1,0 +1,164 @@
+/**
+ * The events of a node in words, for the log and for the live page. A new event needs one entry here, and
+ * both show it.
+ */
+
+import { isError } from '../../base/realm.ts'
+import { printable, printableStack } from '../../base/text.ts'
+import type { Logger } from '../../config/api.ts'
+import { formatDuration } from '../../config/duration.ts'
+import { KnownNames } from '../../config/mistakes.ts'
+import type { EventOf, NodeEvent } from '../api/events.ts'
+import { messageOf } from '../errors/remote-error.ts'
+
+/**
+ * The last part is set when others can cause such events at any rate. Then warnings with the same cause are
+ * limited.
+ */
+type Line = readonly [level: keyof Logger, text: string, cause?: string]
+
+const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } = {
+  'member:joined': ({ member }) => ['info', `${member} is a member now`],
+  'member:changed': ({ member }) => ['debug', `the card of ${member} has changed`],
+  'member:forgotten': ({ member }) => ['info', `${member} is forgotten`],
+  'name:taken': ({ text }) => ['error', text],
+  'peer:alive': ({ peer, lostMs }) => {
+    const again = lostMs === undefined ? '' : ` again after ${formatDuration(lostMs)}`
+    return ['info', `peer ${peer} is alive${again}`]
+  },
+  'peer:suspect': ({ peer, text }) => ['info', `peer ${peer} is suspect: ${text}`],
+  'peer:dead': ({ peer, text }) => ['warn', `peer ${peer} is dead: ${text}`],
+  'peer:left': ({ peer }) => ['info', `peer ${peer} has left`],
+  // The status line shows this, too.
+  'peer:busy': ({ peer, busy }) => [
+    'debug',
+    `peer ${peer} is ${busy ? 'busy: its event loop lags' : 'not busy'}`,
+  ],
+  'peer:hung': ({ peer, quietMs }) => [
+    'warn',
+    `peer ${peer} hangs: its event loop has been blocked for ${formatDuration(quietMs)}`,
+  ],
+  'peer:slow': ({ peer, slow, queuedBytes }) =>
+    slow
+      ? ['warn', `peer ${peer} is slow: it does not read its messages (${queuedBytes} bytes)`]
+      : ['info', `peer ${peer} is no longer slow`],
+  'peer:restarted': ({ peer }) => ['info', `peer ${peer} restarted`],
+  'link:up': ({ peer }) => ['debug', `link to ${peer} is open`],
+  'link:down': ({ peer, cause }) => ['debug', `link to ${peer} is down: ${cause}`],
+  'link:refused': ({ peer, reason, text }) => [
+    'warn',
+    `peer ${peer} refused this node (${reason}): ${text}`,
+    peer,
+  ],
+  'link:reset': ({ peer, text }) => ['warn', `link to ${peer} is reset: ${text}`, peer],
+  'hello:refused': ({ name, connection, reason, text }) => [
+    // Nodes of other networks come by when they search this machine, and a closing node refuses everybody.
+    // Members dial the port of a node that has left, which is often ours now. They report it if it matters.
+    reason === 'network' || reason === 'closing' || reason === 'wrong-node' ? 'debug' : 'warn',
+    `${connection}: "${name}" was refused (${reason}: ${text})`,
+    // Who wants a name that is taken asks again on new connections. Other parties may use many names.
+    reason === 'name-taken' ? name : connection,
+  ],
+  violation: ({ connection, text }) => ['warn', `${connection} broke the protocol: ${text}`, connection],
+  'security:refused': ({ party, connection, text }) => {
+    const who = party === undefined ? '' : ` as "${party}"`
+    return ['warn', `${connection}: refused${who}: ${text}`, `${party}`]
+  },
+  'peers:applied': () => ['info', 'the peers file was read again, and is now in effect'],
+  'peers:invalid': ({ text }) => [
+    'error',
+    `the peers file changed, but cannot be used: ${text.replaceAll('\n ', '')}`,
+  ],
+  'handler:failed': ({ verb, from, messageKind }) => [
+    'warn',
+    messageKind === 'task'
+      ? `the task "${verb}" failed`
+      : `the handler of "${verb}" failed on a ${messageKind} from ${from}`,
+  ],
+  'handler:overdue': ({ verb, from, overdueMs }) => [
+    'warn',
+    `the handler of "${verb}" still runs ${formatDuration(overdueMs)} after ${from} gave up; ` +
+      'pass context.signal to what it awaits',
+    verb,
+  ],
+  'channel:lost': ({ channel, peer, direction, count, reason }) => [
+    'warn',
+    `messages of ${channel} ${direction === 'out' ? 'to' : 'from'} ${peer} are lost (${reason}): ${count}`,
+    `${peer} ${reason}`,
+  ],
+  'provider:avoided': ({ verb, peer, avoided }) =>
+    avoided
+      ? ['warn', `${peer} keeps failing at "${verb}", and is avoided`, `${peer} ${verb}`]
+      : ['info', `${peer} gets calls of "${verb}" again`],
+  'topic:gap': ({ topic, filter, from, reason }) => [
+    'warn',
+    `messages of ${from} on "${topic ?? filter}" are missing: ${reason}`,
+    from,
+  ],
+  'service:missing': ({ verb, text }) => ['warn', `"${verb}" is missing: ${text}`],
+  'service:available': ({ verb }) => ['info', `"${verb}" is available again`],
+  'store:problem': ({ text }) => ['warn', `the store cannot be used: ${text}`, 'store'],
+  'store:incomplete': ({ text }) => ['warn', text],
+  'store:available': () => ['info', 'the store works again'],
+  'retained:problem': ({ text }) => ['warn', text, 'retained'],
+  'mqtt:refused': ({ device, address, text }) => [
+    'warn',
+    `MQTT device ${device === '' ? '' : `"${device}" `}at ${address}: ${text}`,
+    // A device chooses its id, its topics and its lengths, so they do not make another cause.
+    `${address.replace(/:\d+$/, '')} ${text.replace(/".*"|\d+/gs, '')}`,
+  ],
+  'mqtt:replaced': ({ device, address, node }) => [
+    'warn',
+    `MQTT device "${device}" at ${address} is disconnected: a connection at ${node} has its client id now`,
+    node,
+  ],
+  'mqtt:dropped': ({ device, count, text }) => [
+    'warn',
+    `MQTT ${device === '' ? 'devices' : `device "${device}"`}: ${text}` +
+      (count > 0 ? `; lost messages: ${count}` : ''),
+    text.replace(/".*"/s, ''),
+  ],
+  'mqtt:users': ({ fault }) =>
+    fault === undefined
+      ? ['info', 'the MQTT users file was read again, and is now in effect']
+      : ['error', `the MQTT users file changed, but the former users stay: ${fault.replaceAll('\n ', '')}`],
+  'mqtt:certificate': ({ fault }) =>
+    fault === undefined
+      ? ['info', 'the TLS files of the MQTT endpoint were read again, and new connections use them']
+      : ['error', `the TLS files of the MQTT endpoint changed, but the former ones stay: ${fault}`],
+  'mqtt:bridge': ({ url, connected, text }) => {
+    const line = `the MQTT bridge to ${url}: ${text}`
+    return connected ? ['info', line] : ['warn', line, `${url} ${text}`]
+  },
+  'events:lost': ({ count }) => ['warn', `${count} events are not shown`],
+}
+
+export const EVENT_NAMES = new KnownNames('on()', Object.keys(LINES).join(' '), { noun: 'event' })
+
+/** The text is one printable line. Only the stack of an error adds more. */
+export function lineOf(event: NodeEvent): Line {
+  // TypeScript does not see that the function fits the event.
+  const [level, text, ...cause] = (LINES[event.kind] as (event: NodeEvent) => Line)(event)
+  return [level, printable(text) + ('error' in event ? `: ${traceOf(event.error)}` : ''), ...cause]
+}
+
+/** The longest stack in the log. It is limited because the message of an error may contain a whole body. */
+const MAX_TRACE_LENGTH = 8192
+const MAX_CAUSES = 5
+
+/**
+ * The stack of an error and of its causes. The value may be anything, because JavaScript can throw any value.
+ */
+export function traceOf(error: unknown): string {
+  const traces: string[] = []
+  try {
+    let cause = error
+    do {
+      traces.push(isError(cause) ? printableStack(cause) : printable(messageOf(cause)))
+      cause = isError(cause) ? cause.cause : undefined
+    } while (cause !== undefined && traces.length <= MAX_CAUSES)
+  } catch {
+    traces.push('a value that cannot be converted to text')
+  }
+  return traces.join('\ncaused by ').slice(0, MAX_TRACE_LENGTH)
+}

@@ -1,0 +1,100 @@
+/**
+ * Counts the calls that a node makes and handles, by verb, and collects the figures of its features. It is
+ * always on, so that the live page shows trouble as soon as it opens. Verbs of zmqnet itself do not count.
+ */
+
+import { Task } from '../../base/deadlines.ts'
+import { RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
+import type { Driver } from '../runtime/driver.ts'
+import { type Figures, OTHER_VERBS } from './stats.ts'
+import { SLOT_MS, Tally } from './tally.ts'
+
+/** The verbs with a row, for calls and for handlers each. Further ones share one. */
+const MAX_VERBS = 256
+/** So many of them may be verbs that no member has answered. Mistakes must not push out the real ones. */
+const MAX_UNKNOWN_VERBS = 32
+const MAX_VERB_LENGTH = 256
+
+type Clock = Pick<Driver, 'now' | 'schedule'>
+
+export class Meter {
+  readonly #clock: Clock
+  readonly #called = new Map<string, Tally>()
+  readonly #handled = new Map<string, Tally>()
+  readonly #sources: (() => Partial<Figures>)[] = []
+  readonly #turning = new Task(() => this.#turn())
+  #isTurning = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Adds the figures of a feature. They are made only when somebody asks. */
+  add(source: () => Partial<Figures>): void {
+    this.#sources.push(source)
+  }
+
+  /** A call of this node has succeeded. A one-way message has no duration: its handler runs later. */
+  succeeded(verb: string, ms: number | undefined): void {
+    const tally = this.#ofCall(verb, ms !== undefined)
+    tally?.succeeded()
+    if (ms !== undefined) tally?.took(ms)
+  }
+
+  /** A call of this node has failed. It does not count when the caller itself gave it up. */
+  failed(verb: string, { code, message }: { code: string; message: string }, ms?: number): void {
+    if (code === 'ABORTED' || code === 'CLOSED') return
+    const tally = this.#ofCall(typeof verb === 'string' ? verb : OTHER_VERBS, code === 'HANDLER_FAILED')
+    tally?.failed(this.#clock.now, code, message)
+    if (ms !== undefined) tally?.took(ms)
+  }
+
+  /** The tally of a verb for which the user has set a handler. */
+  ofHandler(verb: string): Tally {
+    const all = this.#handled
+    return all.get(verb) ?? this.#open(all, all.size < MAX_VERBS ? verb : OTHER_VERBS)
+  }
+
+  figures(): Figures {
+    const { now } = this.#clock
+    const list = (all: Map<string, Tally>) => [...all].map(([verb, tally]) => tally.figures(now, verb))
+    const own = { called: list(this.#called), handled: list(this.#handled) }
+    const ofFeatures = this.#sources.map((source) => source())
+    return Object.assign({ queues: [], subscriptions: [], tasks: [], ...own }, ...ofFeatures)
+  }
+
+  #ofCall(verb: string, isKnown: boolean): Tally | undefined {
+    let tally = this.#called.get(verb)
+    if (tally === undefined) {
+      if (verb.startsWith(RESERVED_PREFIX)) return undefined
+      tally = this.#open(this.#called, this.#hasRoom(verb, isKnown) ? verb : OTHER_VERBS)
+    }
+    tally.isKnown ||= isKnown
+    return tally
+  }
+
+  #hasRoom(verb: string, isKnown: boolean): boolean {
+    if (this.#called.size >= MAX_VERBS || verb.length > MAX_VERB_LENGTH) return false
+    return isKnown || [...this.#called.values()].filter((each) => !each.isKnown).length < MAX_UNKNOWN_VERBS
+  }
+
+  #open(all: Map<string, Tally>, verb: string): Tally {
+    const tally = all.get(verb) ?? new Tally(this.#clock.now)
+    all.set(verb, tally)
+    if (!this.#isTurning) this.#plan()
+    return tally
+  }
+
+  #turn(): void {
+    const { now } = this.#clock
+    for (const all of [this.#called, this.#handled])
+      for (const [verb, tally] of all) if (!tally.turn(now)) all.delete(verb)
+    this.#plan()
+  }
+
+  /** An idle node has no timer for this. */
+  #plan(): void {
+    this.#isTurning = this.#called.size + this.#handled.size > 0
+    if (this.#isTurning) this.#clock.schedule(this.#turning, this.#clock.now + SLOT_MS)
+  }
+}

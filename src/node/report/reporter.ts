@@ -1,0 +1,254 @@
+/**
+ * Reports what happens to a node: as events for programs, and as log lines for people.
+ */
+
+import type { ConnectionId } from '../../base/ids.ts'
+import { printable } from '../../base/text.ts'
+import type { Logger } from '../../config/api.ts'
+import type { CoreEvent } from '../../core/core.ts'
+import type { NodeEvent } from '../api/events.ts'
+import type { EventView, RefusedView } from '../api/views.ts'
+import { EventStream } from './event-stream.ts'
+import { lineOf, traceOf } from './event-text.ts'
+
+/** Refused parties that the status shows. */
+const MAX_REFUSALS = 32
+/** Events that the status shows, and the longest text of one. */
+const MAX_EVENTS = 32
+const MAX_EVENT_LENGTH = 300
+/** These events change the status line. */
+const IS_CHANGE = /^(member|peer):|^(link:up|link:down|peers:applied)$/
+
+/** What a reporter needs. */
+export interface ReporterSettings {
+  readonly log: Logger | undefined
+  readonly now: () => number
+  readonly describe: (connection: ConnectionId) => string
+  /** Something changed that is part of the status line. */
+  readonly onChange: () => void
+}
+
+/** The reporter of one node or client. */
+export class Reporter {
+  readonly events = new EventStream((kind, error) => this.failed(`a listener to "${kind}" failed`, error))
+  readonly #settings: ReporterSettings
+  readonly #refusals = new Map<string, Omit<RefusedView, 'agoMs'> & { readonly at: number }>()
+  readonly #latest: { readonly text: string; readonly at: number }[] = []
+  /** The kinds of loss that were reported. They are named in the code, so they are few. */
+  readonly #losses = new Set<string>()
+  readonly #warnings: Warnings
+  /** Separate from the other warnings, so that unknown peers cannot use up its limit. */
+  readonly #failures: Warnings
+
+  constructor(settings: ReporterSettings) {
+    this.#settings = { ...settings, log: guarded(settings.log) }
+    this.#warnings = new Warnings((text) => this.#settings.log?.warn(text))
+    this.#failures = new Warnings((text) => {
+      if (this.#settings.log === undefined) process.emitWarning(text, 'ZmqnetWarning')
+      else this.#settings.log.warn(text)
+    })
+  }
+
+  debug(text: string): void {
+    this.#settings.log?.debug(printable(text))
+  }
+
+  info(text: string): void {
+    this.#settings.log?.info(printable(text))
+  }
+
+  /** Logs a warning that may be frequent. */
+  warn(text: string, cause?: string): void {
+    this.#warnings.warn(this.#settings.now(), printable(text), cause)
+  }
+
+  /** Work or data is lost. Without a log, the process gets one warning for each kind of loss. */
+  lost(kind: string, text: string): void {
+    if (this.#settings.log !== undefined) this.warn(text, kind)
+    else if (!this.#losses.has(kind)) process.emitWarning(printable(text), 'ZmqnetWarning')
+    this.#losses.add(kind)
+  }
+
+  /** Code of the user threw an error, and only this report exists. */
+  failed(what: string, error: unknown): void {
+    this.#failures.warn(this.#settings.now(), `${printable(what)}: ${traceOf(error)}`)
+  }
+
+  /** Emits an event and logs it. `isSearch`: a client passed by on its way to another node. */
+  report(event: NodeEvent, isSearch = false): void {
+    const { log, now } = this.#settings
+    const [level, text, cause] = lineOf(event)
+    this.events.push(event)
+    if (level !== 'debug') this.#noteEvent(text)
+    if (event.kind === 'handler:failed') {
+      // The caller of a request gets the error. For a one-way message, only this report exists.
+      const isAnswered = event.messageKind === 'call' || event.messageKind === 'broadcast'
+      if (log !== undefined || !isAnswered) this.#failures.warn(now(), text)
+    } else if (level === 'warn' && cause !== undefined) this.warn(text, `${event.kind} ${cause}`)
+    else log?.[level](text)
+    if (event.kind === 'handler:overdue' && log === undefined && !this.events.isHeard(event.kind))
+      this.lost(event.kind, text)
+    if (event.kind === 'security:refused') this.#noteRefusal(event.party, event.connection, event.text)
+    if (event.kind === 'hello:refused' && event.reason !== 'closing' && !isSearch)
+      this.#noteRefusal(event.name, event.connection, `${event.reason}: ${event.text}`)
+    if (IS_CHANGE.test(event.kind)) this.#settings.onChange()
+  }
+
+  /** Reports an event of the core, if it is news for users. */
+  reportCore(event: CoreEvent): void {
+    const news = this.#newsOf(event)
+    const isClient = event.kind === 'hello-refused' && event.hello.role === 'client'
+    if (news !== undefined) this.report(news, isClient && ['network', 'wrong-node'].includes(event.reason))
+  }
+
+  #newsOf(event: CoreEvent): NodeEvent | undefined {
+    const { describe } = this.#settings
+    const connection = 'connection' in event ? describe(event.connection) : ''
+    switch (event.kind) {
+      case 'member-joined':
+        return { kind: 'member:joined', member: event.member.name }
+      case 'member-changed':
+        return { kind: 'member:changed', member: event.member.name }
+      case 'member-forgotten':
+        return { kind: 'member:forgotten', member: event.member.name }
+      case 'peer-state': {
+        const { peer, state, text, incarnation, lostMs } = event
+        if (state === 'alive') return { kind: 'peer:alive', peer, incarnation, lostMs }
+        return state === 'left' ? { kind: 'peer:left', peer } : { kind: `peer:${state}`, peer, text }
+      }
+      case 'peer-busy':
+        return { kind: 'peer:busy', peer: event.peer, busy: event.busy }
+      case 'peer-hung':
+        return { kind: 'peer:hung', peer: event.peer, quietMs: event.quietMs }
+      case 'peer-slow':
+        return { ...event, kind: 'peer:slow' }
+      case 'peer-restarted':
+        return { kind: 'peer:restarted', peer: event.peer, incarnation: event.incarnation }
+      case 'link-opened':
+        return { kind: 'link:up', peer: event.link.peer }
+      case 'link-closed':
+        return { kind: 'link:down', peer: event.link.peer, cause: event.cause }
+      case 'link-refused': {
+        const { reason, text } = event.refuse
+        return { kind: 'link:refused', peer: event.link.peer, reason, text }
+      }
+      case 'reset-link':
+        if (event.why === 'peer-is-back') return undefined
+        return { kind: 'link:reset', peer: event.link.peer, text: WHY_RESET[event.why] }
+      case 'hello-refused': {
+        const { hello, reason, text } = event
+        return { kind: 'hello:refused', name: hello.name, connection, reason, text }
+      }
+      case 'violation':
+        return { kind: 'violation', connection, text: event.text }
+      case 'impostor':
+        return { kind: 'security:refused', party: event.party, connection, text: event.text }
+      case 'link-distrusted': {
+        const { peer: party, connection: id } = event.link
+        return { kind: 'security:refused', party, connection: describe(id), text: event.text }
+      }
+      case 'session-opened':
+      case 'session-closed': {
+        const { role, name } = event.session
+        this.debug(`${role} ${name} ${event.kind === 'session-opened' ? 'said hello' : 'is gone'}`)
+        return undefined
+      }
+      default:
+        return undefined
+    }
+  }
+
+  /** The parties that were refused lately, the newest last. */
+  refusals(): readonly RefusedView[] {
+    const now = this.#settings.now()
+    return [...this.#refusals.values()].map(({ at, ...view }) => ({ ...view, agoMs: now - at }))
+  }
+
+  #noteRefusal(name: string | undefined, connection: string, text: string): void {
+    const key = `${name} ${text}`
+    this.#refusals.delete(key)
+    this.#refusals.set(key, { name, connection, text, at: this.#settings.now() })
+    const [oldest] = this.#refusals.keys()
+    if (this.#refusals.size > MAX_REFUSALS && oldest !== undefined) this.#refusals.delete(oldest)
+  }
+
+  /** The latest events, the newest last. */
+  latest(): readonly EventView[] {
+    const now = this.#settings.now()
+    return this.#latest.map(({ text, at }) => ({ text, agoMs: now - at }))
+  }
+
+  #noteEvent(line: string): void {
+    // The stack of an error is only in the log.
+    const text = line.split('\n', 1).join().slice(0, MAX_EVENT_LENGTH)
+    // Who wants a name that is taken asks every second. One line, with the latest time, is enough.
+    if (this.#latest.at(-1)?.text === text) this.#latest.pop()
+    this.#latest.push({ text, at: this.#settings.now() })
+    if (this.#latest.length > MAX_EVENTS) this.#latest.shift()
+  }
+
+  end(): void {
+    this.#warnings.end()
+    this.#failures.end()
+    this.events.end()
+  }
+}
+
+/** Wraps the user's logger, so that an error in it does not disturb the node. */
+function guarded(log: Logger | undefined): Logger | undefined {
+  if (log === undefined) return undefined
+  const guard = (level: keyof Logger) => (text: string) => {
+    try {
+      log[level](text)
+    } catch {
+      // The error cannot be reported, because the log itself has failed.
+    }
+  }
+  return { debug: guard('debug'), info: guard('info'), warn: guard('warn'), error: guard('error') }
+}
+
+const WHY_RESET = {
+  lifeless: 'a request got no response on it',
+  'half-open': 'it is silent, while the peer answers on a new connection',
+  mute: 'the peer does not reply to Hello on it',
+} as const
+
+/** In this time, the same warning is written once. */
+const PERIOD_MS = 30_000
+/** The most warnings in that time, because unknown peers can cause any number of different ones. */
+const MAX_WARNINGS = 100
+
+/** Limits the number of warnings in a log, and counts the others. */
+export class Warnings {
+  readonly #write: (text: string) => void
+  /** The causes of the warnings in this period. */
+  readonly #causes = new Set<string>()
+  #endsAt = Number.NEGATIVE_INFINITY
+  #suppressed = 0
+
+  constructor(write: (text: string) => void) {
+    this.#write = write
+  }
+
+  /** Two warnings are the same when they have the same cause. The stack of an error does not count. */
+  warn(now: number, text: string, cause = text.split('\n', 1).join()): void {
+    if (now >= this.#endsAt) {
+      this.end()
+      this.#causes.clear()
+      this.#endsAt = now + PERIOD_MS
+    }
+    if (this.#causes.has(cause) || this.#causes.size === MAX_WARNINGS) {
+      this.#suppressed += 1
+      return
+    }
+    this.#causes.add(cause)
+    this.#write(text)
+  }
+
+  /** Writes how many warnings were suppressed. */
+  end(): void {
+    if (this.#suppressed > 0)
+      this.#write(`${this.#suppressed} more warnings like the last ones were suppressed`)
+    this.#suppressed = 0
+  }
+}

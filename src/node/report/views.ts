@@ -1,0 +1,101 @@
+/**
+ * What a node shows about its peers, seeds and connections: plain objects for users, and the status line of
+ * the log.
+ */
+
+import { addressOf } from '../../base/endpoint.ts'
+import { formatDuration } from '../../config/duration.ts'
+import type { Core } from '../../core/core.ts'
+import type { IntroducedView, NodeStatus, PeerView, SeedView } from '../api/views.ts'
+
+/** The key of the verbs that a node handles, on its card. */
+export const HANDLES = 'handles'
+
+/** The views of all other members at `now`. */
+export function peerViews(core: Core, now: number): PeerView[] {
+  const names = [...(core.mesh?.membership.members.keys() ?? [])]
+  return names.map((name) => peerView(core, now, name)).filter((view) => view !== undefined)
+}
+
+/** Undefined when no other member has this name. */
+export function peerView(core: Core, now: number, name: string): PeerView | undefined {
+  const member = core.mesh?.membership.members.get(name)
+  const peer = core.peers.get(name)
+  if (member === undefined || peer === undefined) return undefined
+  const { card } = member
+  const { link, life, outages } = peer
+  const addresses = member.addresses.map(addressOf)
+  return {
+    name,
+    address: addresses[0] ?? '',
+    addresses,
+    handles: verbsOf(card?.announced),
+    announced: card?.announced ?? {},
+    labels: card?.labels ?? {},
+    version: card?.version,
+    state: life.state,
+    busy: life.busy,
+    hung: life.isHung,
+    link: link.state,
+    problem: link.problem && { text: link.problem.text, agoMs: now - link.problem.at },
+    rttMs: core.outbound.heartbeats.rttMs(link.connection),
+    incarnation: life.incarnation,
+    lastSeenMs: life.heardAt === undefined ? undefined : now - life.heardAt,
+    outages: outages.summary(now),
+    openMs: outages.openMs(now),
+    encrypted: core.isSecure && link.state === 'open',
+    proven: link.isProven,
+  }
+}
+
+export function introducedViews({ mesh }: Core): IntroducedView[] {
+  return [...(mesh?.membership.introduced.values() ?? [])].map(
+    ({ card: { name, addresses }, by, problem }) => {
+      return { name, address: addressOf(addresses[0] ?? ''), by, problem }
+    },
+  )
+}
+
+/** The ports of this machine where nodes look for each other are not shown. */
+export function seedViews({ mesh }: Core, isOnOneMachine: boolean): SeedView[] {
+  const seeds = mesh?.membership.seeds ?? []
+  return seeds
+    .filter(({ source }) => source === 'lan' || !isOnOneMachine)
+    .map(({ address, source, answeredBy, problem }) => {
+      return { address: addressOf(address), source, answeredBy, problem }
+    })
+}
+
+/**
+ * The line, for example "2 of 2 peers online: bravo alive, charlie alive; sent 10, received 12, dropped 0; no
+ * outages".
+ */
+export function statusLine(status: NodeStatus): string {
+  const { peers, counters } = status
+  const online = peers.filter((peer) => peer.state === 'alive').length
+  const who = peers.length === 0 ? '' : `: ${peers.map(describePeer).join(', ')}`
+  const traffic = `sent ${counters.sent}, received ${counters.received}, dropped ${counters.dropped}`
+  return `${online} of ${peers.length} peers online${who}; ${traffic}; ${describeOutages(peers)}`
+}
+
+function describePeer(peer: PeerView): string {
+  const busy = peer.hung ? ' (hung)' : peer.busy ? ' (busy)' : ''
+  const link = peer.state === 'alive' && peer.link !== 'open' ? ` (link ${peer.link})` : ''
+  return `${peer.name} ${peer.state}${busy}${link}`
+}
+
+function describeOutages(peers: readonly PeerView[]): string {
+  const broken = peers.filter((peer) => peer.outages.count > 0)
+  if (broken.length === 0) return 'no outages'
+  const each = broken.map(({ name, outages: { count, longestMs, totalMs } }) => {
+    const times = count === 1 ? '1 outage' : `${count} outages`
+    return `${name} ${times}, longest ${formatDuration(longestMs)}, total ${formatDuration(totalMs)}`
+  })
+  return each.join('; ')
+}
+
+/** The verbs on a card. It comes from another process, so anything may be there. */
+function verbsOf(announced: Readonly<Record<string, unknown>> = {}): readonly string[] {
+  const verbs = announced[HANDLES]
+  return Array.isArray(verbs) ? verbs.filter((verb) => typeof verb === 'string') : []
+}

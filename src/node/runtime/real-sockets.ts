@@ -1,0 +1,51 @@
+/**
+ * Chooses and loads the sockets of a node or client: libzmq, unless the user wants direct ones or libzmq
+ * cannot work here.
+ */
+
+import { configError } from '../../base/config-error.ts'
+import type { SocketKind } from '../../config/api.ts'
+import type { NodeSettings } from '../../config/settings.ts'
+import { MAX_FRAME_BYTES } from '../../core/wire/limits.ts'
+import { otherRuntime } from '../../transport/systems.ts'
+import type { TransportFactory } from '../../transport/transport.ts'
+
+export type SocketSettings = Partial<Pick<NodeSettings, 'sockets' | 'security' | 'log'>>
+
+export interface LoadedSockets {
+  readonly sockets: SocketKind
+  readonly transport: TransportFactory
+}
+
+const LIMITS = { maxFrameBytes: MAX_FRAME_BYTES }
+
+/** Kept, because a bundle does not fail again when a module that has failed is imported again. */
+let libzmq: Promise<TransportFactory> | undefined
+
+/** Throws CONFIG when libzmq is needed and cannot work. */
+export async function loadSockets({ sockets, security, log }: SocketSettings): Promise<LoadedSockets> {
+  if (sockets !== 'direct') {
+    try {
+      libzmq ??= loadLibzmq()
+      return { sockets: 'libzmq', transport: await libzmq }
+    } catch (cause) {
+      const why = String((cause as Error).message).split('\n', 1)[0]
+      const cure = 'use Node.js, with the add-on of the package zeromq'
+      if (security !== undefined) throw configError(`A secure mesh needs libzmq: ${why}; ${cure}`, cause)
+      if (sockets === 'libzmq')
+        throw configError(
+          `Cannot use libzmq: ${why}; ${cure}, or sockets: "direct" (--sockets direct)`,
+          cause,
+        )
+      log?.info(`uses direct sockets, because it cannot use libzmq: ${why}`)
+    }
+  }
+  const { directTransport } = await import('../../transport/direct.ts')
+  return { sockets: 'direct', transport: directTransport(LIMITS) }
+}
+
+async function loadLibzmq(): Promise<TransportFactory> {
+  const runtime = otherRuntime()
+  if (runtime !== undefined) throw new Error(`its add-on does not work on ${runtime}`)
+  return (await import('../../transport/zmq.ts')).zmqTransport(LIMITS)
+}

@@ -1,0 +1,77 @@
+/**
+ * The real environment of a node: the clock of this process, random numbers, and sockets. Only this file
+ * connects nodes with them.
+ */
+
+import type { Clock } from '../../base/clock.ts'
+import type { Random } from '../../base/random.ts'
+import { machineAddresses, ownAddresses } from '../../config/own-addresses.ts'
+import { clearTimeout, performance, setImmediate, setTimeout } from '../../transport/real-timers.ts'
+import { loadSockets, type SocketSettings } from './real-sockets.ts'
+import type { World } from './world.ts'
+
+/** Longer timers overflow in Node.js and fire at once. */
+const MAX_TIMER_MS = 2 ** 31 - 1
+
+/** Each node needs one of its own, because the alarm belongs to one driver. */
+export async function realWorld(settings: SocketSettings = {}): Promise<World> {
+  return {
+    clock: realClock(),
+    random: realRandom(),
+    ...(await loadSockets(settings)),
+    addressesOf: ownAddresses,
+    machineAddresses,
+    // Few nodes search the local network, so its modules are loaded only when needed.
+    joinLan: async (parts) => (await import('../../lan/sockets.ts')).joinLan(parts),
+  }
+}
+
+function realClock(): Clock {
+  let timer: NodeJS.Timeout | undefined
+  let armedAt = Number.POSITIVE_INFINITY
+  let alarmAt = Number.POSITIVE_INFINITY
+  let ring = (): void => {}
+  const now = (): number => Math.floor(performance.now())
+  const arm = (): void => {
+    // A timer that fires too early costs one unnecessary turn. Setting a new timer for each change would cost
+    // more.
+    if (alarmAt >= armedAt) return
+    clearTimeout(timer)
+    armedAt = alarmAt
+    timer = setTimeout(fire, Math.min(Math.max(0, alarmAt - performance.now()), MAX_TIMER_MS))
+  }
+  const fire = (): void => {
+    armedAt = Number.POSITIVE_INFINITY
+    if (now() >= alarmAt) {
+      alarmAt = Number.POSITIVE_INFINITY
+      ring()
+    }
+    arm()
+  }
+  return {
+    now,
+    preciseNow: () => performance.now(),
+    wallNow: () => Date.now(),
+    setAlarm: (at, callback) => {
+      alarmAt = at
+      ring = callback
+      if (at === Number.POSITIVE_INFINITY) {
+        clearTimeout(timer)
+        armedAt = at
+      } else {
+        arm()
+      }
+    },
+    defer: (task) => {
+      setImmediate(task)
+    },
+  }
+}
+
+/** Random numbers for jitter and names. They are not used for secrets. */
+function realRandom(): Random {
+  return {
+    next: Math.random,
+    below: (bound) => Math.floor(Math.random() * bound),
+  }
+}

@@ -1,0 +1,16 @@
+/** The names of awaiters where a stack frame does not say where its function begins, as on Bun and Deno. */
+
+import test from 'ava'
+import { nameOf } from '../../../src/node/async/awaiters.ts'
+
+const frame = (name, line) => ({
+  getFunctionName: () => name,
+  getFileName: () => 'app.js',
+  getLineNumber: () => line,
+  getColumnNumber: () => 1,
+})
+
+test('a function is known by its name, and two without a name are not taken for one', (t) => {
+  t.is(nameOf(frame('main', 3)), nameOf(frame('main', 9)))
+  t.not(nameOf(frame(null, 3)), nameOf(frame(null, 9)))
+})

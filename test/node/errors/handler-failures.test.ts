@@ -1,0 +1,100 @@
+/**
+ * A handler that throws: its node says where, and the caller learns that it did.
+ */
+
+import test from 'ava'
+import type { BodyValue } from '../../../src/index.ts'
+import {
+  EventLog,
+  errorOf,
+  LogLines,
+  peersOf,
+  signal,
+  startMesh,
+  startNode,
+  until,
+} from '../../support/mesh.ts'
+
+const readsTotal = (body: BodyValue): BodyValue => body.order.total
+
+test('the node of the handler logs its stack and tells the error; the caller gets the message only', async (t) => {
+  const peers = await peersOf(['alpha', 'bravo'])
+  const log = new LogLines()
+  const alpha = await startNode(t, { name: 'alpha', peers })
+  const bravo = await startNode(t, { name: 'bravo', peers, log })
+  const events = new EventLog(bravo)
+  const cause = new Error('the disk is full')
+  bravo.handle('total', readsTotal)
+  bravo.handle('save', async () => {
+    throw new Error('cannot save', { cause })
+  })
+  const error = await errorOf(t, alpha.call('total', {}, { to: 'bravo' }))
+  t.is(error.code, 'HANDLER_FAILED')
+  t.notRegex(error.stack ?? '', /readsTotal/)
+  t.regex(
+    await log.first(/readsTotal/),
+    /^warn the handler of "total" failed on a call from alpha: TypeError/,
+  )
+  const event = await events.first('handler:failed')
+  t.like(event, { verb: 'total', from: 'alpha', messageKind: 'call' })
+  t.true('error' in event && event.error instanceof TypeError)
+  await errorOf(t, alpha.call('save', undefined, { to: 'bravo' }))
+  t.regex(await log.first(/cannot save/), /Error: cannot save\n[\s\S]*\ncaused by Error: the disk is full\n/)
+})
+
+test('each one-way message that fails is logged', async (t) => {
+  const peers = await peersOf(['alpha', 'bravo'])
+  const log = new LogLines()
+  const alpha = await startNode(t, { name: 'alpha', peers })
+  const bravo = await startNode(t, { name: 'bravo', peers, log })
+  bravo.handle('total', readsTotal)
+  await alpha.send('total', {}, { to: 'bravo' })
+  await alpha.send('total', { order: null }, { to: 'bravo' })
+  t.regex(await log.first(/of undefined/), /on a send from alpha/)
+  t.regex(await log.first(/of null/), /on a send from alpha/)
+})
+
+test.serial(
+  'without a log, a one-way message that fails is a warning of the process, and a request is none',
+  async (t) => {
+    const warnings: Error[] = []
+    const note = (warning: Error): number => warnings.push(warning)
+    process.on('warning', note)
+    t.teardown(() => process.off('warning', note))
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    bravo.handle('total', readsTotal)
+    await errorOf(t, alpha.call('total', { order: null }, { to: 'bravo' }))
+    await alpha.send('total', {}, { to: 'bravo' })
+    await until(() => warnings.length > 0, 'a warning')
+    t.deepEqual(
+      warnings.map(({ name }) => name),
+      ['ZmqnetWarning'],
+    )
+    t.regex(
+      warnings[0]?.message ?? '',
+      /^the handler of "total" failed on a send from alpha: .* of undefined/,
+    )
+  },
+)
+
+test('a handler that stops because its signal aborted has not failed', async (t) => {
+  const peers = await peersOf(['alpha', 'bravo'])
+  const log = new LogLines()
+  const alpha = await startNode(t, { name: 'alpha', peers })
+  const bravo = await startNode(t, { name: 'bravo', peers, log })
+  const [entered, click] = [signal(), new AbortController()]
+  alpha.handle('wait', () => {
+    entered.resolve()
+    return new Promise(() => {})
+  })
+  // What it asks rejects with an error whose cause is the reason of its signal.
+  bravo.handle('ask', (_, context) => context.call('wait', undefined, { to: 'alpha' }))
+  bravo.handle('bug', () => Promise.reject(new Error('a bug')))
+  const asked = errorOf(t, alpha.call('ask', 1, { to: 'bravo', signal: click.signal }))
+  await entered.promise
+  click.abort()
+  await asked
+  await errorOf(t, alpha.call('bug', undefined, { to: 'bravo' }))
+  await log.first(/a bug/)
+  t.is(log.matching(/failed on/).length, 1)
+})

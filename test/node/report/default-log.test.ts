@@ -1,0 +1,34 @@
+/**
+ * The log of a node whose user says `log: true` or `log: console`: the level of the peers list holds for it.
+ */
+
+import test from 'ava'
+import { chooseLog } from '../../../src/node/report/default-log.ts'
+
+test('the console gets what the level allows, and info without a level', async (t) => {
+  const written: string[] = []
+  const { debug, info, warn, error } = console
+  t.teardown(() => Object.assign(console, { debug, info, warn, error }))
+  const own = (name: string) => (text: string) => written.push(`${name} ${text}`)
+  Object.assign(console, { debug: own('debug'), info: own('info'), warn: own('warn'), error: own('error') })
+  for (const level of [1, undefined, 3]) {
+    const log = await chooseLog(console, level)
+    for (const name of ['error', 'warn', 'info', 'debug'] as const) log?.[name](String(level))
+  }
+  t.deepEqual(written, [
+    'error 1',
+    'warn 1',
+    'error undefined',
+    'warn undefined',
+    'info undefined',
+    'error 3',
+    'warn 3',
+    'info 3',
+    'debug 3',
+  ])
+})
+
+test('any other logger gets everything, because it has a level of its own', async (t) => {
+  const log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
+  t.is(await chooseLog(log, 0), log)
+})

@@ -1,0 +1,39 @@
+/** Warnings that repeat themselves are written once in a while, and the others are counted. */
+
+import test from 'ava'
+import { Reporter, Warnings } from '../../../src/node/report/reporter.ts'
+import { LogLines } from '../../support/mesh.ts'
+
+function scene(): { warnings: Warnings; lines: string[] } {
+  const lines: string[] = []
+  return { warnings: new Warnings((text) => lines.push(text)), lines }
+}
+
+test('the same warning is written once in 30 s, and the others are counted', (t) => {
+  const { warnings, lines } = scene()
+  for (let now = 0; now < 30_000; now += 1000) warnings.warn(now, 'the disk is full')
+  warnings.warn(29_999, 'bravo is strange')
+  t.deepEqual(lines.splice(0), ['the disk is full', 'bravo is strange'])
+  warnings.warn(30_000, 'the disk is full')
+  t.deepEqual(lines.splice(0), ['29 more warnings like the last ones were suppressed', 'the disk is full'])
+  warnings.end()
+  t.deepEqual(lines, [])
+})
+
+test('at most 100 different warnings are written in 30 s', (t) => {
+  const { warnings, lines } = scene()
+  for (let number = 1; number <= 1000; number += 1) warnings.warn(0, `fault ${number}`)
+  t.is(lines.length, 100)
+  warnings.end()
+  t.deepEqual(lines.slice(100), ['900 more warnings like the last ones were suppressed'])
+})
+
+test('a revoked node that comes again and again, on new connections, is logged once', (t) => {
+  const log = new LogLines()
+  const reporter = new Reporter({ log, now: () => 0, describe: String, onChange: () => {} })
+  for (let inbound = 1; inbound <= 50; inbound += 1) {
+    const connection = `inbound ${inbound}`
+    reporter.report({ kind: 'security:refused', party: 'bravo', connection, text: 'revoked' })
+  }
+  t.deepEqual(log.lines, ['warn inbound 1: refused as "bravo": revoked'])
+})

@@ -1,0 +1,64 @@
+/** Half-open connections of clients with real sockets. test/sim/silent-node.test.ts has the times. */
+
+import { createServer } from 'node:net'
+import ava, { type ExecutionContext } from 'ava'
+import { type Client, connect } from '../../../src/index.ts'
+import { socketsOf, test } from '../../support/both-sockets.ts'
+import { errorOf, HANGS_MS, peersOf, portOf, startClient, startNode, until } from '../../support/mesh.ts'
+import { secureFiles } from '../../support/secure-mesh.ts'
+import { TcpProxy } from '../../support/tcp-proxy.ts'
+
+/** Its one attempt outlasts the test, so nothing else would replace the link. */
+async function callThroughStall(t: ExecutionContext, client: Client, proxy: TcpProxy): Promise<void> {
+  await client.ping()
+  proxy.stallPresent()
+  t.true((await client.ping({ timeout: 600_000, signal: AbortSignal.timeout(60_000) })) > 0)
+}
+
+test('H7: a client with a long call replaces a half-open connection', async (t) => {
+  const peers = await peersOf(['alpha'])
+  await startNode(t, { name: 'alpha', peers })
+  const proxy = await TcpProxy.start(t, portOf(peers, 'alpha'))
+  await callThroughStall(t, await startClient(t, 'alpha', { seeds: [proxy.address] }), proxy)
+})
+
+ava('H7: a client of a secure mesh replaces a half-open connection', async (t) => {
+  const { peers, invite } = await secureFiles(t, ['alpha'], ['tool'])
+  await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })
+  const proxy = await TcpProxy.start(t, portOf(peers, 'alpha'))
+  const seeds = [`${peers.peers[0]?.address.split('@')[0]}@127.0.0.1:${proxy.port}`]
+  await callThroughStall(t, await startClient(t, 'alpha', { seeds, invite: invite('tool') }), proxy)
+})
+
+test('H7: behind a balancer, the answer of another node does not make a silent link half-open', async (t) => {
+  const [ofAlpha, ofBravo] = [await peersOf(['alpha']), await peersOf(['bravo'])]
+  const alpha = await startNode(t, { name: 'alpha', peers: ofAlpha })
+  const bravo = await startNode(t, { name: 'bravo', peers: ofBravo })
+  for (const node of [alpha, bravo]) node.handle('who', () => node.name)
+  const balancer = await TcpProxy.start(t, portOf(ofAlpha, 'alpha'))
+  const client = await connect({ ...socketsOf(t), seeds: [balancer.address], move: false })
+  t.teardown(() => client.close({ drain: 0 }))
+  await client.ping()
+  balancer.targetPort = portOf(ofBravo, 'bravo')
+  balancer.stallPresent()
+  const answer = client.call('who', undefined, { timeout: 600_000 })
+  // Two answers of the right node replace the link. Bravo is alone, so it sends nothing else.
+  await until(() => bravo.status().counters.sent >= 4, 'bravo has answered four times')
+  balancer.resume()
+  t.is(await answer, 'alpha')
+})
+
+test('a client gives the present reason when its address no longer refuses connections', async (t) => {
+  const peers = await peersOf(['alpha'])
+  const client = await startClient(t, 'alpha', { peers })
+  const problem = async () => (await errorOf(t, client.ping({ retries: 0, timeout: 500 }))).problem
+  t.is((await errorOf(t, client.ping({ retries: 0, timeout: HANGS_MS }))).problem, 'refused')
+  let dials = 0
+  const stranger = createServer((socket) => {
+    dials += 1
+    socket.on('error', () => {}).end()
+  }).listen(portOf(peers, 'alpha'), '127.0.0.1')
+  t.teardown(() => void stranger.close())
+  await until(() => dials >= 2, 'the first dial has failed')
+  t.is(await problem(), 'no handshake')
+})

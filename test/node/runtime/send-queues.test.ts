@@ -1,0 +1,322 @@
+/**
+ * The ways out, over a transport that answers when the test says so: what leaves together, what comes back
+ * and why.
+ */
+
+import test from 'ava'
+import type { Clock } from '../../../src/base/clock.ts'
+import type { ConnectionId } from '../../../src/base/ids.ts'
+import { decodeFrames } from '../../../src/core/wire/batch.ts'
+import type { Message } from '../../../src/core/wire/messages.ts'
+import { SendQueues } from '../../../src/node/runtime/send-queues.ts'
+import type { SendResult, Transport } from '../../../src/transport/transport.ts'
+import { bodyOf, connection, reply, request, send } from '../../support/samples.ts'
+
+const LINE = connection(1)
+
+/** A transport whose sends stay pending until the test ends them. */
+class Wire {
+  now = 0
+  readonly sent: { readonly to: ConnectionId; readonly sequences: number[]; readonly kinds: string[] }[] = []
+  readonly news: string[] = []
+  laterCount = 0
+  roomCount = 0
+  #pending: ((result: SendResult) => void)[] = []
+  readonly sendQueues: SendQueues
+
+  constructor() {
+    const transport = {
+      send: (to: ConnectionId, frames: readonly Uint8Array[], done: (result: SendResult) => void) => {
+        const { messages } = decodeFrames(frames, this.now)
+        this.sent.push({ to, sequences: messages.map(sequenceOf), kinds: messages.map(({ kind }) => kind) })
+        this.#pending.push(done)
+      },
+    } as Partial<Transport> as Transport
+    const clock = { now: () => this.now } as Partial<Clock> as Clock
+    this.sendQueues = new SendQueues(transport, clock, {
+      unsent: (_to, messages, cause) => this.news.push(`${cause} ${messages.map(sequenceOf).join(' ')}`),
+      gone: () => this.news.push('gone'),
+      roomAgain: () => {
+        this.roomCount += 1
+      },
+      pendingCount: () => 0,
+      piecesOf: () => undefined,
+      flushLater: () => {
+        this.laterCount += 1
+      },
+    })
+  }
+
+  /** Ends the oldest pending send. */
+  end(result: SendResult): void {
+    const done = this.#pending.shift()
+    if (done === undefined) throw new Error('nothing is pending')
+    done(result)
+  }
+
+  push(sequence: number, sizeBytes = 0, expiresAt = 1000, to = LINE): void {
+    const message = request(sequence, { body: bodyOf(sizeBytes), expiresAt, deadlineAt: 1_000_000 })
+    this.sendQueues.push(to, message)
+  }
+
+  /** Pushes one-way messages with bodies of these sizes, numbered from `first` on. */
+  pushSends(first: number, ...sizesBytes: readonly number[]): void {
+    for (const [index, sizeBytes] of sizesBytes.entries()) {
+      this.sendQueues.push(LINE, send(first + index, { body: bodyOf(sizeBytes) }))
+    }
+  }
+
+  /** The numbers of what was sent since the last call, one list for each message of the transport. */
+  takeSent(): number[][] {
+    return this.sent.splice(0).map(({ sequences }) => sequences)
+  }
+
+  /** The kinds of what was sent likewise. */
+  takeKinds(): string[][] {
+    return this.sent.splice(0).map(({ kinds }) => kinds)
+  }
+
+  takeNews(): string[] {
+    return this.news.splice(0)
+  }
+}
+
+function sequenceOf(message: Message): number {
+  return 'sequence' in message ? message.sequence : 0
+}
+
+test('what is pushed in one turn leaves together, and what is pushed meanwhile with the next message', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.push(2)
+  t.deepEqual(wire.takeSent(), [], 'nothing leaves inside of push')
+  wire.sendQueues.flush()
+  wire.push(3)
+  wire.push(4)
+  wire.sendQueues.flush()
+  t.deepEqual(wire.takeSent(), [[1, 2]])
+  t.false(wire.sendQueues.isIdle)
+  wire.end('sent')
+  wire.sendQueues.flush()
+  t.deepEqual(wire.takeSent(), [[3, 4]])
+  wire.end('sent')
+  t.true(wire.sendQueues.isIdle)
+  t.is(wire.sendQueues.messagesSent, 4)
+  t.is(wire.sendQueues.framesSent, 2)
+  t.is(wire.sendQueues.deadline, Number.POSITIVE_INFINITY)
+})
+
+test('a cancel leaves behind the request that it cancels', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.push(2)
+  wire.sendQueues.push(LINE, { kind: 'cancel', sequence: 2 })
+  wire.sendQueues.push(LINE, { kind: 'ack', ranges: [] })
+  wire.sendQueues.flush()
+  t.deepEqual(
+    wire.sent.flatMap(({ kinds }) => kinds),
+    ['ack', 'request', 'request', 'cancel'],
+  )
+})
+
+test('one connection does not wait for another', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.sendQueues.flush()
+  wire.push(2, 0, 1000, connection(2))
+  wire.sendQueues.flush()
+  t.deepEqual(wire.takeSent(), [[1], [2]])
+})
+
+test('requests and one-way messages always find room: their senders limit them', (t) => {
+  const wire = new Wire()
+  const sizes = Array<number>(20).fill(1024 * 1024)
+  wire.pushSends(1, ...sizes)
+  wire.sendQueues.flush()
+  for (const _ of sizes) {
+    wire.end('sent')
+    wire.sendQueues.flush()
+  }
+  t.deepEqual(
+    wire.takeSent().flat(),
+    Array.from(sizes, (_, index) => index + 1),
+  )
+  t.deepEqual([wire.takeNews(), wire.sendQueues.messagesDropped], [[], 0])
+})
+
+test('an answer that finds no room stays with its sender, who is told of room when half of the queue has left', (t) => {
+  const wire = new Wire()
+  const taken = Array.from({ length: 10 }, (_, index) =>
+    wire.sendQueues.push(LINE, reply(index + 1, bodyOf(1024 * 1024))),
+  )
+  t.deepEqual(taken, [...Array<boolean>(7).fill(true), false, false, false])
+  wire.sendQueues.flush()
+  t.deepEqual(
+    [wire.takeNews(), wire.sendQueues.messagesDropped],
+    [[], 0],
+    'nothing is given back, nothing is lost',
+  )
+  t.true(wire.sendQueues.push(LINE, reply(11)), 'a small one has room')
+  for (let count = 1; count <= 2; count += 1) {
+    wire.end('sent')
+    t.is(wire.roomCount, 0)
+  }
+  wire.end('sent')
+  t.is(wire.roomCount, 1)
+  t.true(wire.sendQueues.push(LINE, reply(8, bodyOf(1024 * 1024))))
+  for (let count = 4; count <= 9; count += 1) {
+    wire.end('sent')
+    wire.sendQueues.flush()
+  }
+  t.deepEqual([wire.takeSent(), wire.roomCount], [[[1], [2], [3], [4], [5], [6], [7], [11], [8]], 1])
+})
+
+test('what expires in the queue comes back as expired and does not leave', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.sendQueues.flush()
+  wire.push(2, 0, 50)
+  wire.push(3)
+  wire.now = 50
+  wire.sendQueues.wake(50)
+  t.deepEqual(wire.takeNews(), ['expired 2'])
+  wire.end('sent')
+  wire.sendQueues.flush()
+  t.deepEqual(wire.takeSent(), [[1], [3]])
+})
+
+test('a connection that is gone is told before its messages come back', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.sendQueues.flush()
+  wire.push(2)
+  wire.end('gone')
+  t.deepEqual(wire.takeNews(), ['gone', 'down 1', 'down 2'])
+  t.true(wire.sendQueues.isIdle)
+  t.is(wire.sendQueues.messagesDropped, 0, 'they may be sent again')
+})
+
+test('a peer that takes nothing is tried again in the next 16 turns, then after pauses that double to 16 ms', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.sendQueues.flush()
+  const pauses: number[] = []
+  for (let count = 1; count <= 23; count += 1) {
+    t.deepEqual(wire.takeSent(), [[1]])
+    wire.end('full')
+    const { deadline } = wire.sendQueues
+    if (deadline === Number.POSITIVE_INFINITY) {
+      wire.sendQueues.flush()
+      continue
+    }
+    pauses.push(deadline - wire.now)
+    wire.sendQueues.flush()
+    wire.sendQueues.wake(deadline - 1)
+    t.deepEqual(wire.takeSent(), [], 'not before its time')
+    wire.now = deadline
+    wire.sendQueues.wake(deadline)
+  }
+  t.deepEqual(pauses, [1, 2, 4, 8, 16, 16, 16])
+})
+
+test('what waits behind a message without room leaves after it', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.sendQueues.flush()
+  wire.end('full')
+  wire.push(2)
+  wire.sendQueues.flush()
+  t.deepEqual(wire.takeSent(), [[1], [1]])
+  wire.end('sent')
+  wire.sendQueues.flush()
+  t.deepEqual(wire.takeSent(), [[2]])
+  wire.end('sent')
+  t.true(wire.sendQueues.isIdle)
+  t.is(wire.sendQueues.deadline, Number.POSITIVE_INFINITY)
+})
+
+test('what stands still comes back when its connection is cleared', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.sendQueues.flush()
+  wire.end('full')
+  wire.push(2)
+  wire.sendQueues.clear(LINE)
+  t.deepEqual(wire.takeNews(), ['down 1 2'])
+  t.is(wire.sendQueues.deadline, Number.POSITIVE_INFINITY)
+  t.true(wire.sendQueues.isIdle)
+})
+
+test('what is being sent when its connection is cleared is told by its own result', (t) => {
+  const wire = new Wire()
+  wire.push(1)
+  wire.sendQueues.flush()
+  wire.push(2)
+  wire.sendQueues.clear(LINE)
+  t.deepEqual(wire.takeNews(), ['down 2'])
+  t.false(wire.sendQueues.isIdle)
+  wire.end('sent')
+  t.true(wire.sendQueues.isIdle)
+  t.deepEqual(wire.takeNews(), [])
+})
+
+test('a flood of strangers does not leave a queue behind for each', (t) => {
+  const wire = new Wire()
+  for (let number = 1; number <= 20_000; number += 1) {
+    wire.push(1, 0, 1000, connection(number))
+    wire.sendQueues.flush()
+    wire.end('sent')
+  }
+  t.true(wire.sendQueues.queueCount <= 8192, `${wire.sendQueues.queueCount}`)
+  wire.push(2, 0, 1000, connection(5))
+  wire.sendQueues.flush()
+  t.deepEqual(wire.takeSent().at(-1), [2])
+})
+
+test('a sign of life and a request overtake the chunks that wait, and a repeated offer stays behind them', (t) => {
+  const wire = new Wire()
+  const chunk = (offset: number): Message => {
+    return { kind: 'chunk', transfer: 1, offset, body: bodyOf(100_000) }
+  }
+  const head = { ...request(9), body: { type: 'raw', bytes: new Uint8Array(0) } } as const
+  for (const offset of [1, 2]) wire.sendQueues.push(LINE, chunk(offset))
+  wire.sendQueues.push(LINE, { kind: 'offer', transfer: 1, totalBytes: 9, head, isRepeat: true })
+  wire.sendQueues.flush()
+  wire.push(1)
+  wire.sendQueues.push(LINE, { kind: 'offer', transfer: 2, totalBytes: 9, head, isRepeat: false })
+  wire.sendQueues.push(LINE, { kind: 'decline', transfer: 3 })
+  wire.sendQueues.push(LINE, { kind: 'credit', transfer: 3, receivedBytes: 0, limitBytes: 9, goBack: false })
+  const load = { loopDelayMs: 0, tickMs: 500, hash: 0 }
+  wire.sendQueues.push(LINE, {
+    kind: 'heartbeat',
+    number: 1,
+    wantsReply: false,
+    hearsNothing: false,
+    ...load,
+  })
+  for (let count = 0; count < 3; count += 1) wire.end('sent')
+  wire.sendQueues.flush()
+  wire.end('sent')
+  t.deepEqual(wire.takeKinds(), [
+    ['chunk'],
+    ['credit', 'heartbeat', 'request', 'offer', 'decline'],
+    ['chunk'],
+    ['offer'],
+  ])
+})
+
+test('L19: what waits for its peer is told with its time and the bytes behind it, until it is taken or given up', (t) => {
+  const wire = new Wire()
+  wire.now = 100
+  wire.push(1, 60_000)
+  wire.push(2, 60_000)
+  wire.sendQueues.flush()
+  const [waiting] = [...wire.sendQueues.waiting()]
+  t.like(waiting, { connection: LINE, since: 100 })
+  t.true((waiting?.queuedBytes ?? 0) > 60_000)
+  wire.now = 200
+  wire.end('full')
+  t.is([...wire.sendQueues.waiting()][0]?.since, 100, 'to be tried again is to wait on')
+  wire.sendQueues.clear(LINE)
+  t.deepEqual([...wire.sendQueues.waiting()], [])
+})

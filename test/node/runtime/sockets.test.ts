@@ -1,0 +1,124 @@
+/** The choice between libzmq and direct sockets, and both kinds in one mesh. */
+
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { connect as dial, type Socket } from 'node:net'
+import { fileURLToPath } from 'node:url'
+import test from 'ava'
+import { resolveClientSettings, resolveNodeSettings } from '../../../src/config/config.ts'
+import { Authority } from '../../../src/keys/authority.ts'
+import { openingOf } from '../../../src/transport/zmtp.ts'
+import { runToEnd } from '../../support/child.ts'
+import { HANGS_MS, peersOf, portOf, startClient, startNode } from '../../support/mesh.ts'
+
+test('the option is preferred to ZMQNET_SOCKETS, and another word is an error', (t) => {
+  const env = { ZMQNET_SOCKETS: 'direct' }
+  t.is(resolveNodeSettings({}, env).sockets, 'direct')
+  t.is(resolveNodeSettings({ sockets: 'libzmq' }, env).sockets, 'libzmq')
+  t.is(resolveNodeSettings({}, { ZMQNET_SOCKETS: '' }).sockets, undefined)
+  t.is(resolveClientSettings(undefined, { seeds: ['127.0.0.1:1'] }, env).sockets, 'direct')
+  const message = /ZMQNET_SOCKETS: expected "libzmq" or "direct"/
+  t.throws(() => resolveNodeSettings({}, { ZMQNET_SOCKETS: 'fast' }), { code: 'CONFIG', message })
+})
+
+test('direct sockets with an invitation are an error that names the cure', (t) => {
+  const authority = Authority.create('home')
+  const { line: invite } = authority.invite('alpha')
+  const expected = { code: 'CONFIG', message: /direct sockets cannot encrypt; .* choose "libzmq"/ }
+  t.throws(() => resolveNodeSettings({ invite, sockets: 'direct' }, {}), expected)
+  const options = { invite: authority.invite('ops', { client: true }).line, seeds: ['127.0.0.1:1'] }
+  t.throws(() => resolveClientSettings(undefined, options, { ZMQNET_SOCKETS: 'direct' }), expected)
+})
+
+test('nodes and clients of both kinds exchange small and large bodies, and a node says its kind', async (t) => {
+  const peers = await peersOf(['libzmq', 'direct'])
+  const kinds = ['libzmq', 'direct'] as const
+  const nodes = await Promise.all(kinds.map((name) => startNode(t, { name, peers, sockets: name })))
+  for (const node of nodes) node.handle('echo', (body) => body)
+  await Promise.all(nodes.map((node) => node.ready(HANGS_MS)))
+  const bodies = [10, 5000, 100_000, 3_000_000].map((size) => randomBytes(size))
+  for (const to of kinds) {
+    const clients = await Promise.all(kinds.map((sockets) => startClient(t, to, { peers, sockets })))
+    t.is((await clients[0]?.status())?.sockets, to)
+    for (const party of [...nodes, ...clients])
+      for (const body of bodies) t.true(body.equals(await party.call('echo', body, { to })))
+  }
+})
+
+test('a large body has an ArrayBuffer of its own, which a program can transfer', async (t) => {
+  const peers = await peersOf(['libzmq', 'direct'])
+  const kinds = ['libzmq', 'direct'] as const
+  const nodes = await Promise.all(kinds.map((name) => startNode(t, { name, peers, sockets: name })))
+  const moved = (body: Buffer): Buffer => {
+    const buffer = body.buffer as ArrayBuffer
+    t.is(buffer.byteLength, body.length)
+    const clone = structuredClone(buffer, { transfer: [buffer] })
+    t.is(buffer.byteLength, 0)
+    return Buffer.from(clone)
+  }
+  for (const node of nodes) node.handle('move', moved)
+  await Promise.all(nodes.map((node) => node.ready(HANGS_MS)))
+  // The first calls prove that the connection is fast, so that the later ones are single chunks.
+  const bodies = [512, 1024, 1024, 512, 1024, 512, 3000].map((kib) => randomBytes(kib * 1024))
+  for (const node of nodes) {
+    const to = node.name === 'direct' ? 'libzmq' : 'direct'
+    for (const body of bodies) t.true(body.equals(moved(await node.call('move', body, { to }))))
+  }
+})
+
+test('a node with direct sockets answers a PING of ZMTP', async (t) => {
+  const peers = await peersOf(['alpha'])
+  await startNode(t, { name: 'alpha', peers, sockets: 'direct' })
+  const socket = dial(portOf(peers, 'alpha'), '127.0.0.1')
+  t.teardown(() => socket.destroy())
+  socket.write(Buffer.concat([openingOf('DEALER'), Buffer.from('\x04\x09\x04PING\0\0hi')]))
+  const expected = Buffer.concat([openingOf('ROUTER'), Buffer.from('\x04\x07\x04PONGhi')])
+  const signal = AbortSignal.timeout(HANGS_MS)
+  let got = Buffer.alloc(0)
+  while (got.length < expected.length) got = Buffer.concat([got, ...(await once(socket, 'data', { signal }))])
+  t.deepEqual(got, expected)
+})
+
+test('without the add-on, a plain node takes direct sockets and says so; the others fail clearly', async (t) => {
+  const { line: invite } = Authority.create('home').invite('alpha')
+  const script = `(async () => {
+    const { createNode } = require(${JSON.stringify(fileURLToPath(import.meta.resolve('zmqnet')))})
+    for (const options of [{ log: console }, { sockets: 'libzmq' }, { invite: '${invite}' }])
+      await createNode({ bind: '127.0.0.1:0', ...options }).then(
+        (node) => (console.log('has', node.status().sockets), node.close()),
+        (error) => console.log(error.code, error.message),
+      )
+  })()`
+  const { out, err } = await runToEnd(process.execPath, [
+    '--no-addons',
+    '--input-type=commonjs',
+    '-e',
+    script,
+  ])
+  t.regex(out, /uses direct sockets, because it cannot use libzmq: .*has direct\n/s, err)
+  t.regex(out, /CONFIG Cannot use libzmq: .*sockets: "direct"/)
+  t.regex(out, /CONFIG A secure mesh needs libzmq: /)
+})
+
+test.serial(
+  'a node with direct sockets accepts the connections that wait before its next slow handler',
+  async (t) => {
+    const peers = await peersOf(['worker'])
+    const node = await startNode(t, { name: 'worker', peers, sockets: 'direct' })
+    const [jobs, newcomers] = [6, 8]
+    const sockets: Socket[] = []
+    t.teardown(() => {
+      for (const socket of sockets) socket.destroy()
+    })
+    node.handle('job', () => {
+      while (sockets.length < newcomers) sockets.push(dial(portOf(peers, 'worker'), '127.0.0.1').resume())
+      const greeted = sockets.filter(({ bytesRead }) => bytesRead > 0).length
+      if (greeted < newcomers) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250)
+      return greeted
+    })
+    const calls = Array.from({ length: jobs }, () =>
+      node.call('job', 0, { to: 'worker', deadline: HANGS_MS }),
+    )
+    t.is(Math.max(...((await Promise.all(calls)) as number[])), newcomers)
+  },
+)
