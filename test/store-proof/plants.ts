@@ -5,7 +5,7 @@
 
 import { ZmqnetError } from '../../src/errors.ts'
 import type { Engine, EngineSource, Page, Revision, Transaction } from '../../src/features/store/engine.ts'
-import { META, Meta, recordOf, writeOf } from '../../src/features/store/records.ts'
+import { META, Meta, recordOf, writeOf } from '../../src/features/store/server/records.ts'
 import type { Finding } from './history.ts'
 
 type Pause = (ms: number) => Promise<void>

@@ -1,8 +1,8 @@
 /** The proof of restores in the simulator (P11), a planted fault, and what a restore must not be mistaken for. */
 
 import test from 'ava'
-import { unavailable } from '../../src/features/store/failures.ts'
-import { META, Meta, recordOf, writeOf } from '../../src/features/store/records.ts'
+import { unavailable } from '../../src/features/store/protocol/failures.ts'
+import { META, Meta, recordOf, writeOf } from '../../src/features/store/server/records.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { changed } from './plants.ts'
 import { Restorable } from './restorable.ts'

@@ -6,7 +6,7 @@
 import type { ZmqnetError } from '../../errors.ts'
 import { invalid, listenTo } from '../../node/host.ts'
 import type { Lock, Store } from '../store/api.ts'
-import { checkKey, ttlOf } from '../store/values.ts'
+import { checkKey, ttlOf } from '../store/protocol/values.ts'
 import type { RunOptions } from './api.ts'
 
 /** After this time, a node that cannot reach the store says so. */

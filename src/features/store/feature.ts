@@ -4,10 +4,10 @@
 
 import type { ClosingPart, Feature } from '../../node/host.ts'
 import type { Store, StoreOptions } from './api.ts'
-import { carrierOf, serveClients, statusThrough } from './clients.ts'
 import type { EngineSource } from './engine.ts'
-import { Router } from './router.ts'
-import { statusOf } from './status.ts'
+import { carrierOf, serveClients, statusThrough } from './routing/clients.ts'
+import { Router } from './routing/router.ts'
+import { statusOf } from './routing/status.ts'
 import { PartyStore } from './store.ts'
 
 export const store: Feature = {

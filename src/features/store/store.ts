@@ -4,14 +4,14 @@
  */
 
 import type { Store } from './api.ts'
-import { Asker, type Carrier, Closed, type Party } from './asking.ts'
-import { Backup } from './backup.ts'
-import type { Hold } from './hold.ts'
-import { Locks } from './locks.ts'
-import { Operations } from './operations.ts'
-import { Pace } from './pace.ts'
-import { Renewals } from './renewals.ts'
-import { Watches } from './watch.ts'
+import { Backup } from './backup/backup.ts'
+import { Pace } from './caller/admission.ts'
+import type { Hold } from './caller/lease.ts'
+import { Locks } from './caller/locks.ts'
+import { Operations } from './caller/operations.ts'
+import { Renewals } from './caller/renewals.ts'
+import { Asker, type Carrier, Closed, type Party } from './caller/retry.ts'
+import { Watches } from './caller/watch.ts'
 
 const CHECK_MS = 2
 

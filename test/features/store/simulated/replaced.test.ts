@@ -4,7 +4,7 @@
  */
 
 import test from 'ava'
-import { unavailable } from '../../../../src/features/store/failures.ts'
+import { unavailable } from '../../../../src/features/store/protocol/failures.ts'
 import { changed } from '../../../store-proof/plants.ts'
 import { Restorable } from '../../../store-proof/restorable.ts'
 import { scene, times, watcher } from './scene.ts'

@@ -1,7 +1,7 @@
 /** An engine that answers late has not been absent (P11). */
 
 import test from 'ava'
-import { META } from '../../../../src/features/store/records.ts'
+import { META } from '../../../../src/features/store/server/records.ts'
 import { changed } from '../../../store-proof/plants.ts'
 import { Restorable } from '../../../store-proof/restorable.ts'
 import { scene } from './scene.ts'

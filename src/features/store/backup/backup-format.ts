@@ -1,0 +1,166 @@
+/**
+ * An export as text: one line of JSON for its head, one for each key, and one for its end, which shows that
+ * the file is whole. README.md describes the format, which later releases must read.
+ */
+
+import { crc32 } from 'node:zlib'
+import { isBytes } from '../../../base/realm.ts'
+import { encodingOfSettings } from '../../../base/text.ts'
+import type { ZmqnetError } from '../../../errors.ts'
+import { decodeBody, encodeBody, invalid } from '../../../node/host.ts'
+import type { Change, Mark } from '../protocol/messages.ts'
+import { checkKey, MAX_VALUE_BYTES, openValue, seal, sealValue, unseal } from '../protocol/values.ts'
+
+const FORMAT = 1
+/** JSON may take six times the bytes of a value. */
+const MAX_LINE_LENGTH = 8 * MAX_VALUE_BYTES
+/** Leaves room for the tokens after an import. */
+const MAX_TOKEN = 2 ** 52
+
+export type Source = Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>
+
+export class ExportWriter {
+  #checksum = 0
+
+  /** `token` is the highest that the store has given. */
+  head(id: string, token: number): string {
+    return this.#line({ zmqnet: 'store', format: FORMAT, id, token })
+  }
+
+  /** A value is shown as JSON when that gives the same bytes again. */
+  entry(action: string, { key, value: sealed }: Change): string {
+    if (sealed === undefined) return this.#line({ key, deleted: true })
+    const { type, bytes } = unseal(action, key, sealed)
+    const value = openValue(action, key, sealed)
+    if (type === 'msgpack' && isJson(value, bytes)) return this.#line({ key, value })
+    return this.#line({ key, [type === 'raw' ? 'bytes' : 'msgpack']: Buffer.from(bytes).toString('base64') })
+  }
+
+  end(revision: number): string {
+    return this.#line({ end: true, revision, crc32: this.#checksum })
+  }
+
+  #line(fields: object): string {
+    const line = JSON.stringify(fields)
+    this.#checksum = crc32(line, this.#checksum)
+    return `${line}\n`
+  }
+}
+
+function isJson(value: unknown, bytes: Uint8Array): boolean {
+  try {
+    return Buffer.compare(encodeBody(JSON.parse(JSON.stringify(value))).bytes, bytes) === 0
+  } catch {
+    // JSON has no integers of 64 bits.
+    return false
+  }
+}
+
+/** Gives the head, and then the changes. Throws INVALID_ARGUMENT or TOO_LARGE, with the line. */
+export async function* readExport(source: Source): AsyncGenerator<Mark | Change> {
+  let [number, checksum] = [0, 0]
+  let part: 'head' | 'keys' | 'nothing' = 'head'
+  for await (const whole of linesOf(source)) {
+    number += 1
+    // This also drops a byte order mark, and the carriage return of Windows.
+    const line = whole.trim()
+    if (line === '') continue
+    const action = `import line ${number}`
+    const fields = fieldsOf(action, line, part === 'head')
+    if (part === 'nothing') throw invalid(`Cannot ${action}: the export has ended before it`)
+    if (part === 'head') yield { source: sourceOf(fields), token: tokenOf(action, fields) }
+    else if (fields.end !== true) yield changeOf(action, fields)
+    else if (fields.crc32 !== undefined && fields.crc32 !== checksum)
+      throw invalid(
+        'Cannot import: the export is damaged; if you have edited it, remove "crc32" from its last line',
+      )
+    part = part === 'keys' && fields.end === true ? 'nothing' : 'keys'
+    checksum = crc32(line, checksum)
+  }
+  if (part === 'head') throw notAnExport('import')
+  if (part === 'keys')
+    throw invalid(`Cannot import: the export is cut off after line ${number}; use a whole one`)
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+function fieldsOf(action: string, line: string, isHead: boolean): Fields {
+  try {
+    const fields: unknown = JSON.parse(line)
+    if (typeof fields === 'object' && fields !== null) return fields as Fields
+  } catch {
+    // The errors below say more.
+  }
+  throw isHead
+    ? notAnExport(action)
+    : invalid(`Cannot ${action}: it is not an object in JSON; the export is damaged or cut off`)
+}
+
+function notAnExport(action: string): ZmqnetError {
+  return invalid(`Cannot ${action}: this is not an export of a store; make one with "zmqnet store export"`)
+}
+
+function tokenOf(action: string, { zmqnet, format, token }: Fields): number {
+  if (zmqnet !== 'store' || typeof format !== 'number') throw notAnExport(action)
+  if (format > FORMAT)
+    throw invalid(
+      `Cannot ${action}: the export has format ${format}, and this release knows ${FORMAT}; upgrade zmqnet`,
+    )
+  if (typeof token === 'number' && Number.isInteger(token) && token >= 0 && token <= MAX_TOKEN) return token
+  throw invalid(`Cannot ${action}: its "token" is not a whole number from 0 to ${MAX_TOKEN}`)
+}
+
+/** It becomes part of a key, and an export that was written by hand may have anything there. */
+function sourceOf({ id }: Fields): string {
+  return typeof id === 'string' ? id.replace(/[^\w.-]/g, '_').slice(0, 64) : ''
+}
+
+function changeOf(action: string, fields: Fields): Change {
+  const { value, bytes, msgpack, deleted } = fields
+  const key = fields.key as string
+  checkKey(action, key)
+  if (deleted === true) return { key }
+  if (value !== undefined) return { key, value: sealValue(action, key, value) }
+  const text = bytes ?? msgpack
+  const decoded = Buffer.from(typeof text === 'string' ? text : '', 'base64')
+  if (decoded.toString('base64') !== text)
+    throw invalid(`Cannot ${action}: it needs "value", or "bytes" or "msgpack" in base64`)
+  if (bytes !== undefined || decoded.length > MAX_VALUE_BYTES)
+    return { key, value: sealValue(action, key, decoded) }
+  const body = { type: 'msgpack', bytes: decoded } as const
+  if (decodeBody(body).ok) return { key, value: seal(key, body) }
+  throw invalid(`Cannot ${action}: its "msgpack" is no valid value`)
+}
+
+/** Bytes are UTF-8 or UTF-16, which the first two tell. */
+async function* textsOf(source: Source): AsyncGenerator<string> {
+  const isText = typeof source === 'string' || isBytes(source)
+  let decoder: InstanceType<typeof TextDecoder> | undefined
+  let start: Uint8Array = Buffer.alloc(0)
+  for await (const chunk of isText ? [source as string | Uint8Array] : source) {
+    if (typeof chunk !== 'string' && !isBytes(chunk))
+      throw invalid(`Cannot import: the source gives texts or bytes, not ${typeof chunk}`)
+    if (typeof chunk === 'string') yield chunk
+    else if (decoder !== undefined) yield decoder.decode(chunk, { stream: true })
+    else {
+      start = Buffer.concat([start, chunk])
+      if (start.length < 2) continue
+      decoder = new TextDecoder(encodingOfSettings(start))
+      yield decoder.decode(start, { stream: true })
+    }
+  }
+  yield decoder?.decode() ?? Buffer.from(start).toString()
+}
+
+async function* linesOf(source: Source): AsyncGenerator<string> {
+  let rest = ''
+  for await (const text of textsOf(source)) {
+    const lines = text.split('\n')
+    lines[0] = rest + lines[0]
+    rest = lines.pop() ?? ''
+    yield* lines
+    if (rest.length > MAX_LINE_LENGTH)
+      throw invalid(`Cannot import: a line has more than ${MAX_LINE_LENGTH} characters; keep the line ends`)
+  }
+  yield rest
+}

@@ -1,0 +1,140 @@
+/**
+ * Lets only some operations run at a time, and the others wait in their order. So a burst does not fill the
+ * queue to the serving member, which calls and renewals of locks also need.
+ */
+
+import { Fifo } from '../../../base/fifo.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import { listenTo } from '../../../node/host.ts'
+import { type Asker, abortedError, DEADLINE_MS, type Effort } from './retry.ts'
+
+/** Of all lines of one node or client. Each operation counts with its bytes and 1 KiB. */
+const MAX_WAITING_BYTES = 256 * 2 ** 20
+const OPERATION_BYTES = 1024
+
+interface Place {
+  weigh(): number
+  /** Undefined after it has given up. */
+  admit: ((weight: number) => void) | undefined
+}
+
+interface Line {
+  readonly waiting: Fifo<Place>
+  used: number
+  /** When an operation last succeeded. */
+  movedAt: number
+}
+
+/** What the lines of one node or client share. */
+export interface Room {
+  readonly asker: Asker
+  readonly ended: AbortSignal
+  waitingBytes: number
+}
+
+/** One operation. */
+export interface Turn {
+  readonly effort: Effort
+  /** Its share of the line's width, at the moment of its turn. Default 1. */
+  weigh?(): number
+  readonly bytes?: number
+  /** The error when its time is over before its turn. */
+  late?(): ZmqnetError
+}
+
+/** A line for each key. It exists only while it is used. */
+export class Lines {
+  readonly #room: Room
+  readonly #width: number
+  readonly #lines = new Map<string, Line>()
+
+  constructor(room: Room, width: number) {
+    this.#room = room
+    this.#width = width
+  }
+
+  get isIdle(): boolean {
+    return this.#lines.size === 0
+  }
+
+  /** Without a wait, `work` begins before this returns. */
+  async run<Result>(key: string, turn: Turn, work: () => Promise<Result>): Promise<Result> {
+    const { effort, weigh = one } = turn
+    const { asker } = this.#room
+    asker.check(effort)
+    const line = this.#lines.get(key) ?? { waiting: new Fifo(), used: 0, movedAt: Number.NEGATIVE_INFINITY }
+    this.#lines.set(key, line)
+    const hasRoom = line.waiting.size === 0 && line.used < this.#width
+    const weight = hasRoom ? weigh() : await this.#wait(line, turn)
+    if (hasRoom) line.used += weight
+    try {
+      const result = await work()
+      line.movedAt = asker.party.now
+      return result
+    } finally {
+      line.used -= weight
+      this.#admit(line)
+      if (line.used === 0) this.#lines.delete(key)
+    }
+  }
+
+  #admit(line: Line): void {
+    while (line.used < this.#width) {
+      const place = line.waiting.shift()
+      if (place === undefined) return
+      if (place.admit === undefined) continue
+      const weight = place.weigh()
+      line.used += weight
+      place.admit(weight)
+    }
+  }
+
+  #wait(line: Line, { effort, weigh = one, bytes = 0, late }: Turn): Promise<number> {
+    const room = this.#room
+    const { party } = room.asker
+    const sizeBytes = bytes + OPERATION_BYTES
+    if (room.waitingBytes + sizeBytes > MAX_WAITING_BYTES) return Promise.reject(full(effort))
+    room.waitingBytes += sizeBytes
+    return new Promise((resolve, reject) => {
+      const extend = (): void => {
+        if (effort.isPatient === true) effort.dueAt = Math.max(effort.dueAt, line.movedAt + DEADLINE_MS)
+      }
+      const leave = (result: number | ZmqnetError): void => {
+        room.waitingBytes -= sizeBytes
+        place.admit = undefined
+        cancel()
+        unlisten()
+        extend()
+        while (line.waiting.size > 0 && line.waiting.first?.admit === undefined) line.waiting.shift()
+        if (typeof result === 'number') resolve(result)
+        else reject(result)
+      }
+      const look = (): void => {
+        extend()
+        if (party.now >= effort.dueAt) leave(late?.() ?? stuck(effort))
+        else cancel = party.after(effort.dueAt - party.now, look)
+      }
+      const place: Place = { weigh, admit: leave }
+      const { signal = room.ended } = effort
+      let cancel = party.after(effort.dueAt - party.now, look)
+      const unlisten = listenTo([room.ended, signal], () =>
+        leave(abortedError({ ...effort, signal: signal.aborted ? signal : room.ended })),
+      )
+      line.waiting.push(place)
+    })
+  }
+}
+
+function one(): number {
+  return 1
+}
+
+function full({ action }: Effort): ZmqnetError {
+  const message = `Cannot ${action}: too many operations wait for the store; make fewer at a time`
+  return new ZmqnetError({ code: 'QUEUE_FULL', message })
+}
+
+function stuck({ action }: Effort): ZmqnetError {
+  const message = `Cannot ${action}: the operations before it did not end in time, so it was not sent`
+  return new ZmqnetError({ code: 'STORE_UNAVAILABLE', message })
+}

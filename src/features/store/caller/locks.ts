@@ -1,0 +1,231 @@
+/**
+ * `store.lock`: waits for a lock, runs the work while it is held, and gives it back. lease.ts keeps it
+ * meanwhile.
+ */
+
+import { isError } from '../../../base/realm.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import { checkOptions, invalid, KnownNames, listenTo, MAX_MS, milliseconds } from '../../../node/host.ts'
+import type { Lock, LockOptions } from '../api.ts'
+import { unavailable } from '../protocol/failures.ts'
+import type { Request } from '../protocol/messages.ts'
+import { checkKey, shown, ttlOf } from '../protocol/values.ts'
+import type { Pace } from './admission.ts'
+import { Hold, momentOf } from './lease.ts'
+import { Lines, type Room } from './limiter.ts'
+import { type Asker, DEADLINE_MS, type Effort } from './retry.ts'
+
+const WAIT_MS = 30_000
+/** A waiter asks again after this time, which shows that it still lives. */
+const POLL_MS = 5000
+/** How long it waits when the store has named no holder, although its own time is over. */
+const UNCLEAR_MS = 100
+const TRY_MS = 1000
+/** The time for the last answer, after `wait`. */
+const ANSWER_MS = 1000
+/** A lock that cannot be given back in this time expires instead. */
+const RELEASE_MS = 2000
+/** So many waiters of one process stand in the line of the serving member. The others wait here. */
+const WAITERS_OF_ONE_LOCK = 64
+const WAITERS = 4096
+const OPTIONS = new KnownNames('lock()', 'ttl wait signal')
+
+/** One wait for a lock. */
+interface Waiter {
+  readonly request: Omit<Request<'acquire'>, 'waitMs'>
+  readonly effort: Effort
+  readonly waitMs: number
+  waitsUntil: number
+  /** Whom the store named last. */
+  holder: string | undefined
+  hasAsked: boolean
+}
+
+/** The time of a waiter is over before it has a place in a line here. */
+const LATE = new ZmqnetError({ code: 'LOCK_BUSY', message: 'It is late' })
+
+export class Locks {
+  /** The locks whose work runs. */
+  readonly holds = new Set<Hold>()
+  /** Releases and withdrawals that are under way. */
+  leaving = 0
+  readonly #asker: Asker
+  readonly #pace: Pace
+  readonly #refused: AbortSignal
+  readonly #ofOneLock: Lines
+  readonly #all: Lines
+  #waiters = 0
+
+  /** `refused` aborts when the party takes no further locks. */
+  constructor(room: Room, pace: Pace, refused: AbortSignal) {
+    this.#pace = pace
+    this.#asker = room.asker
+    this.#refused = refused
+    this.#ofOneLock = new Lines(room, WAITERS_OF_ONE_LOCK)
+    this.#all = new Lines(room, WAITERS)
+  }
+
+  get isIdle(): boolean {
+    return this.holds.size === 0 && this.leaving === 0 && this.#waiters === 0
+  }
+
+  async lock<Result>(
+    name: string,
+    work: (lock: Lock) => Result,
+    options: LockOptions = {},
+  ): Promise<Awaited<Result>> {
+    const action = `lock ${shown(name)}`
+    checkKey(action, name, 'the name of a lock')
+    if (typeof work !== 'function')
+      throw invalid(`Cannot ${action}: the work is a function, not ${typeof work}`)
+    checkOptions(action, options)
+    OPTIONS.checkKeys(options)
+    const hold = await this.#wait(action, name, options)
+    try {
+      const result = await work(hold.lock)
+      if (hold.isHeld) return result
+      throw hold.signal.reason
+    } catch (error) {
+      // Work that stops with the signal throws an error of its own, which hides what happened.
+      const { reason } = hold.signal
+      throw reason !== undefined && isError(error) && error.cause === reason ? reason : error
+    } finally {
+      hold.end('it was given back')
+      this.holds.delete(hold)
+      await this.#leave('release', { name, fence: hold.fence })
+    }
+  }
+
+  async #wait(
+    action: string,
+    name: string,
+    { ttl: given, wait = WAIT_MS, signal }: LockOptions,
+  ): Promise<Hold> {
+    const { party } = this.#asker
+    const ttl = ttlOf(action, given)
+    const waitMs = wait === 0 ? 0 : milliseconds('wait', wait === Number.POSITIVE_INFINITY ? MAX_MS : wait)
+    const stop = new AbortController()
+    const signals = signal === undefined ? [this.#refused] : [this.#refused, signal]
+    for (const each of signals) if (each.aborted) stop.abort(each.reason)
+    const unlisten = listenTo(signals, (reason) => stop.abort(reason))
+    const waitsUntil = party.now + waitMs
+    const dueAt = Math.max(party.now + DEADLINE_MS, waitsUntil + ANSWER_MS)
+    const effort = { action, dueAt, isPatient: true, signal: stop.signal, tryMs: TRY_MS }
+    const id = [0, 1, 2].map(() => party.random.below(2 ** 32).toString(36)).join('-')
+    const request = { name, id, holder: party.name, ttl }
+    const waiter: Waiter = { request, effort, waitMs, waitsUntil, holder: undefined, hasAsked: false }
+    this.#waiters += 1
+    try {
+      return await inLine(this.#ofOneLock, name, waiter, () => this.#acquire(waiter))
+    } finally {
+      this.#waiters -= 1
+      unlisten()
+    }
+  }
+
+  async #acquire(waiter: Waiter): Promise<Hold> {
+    const { name, id } = waiter.request
+    let hold: Hold | undefined
+    try {
+      hold = await this.#askFirst(waiter)
+      if (hold === undefined && !this.#isBusy(waiter))
+        hold = await inLine(this.#all, '', waiter, () => this.#poll(waiter))
+    } catch (error) {
+      if (waiter.hasAsked) void this.#leave('withdraw', { name, id })
+      throw error
+    }
+    if (hold !== undefined) return hold
+    // After LOCK_BUSY, its place must be free before it asks again.
+    await this.#leave('withdraw', { name, id })
+    throw this.#busy(waiter)
+  }
+
+  /** The first request does not wait for a holder, so a burst of free locks goes at the pace of the store. */
+  async #askFirst(waiter: Waiter): Promise<Hold | undefined> {
+    const { party } = this.#asker
+    const { effort } = waiter
+    const since = party.now
+    const hold = await this.#pace.run({ effort }, () => this.#ask(waiter, 0))
+    waiter.waitsUntil += party.now - since
+    effort.dueAt = Math.max(effort.dueAt, waiter.waitsUntil + ANSWER_MS)
+    return hold
+  }
+
+  /** Undefined when another one holds the lock at the end of the wait. */
+  async #poll(waiter: Waiter): Promise<Hold | undefined> {
+    const { party } = this.#asker
+    const { effort } = waiter
+    do {
+      if (party.now >= effort.dueAt)
+        throw unavailable(`Cannot ${effort.action}: the store did not decide in time`)
+      const leftMs = waiter.waitsUntil - party.now
+      const waitMs = leftMs > 0 ? Math.min(POLL_MS, leftMs) : waiter.holder === undefined ? UNCLEAR_MS : 0
+      const hold = await this.#ask(waiter, Math.ceil(waitMs))
+      if (hold !== undefined) return hold
+    } while (!this.#isBusy(waiter))
+    return undefined
+  }
+
+  #isBusy({ holder, waitsUntil }: Waiter): boolean {
+    return holder !== undefined && this.#asker.party.now >= waitsUntil
+  }
+
+  #busy({ request: { name }, effort, holder, waitMs }: Waiter): ZmqnetError {
+    const isOwn =
+      holder === this.#asker.party.name && [...this.holds].some(({ fence }) => fence.name === name)
+    const after = waitMs === 0 ? '' : `, after a wait of ${waitMs} ms`
+    const hint = isOwn ? '; this node holds it itself, and a lock is not reentrant' : ''
+    const message = `Cannot ${effort.action}: "${holder}" holds it${after}${hint}`
+    return new ZmqnetError({ code: 'LOCK_BUSY', outcome: 'rejected', message })
+  }
+
+  /** One request. Without the lock, it notes the holder. */
+  async #ask(waiter: Waiter, waitMs: number): Promise<Hold | undefined> {
+    const asker = this.#asker
+    const { party } = asker
+    const { request, effort } = waiter
+    const { ttl } = request
+    const { at, wallAt } = momentOf(party)
+    waiter.hasAsked = true
+    const { grant, holder } = await asker.ask('acquire', { ...request, waitMs }, effort)
+    waiter.holder = holder
+    if (grant === undefined) return undefined
+    // The serving member measured the wait on its own clock, which may run a little faster.
+    const waitedMs = Math.floor((grant.waitedMs ?? 0) * 0.98)
+    let since = { at: Math.min(at + waitedMs, party.now), wallAt: Math.min(wallAt + waitedMs, party.wallNow) }
+    if (grant.waitedMs === undefined || party.now - since.at > ttl / 3) {
+      since = momentOf(party)
+      const renewing = { ...effort, dueAt: Math.max(effort.dueAt, party.now + ANSWER_MS) }
+      if (!(await asker.ask('renew', { fence: grant.fence }, renewing)).ok) return undefined
+    }
+    asker.check(effort)
+    const hold = new Hold(asker, { ...grant, ttl }, since)
+    if (!hold.isHeld) return undefined
+    this.holds.add(hold)
+    return hold
+  }
+
+  /** A failure is no error of the work: the lock expires then. */
+  async #leave<K extends 'release' | 'withdraw'>(kind: K, request: Request<K>): Promise<void> {
+    const asker = this.#asker
+    const effort = () => ({ action: kind, dueAt: asker.party.now + RELEASE_MS, tryMs: RELEASE_MS / 2 })
+    this.leaving += 1
+    await this.#pace
+      .run({ effort: { ...effort(), isPatient: true }, isRelease: true }, () =>
+        asker.ask(kind, request, effort()),
+      )
+      .catch(() => {})
+    this.leaving -= 1
+  }
+}
+
+/** Who gets no place within its wait asks all the same, because only the store knows who holds the lock. */
+async function inLine<T>(lines: Lines, key: string, waiter: Waiter, ask: () => Promise<T>): Promise<T> {
+  const effort = { ...waiter.effort, dueAt: waiter.waitsUntil, isPatient: false }
+  try {
+    return await lines.run(key, { effort, late: () => LATE }, ask)
+  } catch (error) {
+    if (error === LATE) return await ask()
+    throw error
+  }
+}

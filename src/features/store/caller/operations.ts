@@ -1,0 +1,196 @@
+/**
+ * The reads and writes of the store. It checks their arguments, seals and opens values, and keeps a burst in
+ * line.
+ */
+
+import { ZmqnetError } from '../../../errors.ts'
+import type { BodyValue } from '../../../node/api/messages.ts'
+import { invalid, KnownNames, MAX_MS, NO_OPTIONS } from '../../../node/host.ts'
+import type {
+  ListOptions,
+  StoredValue,
+  StoreOptions,
+  StorePage,
+  StoreTransaction,
+  WriteOptions,
+} from '../api.ts'
+import type { Kind, Reply, Request } from '../protocol/messages.ts'
+import { checkKey, checkPrefix, MAX_LIST, openValue, sealValue, shown } from '../protocol/values.ts'
+import type { Pace } from './admission.ts'
+import { fenceOf } from './lease.ts'
+import { Lines, type Room } from './limiter.ts'
+import { type Asker, abortedError, DEADLINE_MS, type Effort, effortOf, mayPass } from './retry.ts'
+import { commitOf, sizeOf } from './transaction.ts'
+import { timedOut, Update, type UpdateParts } from './update.ts'
+
+/** Four pages may be in flight. */
+const PAGE_SHARE = 1 / 4
+const DEFAULT_LIMIT = 1000
+/** With less time, an update does not ask again. */
+const LAST_TRY_MS = 1000
+const AFTER_OTHER = 'while another update of this key runs in this process'
+
+export const READ_OPTIONS = new KnownNames('a read of the store', 'deadline timeout signal')
+const UNLOCK_OPTIONS = new KnownNames('unlock()', 'deadline timeout signal')
+const LIST_OPTIONS = new KnownNames('list()', 'after limit deadline timeout signal')
+const WRITE_NAMES = ['lock', 'deadline', 'timeout', 'signal']
+const WRITE_OPTIONS = new KnownNames('a write to the store', WRITE_NAMES.join(' '))
+
+export class Operations {
+  readonly #asker: Asker
+  readonly #pace: Pace
+  /** Updates of one key take turns, because all but one of them would have a conflict. */
+  readonly #updates: Lines
+  readonly #refusal: () => AbortSignal | undefined
+  /** Set when the last update has waited for the store in vain. */
+  #outage: ZmqnetError | undefined
+
+  /** `refusal` gives a signal that has aborted when new operations are refused. */
+  constructor(room: Room, pace: Pace, refusal: () => AbortSignal | undefined) {
+    this.#asker = room.asker
+    this.#pace = pace
+    this.#updates = new Lines(room, 1)
+    this.#refusal = refusal
+  }
+
+  get isIdle(): boolean {
+    return this.#pace.isIdle && this.#updates.isIdle
+  }
+
+  async get(key: string, options: StoreOptions = NO_OPTIONS): Promise<StoredValue | undefined> {
+    const effort = this.begin(`get ${shown(key)}`, READ_OPTIONS, options)
+    checkKey(effort.action, key)
+    const { value, revision } = await this.ask('get', { key }, effort)
+    return value && { value: openValue(effort.action, key, value), revision }
+  }
+
+  async list(prefix = '', options: ListOptions = NO_OPTIONS): Promise<StorePage> {
+    const effort = this.begin(`list ${shown(prefix)}`, LIST_OPTIONS, options)
+    const { action } = effort
+    const { after, limit = DEFAULT_LIMIT } = options
+    checkPrefix(action, prefix)
+    if (after !== undefined) checkPrefix(action, after, '"after"')
+    if (!Number.isInteger(limit) || limit < 1 || limit > MAX_LIST)
+      throw invalid(`Cannot ${action}: "limit" is a whole number from 1 to ${MAX_LIST}, not ${String(limit)}`)
+    const { entries, revision, more } = await this.ask('list', { prefix, after, limit }, effort)
+    const opened = entries.map((entry) => ({ ...entry, value: openValue(action, entry.key, entry.value) }))
+    return { entries: opened, revision, more }
+  }
+
+  async put(
+    key: string,
+    value: BodyValue,
+    options: WriteOptions = NO_OPTIONS,
+  ): Promise<{ revision: number }> {
+    const effort = this.#beginWrite(`put ${shown(key)}`, options)
+    checkKey(effort.action, key)
+    const writes = [{ key, value: sealValue(effort.action, key, value) }]
+    return { revision: (await this.#commit({ conditions: [], writes }, effort, options)).revision }
+  }
+
+  async delete(key: string, options: WriteOptions = NO_OPTIONS): Promise<{ revision: number }> {
+    const effort = this.#beginWrite(`delete ${shown(key)}`, options)
+    checkKey(effort.action, key)
+    return { revision: (await this.#commit({ conditions: [], writes: [{ key }] }, effort, options)).revision }
+  }
+
+  async transaction(
+    transaction: StoreTransaction,
+    options: WriteOptions = NO_OPTIONS,
+  ): Promise<Reply<'commit'>> {
+    const effort = this.#beginWrite('commit a transaction', options)
+    const { ok, revision } = await this.#commit(commitOf(effort.action, transaction), effort, options)
+    return { ok, revision }
+  }
+
+  async update(
+    key: string,
+    change: (value: BodyValue) => BodyValue,
+    options: WriteOptions = NO_OPTIONS,
+  ): Promise<StoredValue | undefined> {
+    const effort = this.#beginWrite(`update ${shown(key)}`, options)
+    const { action } = effort
+    checkKey(action, key)
+    if (typeof change !== 'function')
+      throw invalid(`Cannot ${action}: the change is a function, not ${typeof change}`)
+    fenceOf(action, options.lock)
+    const parts = { asker: this.#asker, pace: this.#pace, effort, key, lock: options.lock }
+    const late = (): ZmqnetError => timedOut(action, AFTER_OTHER)
+    // Each update before it ends in time, so the default deadline need not count them.
+    const inLine = effort.isPatient === true ? { ...effort, dueAt: this.#asker.party.now + MAX_MS } : effort
+    return await this.#updates.run(key, { effort: inLine, late }, () => this.#inTurn(parts, change))
+  }
+
+  /** While the store is down, the updates of a line fail together, and not one every 10 s. */
+  async #inTurn(
+    parts: UpdateParts,
+    change: (value: BodyValue) => BodyValue,
+  ): Promise<StoredValue | undefined> {
+    const { effort } = parts
+    const { now } = this.#asker.party
+    const outage = this.#outage
+    if (effort.isPatient === true && outage === undefined) effort.dueAt = now + DEADLINE_MS
+    if (outage !== undefined && now >= effort.dueAt - LAST_TRY_MS && effort.isPatient === true) {
+      const why = 'the store did not answer the update before it, so it was not sent'
+      const message = `Cannot ${effort.action}: ${why}`
+      throw new ZmqnetError({ code: outage.code, message, cause: outage })
+    }
+    try {
+      const stored = await new Update(parts).run(change)
+      this.#outage = undefined
+      return stored
+    } catch (error) {
+      const isOver = mayPass(error) && this.#asker.party.now >= effort.dueAt - LAST_TRY_MS
+      this.#outage = isOver ? (error as ZmqnetError) : undefined
+      throw error
+    }
+  }
+
+  async unlock(name: string, token: number, options: StoreOptions = NO_OPTIONS): Promise<boolean> {
+    const effort = this.begin(`unlock ${shown(name)}`, UNLOCK_OPTIONS, options)
+    const { action } = effort
+    checkKey(action, name, 'the name of a lock')
+    if (!Number.isSafeInteger(token) || token < 0)
+      throw invalid(
+        `Cannot ${action}: the token is that of its holder in store.status(), not ${String(token)}`,
+      )
+    const { ok, held } = await this.ask('unlock', { name, token }, effort)
+    if (held === undefined) return ok
+    const message = `Cannot ${action}: "${held.holder}" holds it with the token ${held.token}`
+    throw new ZmqnetError({ code: 'LOCK_BUSY', outcome: 'rejected', safeToRetry: false, message })
+  }
+
+  /** Throws INVALID_ARGUMENT or CLOSED. */
+  begin(action: string, names: KnownNames, options: StoreOptions): Effort {
+    const effort = effortOf(this.#asker.party, { action, names }, options)
+    const signal = this.#refusal()
+    if (signal !== undefined) throw abortedError({ ...effort, signal })
+    return effort
+  }
+
+  /** An unknown option may be meant as a condition or an expiry, so the write must not happen without it. */
+  #beginWrite(action: string, options: WriteOptions): Effort {
+    const other =
+      options === NO_OPTIONS
+        ? undefined
+        : Object.keys(Object(options)).find((name) => !WRITE_NAMES.includes(name))
+    if (other === undefined || typeof options !== 'object') return this.begin(action, WRITE_OPTIONS, options)
+    const known = `only ${WRITE_NAMES.join(', ')}; conditions need transaction(), and keys do not expire`
+    throw invalid(`Cannot ${action}: it has no option ${shown(other)}, ${known}`)
+  }
+
+  /** Asks the store when there is room. */
+  ask<K extends Kind>(kind: K, request: Request<K>, effort: Effort): Promise<Reply<K>> {
+    const bytes = 'writes' in request ? sizeOf(request.writes) : 0
+    const share = kind === 'list' ? PAGE_SHARE : 0
+    return this.#pace.run({ effort, bytes, share }, () => this.#asker.ask(kind, request, effort))
+  }
+
+  #commit(
+    { conditions, writes }: Request<'commit'>,
+    effort: Effort,
+    { lock }: WriteOptions,
+  ): Promise<Reply<'commit'>> {
+    return this.ask('commit', { conditions, writes, fence: fenceOf(effort.action, lock) }, effort)
+  }
+}

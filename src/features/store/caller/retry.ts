@@ -1,0 +1,152 @@
+/**
+ * Asks the store until it answers or the time is over, on nodes and clients alike. A commit is tried again
+ * only when it certainly did not happen (P2). Every other request may be repeated, so it does not wait long
+ * for one member.
+ */
+
+import { type ErrorCode, ZmqnetError } from '../../../errors.ts'
+import { Backoff, checkOptions, type Host, type KnownNames, milliseconds } from '../../../node/host.ts'
+import type { StoreOptions } from '../api.ts'
+import { asFailure } from '../protocol/failures.ts'
+import type { Try } from '../protocol/messages.ts'
+import { type Kind, onlyReads, type Reply, type Request, waitOf } from '../protocol/messages.ts'
+
+export const DEADLINE_MS = 10_000
+/**
+ * The time of the first try of a request that may be repeated. It doubles, because the store may only be
+ * slow.
+ */
+const TRY_MS = 2000
+const FIRST_PAUSE_MS = 5
+const LONGEST_PAUSE_MS = 200
+/** A try with less time would only replace a precise error by a timeout. */
+const LEAST_MS = 400
+/** These may pass by themselves. */
+const PASSING: readonly ErrorCode[] = ['NO_STORE', 'STORE_UNAVAILABLE', 'NOT_SENT']
+
+/** Makes one try. It rejects with a ZmqnetError whose message is only the reason. */
+export interface Carrier {
+  attempt<K extends Kind>(kind: K, request: Request<K>, limits: Try): Promise<Reply<K>>
+}
+
+/** What the store needs of its node or client. */
+export type Party = Pick<Host, 'name' | 'now' | 'wallNow' | 'after' | 'pause' | 'random'>
+
+/** One operation of the user. */
+export interface Effort {
+  /** For errors: "Cannot ACTION: ...". */
+  readonly action: string
+  dueAt: number
+  /** Whether the deadline is the default, which moves on while others before it succeed. */
+  readonly isPatient?: boolean
+  readonly signal?: AbortSignal | undefined
+  readonly tryMs?: number
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function effortOf(
+  party: Party,
+  { action, names }: { action: string; names: KnownNames },
+  options: StoreOptions,
+): Effort {
+  checkOptions(action, options)
+  names.checkKeys(options)
+  const { deadline = options.timeout, signal } = options
+  const ms = deadline === undefined ? DEADLINE_MS : milliseconds('deadline', deadline)
+  return { action, dueAt: party.now + ms, isPatient: deadline === undefined, signal }
+}
+
+export function mayPass(error: unknown): boolean {
+  return error instanceof ZmqnetError && PASSING.includes(error.code)
+}
+
+/** The error for a signal that has aborted. zmqnet's own signals have CLOSED as their reason. */
+export function abortedError({ action, signal }: Effort, mayHaveWritten = false): ZmqnetError {
+  const cause: unknown = signal?.reason
+  const outcome = mayHaveWritten ? 'unknown' : 'not-sent'
+  if (cause instanceof Closed)
+    return new ZmqnetError({ code: 'CLOSED', outcome, message: `Cannot ${action}: ${cause.message}` })
+  return new ZmqnetError({
+    code: 'ABORTED',
+    outcome,
+    cause,
+    message: `Cannot ${action}: the caller aborted it`,
+  })
+}
+
+export class Closed extends Error {
+  constructor(name: string) {
+    super(`"${name}" is closing or closed`)
+  }
+}
+
+export class Asker {
+  readonly party: Party
+  readonly #carrier: Carrier
+  /** Aborts when the party has closed, and its timers no longer run. */
+  readonly #ended: AbortSignal
+
+  constructor(party: Party, carrier: Carrier, ended: AbortSignal) {
+    this.party = party
+    this.#carrier = carrier
+    this.#ended = ended
+  }
+
+  async ask<K extends Kind>(kind: K, request: Request<K>, effort: Effort): Promise<Reply<K>> {
+    const { party } = this
+    const { signal } = effort
+    const waitsUntil = party.now + waitOf(request)
+    const leastMs = Math.min(LEAST_MS, (effort.dueAt - party.now) / 4)
+    let tryMs = effort.tryMs ?? TRY_MS
+    const backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+    for (;;) {
+      const pauseMs = backoff.next()
+      this.check(effort)
+      const { now } = party
+      const waitMs = Math.max(0, waitsUntil - now)
+      const leftMs = Math.max(1, effort.dueAt - now)
+      const ms = kind === 'commit' ? leftMs : Math.min(leftMs, waitMs + tryMs)
+      try {
+        const asked = 'waitMs' in request ? { ...request, waitMs } : request
+        return await this.#carrier.attempt(kind, asked, { ms, signal })
+      } catch (cause) {
+        const error = asFailure(cause)
+        const mayHaveWritten = kind === 'commit' && error.outcome === 'unknown'
+        if (signal?.aborted === true) throw abortedError(effort, mayHaveWritten)
+        if (mayHaveWritten || !mayPass(error) || effort.dueAt - party.now <= pauseMs + leastMs)
+          throw inWords(effort, kind, error)
+      }
+      if (party.now - now > waitMs + tryMs / 2) tryMs *= 2
+      await this.pause(pauseMs, signal)
+    }
+  }
+
+  /** Throws ABORTED or CLOSED. */
+  check(effort: Effort): void {
+    if (effort.signal?.aborted === true) throw abortedError(effort)
+    if (this.#ended.aborted) throw abortedError({ ...effort, signal: this.#ended })
+  }
+
+  /** Resolves after this time, or with the signal, or when the party has closed. */
+  pause(ms: number, signal?: AbortSignal): Promise<void> {
+    return this.party.pause(ms, this.#ended, signal)
+  }
+}
+
+function inWords({ action }: Effort, kind: Kind, error: ZmqnetError): ZmqnetError {
+  const { code, message: reason, peer, problem, cause } = error
+  const isOpen = kind === 'commit' && error.outcome === 'unknown'
+  // Of the other requests, the user's own work has not begun.
+  const outcome = error.outcome === 'unknown' && !isOpen ? 'not-sent' : error.outcome
+  const safeToRetry = !isOpen && (error.safeToRetry || onlyReads(kind) || mayPass(error))
+  const message = `Cannot ${action}: ${reason}${isOpen ? '; the write may still commit' : ''}`
+  return new ZmqnetError({
+    code,
+    outcome,
+    safeToRetry,
+    message,
+    cause,
+    ...(peer && { peer }),
+    ...(problem && { problem }),
+  })
+}

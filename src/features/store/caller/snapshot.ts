@@ -1,0 +1,69 @@
+/**
+ * Reads all keys with a prefix as they were at one revision. Engines keep no old revisions for us, so it
+ * reads page after page, and then the changes that happened meanwhile.
+ */
+
+import type { Change, Reply } from '../protocol/messages.ts'
+import type { Operations } from './operations.ts'
+import type { Asker, Effort } from './retry.ts'
+
+const PAGE = 5000
+const WAIT_MS = 500
+
+export interface Reader {
+  readonly asker: Asker
+  readonly operations: Operations
+  /** The limits of the next step. */
+  step(): Effort
+}
+
+/** A place in the history of a store. */
+export interface Cursor {
+  readonly store: string
+  readonly revision: number
+  /** Undefined when a node of 0.3 was on the way. */
+  readonly generation?: string | undefined
+}
+
+/** Whether an answer does not continue what was read up to the cursor, or cannot vouch for that. */
+export function breaksWith(cursor: Cursor, reply: Reply<'changes'>): boolean {
+  if (reply.isGone || reply.store !== cursor.store) return true
+  return cursor.generation !== undefined && reply.generation === undefined
+}
+
+export type Part = readonly (Change & { readonly revision: number })[]
+
+/**
+ * Applied in their order, the parts give the state at the cursor that it returns. Undefined when the store
+ * was replaced meanwhile, or changed more than its history holds.
+ */
+export async function* snapshot(reader: Reader, prefix: string): AsyncGenerator<Part, Cursor | undefined> {
+  const { asker, operations } = reader
+  let page = await operations.ask('list', { prefix, limit: PAGE }, reader.step())
+  const { store } = page
+  let { revision, generation } = page
+  yield page.entries
+  while (page.more) {
+    page = await operations.ask(
+      'list',
+      { prefix, limit: PAGE, after: page.entries.at(-1)?.key },
+      reader.step(),
+    )
+    if (page.store !== store || page.revision < revision) return undefined
+    yield page.entries
+  }
+  // Pages of two generations belong together only if the later one descends from the earlier.
+  let isInDoubt = page.generation !== generation
+  for (let effort = reader.step(); isInDoubt || revision < page.revision; isInDoubt = false) {
+    const request = { prefix, after: revision, until: page.revision, waitMs: WAIT_MS, generation }
+    const reply = await asker.ask('changes', request, effort)
+    if (reply.isGone || reply.store !== store) return undefined
+    if (reply.revision === revision && asker.party.now >= effort.dueAt) return undefined
+    for (const each of reply.revisions)
+      yield each.writes.map((write) => ({ ...write, revision: each.revision }))
+    if (reply.revision > revision) effort = reader.step()
+    revision = reply.revision
+    generation = reply.generation
+  }
+  return { store, revision, generation }
+}

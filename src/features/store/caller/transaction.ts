@@ -1,0 +1,62 @@
+/**
+ * Checks a transaction as a program writes it. A part that is misspelt or has the wrong form is an error,
+ * because the writes would otherwise happen without their condition.
+ */
+
+import { ZmqnetError } from '../../../errors.ts'
+import { invalid } from '../../../node/host.ts'
+import type { StoreTransaction } from '../api.ts'
+import type { Change, Request } from '../protocol/messages.ts'
+import {
+  checkKey,
+  HEADER_BYTES,
+  MAX_KEYS,
+  MAX_TRANSACTION_BYTES,
+  sealValue,
+  shown,
+} from '../protocol/values.ts'
+
+const EXAMPLE = '{ if: { a: revision, b: null }, put: { b: 1 }, delete: ["a"] }'
+
+/** Throws INVALID_ARGUMENT or TOO_LARGE. */
+export function commitOf(action: string, transaction: StoreTransaction): Request<'commit'> {
+  const wrong = (what: string): ZmqnetError => invalid(`Cannot ${action}: ${what}, as in ${EXAMPLE}`)
+  if (!isPlain(transaction)) throw wrong('it is an object')
+  const { if: wanted = {}, put = {}, delete: deleted = [], ...others } = transaction
+  const [other] = Object.keys(others)
+  if (other !== undefined) throw wrong(`it has no part ${shown(other)}, only "if", "put" and "delete"`)
+  if (!isPlain(wanted) || !isPlain(put)) throw wrong('"if" and "put" are plain objects')
+  if (!Array.isArray(deleted)) throw wrong('"delete" is an array')
+  const keys = new Set([...Object.keys(wanted), ...Object.keys(put), ...deleted])
+  if (keys.size > MAX_KEYS) throw tooLarge(action, `${keys.size} keys, and the limit is ${MAX_KEYS}`)
+  for (const key of keys) checkKey(action, key)
+  const conditions = Object.entries(wanted).map(([key, revision]) => {
+    if (revision === null || (Number.isSafeInteger(revision) && revision >= 0))
+      return { key, revision: revision ?? 0 }
+    throw wrong(`the condition of ${shown(key)} is a revision, or null for a key that must not exist`)
+  })
+  const twice = deleted.find((key) => Object.hasOwn(put, key))
+  if (twice !== undefined) throw invalid(`Cannot ${action}: it puts and deletes ${shown(twice)}`)
+  const writes = [
+    ...Object.entries(put).map(([key, value]) => ({ key, value: sealValue(action, key, value) })),
+    ...[...new Set<string>(deleted)].map((key) => ({ key })),
+  ]
+  const bytes = sizeOf(writes)
+  if (bytes > MAX_TRANSACTION_BYTES)
+    throw tooLarge(action, `${bytes} bytes, and the limit is ${MAX_TRANSACTION_BYTES}`)
+  return { conditions, writes }
+}
+
+/** The bytes of the values. */
+export function sizeOf(writes: readonly Change[]): number {
+  return writes.reduce((sum, { value }) => sum + (value === undefined ? 0 : value.length - HEADER_BYTES), 0)
+}
+
+function isPlain(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && !(Symbol.iterator in value)
+}
+
+function tooLarge(action: string, size: string): ZmqnetError {
+  const message = `Cannot ${action}: it has ${size}; split it`
+  return new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+}

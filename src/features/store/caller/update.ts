@@ -1,0 +1,147 @@
+/**
+ * One `store.update`, from its turn in this process on: it reads, runs the function, and commits if the key
+ * is unchanged. After a conflict, it takes turns with other processes (P9, update-turns.ts).
+ */
+
+import { ZmqnetError } from '../../../errors.ts'
+import type { BodyValue } from '../../../node/api/messages.ts'
+import type { Lock, StoredValue } from '../api.ts'
+import { LONGEST_TURN_MS, type Reply, type Request, TURN_WAIT_MS } from '../protocol/messages.ts'
+import { openValue, sealValue } from '../protocol/values.ts'
+import type { Pace } from './admission.ts'
+import { fenceOf } from './lease.ts'
+import { type Asker, DEADLINE_MS, type Effort } from './retry.ts'
+
+/** An update whose function itself writes the key would never end. */
+const MAX_CONFLICTS = 10_000
+/** How long a turn lasts, beyond twice the time of the last run of the function. */
+const TURN_MS = 500
+
+export interface UpdateParts {
+  readonly asker: Asker
+  readonly pace: Pace
+  readonly effort: Effort
+  readonly key: string
+  readonly lock: Lock | undefined
+}
+
+export class Update {
+  readonly #parts: UpdateParts
+  readonly #id: string
+  #conflicts = 0
+  #turnMs = TURN_MS
+  #hasPlace = false
+
+  constructor(parts: UpdateParts) {
+    const { party } = parts.asker
+    this.#parts = parts
+    this.#id = [0, 1].map(() => party.random.below(2 ** 32).toString(36)).join('-')
+  }
+
+  async run(change: (value: BodyValue) => BodyValue): Promise<StoredValue | undefined> {
+    const { asker, effort, key } = this.#parts
+    const { party } = asker
+    const { action } = effort
+    const open = (sealed: Uint8Array): BodyValue => openValue(action, key, sealed)
+    try {
+      for (;;) {
+        const { revision, generation, value: stored } = await this.#read()
+        const startedAt = party.now
+        const changed = await this.#within(change(stored && open(stored)))
+        if (changed === undefined) return stored && { value: open(stored), revision }
+        if (effort.isPatient !== true) this.#checkTime()
+        this.#turnMs = Math.min(LONGEST_TURN_MS, TURN_MS + 2 * Math.ceil(party.now - startedAt))
+        const value = sealValue(action, key, changed)
+        const done = await this.#commit({ revision, generation }, value)
+        if (done.ok) return { value: open(value), revision: done.revision }
+        this.#conflicts += 1
+        this.#checkTime()
+      }
+    } finally {
+      if (this.#hasPlace) this.#leave()
+    }
+  }
+
+  /** Reads the key in its turn. A request that waits for the turn takes no room in the store. */
+  async #read(): Promise<Reply<'get'>> {
+    const { asker, effort } = this.#parts
+    let read = await this.#paced(0, () => asker.ask('get', this.#request(0), effort))
+    for (;;) {
+      this.#hasPlace = read.hasTurn !== undefined
+      if (read.hasTurn !== false) return read.value?.length === 0 ? { ...read, value: undefined } : read
+      const { revision } = read
+      const leftMs = Math.floor(effort.dueAt - asker.party.now)
+      if (leftMs < TURN_WAIT_MS / 10) throw timedOut(effort.action, 'while other processes update this key')
+      read = await asker.ask('get', this.#request(Math.min(TURN_WAIT_MS, Math.floor(leftMs / 2))), effort)
+      if (read.revision !== revision && this.#conflicts === 0) this.#restartClock()
+    }
+  }
+
+  /** With the default deadline, a commit has its own time, so that its outcome is known. */
+  async #commit(
+    read: Pick<Reply<'get'>, 'revision' | 'generation'>,
+    value: Uint8Array,
+  ): Promise<Reply<'commit'>> {
+    const { asker, effort, key, lock } = this.#parts
+    const fence = fenceOf(effort.action, lock)
+    const request = { conditions: [{ key, ...read, turn: this.#id }], writes: [{ key, value }], fence }
+    const done = await this.#paced(value.length, () => {
+      const dueAt = effort.isPatient === true ? asker.party.now + DEADLINE_MS : effort.dueAt
+      return asker.ask('commit', request, { ...effort, dueAt })
+    })
+    this.#hasPlace = false
+    return done
+  }
+
+  /** The default deadline does not count the wait for room. */
+  #paced<Result>(bytes: number, ask: () => Promise<Result>): Promise<Result> {
+    const { asker, pace, effort } = this.#parts
+    const since = asker.party.now
+    return pace.run({ effort: { ...effort }, bytes }, () => {
+      if (effort.isPatient === true) effort.dueAt += asker.party.now - since
+      return ask()
+    })
+  }
+
+  #request(waitMs: number, ms = this.#turnMs): Request<'get'> {
+    return { key: this.#parts.key, turn: { id: this.#id, ms, waitMs, isRepeat: this.#conflicts > 0 } }
+  }
+
+  /** Without this, the next process would wait for the end of the turn. */
+  #leave(): void {
+    const { asker, effort } = this.#parts
+    const leaving = { action: effort.action, dueAt: asker.party.now + TURN_MS }
+    asker.ask('get', this.#request(0, 0), leaving).catch(() => {})
+  }
+
+  #restartClock(): void {
+    const { asker, effort } = this.#parts
+    if (effort.isPatient === true) effort.dueAt = asker.party.now + DEADLINE_MS
+  }
+
+  #checkTime(): void {
+    const { asker, effort } = this.#parts
+    if (this.#conflicts === MAX_CONFLICTS || asker.party.now >= effort.dueAt)
+      throw timedOut(effort.action, `after ${this.#conflicts} conflicts`)
+  }
+
+  /** The function may never end, and further updates of its key wait for it. */
+  async #within(result: BodyValue): Promise<BodyValue> {
+    if (typeof result?.then !== 'function') return result
+    const { asker, effort } = this.#parts
+    const ended = new AbortController()
+    const signal = effort.signal === undefined ? ended.signal : AbortSignal.any([ended.signal, effort.signal])
+    const timeout = async (): Promise<void> => {
+      await asker.pause(effort.dueAt - asker.party.now, signal)
+      asker.check(effort)
+      const before = this.#conflicts === 0 ? '' : `, after ${this.#conflicts} conflicts`
+      throw timedOut(effort.action, `while its function runs${before}`)
+    }
+    return await Promise.race([result, timeout()]).finally(() => ended.abort())
+  }
+}
+
+export function timedOut(action: string, when: string): ZmqnetError {
+  const message = `Cannot ${action}: the time is over ${when}; nothing was written`
+  return new ZmqnetError({ code: 'TIMEOUT', outcome: 'rejected', message })
+}

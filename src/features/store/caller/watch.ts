@@ -1,0 +1,154 @@
+/**
+ * `store.watch`: the present state, and then each revision (P6). It asks for more only when the program has
+ * taken what it has, so a slow watch costs no memory. One that falls behind the history, or whose store
+ * was restored (P11), gets the state again.
+ */
+
+import { ZmqnetError } from '../../../errors.ts'
+import { abortable, invalid, listenTo } from '../../../node/host.ts'
+import type { StoreChanges, StoreOptions } from '../api.ts'
+import { NO_END } from '../protocol/messages.ts'
+import { byKey, checkPrefix, openValue, shown } from '../protocol/values.ts'
+import { type Operations, READ_OPTIONS } from './operations.ts'
+import { type Asker, DEADLINE_MS, mayPass } from './retry.ts'
+import { breaksWith, type Cursor, type Part, type Reader, snapshot } from './snapshot.ts'
+
+const MAX_WATCHES = 4096
+/** The state of one watch. Each key counts with its bytes and 100. */
+const MAX_STATE_BYTES = 256 * 2 ** 20
+const KEY_BYTES = 100
+const POLL_MS = 5000
+const AGAIN_MS = 500
+/** How often the first state is read again when it changes faster than it can be read. */
+const MAX_TRIES = 3
+
+export class Watches {
+  readonly #asker: Asker
+  readonly #operations: Operations
+  readonly #refused: AbortSignal
+  #count = 0
+
+  /** `refused` aborts when the party closes. */
+  constructor(asker: Asker, operations: Operations, refused: AbortSignal) {
+    this.#asker = asker
+    this.#operations = operations
+    this.#refused = refused
+  }
+
+  watch(prefix = '', options: StoreOptions = {}): AsyncIterableIterator<StoreChanges> {
+    if (typeof options === 'function' || typeof prefix === 'function')
+      throw invalid('Cannot watch with a function: use for await (const { changes } of store.watch(prefix))')
+    return abortable((stop) => this.#run(prefix, options, stop))
+  }
+
+  async *#run(
+    prefix: string,
+    options: StoreOptions,
+    stop: AbortController,
+  ): AsyncGenerator<StoreChanges, void> {
+    const asker = this.#asker
+    const first = this.#operations.begin(`watch ${shown(prefix)}`, READ_OPTIONS, options)
+    const { action, signal: given } = first
+    checkPrefix(action, prefix)
+    asker.check(first)
+    if (this.#count >= MAX_WATCHES) throw tooMany(action)
+    const unlisten = listenTo(given === undefined ? [this.#refused] : [this.#refused, given], (why) =>
+      stop.abort(why),
+    )
+    this.#count += 1
+    const reader = (ms: number): Reader => ({
+      asker,
+      operations: this.#operations,
+      step: () => ({ ...first, dueAt: asker.party.now + ms, signal: stop.signal }),
+    })
+    try {
+      const { state, cursor } = await stateOf(reader(first.dueAt - asker.party.now), prefix)
+      yield state
+      yield* follow(reader(DEADLINE_MS), prefix, cursor)
+    } catch (error) {
+      if (given?.aborted === true || !stop.signal.aborted) throw error
+    } finally {
+      this.#count -= 1
+      unlisten()
+    }
+  }
+}
+
+async function* follow(reader: Reader, prefix: string, start: Cursor): AsyncGenerator<StoreChanges, void> {
+  const { asker } = reader
+  for (let cursor = start; ; ) {
+    const effort = reader.step()
+    try {
+      const { revision: after, generation } = cursor
+      const request = { prefix, after, generation, waitMs: POLL_MS, until: NO_END }
+      const reply = await asker.ask('changes', request, effort)
+      if (breaksWith(cursor, reply)) {
+        const again = await stateOf(reader, prefix)
+        cursor = again.cursor
+        yield again.state
+        continue
+      }
+      for (const { revision, writes } of reply.revisions) {
+        asker.check(effort)
+        yield itemOf(
+          effort.action,
+          writes.map((write) => ({ ...write, revision })),
+          { revision, reset: false },
+        )
+      }
+      cursor = reply
+    } catch (error) {
+      if (!mayPass(error)) throw error
+      await asker.pause(AGAIN_MS, effort.signal)
+    }
+  }
+}
+
+async function stateOf(reader: Reader, prefix: string): Promise<{ state: StoreChanges; cursor: Cursor }> {
+  const { action } = reader.step()
+  for (let tries = 0; tries < MAX_TRIES; tries++) {
+    const entries = new Map<string, Part[number]>()
+    const parts = snapshot(reader, prefix)
+    let bytes = 0
+    let part = await parts.next()
+    for (; part.done !== true; part = await parts.next())
+      for (const entry of part.value) {
+        bytes += bytesOf(entry) - bytesOf(entries.get(entry.key))
+        if (bytes > MAX_STATE_BYTES) throw tooLarge(action)
+        if (entry.value === undefined) entries.delete(entry.key)
+        else entries.set(entry.key, entry)
+      }
+    const cursor = part.value
+    if (cursor !== undefined)
+      return {
+        cursor,
+        state: itemOf(action, [...entries.values()], { revision: cursor.revision, reset: true }),
+      }
+  }
+  const message = `Cannot ${action}: the keys change faster than they can be read; watch a longer prefix`
+  throw new ZmqnetError({ code: 'STORE_UNAVAILABLE', message })
+}
+
+function itemOf(action: string, part: Part, about: Omit<StoreChanges, 'changes'>): StoreChanges {
+  const changes = part.map(({ key, value, revision }) => ({
+    key,
+    value: value && openValue(action, key, value),
+    revision,
+    deleted: value === undefined,
+  }))
+  return { changes: changes.sort(byKey) as StoreChanges['changes'], ...about }
+}
+
+function bytesOf(entry: Part[number] | undefined): number {
+  return entry?.value === undefined ? 0 : KEY_BYTES + entry.key.length + entry.value.length
+}
+
+function tooMany(action: string): ZmqnetError {
+  const message = `Cannot ${action}: ${MAX_WATCHES} watches are open; let one watch cover many keys`
+  return new ZmqnetError({ code: 'QUEUE_FULL', message })
+}
+
+function tooLarge(action: string): ZmqnetError {
+  const message = `Cannot ${action}: these keys have over ${MAX_STATE_BYTES} bytes; watch a longer prefix`
+  return new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+}

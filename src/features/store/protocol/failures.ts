@@ -1,0 +1,30 @@
+/**
+ * The errors below the API of the store. Their message is only a reason; retry.ts puts the action of the
+ * user in front of it.
+ */
+
+import { isError } from '../../../base/realm.ts'
+import { type ErrorCode, type Outcome, ZmqnetError } from '../../../errors.ts'
+
+/** Nothing was written. */
+export function refused(code: ErrorCode, message: string): ZmqnetError {
+  return new ZmqnetError({ code, outcome: 'rejected', safeToRetry: code !== 'LOCK_LOST', message })
+}
+
+export function unavailable(message: string, outcome: Outcome = 'not-sent'): ZmqnetError {
+  return new ZmqnetError({ code: 'STORE_UNAVAILABLE', outcome, message })
+}
+
+/** An engine may throw anything by mistake. Then nobody knows what it did. */
+export function asFailure(error: unknown): ZmqnetError {
+  if (error instanceof ZmqnetError) return error
+  const message = `the engine failed: ${isError(error) ? error.message : String(error)}`
+  return new ZmqnetError({ code: 'STORE_FAILED', outcome: 'unknown', message, cause: error })
+}
+
+/** The error of a call, without its verb, which the user does not know. */
+export function reasonOf(error: ZmqnetError): string {
+  return error.message
+    .replace(/^Cannot call "zmqnet\.[a-z.]+" on ("[^"]*": (?="))?/, '')
+    .replace(/^Cannot /, 'cannot ')
+}

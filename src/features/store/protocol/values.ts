@@ -1,0 +1,116 @@
+/**
+ * The limits of keys and values (P7), and the form in which a value is stored: one byte for its type, a
+ * CRC-32 of the key and the value, and its bytes. The writer seals it and the reader checks it, because
+ * engines return a flipped bit without an error.
+ */
+
+import { crc32 } from 'node:zlib'
+import { ZmqnetError } from '../../../errors.ts'
+import type { BodyValue } from '../../../node/api/messages.ts'
+import { type Body, decodeBody, encodeBody, invalid, isWellFormed, milliseconds } from '../../../node/host.ts'
+
+export const MAX_KEY_BYTES = 1024
+export const MAX_VALUE_BYTES = 256 * 1024
+/** Of one transaction. */
+export const MAX_KEYS = 100
+export const MAX_TRANSACTION_BYTES = 2 ** 20
+export const MAX_LIST = 10_000
+export const MIN_TTL_MS = 500
+export const DEFAULT_TTL_MS = 10_000
+const MAX_CLOCK_TOKEN = 2 ** 52
+
+export const HEADER_BYTES = 5
+export const MAX_SEALED_BYTES = MAX_VALUE_BYTES + HEADER_BYTES
+const MSGPACK = 1
+const RAW = 2
+
+export function isKey(key: unknown): key is string {
+  if (typeof key !== 'string' || key === '' || !isWellFormed(key)) return false
+  return key.length * 3 <= MAX_KEY_BYTES || Buffer.byteLength(key) <= MAX_KEY_BYTES
+}
+
+/** A key in a message for people. */
+export function shown(key: unknown): string {
+  if (typeof key !== 'string') return typeof key === 'number' ? `${key}` : typeof key
+  return JSON.stringify(key.length > 80 ? `${key.slice(0, 80)}...` : key)
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function checkKey(action: string, key: string, what = 'a key'): void {
+  if (!isKey(key))
+    throw invalid(`Cannot ${action}: ${what} is a well-formed text of 1 to ${MAX_KEY_BYTES} bytes`)
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function checkPrefix(action: string, prefix: string, what = 'a prefix'): void {
+  if (prefix !== '') checkKey(action, prefix, what)
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function ttlOf(action: string, ttl: number = DEFAULT_TTL_MS): number {
+  if (milliseconds('ttl', ttl) >= MIN_TTL_MS) return Math.ceil(ttl)
+  throw invalid(`Cannot ${action}: "ttl" is milliseconds from ${MIN_TTL_MS} on, not ${ttl}`)
+}
+
+/** The order of the engines. `<` compares UTF-16 units, which differs for some characters. */
+export function byKey(one: { readonly key: string }, other: { readonly key: string }): number {
+  const length = Math.min(one.key.length, other.key.length)
+  for (let index = 0; index < length; index++) {
+    const difference = (one.key.codePointAt(index) ?? 0) - (other.key.codePointAt(index) ?? 0)
+    if (difference !== 0) return difference
+  }
+  return one.key.length - other.key.length
+}
+
+/** Throws INVALID_ARGUMENT or TOO_LARGE. */
+export function sealValue(action: string, key: string, value: BodyValue): Uint8Array {
+  let body: Body
+  try {
+    body = encodeBody(value)
+  } catch (cause) {
+    throw invalid(`Cannot ${action}: ${(cause as Error).message}`, cause)
+  }
+  if (body.type === 'none')
+    throw invalid(`Cannot ${action}: the value of ${shown(key)} is undefined; store null, or delete the key`)
+  if (body.bytes.length <= MAX_VALUE_BYTES) return seal(key, body)
+  const size = `has ${body.bytes.length} bytes, and the limit is ${MAX_VALUE_BYTES}`
+  const message = `Cannot ${action}: the value of ${shown(key)} ${size}; split it, or keep it in a file`
+  throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+}
+
+export function seal(key: string, { type, bytes }: Body): Uint8Array {
+  const sealed = Buffer.allocUnsafe(HEADER_BYTES + bytes.length)
+  sealed[4] = type === 'raw' ? RAW : MSGPACK
+  sealed.set(bytes, HEADER_BYTES)
+  sealed.writeUInt32BE(crc32(sealed.subarray(4), crc32(key)))
+  return sealed
+}
+
+/** A body with bytes of its own, because a program may change a Buffer that it got. Throws. */
+export function unseal(action: string, key: string, stored: Uint8Array): Body {
+  const sealed = Buffer.from(stored)
+  if (sealed.length < HEADER_BYTES || sealed.readUInt32BE() !== crc32(sealed.subarray(4), crc32(key)))
+    throw damaged(action, key)
+  if (sealed[4] === RAW || sealed[4] === MSGPACK)
+    return { type: sealed[4] === RAW ? 'raw' : 'msgpack', bytes: sealed.subarray(HEADER_BYTES) }
+  const message = `Cannot ${action}: a newer zmqnet wrote the value of ${shown(key)}; upgrade this process`
+  throw new ZmqnetError({ code: 'STORE_FAILED', outcome: 'rejected', safeToRetry: false, message })
+}
+
+/** Throws STORE_DAMAGED, or STORE_FAILED for a newer format. */
+export function openValue(action: string, key: string, stored: Uint8Array): BodyValue {
+  const decoded = decodeBody(unseal(action, key, stored))
+  if (decoded.ok) return decoded.value
+  throw damaged(action, key)
+}
+
+function damaged(action: string, key: string): ZmqnetError {
+  const cure = 'put it again, delete it, or import a backup'
+  const message = `Cannot ${action}: the stored value of ${JSON.stringify(key)} is damaged; ${cure}`
+  return new ZmqnetError({ code: 'STORE_DAMAGED', outcome: 'rejected', safeToRetry: false, message })
+}
+
+/** No store commits a million times a second, so no earlier token is higher than this, in any copy. */
+export function clockToken(wallNow: number): number {
+  return Math.floor(Math.min(Math.max(0, wallNow) * 1000, MAX_CLOCK_TOKEN))
+}

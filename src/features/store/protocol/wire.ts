@@ -1,0 +1,47 @@
+/**
+ * Requests and replies of the store as the bodies of calls. The same bodies travel from a client to its node,
+ * and from a node to a serving member.
+ */
+
+import type { BodyValue, HandlerContext } from '../../../node/api/messages.ts'
+import { type Answer, bodyAs, Refusal, resultOf } from '../../../node/host.ts'
+import { unavailable } from './failures.ts'
+import {
+  Envelope,
+  isKind,
+  type Kind,
+  type Reply,
+  type Request,
+  replyShape,
+  requestShape,
+} from './messages.ts'
+
+/** The time that is left for an answer on its way back: a tenth of the call, but at most this. */
+const WAY_BACK_MS = 150
+
+export function packRequest<K extends Kind>(kind: K, request: Request<K>, id?: string): BodyValue {
+  return Envelope.encode({ kind, request: requestShape(kind).encode(request), id })
+}
+
+/** Refuses the call when the body is no request. */
+export function unpackRequest(body: unknown): { kind: Kind; request: Request<Kind>; id: string | undefined } {
+  const { kind, request, id } = bodyAs(Envelope, body)
+  if (!isKind(kind)) throw new Refusal('bad-body', 'This release does not know this request of the store')
+  return { kind, request: bodyAs(requestShape(kind), request), id }
+}
+
+export function packReply<K extends Kind>(kind: K, reply: Reply<K>): BodyValue {
+  return replyShape(kind).encode(reply)
+}
+
+/** Throws the error of the other side. */
+export function unpackReply<K extends Kind>(kind: K, answered: Answer<unknown>): Reply<K> {
+  const reply = replyShape(kind).decode(resultOf(answered))
+  if (reply === undefined) throw unavailable('the answer has an unknown form', 'unknown')
+  return reply
+}
+
+/** How long the work for a call may take, so that its error still reaches the caller. */
+export function timeFor({ remainingMs }: HandlerContext): number {
+  return Math.max(1, Math.floor(remainingMs - Math.min(WAY_BACK_MS, remainingMs / 10)))
+}

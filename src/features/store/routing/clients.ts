@@ -1,0 +1,105 @@
+/**
+ * The store for clients. A client sends each try of a request to its node, which passes it on like one of its
+ * own. The verb says which permission it needs (P7).
+ */
+
+import { ZmqnetError } from '../../../errors.ts'
+import {
+  answer,
+  type ClientHost,
+  type Host,
+  type InnerContext,
+  Refusal,
+  STORE_READ_VERB,
+  STORE_STATUS_VERB,
+  STORE_WRITE_VERB,
+} from '../../../node/host.ts'
+import type { Store, StoreOptions, StoreStatus } from '../api.ts'
+import type { Carrier } from '../caller/retry.ts'
+import { reasonOf, unavailable } from '../protocol/failures.ts'
+import { type Kind, onlyReads, type Request } from '../protocol/messages.ts'
+import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from '../protocol/wire.ts'
+import { NO_STORE, STATUS_MS } from './status.ts'
+
+const WITHDRAW_MS = 5000
+
+/** Returns a function that ends the requests that wait, so that their clients ask elsewhere. */
+export function serveClients(host: Host, router: Carrier, status: Store['status']): () => void {
+  const waiting = new Set<InnerContext>()
+  let isClosing = false
+  /** The lock may have been granted just before. The client never learns of it, and cannot give it back. */
+  const withdraw = ({ name, id }: Request<'acquire'>): void => {
+    router.attempt('withdraw', { name, id }, { ms: WITHDRAW_MS }).catch(() => {})
+  }
+  const pass = async (body: unknown, context: InnerContext): Promise<unknown> => {
+    const { kind, request: sent } = unpackRequest(body)
+    if (context.verb === STORE_READ_VERB && !onlyReads(kind))
+      throw new Refusal('not-allowed', `This request needs "store.write"`)
+    if (isClosing) throw new Refusal('overloaded', 'The node is closing')
+    const request: Request<Kind> = 'holder' in sent ? { ...sent, holder: context.from } : sent
+    const waits = 'waitMs' in request
+    // A lock must not go to a client that cannot learn of it. One whose link only broke asks again.
+    const unlisten =
+      kind === 'acquire' ? context.session.onChange(() => context.abort('unreachable')) : undefined
+    if (waits) waiting.add(context)
+    const limits = { ms: timeFor(context), signal: waits ? context.signal : undefined }
+    try {
+      return await answer(async () => packReply(kind, await router.attempt(kind, request, limits)))
+    } finally {
+      unlisten?.()
+      waiting.delete(context)
+      if (kind === 'acquire' && context.session.state === 'revoked') withdraw(request as Request<'acquire'>)
+    }
+  }
+  host.handleReserved(STORE_READ_VERB, pass, { forClients: true })
+  host.handleReserved(STORE_WRITE_VERB, pass, { forClients: true })
+  host.handleReserved(STORE_STATUS_VERB, (_body, context) => status({ deadline: timeFor(context) }), {
+    forClients: true,
+  })
+  return () => {
+    isClosing = true
+    for (const context of waiting) context.abort('cancelled')
+  }
+}
+
+export function carrierOf(client: ClientHost): Carrier {
+  return {
+    async attempt(kind, request, { ms, signal }) {
+      const verb = onlyReads(kind) ? STORE_READ_VERB : STORE_WRITE_VERB
+      const options = { deadline: Math.ceil(ms), ...(signal && { signal }) }
+      const asked = { verb, body: packRequest(kind, request), options, isInner: true, isPlain: true }
+      // A lock would run out before the client leaves a node that is only silent.
+      const asking =
+        kind === 'renew' ? client.askAnswering(asked) : client.ask({ ...asked, node: client.pin() })
+      const answered = await asking.catch(notPassed)
+      // The node has closed, and not this client.
+      if (answered?.error?.code === 'CLOSED' || answered?.error?.code === 'NAME_TAKEN')
+        throw unavailable(answered.error.message, answered.error.outcome)
+      return unpackReply(kind, answered)
+    },
+  }
+}
+
+function notPassed(error: ZmqnetError): never {
+  const { code, outcome, peer, problem } = error
+  const message = reasonOf(error)
+  if (code === 'UNKNOWN_VERB')
+    throw new ZmqnetError({
+      code: 'STORE_FAILED',
+      message: `"${peer}" runs a release without a store; upgrade it`,
+    })
+  if (!['NOT_SENT', 'NOT_ALLOWED', 'REFUSED', 'CLOSED'].includes(code))
+    throw unavailable(message, outcome === 'handled' ? 'unknown' : outcome)
+  throw new ZmqnetError({ code, outcome, message, ...(peer && { peer }), ...(problem && { problem }) })
+}
+
+export async function statusThrough(client: ClientHost, options: StoreOptions = {}): Promise<StoreStatus> {
+  const { deadline = options.timeout ?? STATUS_MS, signal } = options
+  try {
+    return await client.callNode(STORE_STATUS_VERB, undefined, { deadline, ...(signal && { signal }) })
+  } catch (error) {
+    // A node of 0.2 has no store.
+    if ((error as ZmqnetError).code === 'UNKNOWN_VERB') return NO_STORE
+    throw error
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Who serves the store, as the cards say, and which of them gets a request (P3). All members choose the same
+ * one for a lock, so that its waiters stand in one line.
+ */
+
+import { crc32 } from 'node:zlib'
+import { ZmqnetError } from '../../../errors.ts'
+import type { PeerView } from '../../../node/api/views.ts'
+import { CLOSING, type Host } from '../../../node/host.ts'
+import type { StoreServer } from '../api.ts'
+import { refused, unavailable } from '../protocol/failures.ts'
+import { Card, STORE_KEY } from '../protocol/messages.ts'
+
+/** How long a member that did not answer in time comes after the others. */
+const AVOID_MS = 5000
+
+export interface Known extends StoreServer {
+  /** 0: it works. 1: it may work. 2: it answers, perhaps with its problem. Undefined: out of reach. */
+  readonly rank: number | undefined
+  readonly hasLeft: boolean
+  readonly hasSwitched?: boolean | undefined
+}
+
+export class Directory {
+  readonly #host: Host
+  readonly #pinned: string | undefined
+  #known: readonly Known[] | undefined
+  readonly #avoidedUntil = new Map<string, number>()
+  /** For the error after it is forgotten. */
+  #lastServer: string | undefined
+
+  constructor(host: Host, pinned: string | undefined) {
+    this.#host = host
+    this.#pinned = pinned
+  }
+
+  changed(): void {
+    this.#known = undefined
+  }
+
+  get servers(): readonly Known[] {
+    this.#known ??= this.#host.members().flatMap((member) => knownOf(member) ?? [])
+    this.#lastServer = this.#known[0]?.name ?? this.#lastServer
+    return this.#known
+  }
+
+  avoid(name: string): void {
+    const { now } = this.#host
+    for (const [each, until] of this.#avoidedUntil) if (until <= now) this.#avoidedUntil.delete(each)
+    this.#avoidedUntil.set(name, now + AVOID_MS)
+  }
+
+  /** Throws when no member can take the request. `lock` is the name of its lock, if it has a line. */
+  choose(lock: string | undefined): Known {
+    const { name: self } = this.#host
+    const servers = this.#ofOneStore()
+    let best: { readonly server: Known; readonly cost: number } | undefined
+    for (const server of servers) {
+      if (server.rank === undefined) continue
+      const isNear = lock === undefined && server.name === self
+      const order = isNear || servers.length === 1 ? 0 : 1 + mixed(`${lock ?? self}\n${server.name}`)
+      const cost = (server.rank * 2 + this.#avoidance(server.name)) * 2 ** 33 + order
+      if (best === undefined || cost < best.cost) best = { server, cost }
+    }
+    if (best === undefined) throw this.#whyNone(servers)
+    return best.server
+  }
+
+  /** Why no store may be used until a person acts. */
+  get conflict(): string | undefined {
+    try {
+      this.#ofOneStore()
+      return undefined
+    } catch (error) {
+      const { code, message } = error as ZmqnetError
+      return code === 'STORE_CONFLICT' ? message : undefined
+    }
+  }
+
+  /** Of several that did not answer, the one that had the most time to recover is first. */
+  #avoidance(name: string): number {
+    if (this.#avoidedUntil.size === 0) return 0
+    const leftMs = (this.#avoidedUntil.get(name) ?? 0) - this.#host.now
+    return leftMs <= 0 ? 0 : 3 + leftMs
+  }
+
+  /** A member that is dead counts, because it may be alive behind a partition. */
+  #ofOneStore(): readonly Known[] {
+    const { servers } = this
+    const pinned = this.#pinned
+    if (pinned === undefined && servers.length <= 1) return servers
+    const present = servers.filter(({ id, hasLeft }) => id !== undefined && !hasLeft)
+    if (pinned !== undefined) {
+      const fitting = servers.filter(({ id }) => id === undefined || id === pinned)
+      if (fitting.length > 0 || present.length === 0) return fitting
+      throw refused('STORE_CONFLICT', `storeId is ${pinned}, but the mesh has only ${storesOf(present)}`)
+    }
+    if (present.every(({ id }) => id === present[0]?.id)) return servers
+    // Members of one etcd notice one after the other that it has another store.
+    if (present.some(({ hasSwitched, rank }) => hasSwitched === true && rank !== undefined))
+      throw unavailable(`the store was replaced, and not all members have noticed it: ${storesOf(present)}`)
+    const cure = 'stop the members of the wrong one, and "zmqnet forget" those that are dead'
+    throw refused('STORE_CONFLICT', `the mesh has more than one store: ${storesOf(present)}; ${cure}`)
+  }
+
+  #whyNone([first, ...others]: readonly Known[]): ZmqnetError {
+    if (first !== undefined) {
+      const more = others.length === 0 ? '' : `, and ${others.length} more cannot either`
+      return unavailable(`"${first.name}" serves the store, but ${first.problem}${more}`)
+    }
+    const last = this.#lastServer === undefined ? '' : `, since "${this.#lastServer}" has gone`
+    const cure = 'give one the option "store" (serve --store)'
+    return new ZmqnetError({ code: 'NO_STORE', message: `no member serves a store${last}; ${cure}` })
+  }
+}
+
+function knownOf(member: PeerView): Known | undefined {
+  const card = Card.decode(member.announced[STORE_KEY])
+  if (card === undefined) return undefined
+  const { name, state, busy, link, announced } = member
+  const known = { name, ...card, hasLeft: state === 'left' }
+  if (state === 'left' || state === 'dead' || link !== 'open') {
+    const problem = state === 'left' ? 'has left' : state === 'dead' ? 'is dead' : 'has no link to this node'
+    return { ...known, problem, away: true, rank: undefined }
+  }
+  if (card.problem !== undefined || card.id === undefined) return { ...known, rank: 2 }
+  return { ...known, rank: state === 'alive' && !busy && announced[CLOSING] !== true ? 0 : 1 }
+}
+
+function storesOf(servers: readonly Known[]): string {
+  const firsts = servers.filter(({ id }, index) => servers.findIndex((each) => each.id === id) === index)
+  return firsts.map(({ id, name, location }) => `${id} at "${name}" (${location})`).join(' and ')
+}
+
+/** A CRC alone is linear, so the same member would win for most names. */
+function mixed(text: string): number {
+  const hash = crc32(text)
+  return Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> 0
+}

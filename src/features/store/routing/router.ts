@@ -1,0 +1,129 @@
+/**
+ * Carries one try of a request from this node to a serving member, which may be this node itself, and serves
+ * those of other members.
+ */
+
+import { ZmqnetError } from '../../../errors.ts'
+import { answer, type Host, listenTo, MEMBER_CHANGES } from '../../../node/host.ts'
+import type { StoreServer } from '../api.ts'
+import type { Carrier } from '../caller/retry.ts'
+import { reasonOf, unavailable } from '../protocol/failures.ts'
+import type { Try } from '../protocol/messages.ts'
+import { type Kind, lineOf, type Reply, type Request, SERVE_VERB } from '../protocol/messages.ts'
+import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from '../protocol/wire.ts'
+import { MEANWHILE, Server, type Serving } from '../server/server.ts'
+import { Directory, type Known } from './directory.ts'
+
+/** For so long, a new node waits for its first greetings, which may show that the mesh has another store. */
+const MEETING_MS = 1000
+
+export class Router implements Carrier {
+  readonly server: Server | undefined
+  readonly #host: Host
+  readonly #pinned: string | undefined
+  readonly #directory: Directory
+  readonly #metAt: number
+  /** Each looks whether its waiting request is still at the right member. */
+  readonly #waiting = new Set<() => void>()
+  #isLooking = false
+  #hasConflict = false
+
+  constructor(
+    host: Host,
+    { source, ...serving }: Omit<Serving, 'source'> & Partial<Pick<Serving, 'source'>>,
+  ) {
+    this.#host = host
+    this.#pinned = serving.pinned
+    this.#directory = new Directory(host, serving.pinned)
+    this.#metAt = host.now + MEETING_MS
+    for (const kind of MEMBER_CHANGES) host.on(kind, () => this.changed())
+    this.server = source && new Server(host, { ...serving, source }, () => this.changed())
+    if (this.server !== undefined) this.#serveOthers(this.server)
+  }
+
+  get servers(): readonly StoreServer[] {
+    return this.#directory.servers.map(({ rank, hasLeft, hasSwitched, ...server }) => server)
+  }
+
+  changed(): void {
+    this.#directory.changed()
+    if (this.#isLooking || (this.#waiting.size === 0 && this.server === undefined)) return
+    this.#isLooking = true
+    // A member's view is complete only after its event.
+    this.#host.inNextTurn(() => {
+      this.#isLooking = false
+      for (const look of this.#waiting) look()
+      const text = this.server && this.#directory.conflict
+      if (text !== undefined && !this.#hasConflict)
+        this.#host.reportLoss({ kind: 'store:problem', text }, MEANWHILE)
+      if (text === undefined && this.#hasConflict) this.#host.report({ kind: 'store:available' })
+      this.#hasConflict = text !== undefined
+    })
+  }
+
+  async attempt<K extends Kind>(kind: K, request: Request<K>, limits: Try): Promise<Reply<K>> {
+    if (this.#host.now < this.#metAt && this.#host.isMeeting)
+      throw unavailable('this node still meets the mesh')
+    const lock = lineOf(request)
+    const server = this.#directory.choose(lock)
+    if (!('waitMs' in request)) return this.#send(server, { kind, request }, limits)
+    const stop = new AbortController()
+    const look = (): void => {
+      try {
+        const better = this.#directory.choose(lock)
+        if (better.name !== server.name && (lock !== undefined || this.#rankOf(server) !== 0)) stop.abort()
+      } catch {
+        stop.abort()
+      }
+    }
+    const unlisten = listenTo(limits.signal === undefined ? [] : [limits.signal], () => stop.abort())
+    this.#waiting.add(look)
+    try {
+      return await this.#send(server, { kind, request }, { ms: limits.ms, signal: stop.signal })
+    } finally {
+      this.#waiting.delete(look)
+      unlisten()
+    }
+  }
+
+  #rankOf({ name }: Known): number | undefined {
+    return this.#directory.servers.find((each) => each.name === name)?.rank
+  }
+
+  async #send<K extends Kind>(
+    server: Known,
+    { kind, request }: { kind: K; request: Request<K> },
+    limits: Try,
+  ): Promise<Reply<K>> {
+    const { name: to, id = this.#pinned } = server
+    const { ms, signal } = limits
+    try {
+      if (to === this.#host.name && this.server !== undefined)
+        return await this.server.serve(kind, request, { ms, signal, id })
+      const options = { to, deadline: ms, whenDown: 'fail', ...(signal && { signal }) } as const
+      const answered = await this.#host
+        .call(SERVE_VERB, packRequest(kind, request, id), options)
+        .catch(notServed)
+      return unpackReply(kind, answered)
+    } catch (error) {
+      if ((error as ZmqnetError).code === 'STORE_UNAVAILABLE' && signal?.aborted !== true)
+        this.#directory.avoid(to)
+      throw error
+    }
+  }
+
+  #serveOthers(server: Server): void {
+    this.#host.handleReserved(SERVE_VERB, (body, context) => {
+      const { kind, request, id } = unpackRequest(body)
+      const limits = { ms: timeFor(context), id, signal: 'waitMs' in request ? context.signal : undefined }
+      return answer(async () => packReply(kind, await server.serve(kind, request, limits)))
+    })
+  }
+}
+
+/** Whatever kept the call from its answer, the store is unavailable at this member. */
+function notServed(error: ZmqnetError): never {
+  if (error.code === 'CLOSED' || error.code === 'NAME_TAKEN')
+    throw new ZmqnetError({ code: error.code, outcome: error.outcome, message: reasonOf(error) })
+  throw unavailable(reasonOf(error), error.outcome === 'handled' ? 'unknown' : error.outcome)
+}

@@ -1,0 +1,32 @@
+/**
+ * `store.status`: what a node knows of the store, for itself and for its clients.
+ */
+
+import type { ZmqnetError } from '../../../errors.ts'
+import type { StoreOptions, StoreStatus } from '../api.ts'
+import { READ_OPTIONS } from '../caller/operations.ts'
+import { type Asker, effortOf } from '../caller/retry.ts'
+import type { Router } from './router.ts'
+
+export const STATUS_MS = 2000
+export const STATUS_ACTION = 'use the store'
+export const NO_STORE: StoreStatus = Object.freeze({ servers: [], locks: [], lockCount: 0 })
+
+export async function statusOf(
+  asker: Asker,
+  router: Router,
+  options: StoreOptions = {},
+): Promise<StoreStatus> {
+  const effort = effortOf(asker.party, { action: STATUS_ACTION, names: READ_OPTIONS }, options)
+  if (effort.isPatient === true) effort.dueAt = asker.party.now + STATUS_MS
+  asker.check(effort)
+  if (router.servers.length === 0) return NO_STORE
+  try {
+    const { store: id, revision, locks, lockCount } = await asker.ask('describe', {}, effort)
+    return { servers: router.servers, id, revision, locks, lockCount }
+  } catch (error) {
+    const { code, message } = error as ZmqnetError
+    if (code === 'ABORTED' || code === 'CLOSED') throw error
+    return { ...NO_STORE, servers: router.servers, problem: { code, message } }
+  }
+}

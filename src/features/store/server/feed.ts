@@ -1,0 +1,147 @@
+/**
+ * The changes of values that a serving member has seen lately, from which it answers all watches (P6). A
+ * watch asks for what came after its revision, so the member keeps nothing for it, and any member can give
+ * the next answer.
+ */
+
+import { type Host, listenTo } from '../../../node/host.ts'
+import type { Engine, Revision } from '../engine.ts'
+import type { Reply, Request } from '../protocol/messages.ts'
+import { VALUES } from './records.ts'
+
+/** A watch that is further behind reads the history of the engine. */
+const MAX_RECENT_BYTES = 16 * 2 ** 20
+const WRITE_BYTES = 200
+const REPLY_BYTES = 400 * 1024
+
+type Changes = Omit<Reply<'changes'>, 'store' | 'generation'>
+
+export class Feed {
+  /** The latest revision that the engine has given. */
+  revision: number
+  readonly #clock: Pick<Host, 'after'>
+  readonly #engine: Engine
+  /** `#recent` has all changes after this revision. */
+  #from: number
+  #recent: Revision[] = []
+  #recentBytes = 0
+  readonly #waiting = new Set<(isLast: boolean) => void>()
+
+  constructor(clock: Pick<Host, 'after'>, engine: Engine, revision: number) {
+    this.#clock = clock
+    this.#engine = engine
+    this.#from = revision
+    this.revision = revision
+  }
+
+  add(revisions: readonly Revision[]): void {
+    for (const { revision, writes: all } of revisions) {
+      this.revision = revision
+      const writes = all.filter(({ key }) => key.startsWith(VALUES))
+      if (writes.length === 0) continue
+      this.#recent.push({ revision, writes })
+      this.#recentBytes += bytesOf(writes)
+    }
+    for (const look of this.#waiting) look(false)
+    if (this.#recentBytes > MAX_RECENT_BYTES) this.#forgetHalf()
+  }
+
+  /** Answers all who wait. */
+  end(): void {
+    for (const look of this.#waiting) look(true)
+  }
+
+  changes(request: Request<'changes'>, signal: AbortSignal | undefined): Promise<Changes> {
+    if (request.after < this.#from) return this.#fromHistory(request)
+    const { prefix, waitMs, until = Number.POSITIVE_INFINITY } = request
+    let { after } = request
+    return new Promise((resolve) => {
+      const look = (isLast: boolean): void => {
+        const found = select(this.#recent, { prefix, after, last: this.revision })
+        after = found.revision
+        if (!isLast && found.revisions.length === 0 && after < until) return
+        this.#waiting.delete(look)
+        cancel()
+        unlisten()
+        resolve(found)
+      }
+      const cancel = this.#clock.after(waitMs, () => look(true))
+      const unlisten = listenTo(signal === undefined ? [] : [signal], () => look(true))
+      this.#waiting.add(look)
+      look(false)
+    })
+  }
+
+  /** The history has a revision after that of the watch, so this need not wait for a write. */
+  async #fromHistory({ prefix, after, waitMs }: Request<'changes'>): Promise<Changes> {
+    const stop = new AbortController()
+    const halt = (isLast: boolean): unknown => isLast && stop.abort()
+    const cancel = this.#clock.after(waitMs, () => stop.abort())
+    this.#waiting.add(halt)
+    let found: Changes = { revisions: [], revision: after, isGone: false }
+    try {
+      for await (const revisions of this.#engine.follow(after, stop.signal)) {
+        if (revisions === 'gone') return { ...found, isGone: true }
+        found = select(revisions, { prefix, after, last: revisions.at(-1)?.revision ?? after, all: true })
+        if (found.revisions.length > 0 || found.revision >= this.#from) break
+      }
+      return found
+    } finally {
+      this.#waiting.delete(halt)
+      cancel()
+      stop.abort()
+    }
+  }
+
+  #forgetHalf(): void {
+    let count = 0
+    for (const { revision, writes } of this.#recent) {
+      if (this.#recentBytes <= MAX_RECENT_BYTES / 2) break
+      this.#recentBytes -= bytesOf(writes)
+      this.#from = revision
+      count += 1
+    }
+    this.#recent = this.#recent.slice(count)
+  }
+}
+
+interface Wanted {
+  readonly prefix: string
+  readonly after: number
+  /** The revisions are complete up to this one. */
+  readonly last: number
+  /** What was read from the history is not read again, so its reply may be larger. */
+  readonly all?: boolean
+}
+
+function select(source: readonly Revision[], { prefix, after, last, all }: Wanted): Changes {
+  const start = VALUES + prefix
+  const revisions: Revision[] = []
+  let room = all === true ? MAX_RECENT_BYTES / 4 : REPLY_BYTES
+  for (let index = firstAfter(source, after); index < source.length; index++) {
+    const { revision, writes } = source[index] as Revision
+    const wanted = writes.filter(({ key }) => key.startsWith(start))
+    if (wanted.length === 0) continue
+    revisions.push({
+      revision,
+      writes: wanted.map(({ key, value }) => ({ key: key.slice(VALUES.length), value })),
+    })
+    room -= bytesOf(wanted)
+    if (room <= 0) return { revisions, revision, isGone: false }
+  }
+  return { revisions, revision: Math.max(after, last), isGone: false }
+}
+
+function firstAfter(revisions: readonly Revision[], after: number): number {
+  let [low, high] = [0, revisions.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if ((revisions[middle] as Revision).revision > after) high = middle
+    else low = middle + 1
+  }
+  return low
+}
+
+function bytesOf(writes: Revision['writes']): number {
+  return writes.reduce((sum, { key, value }) => sum + WRITE_BYTES + key.length + (value?.length ?? 0), 0)
+}

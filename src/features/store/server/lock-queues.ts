@@ -1,0 +1,212 @@
+/**
+ * Those who wait for locks at one serving member, in the order in which they came (P4). A waiter asks again
+ * and again with the same id, and keeps its place in between. Only the transactions decide who holds a lock,
+ * so the lines may be lost, or differ between members.
+ */
+
+import { isError } from '../../../base/realm.ts'
+import type { ZmqnetError } from '../../../errors.ts'
+import { type Host, listenTo } from '../../../node/host.ts'
+import type { Engine } from '../engine.ts'
+import { asFailure } from '../protocol/failures.ts'
+import type { Reply, Request } from '../protocol/messages.ts'
+import type { LockTable, SeenLock } from './lock-table.ts'
+import { type Identity, unchanged } from './meta.ts'
+import { freeing, OWNERS, Owner, RENEWAL, RENEWALS, writeOf } from './records.ts'
+import type { Stalls } from './stalls.ts'
+
+/** How long a waiter keeps its place between two requests. */
+const PLACE_MS = 1000
+const COMMIT_MS = 5000
+/** How long a lock waits for a waiter that may have gone. */
+const CLAIM_MS = 1000
+
+interface Waiter {
+  readonly request: Request<'acquire'>
+  /** The request that waits for its answer. */
+  open?:
+    | { readonly arrivedAt: number; isOver: boolean; end(result: Reply<'acquire'> | ZmqnetError): void }
+    | undefined
+  cancel(): void
+}
+
+interface Line {
+  readonly name: string
+  /** By id, the oldest first. */
+  readonly waiters: Map<string, Waiter>
+  /** Whether a transaction for its first waiter is under way. */
+  isBusy: boolean
+}
+
+/** What the lines need of their store. */
+export interface Locking {
+  readonly engine: Engine
+  readonly table: LockTable
+  readonly identity: Identity
+  readonly stalls: Stalls
+  /** Reads `identity` again. */
+  check(ms: number): Promise<void>
+}
+
+export class LockLines {
+  readonly #clock: Pick<Host, 'after' | 'now'>
+  readonly #store: Locking
+  readonly #lines = new Map<string, Line>()
+
+  constructor(clock: Pick<Host, 'after' | 'now'>, store: Locking) {
+    this.#clock = clock
+    this.#store = store
+  }
+
+  async acquire(request: Request<'acquire'>, signal: AbortSignal | undefined): Promise<Reply<'acquire'>> {
+    const { name, id, waitMs } = request
+    const { table } = this.#store
+    const arrivedAt = this.#clock.now
+    // The table may lag, and who does not wait must not hear of a holder that has confirmed its release.
+    if (waitMs === 0 && table.get(name) !== undefined) {
+      await table.freeIfOver(name)
+      await table.refresh(name, COMMIT_MS)
+    }
+    if (signal?.aborted === true) return {}
+    const line = this.#lines.get(name) ?? { name, waiters: new Map(), isBusy: false }
+    this.#lines.set(name, line)
+    const waiter: Waiter = line.waiters.get(id) ?? { request, cancel: () => {} }
+    line.waiters.set(id, waiter)
+    waiter.open?.end({})
+    waiter.cancel()
+    return new Promise((resolve, reject) => {
+      const unlisten = listenTo(signal === undefined ? [] : [signal], () => this.#remove(line, waiter))
+      const end = (result: Reply<'acquire'> | ZmqnetError): void => {
+        unlisten()
+        waiter.cancel()
+        waiter.open = undefined
+        waiter.cancel = this.#clock.after(PLACE_MS, () => this.#remove(line, waiter))
+        if (isError(result)) reject(result)
+        else resolve(result)
+      }
+      const open = { arrivedAt, isOver: false, end }
+      waiter.open = open
+      waiter.cancel = this.#clock.after(waitMs, () => {
+        open.isOver = true
+        this.advance(name)
+      })
+      this.advance(name)
+    })
+  }
+
+  /** With a waiter, one transaction ends the old hold and begins the new one. */
+  async release({ name, fence }: Request<'release'>, ms: number): Promise<boolean> {
+    const { engine, table } = this.#store
+    const line = this.#lines.get(name)
+    const next = line?.waiters.values().next().value
+    if (line?.isBusy === false && next?.open !== undefined && (await this.#grant(line, next, fence.revision)))
+      return true
+    const conditions = [{ key: OWNERS + name, revision: fence.revision }]
+    const { ok, revision } = await engine.commit({ conditions, writes: freeing(name) }, ms)
+    if (ok) table.learn(name, undefined, revision)
+    return ok
+  }
+
+  async withdraw({ name, id }: Request<'withdraw'>, ms: number): Promise<void> {
+    const line = this.#lines.get(name)
+    const waiter = line?.waiters.get(id)
+    if (line !== undefined && waiter !== undefined) this.#remove(line, waiter)
+    const lock = await this.#store.table.refresh(name, ms)
+    if (lock?.owner.id === id) await this.#store.table.free(name, { ...lock, ...this.#seenAs(name, lock) })
+  }
+
+  async unlock({ name, token }: Request<'unlock'>, ms: number): Promise<Reply<'unlock'>> {
+    const { table, identity } = this.#store
+    const lock = await table.refresh(name, ms)
+    if (lock === undefined) return { ok: false }
+    const held = { holder: lock.owner.holder, token: lock.acquired + lock.owner.offset }
+    if (held.token !== token) return { ok: false, held }
+    return {
+      ok: await this.release({ name, fence: { name, revision: lock.acquired, store: identity.id } }, ms),
+    }
+  }
+
+  /** Answers all who wait, so that they ask another member. */
+  end(): void {
+    const waiters = [...this.#lines.values()].flatMap((line) => [...line.waiters.values()])
+    this.#lines.clear()
+    for (const waiter of waiters) {
+      waiter.open?.end({})
+      waiter.cancel()
+    }
+  }
+
+  /** The lock or its line has changed. */
+  advance(name: string): void {
+    const line = this.#lines.get(name)
+    if (line === undefined || line.isBusy) return
+    const lock = this.#store.table.get(name)
+    const owner = lock && line.waiters.get(lock.owner.id)
+    // Its earlier request had an unknown outcome.
+    if (lock !== undefined && owner?.open !== undefined) this.#tell(line, owner, lock)
+    const first = line.waiters.values().next().value
+    if (lock === undefined && first?.open !== undefined) void this.#grant(line, first, 0)
+    else if (first === undefined) this.#lines.delete(name)
+    if (!line.isBusy || lock === undefined) this.#endOver(line, line.isBusy ? first : undefined)
+  }
+
+  #endOver(line: Line, except: Waiter | undefined): void {
+    const holder = (this.#store.table.get(line.name)?.owner ?? except?.request)?.holder
+    for (const waiter of line.waiters.values())
+      if (waiter !== except && waiter.open?.isOver === true) waiter.open.end({ holder })
+  }
+
+  /** Makes a waiter the owner, in place of the owner record with this revision. Never rejects. */
+  async #grant(line: Line, waiter: Waiter, former: number): Promise<boolean> {
+    const { engine, table, identity } = this.#store
+    const { name, id, holder, ttl } = waiter.request
+    const { open } = waiter
+    const owner = { id, holder, ttl, offset: identity.offset }
+    const conditions = [{ key: OWNERS + name, revision: former }, unchanged(identity)]
+    const renewal = { key: RENEWALS + name, value: engine.clock?.stamp() ?? RENEWAL }
+    const writes = [writeOf(OWNERS + name, Owner, owner), renewal]
+    const waitedMs = this.#clock.now - (open?.arrivedAt ?? 0)
+    line.isBusy = true
+    try {
+      const { ok, revision } = await engine.commit({ conditions, writes }, COMMIT_MS)
+      if (!ok) {
+        const lock = await table.refresh(name, COMMIT_MS)
+        if ((lock?.acquired ?? 0) === former) await this.#store.check(COMMIT_MS)
+        return false
+      }
+      const lock = { owner, acquired: revision, renewed: revision }
+      table.learn(name, lock, revision)
+      const isSure = open !== undefined && waiter.open === open && !this.#store.stalls.isNear(open.arrivedAt)
+      // Without `waitedMs`, a waiter renews the lock before it uses it. One that does not has gone.
+      if (!isSure) this.#store.stalls.afterCalm(CLAIM_MS, () => void table.free(name, lock).catch(() => {}))
+      if (waiter.open !== undefined) this.#tell(line, waiter, lock, isSure ? waitedMs : undefined)
+      else if (line.waiters.get(id) !== waiter) await table.free(name, lock)
+      return true
+    } catch (error) {
+      waiter.open?.end(asFailure(error))
+      return false
+    } finally {
+      line.isBusy = false
+      this.advance(name)
+    }
+  }
+
+  #seenAs(name: string, lock: SeenLock): SeenLock | undefined {
+    const seen = this.#store.table.get(name)
+    return seen?.acquired === lock.acquired ? seen : undefined
+  }
+
+  #tell(line: Line, waiter: Waiter, { owner, acquired }: SeenLock, waitedMs?: number): void {
+    const fence = { name: line.name, revision: acquired, store: this.#store.identity.id, owner: owner.id }
+    waiter.open?.end({ grant: { fence, token: acquired + owner.offset, waitedMs } })
+    waiter.cancel()
+    line.waiters.delete(owner.id)
+  }
+
+  #remove(line: Line, waiter: Waiter): void {
+    waiter.open?.end({})
+    waiter.cancel()
+    if (line.waiters.get(waiter.request.id) === waiter) line.waiters.delete(waiter.request.id)
+    this.advance(line.name)
+  }
+}

@@ -1,0 +1,154 @@
+/**
+ * All locks as a serving member has seen them. It frees each that it has seen unchanged for its `ttl` (P4).
+ * The table may lag behind the store, because the transaction names the revisions that it has seen.
+ */
+
+import type { Host } from '../../../node/host.ts'
+import type { Engine, Revision, Stored } from '../engine.ts'
+import { freeing, OWNERS, type Owner, ownerOf, RENEWALS } from './records.ts'
+
+const COMMIT_MS = 2000
+/** The pause before an expiry that failed is tried again. */
+const AGAIN_MS = 250
+
+export interface SeenLock {
+  readonly owner: Owner
+  /** The revisions of its two records. */
+  readonly acquired: number
+  readonly renewed: number
+}
+
+export class LockTable {
+  readonly #clock: Pick<Host, 'after'>
+  readonly #engine: Engine
+  readonly #onChange: (name: string) => void
+  readonly #locks = new Map<string, SeenLock & { cancel: () => void; isOver?: true }>()
+  /** The latest revision that the engine's `follow` has given. */
+  #followed: number
+  #hasEnded = false
+
+  constructor(
+    clock: Pick<Host, 'after'>,
+    engine: Engine,
+    at: { revision: number; onChange(name: string): void },
+  ) {
+    this.#clock = clock
+    this.#engine = engine
+    this.#followed = at.revision
+    this.#onChange = at.onChange
+  }
+
+  get size(): number {
+    return this.#locks.size
+  }
+
+  get(name: string): SeenLock | undefined {
+    return this.#locks.get(name)
+  }
+
+  /** Reads the locks that are held now. `follow` brings what changes meanwhile. */
+  async load(ms: number): Promise<void> {
+    for (const prefix of [OWNERS, RENEWALS])
+      for (let from = prefix, more = true; more; ) {
+        const page = await this.#engine.read({ from, prefix, limit: 10_000 }, ms)
+        for (const entry of page.entries) this.#see(entry)
+        if (prefix === RENEWALS) for (const entry of page.entries) this.#backdate(entry)
+        from = `${page.entries.at(-1)?.key}\0`
+        more = page.more
+      }
+  }
+
+  follow(revisions: readonly Revision[]): void {
+    for (const { revision, writes } of revisions) {
+      this.#followed = revision
+      for (const { key, value } of writes) this.#see({ key, value, revision })
+    }
+  }
+
+  /** What this member has written or read itself, unless `follow` has brought it already. */
+  learn(name: string, lock: SeenLock | undefined, revision: number): void {
+    const known = this.#locks.get(name)
+    if (revision <= this.#followed || (known !== undefined && known.renewed > revision)) return
+    if (lock === undefined || lock.acquired !== known?.acquired) this.#set(name, lock)
+  }
+
+  /** Reads the owner from the store. */
+  async refresh(name: string, ms: number): Promise<SeenLock | undefined> {
+    const { entries, revision } = await this.#engine.read({ from: OWNERS + name, limit: 1 }, ms)
+    const [entry] = entries
+    const lock = entry && {
+      owner: ownerOf(entry.key, entry.value),
+      acquired: entry.revision,
+      renewed: entry.revision,
+    }
+    this.learn(name, lock, revision)
+    return lock
+  }
+
+  /** Frees a lock, unless it has been renewed or taken since it was seen. */
+  async free(name: string, { acquired, renewed }: SeenLock): Promise<void> {
+    const conditions = [
+      { key: OWNERS + name, revision: acquired },
+      { key: RENEWALS + name, revision: renewed },
+    ]
+    const { ok, revision } = await this.#engine.commit({ conditions, writes: freeing(name) }, COMMIT_MS)
+    if (ok) this.learn(name, undefined, revision)
+  }
+
+  /** For who asks only once, directly after the opening. */
+  async freeIfOver(name: string): Promise<void> {
+    const lock = this.#locks.get(name)
+    if (lock?.isOver === true) await this.free(name, lock)
+  }
+
+  end(): void {
+    this.#hasEnded = true
+    for (const { cancel } of this.#locks.values()) cancel()
+  }
+
+  #see({ key, value, revision }: Pick<Stored, 'key' | 'revision'> & { value: Uint8Array | undefined }): void {
+    const isOwner = key.startsWith(OWNERS)
+    if (!isOwner && !key.startsWith(RENEWALS)) return
+    const name = key.slice(OWNERS.length)
+    const known = this.#locks.get(name)
+    if (known !== undefined && revision <= (isOwner ? known.acquired : known.renewed)) return
+    // Both records are written and deleted together.
+    if (isOwner)
+      this.#set(name, value && { owner: ownerOf(key, value), acquired: revision, renewed: revision })
+    else if (known !== undefined && value !== undefined)
+      this.#set(name, { owner: known.owner, acquired: known.acquired, renewed: revision })
+  }
+
+  /** The time before the opening counts as far as the stamp of the last renewal proves it (P10). */
+  #backdate({ key, value, revision }: Stored): void {
+    const name = key.slice(RENEWALS.length)
+    const lock = this.#locks.get(name)
+    const ageMs = this.#engine.clock?.ageOf(value) ?? 0
+    if (lock?.renewed !== revision || ageMs === 0) return
+    const leftMs = Math.max(0, lock.owner.ttl - ageMs)
+    lock.cancel()
+    lock.cancel = this.#clock.after(leftMs, () => this.#expire(name))
+    if (leftMs === 0) lock.isOver = true
+  }
+
+  #set(name: string, lock: SeenLock | undefined): void {
+    if (this.#hasEnded) return
+    const known = this.#locks.get(name)
+    known?.cancel()
+    if (lock === undefined) this.#locks.delete(name)
+    else
+      this.#locks.set(name, { ...lock, cancel: this.#clock.after(lock.owner.ttl, () => this.#expire(name)) })
+    if (lock?.acquired !== known?.acquired) this.#onChange(name)
+  }
+
+  #expire(name: string): void {
+    const lock = this.#locks.get(name)
+    if (lock === undefined) return
+    const again = (): void => {
+      if (this.#locks.get(name) === lock && !this.#hasEnded)
+        lock.cancel = this.#clock.after(AGAIN_MS, () => this.#expire(name))
+    }
+    // The server reports the faults of its engine.
+    this.free(name, lock).then(again, again)
+  }
+}

@@ -1,0 +1,130 @@
+/**
+ * The one record that says which store this is (P3), and which generation of it (P11). The first serving
+ * member makes it, and each opening writes it again.
+ */
+
+import type { Random } from '../../../base/random.ts'
+import type { Host } from '../../../node/host.ts'
+import type { Condition, Engine, Transaction } from '../engine.ts'
+import { refused } from '../protocol/failures.ts'
+import { clockToken } from '../protocol/values.ts'
+import { AnyMeta, FORMAT, META, Meta, recordOf, writeOf } from './records.ts'
+
+/** A watch that has missed more openings gets the state again. */
+const MAX_ANCESTORS = 32
+
+/** The record as it was read. */
+export interface Identity extends Meta {
+  readonly generation: string
+  /** The revision of the record. */
+  readonly revision: number
+  /** The revision of the store at that time. */
+  readonly head: number
+  /** The bytes of the record. */
+  readonly stored: Uint8Array
+}
+
+export interface Opening {
+  readonly location: string
+  readonly host: Pick<Host, 'random' | 'wallNow'>
+  /** The option `storeId`. */
+  readonly pinned: string | undefined
+}
+
+/** Undefined for a store that is new. Throws for one that this release cannot use. */
+export async function readIdentity(engine: Engine, ms: number): Promise<Identity | undefined> {
+  const { entries, revision: head } = await engine.read({ from: META, limit: 1 }, ms)
+  const [entry] = entries
+  if (entry === undefined && head === 0) return undefined
+  const { format = FORMAT } = (entry && recordOf(META, AnyMeta, entry.value)) ?? {}
+  if (format > FORMAT)
+    throw refused('STORE_FAILED', `it has format ${format}, and this release knows ${FORMAT}; upgrade zmqnet`)
+  const identity = entry && identityOf(entry)
+  if (identity === undefined)
+    throw refused('STORE_DAMAGED', 'the record with its id is damaged; import a backup into a new store')
+  return { ...identity, head }
+}
+
+/** The record at the revision that wrote it. Undefined when it is deleted or damaged. */
+export function identityOf(written: {
+  value: Uint8Array | undefined
+  revision: number
+}): Identity | undefined {
+  const { value, revision } = written
+  const meta = value && recordOf(META, Meta, value)
+  if (value === undefined || meta === undefined || meta.format > FORMAT) return undefined
+  const generation = meta.generation ?? `${revision}+${meta.offset}`
+  return { ...meta, generation, revision, head: revision, stored: new Uint8Array(value) }
+}
+
+/** Holds only in this generation of this store. */
+export function unchanged({ revision, stored }: Identity): Condition {
+  return { key: META, revision, value: stored }
+}
+
+export async function openIdentity(
+  engine: Engine,
+  opening: Opening,
+  ms: number,
+): Promise<{ identity: Identity; isNew: boolean }> {
+  const { location, host, pinned } = opening
+  for (let own: string | undefined; ; ) {
+    const identity = await readIdentity(engine, ms)
+    if (pinned !== undefined && identity?.id !== pinned) {
+      const found = identity === undefined ? 'no store' : `the store ${identity.id}`
+      const cure = 'check the volume or the address, or change storeId'
+      throw refused('STORE_CONFLICT', `storeId is ${pinned}, but ${location} has ${found}; ${cure}`)
+    }
+    if (identity !== undefined) return { identity, isNew: own !== undefined }
+    own = randomId(host.random)
+    const meta = { format: FORMAT, id: own, offset: clockToken(host.wallNow), generation: own }
+    // Of members that start together, one wins, and all read its record.
+    await engine.commit({ conditions: [{ key: META, revision: 0 }], writes: [writeOf(META, Meta, meta)] }, ms)
+  }
+}
+
+/**
+ * Begins a generation whose tokens are higher than `token` and the clock. An acquisition commits only with
+ * the offset that it has read. With `cuts`, no watch can go on from an earlier generation.
+ */
+export function nextGeneration(
+  identity: Identity,
+  host: Opening['host'],
+  { token, cuts }: { token: number; cuts: boolean },
+): { generation: string; transaction: Transaction } {
+  const { id, revision, head, ancestors = [] } = identity
+  const parent = { generation: identity.generation, from: revision, head }
+  const meta = {
+    format: FORMAT,
+    id,
+    // Without the head, tokens would run ahead of the clock, and an older copy could not overtake them.
+    offset: Math.max(identity.offset, Math.max(token, clockToken(host.wallNow)) - head),
+    generation: randomId(host.random),
+    ancestors: cuts ? [] : [...ancestors, parent].slice(-MAX_ANCESTORS),
+  }
+  const transaction = { conditions: [unchanged(identity)], writes: [writeOf(META, Meta, meta)], floor: head }
+  return { generation: meta.generation, transaction }
+}
+
+export function lineageOf({ generation, ancestors = [] }: Identity): string[] {
+  return [...ancestors.map((ancestor) => ancestor.generation), generation]
+}
+
+/** Where a generation has ended in this history: not before `head`, and before `next`. */
+export function spanOf(identity: Identity, generation: string): { head: number; next: number } | undefined {
+  const { ancestors = [], revision } = identity
+  if (generation === identity.generation)
+    return { head: Number.POSITIVE_INFINITY, next: Number.POSITIVE_INFINITY }
+  const index = ancestors.findIndex((ancestor) => ancestor.generation === generation)
+  const ancestor = ancestors[index]
+  return ancestor && { head: ancestor.head, next: ancestors[index + 1]?.from ?? revision }
+}
+
+function randomId(random: Random): string {
+  const half = (): string =>
+    random
+      .below(2 ** 32)
+      .toString(16)
+      .padStart(8, '0')
+  return half() + half()
+}

@@ -1,0 +1,284 @@
+/**
+ * Makes sure that a session works on one history of the store (P11). After a restore, the engine gives the
+ * same revisions again, for other writes. This wraps the engine, and ends the session at the first sign of
+ * that: a revision that falls, a generation that does not descend from ours, or a past that has changed.
+ * Each commit names its generation and the highest revision that it knows, so that none lands in another
+ * history. A member that was away may have missed all signs, so it begins a generation, as at an opening.
+ */
+
+import type { Host } from '../../../node/host.ts'
+import type { Committed, Engine, Page, Range, Revision, Transaction } from '../engine.ts'
+import { asFailure, refused, unavailable } from '../protocol/failures.ts'
+import {
+  type Identity,
+  identityOf,
+  lineageOf,
+  nextGeneration,
+  readIdentity,
+  spanOf,
+  unchanged,
+} from './meta.ts'
+import { META, OWNERS } from './records.ts'
+
+/** No engine is stopped, restored and started in less time. So a busy store needs no look into its past. */
+const SILENCE_MS = 200
+/** The server reads each second. Within this time, nobody saves a store, writes to it and restores it. */
+const ABSENCE_MS = 2000
+const HISTORY_MS = 3000
+const AGAIN_MS = 500
+
+export type ContinuityHost = Pick<Host, 'after' | 'pause' | 'now' | 'wallNow' | 'random'>
+
+/** What a session that has noticed a restore leaves to the next one. */
+export interface Restore {
+  /** The generations that it knew. */
+  readonly lineage: readonly string[]
+  /** The highest token that it knew. */
+  readonly token: number
+}
+
+export interface Start {
+  readonly identity: Identity
+  /** Whether the store was made during this opening. */
+  readonly isNew: boolean
+  readonly restore: Restore | undefined
+}
+
+export class Continuity implements Engine {
+  identity: Identity
+  /** Lasts until a new generation is on disk. */
+  restore: Restore | undefined
+  readonly #host: ContinuityHost
+  readonly #engine: Engine
+  readonly #onBreak: () => void
+  readonly #ended = new AbortController()
+  /** The highest revision that the engine has given in any way. */
+  #highest: number
+  #followed: { readonly last: Revision; readonly at: number } | undefined
+  /** The revisions before a silence, which the history must still have. */
+  readonly #witnesses: Revision[] = []
+  /** The generation that this member is writing. After a cut, it descends from none. */
+  #own: string | undefined
+  #hasBegun: boolean
+  #answeredAt: number
+  #beginning: Promise<void> | undefined
+
+  constructor(host: ContinuityHost, engine: Engine, start: Start & { onBreak(): void }) {
+    this.#host = host
+    this.#engine = engine
+    this.#onBreak = start.onBreak
+    this.identity = start.identity
+    this.restore = start.restore
+    this.#highest = start.identity.head
+    this.#hasBegun = start.isNew
+    this.#answeredAt = host.now
+  }
+
+  get clock(): Engine['clock'] {
+    return this.#engine.clock
+  }
+
+  /** Begins the generation of this opening. Until that has worked, reads go on, and each commit tries it. */
+  async begin(ms: number): Promise<void> {
+    if (this.#hasBegun) return
+    this.#beginning ??= this.raise(this.restore?.token ?? 0, ms).finally(() => {
+      this.#beginning = undefined
+    })
+    await this.#beginning.catch((error: unknown) => {
+      const { code, message } = asFailure(error)
+      throw refused(code, message)
+    })
+  }
+
+  /** Makes all later tokens higher than this one, and than the clock. */
+  async raise(token: number, ms: number): Promise<void> {
+    for (let isDone = false; !isDone; ) {
+      await this.check(ms)
+      const { identity, restore } = this
+      // The first member that notices a restore cuts the lineage. The others must not cut it again.
+      const cuts = lineageOf(identity).some((name) => restore?.lineage.includes(name))
+      const { generation, transaction } = nextGeneration(identity, this.#host, { token, cuts })
+      this.#own = generation
+      const { ok, revision } = await this.#send(transaction, ms)
+      const written = identityOf({ value: transaction.writes[0]?.value, revision })
+      if (ok && revision <= identity.head) throw this.#break()
+      if (ok && written !== undefined && revision > this.identity.revision) this.#adopt(written)
+      isDone = ok
+    }
+    if (this.#ended.signal.aborted) throw replaced()
+    this.#hasBegun = true
+    this.restore = undefined
+  }
+
+  /** Reads whether the store answers and is still the same. */
+  async check(ms: number): Promise<void> {
+    const known = this.identity
+    const found = await readIdentity(this, ms)
+    if (found === undefined || !this.#continues(known, found)) throw this.#break()
+    if (found.head >= this.identity.head) this.#adopt(found)
+  }
+
+  /** Whether a revision that somebody has got in this generation is a part of the present history. */
+  async includes(generation: string, revision: number, ms: number): Promise<boolean> {
+    if (spanOf(this.identity, generation) === undefined || revision > this.#highest) await this.check(ms)
+    const span = spanOf(this.identity, generation)
+    if (span === undefined || revision > this.#highest || revision >= span.next) return false
+    if (revision <= span.head) return true
+    // Either it was written while the next generation began, or etcd has used the number for other keys.
+    const found = await this.#firstFrom(revision, ms)
+    return found !== 'gone' && found.revision === revision
+  }
+
+  async read(range: Range, ms: number): Promise<Page> {
+    const floor = this.#highest
+    const page = await this.#engine.read(range, ms)
+    this.#answered()
+    if (!this.#rises(floor, page.revision)) throw this.#break()
+    return page
+  }
+
+  async commit(transaction: Transaction, ms: number): Promise<Committed> {
+    const { conditions, writes } = transaction
+    // The engine may have another store by now, and a revision names a lock only in one generation.
+    const isFenced =
+      (this.#engine.refusesRestores !== true || conditions.some(({ key }) => key.startsWith(OWNERS))) &&
+      !conditions.some(({ key }) => key === META)
+    for (;;) {
+      this.#noteAbsence()
+      if (!this.#hasBegun) await this.begin(ms)
+      const [floor, { identity }] = [this.#highest, this]
+      const all = isFenced ? [...conditions, unchanged(identity)] : conditions
+      const committed = await this.#send({ conditions: all, writes, floor }, ms)
+      if (!this.#rises(committed.ok && writes.length > 0 ? floor + 1 : floor, committed.revision)) {
+        const error = this.#break()
+        // An engine that ignores the floor has written a value all the same. A lock's token would be too low.
+        if (!committed.ok || writes.some(({ key }) => key.startsWith(OWNERS))) throw error
+      }
+      if (committed.ok || !isFenced) return committed
+      await this.check(ms).catch((error: unknown) => {
+        throw unavailable(asFailure(error).message, 'rejected')
+      })
+      if (this.identity.revision === identity.revision) return committed
+    }
+  }
+
+  follow(after: number, signal: AbortSignal): AsyncIterable<readonly Revision[] | 'gone'> {
+    return this.#engine.follow(after, signal)
+  }
+
+  /** Takes what the session follows, before anybody else. False when the session has ended. */
+  see(revisions: readonly Revision[]): boolean {
+    const { now } = this.#host
+    const before = this.#followed
+    if (before !== undefined && now - before.at >= SILENCE_MS) this.#question(before.last)
+    for (const last of revisions) {
+      const { revision, writes } = last
+      this.#followed = { last, at: now }
+      this.#highest = Math.max(this.#highest, revision)
+      const write = revision > this.identity.revision ? writes.find(({ key }) => key === META) : undefined
+      if (write === undefined) continue
+      const found = identityOf({ value: write.value, revision })
+      if (found !== undefined && this.#continues(this.identity, found)) this.#adopt(found)
+      else this.#break()
+    }
+    return !this.#ended.signal.aborted
+  }
+
+  /** The engine stays open for the next session. */
+  close(): Promise<void> {
+    this.#ended.abort()
+    return Promise.resolve()
+  }
+
+  /** A commit that waits for the engine through an absence must not reach it. */
+  async #send(transaction: Transaction, ms: number): Promise<Committed> {
+    const sendWithinMs = this.#answeredAt + ABSENCE_MS - this.#host.now
+    const committed = await this.#engine.commit({ ...transaction, sendWithinMs }, ms)
+    this.#answered()
+    return committed
+  }
+
+  #answered(): void {
+    this.#noteAbsence()
+    this.#answeredAt = this.#host.now
+  }
+
+  #noteAbsence(): void {
+    const isAway = this.#host.now - this.#answeredAt >= ABSENCE_MS
+    if (isAway && this.#engine.refusesRestores !== true) this.#hasBegun = false
+  }
+
+  #continues(known: Identity, found: Identity): boolean {
+    if (found.generation === this.#own && found.revision > known.head) return true
+    const span = found.id === known.id ? spanOf(found, known.generation) : undefined
+    return span !== undefined && known.head < span.next
+  }
+
+  #adopt(identity: Identity): void {
+    this.identity = identity
+    this.#highest = Math.max(this.#highest, identity.head)
+  }
+
+  #rises(floor: number, revision: number): boolean {
+    this.#highest = Math.max(this.#highest, revision)
+    return revision >= floor
+  }
+
+  #break(): Error {
+    if (!this.#ended.signal.aborted) {
+      const token = Math.max(this.#highest + this.identity.offset, this.restore?.token ?? 0)
+      this.restore = { lineage: lineageOf(this.identity), token }
+      this.#onBreak()
+    }
+    return replaced()
+  }
+
+  /** While the engine is slow, the oldest witnesses are enough. */
+  #question(witness: Revision): void {
+    if (this.#witnesses.length < 8 && this.#witnesses.push(witness) === 1) void this.#hearWitnesses()
+  }
+
+  async #hearWitnesses(): Promise<void> {
+    const { signal } = this.#ended
+    for (
+      let [witness] = this.#witnesses;
+      witness !== undefined && !signal.aborted;
+      [witness] = this.#witnesses
+    )
+      try {
+        // A history that was compacted up to here has gone on for long, and proves no restore.
+        const found = await this.#firstFrom(witness.revision, HISTORY_MS)
+        if (found !== 'gone' && !isSame(found, witness)) this.#break()
+        this.#witnesses.shift()
+      } catch {
+        // The probe of the server reports the faults of its engine.
+        await this.#host.pause(AGAIN_MS, signal)
+      }
+  }
+
+  async #firstFrom(revision: number, ms: number): Promise<Revision | 'gone'> {
+    const stop = new AbortController()
+    const cancel = this.#host.after(ms, () => stop.abort())
+    try {
+      for await (const item of this.#engine.follow(revision - 1, stop.signal))
+        return item === 'gone' ? item : (item[0] as Revision)
+      throw unavailable('the history of the store does not answer')
+    } finally {
+      cancel()
+      stop.abort()
+    }
+  }
+}
+
+function replaced(): Error {
+  return unavailable('the store was replaced')
+}
+
+function isSame(one: Revision, other: Revision): boolean {
+  if (one.revision !== other.revision || one.writes.length !== other.writes.length) return false
+  const values = new Map(one.writes.map(({ key, value }) => [key, value]))
+  return other.writes.every(({ key, value = [] }) => {
+    const own = values.get(key) ?? []
+    return values.has(key) && own.length === value.length && value.every((byte, at) => byte === own[at])
+  })
+}

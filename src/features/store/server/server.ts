@@ -1,0 +1,261 @@
+/**
+ * A member that serves the store (P3). It opens the store, again after each fault, checks it every second,
+ * and says on its card which store it has and whether that works. Each request ends by its deadline, whatever
+ * the engine does.
+ */
+
+import type { ZmqnetError } from '../../../errors.ts'
+import { type Host, listenTo } from '../../../node/host.ts'
+import type { Engine, EngineSource, Warning } from '../engine.ts'
+import { asFailure, refused, unavailable } from '../protocol/failures.ts'
+import type { Try } from '../protocol/messages.ts'
+import { Card, type Kind, onlyReads, type Reply, type Request, STORE_KEY } from '../protocol/messages.ts'
+import { openIdentity } from './meta.ts'
+import { Session } from './session.ts'
+import { followWarnings } from './warnings.ts'
+
+const PROBE_EVERY_MS = 1000
+const PROBE_MS = 3000
+/**
+ * Requests at the engine, and those that wait for a change or a lock. Further ones are asked to come again.
+ */
+const MAX_RUNNING = 4096
+const MAX_WAITING = 50_000
+/** The engine gets less time than the request has, because its error says more. */
+const WAY_BACK_MS = 100
+const MAX_PROBLEM_LENGTH = 600
+/** An import that began under the eyes of this member may still run. It is reported after this time. */
+const IMPORT_MS = 60_000
+/** When the engine has got another store, the other members have this time to notice it, too. */
+const SWITCH_MS = 10_000
+
+/** Ends the warning of a process without a log. */
+export const MEANWHILE = 'its operations fail meanwhile'
+
+export interface Serving {
+  readonly source: EngineSource
+  readonly network: string
+  readonly pinned: string | undefined
+}
+
+interface Problem {
+  readonly text: string
+  readonly until?: number
+}
+
+export class Server {
+  readonly #host: Host
+  readonly #serving: Serving
+  readonly #engine: Engine
+  readonly #onChange: () => void
+  #session: Session | undefined
+  #opening: Promise<Session> | undefined
+  #isProbing = false
+  /**
+   * The problem of a write lasts until the store has a revision after `until`, because reads may still work.
+   */
+  #problem: Problem | undefined
+  /** Ends each open request. */
+  readonly #running = new Set<() => void>()
+  readonly #waiting = new Set<() => void>()
+  #isClosed = false
+  #isReported = false
+  #warnings: readonly Warning[] | undefined
+  /** The warning of an unfinished import, and how to call off its report. */
+  #unfinished: { readonly text: string; cancel(): void } | undefined
+  /** Set while the card says that the id has changed. */
+  #cancelSwitch: (() => void) | undefined
+
+  constructor(host: Host, serving: Serving, onChange: () => void) {
+    this.#host = host
+    this.#serving = serving
+    this.#engine = serving.source.connect(serving.network)
+    this.#onChange = onChange
+    this.#announce()
+    void this.#probe()
+    host.every(PROBE_EVERY_MS, () => this.#probe())
+    followWarnings(host, this.#engine, {
+      isClosed: () => this.#isClosed,
+      onChange: (warnings) => {
+        this.#warnings = warnings
+        this.#announce()
+      },
+    })
+  }
+
+  get isIdle(): boolean {
+    return this.#running.size === 0
+  }
+
+  /** `id` is the store that the caller means. */
+  serve<K extends Kind>(
+    kind: K,
+    request: Request<K>,
+    limits: Try & { readonly id: string | undefined },
+  ): Promise<Reply<K>> {
+    const waits = 'waitMs' in request
+    const open = waits ? this.#waiting : this.#running
+    if (this.#isClosed) return Promise.reject(unavailable(`"${this.#host.name}" is closing`, 'rejected'))
+    if (open.size >= (waits ? MAX_WAITING : MAX_RUNNING) && kind !== 'renew')
+      return Promise.reject(unavailable(`"${this.#host.name}" has too many requests`, 'rejected'))
+    const { ms, signal, id } = limits
+    const dueAt = this.#host.now + ms - Math.min(WAY_BACK_MS, Math.floor(ms / 10))
+    return new Promise((resolve, reject) => {
+      let hasBegun = false
+      const settle = (): void => {
+        open.delete(giveUp)
+        cancel()
+        unlisten()
+      }
+      const giveUp = (): void => {
+        settle()
+        const text = this.#problem?.text ?? `${this.#serving.source.location} does not answer`
+        reject(unavailable(text, hasBegun ? 'unknown' : 'not-sent'))
+      }
+      const cancel = this.#host.after(ms, giveUp)
+      const unlisten = listenTo(signal === undefined ? [] : [signal], giveUp)
+      open.add(giveUp)
+      const begin = async (session: Session): Promise<Reply<K>> => {
+        if (!open.has(giveUp) || this.#host.now >= dueAt) throw unavailable('the store opened too late')
+        if (id !== undefined && id !== session.identity.id)
+          throw unavailable(
+            `"${this.#host.name}" has the store ${session.identity.id} now, not ${id}`,
+            'rejected',
+          )
+        hasBegun = true
+        return session.serve(kind, request, { ms: dueAt - this.#host.now, signal })
+      }
+      const session = this.#session
+      const reply = session?.hasEnded === false ? begin(session) : this.#open().then(begin)
+      reply.finally(settle).then(resolve, (error: unknown) => reject(this.#failed(kind, asFailure(error))))
+    })
+  }
+
+  /** From now on, requests go to other members. */
+  refuse(): void {
+    this.#isClosed = true
+    this.#session?.dismiss()
+  }
+
+  async close(): Promise<void> {
+    this.refuse()
+    this.#session?.end()
+    for (const giveUp of [...this.#running, ...this.#waiting]) giveUp()
+    await this.#engine.close()
+  }
+
+  #open(): Promise<Session> {
+    this.#opening ??= this.#newSession().finally(() => {
+      this.#opening = undefined
+    })
+    return this.#opening
+  }
+
+  async #newSession(): Promise<Session> {
+    const { source, pinned } = this.#serving
+    let session: Session | undefined
+    try {
+      const opening = { location: source.location, host: this.#host, pinned }
+      const opened = await openIdentity(this.#engine, opening, PROBE_MS)
+      const onImports = (): void => {
+        if (session === this.#session) this.#noteImports(IMPORT_MS)
+      }
+      session = new Session(this.#host, this.#engine, {
+        ...opened,
+        restore: this.#session?.restore,
+        onImports,
+      })
+      await session.start(PROBE_MS)
+      if (this.#isClosed) throw unavailable(`"${this.#host.name}" is closing`)
+    } catch (cause) {
+      session?.end()
+      const { code, message } = asFailure(cause)
+      // Whatever happened to the record with the id, no request of a user has begun.
+      throw refused(code, message)
+    }
+    if (this.#session !== undefined && this.#session.identity.id !== session.identity.id) this.#noteSwitch()
+    this.#session = session
+    this.#setProblem(undefined)
+    this.#noteImports(0)
+    return session
+  }
+
+  #noteSwitch(): void {
+    this.#cancelSwitch?.()
+    this.#cancelSwitch = this.#host.after(SWITCH_MS, () => {
+      this.#cancelSwitch = undefined
+      if (!this.#isClosed) this.#announce()
+    })
+  }
+
+  #noteImports(reportMs: number): void {
+    if (this.#isClosed) return
+    this.#announce()
+    const text = this.#session?.imports.warning?.text
+    if (text === this.#unfinished?.text) return
+    this.#unfinished?.cancel()
+    this.#unfinished = undefined
+    if (text === undefined) return
+    const report = (): void =>
+      this.#host.reportLoss({ kind: 'store:incomplete', text }, 'the store works meanwhile')
+    this.#unfinished = { text, cancel: this.#host.after(reportMs, report) }
+  }
+
+  async #probe(): Promise<void> {
+    if (this.#isClosed) return
+    const session = this.#session
+    if (this.#isProbing) {
+      // A slow engine then still answers once a second, so its delay is no absence (P11).
+      if (session?.hasEnded === false) await session.check(PROBE_MS).catch(() => {})
+      return
+    }
+    this.#isProbing = true
+    try {
+      if (session?.hasEnded === false) await session.probe(PROBE_MS)
+      else await this.#open()
+      if ((this.#session?.revision ?? 0) > (this.#problem?.until ?? -1)) this.#setProblem(undefined)
+    } catch (error) {
+      const { code, message: text } = asFailure(error)
+      // A busy machine may need more than one try to open the store.
+      this.#setProblem({ text }, code !== 'STORE_UNAVAILABLE' || this.#problem !== undefined)
+      this.#session?.dismiss()
+    } finally {
+      this.#isProbing = false
+    }
+  }
+
+  #failed(kind: Kind, error: ZmqnetError): ZmqnetError {
+    if (error.code === 'STORE_FAILED' && !onlyReads(kind) && this.#session?.hasEnded === false)
+      this.#setProblem({ text: error.message, until: this.#session.revision })
+    return error
+  }
+
+  #setProblem(problem: Problem | undefined, isCertain = true): void {
+    const former = this.#problem
+    this.#problem = problem
+    if (this.#isClosed) return
+    // The text of one fault may change with each try, and each change of a card goes to all members.
+    if ((problem === undefined) !== (former === undefined)) this.#announce()
+    if (this.#isReported === (problem !== undefined) || !isCertain) return
+    this.#isReported = problem !== undefined
+    if (problem === undefined) this.#host.report({ kind: 'store:available' })
+    else this.#host.reportLoss({ kind: 'store:problem', text: problem.text }, MEANWHILE)
+  }
+
+  #announce(hasRoom = true): void {
+    const { kind: engine, location } = this.#serving.source
+    const problem = this.#problem?.text.slice(0, MAX_PROBLEM_LENGTH)
+    const card = { engine, location: location.slice(0, MAX_PROBLEM_LENGTH), id: this.#session?.identity.id }
+    const all = [this.#session?.imports.warning ?? [], this.#warnings ?? []].flat()
+    const warnings = hasRoom && all.length > 0 ? all : undefined
+    const hasSwitched = this.#cancelSwitch === undefined ? undefined : true
+    try {
+      this.#host.announce(STORE_KEY, Card.encode({ ...card, problem, warnings, hasSwitched }))
+    } catch (error) {
+      // The card of this node has no room for the text.
+      if (warnings !== undefined) this.#announce(false)
+      else if (problem === undefined) throw error
+    }
+    this.#onChange()
+  }
+}

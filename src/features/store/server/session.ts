@@ -1,0 +1,294 @@
+/**
+ * A store that a serving member has opened. It carries out requests with the engine, and follows the engine's
+ * changes for watches and locks. When it can no longer follow, it ends, and the server opens a new one.
+ */
+
+import type { ZmqnetError } from '../../../errors.ts'
+import type { Condition, Engine } from '../engine.ts'
+import { asFailure, refused, unavailable } from '../protocol/failures.ts'
+import { type Fence, type Kind, NO_END, type Reply, type Request, type Try } from '../protocol/messages.ts'
+import { byKey, shown } from '../protocol/values.ts'
+import { Feed } from './feed.ts'
+import { ImportMarks } from './import-marks.ts'
+import { LockLines } from './lock-queues.ts'
+import { LockTable } from './lock-table.ts'
+import { type Identity, unchanged } from './meta.ts'
+import { OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
+import { Continuity, type ContinuityHost, type Restore, type Start } from './restore-detector.ts'
+import { type StallClock, Stalls } from './stalls.ts'
+import { UpdateTurns } from './update-turns.ts'
+
+/** The locks that `status` names. */
+const SHOWN_LOCKS = 100
+/** The pause before the engine is followed again after an error. */
+const AGAIN_MS = 200
+const CHECK_MS = 1000
+/** A watch of 0.3 whose place is forgotten gets the state again. */
+const MAX_PLACES = 50_000
+
+type Handlers = { readonly [K in Kind]: (request: Request<K>, limits: Try) => Promise<Reply<K>> }
+
+export class Session {
+  readonly engine: Continuity
+  readonly table: LockTable
+  readonly stalls: Stalls
+  readonly imports: ImportMarks
+  hasEnded = false
+  readonly #clock: StallClock
+  readonly #feed: Feed
+  readonly #lines: LockLines
+  readonly #turns: UpdateTurns
+  /** The revisions and prefixes that it has given to those who may not know of generations. */
+  readonly #places = new Set<string>()
+  #following = new AbortController()
+  /** Why the changes do not come. */
+  #deafness: ZmqnetError | undefined
+
+  constructor(clock: StallClock & ContinuityHost, source: Engine, start: Start & { onImports(): void }) {
+    const { identity } = start
+    const engine = new Continuity(clock, source, { ...start, onBreak: () => this.end() })
+    this.#clock = clock
+    this.engine = engine
+    this.stalls = new Stalls(clock)
+    this.imports = new ImportMarks(engine, start.onImports)
+    this.#feed = new Feed(clock, engine, identity.head)
+    this.#lines = new LockLines(clock, this)
+    this.#turns = new UpdateTurns(clock)
+    this.table = new LockTable(clock, engine, {
+      revision: identity.head,
+      onChange: (name) => this.#lines.advance(name),
+    })
+  }
+
+  /** The latest revision that it has followed. */
+  get revision(): number {
+    return this.#feed.revision
+  }
+
+  get identity(): Identity {
+    return this.engine.identity
+  }
+
+  /** A restore that the next session must still answer. */
+  get restore(): Restore | undefined {
+    return this.engine.restore
+  }
+
+  async start(ms: number): Promise<void> {
+    // A store that is full still serves reads.
+    await this.engine.begin(ms).catch(() => {})
+    await Promise.all([this.table.load(ms), this.imports.read(ms)])
+    void this.#follow()
+  }
+
+  end(): void {
+    this.hasEnded = true
+    this.#following.abort()
+    void this.engine.close()
+    this.table.end()
+    this.dismiss()
+  }
+
+  /** Answers the requests that wait, so that they can go to another member. */
+  dismiss(): void {
+    this.#feed.end()
+    this.#lines.end()
+  }
+
+  /** Reads whether the store answers and is still the same. */
+  check(ms: number): Promise<void> {
+    return this.engine.check(ms)
+  }
+
+  /** Like `check`, and notices changes that do not come although the store has them. */
+  async probe(ms: number): Promise<void> {
+    const { revision } = this
+    this.stalls.look()
+    const isBehind = revision < this.identity.head
+    await this.check(ms)
+    await this.imports.refresh(ms)
+    if (!isBehind || this.revision > revision) return
+    this.#following.abort()
+    if (this.#deafness !== undefined) throw this.#deafness
+  }
+
+  serve<K extends Kind>(kind: K, request: Request<K>, limits: Try): Promise<Reply<K>> {
+    return this.#handlers[kind](request, limits)
+  }
+
+  readonly #handlers: Handlers = {
+    get: (request, { ms }) => this.#get(request, ms),
+    list: (request, { ms }) => this.#list(request, ms),
+    commit: (request, { ms }) => {
+      const { key = '', turn } = request.conditions[0] ?? {}
+      const committed = this.#commit(request, ms)
+      return turn === undefined ? committed : committed.finally(() => this.#turns.end(key, turn))
+    },
+    changes: (request, limits) => this.#changes(request, limits),
+    acquire: (request, { signal }) => this.#lines.acquire(request, signal),
+    renew: (request, { ms }) => this.#renew(request, ms),
+    release: async (request, { ms }) => ({
+      ok: (await this.#isOurs(request.fence, ms)) && (await this.#lines.release(request, ms)),
+    }),
+    withdraw: (request, { ms }) => this.#lines.withdraw(request, ms).then(() => ({ ok: true })),
+    unlock: (request, { ms }) => this.#lines.unlock(request, ms),
+    describe: (_request, { ms }) => this.#describe(ms),
+    raise: async ({ token, mark, isOver = false }, { ms }) => {
+      await (mark === undefined ? this.engine.raise(token, ms) : this.imports.write(mark, isOver, ms))
+      return { ok: true }
+    },
+  }
+
+  async #get({ key, turn }: Request<'get'>, ms: number): Promise<Reply<'get'>> {
+    const dueAt = this.#clock.now + ms
+    const hasTurn = turn && (await this.#turns.take(key, turn))
+    const leftMs = Math.max(1, dueAt - this.#clock.now)
+    const [entry] = (await this.engine.read({ from: VALUES + key, limit: 1 }, leftMs)).entries
+    const { revision = 0, value } = entry ?? {}
+    if (turn === undefined) return { revision, value }
+    const { generation } = await this.#originOf(revision, Math.max(1, dueAt - this.#clock.now))
+    return {
+      revision,
+      value: (hasTurn === false ? undefined : value) ?? new Uint8Array(),
+      generation,
+      hasTurn,
+    }
+  }
+
+  async #list({ prefix, after, limit }: Request<'list'>, ms: number): Promise<Reply<'list'>> {
+    const from = after === undefined || byKey({ key: after }, { key: prefix }) < 0 ? prefix : `${after}\0`
+    const page = await this.engine.read({ from: VALUES + from, prefix: VALUES + prefix, limit }, ms)
+    const entries = page.entries.map(({ key, value, revision }) => ({
+      key: key.slice(VALUES.length),
+      value,
+      revision,
+    }))
+    this.#remember(page.revision, prefix)
+    return { entries, revision: page.revision, more: page.more, ...(await this.#originOf(page.revision, ms)) }
+  }
+
+  async #commit({ fence, ...asked }: Request<'commit'>, ms: number): Promise<Reply<'commit'>> {
+    const conditions: Condition[] = asked.conditions.map(({ key, revision }) => ({
+      key: VALUES + key,
+      revision,
+    }))
+    const writes = asked.writes.map(({ key, value }) => ({ key: VALUES + key, value }))
+    const { revision = 0, generation } = asked.conditions[0] ?? {}
+    // After a restore, another value may have the revision that an update has read.
+    if (generation !== undefined && revision > 0) {
+      conditions.push(unchanged(this.identity))
+      const isKnown = await this.engine.includes(generation, revision, ms).catch((error: unknown) => {
+        throw unavailable(asFailure(error).message, 'rejected')
+      })
+      if (!isKnown) return { ok: false, revision: this.identity.head }
+    }
+    if (fence === undefined) return this.engine.commit({ conditions, writes }, ms)
+    const lost = (): ZmqnetError => refused('LOCK_LOST', `the lock ${shown(fence.name)} is no longer held`)
+    if (!(await this.#isOurs(fence, ms))) throw lost()
+    conditions.push({ key: OWNERS + fence.name, revision: fence.revision })
+    const committed = await this.engine.commit({ conditions, writes }, ms)
+    if (committed.ok) return committed
+    if (conditions.length === 1) throw lost()
+    const lock = await this.table.refresh(fence.name, ms).catch((error: unknown) => {
+      throw unavailable(asFailure(error).message, 'rejected')
+    })
+    if (lock?.acquired !== fence.revision) throw lost()
+    return committed
+  }
+
+  async #renew({ fence, others = [] }: Request<'renew'>, ms: number): Promise<Reply<'renew'>> {
+    const fences = [fence, ...others]
+    if (new Set(fences.map(({ name }) => name)).size < fences.length) return { ok: false }
+    const conditions = fences.map(({ name, revision }) => ({ key: OWNERS + name, revision }))
+    const value = this.engine.clock?.stamp() ?? RENEWAL
+    const writes = fences.map(({ name }) => ({ key: RENEWALS + name, value }))
+    try {
+      const areOurs = await Promise.all(fences.map((each) => this.#isOurs(each, ms)))
+      const ok = !areOurs.includes(false) && (await this.engine.commit({ conditions, writes }, ms)).ok
+      return ok && others.length > 0 ? { ok, hasAll: true } : { ok }
+    } catch (error) {
+      // A damaged record must cost only its own lock. The sender now renews each by itself.
+      if (others.length > 0 && asFailure(error).code === 'STORE_DAMAGED') return { ok: false }
+      throw error
+    }
+  }
+
+  async #changes(request: Request<'changes'>, { ms, signal }: Try): Promise<Reply<'changes'>> {
+    const { prefix, after, until = NO_END, generation } = request
+    // Without a generation, only a place that this session has given is known to be of this history.
+    const isKnown =
+      generation === undefined
+        ? until !== NO_END || this.#places.has(`${after} ${prefix}`)
+        : await this.engine.includes(generation, after, ms)
+    if (!isKnown) return { revisions: [], revision: after, isGone: true, store: this.identity.id }
+    if (this.hasEnded || signal?.aborted === true) throw unavailable('the store is being opened again')
+    const changes = await this.#feed.changes(request, signal)
+    if (generation === undefined) this.#remember(changes.revision, prefix)
+    return { ...changes, ...(await this.#originOf(changes.revision, ms)) }
+  }
+
+  /** Another member may have begun a generation before this revision, which has not been followed yet. */
+  async #originOf(revision: number, ms: number): Promise<{ store: string; generation: string }> {
+    if (revision > Math.max(this.revision, this.identity.head)) await this.check(ms)
+    return { store: this.identity.id, generation: this.identity.generation }
+  }
+
+  #remember(revision: number, prefix: string): void {
+    const place = `${revision} ${prefix}`
+    this.#places.delete(place)
+    this.#places.add(place)
+    if (this.#places.size > MAX_PLACES) this.#places.delete(this.#places.values().next().value as string)
+  }
+
+  async #describe(ms: number): Promise<Reply<'describe'>> {
+    const range = { from: OWNERS, prefix: OWNERS, limit: SHOWN_LOCKS }
+    const [{ entries, more }] = await Promise.all([
+      this.engine.read(range, ms),
+      this.check(ms),
+      this.imports.read(ms),
+    ])
+    const locks = entries.map(({ key, value, revision }) => {
+      const { holder, ttl, offset } = ownerOf(key, value)
+      return { name: key.slice(OWNERS.length), holder, token: revision + offset, ttl }
+    })
+    const { id, head, offset } = this.identity
+    const lockCount = more ? Math.max(this.table.size, locks.length + 1) : locks.length
+    return { store: id, revision: head, token: head + offset, locks, lockCount, imports: this.imports.all }
+  }
+
+  /** After a restore, another lock may have the revision of this one. */
+  async #isOurs({ store, name, revision, owner }: Fence, ms: number): Promise<boolean> {
+    if (store !== this.identity.id) return false
+    if (owner === undefined) return true
+    const seen = this.table.get(name)
+    if (seen?.acquired === revision) return seen.owner.id === owner
+    const lock = await this.table.refresh(name, ms).catch((error: unknown) => {
+      throw unavailable(asFailure(error).message, 'rejected')
+    })
+    return lock?.owner.id === owner
+  }
+
+  /** It goes on where it was, so that the lines and the times of the locks outlast an election in etcd. */
+  async #follow(): Promise<void> {
+    while (!this.hasEnded) {
+      this.#following = new AbortController()
+      try {
+        for await (const revisions of this.engine.follow(this.revision, this.#following.signal)) {
+          if (revisions === 'gone') {
+            // The history was compacted, or the store is older than it was. The next session must know which.
+            await this.check(CHECK_MS).catch(() => {})
+            return this.end()
+          }
+          if (!this.engine.see(revisions)) return
+          this.#deafness = undefined
+          this.#feed.add(revisions)
+          this.table.follow(revisions)
+          this.imports.follow(revisions)
+        }
+      } catch (error) {
+        this.#deafness = asFailure(error)
+      }
+      if (!this.hasEnded) await this.#clock.pause(AGAIN_MS)
+    }
+  }
+}

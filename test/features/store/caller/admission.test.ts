@@ -1,0 +1,64 @@
+/**
+ * P8: the pace of a burst, before a store that takes one request after the other.
+ */
+
+import test from 'ava'
+import { Pace } from '../../../../src/features/store/caller/admission.ts'
+import { Asker } from '../../../../src/features/store/caller/retry.ts'
+import { hostOf } from '../../../../src/node/host.ts'
+import { simulate } from '../../../../src/sim/index.ts'
+
+/** `costOf` gives the milliseconds for which a request keeps the store busy. */
+async function scene(t, costOf, wayMs = 1) {
+  const sim = await simulate({ nodes: ['a'], seed: 1 })
+  t.teardown(() => sim.close())
+  const party = hostOf(sim.node('a'))
+  const { signal: ended } = new AbortController()
+  const pace = new Pace({ asker: new Asker(party, undefined, ended), ended, waitingBytes: 0 })
+  const seen = { longestMs: 0, order: [] }
+  let freeAt = 0
+  const ask = (bytes, load = {}) => {
+    const effort = { action: 'ask', dueAt: party.now + 10_000, isPatient: true }
+    return pace.run({ effort, bytes, ...load }, () => {
+      freeAt = Math.max(freeAt, sim.now) + costOf(bytes)
+      seen.longestMs = Math.max(seen.longestMs, freeAt - sim.now)
+      seen.order.push(load)
+      return sim.sleep(Math.ceil(freeAt - sim.now + wayMs))
+    })
+  }
+  const burst = async (length, bytes) => {
+    const startedAt = sim.now
+    await sim.settle(Promise.all(Array.from({ length }, () => ask(bytes))), 120_000)
+    return sim.now - startedAt
+  }
+  return { ask, burst, seen }
+}
+
+test('P8: a burst keeps a slow store busy, and its queue short', async (t) => {
+  const { burst, seen } = await scene(t, () => 10)
+  t.true((await burst(2000, 10)) < 21_000)
+  t.true(seen.longestMs < 500, `${seen.longestMs} ms`)
+})
+
+test('P8: large writes do not use the room that small ones have found', async (t) => {
+  const { burst, seen } = await scene(t, (bytes) => bytes / 250)
+  await burst(2000, 10)
+  await burst(100, 30_000)
+  t.true(seen.longestMs < 1000, `${seen.longestMs} ms`)
+})
+
+test('P8: a long way does not count as a queue', async (t) => {
+  const { burst } = await scene(t, () => 0, 300)
+  t.true((await burst(2560, 10)) < 6000)
+})
+
+test('P8: a release does not wait behind a burst', async (t) => {
+  const { ask, burst, seen } = await scene(t, () => 10)
+  const all = burst(100, 10)
+  void ask(0, { isRelease: true })
+  await all
+  t.is(
+    seen.order.findIndex(({ isRelease }) => isRelease),
+    8,
+  )
+})
