@@ -5,8 +5,8 @@
 
 import type { Client, ConnectOptions, LanNode, LoadedPeers, Lock, Node, NodeOptions } from '../../index.ts'
 import type { etcdStore } from '../../integrations/etcd/store.ts'
+import type { importMqttUsers } from '../../integrations/mqtt/auth/users-import.ts'
 import type * as mqtt from '../../integrations/mqtt/server.ts'
-import type { importMqttUsers } from '../../integrations/mqtt/users-import.ts'
 import type { Knock } from './knock.ts'
 
 /** An output stream for text. */

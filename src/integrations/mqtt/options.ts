@@ -8,7 +8,7 @@ import { configError, describeFaults, type Fault } from '../../base/config-error
 import { checkOptions, KnownNames } from '../../node/host.ts'
 import { portFault, portOf, type Report, readTls } from '../socket-options.ts'
 import type { MqttOptions, MqttTls } from './api.ts'
-import { type TlsPaths, tlsPathsOf } from './certificate.ts'
+import { type TlsPaths, tlsPathsOf } from './auth/certificate.ts'
 import { filterFault } from './filters.ts'
 
 const OPTIONS = new KnownNames('serveMqtt()', 'port host listen tls users anonymous topics persist')

@@ -6,15 +6,15 @@
 import type { Node } from '../../node/api/node.ts'
 import { hostOf } from '../../node/host.ts'
 import type { MqttEndpoint, MqttOptions } from './api.ts'
+import type { Mesh } from './connection/intake.ts'
 import { Endpoint } from './endpoint.ts'
-import type { Mesh } from './intake.ts'
 import { LIMITS } from './limits.ts'
 import { settingsOf } from './options.ts'
 
 export type { MqttEndpoint, MqttOptions, MqttRights, MqttTls, MqttUser, MqttUsers } from './api.ts'
+export { addMqttUser, removeMqttUser } from './auth/users-edit.ts'
 export type { MqttBridge, MqttBridgeOptions } from './bridge/api.ts'
 export { bridgeMqtt } from './bridge/bridge.ts'
-export { addMqttUser, removeMqttUser } from './users-edit.ts'
 
 /**
  * Lets devices with MQTT 3.1, 3.1.1 and 5 use the topics of the mesh. Resolves when it has

@@ -2,9 +2,9 @@
 
 import test from 'ava'
 import fc from 'fast-check'
+import { Framing } from '../../../src/integrations/mqtt/codec/packets.ts'
 import { covers, Filters, overlaps } from '../../../src/integrations/mqtt/filters.ts'
 import { LIMITS } from '../../../src/integrations/mqtt/limits.ts'
-import { Framing } from '../../../src/integrations/mqtt/packets.ts'
 import { until } from '../../support/mesh.ts'
 import { device, hello, oneEndpoint, packet, Raw, subscriber } from './endpoint-scene.ts'
 

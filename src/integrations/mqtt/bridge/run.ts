@@ -3,7 +3,7 @@
  */
 
 import { Backoff } from '../../../node/host.ts'
-import { Thaw } from '../thaw.ts'
+import { Thaw } from '../stall-recovery.ts'
 import { Counter } from './counter.ts'
 import { Inbound, type Parts } from './inbound.ts'
 import { Link, type Package, SESSION_SECONDS } from './link.ts'

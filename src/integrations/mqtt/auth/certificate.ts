@@ -1,0 +1,43 @@
+/**
+ * Follows the files of an endpoint's TLS, so that a renewed certificate needs no restart. Files that cannot
+ * be used together change nothing.
+ */
+
+import { resolve } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { readTls, type TlsFiles } from '../../socket-options.ts'
+import { followFiles } from './file-watch.ts'
+
+/** Of the parts that were given as files. */
+export type TlsPaths = Partial<Record<keyof TlsFiles, string>>
+
+export interface Renewals {
+  onRenewed(files: TlsFiles): void
+  onFault(text: string): void
+}
+
+export function tlsPathsOf(tls: object | undefined): TlsPaths {
+  const given = (tls ?? {}) as Readonly<Record<keyof TlsFiles, unknown>>
+  const paths: TlsPaths = {}
+  for (const name of ['ca', 'cert', 'key'] as const) {
+    const part = given[name]
+    if (typeof part === 'string' && !part.includes('-----BEGIN')) paths[name] = resolve(part)
+  }
+  return paths
+}
+
+/** Returns a function that ends this. */
+export function followCertificate(first: TlsFiles, paths: TlsPaths, renewals: Renewals): () => void {
+  let used = first
+  return followFiles(Object.values(paths), () => {
+    const faults: string[] = []
+    const note = (path: string, message: string): unknown => faults.push(`${path}: ${message}`)
+    // Strict, because half of a renewal may be a certificate beside a key of another algorithm.
+    const files = readTls({ ...first, ...paths }, note, { isStrict: true })
+    if (faults.length > 0) renewals.onFault(faults.join('; '))
+    else if (!isDeepStrictEqual([files.ca, files.cert, files.key], [used.ca, used.cert, used.key])) {
+      used = files
+      renewals.onRenewed(files)
+    }
+  })
+}

@@ -1,0 +1,100 @@
+/**
+ * Reads an ACL file of mosquitto, and turns its rules into the filters of a user. A users file can only
+ * grant, so what it cannot express is left out, and never widened.
+ */
+
+import { configError, describeFaults, type Fault } from '../../../base/config-error.ts'
+import { filterFault, overlaps } from '../filters.ts'
+import { fillsPlaceholder, hasPlaceholder } from './placeholders.ts'
+
+const ACCESSES = ['read', 'write', 'readwrite', 'deny']
+
+export interface Rule {
+  readonly line: number
+  readonly text: string
+  /** A pattern is for all users, and has placeholders. */
+  readonly isPattern: boolean
+  /** Undefined before the first "user" line. */
+  readonly user: string | undefined
+  readonly access: string
+  readonly filter: string
+}
+
+/** Throws CONFIG with all faults: a line that is not understood may be meant as a "deny", or a "user". */
+export function parseAcl(contents: string, title: string): Rule[] {
+  const rules: Rule[] = []
+  const faults: Fault[] = []
+  let user: string | undefined
+  for (const [index, raw] of contents.split(/\r\n?|\n/).entries()) {
+    const text = raw.replace(/^[ \t]+|[ \t]+$/g, '')
+    if (text === '' || text.startsWith('#')) continue
+    const [word, rest] = firstWordOf(text)
+    const [first, second] = firstWordOf(rest)
+    const [access, filter] = second === '' ? ['readwrite', first] : [first, second]
+    const fault = word === 'user' && rest !== '' ? undefined : ruleFault(word, access, filter)
+    if (fault !== undefined) faults.push({ path: `line ${index + 1}`, message: fault })
+    else if (word === 'user') user = rest
+    else rules.push({ line: index + 1, text, isPattern: word === 'pattern', user, access, filter })
+  }
+  if (faults.length > 0) throw configError(describeFaults(title, faults))
+  return rules
+}
+
+function firstWordOf(text: string): [string, string] {
+  const end = text.indexOf(' ')
+  return end < 0 ? [text, ''] : [text.slice(0, end), text.slice(end).replace(/^[ \t]+/, '')]
+}
+
+function ruleFault(word: string, access: string, filter: string): string | undefined {
+  if (word !== 'topic' && word !== 'pattern')
+    return 'expected "user NAME", "topic [ACCESS] FILTER" or "pattern [ACCESS] FILTER", with spaces between'
+  if (!ACCESSES.includes(access)) return `expected one of ${ACCESSES.join(', ')} before the filter`
+  if (filter.includes('\ufffd')) return 'it is not UTF-8; save the file as UTF-8'
+  if (filter.includes('\t')) return 'it has a tab; write spaces between the words'
+  const fault = filterFault(filter.replace(/^\$/, '_'))
+  return fault && `no filter: ${fault}`
+}
+
+/** Why no user gets this rule. */
+export function whyUnfit(rule: Rule, names: ReadonlySet<string>): string | undefined {
+  const { isPattern, user, access, filter } = rule
+  if (!isPattern && user === undefined) return 'it is for clients without a user name, which cannot connect'
+  if (!isPattern && !names.has(user as string)) return `the user ${JSON.stringify(user)} is not imported`
+  if (access === 'deny') return undefined
+  if (filter.startsWith('$')) return 'an endpoint has no topics that begin with $'
+  if (!isPattern && hasPlaceholder(filter)) return 'its %c or %u is text, and would become a placeholder'
+  return undefined
+}
+
+/** Takes the rules that are fit. `omit` hears of each grant that this user does not get. */
+export function filtersOf(
+  name: string,
+  rules: readonly Rule[],
+  omit: (rule: Rule, why: string) => void,
+): { publish: string[]; subscribe: string[] } {
+  const own = rules.filter(({ isPattern, user }) => isPattern || user === name)
+  // An endpoint has no topics that begin with $.
+  const denials = own.filter((rule) => rule.access === 'deny' && !reachOf(rule, name).startsWith('$'))
+  const [publish, subscribe] = [new Set<string>(), new Set<string>()]
+  for (const rule of own) {
+    const { isPattern, access, filter } = rule
+    if (access === 'deny') continue
+    const denial = denials.find((each) => overlaps(reachOf(each, name), reachOf(rule, name)))
+    // mosquitto gives a name with a wildcard no pattern at all.
+    const isBarred = /[+#]/.test(name) || (filter.includes('%u') && !fillsPlaceholder(name))
+    if (isPattern && isBarred) omit(rule, 'the name has +, # or /')
+    else if (denial !== undefined) omit(rule, `"${denial.text}" in line ${denial.line} overlaps it`)
+    else {
+      if (access !== 'read') publish.add(filter)
+      if (access !== 'write') subscribe.add(filter)
+    }
+  }
+  return { publish: [...publish], subscribe: [...subscribe] }
+}
+
+/** A filter of all that the rule can match for this user, with any client id. */
+function reachOf({ isPattern, filter }: Rule, name: string): string {
+  if (!isPattern) return filter
+  const levels = filter.split('/')
+  return levels.map((level) => (level.includes('%c') ? '+' : level.replaceAll('%u', () => name))).join('/')
+}

@@ -1,0 +1,141 @@
+/**
+ * Hashes passwords with scrypt, and checks them without holding up the node: few at a time, in turns by the
+ * address that asks, and a right password only once. It also checks the hashes of mosquitto.
+ */
+
+import { createHash, createHmac, pbkdf2, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
+import { promisify } from 'node:util'
+import { Fifo } from '../../../base/fifo.ts'
+
+/** The PHC string format. The cost is that of Node.js: 16 MiB, and about 50 ms. */
+const COST = { ln: 14, r: 8, p: 1 }
+const FORM = /^\$scrypt\$ln=(\d\d?),r=(\d\d?),p=(\d)\$([A-Za-z0-9+/]{11,88})\$([A-Za-z0-9+/]{22,88})$/
+/** Those of mosquitto: `$6$` is SHA-512 of the password and the salt, and `$7$ROUNDS$` is PBKDF2 with it. */
+const FOREIGN_FORM = /^\$(?:6|7\$([1-9]\d{0,6}))\$([A-Za-z0-9+/]{11,88}={0,2})\$([A-Za-z0-9+/]{86}(?:==)?)$/
+const MAX_MEMORY_BYTES = 128 * 2 ** 20
+/** Node.js has four threads for this, which also read files and look up names. */
+const MAX_RUNNING = 2
+
+interface Hash {
+  readonly key: Buffer
+  derive(password: Buffer): Promise<Buffer>
+}
+
+/** Who waits for a check. */
+export interface Asker {
+  readonly origin: string
+  isWanted(): boolean
+}
+
+interface Check {
+  readonly askers: Asker[]
+  readonly result: Promise<boolean>
+}
+
+export async function hashPassword(password: string): Promise<string> {
+  const salt = randomBytes(16)
+  return textOf(salt, await scryptKey(Buffer.from(password), salt, { ...COST, bytes: 32 }))
+}
+
+/** No password has this hash. */
+export const NO_HASH = textOf(Buffer.alloc(16), Buffer.alloc(32))
+
+/** No password has this hash either, and its check takes as long as that of `hash`. */
+export function decoyOf(hash: string): string {
+  return hash.replace(/[^$=]+(?==*$)/, (key) => 'A'.repeat(key.length))
+}
+
+export function isForeignHash(text: string): boolean {
+  return FOREIGN_FORM.test(text)
+}
+
+export function parseHash(text: string): Hash | undefined {
+  return parseScrypt(text) ?? parseForeign(text)
+}
+
+function parseForeign(text: string): Hash | undefined {
+  const [, rounds, saltText, key] = FOREIGN_FORM.exec(text) ?? []
+  if (!saltText || !key) return undefined
+  const salt = Buffer.from(saltText, 'base64')
+  const derive = async (password: Buffer): Promise<Buffer> =>
+    rounds === undefined
+      ? createHash('sha512').update(password).update(salt).digest()
+      : await promisify(pbkdf2)(password, salt, Number(rounds), 64, 'sha512')
+  return { key: Buffer.from(key, 'base64'), derive }
+}
+
+function parseScrypt(text: string): Hash | undefined {
+  const [, ln, r, p, salt, key] = FORM.exec(text) ?? []
+  const cost = { ln: Number(ln), r: Number(r), p: Number(p) }
+  const isSane = cost.ln > 0 && cost.ln < 16 * cost.r && cost.p > 0
+  if (!salt || !key || !isSane || 128 * cost.r * 2 ** cost.ln > MAX_MEMORY_BYTES) return undefined
+  const bytes = Buffer.from(key, 'base64')
+  const work = { ...cost, bytes: bytes.length }
+  return { key: bytes, derive: (password) => scryptKey(password, Buffer.from(salt, 'base64'), work) }
+}
+
+function textOf(salt: Buffer, key: Buffer): string {
+  const encoded = [salt, key].map((bytes) => bytes.toString('base64').replaceAll('=', ''))
+  return `$scrypt$ln=${COST.ln},r=${COST.r},p=${COST.p}$${encoded.join('$')}`
+}
+
+function scryptKey(password: Buffer, salt: Buffer, cost: typeof COST & { bytes: number }): Promise<Buffer> {
+  const options = { N: 2 ** cost.ln, r: cost.r, p: cost.p, maxmem: 2 * MAX_MEMORY_BYTES }
+  return new Promise((resolve, reject) =>
+    scrypt(password, salt, cost.bytes, options, (error, made) => (error ? reject(error) : resolve(made))),
+  )
+}
+
+export class Passwords {
+  readonly #secret = randomBytes(32)
+  /** By hash, a keyed digest of the password that was right. */
+  readonly #right = new Map<string, string>()
+  /** Devices with one password share its check. The limit of waiting connections bounds these. */
+  readonly #checks = new Map<string, Check>()
+  readonly #turns = new Map<string, Fifo<() => Promise<void>>>()
+  #running = 0
+
+  async isRight(password: Buffer, hash: string, asker: Asker): Promise<boolean> {
+    const digest = createHmac('sha256', this.#secret).update(hash).update(password).digest('base64')
+    if (this.#right.get(hash) === digest) return true
+    const known = this.#checks.get(digest)
+    known?.askers.push(asker)
+    if (known !== undefined) return await known.result
+    const askers = [asker]
+    const result = this.#inTurn(asker.origin, async () => {
+      const parsed = parseHash(hash) as Hash
+      return (
+        askers.some((each) => each.isWanted()) && timingSafeEqual(await parsed.derive(password), parsed.key)
+      )
+    })
+    this.#checks.set(digest, { askers, result })
+    const isRight = await result.finally(() => this.#checks.delete(digest))
+    if (isRight) this.#right.set(hash, digest)
+    return isRight
+  }
+
+  keepOnly(hashes: ReadonlySet<string>): void {
+    for (const hash of this.#right.keys()) if (!hashes.has(hash)) this.#right.delete(hash)
+  }
+
+  #inTurn(origin: string, task: () => Promise<boolean>): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const queue = this.#turns.get(origin) ?? new Fifo()
+      queue.push(() => task().then(resolve, reject))
+      this.#turns.set(origin, queue)
+      if (this.#running < MAX_RUNNING) void this.#work()
+    })
+  }
+
+  async #work(): Promise<void> {
+    this.#running += 1
+    // An origin that has more goes to the end of the map, where this loop finds it again.
+    for (const [origin, queue] of this.#turns) {
+      const task = queue.shift()
+      this.#turns.delete(origin)
+      if (queue.size > 0) this.#turns.set(origin, queue)
+      await task?.()
+    }
+    this.#running -= 1
+  }
+}

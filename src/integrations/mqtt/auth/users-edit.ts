@@ -1,0 +1,156 @@
+/**
+ * Adds users to a users file, and removes them. The file is replaced in one step, only its owner can read it,
+ * and its comments stay.
+ */
+
+import { randomUUID } from 'node:crypto'
+import { mkdir, open, realpath, rename, rm, stat } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
+import { configError, describeFaults } from '../../../base/config-error.ts'
+import { editJson, withoutItem } from '../../../base/json.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import { invalid } from '../../../node/host.ts'
+import type { MqttUser, MqttUsers } from '../api.ts'
+import { hashPassword, isForeignHash } from './passwords.ts'
+import { hasPlaceholder } from './placeholders.ts'
+import { type Entry, isObject, parseUsers, readUsersText, unknownKeys, userFaults } from './users-file.ts'
+
+const EMPTY_FILE = '{\n  "version": 1,\n  "users": []\n}\n'
+const LOCK_MS = 5000
+const AGAIN_MS = 20
+/** The edits of this process wait for each other here, and not at the lock. */
+let lastEdit: Promise<unknown> = Promise.resolve()
+
+/**
+ * Adds a user, and makes the file if there is none. A user of that name gets the new password, and keeps the
+ * filters that are not given. Running endpoints follow within a second.
+ */
+export async function addMqttUser(path: string, user: MqttUser): Promise<void> {
+  if (!isObject(user)) throw invalid('Cannot add an MQTT user: expected { name, password }')
+  const { name, password, publish, subscribe } = user
+  const faults = [
+    ...unknownKeys(user, ['name', 'password', 'publish', 'subscribe'], ''),
+    ...userFaults(user, ''),
+  ]
+  if (typeof password !== 'string' || password === '' || Buffer.byteLength(password) > 16_384)
+    faults.push({ path: 'password', message: 'expected a text of 1 to 16384 bytes' })
+  if (faults.length > 0) throw invalid(describeFaults('the new MQTT user', faults))
+  const entry = {
+    name,
+    hash: await hashPassword(password),
+    ...(publish && { publish }),
+    ...(subscribe && { subscribe }),
+  }
+  // Within a level, it may be text, as in "caf%c3%a9", and must not change the meaning of a file.
+  const hasPlaceholders = filtersIn(entry).some((filter) => /(^|\/)%[cu](\/|$)/.test(filter))
+  await editUsers(path, true, (text, contents) =>
+    withUsers(text, contents, { users: [entry], hasPlaceholders }),
+  )
+}
+
+/** Adds these users, or sets the given keys of those that exist. Raises the version if they need it. */
+export function withUsers(
+  text: string,
+  contents: MqttUsers,
+  { users, hasPlaceholders }: { readonly users: readonly Entry[]; readonly hasPlaceholders: boolean },
+): string {
+  const isRaised = contents.version === 1 && hasPlaceholders && users.some(needsVersion2)
+  const literal = isRaised ? contents.users.flatMap(filtersIn).find(hasPlaceholder) : undefined
+  if (literal !== undefined)
+    throw configError(
+      `Cannot raise the users file to version 2: its filter "${literal}" would get a placeholder; ` +
+        'change that filter, or set "version": 2 if this is meant',
+    )
+  const places = new Map(contents.users.map(({ name }, index) => [name, index]))
+  let made = isRaised ? editJson(text, ['version'], 2) : text
+  for (const user of users) {
+    const index = places.get(user.name)
+    if (index === undefined) continue
+    for (const [key, value] of Object.entries(user))
+      if (!isDeepStrictEqual(value, contents.users[index]?.[key as keyof Entry]))
+        made = editJson(made, ['users', index, key], value)
+  }
+  const added = users.filter(({ name }) => !places.has(name))
+  if (added.length === 0) return made
+  // Each edit parses the whole file, so all new users take the place of one mark.
+  const mark = randomUUID()
+  const listed = added.map((user) => JSON.stringify(user, undefined, 2)).join(',\n')
+  const lineEnd = made.includes('\r\n') ? '\r\n' : '\n'
+  return editJson(made, ['users', places.size], mark).replace(`"${mark}"`, () =>
+    listed.replaceAll('\n', `${lineEnd}    `),
+  )
+}
+
+function filtersIn({ publish = [], subscribe = [] }: Entry): string[] {
+  return [...publish, ...subscribe]
+}
+
+function needsVersion2(user: Entry): boolean {
+  return isForeignHash(user.hash) || filtersIn(user).some(hasPlaceholder)
+}
+
+/** Removes a user, whose devices are then disconnected. Throws INVALID_ARGUMENT when there is none. */
+export async function removeMqttUser(path: string, name: string): Promise<void> {
+  await editUsers(path, false, (text, { users }) => {
+    const index = users.findIndex((each) => each.name === name)
+    if (index < 0) throw invalid(`Cannot remove the MQTT user "${String(name)}": ${path} has no such user`)
+    return withoutItem(text, ['users'], index)
+  })
+}
+
+type Change = (text: string, contents: MqttUsers) => string
+
+export async function editUsers(given: string, mayCreate: boolean, change: Change): Promise<void> {
+  if (typeof given !== 'string' || given === '') throw invalid('Cannot change MQTT users: name their file')
+  const absolute = resolve(given)
+  const done = lastEdit.then(async () => {
+    // A link must stay a link.
+    const path = await realpath(absolute).catch(() => absolute)
+    if (mayCreate) await mkdir(dirname(path), { recursive: true })
+    await replace(path, mayCreate, change)
+  })
+  lastEdit = done.catch(() => {})
+  await done.catch((error: Error) => {
+    if (error instanceof ZmqnetError) throw error
+    throw configError(`Cannot write the users file ${given}: ${error.message}`, error)
+  })
+}
+
+/** The next file is also the lock, so that two processes do not lose each other's change. */
+async function replace(path: string, mayCreate: boolean, change: Change): Promise<void> {
+  const next = `${path}.new`
+  const file = await lock(next)
+  try {
+    const title = `the users file ${path}`
+    const former = await stat(path).catch(() => undefined)
+    const found = former === undefined && mayCreate ? '' : readUsersText(path)
+    const text = found.trim() === '' ? EMPTY_FILE : found
+    const made = change(text, parseUsers(text, title))
+    const { version, users } = parseUsers(made, title)
+    // zmqnet 0.3 reads only version 1.
+    await file.writeFile(version > 1 && !users.some(needsVersion2) ? editJson(made, ['version'], 1) : made)
+    // The service must still be able to read what root has changed.
+    if (former !== undefined && process.getuid?.() === 0) await file.chown(former.uid, former.gid)
+    await file.sync()
+    await file.close()
+    await rename(next, path)
+  } catch (error) {
+    await file.close()
+    await rm(next, { force: true })
+    throw error
+  }
+}
+
+async function lock(path: string): ReturnType<typeof open> {
+  for (let waitedMs = 0; waitedMs < LOCK_MS; waitedMs += AGAIN_MS) {
+    try {
+      return await open(path, 'wx', 0o600)
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
+    }
+    await sleep(AGAIN_MS)
+  }
+  throw new Error(`another process is changing it; if none is, delete ${path}`)
+}

@@ -1,0 +1,130 @@
+/**
+ * Reads and checks a users file (README.md has its format).
+ */
+
+import { readFileSync, statSync } from 'node:fs'
+import { configError, describeFaults, type Fault } from '../../../base/config-error.ts'
+import { readJson } from '../../../base/json.ts'
+import { misspelt } from '../../../base/spelling.ts'
+import { decodeSettings } from '../../../base/text.ts'
+import type { MqttUsers } from '../api.ts'
+import { filterFault } from '../filters.ts'
+import { isForeignHash, parseHash } from './passwords.ts'
+
+const MAX_FILE_BYTES = 16 * 2 ** 20
+const MAX_NAME_LENGTH = 256
+const USER_KEYS = ['name', 'hash', 'publish', 'subscribe']
+
+export type Entry = MqttUsers['users'][number]
+
+/** A user, with the defaults filled in. */
+export interface Rights {
+  readonly name: string
+  readonly hash: string
+  readonly publish: readonly string[]
+  readonly subscribe: readonly string[]
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** Throws CONFIG. */
+export function readUsersText(path: string): string {
+  return readSettingsText(path, `the users file ${path}`, '; adding a user makes it')
+}
+
+/** Throws CONFIG. `cure` is for a file that is missing. */
+export function readSettingsText(path: string, title: string, cure = ''): string {
+  try {
+    const stats = statSync(path)
+    if (!stats.isFile()) throw new Error('it is not a file')
+    if (stats.size > MAX_FILE_BYTES) throw new Error(`it has more than ${MAX_FILE_BYTES} bytes`)
+    return decodeSettings(readFileSync(path))
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    const why = code === 'ENOENT' ? `it does not exist${cure}` : message
+    throw configError(`Cannot read ${title}: ${why}`, error)
+  }
+}
+
+/** Throws CONFIG with all faults. */
+export function parseUsers(text: string, title: string): MqttUsers {
+  const json = readJson(text, 'lenient')
+  if (json.ok) return checkUsers(json.value, title)
+  // What was found there may be a secret.
+  const message = `it is not JSON: ${json.fault.replace(/, found ".*/, '')}`
+  throw configError(describeFaults(title, [{ path: '', message }]))
+}
+
+/** Throws CONFIG with all faults. */
+export function checkUsers(data: unknown, title: string): MqttUsers {
+  const faults = fileFaults(data)
+  if (faults.length > 0) throw configError(describeFaults(title, faults))
+  return data as MqttUsers
+}
+
+function fileFaults(data: unknown): readonly Fault[] {
+  if (!isObject(data)) return [{ path: '', message: 'expected { "version": 1, "users": [...] }' }]
+  const { version, users } = data
+  if (typeof version === 'number' && version > 2)
+    return [{ path: 'version', message: `it is ${version}, and this zmqnet reads 1 and 2; update zmqnet` }]
+  const faults = unknownKeys(data, ['version', 'users', '$schema'], '')
+  if (version !== 1 && version !== 2) faults.push({ path: 'version', message: 'expected the number 1 or 2' })
+  if (!Array.isArray(users)) return [...faults, { path: 'users', message: 'expected a list' }]
+  const names = new Set<unknown>()
+  for (const [index, user] of users.entries()) {
+    const at = `users[${index}]`
+    if (!isObject(user)) {
+      faults.push({ path: at, message: 'expected an object with "name" and "hash"' })
+      continue
+    }
+    const { name, hash } = user
+    faults.push(...unknownKeys(user, USER_KEYS, `${at}.`), ...userFaults(user, `${at}.`))
+    if (typeof name === 'string' && names.has(name))
+      faults.push({ path: `${at}.name`, message: `an earlier user is named ${JSON.stringify(name)}, too` })
+    if (typeof hash !== 'string' || parseHash(hash) === undefined)
+      faults.push({ path: `${at}.hash`, message: 'expected a hash of scrypt; add the user again to get one' })
+    else if (version === 1 && isForeignHash(hash))
+      faults.push({ path: `${at}.hash`, message: 'a hash of mosquitto needs "version": 2' })
+    names.add(name)
+  }
+  return faults
+}
+
+/** Of the name and the filters. */
+export function userFaults(user: Fields, prefix: string): Fault[] {
+  const { name } = user
+  const faults: Fault[] = []
+  if (
+    typeof name !== 'string' ||
+    name === '' ||
+    name.length > MAX_NAME_LENGTH ||
+    /[\p{Cc}\p{Cs}]/u.test(name)
+  )
+    faults.push({ path: `${prefix}name`, message: `expected 1 to ${MAX_NAME_LENGTH} printable characters` })
+  for (const key of ['publish', 'subscribe']) {
+    const filters = user[key]
+    if (filters !== undefined && !Array.isArray(filters))
+      faults.push({ path: prefix + key, message: 'expected a list of filters, such as ["home/#"]' })
+    for (const [index, filter] of (Array.isArray(filters) ? filters : []).entries()) {
+      const fault = filterFault(filter)
+      if (fault !== undefined)
+        faults.push({ path: `${prefix}${key}[${index}]`, message: `no filter: ${fault}` })
+    }
+  }
+  return faults
+}
+
+/** A misspelt "publish" would allow everything, so an unknown key is a fault. */
+export function unknownKeys(fields: Fields, known: readonly string[], prefix: string): Fault[] {
+  return Object.keys(fields)
+    .filter((key) => !known.includes(key))
+    .map((key) => {
+      const meant = misspelt(key, known)
+      const hint = meant === undefined ? `the keys are ${known.join(', ')}` : `did you mean "${meant}"?`
+      return { path: prefix + key, message: `unknown key; ${hint}` }
+    })
+}
+
+export function isObject(data: unknown): data is Fields {
+  return typeof data === 'object' && data !== null && !Array.isArray(data)
+}

@@ -1,0 +1,98 @@
+/**
+ * Takes the users of mosquitto into a users file: the hashes of its password file as they are, and the
+ * rights of its ACL file. It reports all that it leaves out, but never a hash or a password.
+ */
+
+import { configError, describeFaults, type Fault } from '../../../base/config-error.ts'
+import { filtersOf, parseAcl, type Rule, whyUnfit } from './mosquitto-acl.ts'
+import { isForeignHash } from './passwords.ts'
+import { editUsers, withUsers } from './users-edit.ts'
+import { readSettingsText, userFaults } from './users-file.ts'
+
+/** The paths of the files of mosquitto. Without `acl`, as there, a new user may use all topics. */
+export interface MosquittoFiles {
+  readonly passwords: string
+  readonly acl?: string | undefined
+}
+
+/** A line that is not carried over. */
+export interface Omission {
+  readonly file: string
+  readonly line: number
+  readonly text: string
+}
+
+export interface Imported {
+  readonly imported: readonly string[]
+  readonly omitted: readonly Omission[]
+}
+
+interface Account {
+  readonly line: number
+  readonly name: string
+  readonly hash: string
+}
+
+/** Throws CONFIG, and then changes nothing. */
+export async function importMqttUsers(path: string, { passwords, acl }: MosquittoFiles): Promise<Imported> {
+  const accounts = parsePasswords(passwords)
+  const title = `the ACL file ${acl}`
+  const rules = acl === undefined ? undefined : parseAcl(readSettingsText(acl, title), title)
+  const hashes = new Map(accounts.map(({ name, hash }) => [name, hash]))
+  const twice = new Set(
+    accounts.filter(({ name, hash }) => hashes.get(name) !== hash).map(({ name }) => name),
+  )
+  const omitted: Omission[] = []
+  const omit = ({ line, text }: Rule, why: string): unknown =>
+    omitted.push({ file: acl as string, line, text: `"${text}": ${why}` })
+  const names = new Set<string>()
+  await editUsers(path, true, (text, contents) => {
+    const present = new Map(contents.users.map(({ name, hash }) => [name, hash]))
+    for (const account of accounts) {
+      const why = twice.has(account.name) ? 'it has several passwords' : whyNot(account, present)
+      if (why === undefined) names.add(account.name)
+      else omitted.push({ file: passwords, line: account.line, text: `the user "${account.name}": ${why}` })
+    }
+    const fit = rules?.filter((rule) => {
+      const why = whyUnfit(rule, names)
+      if (why !== undefined) omit(rule, why)
+      return why === undefined
+    })
+    const users = Array.from(names, (name) => ({
+      name,
+      hash: hashes.get(name) as string,
+      ...(fit && filtersOf(name, fit, (rule, why) => omit(rule, `not for the user "${name}", since ${why}`))),
+    }))
+    if (users.length > 0) return withUsers(text, contents, { users, hasPlaceholders: true })
+    const faults = omitted.map(({ file, line, text }) => ({ path: `${file}:${line}`, message: text }))
+    throw configError(describeFaults('the files of mosquitto, so no user is imported', faults))
+  })
+  return { imported: [...names], omitted }
+}
+
+function whyNot({ name, hash }: Account, present: ReadonlyMap<string, string>): string | undefined {
+  if (userFaults({ name }, '').length > 0) return 'its name is too long, or has control characters'
+  if (name.includes('\ufffd')) return 'its name is not UTF-8; save the file as UTF-8'
+  if (!hash.startsWith('$')) return 'its password is not hashed; run mosquitto_passwd -U on the file'
+  if (!isForeignHash(hash)) return 'its hash is no whole one of $6$ or $7$; add it with add-user'
+  if ((present.get(name) ?? hash) !== hash)
+    return 'the users file has it with another password; to replace it, remove it there first'
+  return undefined
+}
+
+function parsePasswords(path: string): Account[] {
+  const title = `the password file ${path}`
+  const accounts: Account[] = []
+  const faults: Fault[] = []
+  const lines = readSettingsText(path, title).split(/\r\n?|\n/)
+  for (const [index, text] of lines.entries()) {
+    if (/^\s*(#|$)/.test(text)) continue
+    const [, name, hash] = /^[ \t]*([^:]*[^: \t])[ \t]*:(.*)$/.exec(text) ?? []
+    if (name !== undefined && hash !== undefined) accounts.push({ line: index + 1, name, hash: hash.trim() })
+    else
+      faults.push({ path: `line ${index + 1}`, message: 'expected NAME:HASH, as mosquitto_passwd writes it' })
+  }
+  if (accounts.length + faults.length === 0) faults.push({ path: '', message: 'it has no user' })
+  if (faults.length > 0) throw configError(describeFaults(title, faults))
+  return accounts
+}

@@ -1,0 +1,106 @@
+/**
+ * The users of a running endpoint. It follows their file, and a file that cannot be used changes nothing.
+ */
+
+import { resolve } from 'node:path'
+import type { MqttUsers } from '../api.ts'
+import { quoted } from '../reports.ts'
+import { followFiles } from './file-watch.ts'
+import { type Asker, decoyOf, NO_HASH, Passwords } from './passwords.ts'
+import { filled } from './placeholders.ts'
+import { checkUsers, parseUsers, type Rights, readUsersText } from './users-file.ts'
+
+/** Whose rights are asked for, such as a session. */
+export interface Client {
+  readonly id: string
+  readonly user: string | undefined
+}
+
+interface Table {
+  readonly byName: ReadonlyMap<string, Rights>
+  readonly hasPlaceholders: boolean
+  /** Each message asks for these. */
+  readonly ofClients: WeakMap<Client, Rights | undefined>
+}
+
+export class Users {
+  readonly #passwords = new Passwords()
+  readonly #path: string | undefined
+  /** What was last read of the file. */
+  #text: string | undefined
+  #table: Table = { byName: new Map(), hasPlaceholders: false, ofClients: new WeakMap() }
+  #decoy = NO_HASH
+
+  /** Takes a path, or the contents of a file as an object or a text. Throws CONFIG. */
+  constructor(source: string | MqttUsers) {
+    if (typeof source !== 'string') this.#set(checkUsers(source, 'the MQTT users'))
+    else if (/^\s*\{|\n/.test(source)) this.#set(parseUsers(source.trim(), 'the MQTT users'))
+    else {
+      this.#path = resolve(source)
+      this.#read(this.#path)
+    }
+  }
+
+  /** With the placeholders filled in. Without a client id, the filters with `%c` are left out. */
+  get(name: string, id = ''): Rights | undefined {
+    return rightsIn(this.#table, name, id)
+  }
+
+  of(client: Client): Rights | undefined {
+    const { ofClients } = this.#table
+    if (!ofClients.has(client)) ofClients.set(client, this.get(client.user ?? '', client.id))
+    return ofClients.get(client)
+  }
+
+  /** Resolves with the user, or with the reason for the log. An unknown name takes as long as a known one. */
+  async check(name: string, password: Buffer, asker: Asker): Promise<Rights | string> {
+    const hash = this.get(name)?.hash ?? this.#decoy
+    const isRight = await this.#passwords.isRight(password, hash, asker)
+    const user = this.get(name)
+    if (user === undefined) return `the user ${quoted(name)} is unknown`
+    return isRight && user.hash === hash ? user : `the password of the user ${quoted(name)} is wrong`
+  }
+
+  /** `onChange` gets the fault of a file that is not used. Returns a function that ends this. */
+  follow(onChange: (fault: string | undefined) => void): () => void {
+    const path = this.#path
+    if (path === undefined) return () => {}
+    return followFiles([path], () => {
+      try {
+        if (!this.#read(path)) return
+      } catch (error) {
+        onChange((error as Error).message)
+        return
+      }
+      onChange(undefined)
+    })
+  }
+
+  /** Returns whether it has changed. */
+  #read(path: string): boolean {
+    const former = this.#text
+    this.#text = undefined
+    this.#text = readUsersText(path)
+    if (this.#text === former) return false
+    this.#set(parseUsers(this.#text, `the users file ${path}`))
+    return true
+  }
+
+  #set({ version, users }: MqttUsers): void {
+    const byName = new Map(
+      users.map(({ name, hash, publish = ['#'], subscribe = ['#'] }) => [
+        name,
+        { name, hash, publish: [...publish], subscribe: [...subscribe] },
+      ]),
+    )
+    this.#table = { byName, hasPlaceholders: version > 1, ofClients: new WeakMap() }
+    this.#decoy = decoyOf(users[0]?.hash ?? NO_HASH)
+    this.#passwords.keepOnly(new Set(users.map(({ hash }) => hash)))
+  }
+}
+
+function rightsIn({ byName, hasPlaceholders }: Table, name: string, id: string): Rights | undefined {
+  const user = byName.get(name)
+  if (user === undefined || !hasPlaceholders) return user
+  return { ...user, publish: filled(user.publish, name, id), subscribe: filled(user.subscribe, name, id) }
+}

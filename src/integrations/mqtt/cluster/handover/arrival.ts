@@ -1,0 +1,171 @@
+/**
+ * One handover at the endpoint that takes it (Q8). Its sessions collect messages from their first page on. At
+ * the end, the giver's queues take the place of what both have had.
+ */
+
+import { Refusal } from '../../../../node/host.ts'
+import type { Message } from '../../codec/message.ts'
+import type { Pending, Session } from '../../session/session.ts'
+import { NO_NEWS, type Page, type Reply, streamOf } from './pages.ts'
+import { catchUp, filtersOf, type HandoverParts } from './parts.ts'
+
+/** Who has the newest messages of a publisher has its older ones too. */
+const MAX_POSITIONS = 20_000
+const NEWER = 'its device has a newer session'
+
+interface Arriving {
+  readonly id: string
+  /** Undefined when it was refused. */
+  session: Session | undefined
+  why: string
+  readonly pending: Pending[]
+}
+
+export class Arrival {
+  nextIndex = 0
+  readonly #parts: HandoverParts
+  readonly #arriving: Arriving[] = []
+  readonly #messages: Message[] = []
+  readonly #positions: Page['positions'][number][] = []
+  readonly #wills: Page['wills'][number][] = []
+  #bytes = 0
+  #isOver = false
+
+  constructor(parts: HandoverParts) {
+    this.#parts = parts
+  }
+
+  /** Returns the ids of the sessions that it has begun to take. */
+  read(page: Page): string[] {
+    const { host, sessions, gate, limits } = this.#parts
+    const arriving = page.sessions.map((each) => this.#open(each))
+    for (const each of arriving) this.#arriving.push(each)
+    for (const { session: place, filter, ...options } of page.subscriptions) {
+      const each = this.#at(this.#arriving, place)
+      if (each.session === undefined || sessions.get(each.id) !== each.session) continue
+      const why =
+        gate.checkFilterOf(each.session, filter) ?? sessions.subscribe(each.session, filter, options)
+      if (why !== undefined) this.#refuse(each, why)
+    }
+    for (const each of page.messages) this.#messages.push(messageOf(each))
+    for (const each of page.deliveries) this.#queue(each)
+    for (const { session: place, packetIds } of page.unreleased)
+      for (const id of packetIds)
+        this.#at(this.#arriving, place).session?.unreleased.set(id, Promise.resolve())
+    for (const each of page.positions) this.#positions.push(each)
+    for (const each of page.wills) this.#wills.push({ ...each, payload: Buffer.from(each.payload) })
+    for (const { payload } of [...page.messages, ...page.wills]) this.#bytes += payload.length
+    this.#bytes +=
+      32 * (page.deliveries.length + page.positions.length + page.sessions.length + page.wills.length)
+    if (this.#bytes > 2 * limits.allQueuesBytes)
+      throw new Refusal('overloaded', `${host.name} has no room for so many messages`)
+    return arriving.filter(({ session }) => session !== undefined).map(({ id }) => id)
+  }
+
+  listen(): Reply {
+    const positions = this.#parts.attachment().positions(this.#filters())
+    if (positions.length > MAX_POSITIONS) positions.sort((one, other) => one.ageMs - other.ageMs)
+    return { ...NO_NEWS, positions: positions.slice(0, MAX_POSITIONS) }
+  }
+
+  async finish(): Promise<Reply> {
+    const { sessions, gate } = this.#parts
+    // Otherwise, what is still on its way to this node would come twice.
+    if (this.#arriving.length > 0) await catchUp(this.#parts, this.#positions, this.#filters())
+    if (this.#isOver) throw new Refusal('overloaded', 'The handover has taken too long')
+    this.#isOver = true
+    const lasts = new Map(this.#positions.map((position) => [streamOf(position), position.seq]))
+    const isNew = (message: Message): boolean =>
+      message.isOld || message.seq > (lasts.get(streamOf(message)) ?? 0)
+    for (const each of this.#arriving) {
+      const { id, session, pending } = each
+      if (session === undefined || sessions.get(id) !== session) {
+        each.session = undefined
+        continue
+      }
+      session.keepOnly(isNew)
+      session.putFirst(pending)
+      sessions.screen(session, (topic) => gate.mayRead(session, topic))
+      sessions.trim(session)
+    }
+    const refused = this.#arriving.filter(({ session }) => session === undefined)
+    return { positions: [], sessions: refused, wills: this.#adoptWills() }
+  }
+
+  /** The giver still has the sessions, or has died with them. */
+  abort(): void {
+    if (!this.#isOver) for (const each of this.#arriving) this.#refuse(each, '')
+    this.#isOver = true
+  }
+
+  #open({ id, user, mark, expiryMs, connectedAgoMs, leftAgoMs }: Page['sessions'][number]): Arriving {
+    const { host, sessions, gate, isInUse } = this.#parts
+    const connectedAt = host.now - connectedAgoMs
+    const known = sessions.get(id)
+    const isOlder = known !== undefined && (isInUse(known) || known.connectedAt > connectedAt)
+    const why = isOlder ? NEWER : gate.checkUser({ id, user })
+    if (why !== undefined) return { id, session: undefined, why, pending: [] }
+    if (known !== undefined) sessions.abandon(known, NEWER)
+    const { session } = sessions.open({ id, user, isClean: true })
+    Object.assign(session, { mark, expiryMs, connectedAt })
+    sessions.leave(session, host.now - leftAgoMs)
+    return { id, session, why: NEWER, pending: [] }
+  }
+
+  #queue({ session: place, message, packetId, filter, ...rest }: Page['deliveries'][number]): void {
+    const { session, pending } = this.#at(this.#arriving, place)
+    if (session === undefined) return
+    const item =
+      filter === undefined
+        ? { message: this.#at(this.#messages, message), ...rest }
+        : { filter, values: this.#parts.values(filter, session), qos: rest.qos, ids: rest.ids }
+    pending.push({ item, packetId })
+  }
+
+  /** Returns the ids of those that stay with the giver. */
+  #adoptWills(): string[] {
+    const { host, gate, wills } = this.#parts
+    const { now } = host
+    return this.#wills.flatMap(({ id, user, connectedAgoMs, dueInMs, graceMs, ...message }) => {
+      if (gate.checkWillOf({ id, user }, message.topic) !== undefined) return [id]
+      const times = { connectedAt: now - connectedAgoMs, dueAt: now + dueInMs, graceEndsAt: now + graceMs }
+      wills().adopt({ id, user, message: { ...message, payload: message.payload as Buffer }, ...times })
+      return []
+    })
+  }
+
+  #refuse(each: Arriving, why: string): void {
+    const { sessions } = this.#parts
+    if (each.session !== undefined && sessions.get(each.id) === each.session)
+      sessions.end(each.session, undefined)
+    each.session = undefined
+    each.why = why
+  }
+
+  #filters(): string[] {
+    return filtersOf(this.#arriving.map(({ session }) => session))
+  }
+
+  #at<T>(list: readonly T[], place: number): T {
+    if (place >= list.length) throw new Refusal('bad-body', 'A page names what the handover does not have')
+    return list[place] as T
+  }
+}
+
+function messageOf({ properties, expiresInMs, ...given }: Page['messages'][number]): Message {
+  const { topic, payload, qos, isRetained } = given
+  return {
+    topic,
+    from: '',
+    incarnation: 0,
+    seq: 0,
+    payload,
+    qos,
+    isRetained,
+    isOld: false,
+    sender: undefined,
+    properties: Buffer.from(properties),
+    expiresAt: expiresInMs === undefined ? undefined : performance.now() + expiresInMs,
+    holders: 0,
+  }
+}

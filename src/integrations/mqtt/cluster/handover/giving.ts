@@ -1,0 +1,102 @@
+/**
+ * Gives sessions and delayed wills to another endpoint (Q8). The sessions here collect messages until the
+ * taker's do, so none falls between the two.
+ */
+
+import type { Message } from '../../codec/message.ts'
+import type { Session } from '../../session/session.ts'
+import { patiently } from '../patience.ts'
+import type { DelayedWill } from '../wills.ts'
+import { Pages } from './pages.ts'
+import { catchUp, filtersOf, type HandoverParts } from './parts.ts'
+
+/** Rejects when the taker has not confirmed it. Then all stays here. */
+export async function give(
+  parts: HandoverParts,
+  to: string,
+  { sessions: given, hasWills }: { readonly sessions: readonly Session[]; readonly hasWills: boolean },
+): Promise<void> {
+  const { host, sessions, reports, wills } = parts
+  const pages = new Pages(host, to)
+  const isWhole = given.length === 0 || (await addSessions(parts, pages, given))
+  const delayed = hasWills ? [...wills().delayed.values()] : []
+  for (const will of delayed) addWill(pages, will, host.now)
+  const reply = await pages.send('end')
+  const refused = new Map(reply.sessions.map(({ id, why }) => [id, why]))
+  for (const session of given) {
+    const why = refused.get(session.id)
+    if (why !== undefined) sessions.abandon(session, `${to} does not take it: ${why}`)
+    else if (sessions.get(session.id) === session) sessions.end(session, undefined)
+  }
+  if (!isWhole)
+    reports.gap(`${given.length} sessions have moved to ${to} before all their messages were here`)
+  const unwanted = new Set(reply.wills)
+  for (const will of delayed)
+    if (wills().delayed.get(will.id) === will) wills().endDelay(will.id, unwanted.has(will.id))
+}
+
+/** Resolves with whether the queues have all that the taker's sessions have missed. */
+async function addSessions(parts: HandoverParts, pages: Pages, given: readonly Session[]): Promise<boolean> {
+  const { host, attachment } = parts
+  for (const [place, session] of given.entries()) {
+    const { id, user, mark, expiryMs, connectedAt, leftAt } = session
+    const ages = { connectedAgoMs: host.now - connectedAt, leftAgoMs: host.now - leftAt }
+    pages.add('sessions', { id, user, mark, expiryMs, ...ages }, id.length)
+    for (const [filter, { qos, noLocal, keepsRetain, ids }] of session.subscriptions)
+      pages.add('subscriptions', { session: place, filter, qos, noLocal, keepsRetain, ids }, filter.length)
+  }
+  const { positions } = await pages.send('listen')
+  // A message of QoS 2 that the mesh refuses must come again.
+  await patiently(Promise.allSettled(given.flatMap(({ unreleased }) => [...unreleased.values()])))
+  const filters = filtersOf(given)
+  const isWhole = await catchUp(parts, positions, filters)
+  // No message may come between the positions and the queues.
+  for (const position of attachment().positions(filters))
+    pages.add('positions', position, position.topic.length)
+  const places = new Map<Message, number>()
+  for (const [place, session] of given.entries()) addQueue(pages, { place, session }, places)
+  return isWhole
+}
+
+/** A message that waits for many sessions travels once. */
+function addQueue(
+  pages: Pages,
+  { place, session }: { readonly place: number; readonly session: Session },
+  places: Map<Message, number>,
+): void {
+  const packetIds = [...session.unreleased.keys()]
+  if (packetIds.length > 0) pages.add('unreleased', { session: place, packetIds }, 3 * packetIds.length)
+  for (const { item, packetId } of session.pending()) {
+    const { qos, ids } = item
+    const common = { session: place, qos, ids, packetId }
+    if (!('message' in item)) {
+      const { filter } = item
+      pages.add(
+        'deliveries',
+        { ...common, message: 0, retain: true, isReceived: false, filter },
+        filter.length,
+      )
+      continue
+    }
+    const { message, retain, isReceived = false } = item
+    if (!places.has(message)) {
+      places.set(message, places.size)
+      addMessage(pages, message)
+    }
+    pages.add('deliveries', { message: places.get(message) as number, retain, isReceived, ...common })
+  }
+}
+
+function addMessage(pages: Pages, { topic, payload, qos, isRetained, properties, expiresAt }: Message): void {
+  const expiresInMs = expiresAt && expiresAt - performance.now()
+  const size = topic.length + payload.length + properties.length
+  pages.add('messages', { topic, payload, qos, isRetained, properties, expiresInMs }, size)
+}
+
+function addWill(pages: Pages, will: DelayedWill, now: number): void {
+  const { id, user, message, connectedAt, dueAt, graceEndsAt } = will
+  const { topic, payload, qos, retain, headers = {} } = message
+  const times = { connectedAgoMs: now - connectedAt, dueInMs: dueAt - now, graceMs: graceEndsAt - now }
+  const size = id.length + topic.length + payload.length + JSON.stringify(headers).length
+  pages.add('wills', { id, user, topic, payload, qos, retain, headers, ...times }, size)
+}

@@ -1,0 +1,187 @@
+/**
+ * The handovers of an endpoint, in both directions (Q8). A session is in at most one at a time, and no device
+ * gets it meanwhile.
+ */
+
+import type { ZmqnetError } from '../../../../errors.ts'
+import { bodyAs, Refusal } from '../../../../node/host.ts'
+import type { Session } from '../../session/session.ts'
+import { PATIENCE_MS } from '../patience.ts'
+import { takeSeat } from '../registration.ts'
+import { Arrival } from './arrival.ts'
+import { give } from './giving.ts'
+import { HANDOVER, HANDOVER_MS, NO_NEWS, Page, Pages, Reply } from './pages.ts'
+import type { HandoverParts } from './parts.ts'
+
+/** Each is one batch of one endpoint. */
+const MAX_ARRIVALS = 4096
+
+interface Taking {
+  readonly arrival: Arrival
+  readonly from: string
+  readonly dueAt: number
+  readonly ids: string[]
+  readonly done: Promise<void>
+  resolve(): void
+}
+
+export class Handovers {
+  readonly #parts: HandoverParts
+  /** By client id. The promises never reject. */
+  readonly #moving = new Map<string, Promise<void>>()
+  readonly #leaving = new Set<string>()
+  readonly #takings = new Map<string, Taking>()
+  /** The sessions that leave for a node in this turn. */
+  readonly #batches = new Map<string, { readonly sessions: Session[]; readonly done: Promise<void> }>()
+  readonly #leaveSeat: () => void
+
+  constructor(parts: HandoverParts) {
+    this.#parts = parts
+    this.#leaveSeat = takeSeat(parts.host, HANDOVER, {
+      seated: async (body, { from }) => Reply.encode(await this.#take(bodyAs(Page, body), from)),
+      vacant: () => {
+        throw new Refusal('overloaded', 'This node has no endpoint')
+      },
+    })
+  }
+
+  /** A promise while the session of this id leaves or arrives. */
+  moving(id: string): Promise<void> | undefined {
+    return this.#moving.get(id)
+  }
+
+  /** Gives a session to the node where its device has connected. */
+  follow(session: Session, to: string): Promise<void> {
+    let batch = this.#batches.get(to)
+    if (batch === undefined) {
+      const sessions: Session[] = []
+      const done = new Promise((resolve) => setImmediate(resolve)).then(async () => {
+        this.#batches.delete(to)
+        await this.#give(to, sessions, false)
+      })
+      batch = { sessions, done }
+      this.#batches.set(to, batch)
+    }
+    batch.sessions.push(session)
+    this.#noteLeaving(session, batch.done)
+    return batch.done
+  }
+
+  /** The first of these endpoints to say that it takes sessions. */
+  async findHeir(names: readonly string[]): Promise<string | undefined> {
+    const probes = names.map(async (name) => {
+      await new Pages(this.#parts.host, name, PATIENCE_MS).send('probe')
+      return name
+    })
+    return await Promise.any(probes).catch(() => undefined)
+  }
+
+  /** Gives away the sessions without a connection, and the delayed wills. Resolves with whether it has. */
+  async giveAll(to: string): Promise<boolean> {
+    const { sessions, isInUse, wills } = this.#parts
+    while (this.#moving.size > 0) await Promise.all(new Set(this.#moving.values()))
+    const given = [...sessions.values()].filter((session) => !isInUse(session))
+    if (given.length === 0 && wills().delayed.size === 0) return true
+    const isGiven = this.#give(to, given, true)
+    const done = isGiven.then(() => {})
+    for (const session of given) this.#noteLeaving(session, done)
+    return await isGiven
+  }
+
+  tick(): void {
+    const { host } = this.#parts
+    for (const [key, { from, dueAt }] of this.#takings) {
+      const state = host.peer(from)?.state
+      if (host.now >= dueAt || state === 'dead' || state === 'left') this.#endTaking(key)
+    }
+  }
+
+  close(): void {
+    this.#leaveSeat()
+    for (const key of this.#takings.keys()) this.#endTaking(key)
+  }
+
+  #noteLeaving({ id }: Session, done: Promise<void>): void {
+    this.#moving.set(id, done)
+    this.#leaving.add(id)
+  }
+
+  async #give(to: string, given: readonly Session[], hasWills: boolean): Promise<boolean> {
+    const { sessions } = this.#parts
+    try {
+      await give(this.#parts, to, { sessions: given, hasWills })
+      return true
+    } catch (error) {
+      // The device has a new session at a node of 0.3. After another failure, it may come back for this one.
+      if ((error as ZmqnetError).code === 'UNKNOWN_VERB')
+        for (const session of given) sessions.abandon(session, `it has moved to ${to}`)
+      return false
+    } finally {
+      for (const { id } of given) {
+        this.#moving.delete(id)
+        this.#leaving.delete(id)
+      }
+    }
+  }
+
+  async #take(page: Page, from: string): Promise<Reply> {
+    const key = `${from} ${page.key}`
+    if (page.index === 0) this.#checkRoom()
+    if (page.step === 'probe') return NO_NEWS
+    if (page.index === 0 && !this.#takings.has(key)) this.#takings.set(key, this.#newTaking(from))
+    const taking = this.#takings.get(key)
+    if (taking?.arrival.nextIndex !== page.index) throw new Refusal('bad-body', 'This handover has ended')
+    const { arrival } = taking
+    arrival.nextIndex += 1
+    try {
+      if (page.sessions.some(({ id }) => this.#leaving.has(id)))
+        throw new Refusal('overloaded', 'A session with one of these ids is leaving this node')
+      this.#endGivenUp(page, taking)
+      for (const id of arrival.read(page)) {
+        taking.ids.push(id)
+        this.#moving.set(id, taking.done)
+      }
+      if (page.step !== 'end') return page.step === 'listen' ? arrival.listen() : NO_NEWS
+      const reply = await arrival.finish()
+      this.#endTaking(key)
+      return reply
+    } catch (error) {
+      this.#endTaking(key)
+      throw error
+    }
+  }
+
+  /**
+   * A giver that offers a session again has given up its earlier handover, as after a freeze of this node.
+   * The half of the session that came with that one must not pass for a newer session.
+   */
+  #endGivenUp(page: Page, taking: Taking): void {
+    const moves = new Set(page.sessions.map(({ id }) => this.#moving.get(id)))
+    for (const [key, other] of this.#takings)
+      if (other !== taking && other.from === taking.from && moves.has(other.done)) this.#endTaking(key)
+  }
+
+  #checkRoom(): void {
+    if (!this.#parts.isOpen()) throw new Refusal('overloaded', 'This endpoint is not open')
+    if (this.#takings.size >= MAX_ARRIVALS)
+      throw new Refusal('overloaded', `This endpoint takes part in ${MAX_ARRIVALS} handovers`)
+  }
+
+  #newTaking(from: string): Taking {
+    let resolve = (): void => {}
+    const done = new Promise<void>((given) => {
+      resolve = given
+    })
+    const dueAt = this.#parts.host.now + HANDOVER_MS
+    return { arrival: new Arrival(this.#parts), from, dueAt, ids: [], done, resolve }
+  }
+
+  #endTaking(key: string): void {
+    const taking = this.#takings.get(key)
+    if (taking === undefined) return
+    this.#takings.delete(key)
+    taking.arrival.abort()
+    for (const id of taking.ids) if (this.#moving.get(id) === taking.done) this.#moving.delete(id)
+    taking.resolve()
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * What one endpoint tells another in a handover (Q8). It travels in pages, each of which waits for the reply
+ * to the one before. Times travel as durations, because a clock means nothing at another node.
+ */
+
+import {
+  bytes,
+  count,
+  flag,
+  number,
+  optional,
+  record,
+  type TypeOf,
+  text,
+  tuple,
+  where,
+  wholeListOf,
+} from '../../../../base/shapes.ts'
+import type { Position } from '../../../../features/topics/api.ts'
+import type { MessageHeaders } from '../../../../node/api/messages.ts'
+import { bodyAs, type Host } from '../../../../node/host.ts'
+import type { Qos } from '../../codec/message.ts'
+
+export const HANDOVER = 'zmqnet.mqtt.handover'
+/** So long an endpoint waits for the messages that the other one has had. */
+export const CATCH_UP_MS = 3000
+/** For a whole handover. */
+export const HANDOVER_MS = 15_000
+const PAGE_BYTES = 256 * 1024
+const ITEM_BYTES = 32
+
+const qos = where<Qos>((body) => body === 0 || body === 1 || body === 2)
+const headers = where<MessageHeaders>(
+  (body) => typeof body === 'object' && Object.values(body ?? [0]).every((each) => typeof each === 'string'),
+)
+const counts = wholeListOf(count)
+const positions = wholeListOf(
+  tuple({ from: text, incarnation: count, topic: text, seq: count, ageMs: count }),
+)
+
+/** `session` and `message` are places in all `sessions` and `messages` of the handover. */
+const LISTS = {
+  sessions: wholeListOf(
+    record({
+      id: text,
+      user: optional(text),
+      mark: optional(text),
+      expiryMs: count,
+      connectedAgoMs: number,
+      leftAgoMs: number,
+    }),
+  ),
+  subscriptions: wholeListOf(
+    tuple({ session: count, filter: text, qos, noLocal: flag, keepsRetain: flag, ids: counts }),
+  ),
+  messages: wholeListOf(
+    record({
+      topic: text,
+      payload: bytes,
+      qos,
+      isRetained: flag,
+      properties: bytes,
+      expiresInMs: optional(number),
+    }),
+  ),
+  /** With a `filter`, it stands for the retained values of that. `packetId` is 0 until it was sent. */
+  deliveries: wholeListOf(
+    tuple({
+      session: count,
+      message: count,
+      qos,
+      retain: flag,
+      ids: counts,
+      packetId: count,
+      isReceived: flag,
+      filter: optional(text),
+    }),
+  ),
+  unreleased: wholeListOf(tuple({ session: count, packetIds: counts })),
+  /** The queues have all messages up to these. */
+  positions,
+  wills: wholeListOf(
+    record({
+      id: text,
+      user: optional(text),
+      topic: text,
+      payload: bytes,
+      qos,
+      retain: flag,
+      headers,
+      connectedAgoMs: number,
+      dueInMs: number,
+      graceMs: number,
+    }),
+  ),
+}
+
+/** After `listen`, the sessions are whole but for their queues, and the reply has the taker's positions. */
+type Step = 'more' | 'listen' | 'end' | 'probe'
+const step = where<Step>((body) => ['more', 'listen', 'end', 'probe'].includes(body as string))
+
+export const Page = record({ key: count, index: count, step, ...LISTS })
+export type Page = TypeOf<typeof Page>
+type Lists = { [Name in keyof typeof LISTS]: Page[Name][number][] }
+
+/** The reply to `end` names the sessions and wills that the taker does not want. */
+export const Reply = record({
+  positions,
+  sessions: wholeListOf(tuple({ id: text, why: text })),
+  wills: wholeListOf(text),
+})
+export type Reply = TypeOf<typeof Reply>
+export const NO_NEWS: Reply = { positions: [], sessions: [], wills: [] }
+
+export function streamOf({ from, incarnation, topic }: Omit<Position, 'seq' | 'ageMs'>): string {
+  return `${from} ${incarnation} ${topic}`
+}
+
+function emptyLists(): Lists {
+  return {
+    sessions: [],
+    subscriptions: [],
+    messages: [],
+    deliveries: [],
+    unreleased: [],
+    positions: [],
+    wills: [],
+  }
+}
+
+/** Collects the items of one handover, and sends them. */
+export class Pages {
+  readonly #host: Host
+  readonly #to: string
+  readonly #key: number
+  readonly #dueAt: number
+  #index = 0
+  #pages = [emptyLists()]
+  #bytes = 0
+
+  constructor(host: Host, to: string, ms = HANDOVER_MS) {
+    this.#host = host
+    this.#to = to
+    this.#key = Math.floor(Math.random() * 2 ** 48)
+    this.#dueAt = host.now + ms
+  }
+
+  /** `size` counts its texts and bytes. */
+  add<Name extends keyof Lists>(name: Name, item: Lists[Name][number], size = 0): void {
+    if (this.#bytes > 0 && this.#bytes + size > PAGE_BYTES) {
+      this.#pages.push(emptyLists())
+      this.#bytes = 0
+    }
+    this.#bytes += ITEM_BYTES + size
+    const list: unknown[] = (this.#pages.at(-1) as Lists)[name]
+    list.push(item)
+  }
+
+  /** Sends what was added. Resolves with the reply to the last page. */
+  async send(last: Step): Promise<Reply> {
+    const host = this.#host
+    const pages = this.#pages
+    this.#pages = [emptyLists()]
+    this.#bytes = 0
+    let reply: unknown
+    for (const lists of pages) {
+      const step = lists === pages.at(-1) ? last : 'more'
+      const body = Page.encode({ key: this.#key, index: this.#index++, step, ...lists })
+      const deadline = Math.max(1, Math.min(this.#dueAt - host.now, 2 * CATCH_UP_MS))
+      reply = await host.call(HANDOVER, body, { to: this.#to, deadline, timeout: deadline, whenDown: 'fail' })
+    }
+    return bodyAs(Reply, reply)
+  }
+}

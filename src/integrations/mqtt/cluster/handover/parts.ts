@@ -1,0 +1,48 @@
+/**
+ * What both sides of a handover need of their endpoint.
+ */
+
+import type { Attachment, Position } from '../../../../features/topics/api.ts'
+import type { Host } from '../../../../node/host.ts'
+import type { Message } from '../../codec/message.ts'
+import type { Gate } from '../../connection/authorizer.ts'
+import { covers } from '../../filters.ts'
+import type { Limits } from '../../limits.ts'
+import type { Reports } from '../../reports.ts'
+import type { Session } from '../../session/session.ts'
+import type { Sessions } from '../../session/sessions.ts'
+import type { Wills } from '../wills.ts'
+import { CATCH_UP_MS } from './pages.ts'
+
+export interface HandoverParts {
+  readonly host: Host
+  readonly sessions: Sessions
+  readonly reports: Reports
+  readonly gate: Gate
+  readonly limits: Limits
+  /** The filter of the endpoint. */
+  readonly topics: string
+  wills(): Wills
+  /** The endpoint's subscription in the mesh. */
+  attachment(): Attachment
+  /** Whether it serves devices, and does not close. */
+  isOpen(): boolean
+  /** The retained values that a session may read. */
+  values(filter: string, session: Session): Iterator<Message>
+  /** Whether a connection here uses the session. */
+  isInUse(session: Session): boolean
+}
+
+export function filtersOf(sessions: readonly (Session | undefined)[]): string[] {
+  return [...new Set(sessions.flatMap((session) => [...(session?.subscriptions.keys() ?? [])]))]
+}
+
+/** Resolves with whether this node has had the messages that the other endpoint has had. */
+export function catchUp(
+  { attachment, topics }: HandoverParts,
+  positions: readonly Position[],
+  filters: readonly string[],
+): Promise<boolean> {
+  const shared = positions.filter(({ topic }) => covers(topics, topic))
+  return attachment().reach(shared, filters, CATCH_UP_MS)
+}

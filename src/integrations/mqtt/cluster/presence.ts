@@ -1,0 +1,248 @@
+/**
+ * Who is connected at this node: gives each device its client id and its session (Q4), and says when
+ * its will is due (Q5).
+ */
+
+import type { TopicsForEndpoints } from '../../../features/topics/api.ts'
+import type { Host } from '../../../node/host.ts'
+import { REASON } from '../codec/packets.ts'
+import type { Device, Hello } from '../connection/device.ts'
+import type { Mesh } from '../connection/intake.ts'
+import { REFUSED, type Verdict } from '../connection/protocol.ts'
+import type { Reports } from '../reports.ts'
+import type { Sessions } from '../session/sessions.ts'
+import type { Handovers } from './handover/handovers.ts'
+import { HANDOVER_MS } from './handover/pages.ts'
+import { PATIENCE_MS, patiently } from './patience.ts'
+import { type Connection, mayTakeOver, Rivals } from './takeover.ts'
+import { type Will, Wills } from './wills.ts'
+
+/** For each of two claims, when a device asks for a session that this node does not have. */
+const SEARCH_MS = 2000
+/** A device that a planned stop sends away has this time to connect elsewhere, as after a crash. */
+const GRACE_MS = 5000
+/** After a freeze, the input waits so long for a live endpoint that does not say who has moved. */
+const ANSWERS_MS = 10_000
+const ASK_AGAIN_MS = 100
+const MOVING: Verdict = { code: REFUSED.unavailable, text: 'its session is still on the way to this node' }
+/** Not the code for a wrong id, at which a device may give up: the other connection may be its own. */
+const TAKEN: Verdict = { code: REFUSED.unavailable, text: 'another connection has its client id' }
+const OF_ANOTHER_USER = 'a device of another user is connected with its client id'
+
+export interface PresenceParts {
+  readonly host: Host
+  readonly mesh: Mesh
+  readonly topics: TopicsForEndpoints
+  readonly sessions: Sessions
+  readonly reports: Reports
+  readonly handovers: Handovers
+}
+
+export class Presence {
+  readonly rivals: Rivals
+  readonly wills: Wills
+  readonly #parts: PresenceParts
+  readonly #holders = new Map<string, Device>()
+  /** The devices whose wills are published or void. */
+  readonly #withoutWill = new WeakSet<Device>()
+  /** Those whose id a device of another user has, at another node. */
+  readonly #refused = new WeakSet<Device>()
+
+  constructor(parts: PresenceParts) {
+    this.#parts = parts
+    this.rivals = new Rivals(parts.host, {
+      ids: () => this.#holders.keys(),
+      get: (id) => {
+        const device = this.#holders.get(id)
+        return device && this.#connectionOf(device)
+      },
+      isMoving: (id) => parts.handovers.moving(id) !== undefined,
+      lose: (id, user, node) => this.#lose(id, user, node),
+      moved: (claim, node) => patiently(this.#moved(claim, node)),
+    })
+    this.wills = new Wills({ ...parts, rivals: this.rivals, isConnected: (id) => this.#holders.has(id) })
+  }
+
+  get size(): number {
+    return this.#holders.size
+  }
+
+  holderOf(id: string): Device | undefined {
+    return this.#holders.get(id)
+  }
+
+  async enter(device: Device): Promise<Verdict> {
+    const { host, sessions, handovers } = this.#parts
+    const { id, isClean, expiryMs, will } = device.hello as Hello
+    const user = device.user?.name
+    const isIn = (state: Device['state']): boolean => device.state === state
+    this.wills.beforeConnection(id, user, isClean)
+    await patiently(this.wills.publishing.get(id))
+    if (!isIn('stranger')) return TAKEN
+    const former = this.#holders.get(id)
+    if (former && !mayTakeOver(user, former.user?.name)) return { code: REFUSED.id, text: OF_ANOTHER_USER }
+    this.#holders.set(id, device)
+    this.wills.endDelay(id, false)
+    if (former !== undefined) this.#replace(former, host.name)
+    device.state = 'greeting'
+    device.since = host.now
+    const isSettled = await this.#claim(device)
+    if (this.#refused.has(device)) return { code: REFUSED.id, text: OF_ANOTHER_USER }
+    if (!isIn('greeting')) return TAKEN
+    const noted = this.wills.note(id, will)
+    noted.catch((error: Error) => {
+      if (device.state !== 'ended') this.#parts.reports.refused(device, `its will is lost: ${error.message}`)
+      this.disconnect(device, false)
+    })
+    await patiently(noted, device.since + PATIENCE_MS - host.now)
+    await handovers.moving(id)
+    if (!isIn('greeting')) return TAKEN
+    if (!isSettled || handovers.moving(id) !== undefined) return MOVING
+    const { session, isPresent } = sessions.open({ id, user, isClean })
+    device.session = session
+    session.expiryMs = expiryMs
+    session.connectedAt = device.since
+    return { isPresent }
+  }
+
+  /**
+   * The endpoint that has the session gives it to this one. A session that passes between two others is at
+   * neither, and its giver may close before it can say so. So it takes two claims in a row to know that there
+   * is none. Resolves with false when the session does not come to rest.
+   */
+  async #claim(device: Device): Promise<boolean> {
+    const { host, sessions, handovers } = this.#parts
+    const { id, isClean } = device.hello as Hello
+    const isLacking = (): boolean => !isClean && device.state === 'greeting' && sessions.get(id) === undefined
+    for (let inVain = 0; host.now < device.since + HANDOVER_MS; ) {
+      await handovers.moving(id)
+      const wasMoving = await patiently(this.rivals.claim(id), isLacking() ? SEARCH_MS + 100 : PATIENCE_MS)
+      // Another handover may take the place of one that ends.
+      while (handovers.moving(id) !== undefined) await handovers.moving(id)
+      if (!isLacking()) return true
+      const { expectsMore } = this.rivals
+      inVain = wasMoving === true || expectsMore ? 0 : inVain + 1
+      if (inVain === 2) return true
+      if (expectsMore) await host.pause(ASK_AGAIN_MS)
+    }
+    return false
+  }
+
+  /** Ends a connection for a planned stop. Its will waits, so that another endpoint can take it. */
+  dismiss(device: Device): void {
+    device.announceEnd(REASON.shuttingDown)
+    this.leave(device, true, GRACE_MS)
+    device.wire.close()
+  }
+
+  /** Ends a connection at once. A device of MQTT 5 is told the `reason`. */
+  disconnect(device: Device, withWill: boolean, reason?: number): void {
+    if (reason !== undefined) device.announceEnd(reason)
+    this.leave(device, withWill)
+    device.wire.close()
+  }
+
+  /** Takes its id and its session from a device. Its socket may still get a last packet. */
+  leave(device: Device, withWill: boolean, graceMs = 0): void {
+    const { host, sessions } = this.#parts
+    const { id, state, session, hello, since: connectedAt } = device
+    const { now } = host
+    if (state === 'ended') return
+    device.state = 'ended'
+    device.session = undefined
+    if (session !== undefined) sessions.leave(session, now)
+    if (this.#holders.get(id) !== device) return
+    this.#holders.delete(id)
+    const will = withWill && state === 'connected' ? this.#takeWill(device) : undefined
+    const delayMs = Math.max(graceMs, Math.min(hello?.willDelayMs ?? 0, session?.expiryMs ?? 0))
+    if (will === undefined || delayMs === 0) this.wills.settle(id, will)
+    else
+      this.wills.delayed.set(id, { ...will, connectedAt, dueAt: now + delayMs, graceEndsAt: now + graceMs })
+  }
+
+  /**
+   * After a freeze. What such a device has sent here is old, and it has sent it again there. The silence of
+   * an endpoint does not show that a device has stayed, so that one is asked again.
+   */
+  async dropMoved(): Promise<void> {
+    const { host } = this.#parts
+    const dueAt = host.now + ANSWERS_MS
+    const answered = new Set<string>()
+    const unanswered = () => this.rivals.endpoints().filter(({ name }) => !answered.has(name))
+    this.rivals.refresh()
+    for (;;) {
+      const asks = unanswered().map(async ({ name }) => (await this.#dropMovedTo(name)) && answered.add(name))
+      await Promise.all(asks)
+      if (unanswered().length === 0 || host.now >= dueAt) return
+      await host.pause(ASK_AGAIN_MS)
+    }
+  }
+
+  /** Resolves with whether the node has answered for all devices. */
+  async #dropMovedTo(node: string): Promise<boolean> {
+    const asks = Array.from(this.#holders.values(), async (device) => {
+      const hasMoved = await this.rivals.hasMovedTo(node, this.#connectionOf(device))
+      if (hasMoved === true && device.state !== 'ended') this.#replace(device, 'another node')
+      return hasMoved
+    })
+    return !(await Promise.all(asks)).includes(undefined)
+  }
+
+  /** The node publishes it, because it closes. */
+  forgetWill(device: Device): void {
+    this.#withoutWill.add(device)
+  }
+
+  /** Does nothing the second time. */
+  publishWill(device: Device): void {
+    const will = this.#takeWill(device)
+    if (will !== undefined) void this.wills.publish(will)
+  }
+
+  #takeWill(device: Device): Will | undefined {
+    const { id, user, hello } = device
+    if (hello?.will === undefined || this.#withoutWill.has(device)) return undefined
+    this.#withoutWill.add(device)
+    return { id, user: user?.name, message: hello.will }
+  }
+
+  #lose(id: string, user: string | undefined, node: string): Promise<unknown> | undefined {
+    const device = this.#holders.get(id) as Device
+    const isRefused = user !== undefined && user !== device.user?.name
+    if (isRefused) this.#parts.reports.refused(device, `${OF_ANOTHER_USER}, at ${node}`)
+    if (isRefused) this.#refused.add(device)
+    // One that waits for CONNACK gets its refusal there.
+    if (device.state === 'greeting' && device.session === undefined) this.leave(device, false)
+    else this.#replace(device, node)
+    return patiently(this.#moved({ id, user, ageMs: 0, isGreeting: false }, node))
+  }
+
+  #replace(device: Device, node: string): void {
+    this.#parts.reports.replaced(device, node)
+    this.disconnect(device, false, REASON.takenOver)
+  }
+
+  /** A claim may be that of an older connection, which two endpoints repeat when they meet. */
+  async #moved({ id, ageMs, user, isGreeting }: Omit<Connection, 'serial'>, node: string): Promise<void> {
+    const { host, sessions, handovers } = this.#parts
+    const since = host.now - ageMs
+    const endDelay = (): void => {
+      const will = this.wills.delayed.get(id)
+      if (will !== undefined && since >= will.connectedAt) this.wills.endDelay(id, will.user !== user)
+    }
+    endDelay()
+    while (handovers.moving(id) !== undefined) await handovers.moving(id)
+    endDelay()
+    const session = sessions.get(id)
+    if (session !== undefined && (isGreeting || since >= session.connectedAt) && !this.#holders.has(id)) {
+      if (session.user === user) await handovers.follow(session, node)
+      else sessions.end(session, `another user has its id, at ${node}`)
+    }
+    await this.wills.publishing.get(id)
+  }
+
+  #connectionOf({ id, serial, since, state, user }: Device): Connection {
+    const ageMs = this.#parts.host.now - since
+    return { id, serial, ageMs, isGreeting: state === 'greeting', user: user?.name }
+  }
+}

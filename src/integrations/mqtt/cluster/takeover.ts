@@ -1,0 +1,238 @@
+/**
+ * Keeps one connection for each client id in the mesh (Q4). An endpoint claims each new id at the others, and
+ * all its ids when it meets one. Of two endpoints with one id, that with the lower name decides, so that not
+ * both give up. It compares the ages of the connections, which need no common clock.
+ */
+
+import { count, flag, listOf, optional, orElse, type TypeOf, text, tuple } from '../../../base/shapes.ts'
+import type { PeerView } from '../../../node/api/views.ts'
+import { bodyAs, type Host, MEMBER_CHANGES } from '../../../node/host.ts'
+import type { Client } from '../auth/users.ts'
+import { takeSeat } from './registration.ts'
+
+export const CARD_KEY = 'zmqnet.mqtt'
+
+const CALL_MS = 2000
+const BATCH_SIZE = 250
+/** A longer round trip says too little about two ages that are close, so the claim is repeated. */
+const PROMPT_MS = 20
+const MAX_CLAIMS = 4
+/** The members dial a node that has restarted within this time. */
+const START_MS = 2500
+/** An endpoint that is taken for dead may only have paused, as long as its port does not refuse. */
+const PAUSE_MS = 4000
+
+const Connection = tuple({ id: text, serial: count, ageMs: count, isGreeting: flag, user: optional(text) })
+export type Connection = TypeOf<typeof Connection>
+
+/**
+ * The body and the reply of each verb. The reply has the receiver's connections with the same ids, and the
+ * ids whose sessions were on their way to or from it.
+ */
+const Connections = tuple({ connections: listOf(Connection), moving: orElse(listOf(text), undefined) })
+/** The sender has these connections. */
+const CLAIM = 'zmqnet.mqtt.claim'
+/** These connections of the sender have broken. */
+const ASK = 'zmqnet.mqtt.ask'
+/** These connections of the receiver have lost. `user` is that of the winner. */
+const BEATEN = 'zmqnet.mqtt.beaten'
+
+/** The connections at this node. */
+export interface Own {
+  ids(): Iterable<string>
+  get(id: string): Connection | undefined
+  isMoving(id: string): boolean
+  /** Another node keeps the id, for this user. Its device waits for the result. */
+  lose(id: string, user: string | undefined, node: string): Promise<unknown> | undefined
+  /** Another node has an id that is not connected here. Its device waits for the result. */
+  moved(claim: Connection, node: string): Promise<unknown> | undefined
+}
+
+interface Reply {
+  readonly connections: ReadonlyMap<string, Connection>
+  readonly moving: ReadonlySet<string>
+  readonly roundTripMs: number
+}
+
+interface Batch {
+  readonly connections: Connection[]
+  readonly reply: Promise<Reply | undefined>
+}
+
+/** The newer connection takes the id, unless the older one is that of another user. */
+export function mayTakeOver(newer: string | undefined, older: string | undefined): boolean {
+  return older === undefined || older === newer
+}
+
+export class Rivals {
+  readonly #host: Host
+  readonly #own: Own
+  readonly #startedAt: number
+  /** The other endpoints that were told all ids, with their incarnations. */
+  readonly #met = new Map<string, number | undefined>()
+  readonly #batches = new Map<string, Batch>()
+  /** The verdicts that are on their way. A second look at a close race could come out the other way. */
+  readonly #verdicts = new Map<string, Promise<unknown>>()
+  readonly #ends: (() => void)[]
+
+  /** Throws when the node has an endpoint. */
+  constructor(host: Host, own: Own) {
+    this.#host = host
+    this.#own = own
+    this.#startedAt = host.now
+    const seats = [CLAIM, ASK, BEATEN].map((verb) =>
+      takeSeat(host, verb, {
+        seated: (body, { from }) => this.#answer(verb, bodyAs(Connections, body).connections, from),
+        vacant: () => Connections.encode({ connections: [] }),
+      }),
+    )
+    this.#ends = [...seats, ...MEMBER_CHANGES.map((kind) => host.on(kind, () => this.refresh()))]
+  }
+
+  /** Resolves when it is decided at each endpoint that answers, with whether its session was moving. */
+  async claim(id: string): Promise<boolean> {
+    const replies = await Promise.all(Array.from(this.#met.keys(), (peer) => this.#claimAt(peer, id)))
+    return replies.some((reply) => reply?.moving.has(id))
+  }
+
+  /** Whether the device of a broken connection has connected at another node, as far as the answers say. */
+  async hasMoved({ id, user }: Client): Promise<boolean> {
+    const broken = { id, serial: 0, ageMs: 0, isGreeting: false, user }
+    const replies = await Promise.all(Array.from(this.#met.keys(), (peer) => this.#send(ASK, peer, broken)))
+    return replies.some((reply) => showsMove(reply, broken))
+  }
+
+  /** Whether an endpoint that cannot be asked now may answer in a moment. */
+  get expectsMore(): boolean {
+    const host = this.#host
+    if (host.now - this.#startedAt < START_MS && (host.awaitsMembers || host.isMeeting)) return true
+    return host.peers().some(({ announced, state, link, problem, lastSeenMs = PAUSE_MS }) => {
+      if (announced[CARD_KEY] === undefined || state === 'left' || lastSeenMs >= PAUSE_MS) return false
+      return (state === 'dead' || link !== 'open') && problem?.text.startsWith('refused') !== true
+    })
+  }
+
+  /** The other live nodes that have an endpoint, also those without an open link. */
+  endpoints(): readonly PeerView[] {
+    return this.#host
+      .peers()
+      .filter(({ state }) => state === 'alive' || state === 'suspect')
+      .filter(({ announced }) => announced[CARD_KEY] !== undefined)
+  }
+
+  /** Whether the device has connected at this node. Undefined when the node does not answer. */
+  async hasMovedTo(peer: string, connection: Connection): Promise<boolean | undefined> {
+    const reply = await this.#send(ASK, peer, connection)
+    return reply && showsMove(reply, connection)
+  }
+
+  /** Also repeats the claims that have failed. */
+  refresh(): void {
+    const peers = this.endpoints().filter(({ link }) => link === 'open')
+    for (const name of this.#met.keys()) if (!peers.some((peer) => peer.name === name)) this.#met.delete(name)
+    for (const { name, incarnation } of peers) {
+      if (incarnation !== undefined && this.#met.get(name) === incarnation) continue
+      this.#met.set(name, incarnation)
+      for (const id of this.#own.ids()) void this.#claimAt(name, id)
+    }
+  }
+
+  close(): void {
+    for (const end of this.#ends) end()
+    this.#met.clear()
+  }
+
+  async #answer(verb: string, connections: readonly Connection[], from: string): Promise<unknown> {
+    const own = this.#own
+    const wasMoving = connections.map(({ id }) => own.isMoving(id))
+    await Promise.all(connections.map((each) => this.#hear(verb, each, from)))
+    const moving = connections.filter(({ id }, at) => wasMoving[at] || own.isMoving(id)).map(({ id }) => id)
+    return Connections.encode({ connections: connections.flatMap(({ id }) => own.get(id) ?? []), moving })
+  }
+
+  #hear(verb: string, connection: Connection, from: string): Promise<unknown> | undefined {
+    const { id, serial, user } = connection
+    const ours = this.#own.get(id)
+    if (verb === BEATEN && ours?.serial === serial) return this.#own.lose(id, user, from)
+    if (verb !== CLAIM) return undefined
+    if (ours === undefined) return this.#own.moved(connection, from)
+    return this.#host.name < from ? this.#claimAt(from, id) : undefined
+  }
+
+  async #claimAt(peer: string, id: string, claims = 1): Promise<Reply | undefined> {
+    const claim = this.#own.get(id)
+    const reply = claim && (await this.#send(CLAIM, peer, claim))
+    const [ours, theirs] = [this.#own.get(id), reply?.connections.get(id)]
+    if (!reply || !theirs || !ours || ours.serial !== claim?.serial || this.#host.name > peer) return reply
+    const key = `${peer} ${theirs.serial}`
+    const known = this.#verdicts.get(key)
+    if (known !== undefined) {
+      await known
+      return reply
+    }
+    const { isNewer, isGuess } = compareAges(ours, theirs, reply.roundTripMs)
+    if (isGuess && reply.roundTripMs > PROMPT_MS && claims < MAX_CLAIMS)
+      return await this.#claimAt(peer, id, claims + 1)
+    const oursWins = isNewer ? mayTakeOver(ours.user, theirs.user) : !mayTakeOver(theirs.user, ours.user)
+    if (!oursWins) {
+      await this.#own.lose(id, theirs.user, peer)
+      return reply
+    }
+    const verdict = this.#send(BEATEN, peer, { ...theirs, user: ours.user })
+    this.#verdicts.set(key, verdict)
+    await verdict
+    this.#verdicts.delete(key)
+    return reply
+  }
+
+  /** What is sent in one turn travels together. Resolves with undefined when the call fails. */
+  #send(verb: string, to: string, connection: Connection): Promise<Reply | undefined> {
+    const key = `${verb} ${to}`
+    let batch = this.#batches.get(key)
+    if (batch === undefined || batch.connections.length >= BATCH_SIZE) {
+      const connections: Connection[] = []
+      const reply = new Promise((resolve) => setImmediate(resolve)).then(() => {
+        if (this.#batches.get(key)?.connections === connections) this.#batches.delete(key)
+        return this.#call(verb, to, connections)
+      })
+      batch = { connections, reply }
+      this.#batches.set(key, batch)
+    }
+    batch.connections.push(connection)
+    return batch.reply
+  }
+
+  async #call(verb: string, to: string, connections: readonly Connection[]): Promise<Reply | undefined> {
+    const host = this.#host
+    const sentAt = host.now
+    try {
+      const options = { to, deadline: CALL_MS, whenDown: 'fail' } as const
+      const reply = bodyAs(Connections, await host.call(verb, Connections.encode({ connections }), options))
+      const byId = new Map(reply.connections.map((each) => [each.id, each]))
+      return { connections: byId, moving: new Set(reply.moving), roundTripMs: host.now - sentAt }
+    } catch {
+      if (this.#met.has(to)) this.#met.set(to, undefined)
+      return undefined
+    }
+  }
+}
+
+function showsMove(reply: Reply | undefined, { id, user }: Connection): boolean {
+  const other = reply?.connections.get(id)
+  return other !== undefined && mayTakeOver(other.user, user)
+}
+
+/**
+ * The age of theirs was measured at some time in the round trip. Within that doubt, a connection that has no
+ * CONNACK yet is newer than one that has.
+ */
+function compareAges(
+  ours: Connection,
+  theirs: Connection,
+  roundTripMs: number,
+): { readonly isNewer: boolean; readonly isGuess: boolean } {
+  const leadMs = theirs.ageMs + roundTripMs / 2 - ours.ageMs
+  const isClose = Math.abs(leadMs) <= roundTripMs / 2 + 2
+  if (isClose && ours.isGreeting !== theirs.isGreeting) return { isNewer: ours.isGreeting, isGuess: false }
+  return { isNewer: leadMs > 0, isGuess: isClose }
+}

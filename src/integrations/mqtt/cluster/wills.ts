@@ -1,0 +1,126 @@
+/**
+ * The wills of the devices that have gone (Q5): those that wait for their delay, and those that are being
+ * published. Both kinds stay noted in the mesh, so that they also come when this node dies.
+ */
+
+import type { TopicsForEndpoints } from '../../../features/topics/api.ts'
+import type { Host } from '../../../node/host.ts'
+import { QOS_HEADERS } from '../codec/message.ts'
+import { type Mesh, meshValueOf, type Publication, publishInto } from '../connection/intake.ts'
+import type { Reports } from '../reports.ts'
+import type { Sessions } from '../session/sessions.ts'
+import { patiently } from './patience.ts'
+import type { Rivals } from './takeover.ts'
+
+export interface Will {
+  readonly id: string
+  readonly user: string | undefined
+  readonly message: Publication
+}
+
+export interface DelayedWill extends Will {
+  /** When its connection began. */
+  readonly connectedAt: number
+  readonly dueAt: number
+  /** Until then, the end of its session does not bring it early: a planned stop has sent the device away. */
+  readonly graceEndsAt: number
+}
+
+export interface WillsParts {
+  readonly host: Host
+  readonly mesh: Mesh
+  readonly topics: TopicsForEndpoints
+  readonly sessions: Sessions
+  readonly reports: Reports
+  readonly rivals: Rivals
+  isConnected(id: string): boolean
+}
+
+export class Wills {
+  readonly delayed = new Map<string, DelayedWill>()
+  /** A new connection waits for these, so that it has the last word. */
+  readonly publishing = new Map<string, Promise<unknown>>()
+  readonly #parts: WillsParts
+  readonly #withdrawals = new Set<Promise<void>>()
+
+  constructor(parts: WillsParts) {
+    this.#parts = parts
+  }
+
+  /** Resolves when the members know of the device. */
+  note(id: string, will: Publication | undefined): Promise<unknown> {
+    const headers = will && { ...QOS_HEADERS[will.qos], ...will.headers }
+    const noted = will &&
+      headers && { topic: will.topic, value: meshValueOf(will), retain: will.retain, headers }
+    return this.#parts.topics.connected(id, noted)
+  }
+
+  /** Takes over from a closing node. The device may have connected while its will was on the way. */
+  adopt(will: DelayedWill): void {
+    const { rivals, isConnected } = this.#parts
+    const { id } = will
+    if (isConnected(id)) return
+    this.delayed.set(id, will)
+    // Without the note, it still comes while this node lives.
+    this.note(id, will.message).catch(() => {})
+    void rivals.hasMoved(will).then((hasMoved) => {
+      if (hasMoved && this.delayed.get(id) === will) this.endDelay(id, false)
+    })
+  }
+
+  /** A device connects here. A clean start ends the former session, and so the delay of its will. */
+  beforeConnection(id: string, user: string | undefined, isClean: boolean): void {
+    const will = this.delayed.get(id)
+    if (will === undefined) return
+    if (will.user !== user || (isClean && this.#parts.host.now >= will.graceEndsAt)) this.endDelay(id, true)
+  }
+
+  endDelay(id: string, withWill: boolean): void {
+    const will = this.delayed.get(id)
+    if (this.delayed.delete(id)) this.settle(id, withWill ? will : undefined)
+  }
+
+  /** Publishes the will, if there is one, and then withdraws the note of the device. */
+  settle(id: string, will: Will | undefined): void {
+    const { topics, isConnected } = this.#parts
+    const withdraw = (): void => {
+      if (isConnected(id) || this.delayed.has(id)) return
+      const told = topics.disconnected(id).finally(() => this.#withdrawals.delete(told))
+      this.#withdrawals.add(told)
+    }
+    if (will === undefined) withdraw()
+    else void this.publish(will).then(withdraw)
+  }
+
+  /** Resolves when the members know which notes were withdrawn. At a goodbye, they publish the rest. */
+  withdrawn(): Promise<unknown> {
+    return Promise.all(this.#withdrawals)
+  }
+
+  /** Never rejects. */
+  async publish(will: Will): Promise<void> {
+    const published = this.#publishUnlessMoved(will)
+    this.publishing.set(will.id, published)
+    await published
+    if (this.publishing.get(will.id) === published) this.publishing.delete(will.id)
+  }
+
+  tick(): void {
+    const { host, sessions } = this.#parts
+    const { now, isClosing } = host
+    if (isClosing) return
+    for (const [id, { dueAt, graceEndsAt }] of this.delayed)
+      if (now >= dueAt || (now >= graceEndsAt && sessions.get(id) === undefined)) this.endDelay(id, true)
+  }
+
+  /** A node that was frozen sees the broken socket before it hears that the device has moved. So it asks. */
+  async #publishUnlessMoved(will: Will): Promise<void> {
+    const { mesh, reports, rivals } = this.#parts
+    if (await patiently(rivals.hasMoved(will))) return
+    try {
+      await publishInto(mesh, { ...will.message, payload: Buffer.from(will.message.payload) })
+    } catch (error) {
+      reports.dropped(will.id, 1, `its will is lost: ${(error as Error).message}`)
+    }
+  }
+}

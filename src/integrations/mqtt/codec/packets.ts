@@ -1,0 +1,143 @@
+/**
+ * The bytes of MQTT that the endpoint handles itself: the lengths of packets, which it checks before it
+ * buffers them, and the packets that it writes for each message (MQTT 3.1.1, sections 2.2 and 3.3 to 3.7).
+ */
+
+import type { Limits } from '../limits.ts'
+import type { Delivery } from './message.ts'
+
+export const CONNECT = 0x10
+const PUBLISH = 0x30
+export const PUBACK = 0x40
+export const PUBREC = 0x50
+export const PUBREL = 0x62
+export const PUBCOMP = 0x70
+export const SUBSCRIBE = 0x82
+export const UNSUBSCRIBE = 0xa2
+export const PINGRESP = Buffer.from([0xd0, 0])
+/** CONNACK, SUBACK, UNSUBACK and PINGRESP. */
+const NOT_OF_DEVICES = [2, 9, 11, 13]
+
+/** The reason codes of MQTT 5 (section 2.4). */
+export const REASON = {
+  noSubscription: 0x11,
+  unspecified: 0x80,
+  malformed: 0x81,
+  protocolError: 0x82,
+  notAccepted: 0x83,
+  notAuthorized: 0x87,
+  shuttingDown: 0x8b,
+  badAuthenticationMethod: 0x8c,
+  keepAliveTimeout: 0x8d,
+  takenOver: 0x8e,
+  unknownPacketId: 0x92,
+  topicAliasInvalid: 0x94,
+  packetTooLarge: 0x95,
+  quotaExceeded: 0x97,
+  noSharedSubscriptions: 0x9e,
+} as const
+
+export function disconnection(reason: number): Buffer {
+  return Buffer.of(0xe0, 2, reason, 0)
+}
+
+/** Where the fixed header of a whole packet ends. */
+export function bodyStart(packet: Buffer): number {
+  let at = 1
+  while ((packet[at] as number) >= 0x80) at += 1
+  return at + 1
+}
+
+/** Only MQTT 5 has a `reason`. */
+export function acknowledgement(type: number, id: number, reason?: number): Buffer {
+  if (reason !== undefined) return Buffer.of(type, 3, id >> 8, id, reason)
+  const bytes = Buffer.allocUnsafe(4)
+  bytes[0] = type
+  bytes[1] = 2
+  bytes.writeUInt16BE(id, 2)
+  return bytes
+}
+
+/** A PUBLISH up to its payload. Only MQTT 5 has `properties`. */
+export function publishHead(
+  { message, qos, retain, isRepeated }: Delivery,
+  id: number,
+  properties?: Buffer,
+): Buffer {
+  const topicBytes = Buffer.byteLength(message.topic)
+  const variableBytes = 2 + topicBytes + (qos > 0 ? 2 : 0) + (properties?.length ?? 0)
+  let length = variableBytes + message.payload.length
+  const lengthBytes = length < 2 ** 7 ? 1 : length < 2 ** 14 ? 2 : length < 2 ** 21 ? 3 : 4
+  const head = Buffer.allocUnsafe(1 + lengthBytes + variableBytes)
+  head[0] = PUBLISH | (isRepeated ? 8 : 0) | (qos << 1) | (retain ? 1 : 0)
+  for (let at = 1; at <= lengthBytes; at += 1, length >>= 7)
+    head[at] = (length & 0x7f) | (at < lengthBytes ? 0x80 : 0)
+  head.writeUInt16BE(topicBytes, 1 + lengthBytes)
+  head.write(message.topic, 3 + lengthBytes)
+  if (qos > 0) head.writeUInt16BE(id, 3 + lengthBytes + topicBytes)
+  properties?.copy(head, head.length - properties.length)
+  return head
+}
+
+/** Follows the packets in the bytes of one connection. */
+export class Framing {
+  hasConnect = false
+  /** Why the bytes cannot be accepted. */
+  fault: string | undefined
+  reason: number = REASON.malformed
+  readonly #limits: Pick<Limits, 'connectBytes' | 'packetBytes'>
+  /** How many bytes of the fixed header are read; 0 between packets and in a body. */
+  #headBytes = 0
+  #length = 0
+  #bodyBytes = 0
+
+  constructor(limits: Pick<Limits, 'connectBytes' | 'packetBytes'>) {
+    this.#limits = limits
+  }
+
+  get isBetweenPackets(): boolean {
+    return this.#headBytes === 0 && this.#bodyBytes === 0
+  }
+
+  /** Returns how many bytes it has read: all, or those up to the end of a packet, or up to a fault. */
+  scan(chunk: Uint8Array): number {
+    let at = 0
+    while (at < chunk.length) {
+      if (this.#bodyBytes > 0) {
+        const taken = Math.min(this.#bodyBytes, chunk.length - at)
+        this.#bodyBytes -= taken
+        at += taken
+      } else {
+        this.fault = this.#readHead(chunk[at] as number)
+        if (this.fault !== undefined) break
+        at += 1
+      }
+      if (this.isBetweenPackets) {
+        this.hasConnect = true
+        break
+      }
+    }
+    return at
+  }
+
+  #readHead(byte: number): string | undefined {
+    if (this.#headBytes === 0) {
+      this.#headBytes = 1
+      this.#length = 0
+      if (this.hasConnect)
+        return NOT_OF_DEVICES.includes(byte >> 4) ? 'a packet is one that only a server sends' : undefined
+      if (byte === CONNECT) return undefined
+      const hint = { 22: '; it seems to speak TLS', 71: '; it seems to speak HTTP or WebSocket' }[byte]
+      return `its first packet is not CONNECT${hint ?? ''}`
+    }
+    this.#length += (byte & 0x7f) << (7 * (this.#headBytes - 1))
+    this.#headBytes += 1
+    if (byte >= 0x80) return this.#headBytes > 4 ? 'a packet is malformed: its length has no end' : undefined
+    this.#headBytes = 0
+    this.#bodyBytes = this.#length
+    const limit = this.hasConnect ? this.#limits.packetBytes : this.#limits.connectBytes
+    if (this.#length <= limit) return undefined
+    this.reason = REASON.packetTooLarge
+    return `a packet is too large: it declares ${this.#length} bytes, the limit is ${limit}`
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * Decides what a device may do (Q6): who it is, and which topics it may use. Each check returns the reason
+ * for a refusal, or undefined.
+ */
+
+import { randomUUID } from 'node:crypto'
+import type { Client, Users } from '../auth/users.ts'
+import type { Rights } from '../auth/users-file.ts'
+import { covers, filterFault, hasBadCharacters, overlaps, topicFault } from '../filters.ts'
+import type { Limits } from '../limits.ts'
+import { quoted } from '../reports.ts'
+import type { Device, Hello } from './device.ts'
+import { type Credentials, REFUSED, type Verdict } from './protocol.ts'
+
+const BAD_CHARACTERS = 'it has control characters, or is not UTF-8'
+
+export interface GateSettings {
+  /** The filter of the endpoint. */
+  readonly topics: string
+  readonly users: Users | undefined
+  readonly limits: Limits
+}
+
+export class Gate {
+  readonly #settings: GateSettings
+
+  constructor(settings: GateSettings) {
+    this.#settings = settings
+  }
+
+  /** Gives the device its user, and an id if it has none. */
+  async checkConnect(device: Device, { name, password }: Credentials): Promise<Verdict | undefined> {
+    const { users, limits } = this.#settings
+    const hello = device.hello as Hello
+    if (hello.id.length > limits.idLength)
+      return { code: REFUSED.id, text: `its client id has more than ${limits.idLength} characters` }
+    if (hello.id === '' && !hello.isClean && hello.version < 5)
+      return { code: REFUSED.id, text: 'it wants a lasting session, and has no client id' }
+    const id = hello.id === '' ? `auto-${randomUUID()}` : hello.id
+    if (users !== undefined) {
+      if (name === undefined) return { code: REFUSED.rights, text: 'it has sent no user name and password' }
+      const isWanted = (): boolean => device.state !== 'ended' && !device.wire.isExhausted
+      const origin = device.address.replace(/:\d+$/, '')
+      const found = await users.check(name, password ?? Buffer.alloc(0), { origin, isWanted })
+      if (typeof found === 'string') return { code: REFUSED.password, text: found }
+      device.user = users.get(name, id) ?? found
+    }
+    if (hello.id === '') device.hello = { ...hello, id }
+    const text = this.checkWill(hello, device.user)
+    return text === undefined ? undefined : { code: REFUSED.rights, text }
+  }
+
+  checkWill({ will }: Hello, user: Rights | undefined): string | undefined {
+    if (will === undefined) return undefined
+    const fault = this.#topicFault(will.topic, user)
+    return fault && `it may not have a will on ${quoted(will.topic)}: ${fault}`
+  }
+
+  checkPublish(topic: string, user: Rights | undefined): string | undefined {
+    const fault = this.#topicFault(topic, user)
+    return fault && `it may not publish on ${quoted(topic)}: ${fault}`
+  }
+
+  checkSubscribe(filter: string, user: Rights | undefined): string | undefined {
+    const fault = this.#filterFault(filter, user)
+    return fault && `it may not subscribe to ${quoted(filter)}: ${fault}`
+  }
+
+  /** By the rights of this moment. Each message and each retained value must pass here. */
+  mayRead(client: Client, topic: string): boolean {
+    const { users } = this.#settings
+    return users === undefined || (users.of(client)?.subscribe.some((each) => covers(each, topic)) ?? false)
+  }
+
+  /** The subscriptions whose sessions may read the topic. */
+  readers<T extends { readonly session: Client }>(matches: readonly T[], topic: string): readonly T[] {
+    if (this.#settings.users === undefined) return matches
+    return matches.filter(({ session }) => this.mayRead(session, topic))
+  }
+
+  /** The checks for a client that has no connection here. */
+  checkUser(client: Client): string | undefined {
+    const { users } = this.#settings
+    return users === undefined || users.of(client) !== undefined ? undefined : 'its user was removed'
+  }
+
+  checkFilterOf(client: Client, filter: string): string | undefined {
+    return this.checkUser(client) ?? this.checkSubscribe(filter, this.#settings.users?.of(client))
+  }
+
+  checkWillOf(client: Client, topic: string): string | undefined {
+    return this.checkUser(client) ?? this.#topicFault(topic, this.#settings.users?.of(client))
+  }
+
+  #topicFault(topic: string, user: Rights | undefined): string | undefined {
+    const { topics } = this.#settings
+    const fault = hasBadCharacters(topic) ? BAD_CHARACTERS : topicFault(topic)
+    if (fault !== undefined) return fault
+    if (!covers(topics, topic)) return `this endpoint has only the topics "${topics}"`
+    if (user === undefined || user.publish.some((allowed) => covers(allowed, topic))) return undefined
+    return `no "publish" filter of the user ${quoted(user.name)} allows it`
+  }
+
+  #filterFault(filter: string, user: Rights | undefined): string | undefined {
+    const { topics } = this.#settings
+    // Tools subscribe to the statistics of a broker unasked, and give up at a refusal. Nothing comes there.
+    const isSystem = /^\$SYS(\/|$)/.test(filter)
+    const fault = hasBadCharacters(filter) ? BAD_CHARACTERS : filterFault(isSystem ? filter.slice(1) : filter)
+    if (fault !== undefined || isSystem) return fault
+    if (!overlaps(topics, filter)) return `this endpoint has only the topics "${topics}"`
+    if (user === undefined || user.subscribe.some((allowed) => overlaps(allowed, filter))) return undefined
+    return `no "subscribe" filter of the user ${quoted(user.name)} allows a part of it`
+  }
+}

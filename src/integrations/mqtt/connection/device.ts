@@ -1,0 +1,148 @@
+/**
+ * One connection of a device: what it has said in CONNECT, and its deadlines.
+ */
+
+import type { Duplex } from 'node:stream'
+import type { Rights } from '../auth/users-file.ts'
+import { disconnection, REASON } from '../codec/packets.ts'
+import { Wire } from '../codec/wire.ts'
+import { type Limits, TICK_MS } from '../limits.ts'
+import type { Session, Terms } from '../session/session.ts'
+import { Intake, type IntakeParts, type Mesh, type Publication } from './intake.ts'
+
+/** What CONNECT says, without the password. */
+export interface Hello extends Terms {
+  readonly id: string
+  /** Whether a former session ends. */
+  readonly isClean: boolean
+  /** How long the new one outlasts the connection. */
+  readonly expiryMs: number
+  readonly keepAliveMs: number
+  readonly will: Publication | undefined
+  readonly willDelayMs: number
+}
+
+export interface DeviceParts {
+  readonly mesh: Mesh
+  readonly limits: Limits
+  readonly excuses: IntakeParts['excuses']
+  readonly saveAgain: IntakeParts['saveAgain']
+  /** Must end the connection. */
+  onFault(device: Device, text: string, reason?: number): void
+  onRefused(device: Device, text: string): void
+  waking(): Promise<void> | undefined
+}
+
+let lastSerial = 0
+
+export class Device {
+  /** Tells the connections of one client id apart. */
+  readonly serial = ++lastSerial
+  readonly address: string
+  readonly wire: Wire
+  readonly intake: Intake
+  /** A `stranger` becomes `greeting` when it has its client id at this node, and `connected` with CONNACK. */
+  state: 'stranger' | 'greeting' | 'connected' | 'ended' = 'stranger'
+  hello: Hello | undefined
+  /** Undefined without a users file. */
+  user: Rights | undefined
+  session: Session | undefined
+  /** When it got its client id. */
+  since = 0
+  /** The last topic on which it was allowed to publish. */
+  allowedTopic: string | undefined
+  readonly #parts: DeviceParts
+  #ageMs = 0
+  #quietMs = 0
+
+  constructor(socket: Duplex, address: string, parts: DeviceParts) {
+    const { mesh, limits, waking, excuses, saveAgain } = parts
+    const onFault = (text: string, reason?: number): void => parts.onFault(this, text, reason)
+    this.address = address
+    this.#parts = parts
+    this.wire = new Wire(socket, { onFault, onRoom: () => this.#pump(), waking }, limits)
+    this.intake = new Intake({
+      mesh,
+      wire: this.wire,
+      maxBytes: limits.unconfirmedBytes,
+      excuses,
+      saveAgain,
+      onFault,
+      hasReasons: () => this.hello?.version === 5,
+      onRefused: (text) => parts.onRefused(this, text),
+    })
+  }
+
+  get limits(): Limits {
+    return this.#parts.limits
+  }
+
+  get id(): string {
+    return this.hello?.id ?? ''
+  }
+
+  /** Whether something is in flight that will probably arrive soon. */
+  get isBusy(): boolean {
+    const { session, intake } = this
+    if (intake.owesAcknowledgements) return true
+    return session !== undefined && session.bytes > 0 && session.stalledMs <= this.#parts.limits.paceMs
+  }
+
+  /**
+   * Does something when the messages that the device has sent so far have come back from the mesh, and reads
+   * nothing until then. So a subscription finds the values that were retained just before it.
+   */
+  afterItsMessages(action: () => void): void {
+    if (this.intake.isIdle) {
+      action()
+      return
+    }
+    this.wire.pause()
+    this.intake.onIdle = () =>
+      setImmediate(() => {
+        action()
+        this.wire.resume()
+      })
+  }
+
+  /** Only MQTT 5 has a packet for this. */
+  announceEnd(reason: number): void {
+    if (this.state === 'connected' && this.hello?.version === 5) this.wire.write(disconnection(reason))
+  }
+
+  tick(): void {
+    const { wire, session } = this
+    this.#ageMs += TICK_MS
+    // While we do not read, its pings and acknowledgements cannot arrive.
+    this.#quietMs = wire.wasHeard || wire.isHeld ? 0 : this.#quietMs + TICK_MS
+    wire.wasHeard = false
+    if (this.state === 'connected') session?.tick()
+    const fault = this.#overdue()
+    if (fault !== undefined)
+      this.#parts.onFault(this, fault, this.#isSilent() ? REASON.keepAliveTimeout : undefined)
+  }
+
+  /** MQTT 3.1.1, 3.1.2.10. */
+  #isSilent(): boolean {
+    const keepAliveMs = this.hello?.keepAliveMs ?? 0
+    return keepAliveMs > 0 && this.#quietMs >= keepAliveMs * 1.5
+  }
+
+  #pump(): void {
+    if (this.state === 'connected') this.session?.pump()
+  }
+
+  #overdue(): string | undefined {
+    const { connectMs, admissionMs, stalledMs } = this.#parts.limits
+    const { hello, session } = this
+    if (hello === undefined)
+      return this.#ageMs > connectMs ? `it has sent no CONNECT within ${connectMs / 1000} s` : undefined
+    if (this.state !== 'connected')
+      return this.#ageMs > admissionMs ? 'too many passwords wait for their check' : undefined
+    if (this.#isSilent())
+      return `it has been silent for longer than its keep-alive of ${hello.keepAliveMs / 1000} s`
+    if (session !== undefined && session.waiting > 0 && session.stalledMs > stalledMs)
+      return `it does not read or acknowledge its messages, for ${stalledMs / 1000} s now`
+    return undefined
+  }
+}

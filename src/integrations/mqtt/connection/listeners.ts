@@ -1,0 +1,188 @@
+/**
+ * The listening sockets of an endpoint. Each connection leaves here as a stream of MQTT's bytes, after the
+ * handshakes of TLS and WebSocket, which have a deadline and a limit.
+ */
+
+import { once } from 'node:events'
+import type { IncomingMessage, RequestListener } from 'node:http'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { createServer as createTlsServer, Server as TlsServer } from 'node:tls'
+import { ZmqnetError } from '../../../errors.ts'
+import type { TlsFiles } from '../../socket-options.ts'
+import { followCertificate } from '../auth/certificate.ts'
+import type { Limits } from '../limits.ts'
+import { isLoopback, type Place, type Settings, urlOf } from '../options.ts'
+import { quoted } from '../reports.ts'
+import { loadWs } from './load.ts'
+
+/** The system finds devices that have vanished, also those that want no keep-alive of MQTT. */
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 }
+const SUBPROTOCOLS = ['mqtt', 'mqttv3.1']
+
+export interface Arrivals {
+  onSocket(socket: Duplex, address: string): void
+  onRefused(address: string, text: string): void
+  /** The files of TLS have changed. With a fault, the former ones stay. */
+  onCertificate(fault: string | undefined): void
+}
+
+export class Listeners {
+  readonly #settings: Settings & { readonly limits: Limits }
+  readonly #arrivals: Arrivals
+  readonly #servers: Server[] = []
+  /** The sockets in a handshake, the oldest first. TLS wraps them, so their addresses are the keys. */
+  readonly #shaking = new Map<string, { readonly socket: Socket; readonly timer: NodeJS.Timeout }>()
+  #unfollow: (() => void) | undefined
+
+  constructor(settings: Settings & { readonly limits: Limits }, arrivals: Arrivals) {
+    this.#settings = settings
+    this.#arrivals = arrivals
+  }
+
+  /** Resolves with the URLs. Throws ADDRESS_IN_USE or CONFIG. */
+  async open(): Promise<readonly string[]> {
+    const urls: string[] = []
+    for (const place of this.#settings.places) {
+      const server = await this.#serverFor(place)
+      this.#servers.push(server)
+      await listen(server, place, this.#settings.limits.strangers)
+      // The process may have no file descriptor left.
+      server.on('error', ({ message }) => this.#arrivals.onRefused(urlOf(place), message))
+      urls.push(urlOf({ ...place, port: (server.address() as AddressInfo).port }))
+    }
+    this.#followCertificate()
+    return urls
+  }
+
+  close(): void {
+    this.#unfollow?.()
+    for (const server of this.#servers.splice(0)) server.close()
+    for (const { socket } of this.#shaking.values()) socket.destroy()
+  }
+
+  /** Connections that are open keep their certificate. */
+  #followCertificate(): void {
+    const { tls, tlsPaths } = this.#settings
+    if (this.#servers.length === 0 || Object.keys(tlsPaths).length === 0) return
+    this.#unfollow = followCertificate(tls as TlsFiles, tlsPaths, {
+      onRenewed: (files) => {
+        for (const server of this.#servers) if (server instanceof TlsServer) server.setSecureContext(files)
+        this.#arrivals.onCertificate(undefined)
+      },
+      onFault: (fault) => this.#arrivals.onCertificate(fault),
+    })
+  }
+
+  async #serverFor({ scheme }: Place): Promise<Server> {
+    const accept = (socket: Socket): void => this.#accept(socket, socket)
+    const options = { ...SOCKET_OPTIONS, allowHalfOpen: true }
+    if (scheme === 'mqtt') return createServer(options, accept)
+    const server =
+      scheme === 'mqtts'
+        ? createTlsServer({ ...SOCKET_OPTIONS, ...this.#settings.tls }, accept)
+        : await this.#webServer(scheme === 'wss')
+    server.on('connection', (socket: Socket) => this.#watch(socket))
+    server.on('tlsClientError', (error: NodeJS.ErrnoException & { reason?: string }, socket: Socket) => {
+      const { authorizationError } = socket as { authorizationError?: unknown }
+      if (error.code === 'ECONNRESET' && !authorizationError) return
+      const why = authorizationError ?? error.reason ?? error.message
+      this.#arrivals.onRefused(addressOf(socket), `its TLS handshake failed: ${why}`)
+    })
+    return server
+  }
+
+  async #webServer(hasTls: boolean): Promise<Server> {
+    const { WebSocketServer, createWebSocketStream } = await loadWs()
+    const { tls, limits } = this.#settings
+    const sockets = new WebSocketServer({
+      noServer: true,
+      clientTracking: false,
+      maxPayload: limits.packetBytes + 5,
+      handleProtocols: (offered) => SUBPROTOCOLS.find((name) => offered.has(name)) ?? false,
+    })
+    const explain: RequestListener = (_request, response) => {
+      response.writeHead(426, { 'content-type': 'text/plain', upgrade: 'websocket', connection: 'close' })
+      response.end('This port speaks MQTT over WebSocket.\n')
+    }
+    const server = hasTls
+      ? (await import('node:https')).createServer({ ...SOCKET_OPTIONS, ...tls }, explain)
+      : (await import('node:http')).createServer(SOCKET_OPTIONS, explain)
+    return server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
+      const fault = this.#originFault(request)
+      if (fault === undefined)
+        return sockets.handleUpgrade(request, socket, head, (webSocket) => {
+          const stream = createWebSocketStream(webSocket)
+          // The stream of ws does not end its own half.
+          this.#accept(
+            stream.once('end', () => stream.destroy()),
+            socket,
+          )
+        })
+      this.#arrivals.onRefused(addressOf(socket), fault)
+      socket.on('error', () => {}).end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n')
+    })
+  }
+
+  /** A browser lets the pages of any site connect to loopback, and only tells where they come from. */
+  #originFault({ headers: { origin } }: IncomingMessage): string | undefined {
+    const { users, anonymous } = this.#settings
+    if (origin === undefined || users !== undefined || anonymous) return undefined
+    if (URL.canParse(origin) && isLoopback(new URL(origin).hostname)) return undefined
+    return `it is a web page of ${quoted(origin)}; pages of other hosts need "users", or anonymous: true`
+  }
+
+  #accept(stream: Duplex, socket: Socket): void {
+    this.#forget(keyOf(socket))
+    this.#arrivals.onSocket(stream, addressOf(socket))
+  }
+
+  #watch(socket: Socket): void {
+    const { connectMs, strangers } = this.#settings.limits
+    const key = keyOf(socket)
+    const timer = setTimeout(() => this.#end(key, `its handshake took over ${connectMs / 1000} s`), connectMs)
+    this.#forget(key)
+    this.#shaking.set(key, { socket, timer })
+    socket.once('close', () => this.#shaking.get(key)?.socket === socket && this.#forget(key))
+    if (this.#shaking.size <= strangers) return
+    const [oldest] = this.#shaking.keys()
+    this.#end(oldest as string, `more than ${strangers} connections wait to be accepted`)
+  }
+
+  #end(key: string, text: string): void {
+    const socket = this.#shaking.get(key)?.socket
+    if (socket === undefined) return
+    this.#arrivals.onRefused(addressOf(socket), text)
+    this.#forget(key)
+    socket.destroy()
+  }
+
+  #forget(key: string): void {
+    clearTimeout(this.#shaking.get(key)?.timer)
+    this.#shaking.delete(key)
+  }
+}
+
+function addressOf({ remoteAddress = 'unknown', remotePort = 0 }: Socket): string {
+  return `${remoteAddress.includes(':') ? `[${remoteAddress}]` : remoteAddress}:${remotePort}`
+}
+
+function keyOf(socket: Socket): string {
+  return `${addressOf(socket)} ${socket.localAddress} ${socket.localPort}`
+}
+
+async function listen(server: Server, place: Place, backlog: number): Promise<void> {
+  try {
+    server.listen({ host: place.host, port: place.port, backlog })
+    await once(server, 'listening')
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException
+    const isTaken = code === 'EADDRINUSE'
+    const why = isTaken ? 'the port is in use, perhaps by a broker; choose another one' : message
+    throw new ZmqnetError({
+      code: isTaken ? 'ADDRESS_IN_USE' : 'CONFIG',
+      message: `Cannot serve MQTT at ${urlOf(place)}: ${why}`,
+      cause,
+    })
+  }
+}

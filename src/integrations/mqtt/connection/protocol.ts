@@ -1,0 +1,234 @@
+/**
+ * The conversation with one device: it hands each packet to the endpoint, and writes the answer.
+ * docs/decisions/024-mqtt-packet.md says why no broker library does this.
+ */
+
+import type * as MqttPacket from 'mqtt-packet'
+import { Decoder, UNKNOWN_VERSION } from '../codec/decoder.ts'
+import { acknowledgement, PINGRESP, PUBCOMP, PUBREL, REASON } from '../codec/packets.ts'
+import { HAS_ALIAS } from '../codec/properties.ts'
+import type { Session, SubscriptionOptions } from '../session/session.ts'
+import type { Device, Hello } from './device.ts'
+import type { Publication } from './intake.ts'
+
+/** The return codes of CONNACK. */
+export const REFUSED = { version: 1, id: 2, unavailable: 3, password: 4, rights: 5 } as const
+/** The same in MQTT 5. */
+const CONNACK_REASONS = [0, 0x84, 0x85, 0x88, 0x86, 0x87]
+/** When a subscription gets the retained values (MQTT 5, 3.8.3.1). */
+const ALWAYS = 0
+const IF_NEW = 1
+/** A broker that bridges in has its will here. No device could read it. */
+const BRIDGE_STATE = '$SYS/broker/connection/'
+
+export type Verdict = { readonly isPresent: boolean } | { readonly code: number; readonly text: string }
+
+export interface Credentials {
+  readonly name: string | undefined
+  readonly password: Buffer | undefined
+}
+
+/** What the endpoint does for the packets of a device. */
+export interface Conduct {
+  admit(device: Device, credentials: Credentials): Promise<Verdict>
+  /** CONNACK is sent. */
+  ready(device: Device): void
+  publish(device: Device, message: Publication): void
+  /** Returns the reason code of a refusal. */
+  subscribe(device: Device, filter: string, options: SubscriptionOptions): number | undefined
+  /** SUBACK is sent. */
+  subscribed(device: Device, filter: string): void
+  unsubscribe(device: Device, filter: string): void
+  /** Reports why it is refused. CONNACK follows. */
+  refuse(device: Device, text: string): void
+  /** Ends the connection, and reports why. */
+  fault(device: Device, text: string, reason?: number): void
+  /** The connection has ended. It is not broken after a DISCONNECT without a reason. */
+  gone(device: Device, isBroken: boolean): void
+}
+
+export type Codec = Pick<typeof MqttPacket, 'parser' | 'generate'>
+
+type Acknowledgement = MqttPacket.IPubackPacket | MqttPacket.IPubrecPacket | MqttPacket.IPubcompPacket
+
+export class Conversation {
+  readonly #device: Device
+  readonly #conduct: Conduct
+  readonly #codec: Codec
+  readonly #decoder: Decoder
+
+  constructor(device: Device, conduct: Conduct, codec: Codec) {
+    this.#device = device
+    this.#conduct = conduct
+    this.#codec = codec
+    this.#decoder = new Decoder(codec.parser())
+  }
+
+  onPacket(bytes: Buffer): void {
+    const packet = this.#decoder.decode(bytes)
+    const { session } = this.#device
+    if (packet === UNKNOWN_VERSION) this.#refuse(REFUSED.version, 'it speaks an unknown version of MQTT')
+    else if (typeof packet === 'string')
+      this.#malformed(packet, packet === HAS_ALIAS ? REASON.topicAliasInvalid : REASON.malformed)
+    else if (packet.cmd === 'connect') void this.#connect(packet)
+    else if (session !== undefined) this.#follow(packet, session)
+  }
+
+  onEnd(): void {
+    this.#conduct.gone(this.#device, true)
+  }
+
+  #follow(packet: MqttPacket.Packet, session: Session): void {
+    const device = this.#device
+    const id = packet.messageId as number
+    switch (packet.cmd) {
+      case 'publish':
+        this.#conduct.publish(device, packet as Publication)
+        break
+      case 'puback':
+      case 'pubrec':
+      case 'pubcomp':
+        this.#acknowledged(packet, session)
+        break
+      case 'pubrel':
+        device.wire.write(acknowledgement(PUBCOMP, id, this.#unless(session.unreleased.delete(id))))
+        break
+      case 'subscribe':
+        device.afterItsMessages(() => this.#subscribe(packet, session))
+        break
+      case 'unsubscribe':
+        this.#unsubscribe(packet, session)
+        break
+      case 'pingreq':
+        device.wire.write(PINGRESP)
+        break
+      case 'disconnect':
+        this.#disconnect(packet, session)
+        break
+      default:
+        this.#malformed(`${packet.cmd.toUpperCase()} is not expected`)
+    }
+  }
+
+  async #connect(packet: MqttPacket.IConnectPacket): Promise<void> {
+    const device = this.#device
+    device.wire.pause()
+    const hello = helloOf(packet, device.limits.sessionMs)
+    device.hello = hello
+    if (packet.properties?.authenticationMethod !== undefined) {
+      this.#refuse(REASON.badAuthenticationMethod, 'it wants extended authentication; give it a password')
+      return
+    }
+    const verdict = await this.#conduct
+      .admit(device, { name: packet.username, password: packet.password })
+      .catch((error: Error) => ({ code: REFUSED.unavailable, text: error.message }))
+    if ('code' in verdict) {
+      this.#refuse(verdict.code, verdict.text)
+      return
+    }
+    // MQTT 3.1 has no such flag.
+    const sessionPresent = verdict.isPresent && hello.version > 3
+    const isShortened = hello.expiryMs < (packet.properties?.sessionExpiryInterval ?? 0) * 1000
+    const properties = {
+      maximumPacketSize: device.limits.packetBytes,
+      sharedSubscriptionAvailable: false,
+      ...(hello.id === '' && { assignedClientIdentifier: device.id }),
+      ...(isShortened && { sessionExpiryInterval: Math.floor(hello.expiryMs / 1000) }),
+    }
+    this.#write({ cmd: 'connack', returnCode: 0, reasonCode: 0, sessionPresent, properties })
+    this.#conduct.ready(device)
+  }
+
+  #refuse(code: number, text: string): void {
+    this.#conduct.refuse(this.#device, text)
+    this.#write({
+      cmd: 'connack',
+      returnCode: code,
+      reasonCode: CONNACK_REASONS[code] ?? code,
+      sessionPresent: false,
+    })
+    this.#device.wire.close()
+  }
+
+  #acknowledged({ cmd, messageId: id = 0, reasonCode = 0 }: Acknowledgement, session: Session): void {
+    const awaited = session.awaited(id)
+    // PUBREC may come again when PUBREL was lost.
+    if (awaited !== undefined && awaited !== cmd && !(cmd === 'pubrec' && awaited === 'pubcomp'))
+      this.#malformed(`it is ${cmd.toUpperCase()} in place of ${awaited.toUpperCase()}`)
+    else if (cmd === 'pubrec' && reasonCode < REASON.unspecified) {
+      session.received(id)
+      this.#device.wire.write(acknowledgement(PUBREL, id, this.#unless(awaited !== undefined)))
+    } else session.acknowledged(id)
+  }
+
+  #subscribe(
+    { subscriptions, messageId = 0, properties }: MqttPacket.ISubscribePacket,
+    session: Session,
+  ): void {
+    const [device, conduct] = [this.#device, this.#conduct]
+    const ids = properties?.subscriptionIdentifier === undefined ? [] : [properties.subscriptionIdentifier]
+    const withValues: string[] = []
+    const granted = subscriptions.map(({ topic, qos, nl = false, rap = false, rh = ALWAYS }) => {
+      const wantsValues = rh === ALWAYS || (rh === IF_NEW && !session.subscriptions.has(topic))
+      const reason = conduct.subscribe(device, topic, { qos, noLocal: nl, keepsRetain: rap, ids })
+      if (reason !== undefined) return this.#version === 5 ? reason : REASON.unspecified
+      if (wantsValues) withValues.push(topic)
+      return qos
+    })
+    this.#write({ cmd: 'suback', messageId, granted })
+    for (const filter of withValues) conduct.subscribed(device, filter)
+  }
+
+  #unsubscribe({ unsubscriptions, messageId = 0 }: MqttPacket.IUnsubscribePacket, session: Session): void {
+    const granted = unsubscriptions.map((filter) => {
+      const reason = session.subscriptions.has(filter) ? 0 : REASON.noSubscription
+      this.#conduct.unsubscribe(this.#device, filter)
+      return reason
+    })
+    this.#write({ cmd: 'unsuback', messageId, granted })
+  }
+
+  #disconnect({ reasonCode = 0, properties }: MqttPacket.IDisconnectPacket, session: Session): void {
+    const seconds = properties?.sessionExpiryInterval
+    if (seconds && session.isClean) {
+      this.#malformed('DISCONNECT cannot prolong a session that ends with its connection')
+      return
+    }
+    if (seconds !== undefined) session.expiryMs = Math.min(seconds * 1000, this.#device.limits.sessionMs)
+    this.#conduct.gone(this.#device, reasonCode !== 0)
+  }
+
+  get #version(): number {
+    return this.#device.hello?.version ?? 4
+  }
+
+  /** The reason code for an acknowledgement, unless its id is known. */
+  #unless(isKnown: boolean): number | undefined {
+    return isKnown || this.#version < 5 ? undefined : REASON.unknownPacketId
+  }
+
+  #malformed(text: string, reason: number = REASON.protocolError): void {
+    this.#conduct.fault(this.#device, `a packet is malformed or not allowed: ${text}`, reason)
+  }
+
+  #write(packet: MqttPacket.Packet): void {
+    this.#device.wire.write(this.#codec.generate(packet, { protocolVersion: this.#version }))
+  }
+}
+
+function helloOf(packet: MqttPacket.IConnectPacket, maxSessionMs: number): Hello {
+  const { clientId: id, protocolVersion: version = 4, clean = true, keepalive = 0, properties = {} } = packet
+  const will = packet.will?.topic.startsWith(BRIDGE_STATE) ? undefined : packet.will
+  const { sessionExpiryInterval = version === 5 || clean ? 0 : Number.POSITIVE_INFINITY } = properties
+  return {
+    id,
+    version,
+    isClean: clean,
+    expiryMs: Math.min(sessionExpiryInterval * 1000, maxSessionMs),
+    keepAliveMs: keepalive * 1000,
+    will: will as Publication | undefined,
+    willDelayMs: (will?.properties?.willDelayInterval ?? 0) * 1000,
+    maxInFlight: properties.receiveMaximum ?? Number.POSITIVE_INFINITY,
+    maxPacketBytes: properties.maximumPacketSize ?? Number.POSITIVE_INFINITY,
+  }
+}

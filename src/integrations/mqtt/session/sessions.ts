@@ -1,0 +1,242 @@
+/**
+ * The sessions of an endpoint. It finds those that want a message (Q1), and keeps their number and their
+ * queues within the limits.
+ */
+
+import { randomBytes } from 'node:crypto'
+import type { Message, Qos } from '../codec/message.ts'
+import { Filters } from '../filters.ts'
+import { type Limits, TICK_MS } from '../limits.ts'
+import { Session, type Shared, type Subscription, type SubscriptionOptions } from './session.ts'
+
+export interface SessionsParts {
+  readonly limits: Limits
+  readonly counts: Shared['counts']
+  onDropped(id: string, count: number, why: string): void
+  /** The queue of a connected device is full, and it reads nothing or would lose more than QoS 0. */
+  onOverflow(session: Session): void
+}
+
+/** The matching subscriptions of one session, as one. */
+interface Target extends Subscription {
+  readonly parts?: readonly Subscription[]
+}
+
+/** The endpoint waits for a device until its queue has shrunk to `bytes`. */
+interface Wait {
+  readonly bytes: number
+  leftMs: number
+  readonly resolve: () => void
+}
+
+export class Sessions {
+  readonly #parts: SessionsParts
+  readonly #shared: Shared
+  readonly #all = new Map<string, Session>()
+  /** In the order in which they left. */
+  readonly #absent = new Set<Session>()
+  readonly #filters = new Filters<Subscription>()
+  /** Of each answer of the filters, one target for each session. */
+  readonly #targets = new WeakMap<readonly Subscription[], readonly Target[]>()
+  #subscriptions = 0
+  #lastName = 0
+  readonly #waits = new Map<Session, Wait>()
+  /** Nobody waits for these until they have caught up. */
+  readonly #slow = new Set<Session>()
+  /** What the limits have dropped since the last tick. */
+  readonly #overflows = new Map<string, number>()
+
+  constructor(parts: SessionsParts) {
+    this.#parts = parts
+    this.#shared = { limits: parts.limits, counts: parts.counts, queuedBytes: 0, onDropped: parts.onDropped }
+  }
+
+  get(id: string): Session | undefined {
+    return this.#all.get(id)
+  }
+
+  values(): Iterable<Session> {
+    return this.#all.values()
+  }
+
+  /** The session for a new connection: the former one, or a new one. */
+  open(wish: Pick<Session, 'id' | 'user'> & { readonly isClean: boolean }): {
+    session: Session
+    isPresent: boolean
+  } {
+    const known = this.#all.get(wish.id)
+    if (known !== undefined && known.user === wish.user && !wish.isClean) {
+      this.#absent.delete(known)
+      return { session: known, isPresent: true }
+    }
+    if (known !== undefined) this.end(known, known.user === wish.user ? undefined : 'another user has its id')
+    const session = new Session(this.#shared, wish)
+    this.#all.set(wish.id, session)
+    return { session, isPresent: false }
+  }
+
+  /** Its connection has ended. */
+  leave(session: Session, now: number): void {
+    session.outlet = undefined
+    session.leftAt = now
+    this.#endWait(session)
+    this.#slow.delete(session)
+    if (this.#all.get(session.id) !== session) return
+    if (session.isClean) {
+      this.end(session, undefined)
+      return
+    }
+    const { absentSessions } = this.#parts.limits
+    if (this.#absent.add(session).size <= absentSessions) return
+    const [oldest] = this.#absent
+    this.end(oldest as Session, `more than ${absentSessions} devices are away`)
+  }
+
+  /** Without a reason, the device has asked for it. */
+  end(session: Session, why: string | undefined): void {
+    for (const filter of session.subscriptions.keys()) this.unsubscribe(session, filter)
+    const unsent = session.clear()
+    this.#all.delete(session.id)
+    this.#absent.delete(session)
+    if (why !== undefined) this.#parts.onDropped(session.id, unsent, `its session has ended, because ${why}`)
+  }
+
+  /** Its device has another session elsewhere. That is a loss only when messages wait. */
+  abandon(session: Session, why: string): void {
+    if (this.#all.get(session.id) === session) this.end(session, session.waiting > 0 ? why : undefined)
+  }
+
+  /** Drops the messages that its user may not read. */
+  screen(session: Session, mayRead: (topic: string) => boolean): void {
+    const count = session.keepOnly(({ topic }) => mayRead(topic))
+    if (count > 0) this.#parts.onDropped(session.id, count, 'its user may no longer read them')
+    session.pump()
+  }
+
+  /** Returns why it is refused. */
+  subscribe(session: Session, filter: string, options: SubscriptionOptions): string | undefined {
+    const { allSubscriptions } = this.#parts.limits
+    this.unsubscribe(session, filter)
+    if (this.#subscriptions >= allSubscriptions) return `this node has ${allSubscriptions} subscriptions`
+    this.#lastName += 1
+    const subscription = { name: this.#lastName.toString(36), session, ...options }
+    if (options.noLocal) session.mark ??= randomBytes(9).toString('base64url')
+    session.subscriptions.set(filter, subscription)
+    this.#filters.add(filter, subscription)
+    this.#subscriptions += 1
+    return undefined
+  }
+
+  unsubscribe(session: Session, filter: string): void {
+    const subscription = session.subscriptions.get(filter)
+    if (subscription === undefined) return
+    session.subscriptions.delete(filter)
+    this.#filters.delete(filter, subscription)
+    this.#subscriptions -= 1
+  }
+
+  /** Who gets the messages of a topic. */
+  match(topic: string): readonly Target[] {
+    const all = this.#filters.match(topic)
+    if (all.length < 2) return all
+    let targets = this.#targets.get(all)
+    if (targets === undefined) {
+      const bySession = new Map(all.map(({ session }): [Session, Subscription[]] => [session, []]))
+      for (const each of all) bySession.get(each.session)?.push(each)
+      targets = Array.from(bySession.values(), (parts) => merged(parts) as Target)
+      this.#targets.set(all, targets)
+    }
+    return targets
+  }
+
+  /** Returns a promise when the next message should wait for a device. */
+  deliver(message: Message, targets: readonly Target[]): Promise<unknown> | undefined {
+    let waits: Promise<void>[] | undefined
+    for (const target of targets) {
+      const isOwn = message.sender !== undefined && message.sender === target.session.mark
+      const wanted = isOwn ? merged((target.parts ?? [target]).filter(({ noLocal }) => !noLocal)) : target
+      if (wanted === undefined) continue
+      const { session, qos: most, keepsRetain, ids } = wanted
+      const qos = most < message.qos ? most : message.qos
+      if (qos === 0 && session.outlet === undefined) continue
+      session.offer({ message, qos, retain: message.isOld || (keepsRetain && message.isRetained), ids })
+      if (session.waiting === 0) continue
+      this.trim(session)
+      const wait = this.#waitFor(session)
+      if (wait === undefined) continue
+      waits ??= []
+      waits.push(wait)
+    }
+    return waits && Promise.all(waits)
+  }
+
+  /** Drops the oldest messages of a queue that is too long. */
+  trim(session: Session): void {
+    const { queueBytes, allQueuesBytes, smallQueueBytes, paceMs } = this.#parts.limits
+    // Devices that are away must leave room for the connected ones.
+    const allBytes = session.outlet === undefined ? allQueuesBytes / 2 : allQueuesBytes
+    const limit = (): number => (this.#shared.queuedBytes > allBytes ? smallQueueBytes : queueBytes)
+    while (session.waiting > 0 && session.bytes > limit()) {
+      if (session.outlet !== undefined && (session.oldestQos !== 0 || session.stalledMs > paceMs)) {
+        this.#parts.onOverflow(session)
+        if (session.waiting === 0) return
+      }
+      session.dropOldest()
+      this.#overflows.set(session.id, (this.#overflows.get(session.id) ?? 0) + 1)
+    }
+  }
+
+  tick(now: number): void {
+    const { limits } = this.#parts
+    for (const [session, wait] of this.#waits) {
+      wait.leftMs -= TICK_MS
+      if (wait.leftMs >= 0) continue
+      this.#slow.add(session)
+      this.#endWait(session)
+    }
+    for (const session of this.#slow) if (session.bytes < limits.queueBytes / 4) this.#slow.delete(session)
+    for (const session of this.#absent) {
+      if (now - session.leftAt < session.expiryMs) continue
+      const isAsWished = session.expiryMs < limits.sessionMs && session.waiting === 0
+      this.end(session, isAsWished ? undefined : 'the device has been away for too long')
+    }
+    this.reportOverflows()
+  }
+
+  reportOverflows(): void {
+    for (const [id, count] of this.#overflows) this.#parts.onDropped(id, count, 'its queue is full')
+    this.#overflows.clear()
+  }
+
+  #waitFor(session: Session): Promise<void> | undefined {
+    const { queueBytes, paceBytes, paceMs } = this.#parts.limits
+    if (session.bytes < queueBytes / 2 || session.outlet === undefined) return undefined
+    if (session.stalledMs > paceMs || this.#slow.has(session) || this.#waits.has(session)) return undefined
+    return new Promise((resolve) => {
+      const wait = { bytes: session.bytes - paceBytes, leftMs: paceMs, resolve }
+      this.#waits.set(session, wait)
+      session.onProgress = () => {
+        if (session.bytes <= Math.min(wait.bytes, queueBytes / 2)) this.#endWait(session)
+      }
+    })
+  }
+
+  #endWait(session: Session): void {
+    session.onProgress = undefined
+    this.#waits.get(session)?.resolve()
+    this.#waits.delete(session)
+  }
+}
+
+function merged(parts: readonly Subscription[]): Target | undefined {
+  if (parts.length < 2) return parts[0]
+  const qos = parts.reduce<number>((most, each) => Math.max(most, each.qos), 0) as Qos
+  const ids = parts.flatMap((each) => each.ids)
+  return {
+    ...(parts[0] as Subscription),
+    qos,
+    ids,
+    keepsRetain: parts.some((each) => each.keepsRetain),
+    parts,
+  }
+}

@@ -1,0 +1,323 @@
+/** Sessions and wills that move between endpoints (Q8): with their device, and in a planned stop. */
+
+import test from 'ava'
+import { connect } from 'mqtt'
+import { MESSAGES } from '../../../../src/features/topics/messages.ts'
+import { WILLS } from '../../../../src/features/topics/wills/messages.ts'
+import { ZmqnetError } from '../../../../src/index.ts'
+import { hashPassword } from '../../../../src/integrations/mqtt/auth/passwords.ts'
+import { HANDOVER } from '../../../../src/integrations/mqtt/cluster/handover/pages.ts'
+import { hostOf } from '../../../../src/node/host.ts'
+import { HANGS_MS, peersOf, startNode, until } from '../../../support/mesh.ts'
+import {
+  device,
+  endpointProcess,
+  hello,
+  knowsEndpoints,
+  packet,
+  Raw,
+  serve,
+  serveAll,
+  subscriber,
+  twoEndpoints,
+  willOf,
+} from '../endpoint-scene.ts'
+
+const VALVE = { clientId: 'valve', clean: false }
+const hex = (...packets) => Buffer.concat(packets).toString('hex')
+
+async function nodesOf(t, names = ['alpha', 'bravo', 'charlie']) {
+  const peers = await peersOf(names)
+  const nodes = await Promise.all(names.map((name) => startNode(t, { name, peers })))
+  await Promise.all(nodes.map((node) => node.ready(HANGS_MS)))
+  return nodes
+}
+
+async function sleeper(t, at, options = {}) {
+  await (await subscriber(t, at, { ...VALVE, ...options })).client.endAsync()
+  await until(() => at.counts().devices === 0, 'it has left')
+}
+
+/** It listens before CONNACK, which the queue follows at once. */
+async function wake(t, { urls: [url] }, options = {}) {
+  const client = connect(url, { reconnectPeriod: 0, ...VALVE, ...options })
+  t.teardown(() => client.end(true))
+  const packets = []
+  client.on('error', () => {}).on('message', (_topic, _payload, each) => packets.push(each))
+  const { sessionPresent } = await new Promise((resolve) => client.once('connect', resolve))
+  const upTo = async (last) => {
+    await until(() => packets.some(({ payload }) => `${payload}` === last), `"${last}" has come`)
+    return packets.map(({ payload }) => `${payload}`)
+  }
+  return { client, packets, upTo, isPresent: sessionPresent }
+}
+
+/** `around` gets the step of each page that the node sends, and a function that sends it. */
+function aroundPages({ node }, around) {
+  const host = hostOf(node)
+  const call = host.call.bind(host)
+  host.call = (verb, body, options) =>
+    verb === HANDOVER ? around(body.step, () => call(verb, body, options)) : call(verb, body, options)
+}
+
+/** The messages of a publisher reach this node only after the result is called. */
+function holdMessages(publisher, name) {
+  const host = hostOf(publisher)
+  const send = host.send.bind(host)
+  const { promise, resolve } = signal()
+  host.send = (verb, body, options) =>
+    verb === MESSAGES && options.to === name
+      ? promise.then(() => send(verb, body, options))
+      : send(verb, body, options)
+  return resolve
+}
+
+function signal() {
+  const made = {}
+  made.promise = new Promise((resolve) => {
+    made.resolve = resolve
+  })
+  return made
+}
+
+test('Q8: a session follows its device with its queue, the options of its filters, and the properties', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  const v5 = { protocolVersion: 5, properties: { sessionExpiryInterval: 600 } }
+  const first = await wake(t, alpha, v5)
+  await first.client.subscribeAsync('t', { qos: 2, nl: true, properties: { subscriptionIdentifier: 7 } })
+  await first.client.endAsync()
+  const headers = { 'mqtt-qos': '2', 'mqtt-user-a': 'b', 'mqtt-expiry': '500' }
+  await bravo.node.publish('t', 'waited', { headers, until: 'all' })
+  const moved = await wake(t, bravo, v5)
+  t.true(moved.isPresent)
+  await moved.client.publishAsync('t', 'own', { qos: 1 })
+  await alpha.node.publish('t', 'new')
+  t.deepEqual(await moved.upTo('new'), ['waited', 'new'])
+  const { qos, properties } = moved.packets[0]
+  t.like({ qos, ...properties }, { qos: 2, subscriptionIdentifier: 7, userProperties: { a: 'b' } })
+  t.true(properties.messageExpiryInterval > 400 && properties.messageExpiryInterval <= 500)
+  t.deepEqual([...alpha.reasons, ...bravo.reasons], [])
+})
+
+test('Q8: what is in flight keeps its ids in both directions, so QoS 2 comes once', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  const { got } = await subscriber(t, bravo, { filter: 'up' })
+  const lasting = hello('valve', { isClean: false })
+  const up = (flags) => packet(flags, 'up', [0, 9, 49])
+  const first = new Raw(t, alpha.port, lasting, packet(0x82, [0, 1], 't', [2]), up(0x34))
+  await Promise.all([first.has('9003'), first.has('50020009')])
+  for (const text of ['a', 'b']) await alpha.node.publish('t', text, { headers: { 'mqtt-qos': '2' } })
+  await first.has(hex(packet(0x34, 't', [0, 2, 98])))
+  first.send(packet(0x50, [0, 1]))
+  await first.has('62020001')
+  const second = new Raw(t, bravo.port, lasting, up(0x3c))
+  await second.has('50020009')
+  t.is(second.hex, `2002010062020001${hex(packet(0x3c, 't', [0, 2, 98]))}50020009`)
+  await bravo.node.publish('up', 'end')
+  t.deepEqual(await got(2), ['up 1 q1', 'up end q1'])
+})
+
+for (const [late, step] of [
+  ['alpha', 'listen'],
+  ['bravo', 'end'],
+])
+  test(`Q8: a message that reaches ${late} late is neither lost nor doubled in a move to bravo`, async (t) => {
+    const nodes = await nodesOf(t)
+    const [alpha, bravo] = await serveAll(nodes.slice(0, 2))
+    await sleeper(t, alpha, { qos: 2 })
+    await nodes[2].publish('t', 'early', { until: 'all' })
+    const release = holdMessages(nodes[2], late)
+    await nodes[2].publish('t', 'late', { until: 1 })
+    aroundPages(alpha, (each, send) => {
+      const reply = send()
+      // The taker has the last page when it has answered a later call.
+      const seen = step === 'end' ? alpha.node.call('zmqnet.echo', 0, { to: 'bravo' }).catch(() => {}) : reply
+      if (each === step) void seen.then(() => setImmediate(release))
+      return reply
+    })
+    const { upTo } = await wake(t, bravo)
+    await nodes[2].publish('t', 'end')
+    t.deepEqual(await upTo('end'), ['early', 'late', 'end'])
+  })
+
+test('Q8: a queue of many pages and the retained values of a new filter move in their order', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t, { limits: { inFlight: 1 } })
+  await alpha.node.publish('value', 'kept', { retain: true, until: 'all' })
+  const first = new Raw(t, alpha.port, hello('valve', { isClean: false }), packet(0x82, [0, 1], 't', [1]))
+  await first.has('9003')
+  const texts = ['first', ...Array.from({ length: 8 }, (_, index) => `${index}`.repeat(200_000))]
+  for (const text of texts) await alpha.node.publish('t', text, { until: 'all' })
+  first.send(packet(0x82, [0, 2], 'value', [1]))
+  await first.has('90030002')
+  const { upTo } = await wake(t, bravo)
+  await alpha.node.publish('t', 'end')
+  t.true((await upTo('end')).join() === [...texts, 'kept', 'end'].join())
+})
+
+test('Q8: the rights at the new node decide what a session keeps', async (t) => {
+  const hash = await hashPassword('secret')
+  const nodes = await nodesOf(t, ['alpha', 'bravo'])
+  const usersWith = (subscribe) => ({ version: 1, users: [{ name: 'u', hash, subscribe }] })
+  const alpha = await serve(nodes[0], { users: usersWith(['#']) })
+  const bravo = await serve(nodes[1], { users: usersWith(['open/#']) })
+  for (const node of nodes) await knowsEndpoints(node, 1)
+  const user = { username: 'u', password: 'secret' }
+  await sleeper(t, alpha, user)
+  await sleeper(t, alpha, { ...user, clientId: 'spy', filter: 'secret' })
+  for (const topic of ['secret', 'open/door']) await alpha.node.publish(topic, topic, { until: 'all' })
+  t.deepEqual(await (await wake(t, bravo, user)).upTo('open/door'), ['open/door'])
+  await bravo.reason(/may no longer read/)
+  t.false((await wake(t, bravo, { ...user, clientId: 'spy' })).isPresent)
+  await alpha.reason(/bravo does not take it: it may not subscribe to "secret"/)
+})
+
+test('Q8: a clean start ends the session at the other node too', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  await sleeper(t, alpha)
+  await (await device(t, bravo, { clientId: 'valve' })).client.endAsync()
+  t.false((await wake(t, alpha)).isPresent)
+})
+
+test('Q8: a session whose handover breaks stays whole, and moves at the next claim', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  await sleeper(t, alpha)
+  await alpha.node.publish('t', 'waited', { until: 'all' })
+  let failures = 1
+  aroundPages(alpha, (step, send) =>
+    step === 'listen' && failures-- > 0 ? Promise.reject(new Error()) : send(),
+  )
+  t.deepEqual(await (await wake(t, bravo)).upTo('waited'), ['waited'])
+})
+
+test('Q8: a handover that its giver has given up does not cost the session in the next one', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  await sleeper(t, alpha)
+  await alpha.node.publish('t', 'waited', { until: 'all' })
+  const host = hostOf(alpha.node)
+  const call = host.call.bind(host)
+  let failures = 1
+  host.call = async (verb, body, options) => {
+    if (verb !== HANDOVER || failures-- <= 0) return await call(verb, body, options)
+    // A frozen taker reads the page late, so the session seems newer, and its reply comes too late.
+    await call(verb, { ...body, sessions: [{ ...body.sessions[0], connectedAgoMs: 0 }] }, options)
+    throw new Error()
+  }
+  const woken = wake(t, bravo)
+  await until(() => failures <= 0, 'the first handover has begun')
+  const closing = alpha.node.close({ drain: HANGS_MS })
+  const { isPresent, upTo } = await woken
+  t.true(isPresent)
+  t.deepEqual(await upTo('waited'), ['waited'])
+  await closing
+})
+
+test('Q8: an endpoint that takes no sessions gets none, and the loss is counted', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  await sleeper(t, alpha)
+  await alpha.node.publish('t', 1, { until: 'all' })
+  aroundPages(alpha, () => Promise.reject(new ZmqnetError({ code: 'UNKNOWN_VERB', message: '' })))
+  t.false((await wake(t, bravo)).isPresent)
+  await alpha.reason(/it has moved to bravo/)
+  t.is(alpha.counts().dropped, 1)
+})
+
+for (const what of ['node', 'endpoint'])
+  test(`Q8: a closing ${what} leaves its sessions and wills to another, and only a device that stays away has its will`, async (t) => {
+    const [alpha, bravo, charlie] = await serveAll(await nodesOf(t))
+    const wills = await subscriber(t, charlie, { filter: 'status/#' })
+    await sleeper(t, alpha, { filter: 't' })
+    const back = [{ ...willOf('lasting'), clean: false }, willOf('clean'), willOf('brief')]
+    const devices = await Promise.all([...back, willOf('gone')].map((each) => device(t, alpha, each)))
+    await bravo.node.publish('t', 'before', { until: 'all' })
+    await (what === 'node' ? alpha.node.close() : alpha.close())
+    for (const { closed } of devices) await closed()
+    await bravo.node.publish('t', 'after', { until: 'all' })
+    const moved = await Promise.all(back.map((each, at) => device(t, at === 1 ? bravo : charlie, each)))
+    await moved[2].client.endAsync()
+    t.true(moved[0].isPresent)
+    t.deepEqual(await (await wake(t, charlie)).upTo('after'), ['before', 'after'])
+    t.deepEqual(wills.lines, [])
+    await wills.got(1)
+    await bravo.node.publish('status/end', '', { until: 'all' })
+    t.deepEqual(await wills.got(2), ['status/gone offline q1', 'status/end  q1'])
+    t.deepEqual(alpha.reasons, [])
+  })
+
+test('Q8: a device that wakes at a third node during the handover of a closing one finds its session', async (t) => {
+  const endpoints = await serveAll(await nodesOf(t))
+  const [alpha] = endpoints
+  await sleeper(t, alpha)
+  await alpha.node.publish('t', 'waited', { until: 'all' })
+  const [begun, claimed] = [signal(), signal()]
+  const host = hostOf(alpha.node)
+  const call = host.call.bind(host)
+  host.call = async (verb, body, options) => {
+    if (verb === HANDOVER && body.step === 'listen') {
+      begun.resolve(options.to)
+      await claimed.promise
+    }
+    return await call(verb, body, options)
+  }
+  const closing = alpha.node.close()
+  const heir = await begun.promise
+  const third = endpoints.find(({ node }) => node !== alpha.node && node.name !== heir)
+  const other = hostOf(third.node)
+  const ask = other.call.bind(other)
+  let answers = 0
+  // Both have said that they do not have it.
+  other.call = (...given) => ask(...given).finally(() => ++answers === 4 && claimed.resolve())
+  t.deepEqual(await (await wake(t, third)).upTo('waited'), ['waited'])
+  await closing
+})
+
+test('Q8: when no endpoint confirms the handover, the wills come with the stop', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  const wills = await bravo.node.subscribe('status/#')
+  await device(t, alpha, { ...willOf('lamp'), clean: false })
+  aroundPages(alpha, (step, send) => (step === 'probe' ? send() : Promise.reject(new Error())))
+  // After the drain, bravo would publish the will in its place.
+  await alpha.node.close({ drain: HANGS_MS })
+  t.like((await wills.next()).value, { topic: 'status/lamp', from: 'alpha' })
+})
+
+test('Q8: a node that has no seed waits a moment for the members that have its sessions', async (t) => {
+  const [first] = (await peersOf(['alpha'])).peers
+  const seeds = [first.address]
+  const other = await startNode(t, { name: 'bravo', bind: '127.0.0.1:0', seeds })
+  const bravo = await serve(other)
+  await sleeper(t, bravo)
+  await other.publish('t', 'waited')
+  await until(() => hostOf(other).isMeeting === false, 'its first dial has failed')
+  const alpha = await serve(await startNode(t, { name: 'alpha', bind: seeds[0], seeds }))
+  t.true((await wake(t, alpha)).isPresent)
+})
+
+test.serial('Q8: a device waits for its session while the node with it pauses', async (t) => {
+  const peers = await peersOf(['alpha', 'bravo'])
+  const node = await startNode(t, { name: 'bravo', peers })
+  const alpha = await endpointProcess(t, { name: 'alpha', peers })
+  const bravo = await serve(node)
+  await knowsEndpoints(node, 1)
+  await (await subscriber(t, alpha, VALVE)).client.endAsync()
+  alpha.freeze()
+  await until(() => node.peers()[0].state === 'dead', 'it is taken for dead')
+  const woken = wake(t, bravo)
+  await until(() => bravo.counts().devices === 1, 'the device waits')
+  alpha.continue()
+  t.true((await woken).isPresent)
+})
+
+test('Q8: a closing node says goodbye only when the others know which wills have moved', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  await device(t, alpha, willOf('lamp'))
+  const host = hostOf(alpha.node)
+  const call = host.call.bind(host)
+  const told = []
+  host.call = async (verb, body, options) => {
+    if (verb !== WILLS) return await call(verb, body, options)
+    await call('zmqnet.echo', undefined, options)
+    return await call(verb, body, options).finally(() => told.push(bravo.node.peers()[0].state))
+  }
+  await alpha.node.close({ drain: 1 })
+  t.deepEqual(told, ['alive'])
+})
