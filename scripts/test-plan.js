@@ -44,7 +44,7 @@ export const LONG = [
   'features/parties/work.',
   ...filesOf('hostile', 'callee flood zmtp'),
   ...filesOf('integrations/etcd', 'access engine faults history'),
-  ...filesOf('integrations/http', 'nginx page'),
+  ...filesOf('integrations/http', 'gateway/nginx page'),
   ...filesOf('integrations/lmdb', 'damage folder processes'),
   ...filesOf('integrations/mqtt/bridge', 'crash faults load start'),
   ...filesOf('integrations/mqtt', 'cluster/handover cluster/presence codec/packets guide'),

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import { start } from '../cli/processes.ts'
-import { textOf } from '../integrations/http/worker-scene.ts'
+import { textOf } from '../integrations/http/workers/worker-scene.ts'
 import { HANGS_MS, startNode, until } from '../support/mesh.ts'
 
 test('handle joins a mesh with its labels, and SIGTERM lets a running stream finish', async (t) => {

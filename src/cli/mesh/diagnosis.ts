@@ -4,7 +4,7 @@
  */
 
 import type { LanNode, NodeStatus, PeerView, ProblemReason, StoreStatus } from '../../index.ts'
-import { type StoreCause, storeTroubles } from '../../integrations/http/store-troubles.ts'
+import { type StoreCause, storeTroubles } from '../../integrations/http/monitor/store-troubles.ts'
 import type { Knock } from '../shared/knock.ts'
 
 export type Cause =

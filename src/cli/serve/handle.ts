@@ -58,16 +58,20 @@ async function offerOf({ io, values, words: [verb = '', ...command] }: HandleCon
     throw new UsageError('The verb goes before --, and the command after it: zmqnet handle count -- wc -c')
   if ((url === undefined) === (command.length === 0))
     throw new UsageError(`Say who handles "${verb}": either --url URL, or -- COMMAND`)
-  const { checkWorker } = await import('../../integrations/http/worker.ts')
+  const { checkWorker } = await import('../../integrations/http/workers/worker.ts')
   checkWorker(verb, limits)
   if (url === undefined) {
     if (passHeaders !== undefined || spool !== undefined)
       throw new UsageError('--pass-header and --spool are for a web server; leave them out, or use --url')
-    const { handleCommand, launchOf } = await import('../../integrations/http/command-worker.ts')
+    const { handleCommand, launchOf } = await import(
+      '../../integrations/http/workers/command/command-worker.ts'
+    )
     launchOf(command)
     return (node) => handleCommand(node, verb, command, limits)
   }
-  const { checkUrl, checkUrlOptions, handleUrl } = await import('../../integrations/http/url-worker.ts')
+  const { checkUrl, checkUrlOptions, handleUrl } = await import(
+    '../../integrations/http/workers/url/url-worker.ts'
+  )
   checkUrl(url)
   checkUrlOptions(ofServer)
   return (node, log) =>

@@ -60,7 +60,7 @@ export async function openHttp(
 
 /** Checks them at once, so that a node without its token does not join the mesh only to leave it. */
 async function pageOptionsOf({ io, values }: Context<typeof httpOptions>): Promise<PageOptions> {
-  const { gatewaySettings } = await import('../../integrations/http/gateway.ts')
+  const { gatewaySettings } = await import('../../integrations/http/gateway/gateway.ts')
   const { 'http-allow-host': allowedHosts, 'http-call': call, 'http-max-body': maxBody } = values
   const { 'http-pass-header': passHeaders, 'http-pass-status': passStatus } = values
   const token = io.env.ZMQNET_HTTP_TOKEN ?? ''

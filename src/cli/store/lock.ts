@@ -28,7 +28,7 @@ export async function run(context: Context<typeof options>): Promise<number> {
   if (dashes < 0 || command.length === 0 || command.length !== io.argv.length - dashes - 1)
     throw new UsageError('The name goes before --, and the command after it: zmqnet lock backup -- make all')
   // Nobody should wait for a lock to learn that the program is misspelt.
-  const { launchOf } = await import('../../integrations/http/command-worker.ts')
+  const { launchOf } = await import('../../integrations/http/workers/command/command-worker.ts')
   const { program, args } = launchOf(command)
   const { ttl, wait } = values
   const { ZMQNET_ETCD_PASSWORD: _, ...inherited } = io.env

@@ -4,7 +4,7 @@
 
 import { styleText } from 'node:util'
 import { type CallOptions, type Client, formatDuration, type StoreStatus } from '../../index.ts'
-import { storeTroubles } from '../../integrations/http/store-troubles.ts'
+import { storeTroubles } from '../../integrations/http/monitor/store-troubles.ts'
 import { given } from '../shared/options.ts'
 import { layOut, plural } from '../shared/output.ts'
 

@@ -9,15 +9,15 @@ import { Server as NetServer } from 'node:net'
 import type { Node } from '../../assembly.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import { hostOf, invalid, KnownNames } from '../../node/host.ts'
-import { Gateway, gatewaySettings } from './gateway.ts'
+import { Gateway, gatewaySettings } from './gateway/gateway.ts'
 import { AllowedHosts } from './hosts.ts'
 import { CALL_PATH, type HttpOptions, listenHttp, type PageOptions, targetOf } from './listen.ts'
-import { PATHS, Routes } from './routes.ts'
+import { PATHS, Routes } from './monitor/routes.ts'
 
-export { type CommandWorkerOptions, handleCommand } from './command-worker.ts'
 export type { HttpOptions, PageOptions } from './listen.ts'
-export { handleUrl, type UrlWorkerOptions } from './url-worker.ts'
-export type { Worker, WorkerOptions } from './worker.ts'
+export { type CommandWorkerOptions, handleCommand } from './workers/command/command-worker.ts'
+export { handleUrl, type UrlWorkerOptions } from './workers/url/url-worker.ts'
+export type { Worker, WorkerOptions } from './workers/worker.ts'
 
 const OPTIONS = new KnownNames(
   'serveHttp()',

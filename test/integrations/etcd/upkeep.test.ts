@@ -5,7 +5,7 @@ import { createNode } from '../../../src/index.ts'
 import { faultOf } from '../../../src/integrations/etcd/faults.ts'
 import { etcdStore } from '../../../src/integrations/etcd/store.ts'
 import { Upkeep } from '../../../src/integrations/etcd/upkeep.ts'
-import { createMetrics } from '../../../src/integrations/http/metrics.ts'
+import { createMetrics } from '../../../src/integrations/http/monitor/metrics.ts'
 import { EtcdCluster } from '../../support/etcd.ts'
 import { engineFor, etcdTest, MS, put } from './scene.ts'
 

@@ -9,7 +9,7 @@ import type { Mesh } from '../../../src/integrations/http/page/mesh.ts'
 import { serveHttp } from '../../../src/integrations/http/server.ts'
 import { HANGS_MS, startMesh, startNode } from '../../support/mesh.ts'
 import { NodeProcess } from '../../support/node-processes.ts'
-import { startCutMesh } from './cut-mesh.ts'
+import { startCutMesh } from './monitor/cut-mesh.ts'
 
 const BROWSER = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'].find(existsSync)
 

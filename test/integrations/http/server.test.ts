@@ -5,10 +5,10 @@ import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { setInterval } from 'node:timers/promises'
 import test from 'ava'
-import { MeshView } from '../../../src/integrations/http/mesh-view.ts'
+import { MeshView } from '../../../src/integrations/http/monitor/mesh-view.ts'
 import { serveHttp } from '../../../src/integrations/http/server.ts'
 import { errorOf, HANGS_MS, startMesh, startNode, until } from '../../support/mesh.ts'
-import { startCutMesh } from './cut-mesh.ts'
+import { startCutMesh } from './monitor/cut-mesh.ts'
 
 interface Answer {
   readonly status: number

@@ -15,7 +15,7 @@ import {
   until,
 } from '../../../support/mesh.ts'
 import { mosquittoPub, mosquittoSub, skipsWithoutMosquitto } from '../../../support/mosquitto.ts'
-import { startCutMesh } from '../../http/cut-mesh.ts'
+import { startCutMesh } from '../../http/monitor/cut-mesh.ts'
 import {
   device,
   endpointProcess,

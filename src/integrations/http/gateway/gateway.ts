@@ -1,0 +1,327 @@
+/**
+ * `POST /call/VERB`: lets programs in any language call the listed verbs. This file decides who may call,
+ * bounds the open calls, and loses none at a planned stop. docs/http.md has the rules.
+ */
+
+import { createHash, timingSafeEqual } from 'node:crypto'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import type { Node } from '../../../assembly.ts'
+import { merged } from '../../../base/merged.ts'
+import { isError } from '../../../base/realm.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import { checkVerb, hostOf, invalid, RESERVED_PREFIX } from '../../../node/host.ts'
+import { CALL_PATH, holdConnection, type PageOptions, REQUEST_MS, stopListening } from '../listen.ts'
+import { bodyOf, passedHeaders, readBody, readQuery, wantsEvents } from './call-request.ts'
+import { CallResponse, clientErrorOf, type Failure } from './call-response.ts'
+
+const DEFAULT_BODY_BYTES = 16 * 2 ** 20
+const MAX_BODY_BYTES = 2 ** 30
+const MAX_OPEN_CALLS = 4096
+/** For the bodies of all open calls together, unless one body may be larger. */
+const MAX_HELD_BYTES = 256 * 2 ** 20
+/** Responses that a stop has cut off get this time to send their error. */
+const LAST_WORD_MS = 200
+/**
+ * At a stop, idle connections end after a quarter of the drain without a call, within these bounds. A busy
+ * proxy has used them up by then, also one that has stalled for a moment.
+ */
+const MIN_QUIET_MS = 250
+const MAX_QUIET_MS = 1000
+/** The longest that new calls wait while the port closes. */
+const PORT_CLOSE_MS = 10_000
+const CHECK_MS = 5
+
+export interface GatewaySettings {
+  readonly verbs: ReadonlySet<string>
+  readonly tokenDigest: Buffer
+  readonly maxBodyBytes: number
+  readonly passedHeaders: readonly string[]
+  readonly passesStatus: boolean
+}
+
+/** Where the calls arrive. */
+interface Port {
+  readonly server: Server
+  /** Whether the program has pages on it, so that it must go on listening. */
+  isShared(): boolean
+}
+
+/** Undefined when no verb is listed. Throws INVALID_ARGUMENT. */
+export function gatewaySettings(options: PageOptions): GatewaySettings | undefined {
+  const { call = [], token = process.env.ZMQNET_HTTP_TOKEN, maxBody = DEFAULT_BODY_BYTES } = options
+  if (!Array.isArray(call)) throw invalid(`"call" is a list of verbs such as ['embed'], not ${typeof call}`)
+  if (call.length === 0) return undefined
+  for (const verb of call) checkVerb('serve calls over HTTP', verb)
+  if (token === undefined || token === '')
+    throw invalid('Calls over HTTP need a token, also on loopback; set ZMQNET_HTTP_TOKEN to a random text')
+  if (typeof token !== 'string' || !/^[!-~]+$/.test(token))
+    throw invalid('The token for calls over HTTP must fit in a header: ASCII, without spaces or line breaks')
+  if (!Number.isInteger(maxBody) || maxBody < 1 || maxBody > MAX_BODY_BYTES)
+    throw invalid(`The limit of a body over HTTP is 1 to ${MAX_BODY_BYTES} bytes, not ${String(maxBody)}`)
+  const { passHeaders = [], passStatus = false } = options
+  if (typeof passStatus !== 'boolean')
+    throw invalid(`"passStatus" is true or false, not ${typeof passStatus}`)
+  return {
+    verbs: new Set(call),
+    tokenDigest: digestOf(token),
+    maxBodyBytes: maxBody,
+    passedHeaders: headerNamesOf(passHeaders),
+    passesStatus: passStatus,
+  }
+}
+
+function headerNamesOf(given: readonly string[]): readonly string[] {
+  if (!Array.isArray(given)) throw invalid(`"passHeaders" is a list such as ['x-user'], not ${typeof given}`)
+  for (const name of given) {
+    if (typeof name !== 'string' || !/^[\w!#$%&'+.^`|~-]+$/.test(name))
+      throw invalid(`Cannot pass the header "${String(name)}": give the name of each one, such as x-user`)
+    if (name.toLowerCase().startsWith(RESERVED_PREFIX))
+      throw invalid(
+        `Cannot pass the header "${name}": names that begin with "${RESERVED_PREFIX}" are reserved`,
+      )
+  }
+  return given.length === 0 ? [] : [...new Set([...given.map((name) => name.toLowerCase()), 'content-type'])]
+}
+
+/** Digests have one length, so the time of a comparison does not even tell the length of the token. */
+function digestOf(token: string): Buffer {
+  return createHash('sha256').update(token).digest()
+}
+
+function verbOf(path: string): string {
+  try {
+    return decodeURIComponent(path.slice(CALL_PATH.length))
+  } catch {
+    return ''
+  }
+}
+
+/** A call that was let in, until its response has left or its connection has closed. */
+interface OpenCall {
+  readonly request: IncomingMessage
+  readonly answer: CallResponse
+  readonly cancel: AbortController
+  /** Tells a client that waits for it to send the body. */
+  invite(): void
+  heldBytes: number
+  hasBegun: boolean
+}
+
+export class Gateway {
+  readonly #node: Node
+  readonly #settings: GatewaySettings
+  readonly #open = new Set<OpenCall>()
+  readonly #port: Port
+  #heldBytes = 0
+  /** Since the end of the last call, in checks of a drain. So a stall of this process is not quiet. */
+  #quietMs = 0
+  /** The stops that wait for calls: that of the node, and those of `close`. */
+  #drains = 0
+  /** New calls wait for it, so that the event loop has time to empty the backlog of the port. */
+  #portClosed: Promise<void> | undefined
+  #isStopping = false
+  #isRefusing = false
+  #isClosed = false
+
+  constructor(node: Node, settings: GatewaySettings, port: Port) {
+    this.#node = node
+    this.#settings = settings
+    this.#port = port
+    hostOf(node).onClose({
+      stop: (drainMs) => void this.#drain(drainMs),
+      hasWork: () => this.#drains > 0,
+      end: (cutOff) => {
+        cutOff('Calls over HTTP that were still open', this.#open.size)
+        return this.close(0)
+      },
+    })
+  }
+
+  get isStopping(): boolean {
+    return this.#isStopping
+  }
+
+  lists(path: string): boolean {
+    return this.#settings.verbs.has(verbOf(path))
+  }
+
+  /** `url` is that of the request, without the prefix. */
+  answer(url: string, response: ServerResponse, awaitsContinue: boolean): void {
+    const request = response.req
+    const [path = ''] = url.split('?', 1)
+    const answer = new CallResponse(request, response)
+    if (this.#isStopping) response.setHeader('connection', 'close')
+    const refusal = this.#refusal(path, request, response)
+    if (refusal !== undefined) {
+      answer.fail(refusal, refusal.status)
+      return
+    }
+    const invite = (): void => (awaitsContinue ? response.writeContinue() : undefined)
+    const call = { request, answer, invite, cancel: new AbortController(), heldBytes: 0, hasBegun: false }
+    this.#admit(call, response)
+    this.#run(call, verbOf(path), url.slice(path.length)).catch((error) => {
+      const failure = failureOf(error)
+      answer.fail(failure, this.#settings.passesStatus ? clientErrorOf(failure) : undefined)
+    })
+  }
+
+  /** Lets the calls finish, and ends the rest with an error. */
+  async close(drainMs: number): Promise<void> {
+    if (drainMs > 0) await this.#drain(drainMs)
+    this.#isStopping = true
+    this.#isClosed = true
+    const message = `The gateway "${this.#node.name}" stopped before the call ended; give it a longer "drain"`
+    for (const { answer, cancel, hasBegun } of this.#open) {
+      answer.fail(new ZmqnetError({ code: 'CLOSED', outcome: hasBegun ? 'unknown' : 'not-sent', message }))
+      cancel.abort()
+    }
+    const dueAt = performance.now() + LAST_WORD_MS
+    while (this.#open.size > 0 && performance.now() < dueAt) await sleep(CHECK_MS)
+    for (const { request } of this.#open) request.socket.destroy()
+  }
+
+  /**
+   * A proxy repeats a POST elsewhere only when its connection was refused. So each call is served while the
+   * port is open, and that is until the earlier calls have ended. The later ones keep half of the drain.
+   */
+  async #drain(drainMs: number): Promise<void> {
+    this.#isStopping = true
+    if (drainMs === 0 || this.#isClosed) return
+    this.#drains += 1
+    const { server, isShared } = this.#port
+    const startedAt = performance.now()
+    const lasts = (share: number): boolean =>
+      !this.#isClosed && performance.now() < startedAt + share * drainMs
+    const earlier = [...this.#open]
+    while (lasts(0.5) && earlier.some((call) => this.#open.has(call))) await sleep(CHECK_MS)
+    if (!isShared()) this.#portClosed ??= stopListening(server, Math.min(PORT_CLOSE_MS, drainMs / 4))
+    await this.#portClosed
+    this.#isRefusing = server.listening
+    const wantedMs = Math.max(MIN_QUIET_MS, Math.min(MAX_QUIET_MS, drainMs / 4))
+    this.#quietMs = 0
+    while (lasts(1) && ((await this.#mayGetCalls(wantedMs)) || this.#open.size > 0)) {
+      this.#quietMs += CHECK_MS
+      await sleep(CHECK_MS)
+    }
+    this.#isRefusing = true
+    if (!isShared()) server.closeIdleConnections()
+    this.#drains -= 1
+  }
+
+  /** Whether a call may be under way on a connection that has outlasted the port. */
+  async #mayGetCalls(wantedQuietMs: number): Promise<boolean> {
+    const { server } = this.#port
+    if (this.#isRefusing || this.#quietMs >= wantedQuietMs) return false
+    return (
+      (await promisify(server.getConnections)
+        .call(server)
+        .catch(() => 0)) > 0
+    )
+  }
+
+  /** The token comes first, so that a stranger does not learn which verbs there are. */
+  #refusal(
+    path: string,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): (Failure & { readonly status?: number }) | undefined {
+    const { verbs, tokenDigest } = this.#settings
+    const [, token = ''] = /^Bearer +(\S+)$/i.exec(request.headers.authorization ?? '') ?? []
+    if (!timingSafeEqual(digestOf(token), tokenDigest)) {
+      response.setHeader('www-authenticate', 'Bearer')
+      const message = 'The token is missing or wrong; send "Authorization: Bearer" with that of the gateway'
+      return { code: 'UNAUTHORIZED', message }
+    }
+    if (!this.lists(path)) {
+      const cure = 'add the verb to "call" of serveHttp, or to --http-call of zmqnet serve'
+      return { code: 'NOT_FOUND', message: `This gateway calls only ${[...verbs].join(', ')}; ${cure}` }
+    }
+    if (request.method !== 'POST') {
+      response.setHeader('allow', 'POST')
+      return { code: 'METHOD_NOT_ALLOWED', message: `A call is a POST, not a ${request.method}` }
+    }
+    const encoding = request.headers['content-encoding'] ?? ''
+    if (!/^(?:identity)?$/i.test(encoding)) {
+      response.setHeader('accept-encoding', 'identity')
+      const message = `The body is encoded with ${encoding}; send it as it is`
+      return { code: 'INVALID_BODY', status: 415, message }
+    }
+    if (this.#isRefusing || this.#isClosed) {
+      const message = `The gateway "${this.#node.name}" is stopping; try another one`
+      return { code: 'CLOSED', safeToRetry: true, message }
+    }
+    return this.#open.size < MAX_OPEN_CALLS ? undefined : overloaded(`${MAX_OPEN_CALLS} open calls`)
+  }
+
+  #admit(call: OpenCall, response: ServerResponse): void {
+    const end = (): void => {
+      if (!this.#open.delete(call)) return
+      release()
+      this.#heldBytes -= call.heldBytes
+      call.answer.abandon()
+      call.cancel.abort()
+      this.#quietMs = 0
+    }
+    const release = holdConnection(call.request.socket, end)
+    this.#open.add(call)
+    // With a listener, the idle timeout of a server spares the connection. The call has limits of its own.
+    response.on('timeout', () => undefined).once('close', end)
+  }
+
+  async #run(call: OpenCall, verb: string, search: string): Promise<void> {
+    const { request, answer, cancel } = call
+    const { signal } = cancel
+    const isStream = wantsEvents(request)
+    const { maxPause, ...query } = readQuery(search, isStream)
+    const options = merged(query, { signal, ...passedHeaders(request, this.#settings.passedHeaders) })
+    const body = bodyOf(request, await this.#read(call)) as never
+    await this.#portClosed
+    signal.throwIfAborted()
+    call.hasBegun = true
+    if (isStream)
+      await answer.events(this.#node.stream(verb, body, { ...options, maxPause }), maxPause, signal)
+    else answer.reply(await this.#node.call(verb, body, options), maxPause)
+  }
+
+  async #read(call: OpenCall): Promise<Buffer> {
+    const maxBytes = this.#settings.maxBodyBytes
+    const reserve = (bytes: number): Error | undefined => {
+      if (this.#heldBytes + bytes > Math.max(MAX_HELD_BYTES, maxBytes))
+        return overloaded(`${this.#heldBytes} bytes in the bodies of open calls`)
+      this.#heldBytes += bytes
+      call.heldBytes += bytes
+      return undefined
+    }
+    const timer = setTimeout(() => {
+      const message = `The body did not arrive within ${REQUEST_MS} ms; check its Content-Length`
+      call.answer.fail({ code: 'BODY_TIMEOUT', safeToRetry: true, message })
+      call.cancel.abort()
+    }, REQUEST_MS)
+    try {
+      return await readBody(call.request, {
+        maxBytes,
+        reserve,
+        signal: call.cancel.signal,
+        onStart: call.invite,
+      })
+    } finally {
+      clearTimeout(timer)
+    }
+  }
+}
+
+function overloaded(what: string): ZmqnetError {
+  const message = `The gateway has ${what}; try again later, or add a gateway`
+  return new ZmqnetError({ code: 'OVERLOADED', message })
+}
+
+/** It looks at the name, because this bundle may have its own copy of the class. */
+function failureOf(error: unknown): Failure {
+  if (!(isError(error) && error.name === 'ZmqnetError'))
+    return { code: 'GATEWAY_FAILED', outcome: 'unknown', message: String(error) }
+  const failure = error as ZmqnetError
+  if (!failure.message.includes('stream()')) return failure
+  return { ...failure, message: `${failure.message}; over HTTP, send "Accept: text/event-stream"` }
+}

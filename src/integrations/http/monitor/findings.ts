@@ -1,0 +1,195 @@
+/**
+ * Judges a view of the mesh: what is wrong, in words, the worst first. docs/live-page.md lists the rules.
+ */
+
+import type { StoreStatus } from '../../../features/store/api.ts'
+import type { Finding, Member, Mesh, Subscription, Task, Verb } from '../page/mesh.ts'
+import { byName, duration, groupedList, hasEnded, list, percent } from '../page/words.ts'
+import type { Loss } from './endpoint-losses.ts'
+import { storeTroubles } from './store-troubles.ts'
+import { groupBy } from './work.ts'
+
+/** The kinds of findings, the worst first. Those before `task` are red, the others yellow. */
+const ORDER = [
+  'outside',
+  'store',
+  'most calls fail',
+  'cut off',
+  'missing',
+  'broken worker',
+  'calls fail',
+  'not seen',
+  'hangs',
+  'stuck',
+  'gaps',
+  'task fails',
+  'store server',
+  'task',
+  'MQTT gaps',
+  'MQTT drops',
+  'slow',
+  'waiting',
+  'silent',
+  'some errors',
+] as const
+/** From this part of the calls on, errors are red. */
+const MANY_ERRORS = 0.05
+/** A call or message that waits for so long is a finding. */
+const LONG_WAIT_MS = 2000
+/** For so long, a gap or the error of a task or subscription is a finding. */
+const RECENT_MS = 60_000
+/** From so many members with the same problem on, they share one finding. */
+const MANY_MEMBERS = 3
+
+type Judged = Omit<Finding, 'level' | 'label'> & {
+  readonly kind: (typeof ORDER)[number]
+  readonly size?: number
+}
+type View = Pick<Mesh, 'members' | 'problems' | 'missing' | 'verbs' | 'subscriptions' | 'tasks'> & {
+  readonly losses: readonly Loss[]
+}
+
+/** `outside` says why the node that looks, the first of the members, is not part of its mesh. */
+export function findingsOf(view: View, outside: readonly string[] = [], store?: StoreStatus): Finding[] {
+  const missing = view.missing.map(({ verb, neededBy, missing: detail }): Judged => {
+    return { kind: 'missing', verb, text: `${list(neededBy)} needs "${verb}": it is missing`, detail }
+  })
+  const all = [
+    ...(outside.length > 0 ? [ofOutsider(view, outside)] : ofMembers(view)),
+    ...missing,
+    ...(store === undefined ? [] : ofStore(store)),
+    ...view.verbs.flatMap((verb) => [...ofCalls(verb), ...ofWorkers(verb)]),
+    ...view.subscriptions.flatMap(ofSubscription),
+    ...view.tasks.flatMap(ofTask),
+    ...view.losses.filter(({ agoMs }) => agoMs < RECENT_MS).map(ofLoss),
+  ]
+  const rank = ({ kind }: Judged): number => ORDER.indexOf(kind)
+  all.sort((one, other) => rank(one) - rank(other) || (other.size ?? 0) - (one.size ?? 0))
+  return merged(all).map(({ kind, size: _, ...finding }) => ({
+    level: ORDER.indexOf(kind) < ORDER.indexOf('task') ? 'bad' : 'warn',
+    label: kind,
+    ...finding,
+  }))
+}
+
+/** Thirty lines about workers that fail alike would hide all other problems. */
+function merged(all: readonly Judged[]): Judged[] {
+  const alike = groupBy(all, ({ text, members }) => {
+    const subject = `${members?.[0]} `
+    return text.startsWith(subject) ? text.slice(subject.length) : text
+  })
+  return [...alike.values()].flatMap((group) => {
+    // By name, so that the headline does not change with each view.
+    const sorted = group.toSorted((one, other) => byName(one.text, other.text))
+    const [first] = sorted
+    const members = [...new Set(sorted.flatMap((one) => one.members ?? []))]
+    if (first === undefined || group.length < MANY_MEMBERS || members.length < MANY_MEMBERS) return group
+    return [{ ...first, members, text: `${first.text}, and also ${groupedList(members.slice(1))}` }]
+  })
+}
+
+function ofOutsider({ members: [own] }: View, reasons: readonly string[]): Judged {
+  const name = own?.name ?? ''
+  return { kind: 'outside', members: [name], text: `${name} is not in its mesh`, detail: reasons.join('; ') }
+}
+
+/** The reasons of the store name folders and hosts, and are too long for a headline. */
+function ofStore(store: StoreStatus): Judged[] {
+  return storeTroubles(store).map(({ cause, subject, text: reason, fix }) => {
+    const detail = `${reason}. To fix it: ${fix}`
+    if (cause === 'store-server')
+      return { kind: 'store server', members: [subject], text: `${subject} has a store problem`, detail }
+    if (cause === 'store-warning') return { kind: 'store server', text: 'The store needs upkeep', detail }
+    return { kind: 'store', text: 'The store cannot be used', detail }
+  })
+}
+
+function ofMembers({ members, problems }: View): Judged[] {
+  const present = members.filter((member) => member.state !== 'left' && !hasEnded(member))
+  const answering = present.filter(({ silent }) => !silent).length
+  return present.flatMap(({ name, silent, load, failure }: Member): Judged[] => {
+    const blind = problems.filter(({ to }) => to === name).map(({ from }) => from)
+    const found = (kind: Judged['kind'], text: string, detail = silent): Judged[] => [
+      { kind, members: [name], text: `${name} ${text}`, detail },
+    ]
+    if (silent && blind.length >= answering) return found('cut off', 'is out of reach for all others')
+    if (blind.length > 0) return found('not seen', `is not seen by ${list(blind)}`)
+    if (load === 'hangs') return found('hangs', 'hangs: its event loop is blocked')
+    if (load === 'slow to read') return found('slow', 'is slow to read what it is sent')
+    if (failure !== undefined && failure.agoMs < RECENT_MS)
+      return found('some errors', 'reports that a handler failed', failure.text)
+    return silent ? found('silent', 'does not answer') : []
+  })
+}
+
+function ofCalls({ verb, calls, errors, codes, lastError, isFailing, waiting, waitedMs }: Verb): Judged[] {
+  const found: Judged[] = []
+  const detail = lastError && `${lastError.member}: ${lastError.text}`
+  if (errors > 0) {
+    const part = errors / calls
+    const kind = part >= 0.5 ? 'most calls fail' : part >= MANY_ERRORS ? 'calls fail' : 'some errors'
+    const howMany = part > 0.999 ? 'All calls' : `${percent(part)} of the calls`
+    found.push({ kind, size: errors, verb, text: `${howMany} of "${verb}" fail: ${list(codes)}`, detail })
+  } else if (isFailing && lastError !== undefined) {
+    const text = `The last call of "${verb}" failed, ${duration(lastError.agoMs)} ago`
+    found.push({ kind: 'some errors', verb, text, detail })
+  }
+  if (waitedMs >= LONG_WAIT_MS) {
+    const text = `Calls of "${verb}" wait for a place: ${waiting}, the oldest for ${duration(waitedMs)}`
+    found.push({ kind: 'waiting', size: waitedMs, verb, text })
+  }
+  return found
+}
+
+/** When all workers fail alike, none of them is to blame. */
+function ofWorkers({ verb, workers }: Verb): Judged[] {
+  const hasGood = workers.some(({ calls, errors }) => calls > 0 && errors < calls * MANY_ERRORS)
+  const broken = workers.filter(
+    ({ calls, errors, avoidedBy }) => avoidedBy.length > 0 || (hasGood && errors > calls / 2),
+  )
+  if (broken.length === 0) return []
+  const members = broken.map(({ name }) => name)
+  const callers = [...new Set(broken.flatMap(({ avoidedBy }) => avoidedBy))]
+  const [fails, is] = members.length === 1 ? ['fails', 'is'] : ['fail', 'are']
+  const avoided = callers.length === 0 ? '' : `, and ${is} avoided by ${list(callers)}`
+  const text = `${list(members)} ${fails} at "${verb}"${avoided}`
+  return [{ kind: 'broken worker', verb, members, text, detail: broken[0]?.lastError?.text }]
+}
+
+function ofSubscription(subscription: Subscription): Judged[] {
+  const { member, filter, waiting, behindMs, isStuck, gaps, missed, lastGap, lastError } = subscription
+  const found: Judged[] = []
+  const add = (kind: Judged['kind'], text: string, detail: string): void => {
+    found.push({ kind, size: behindMs, filter, members: [member], text, detail })
+  }
+  const queue = `${waiting.toLocaleString('en')} waiting, ${duration(behindMs)} behind`
+  if (isStuck) add('stuck', `${member} is stuck on "${filter}"`, queue)
+  else if (behindMs >= LONG_WAIT_MS) add('slow', `${member} is slow on "${filter}"`, queue)
+  if (lastGap !== undefined && lastGap.agoMs < RECENT_MS) {
+    const counts = `gaps: ${gaps}${missed > 0 ? `, messages: ${missed.toLocaleString('en')}` : ''}`
+    add('gaps', `${member} misses messages on "${filter}"`, `${counts}; the last: ${lastGap.text}`)
+  }
+  if (lastError !== undefined && lastError.agoMs < RECENT_MS)
+    add('some errors', `The handler of ${member} fails on "${filter}"`, lastError.text)
+  return found
+}
+
+function ofLoss({ member, kind, count }: Loss): Judged {
+  const about = { members: [member], size: count }
+  const detail = `${kind}: ${count.toLocaleString('en')} since its start; its log has the reasons`
+  return kind === 'gaps'
+    ? { ...about, kind: 'MQTT gaps', text: `${member} had gaps that its MQTT devices cannot see`, detail }
+    : { ...about, kind: 'MQTT drops', text: `${member} has dropped MQTT messages`, detail }
+}
+
+function ofTask({ name: task, runsOn, copies = 1, lastError }: Task): Judged[] {
+  const hasFailed = lastError !== undefined && lastError.agoMs < RECENT_MS
+  if (hasFailed) {
+    const { member, text: detail } = lastError
+    const kind = runsOn.some((name) => name !== member) ? 'task' : 'task fails'
+    return [{ kind, task, members: [member], text: `The task "${task}" failed on ${member}`, detail }]
+  }
+  if (runsOn.length >= copies) return []
+  const where = runsOn.length === 0 ? 'nowhere' : `on ${runsOn.length} of ${copies} members`
+  return [{ kind: 'task', task, text: `The task "${task}" runs ${where}` }]
+}

@@ -1,0 +1,75 @@
+/**
+ * Whether a node is ready for work. An orchestrator stops an old process as soon as its successor is ready.
+ * So a node that cannot reach the others must not be ready, but the first one of a mesh must.
+ */
+
+import type { Node } from '../../../assembly.ts'
+import { hostOf } from '../../../node/host.ts'
+
+/** Whether the node can make calls is known at once, unless its event loop is blocked. */
+const SELF_CALL = { timeout: 1000, retries: 0 }
+
+export class Health {
+  readonly #node: Node
+  /** It stays ready when it is the last one: stopping it would help nobody. */
+  #hasHadCompany: boolean
+
+  constructor(node: Node) {
+    this.#node = node
+    this.#hasHadCompany = node.peers().some(({ link, outages }) => link === 'open' || outages.count > 0)
+    const stop = node.on('link:up', () => {
+      this.#hasHadCompany = true
+      stop()
+    })
+  }
+
+  /** Why it is not ready. A number of `wanted` peers, also 0, replaces the rule for the first contact. */
+  async faults(wanted: number | undefined): Promise<readonly string[]> {
+    const node = this.#node
+    if (hostOf(node).isClosing) return [`"${node.name}" is closing or closed`]
+    const peers = node.peers().filter(({ state, link }) => state === 'alive' && link === 'open').length
+    const faults = node
+      .services()
+      .filter(({ missing, neededBy }) => missing !== undefined && neededBy.includes(node.name))
+      .map(({ verb, missing }) => `"${verb}" is missing: ${missing}`)
+    faults.push(...(wanted === undefined ? this.whyOutside() : this.#whyRevoked()))
+    if (wanted !== undefined && peers < wanted)
+      faults.push(`it sees ${peers} peers, and ${wanted} are wanted`)
+    // Fails when another process has its name.
+    await node
+      .call('zmqnet.echo', undefined, { to: node.name, ...SELF_CALL })
+      .catch((error: Error) => faults.push(error.message))
+    return faults
+  }
+
+  #whyRevoked(): readonly string[] {
+    const peers = this.#node.peers()
+    if (peers.some(({ link }) => link === 'open')) return []
+    const refusal = peers.find(({ problem, state }) => {
+      // The problem of a peer that was revoked itself begins alike, but names its own invitation.
+      const [, name, pattern] = /^revoked: [^"]*"([^"*]*)(\*?)"/.exec(problem?.text ?? '') ?? []
+      const isOwn = pattern ? this.#node.name.startsWith(name ?? '') : name === this.#node.name
+      return isOwn && state === 'alive'
+    })
+    return refusal === undefined ? [] : [`it is refused by ${refusal.name}: ${refusal.problem?.text}`]
+  }
+
+  /** Why the node is not part of its mesh; empty when it is. */
+  whyOutside(): readonly string[] {
+    if (this.#hasHadCompany) return this.#whyRevoked()
+    const { name, seeds, peers } = this.#node.status()
+    const given = seeds.filter(({ source }) => source === 'settings')
+    const { hasMetAll, isMeeting } = hostOf(this.#node)
+    const isFirst =
+      given.length > 0
+        ? given.some(({ answeredBy, problem }) => answeredBy === name && problem === '')
+        : hasMetAll ||
+          (peers.length > 0 && peers.every(({ problem }) => problem?.text.startsWith('no such host')))
+    if (isFirst && !isMeeting) return []
+    return [
+      'it has not reached its mesh yet; /readyz?peers=0 accepts a node that is alone',
+      ...given.map(({ address, problem }) => `seed ${address}: ${problem || 'no other node has answered'}`),
+      ...peers.map((peer) => `peer ${peer.name}: ${peer.problem?.text ?? 'no answer'}`),
+    ]
+  }
+}

@@ -1,0 +1,268 @@
+/**
+ * What the live page shows: how all members see each other, what they do, and the latest events. One view
+ * serves all who look. The members are asked only while somebody looks, and never more often than `everyMs`.
+ */
+
+import type { Node } from '../../../assembly.ts'
+import type { NodeStatus, PeerView } from '../../../node/api/views.ts'
+import { FIGURES_VERB, Figures, hostOf } from '../../../node/host.ts'
+import type { Member, Mesh, Point } from '../page/mesh.ts'
+import { EndpointLosses } from './endpoint-losses.ts'
+import { findingsOf } from './findings.ts'
+import { Health } from './health.ts'
+import { storeStatusOf } from './store-view.ts'
+import { endpointsOf, subscriptionsOf, sum, tasksOf, verbsOf } from './work.ts'
+
+/**
+ * The shortest time between two views. It grows with the members, whose answers grow with their number, too.
+ */
+const EVERY_MS = 2000
+const EVERY_MS_PER_MEMBER = 40
+/** Each viewer adds this much, so 1000 of them cause 100 requests a second. */
+const EVERY_MS_PER_VIEWER = 10
+/**
+ * Each request counts as a viewer. Without a limit, one program that asks all the time would freeze the view.
+ */
+const MAX_VIEWERS = 1000
+/** How long a member may take to answer. */
+const ANSWER_MS = 1000
+/** So many members are asked at the same time. */
+const GROUP = 16
+const MAX_PROBLEMS = 500
+const MAX_FINDINGS = 200
+/** Of verbs, subscriptions and tasks each. Those with a finding are kept first. */
+const MAX_ROWS = 500
+const MAX_POINTS = 120
+/** After such a pause, the charts begin again. */
+const PAUSE_MS = 60_000
+
+/** One member does not see another one. */
+interface Problem {
+  readonly from: string
+  readonly to: string
+  readonly text: string
+}
+
+/** What a member has done until now, to compute how much it does in a second. */
+export interface Before {
+  readonly incarnation: number
+  readonly uptimeMs: number
+  readonly handled: number
+  readonly published: number
+}
+
+export class MeshView {
+  readonly #node: Node
+  readonly #health: Health
+  readonly #slow = new Set<string>()
+  readonly #losses = new EndpointLosses()
+  #before = new Map<string, Before>()
+  #points: Point[] = []
+  #json: Promise<Buffer> | undefined
+  #madeAt = 0
+  #everyMs = EVERY_MS
+  /** The requests since the last view. */
+  #viewers = 0
+
+  constructor(node: Node, health = new Health(node)) {
+    this.#health = health
+    this.#node = node
+  }
+
+  /** Notes which members are slow to read. Ends when the node closes. */
+  async follow(): Promise<void> {
+    for await (const event of this.#node.events()) {
+      if (event.kind === 'peer:slow') this.#slow[event.slow ? 'add' : 'delete'](event.peer)
+      if (event.kind === 'member:forgotten') this.#slow.delete(event.member)
+    }
+  }
+
+  /** The current view, as JSON. Everybody who asks within `everyMs` gets the same one. */
+  json(now = performance.now()): Promise<Buffer> {
+    this.#viewers = Math.min(this.#viewers + 1, MAX_VIEWERS)
+    if (this.#json !== undefined && now - this.#madeAt < this.#everyMs) return this.#json
+    if (now - this.#madeAt > PAUSE_MS) {
+      this.#points = []
+      this.#before.clear()
+    }
+    const members = this.#node.peers().length + 1
+    this.#everyMs = Math.max(EVERY_MS, members * EVERY_MS_PER_MEMBER, this.#viewers * EVERY_MS_PER_VIEWER)
+    this.#viewers = 0
+    this.#madeAt = now
+    this.#json = this.#make(now)
+    return this.#json
+  }
+
+  async #make(now: number): Promise<Buffer> {
+    const node = this.#node
+    const views = hostOf(node).members()
+    const [{ statuses, figures, silent }, store] = await Promise.all([this.#ask(views), storeStatusOf(node)])
+    const problems = [...statuses].flatMap(([name, status]) => problemsOf(name, status, views))
+    const members = views.map((view) => ({
+      ...this.#describe(view, statuses.get(view.name), silent.get(view.name)),
+      hasFigures: figures.has(view.name),
+      failure: figures.has(view.name) ? undefined : lastFailureOf(statuses.get(view.name)),
+    }))
+    const missing = node.services().filter((service) => service.missing !== undefined)
+    const verbs = verbsOf(views, figures)
+    const subscriptions = subscriptionsOf(figures)
+    const tasks = tasksOf(views, figures)
+    const endpoints = endpointsOf(views, figures)
+    const allFindings = findingsOf(
+      {
+        members,
+        problems,
+        missing,
+        verbs,
+        subscriptions,
+        tasks,
+        losses: this.#losses.update(endpoints, views, now),
+      },
+      this.#health.whyOutside(),
+      store,
+    )
+    const findings = allFindings.slice(0, MAX_FINDINGS)
+    if (this.#before.size > 0) this.#points = [...this.#points, pointOf(members, verbs)].slice(-MAX_POINTS)
+    this.#before = new Map([...statuses].map(([name, status]) => [name, countsOf(status)]))
+    const { name, network, events } = node.status()
+    return Buffer.from(
+      JSON.stringify({
+        name,
+        network,
+        everyMs: this.#everyMs,
+        members,
+        problems: problems.slice(0, MAX_PROBLEMS),
+        problemCount: problems.length,
+        missing,
+        points: this.#points,
+        events: events.map(({ text, agoMs }) => ({ text, at: Date.now() - agoMs })).reverse(),
+        findings,
+        findingCount: allFindings.length,
+        verbs: limited(verbs, ({ verb }) => findings.some((one) => one.verb === verb)),
+        subscriptions: limited(subscriptions, ({ filter, member }) =>
+          findings.some((one) => one.filter === filter && one.members?.includes(member)),
+        ),
+        tasks: limited(tasks, ({ name }) => findings.some(({ task }) => task === name)),
+        endpoints,
+        store,
+      } satisfies Mesh),
+    )
+  }
+
+  /** The status and the figures of each member that answers, and why the others do not. */
+  async #ask(members: readonly PeerView[]) {
+    const node = this.#node
+    const statuses = new Map<string, NodeStatus>([[node.name, node.status()]])
+    const figures = new Map([[node.name, hostOf(node).meter.figures()]])
+    const silent = new Map<string, string>()
+    const ask = (verb: string, to: readonly string[]) =>
+      node
+        .broadcast(verb, undefined, { to, timeout: ANSWER_MS })
+        // A member was forgotten meanwhile, or the node closes.
+        .catch(() => ({ acked: [], missing: [] }))
+    const peers = members.filter(({ name, link }) => name !== node.name && link === 'open')
+    for (let index = 0; index < peers.length; index += GROUP) {
+      const to = peers.slice(index, index + GROUP).map(({ name }) => name)
+      const { acked, missing } = await ask('zmqnet.status', to)
+      for (const { peer, reply } of acked) if (isStatus(reply)) statuses.set(peer, reply)
+      for (const { peer, text } of missing) silent.set(peer, text)
+      const answering = to.filter((name) => statuses.has(name))
+      for (const { peer, reply } of (await ask(FIGURES_VERB, answering)).acked) {
+        const told = Figures.decode(reply)
+        if (told !== undefined) figures.set(peer, told)
+      }
+    }
+    return { statuses, figures, silent }
+  }
+
+  #describe(view: PeerView, status: NodeStatus | undefined, silent: string | undefined) {
+    const { name, address, state, link, problem, busy, hung, rttMs, version, labels, handles, announced } =
+      view
+    const { documents } = announced
+    const isOwn = name === this.#node.name
+    const isFine = isOwn || (state === 'alive' && link === 'open')
+    const before = this.#before.get(name)
+    const { uptimeMs, pending } = status ?? {}
+    return {
+      ...{ name, address, state, rttMs, version, labels, handles, uptimeMs, pending },
+      documents: Array.isArray(documents) ? documents.map(String) : [],
+      load: hung ? 'hangs' : busy ? 'busy' : this.#slow.has(name) ? 'slow to read' : '',
+      /** Why this node does not know how the member sees the others. */
+      silent:
+        status === undefined
+          ? (silent ?? (isFine ? 'no answer' : (problem?.text ?? reasonOf(state, undefined))))
+          : '',
+      calls: rateOf(status, before, 'handled'),
+      messages: rateOf(status, before, 'published'),
+    }
+  }
+}
+
+function pointOf(members: Mesh['members'], verbs: Mesh['verbs']): Point {
+  return {
+    at: Date.now(),
+    calls: sum(members, ({ calls }) => calls),
+    messages: sum(members, ({ messages }) => messages),
+    errors: sum(verbs, ({ errors }) => errors),
+  }
+}
+
+/** The events of 0.2 are all that it tells about its handlers. */
+function lastFailureOf(status: NodeStatus | undefined): Member['failure'] {
+  const events: NodeStatus['events'] = Array.isArray(status?.events) ? status.events : []
+  const last = events.findLast((event) =>
+    /^the handler of ".*" failed/.test(String(event?.text).slice(0, 300)),
+  )
+  return last && { text: String(last.text).slice(0, 300), agoMs: Number(last.agoMs) }
+}
+
+function limited<T>(rows: readonly T[], hasFinding: (row: T) => boolean): readonly T[] {
+  if (rows.length <= MAX_ROWS) return rows
+  return [...rows.filter(hasFinding), ...rows.filter((row) => !hasFinding(row))].slice(0, MAX_ROWS)
+}
+
+/** Whether a reply can be shown. It comes from another process, so anything may be there. */
+function isStatus(reply: unknown): reply is NodeStatus {
+  const { peers, counters } = (reply ?? {}) as Partial<NodeStatus>
+  const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null
+  return isObject(counters) && Array.isArray(peers) && peers.every(isObject)
+}
+
+/** The members that one member does not see as alive, with an open link. */
+export function problemsOf(
+  from: string,
+  status: NodeStatus,
+  members: readonly Pick<PeerView, 'name' | 'state'>[],
+): readonly Problem[] {
+  const seen = new Map(status.peers.map((peer) => [peer.name, peer]))
+  return members.flatMap(({ name: to, state }) => {
+    const peer = seen.get(to)
+    if (to === from || state === 'left' || peer?.state === 'left') return []
+    if (peer?.state === 'alive' && peer.link === 'open') return []
+    return [
+      { from, to, text: peer === undefined ? 'unknown to it' : reasonOf(peer.state, peer.problem?.text) },
+    ]
+  })
+}
+
+function reasonOf(state: PeerView['state'], problem: string | undefined): string {
+  const words = { alive: 'alive, but no link', suspect: 'silent', dead: 'dead', left: 'has left' }[state]
+  return problem === undefined ? words : `${words}: ${String(problem).slice(0, 300)}`
+}
+
+export function countsOf({ incarnation, uptimeMs, counters }: NodeStatus): Before {
+  // Members of an earlier version do not have these counters.
+  const { handled = 0, published = 0 } = counters
+  return { incarnation, uptimeMs, handled, published }
+}
+
+/** How much a member does in a second. */
+export function rateOf(
+  status: NodeStatus | undefined,
+  before: Before | undefined,
+  what: 'handled' | 'published',
+): number {
+  if (status === undefined || before?.incarnation !== status.incarnation) return 0
+  const now = countsOf(status)
+  return ((now[what] - before[what]) * 1000) / Math.max(1, now.uptimeMs - before.uptimeMs)
+}

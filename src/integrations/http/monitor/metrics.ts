@@ -1,0 +1,184 @@
+/**
+ * The metrics of a node for Prometheus. This file is loaded with the first request for them, because
+ * prom-client is slow to load. Metrics of the program itself, in the default registry of that package, are
+ * included.
+ */
+
+import { createRequire } from 'node:module'
+import * as client from 'prom-client'
+import type { Node } from '../../../assembly.ts'
+import { ZmqnetError } from '../../../errors.ts'
+import type { BroadcastResult } from '../../../node/api/messages.ts'
+import type { Counters } from '../../../node/api/views.ts'
+import type { Observer } from '../../../node/host.ts'
+import { hostOf } from '../../../node/host.ts'
+import { warningsOf } from './store-troubles.ts'
+import { storeStatusOf } from './store-view.ts'
+import { countGaps, measureTopics } from './topic-metrics.ts'
+
+const BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
+/** Series stay until the process ends. A few unknown verbs help to find a misspelt one. */
+const MAX_VERBS = { handled: 500, unknown: 10 }
+const OTHER_VERB = '(other)'
+
+/** The counters of a node, with their names and descriptions for Prometheus. */
+const COUNTERS: Readonly<Partial<Record<keyof Counters, readonly [name: string, help: string]>>> = {
+  sent: ['messages_sent', 'Messages that were given to the transport, heartbeats included'],
+  received: ['messages_received', 'Messages that arrived, heartbeats included'],
+  dropped: ['messages_dropped', 'Messages that were dropped from a queue; each sender got an error'],
+  violations: ['violations', 'Messages from peers that broke the protocol'],
+  impostors: ['impostors', 'Names that were claimed without the proof that secure mode requires'],
+  retries: ['retries', 'Attempts after the first'],
+  resets: ['link_resets', 'Links that were reset because an attempt got no response'],
+  published: ['topic_messages_published', 'Messages that this node published on topics'],
+}
+
+/** Begins to measure. The function that it returns gives all metrics in the text format of Prometheus. */
+export function createMetrics(node: Node): () => Promise<string> {
+  const registry = new client.Registry()
+  const update = [countersOf(node, registry), gaugesOf(node, registry)]
+  measureWork(node, registry)
+  countGaps(node, registry)
+  const ofProcess = new client.Registry()
+  client.collectDefaultMetrics({ register: ofProcess })
+  return async () => {
+    const ofStore = await measureStore(node)
+    for (const each of update) each()
+    // Prometheus refuses an answer that has one metric twice.
+    const texts = new Map<string, Promise<string>>()
+    for (const each of [registry, ofStore, measureTopics(node), ...registriesOfProgram(), ofProcess])
+      for (const { name } of each.getMetricsAsArray())
+        if (!texts.has(name)) texts.set(name, each.getSingleMetricAsString(name))
+    return `${(await Promise.all(texts.values())).join('\n\n')}\n`
+  }
+}
+
+/** The program, or the module of `serve --load`, may have another copy of prom-client than zmqnet. */
+function registriesOfProgram(): ReadonlySet<client.Registry> {
+  const copies = Object.entries(createRequire(process.execPath).cache)
+    .filter(([path]) => /[\\/]prom-client[\\/]index\.js$/.test(path))
+    .map(([, copy]) => copy?.exports?.register as client.Registry | undefined)
+  return new Set([
+    client.register,
+    ...copies.filter((each) => each?.getSingleMetricAsString !== undefined),
+  ] as client.Registry[])
+}
+
+function countersOf(node: Node, registry: client.Registry): () => void {
+  const counters = Object.entries(COUNTERS).map(([key, [name, help]]) => {
+    return { key, counter: new client.Counter({ name: `zmqnet_${name}_total`, help, registers: [registry] }) }
+  })
+  return () => {
+    const values = node.status().counters
+    for (const { key, counter } of counters) {
+      counter.reset()
+      counter.inc(values[key as keyof Counters])
+    }
+  }
+}
+
+function gaugesOf(node: Node, registry: client.Registry): () => void {
+  const gauge = (name: string, help: string, ...labelNames: string[]) =>
+    new client.Gauge({ name: `zmqnet_${name}`, help, labelNames, registers: [registry] })
+  const peers = gauge('peers', 'Other members of the mesh, by state', 'state')
+  const links = gauge('links', 'Links of this node to its peers, by state', 'state')
+  const busy = gauge('busy_peers', 'Peers whose event loop is slow or blocked')
+  const roundTrip = gauge('round_trip_seconds', 'The longest of the last round trips to the peers')
+  const pending = gauge('pending_operations', 'Operations without an outcome, and running handlers')
+  const transfers = gauge('transfers', 'Large bodies on their way')
+  const missing = gauge('missing_services', 'Verbs that a member needs and nobody offers')
+  return () => {
+    const status = node.status()
+    const count = (is: (peer: (typeof status.peers)[number]) => boolean) => status.peers.filter(is).length
+    for (const state of ['alive', 'suspect', 'dead', 'left'])
+      peers.set(
+        { state },
+        count((peer) => peer.state === state),
+      )
+    for (const state of ['open', 'greeting', 'down', 'refused'])
+      links.set(
+        { state },
+        count((peer) => peer.link === state),
+      )
+    busy.set(count((peer) => peer.busy))
+    roundTrip.set(Math.max(0, ...status.peers.map(({ rttMs = 0 }) => rttMs)) / 1000)
+    pending.set(status.pending)
+    transfers.set(status.transfers)
+    missing.set(node.services().filter((service) => service.missing !== undefined).length)
+  }
+}
+
+/** It is empty in a mesh without a store. */
+async function measureStore(node: Node): Promise<client.Registry> {
+  const registry = new client.Registry()
+  const status = await storeStatusOf(node)
+  if (status === undefined) return registry
+  const set = (name: string, help: string, value: number): void =>
+    new client.Gauge({ name: `zmqnet_${name}`, help, registers: [registry] }).set(value)
+  const isUsable = status.problem === undefined
+  const troubled = status.servers.filter(({ problem, away }) => problem !== undefined && away !== true)
+  set('store_usable', '1 when this node can read the store, else 0', Number(isUsable))
+  set('store_server_problems', 'Members that serve the store and report a problem', troubled.length)
+  set('store_warnings', 'Dangers to the store, such as a nearly full etcd', warningsOf(status.servers).length)
+  if (isUsable) set('locks_held', 'Locks that are held in the whole store', status.lockCount)
+  return registry
+}
+
+/** How long calls and handlers of this node take, and how they end. */
+function measureWork(node: Node, registry: client.Registry): void {
+  const durations = (name: string, help: string) =>
+    new client.Histogram({
+      ...{ name: `zmqnet_${name}_duration_seconds`, help, buckets: BUCKETS, registers: [registry] },
+      labelNames: ['verb', 'kind', 'outcome'],
+    })
+  const calls = durations('call', 'How long calls, broadcasts and one-way messages took until their outcome')
+  const handlers = durations('handler', 'How long handlers ran')
+  const labels = new VerbLabels(node)
+  const observe: Observer = async ({ kind, verb }, headers, start) => {
+    const stop = calls.startTimer()
+    // The verb may have become known while the call waited.
+    const end = (outcome: string): void => void stop({ verb: labels.of(String(verb)), kind, outcome })
+    try {
+      const result = await start(headers)
+      if (kind === 'broadcast') end((result as BroadcastResult).ok ? 'handled' : 'incomplete')
+      else end(kind === 'send' ? 'delivered' : 'handled')
+      return result
+    } catch (error) {
+      const outcome = error instanceof ZmqnetError ? error.outcome : 'not-sent'
+      end(outcome === 'handled' ? 'failed' : outcome)
+      throw error
+    }
+  }
+  hostOf(node).observe(observe)
+  node.use(async ({ verb, kind }, next) => {
+    const end = handlers.startTimer({ verb: labels.of(verb), kind })
+    try {
+      const reply = await next()
+      end({ outcome: 'done' })
+      return reply
+    } catch (error) {
+      end({ outcome: 'failed' })
+      throw error
+    }
+  })
+}
+
+/** Gives a limited number of verbs a series of their own. */
+class VerbLabels {
+  readonly #node: Node
+  readonly #verbs = new Set<string>()
+  readonly #room = { ...MAX_VERBS }
+
+  constructor(node: Node) {
+    this.#node = node
+  }
+
+  of(verb: string): string {
+    if (this.#verbs.has(verb)) return verb
+    const kind = this.#node.members().some(({ handles }) => handles.includes(verb)) ? 'handled' : 'unknown'
+    if (this.#room[kind] === 0) return OTHER_VERB
+    this.#room[kind] -= 1
+    this.#verbs.add(verb)
+    return verb
+  }
+}

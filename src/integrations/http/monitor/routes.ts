@@ -1,0 +1,107 @@
+/**
+ * The pages of a node: health for orchestrators, metrics for Prometheus, and a live page for people. They
+ * only read, and the view of the mesh is made once for all who look.
+ */
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Node } from '../../../assembly.ts'
+import { PAGE } from '../page.js'
+import { Health } from './health.ts'
+import { MeshView } from './mesh-view.ts'
+
+const TEXT = 'text/plain; charset=utf-8'
+/** Beside `/`, which a shared server leaves to its program. */
+export const PATHS: readonly string[] = ['/mesh', '/mesh.json', '/livez', '/readyz', '/metrics']
+
+/** Why the sender of a request may not see the mesh; undefined when it may. */
+type Guard = (request: IncomingMessage) => string | undefined
+
+interface Answer {
+  readonly status?: number
+  readonly type?: string
+  readonly body: string | Buffer
+}
+
+export class Routes {
+  readonly view: MeshView
+  readonly #node: Node
+  readonly #health: Health
+  readonly #guard: Guard
+  readonly #isStopping: () => boolean
+  #metrics: Promise<() => Promise<string>> | undefined
+
+  constructor(node: Node, guard: Guard, isStopping = (): boolean => false) {
+    this.#isStopping = isStopping
+    this.#node = node
+    this.#guard = guard
+    this.#health = new Health(node)
+    this.view = new MeshView(node, this.#health)
+  }
+
+  /** `url` is that of the request, without the prefix. */
+  async answer(url: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const {
+      status = 200,
+      type = TEXT,
+      body,
+    } = await this.#find(url, request).catch(
+      (error: Error): Answer => ({ status: 500, body: `${error.message}\n` }),
+    )
+    response.writeHead(status, {
+      'content-type': type,
+      'content-length': Buffer.byteLength(body),
+      'cache-control': 'no-store',
+      'x-content-type-options': 'nosniff',
+      'content-security-policy':
+        "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; " +
+        "img-src data:; connect-src 'self'; frame-ancestors 'none'",
+      // A viewer keeps no connection between two requests, so there is room for all.
+      connection: 'close',
+    })
+    response.end(request.method === 'HEAD' ? undefined : body)
+  }
+
+  async #find(url: string, request: IncomingMessage): Promise<Answer> {
+    if (request.method !== 'GET' && request.method !== 'HEAD') return { status: 405, body: 'Use GET\n' }
+    const [path, query] = url.split('?', 2)
+    switch (path) {
+      case '/':
+      case '/mesh':
+        return this.#refusal(request) ?? { type: 'text/html; charset=utf-8', body: PAGE }
+      case '/mesh.json':
+        return this.#refusal(request) ?? { type: 'application/json', body: await this.view.json() }
+      case '/livez':
+        return { body: 'ok\n' }
+      case '/readyz':
+        return await this.#ready(new URLSearchParams(query).get('peers'))
+      case '/metrics':
+        return await this.#measure()
+      default:
+        return { status: 404, body: 'There are /, /livez, /readyz, /metrics and /mesh.json\n' }
+    }
+  }
+
+  #refusal(request: IncomingMessage): Answer | undefined {
+    const body = this.#guard(request)
+    return body === undefined ? undefined : { status: 403, body }
+  }
+
+  async #ready(wanted: string | null): Promise<Answer> {
+    if (wanted !== null && !/^\d{1,4}$/.test(wanted))
+      return { status: 400, body: '"peers" is a number, such as ?peers=2\n' }
+    const faults = await this.#health.faults(wanted === null ? undefined : Number(wanted))
+    if (faults.length === 0 && this.#isStopping()) return { status: 503, body: 'its gateway is stopping\n' }
+    return faults.length === 0 ? { body: 'ok\n' } : { status: 503, body: `${faults.join('\n')}\n` }
+  }
+
+  async #measure(): Promise<Answer> {
+    this.#metrics ??= import('./metrics.ts').then(({ createMetrics }) => createMetrics(this.#node))
+    try {
+      const measure = await this.#metrics
+      return { type: 'text/plain; version=0.0.4; charset=utf-8', body: await measure() }
+    } catch (error) {
+      this.#metrics = undefined
+      throw error
+    }
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * The metrics of the subscriptions and the MQTT endpoint of a node. They come from its figures, so they agree
+ * with the live page.
+ */
+
+import * as client from 'prom-client'
+import type { Node } from '../../../assembly.ts'
+import { type Figures, hostOf } from '../../../node/host.ts'
+import { groupBy, sum } from './work.ts'
+
+/** The series of a counter stay until the process ends. */
+const MAX_FILTERS = 100
+const OTHER_FILTER = '(other)'
+
+const MQTT_COUNTERS = {
+  received: ['messages_received', 'Messages that devices have published'],
+  sent: ['messages_sent', 'Messages that were sent to devices'],
+  refused: ['refused', 'Connections and subscriptions of devices that were refused'],
+  dropped: ['dropped', 'Messages that a limit of the endpoint has dropped'],
+  gaps: ['gaps', 'Gaps in the messages from the mesh, of which devices cannot be told'],
+} as const
+
+/**
+ * Counts from the events, because the figures forget a subscription that ends, and a counter must not fall.
+ */
+export function countGaps(node: Node, registry: client.Registry): void {
+  const counter = (name: string, help: string) =>
+    new client.Counter({ name: `zmqnet_${name}_total`, help, labelNames: ['filter'], registers: [registry] })
+  const gaps = counter('subscription_gaps', 'Gaps that the subscriptions of this node have had')
+  const missed = counter('subscription_missed_messages', 'Messages in those gaps, as far as that is known')
+  const filters = new Set<string>()
+  const add = (filter: string, counts: { readonly gaps: number; readonly missed: number }): void => {
+    if (filters.size < MAX_FILTERS) filters.add(filter)
+    const labels = { filter: filters.has(filter) ? filter : OTHER_FILTER }
+    gaps.inc(labels, counts.gaps)
+    missed.inc(labels, counts.missed)
+  }
+  for (const subscription of hostOf(node).meter.figures().subscriptions)
+    add(subscription.filter, subscription)
+  node.on('topic:gap', ({ filter, first, last = first }) => {
+    add(filter, { gaps: 1, missed: first === undefined || last === undefined ? 0 : last - first + 1 })
+  })
+}
+
+/** The present values. A node without an endpoint has no series for one. */
+export function measureTopics(node: Node): client.Registry {
+  const registry = new client.Registry()
+  const { subscriptions, mqtt } = hostOf(node).meter.figures()
+  measureSubscriptions(subscriptions, registry)
+  if (mqtt === undefined) return registry
+  const registers = [registry]
+  new client.Gauge({ name: 'zmqnet_mqtt_devices', help: 'Connected MQTT devices', registers }).set(
+    mqtt.devices,
+  )
+  for (const [key, [name, help]] of Object.entries(MQTT_COUNTERS)) {
+    const counter = new client.Counter({ name: `zmqnet_mqtt_${name}_total`, help, registers })
+    counter.inc(mqtt[key as keyof typeof MQTT_COUNTERS])
+  }
+  return registry
+}
+
+function measureSubscriptions(subscriptions: Figures['subscriptions'], registry: client.Registry): void {
+  const gauge = (name: string, help: string) =>
+    new client.Gauge({ name: `zmqnet_${name}`, help, labelNames: ['filter'], registers: [registry] })
+  const waiting = gauge('subscription_waiting_messages', 'Messages that wait for the handler')
+  const behind = gauge('subscription_behind_seconds', 'How long the next message has waited')
+  const stuck = gauge('subscriptions_stuck', 'Subscriptions that have taken no message for 10 s')
+  for (const [filter, alike] of groupBy(subscriptions, (one) => one.filter)) {
+    const count = sum(alike, (one) => one.waiting)
+    waiting.set({ filter }, count)
+    behind.set({ filter }, Math.max(...alike.map(({ behindMs }) => behindMs)) / 1000)
+    stuck.set({ filter }, alike.filter(({ isStuck }) => isStuck).length)
+  }
+}

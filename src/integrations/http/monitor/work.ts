@@ -1,0 +1,198 @@
+/**
+ * Adds up the figures of all members: one row for each verb, subscription, task and endpoint. What is on the
+ * cards also shows for members that give no figures, such as those of 0.2.
+ */
+
+import type { PeerView } from '../../../node/api/views.ts'
+import { type Figures, OTHER_VERBS, type VerbCounts } from '../../../node/host.ts'
+import type { Endpoint, Subscription, Task, Verb, Worker } from '../page/mesh.ts'
+
+/** With these errors, no handler has counted the call. */
+const NOT_RUN = new Set(['NO_PROVIDER', 'OVERLOADED', 'UNKNOWN_VERB', 'NOT_SENT', 'QUEUE_FULL', 'TOO_LARGE'])
+/** The verbs that no member handles, and that get a row. Each caller may have other ones. */
+const MAX_UNKNOWN_VERBS = 32
+
+export type Card = Pick<PeerView, 'name' | 'state' | 'handles' | 'announced'>
+export type AllFigures = ReadonlyMap<string, Figures>
+type Of<T> = T & { readonly member: string }
+
+export function sum<T>(items: readonly T[], of: (item: T) => number): number {
+  return items.reduce((total, item) => total + of(item), 0)
+}
+
+export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>()
+  for (const item of items) {
+    const group = groups.get(keyOf(item)) ?? []
+    groups.set(keyOf(item), group)
+    group.push(item)
+  }
+  return groups
+}
+
+function collect<T>(figures: AllFigures, of: (one: Figures) => readonly T[]): Of<T>[] {
+  return [...figures].flatMap(([member, one]) => of(one).map((item) => ({ ...item, member })))
+}
+
+const isLive = ({ state }: Card): boolean => state === 'alive' || state === 'suspect'
+/** A first call must not look like a thousand a second. */
+const perSecond = (count: number, spanMs: number): number => (count * 1000) / Math.max(1000, spanMs)
+const callsOf = ({ ended, spanMs }: VerbCounts): number => perSecond(ended, spanMs)
+
+/** What a card says under a key, by verb or task. Another process wrote it, so it may be anything. */
+function statedBy({ announced }: Card, key: string): Map<string, unknown> {
+  const values: unknown = announced[key]
+  return new Map(typeof values === 'object' && values !== null ? Object.entries(values) : [])
+}
+
+export function verbsOf(members: readonly Card[], figures: AllFigures): Verb[] {
+  const byVerb = <T extends { verb: string }>(items: T[]) => groupBy(items, ({ verb }) => verb)
+  const offers = byVerb(
+    members.filter(isLive).flatMap((card) => {
+      const limits = statedBy(card, 'concurrency')
+      return card.handles.map((verb) => ({ verb, name: card.name, limit: limits.get(verb) }))
+    }),
+  )
+  const handled = byVerb(collect(figures, (one) => one.handled))
+  const queues = byVerb(collect(figures, (one) => one.queues))
+  const calls = collect(figures, (one) => one.called).sort((one, other) => other.ended - one.ended)
+  const unknown = new Set(calls.map(({ verb }) => verb).filter((verb) => !offers.has(verb)))
+  const hidden = new Set([...unknown].slice(MAX_UNKNOWN_VERBS))
+  const called = groupBy(calls, ({ verb }) => (hidden.has(verb) ? OTHER_VERBS : verb))
+  return [...new Set([...offers.keys(), ...called.keys(), ...handled.keys()])].sort().map((verb) =>
+    verbOf(verb === OTHER_VERBS ? '(other verbs)' : verb, {
+      offers: offers.get(verb) ?? [],
+      called: called.get(verb) ?? [],
+      handled: handled.get(verb) ?? [],
+      queues: queues.get(verb) ?? [],
+    }),
+  )
+}
+
+interface VerbParts {
+  readonly offers: readonly { readonly name: string; readonly limit: unknown }[]
+  readonly called: readonly Of<VerbCounts>[]
+  readonly handled: readonly Of<VerbCounts>[]
+  readonly queues: readonly Of<Figures['queues'][number]>[]
+}
+
+/**
+ * Callers and handlers count the same calls, but each side misses some: handlers those that never arrive,
+ * and callers those of clients and of 0.2. So the higher figure counts.
+ */
+function verbOf(verb: string, parts: VerbParts): Verb {
+  const { called, handled, queues } = parts
+  const codes = ratesByCode(called)
+  for (const [code, rate] of ratesByCode(handled)) codes.set(code, Math.max(rate, codes.get(code) ?? 0))
+  const errors = sum([...codes.values()], (rate) => rate)
+  const notRun = sum([...codes], ([code, rate]) => (NOT_RUN.has(code) ? rate : 0))
+  const workers = parts.offers.map((offer) => workerOf(offer, parts))
+  const isLimited = workers.length > 0 && workers.every(({ places }) => places !== undefined)
+  const places = isLimited ? sum(workers, (worker) => worker.places ?? 0) : undefined
+  const inUse = (worker: Worker): number => Math.min(worker.running, worker.places ?? worker.running)
+  const timed = called.some(({ durations }) => durations.length > 0) ? called : handled
+  const both = [...called, ...handled]
+  return {
+    verb,
+    calls: Math.max(sum(called, callsOf), sum(handled, callsOf) + notRun, errors),
+    errors,
+    codes: [...codes].sort((one, other) => other[1] - one[1]).map(([code]) => code),
+    p50Ms: percentile(timed, 0.5),
+    p99Ms: percentile(timed, 0.99),
+    waiting: sum(queues, ({ waiting }) => waiting) + sum(workers, (one) => one.running - inUse(one)),
+    waitedMs: Math.max(0, ...queues.map(({ waitedMs }) => waitedMs)),
+    inUse: Math.min(
+      Math.max(
+        sum(workers, inUse),
+        sum(queues, ({ sent }) => sent),
+      ),
+      places ?? Infinity,
+    ),
+    places,
+    workers,
+    lastError: latest(called) ?? latest(handled),
+    isFailing: both.length > 0 && both.every(({ isFailing }) => isFailing),
+  }
+}
+
+function workerOf(
+  { name, limit }: VerbParts['offers'][number],
+  { called, handled, queues }: VerbParts,
+): Worker {
+  // A caller that no longer calls would never learn that the worker has recovered.
+  const active = queues.filter((queue) => called.some(({ member }) => member === queue.member))
+  const own = handled.filter(({ member }) => member === name)
+  return {
+    name,
+    calls: sum(own, callsOf),
+    // A body that does not match the schema is the fault of its caller.
+    errors: ratesByCode(own).get('HANDLER_FAILED') ?? 0,
+    running: sum(own, ({ running }) => running),
+    places: typeof limit === 'number' && limit >= 1 ? limit : undefined,
+    avoidedBy: active.filter(({ avoided }) => avoided.includes(name)).map(({ member }) => member),
+    lastError: latest(own),
+  }
+}
+
+function ratesByCode(all: readonly VerbCounts[]): Map<string, number> {
+  const rates = new Map<string, number>()
+  for (const { errors, spanMs } of all)
+    for (const { code, count } of errors) rates.set(code, (rates.get(code) ?? 0) + perSecond(count, spanMs))
+  return rates
+}
+
+function percentile(all: readonly VerbCounts[], part: number): number | undefined {
+  const buckets = all.flatMap(({ durations }) => durations).sort((one, other) => one.ms - other.ms)
+  let left = part * sum(buckets, ({ count }) => count)
+  for (const { ms, count } of buckets) {
+    left -= count
+    if (left <= 0) return ms
+  }
+  return undefined
+}
+
+function latest(all: readonly Of<Pick<VerbCounts, 'lastError'>>[]): Verb['lastError'] {
+  return all
+    .flatMap(({ lastError, member }) => (lastError === undefined ? [] : [{ ...lastError, member }]))
+    .sort((one, other) => one.agoMs - other.agoMs)[0]
+}
+
+export function subscriptionsOf(figures: AllFigures): Subscription[] {
+  return collect(figures, ({ subscriptions }) => subscriptions)
+}
+
+export function endpointsOf(members: readonly Card[], figures: AllFigures): Endpoint[] {
+  return members.flatMap((card) => {
+    const counts = figures.get(card.name)?.mqtt
+    return counts === undefined ? [] : [{ ...counts, member: card.name, urls: mqttUrlsOf(card) }]
+  })
+}
+
+/** Where devices can connect to a member; none without an endpoint. */
+export function mqttUrlsOf(card: Card): string[] {
+  const urls = statedBy(card, 'zmqnet.mqtt').get('urls')
+  return Array.isArray(urls) ? urls.filter((url) => typeof url === 'string') : []
+}
+
+export function tasksOf(members: readonly Card[], figures: AllFigures): Task[] {
+  const stated = members
+    .filter(isLive)
+    .flatMap((card) =>
+      [...statedBy(card, 'tasks')].map(([name, runs]) => ({ name, runs, member: card.name })),
+    )
+  const onCards = groupBy(stated, ({ name }) => name)
+  const told = groupBy(
+    collect(figures, ({ tasks }) => tasks),
+    ({ name }) => name,
+  )
+  return [...new Set([...onCards.keys(), ...told.keys()])].sort().map((name) => {
+    const able = onCards.get(name) ?? []
+    return {
+      name,
+      runsOn: able.filter(({ runs }) => runs === true).map(({ member }) => member),
+      standby: able.filter(({ runs }) => runs !== true).map(({ member }) => member),
+      copies: told.get(name)?.[0]?.copies,
+      lastError: latest(told.get(name) ?? []),
+    }
+  })
+}

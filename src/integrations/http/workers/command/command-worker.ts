@@ -1,0 +1,132 @@
+/**
+ * `handleCommand`: a command handles a verb. Each call starts it anew, without a shell, so nothing that a
+ * caller sends becomes an argument. The body is its stdin, and the reply is its stdout.
+ */
+
+import { accessSync, constants, statSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { delimiter, resolve } from 'node:path'
+import type { Node } from '../../../../assembly.ts'
+import { isBytes } from '../../../../base/realm.ts'
+import type { BodyValue, HandlerContext } from '../../../../node/api/messages.ts'
+import { hostOf, type InnerContext, invalid, KnownNames, milliseconds } from '../../../../node/host.ts'
+import { printJson } from '../../json.ts'
+import { itemsOfLines } from '../lines.ts'
+import {
+  besideUpload,
+  checkWorker,
+  collect,
+  guessValue,
+  uploadOf,
+  type Worker,
+  type WorkerOptions,
+  writeUpload,
+} from '../worker.ts'
+import { CommandProcess, type Launch } from './command-process.ts'
+
+const OPTIONS = new KnownNames('handleCommand()', 'concurrency maxReply lines cwd env grace')
+const GRACE_MS = 2000
+
+/** The options of `handleCommand`. */
+export interface CommandWorkerOptions extends WorkerOptions {
+  /** The folder in which the command runs. Default: that of this process. */
+  readonly cwd?: string
+  /** Variables for the command, in addition to those of this process. */
+  readonly env?: Readonly<Record<string, string>>
+  /** Milliseconds between SIGTERM and SIGKILL for a command whose call was cancelled. Default 2000. */
+  readonly grace?: number
+}
+
+/** The commands of all workers, within their `concurrency`. They must not outlive this process. */
+const running = new Set<CommandProcess>()
+
+function killAll(): void {
+  for (const command of running) command.kill()
+}
+
+/**
+ * Runs a command for each call of a verb. `command` is the program and its arguments. Rejects with
+ * INVALID_ARGUMENT, also when there is no such program.
+ */
+export async function handleCommand(
+  node: Node<BodyValue>,
+  verb: string,
+  command: readonly string[],
+  options: CommandWorkerOptions = {},
+): Promise<Worker> {
+  const host = hostOf(node)
+  const maxReplyBytes = checkWorker(verb, options)
+  OPTIONS.checkKeys(options)
+  const launch = launchOf(command, options)
+  const own = new Set<CommandProcess>()
+  const who = `"${launch.program}"`
+  const reply = async (output: AsyncIterable<Buffer>): Promise<BodyValue> => {
+    const bytes = await collect(output, maxReplyBytes, who)
+    const value = guessValue(bytes, who)
+    return value === undefined ? bytes : value
+  }
+  const handler = (body: BodyValue, context: HandlerContext): BodyValue => {
+    const output = run(body, context as InnerContext, { launch, own })
+    if (!context.isStream) return reply(output)
+    return options.lines ? itemsOfLines(output, { who, maxReplyBytes, hasClearEnd: true }) : output
+  }
+  node.handle(verb, handler, { concurrency: options.concurrency ?? availableParallelism() })
+  host.onClose({ end: async () => void (await Promise.all([...own].map((each) => each.stop()))) })
+  return { close: () => void node.unhandle(verb) }
+}
+
+/** The stdout of one run. It ends after the processes, so that they count in `concurrency` to their end. */
+async function* run(
+  body: BodyValue,
+  context: InnerContext,
+  { launch, own }: { readonly launch: Launch; readonly own: Set<CommandProcess> },
+): AsyncGenerator<Buffer> {
+  const { signal, id } = context
+  const upload = uploadOf(context)
+  const beside = upload === undefined || body === undefined ? undefined : besideUpload(body)
+  signal.throwIfAborted()
+  const env = { ...launch.env, ZMQNET_BODY: beside, ZMQNET_ID: id }
+  const command = await CommandProcess.start({ ...launch, env }, () => context.keepAlive())
+  const cancel = (): void => void command.stop(signal.reason)
+  if (running.size === 0) process.on('exit', killAll)
+  running.add(command)
+  own.add(command)
+  signal.addEventListener('abort', cancel)
+  try {
+    signal.throwIfAborted()
+    if (upload !== undefined) writeUpload(upload, command.stdin).catch((error) => command.stop(error))
+    else command.stdin.end(body === undefined || isBytes(body) ? body : printJson(body))
+    yield* command.output()
+  } finally {
+    signal.removeEventListener('abort', cancel)
+    await command.stop()
+    own.delete(command)
+    running.delete(command)
+    if (running.size === 0) process.off('exit', killAll)
+  }
+}
+
+/** Checks a command. A program that is missing would otherwise attract calls, and fail each of them. */
+export function launchOf(command: readonly string[], options: CommandWorkerOptions = {}): Launch {
+  const [program, ...args] = Array.isArray(command) ? command : []
+  if (!program || !command.every((word) => typeof word === 'string'))
+    throw invalid('A command is a list of the program and its arguments, such as ["wc", "-c"]')
+  const { cwd, grace = GRACE_MS } = options
+  const env = { ...process.env, ...options.env }
+  const folders = program.includes('/') ? [''] : (env.PATH ?? '/usr/bin:/bin').split(delimiter)
+  // Windows has rules of its own for the search, so there the first call finds out.
+  if (process.platform === 'win32' || folders.some((each) => isProgram(resolve(cwd ?? '', each, program))))
+    return { program, args, cwd, env, graceMs: milliseconds('grace', grace) }
+  const where = program.includes('/') ? 'it is not an executable file' : 'there is no such program in PATH'
+  const hint = program.includes(' ') ? '; give each argument as a word of its own, or use sh -c' : ''
+  throw invalid(`Cannot run "${program}": ${where}${hint}`)
+}
+
+function isProgram(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK)
+    return statSync(path).isFile()
+  } catch {
+    return false
+  }
+}

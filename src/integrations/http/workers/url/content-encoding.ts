@@ -1,0 +1,74 @@
+/**
+ * Undoes the Content-Encoding of a response (RFC 9110, 8.4). `handleUrl` asks for none, but some servers and
+ * proxies compress anyway. It works piece by piece, so the limit of a reply counts the unpacked bytes.
+ */
+
+import type { IncomingHttpHeaders } from 'node:http'
+import { pipeline, type Transform } from 'node:stream'
+import zlib from 'node:zlib'
+import { failure } from '../worker.ts'
+
+/** Each decoder takes memory. */
+const MAX_ENCODINGS = 3
+/** Node.js knows zstd from 22.15 on. */
+const DECODERS: ReadonlyMap<string, (() => Transform) | undefined> = new Map([
+  ['gzip', zlib.createGunzip],
+  ['x-gzip', zlib.createGunzip],
+  ['deflate', zlib.createInflate],
+  ['br', zlib.createBrotliDecompress],
+  ['zstd', (zlib as { createZstdDecompress?: () => Transform }).createZstdDecompress],
+])
+
+interface Source {
+  readonly server: string
+  hangUp(): void
+}
+
+/** In the order in which they are undone. Other words, such as a charset put there by mistake, are none. */
+export function encodingsOf(headers: IncomingHttpHeaders): readonly string[] {
+  const names = (headers['content-encoding'] ?? '').toLowerCase().split(',')
+  return names
+    .map((name) => name.trim())
+    .filter((name) => DECODERS.has(name))
+    .reverse()
+}
+
+export function decoded(
+  pieces: AsyncIterable<Buffer>,
+  encodings: readonly string[],
+  source: Source,
+): AsyncIterable<Buffer> {
+  if (encodings.length > MAX_ENCODINGS) throw unsupported(source, encodings.join(', '))
+  return encodings.reduce((packed, encoding) => unpack(packed, encoding, source), pieces)
+}
+
+async function* unpack(
+  packed: AsyncIterable<Buffer>,
+  encoding: string,
+  source: Source,
+): AsyncGenerator<Buffer> {
+  let isEmpty = true
+  async function* watched(): AsyncGenerator<Buffer> {
+    for await (const piece of packed) {
+      isEmpty = false
+      yield piece
+    }
+  }
+  try {
+    const create = DECODERS.get(encoding)
+    if (create === undefined) throw unsupported(source, encoding)
+    yield* pipeline(watched(), create(), () => {})
+  } catch (error) {
+    const { errno, message } = error as NodeJS.ErrnoException
+    // Only the errors of zlib have a number.
+    if (errno === undefined) throw error
+    if (!isEmpty)
+      throw failure(`The reply of ${source.server} is not the ${encoding} that it claims: ${message}`)
+  } finally {
+    source.hangUp()
+  }
+}
+
+function unsupported({ server }: Source, encoding: string): Error {
+  return failure(`Cannot unpack the Content-Encoding "${encoding}" of ${server}; have it send gzip or none`)
+}

@@ -1,0 +1,63 @@
+/**
+ * Keeps a whole upload in a temporary file, so that its length is known before a server gets it. The file has
+ * no name once it is open, so nothing stays behind, also after a crash.
+ */
+
+import { randomUUID } from 'node:crypto'
+import { type FileHandle, open, unlink } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { BodyValue } from '../../../../node/api/messages.ts'
+import type { InnerContext } from '../../../../node/host.ts'
+import { failure, pieceOf } from '../worker.ts'
+
+const PIECE_BYTES = 64 * 1024
+
+export interface Spooled {
+  readonly sizeBytes: number
+  readonly pieces: AsyncIterable<Buffer>
+  /** Frees the file. */
+  close(): void
+}
+
+/** Rejects when the upload breaks, or has more than `maxBytes`. */
+export async function spool(
+  upload: AsyncIterable<BodyValue>,
+  maxBytes: number,
+  context: Pick<InnerContext, 'keepAlive'>,
+): Promise<Spooled> {
+  const path = join(tmpdir(), `zmqnet-upload-${randomUUID()}`)
+  const file = await open(path, 'wx+', 0o600).catch(cannotKeep)
+  const close = (): void => void file.close().catch(() => {})
+  let sizeBytes = 0
+  try {
+    await unlink(path).catch(cannotKeep)
+    for await (const item of upload) {
+      const piece = pieceOf(item)
+      sizeBytes += Buffer.byteLength(piece)
+      if (sizeBytes > maxBytes) {
+        const message = `The upload has more than ${maxBytes} bytes; raise "spool" of the worker`
+        throw failure(message, { code: 'TOO_LARGE', status: 413 })
+      }
+      await file.appendFile(piece).catch(cannotKeep)
+    }
+  } catch (error) {
+    close()
+    throw error
+  }
+  return { sizeBytes, pieces: piecesOf(file, context), close }
+}
+
+async function* piecesOf(file: FileHandle, context: Pick<InnerContext, 'keepAlive'>): AsyncGenerator<Buffer> {
+  for (let position = 0; ; ) {
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(PIECE_BYTES), 0, PIECE_BYTES, position)
+    if (bytesRead === 0) return
+    position += bytesRead
+    context.keepAlive()
+    yield buffer.subarray(0, bytesRead)
+  }
+}
+
+function cannotKeep({ code }: NodeJS.ErrnoException): never {
+  throw failure(`Cannot keep the upload in ${tmpdir()}: ${code}; make room there, or set TMPDIR`, { code })
+}

@@ -1,0 +1,150 @@
+/**
+ * Turns the response of the web server behind `handleUrl` into a reply, the items of a stream, or an error.
+ */
+
+import { isUtf8 } from 'node:buffer'
+import type { BodyValue } from '../../../../node/api/messages.ts'
+import { interrupted } from '../../../../node/host.ts'
+import { parseJson } from '../../json.ts'
+import { itemsOfLines } from '../lines.ts'
+import { collect, failure, guessValue, pastLimits } from '../worker.ts'
+import { decoded, encodingsOf } from './content-encoding.ts'
+import { EventParser } from './event-parser.ts'
+import type { Answer } from './url-request.ts'
+
+/** So much of an error page is read. */
+const MAX_ERROR_BYTES = 4096
+const JSON_TYPE = /^application\/([\w.-]+\+)?json$/
+const LATIN_1 = /;\s*charset="?(iso-8859-1|latin-?1)\b/i
+
+export interface Reading {
+  /** The URL, as errors show it. */
+  readonly server: string
+  readonly maxReplyBytes: number
+  readonly isStream: boolean
+  readonly wantsLines: boolean
+  readonly signal: AbortSignal
+  /** Says that bytes have come, also when they make no item yet. */
+  keepAlive(): void
+  /** Ends the connection. */
+  hangUp(): void
+}
+
+/** The reply, or an async iterable. It hangs up when it has read all that it needs. */
+export async function replyOf(answer: Answer, reading: Reading): Promise<BodyValue> {
+  const { server, isStream, maxReplyBytes } = reading
+  const { statusCode: status = 0, headers } = answer.response
+  const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase() ?? ''
+  const pieces = decoded(piecesOf(answer, reading), encodingsOf(headers), reading)
+  reading.keepAlive()
+  if (!isSuccess(answer)) {
+    const error = reported(`${server} answered ${status}`, await startOf(pieces), status)
+    throw status === 503 ? interrupted(error) : error
+  }
+  // Without one of these, a server that was killed looks like one that has finished.
+  const hasClearEnd = 'content-length' in headers || /chunked/i.test(headers['transfer-encoding'] ?? '')
+  if (type === 'text/event-stream') {
+    if (isStream) return itemsOf(pieces, reading, hasClearEnd)
+    throw failure(`${server} answers with an event stream: use stream() in place of call()`)
+  }
+  const isJson = JSON_TYPE.test(type)
+  // JSON and events show by themselves whether they are whole.
+  const whole = hasClearEnd || status === 204 ? pieces : unlessReset(pieces, answer, server)
+  // Some servers give their lines the type of JSON. One value, which may have many lines, has a length.
+  if (isStream && reading.wantsLines && status !== 204 && !(isJson && 'content-length' in headers))
+    return itemsOfLines(whole, { who: server, maxReplyBytes, hasClearEnd })
+  if (isStream && !isJson && hasClearEnd && status !== 204) return pieces
+  const bytes = await collect(isJson ? pieces : whole, maxReplyBytes, server)
+  if (status === 204) return undefined
+  if (!isJson) return bytes
+  if (bytes.length === 0 && hasClearEnd) return undefined
+  const isLatin1 = LATIN_1.test(headers['content-type'] ?? '') && !isUtf8(bytes)
+  const parsed = parseJson(isLatin1 ? bytes.toString('latin1') : bytes)
+  if (parsed.ok) return parsed.value
+  if (parsed.kind === 'limit') throw pastLimits(server, parsed.fault)
+  const what = `${server} answered with the type ${type}, but its ${bytes.length} bytes are not JSON`
+  if (bytes.includes('NaN') || bytes.includes('Infinity'))
+    throw failure(`${what}, which has no NaN or Infinity; send null for them`)
+  if (hasClearEnd) throw failure(what)
+  throw interrupted(failure(`${what}; it may have died, which only a Content-Length or chunks would show`))
+}
+
+function isSuccess({ response: { statusCode = 0 } }: Answer): boolean {
+  return statusCode >= 200 && statusCode <= 299
+}
+
+function broken(server: string): Error {
+  const why = 'the server died, or closed without reading the whole request'
+  return interrupted(failure(`The connection to ${server} broke before the end of its reply: ${why}`))
+}
+
+/** A reply without a length is whole only after a regular close (RFC 9112, 8). */
+async function* unlessReset(
+  pieces: AsyncIterable<Buffer>,
+  answer: Answer,
+  server: string,
+): AsyncGenerator<Buffer> {
+  yield* pieces
+  if (answer.isReset()) throw broken(server)
+}
+
+async function* piecesOf(answer: Answer, reading: Reading): AsyncGenerator<Buffer> {
+  try {
+    for await (const piece of answer.response) {
+      reading.keepAlive()
+      yield piece
+    }
+    // A server may accept a request first, and read it then.
+    if (isSuccess(answer)) await answer.sent()
+  } catch {
+    reading.signal.throwIfAborted()
+    throw broken(reading.server)
+  } finally {
+    reading.hangUp()
+  }
+  // Our own hanging up is a regular end for a response that has no length.
+  reading.signal.throwIfAborted()
+}
+
+async function* itemsOf(
+  pieces: AsyncIterable<Buffer>,
+  { server, maxReplyBytes }: Reading,
+  hasClearEnd: boolean,
+): AsyncGenerator<BodyValue> {
+  const parser = new EventParser(maxReplyBytes)
+  for await (const piece of pieces) {
+    for (const { name, data } of parser.push(piece)) {
+      if (name === 'end') return
+      if (name === 'error') throw reported(`${server} reported an error`, data ?? '')
+      if (data === undefined) continue
+      const value = guessValue(data, server)
+      yield value === undefined ? data : value
+    }
+    if (parser.isTooLarge)
+      throw failure(`An event of ${server} has more than ${maxReplyBytes} bytes`, { code: 'TOO_LARGE' })
+  }
+  if (parser.isInEvent)
+    throw failure(`The stream of ${server} ended within an event; an empty line ends each`)
+  if (!hasClearEnd) throw failure(`${server} closed its stream without "event: end", so items may be missing`)
+}
+
+/** The beginning of an error page. The status says enough when even that does not arrive. */
+async function startOf(pieces: AsyncIterable<Buffer>): Promise<string> {
+  let start = Buffer.alloc(0)
+  try {
+    for await (const piece of pieces) {
+      start = Buffer.concat([start, piece]).subarray(0, MAX_ERROR_BYTES)
+      if (start.length === MAX_ERROR_BYTES) break
+    }
+  } catch {}
+  return start.toString().trim()
+}
+
+/** The error that a server reports. JSON may have `message` and `code`, also inside of `error`. */
+function reported(what: string, text: string, status?: number): Error {
+  const parsed = parseJson(text)
+  const value = parsed.ok ? parsed.value : undefined
+  const { message, code } = Object(value?.error ?? value)
+  const why = [message, value, text].find((each) => typeof each === 'string')
+  return failure(why === '' ? what : `${what}: ${why}`, { status, code })
+}

@@ -1,0 +1,201 @@
+/**
+ * `handleUrl`: a web server in any language handles a verb. Each call is one POST.
+ *
+ * Each call has a connection of its own. A server may close a kept connection just when it is used again, and
+ * then nobody knows whether the call ran. With a new one, a failure to connect proves that nothing ran, so
+ * the call can move on. An idle connection would also block a server that has only one thread.
+ */
+
+import type { Socket } from 'node:net'
+import type { Node } from '../../../../assembly.ts'
+import type { BodyValue } from '../../../../node/api/messages.ts'
+import { type Host, hostOf, type InnerContext, invalid, KnownNames } from '../../../../node/host.ts'
+import { checkWorker, failure, uploadOf, type Worker, type WorkerOptions } from '../worker.ts'
+import { type Spooled, spool } from './spool.ts'
+import { Dialer, type NoConnection } from './url-dialer.ts'
+import { replyOf } from './url-reply.ts'
+import { type Content, checkHeaders, headersOf, post } from './url-request.ts'
+
+const OPTIONS = new KnownNames('handleUrl()', 'concurrency maxReply lines passHeaders spool onChange')
+/** How often an idle or absent server is tried. */
+const PROBE_MS = 500
+
+/** The options of `handleUrl`. */
+export interface UrlWorkerOptions extends WorkerOptions {
+  /**
+   * The names of the headers of a call that the server gets, such as `['authorization']`. With this option,
+   * it also gets `content-type`. Any caller can set them. Default: none.
+   */
+  readonly passHeaders?: readonly string[]
+  /**
+   * Keeps each upload of up to so many bytes in a temporary file, and then sends it with its length,
+   * for a server that reads no chunks. A larger one fails. Default: uploads go on at once, in chunks.
+   */
+  readonly spool?: number
+  /** Called at the start, and when the server begins or ceases to accept connections. `text` is for a log. */
+  readonly onChange?: (isOffered: boolean, text: string) => void
+}
+
+/**
+ * Posts each call of a verb to a web server, and offers the verb only while the server accepts connections.
+ * Resolves after the first try to connect, also when that has failed. Rejects with INVALID_ARGUMENT.
+ */
+export async function handleUrl(
+  node: Node<BodyValue>,
+  verb: string,
+  url: string | URL,
+  options: UrlWorkerOptions = {},
+): Promise<Worker> {
+  const maxReplyBytes = checkWorker(verb, options)
+  OPTIONS.checkKeys(options)
+  checkUrlOptions(options)
+  const worker = new UrlWorker(node, { ...options, verb, url: checkUrl(url), maxReplyBytes })
+  await worker.start()
+  return { close: () => worker.close() }
+}
+
+/** Throws INVALID_ARGUMENT for anything but a URL of HTTP or HTTPS. */
+export function checkUrl(given: string | URL): URL {
+  const url = URL.canParse(String(given)) ? new URL(given) : undefined
+  if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
+  // A password or a key may be in it.
+  const shown = /[@?]/.test(String(given)) ? 'The address of the server' : `"${given}"`
+  throw invalid(`${shown} is not a URL such as http://127.0.0.1:8000/embed`)
+}
+
+/** Throws INVALID_ARGUMENT for a wrong one of the options that only a web server has. */
+export function checkUrlOptions({ passHeaders = [], spool = 1 }: UrlWorkerOptions): void {
+  checkHeaders(passHeaders)
+  if (!Number.isSafeInteger(spool) || spool < 1)
+    throw invalid(`"spool" is the most bytes of an upload, from 1 on, not ${spool}`)
+}
+
+interface Settings extends UrlWorkerOptions {
+  readonly verb: string
+  readonly url: URL
+  readonly maxReplyBytes: number
+}
+
+class UrlWorker {
+  readonly #node: Node
+  readonly #host: Host
+  readonly #settings: Settings
+  /** The URL for messages. Callers see them, and the rest may contain a password. */
+  readonly #server: string
+  readonly #dialer: Dialer
+  readonly #closed = new AbortController()
+  #isOffered: boolean | undefined
+  #stopTimer: (() => void) | undefined
+
+  constructor(node: Node, settings: Settings) {
+    this.#node = node
+    this.#host = hostOf(node)
+    this.#settings = settings
+    this.#dialer = new Dialer(settings.url)
+    this.#server = `${settings.url.origin}${settings.url.pathname}`
+  }
+
+  async start(): Promise<void> {
+    this.#host.onClose({ stop: () => this.#stopProbes() })
+    await this.#probe()
+    this.#probeLater()
+  }
+
+  close(): void {
+    if (this.#isOffered && !this.#closed.signal.aborted) this.#node.unhandle(this.#settings.verb)
+    this.#stopProbes()
+  }
+
+  #stopProbes(): void {
+    this.#closed.abort()
+    this.#stopTimer?.()
+  }
+
+  #probeLater(): void {
+    if (this.#closed.signal.aborted || this.#host.isClosing) return
+    const context = { verb: this.#settings.verb, from: this.#host.name, kind: 'call' } as const
+    this.#stopTimer = this.#host.after(PROBE_MS, () => {
+      void this.#probe()
+        .catch((error: unknown) => this.#host.handlerFailed(context, error))
+        .then(() => this.#probeLater())
+    })
+  }
+
+  async #probe(): Promise<void> {
+    // Probes would fill the backlog of a server that does one thing at a time. The next call finds out.
+    if (this.#isOffered && this.#dialer.isInUse) return
+    const missed = await this.#dialer.probe(this.#closed.signal)
+    if (missed === undefined) this.#change(true, 'accepts connections')
+    else if (!missed.isFull) this.#change(false, missed.why)
+  }
+
+  #change(isOffered: boolean, why: string): void {
+    if (isOffered === this.#isOffered || this.#closed.signal.aborted || this.#host.isClosing) return
+    const { verb, concurrency, onChange } = this.#settings
+    const limit = concurrency === undefined ? {} : { concurrency }
+    if (isOffered)
+      this.#node.handle(verb, (body, context) => this.#handle(body, context as InnerContext), limit)
+    else if (this.#isOffered) this.#node.unhandle(verb)
+    this.#isOffered = isOffered
+    onChange?.(isOffered, `${isOffered ? 'Offering' : 'Not offering'} "${verb}": ${this.#server} ${why}`)
+  }
+
+  async #handle(body: BodyValue, context: InnerContext): Promise<BodyValue> {
+    const { signal } = context
+    const { passHeaders: passed, spool: maxBytes } = this.#settings
+    const headers = headersOf(body, context, passed)
+    // The upload is not touched before this, so that another member can still get all of it.
+    const socket = await this.#dial(signal)
+    if ('why' in socket) throw this.#host.refusal(`${this.#server} ${socket.why}`)
+    const upload = uploadOf(context)
+    if (upload === undefined || maxBytes === undefined)
+      return this.#exchange(socket, context, { headers, body, upload })
+    // A connection that waits for the whole upload would block a server that has only one thread.
+    socket.destroy()
+    const spooled = await spool(upload, maxBytes, context)
+    return this.#sendSpooled(spooled, context, { headers, body })
+  }
+
+  /** No other member can get the upload any more, so it waits for a full server, within its `idle`. */
+  async #sendSpooled(spooled: Spooled, context: InnerContext, content: Content): Promise<BodyValue> {
+    try {
+      let socket = await this.#dial(context.signal)
+      while ('why' in socket && socket.isFull) socket = await this.#dial(context.signal)
+      if ('why' in socket) throw failure(`${this.#server} did not get the upload: it ${socket.why}`)
+      socket.once('close', spooled.close)
+      const headers = { ...content.headers, 'content-length': spooled.sizeBytes }
+      return this.#exchange(socket, context, { ...content, headers, upload: spooled.pieces })
+    } catch (error) {
+      spooled.close()
+      throw error
+    }
+  }
+
+  async #dial(signal: AbortSignal): Promise<Socket | NoConnection> {
+    const socket = await this.#dialer.dial(signal)
+    if (!('why' in socket)) return socket
+    signal.throwIfAborted()
+    if (!socket.isFull) this.#change(false, socket.why)
+    return socket
+  }
+
+  async #exchange(socket: Socket, context: InnerContext, content: Content): Promise<BodyValue> {
+    const { signal, isStream } = context
+    const { url, maxReplyBytes, lines: wantsLines = false } = this.#settings
+    const server = this.#server
+    const hangUp = (): void => void socket.destroy()
+    const keepAlive = (): void => context.keepAlive()
+    signal.addEventListener('abort', hangUp)
+    socket.once('close', () => signal.removeEventListener('abort', hangUp))
+    try {
+      signal.throwIfAborted()
+      const answer = await post(socket, { url, server, keepAlive }, content)
+      const reading = { server, maxReplyBytes, isStream, wantsLines, signal, hangUp, keepAlive }
+      return await replyOf(answer, reading)
+    } catch (error) {
+      hangUp()
+      signal.throwIfAborted()
+      throw error
+    }
+  }
+}

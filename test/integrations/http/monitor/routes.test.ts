@@ -1,0 +1,149 @@
+/** The pages of a node in real deployments: on a shared server, behind foreign names, and without a mesh. */
+
+import { once } from 'node:events'
+import { createServer, get as httpGet } from 'node:http'
+import { createRequire } from 'node:module'
+import { text as textOf } from 'node:stream/consumers'
+import { setInterval } from 'node:timers/promises'
+import test from 'ava'
+import fc from 'fast-check'
+import { AllowedHosts } from '../../../../src/integrations/http/hosts.ts'
+import { answerWhileStarting, listenHttp } from '../../../../src/integrations/http/listen.ts'
+import { Health } from '../../../../src/integrations/http/monitor/health.ts'
+import { MeshView } from '../../../../src/integrations/http/monitor/mesh-view.ts'
+import { serveHttp } from '../../../../src/integrations/http/server.ts'
+import { simulate } from '../../../../src/sim/index.ts'
+import { HANGS_MS, startClient, startMesh, startNode } from '../../../support/mesh.ts'
+import { secureFiles } from '../../../support/secure-mesh.ts'
+
+const alone = (t) => startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
+
+async function get(url, headers = {}) {
+  const [response] = await once(httpGet(url, { headers, agent: false }), 'response')
+  return { status: response.statusCode, text: await textOf(response) }
+}
+
+test('a shared server keeps the pages of its program, also later ones, and outlives the node', async (t) => {
+  for (const prefix of ['', '/ops']) {
+    const server = createServer().listen(0, '127.0.0.1')
+    t.teardown(() => server.close())
+    const node = await alone(t)
+    const { url, close } = await serveHttp(node, server, { prefix })
+    server.on('request', (_, response) => response.end('shop'))
+    const { origin } = new URL(url)
+    for (const path of ['/', '/cart']) t.is((await get(`${origin}${path}`)).text, 'shop')
+    t.is((await get(`${url}/livez`)).text, 'ok\n')
+    t.regex((await get(`${url}/mesh`)).text, /<html/)
+    t.is(await (await fetch(`${url}/metrics`, { method: 'POST' })).text(), 'shop')
+    await node.close()
+    await close()
+    t.is((await get(`${url}/livez`)).text, 'shop')
+  }
+})
+
+test('on loopback, only known names see the mesh, and the refusal names the option', async (t) => {
+  const { url } = await serveHttp(await alone(t), { allowedHosts: ['Mesh.example'] })
+  for (const path of ['/', '/mesh', '/mesh.json?x']) {
+    const { status, text } = await get(`${url}${path}`, { host: 'localhost.other.example' })
+    t.is(status, 403)
+    t.regex(text, /allowedHosts.*--http-allow-host/)
+  }
+  for (const host of ['localhost:80', '[::1]:9100', '127.0.0.1', 'mesh.example.:443'])
+    t.is((await get(`${url}/mesh.json`, { host })).status, 200, host)
+  t.is((await get(`${url}/livez`, { host: 'other.example' })).status, 200)
+  t.is(new AllowedHosts().refusal('0.0.0.0', 'other.example'), undefined)
+  t.throws(() => new AllowedHosts(['https://mesh.example']), { code: 'INVALID_ARGUMENT' })
+})
+
+test('no text around a foreign domain makes it an allowed host', (t) => {
+  const part = fc.constantFrom('', 'localhost', '127.0.0.1', '[::1]', '.', ':', '@', '/', ' ', '80')
+  const property = fc.property(fc.array(part), fc.constantFrom('', '.', ':80'), (parts, end) => {
+    return new AllowedHosts().refusal('::1', `${parts.join('')}.other.example${end}`) !== undefined
+  })
+  t.notThrows(() => fc.assert(property, { seed: 1 }))
+})
+
+test('a process that is starting is live and not ready', async (t) => {
+  const server = await listenHttp({})
+  t.teardown(() => server.close())
+  answerWhileStarting(server)
+  const url = `http://127.0.0.1:${server.address().port}`
+  t.deepEqual([(await get(`${url}/livez`)).status, (await get(`${url}/readyz`)).status], [200, 503])
+})
+
+test('a node is ready once it has reached its mesh, or when it is its own seed', async (t) => {
+  for (const seeds of [['alpha'], undefined]) {
+    await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'], seeds })
+    sim.crash('alpha')
+    sim.crash('bravo')
+    await sim.restart('bravo')
+    const health = new Health(sim.node('bravo'))
+    await sim.run(6000)
+    t.regex(String(await sim.settle(health.faults(undefined))), /not reached its mesh.*refused/)
+    t.deepEqual(await sim.settle(health.faults(0)), [])
+    await sim.restart('alpha')
+    await sim.run(6000)
+    sim.crash('alpha')
+    await sim.run(6000)
+    t.deepEqual(await sim.settle(health.faults(undefined)), [])
+  }
+  await using sim = await simulate({ seed: 1, nodes: ['alpha'], seeds: ['alpha'] })
+  await sim.run(1000)
+  t.deepEqual(await sim.settle(new Health(sim.node('alpha')).faults(undefined)), [])
+})
+
+test('a node without its mesh, or a revoked one, is not ready, and its page says so first', async (t) => {
+  const { authority, peers, invite } = await secureFiles(t, ['alpha', 'bravo'])
+  const start = (name) => startNode(t, { name, peers, invite: invite(name) })
+  const bravo = await start('bravo')
+  const health = new Health(bravo)
+  const headline = async () => JSON.parse(await new MeshView(bravo, health).json()).findings[0]
+  t.like(await headline(), { level: 'bad', text: 'bravo is not in its mesh' })
+  const alpha = await start('alpha')
+  await Promise.all([alpha.ready(HANGS_MS), bravo.ready(HANGS_MS)])
+  t.deepEqual(await health.faults(undefined), [])
+  const ofAlpha = new Health(alpha)
+  const client = await startClient(t, 'alpha', {
+    peers,
+    invite: authority.invite('ops', { client: true, allow: ['*'] }).line,
+  })
+  await client.call('zmqnet.revoke', { name: 'bravo', statement: authority.revoke('bravo') })
+  for await (const _ of setInterval(20)) if (bravo.peers()[0].link === 'refused') break
+  t.regex(String(await health.faults(0)), /refused by alpha: revoked/)
+  t.regex((await headline()).detail, /revoked/)
+  t.deepEqual(await ofAlpha.faults(undefined), [])
+})
+
+test('the metrics tell failures from successes, and unknown verbs make few series', async (t) => {
+  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  bravo.handle('pay', (isGood) => isGood || Promise.reject(new Error('no money')))
+  const { url } = await serveHttp(alpha)
+  await get(`${url}/metrics`)
+  await alpha.broadcast('flush')
+  await Promise.allSettled(
+    Array.from({ length: 100 }, (_, id) => alpha.call(`user.${id}`, 1, { to: 'bravo' })),
+  )
+  await Promise.allSettled([true, false].map((isGood) => alpha.call('pay', isGood, { wait: 10_000 })))
+  const counts = (await get(`${url}/metrics`)).text.match(/(?<=^zmqnet_call_duration_seconds_count).*/gm)
+  for (const line of [
+    '{verb="flush",kind="broadcast",outcome="incomplete"} 1',
+    '{verb="(other)",kind="call",outcome="rejected"} 91',
+    '{verb="pay",kind="call",outcome="handled"} 1',
+    '{verb="pay",kind="call",outcome="failed"} 1',
+  ])
+    t.true(counts.includes(line), line)
+  t.is(counts.length, 13)
+})
+
+test.serial('the metrics include those of another copy of prom-client, each of them once', async (t) => {
+  const require = createRequire(import.meta.url)
+  const { url } = await serveHttp(await alone(t))
+  await get(`${url}/metrics`)
+  for (const path of Object.keys(require.cache)) if (path.includes('prom-client')) delete require.cache[path]
+  const copy = require('prom-client')
+  new copy.Counter({ name: 'orders_total', help: 'Orders' }).inc()
+  copy.collectDefaultMetrics()
+  const { text } = await get(`${url}/metrics`)
+  t.regex(text, /^orders_total 1$/m)
+  t.is(text.match(/^# TYPE process_start_time_seconds /gm).length, 1)
+})

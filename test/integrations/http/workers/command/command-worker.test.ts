@@ -1,0 +1,190 @@
+/** A command handles a verb, with real nodes and processes. */
+
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import {
+  type CommandWorkerOptions,
+  handleCommand,
+} from '../../../../../src/integrations/http/workers/command/command-worker.ts'
+import { errorOf, HANGS_MS, startMesh, temporaryFolder, until } from '../../../../support/mesh.ts'
+import { countKeepAlives, drain, textOf } from '../worker-scene.ts'
+
+const PATIENT = { timeout: HANGS_MS, deadline: HANGS_MS, wait: HANGS_MS }
+
+/** Bravo has one place for "work", so each further call shows that the one before has freed it. */
+async function scene(t: ExecutionContext, command: string[], options: CommandWorkerOptions = {}) {
+  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  await handleCommand(bravo, 'work', command, { concurrency: 1, grace: 50, ...options })
+  const call = (body?: unknown, more = {}) => alpha.call('work', body, { ...PATIENT, ...more })
+  const stream = (body?: unknown, more = {}) => alpha.stream('work', body, { ...PATIENT, ...more })
+  return { bravo, call, stream }
+}
+
+/** A process that has ended stays a zombie where nobody collects orphans. */
+function isRunning(pid: number): boolean {
+  try {
+    process.kill(pid, 0)
+    return process.platform !== 'linux' || !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ')
+  } catch {
+    return false
+  }
+}
+
+test('JSON is a value and anything else is bytes, to a command and back', async (t) => {
+  const { call } = await scene(t, ['cat'])
+  for (const value of [{ a: [1, 'é'] }, '$(date)', '42', null]) t.deepEqual(await call(value), value)
+  t.is(textOf(await call('an empty upload', { input: [] })), '')
+  for (const bytes of [[], [0x22, 0xff, 0x22]]) t.deepEqual([...(await call(Buffer.from(bytes)))], bytes)
+})
+
+test('an exit code other than 0 fails a call and a stream, with the end of stderr', async (t) => {
+  const { call, stream } = await scene(t, ['sh', '-c', 'echo half; seq 5000 >&2; echo why >&2; exit 3'])
+  const { code, remote } = await errorOf(t, call())
+  t.deepEqual([code, remote?.code], ['HANDLER_FAILED', 3])
+  t.regex(remote?.message ?? '', /^"sh" exited with 3: .*5000\nwhy$/s)
+  const { items, error } = await drain(stream())
+  t.deepEqual([textOf(items), error?.code], ['half\n', 'HANDLER_FAILED'])
+})
+
+test('a command that writes without end fails its call, and frees its place', async (t) => {
+  const { call } = await scene(t, ['yes'], { maxReply: 100_000 })
+  for (const _ of [1, 2]) t.regex((await errorOf(t, call())).message, /"yes" gave more than 100000 bytes/)
+})
+
+test('a command need not read its input, also when that has no end', async (t) => {
+  const { call } = await scene(t, ['echo', '1'])
+  function* input() {
+    for (;;) yield Buffer.alloc(65_536)
+  }
+  t.is(await call(Buffer.alloc(300_000)), 1)
+  t.is(await call(undefined, { input: input() }), 1)
+})
+
+test('a command that does not exist is a clear error, at the start and later', async (t) => {
+  const path = join(temporaryFolder(t), 'tool')
+  writeFileSync(path, '#!/bin/sh\n', { mode: 0o755 })
+  const { bravo, call } = await scene(t, [path])
+  rmSync(path)
+  for (const _ of [1, 2]) t.regex((await errorOf(t, call())).message, /Cannot start .*does not exist/)
+  for (const command of [[path], ['wc -c'], [], 'cat'])
+    t.is((await errorOf(t, handleCommand(bravo, 'other', command))).code, 'INVALID_ARGUMENT')
+})
+
+test('an upload is the stdin of a command, whose stdout comes as it is written', async (t) => {
+  const { stream } = await scene(t, ['sh', '-c', 'cat; printf %s "$ZMQNET_BODY"'])
+  const items: unknown[] = []
+  async function* input() {
+    yield 'a'
+    await until(() => items.length > 0, 'the first output')
+    yield Buffer.from('b')
+  }
+  for await (const item of stream({ n: 1 }, { input: input() })) items.push(item)
+  t.is(textOf(items), 'ab{"n":1}')
+})
+
+test('a command never sees the end of an upload that broke', async (t) => {
+  const cwd = temporaryFolder(t)
+  const script = 'trap "" TERM; echo $$ > new; mv new pid; cat; touch whole'
+  const { call } = await scene(t, ['sh', '-c', script], { cwd })
+  async function* input() {
+    yield 'a'
+    await until(() => existsSync(join(cwd, 'pid')), 'the start')
+    throw new Error('The disk is gone')
+  }
+  await t.throwsAsync(call(undefined, { input: input() }))
+  await until(() => !isRunning(Number(readFileSync(join(cwd, 'pid'), 'utf8'))), 'the end of the command')
+  t.false(existsSync(join(cwd, 'whole')))
+})
+
+test('cancelling and closing end a command and its children, also those that ignore SIGTERM', async (t) => {
+  const script = `sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`
+  const { bravo, stream } = await scene(t, ['sh', '-c', script])
+  for (const how of ['cancel', 'close']) {
+    const output = stream()
+    const pid = Number(textOf((await output.next()).value))
+    t.true(isRunning(pid))
+    await (how === 'cancel' ? output.return?.() : bravo.close({ drain: 0 }))
+    await until(() => !isRunning(pid), 'the end of the child')
+    if (how === 'close') t.truthy((await drain(output)).error)
+  }
+})
+
+test('V16: an idempotent call is repeated when its command was killed, and no other', async (t) => {
+  const script = 'read -r name; if mkdir "$name"; then sleep 60 & kill -9 $$; fi; echo 1'
+  const { call } = await scene(t, ['sh', '-c', script], { cwd: temporaryFolder(t) })
+  t.like(await errorOf(t, call('once')), { code: 'HANDLER_FAILED', remote: { code: 'SIGKILL' } })
+  t.is(await call('again', { idempotent: true }), 1)
+})
+
+test('a call ends with its command, although a child in the background holds stderr', async (t) => {
+  const script = 'read -r code; sleep 600 >/dev/null & echo $!; echo why >&2; exit $code'
+  const { call } = await scene(t, ['sh', '-c', script])
+  const pid = await call(0)
+  t.teardown(() => process.kill(pid))
+  t.true(isRunning(pid))
+  t.regex((await errorOf(t, call(3))).message, /exited with 3: why/)
+})
+
+test('output that no value can hold stays bytes, unless it is JSON past the limits', async (t) => {
+  const { call } = await scene(t, ['cat'])
+  t.deepEqual(await call({ id: 1234567890123456789n }), { id: 1234567890123456789n })
+  const deep = `${'['.repeat(999)}"]"${']'.repeat(999)}`
+  for (const output of ['12e45678\n', '12e-45678', '1'.repeat(40), '['.repeat(999), `${deep}\n${deep}`])
+    t.is(textOf(await call(Buffer.from(output))), output)
+  t.like((await errorOf(t, call(Buffer.from(deep)))).remote, { code: 'TOO_LARGE' })
+})
+
+test('with "lines", the lines of a command are items; parts of them and stderr keep it alive', async (t) => {
+  const script = 'echo working >&2; read -r _; printf 1; read -r _; echo 2; echo {}'
+  const { bravo, stream } = await scene(t, ['sh', '-c', script], { lines: true })
+  const alive = countKeepAlives(bravo)
+  async function* input() {
+    for (const count of [1, 2]) {
+      await until(() => alive.count >= count, 'a sign of life')
+      yield '\n'
+    }
+  }
+  t.deepEqual(await drain(stream(undefined, { input: input() })), { items: [12, {}] })
+})
+
+test('a command can open its standard streams by name, also after all of its input is written', async (t) => {
+  const script = 'cat >/dev/null; cat /dev/stdin; echo half >/dev/stdout; echo why >/dev/stderr; exit 3'
+  const { items, error } = await drain((await scene(t, ['sh', '-c', script])).stream(1))
+  t.deepEqual([textOf(items), error?.remote?.message], ['half\n', '"sh" exited with 3: why'])
+  const { call } = await scene(t, ['sh', '-c', 'cat /dev/stdin | wc -c'], { concurrency: 4 })
+  const sizes = [0, 1, 2, 3, 4, 300_000]
+  t.deepEqual(await Promise.all(sizes.map((size) => call(Buffer.alloc(size)))), sizes)
+})
+
+const onLinux = process.platform === 'linux' ? test.serial : test.serial.skip
+
+onLinux('on Bun and Deno, a command gets the streams of the runtime, and no pipes of a shell', async (t) => {
+  const { call } = await scene(t, ['sh', '-c', 'if [ -p /dev/stdin ]; then echo 0; else cat; fi'])
+  t.is(await call(7), 0)
+  for (const name of ['bun', 'deno']) {
+    process.versions[name] = '1'
+    t.is(await call(7).finally(() => delete process.versions[name]), 7)
+  }
+})
+
+onLinux('commands leave no pipe open, and get pipes also after their maker was killed', async (t) => {
+  const path = join(temporaryFolder(t), 'tool')
+  writeFileSync(path, '#!/bin/sh\ncat /dev/stdin\n', { mode: 0o755 })
+  const { call } = await scene(t, [path])
+  const countPipes = () =>
+    readdirSync('/proc/self/fd').filter((name) =>
+      statSync(`/proc/self/fd/${name}`, { throwIfNoEntry: false })?.isFIFO(),
+    ).length
+  t.is(await call(1), 1)
+  const before = countPipes()
+  const makers = readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8')
+    .split(' ')
+    .filter((pid) => pid !== '' && readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('hold()'))
+  t.is(makers.length, 1)
+  process.kill(-Number(makers[0]), 'SIGKILL')
+  for (const body of [2, 3, 4]) t.is(await call(body), body)
+  rmSync(path)
+  for (const _ of [1, 2]) t.regex((await errorOf(t, call())).message, /Cannot start/)
+  await until(() => countPipes() <= before, 'the close of all pipes')
+})

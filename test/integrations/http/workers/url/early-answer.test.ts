@@ -1,0 +1,102 @@
+/** A web server answers before it has read the request, with a real node and real sockets. */
+
+import { once } from 'node:events'
+import { type AddressInfo, createServer, type Socket } from 'node:net'
+import test, { type ExecutionContext } from 'ava'
+import {
+  handleUrl,
+  type UrlWorkerOptions,
+} from '../../../../../src/integrations/http/workers/url/url-worker.ts'
+import { errorOf, HANGS_MS, startMesh, until } from '../../../../support/mesh.ts'
+import { countKeepAlives, drain, textOf } from '../worker-scene.ts'
+
+const PATIENT = { timeout: HANGS_MS, deadline: HANGS_MS, wait: HANGS_MS }
+/** More than the buffers of a connection hold. */
+const LARGE = Buffer.alloc(12_000_000)
+const ACCEPTED = 'HTTP/1.1 202 Accepted\r\ncontent-length: 2\r\n\r\nok'
+
+/** `answer` gets a paused socket, on which a request has begun. */
+async function scene(t: ExecutionContext, answer: (socket: Socket) => void, options: UrlWorkerOptions = {}) {
+  const sockets: Socket[] = []
+  const server = createServer((socket) => {
+    sockets.push(socket)
+    socket
+      .on('error', () => {})
+      .once('data', (start) => {
+        socket.pause().unshift(start)
+        answer(socket)
+      })
+  }).listen(0, '127.0.0.1')
+  t.teardown(() => {
+    server.close()
+    for (const socket of sockets) socket.destroy()
+  })
+  const [{ alpha }] = await Promise.all([startMesh(t, ['alpha']), once(server, 'listening')])
+  const { port } = server.address() as AddressInfo
+  await handleUrl(alpha, 'work', `http://127.0.0.1:${port}`, options)
+  return alpha
+}
+
+for (const [what, body, input, options, end] of [
+  ['a body', Buffer.concat([LARGE, Buffer.from('last')]), undefined, {}, 'last'],
+  ['an upload', 1, [LARGE, 'last'], {}, 'last\r\n0\r\n\r\n'],
+  ['a spooled upload', 1, [LARGE, 'last'], { spool: 2 * LARGE.length }, 'last'],
+] as const) {
+  test.serial(`a web server that accepts ${what} first, and reads it then, gets all of it`, async (t) => {
+    let tail = ''
+    let isClosed = false
+    const answer = async (socket: Socket) => {
+      const before = alive.count
+      socket.write(ACCEPTED)
+      await until(() => alive.count >= before + 2, 'the head and the body of the answer')
+      socket.on('data', (piece) => {
+        tail = (tail + piece.subarray(-end.length)).slice(-end.length)
+      })
+      socket.resume().once('close', () => {
+        isClosed = true
+      })
+    }
+    const node = await scene(t, answer, options)
+    const alive = countKeepAlives(node)
+    t.is(textOf(await node.call('work', body, { ...PATIENT, ...(input && { input }) })), 'ok')
+    await until(() => isClosed, 'the end of the request')
+    t.is(tail, end)
+  })
+}
+
+test('the answer of a web server counts when it never reads the body', async (t) => {
+  for (const how of ['write', 'end'] as const) {
+    const node = await scene(t, (socket) => socket[how](ACCEPTED))
+    t.is(textOf(await node.call('work', LARGE, PATIENT)), 'ok')
+  }
+})
+
+test('a refusal of a web server does not wait for the rest of an upload', async (t) => {
+  const node = await scene(t, (socket) => socket.resume().write(ACCEPTED.replace('202', '401')))
+  async function* input() {
+    yield 'a'
+    await new Promise(() => {})
+  }
+  t.like((await errorOf(t, node.call('work', 1, { ...PATIENT, input: input() }))).remote, { status: 401 })
+})
+
+for (const [what, body] of [
+  ['after the request', 1],
+  ['during the request', LARGE],
+] as const) {
+  test(`a reply without a length fails when its connection is reset ${what}, unless it is JSON`, async (t) => {
+    let type = 'text/plain'
+    const answer = (socket: Socket) =>
+      socket.write(`HTTP/1.0 200 OK\r\ncontent-type: ${type}\r\n\r\n[1]\n`, () => socket.resetAndDestroy())
+    const node = await scene(t, answer, { lines: true })
+    t.regex((await errorOf(t, node.call('work', body, PATIENT))).message, /broke before the end/)
+    t.regex((await drain(node.stream('work', body, PATIENT))).error?.message ?? '', /broke before the end/)
+    type = 'application/json'
+    t.deepEqual(await node.call('work', body, PATIENT), [1])
+  })
+
+  test(`a reply without a length is whole when the server closes in order ${what}`, async (t) => {
+    const node = await scene(t, (socket) => socket.end('HTTP/1.0 200 OK\r\n\r\nok', () => socket.destroy()))
+    t.is(textOf(await node.call('work', body, PATIENT)), 'ok')
+  })
+}
