@@ -3,7 +3,7 @@
  */
 
 import { networkInterfaces } from 'node:os'
-import { zoneOf } from '../transport/systems.ts'
+import { zoneOf } from '../transport/os/systems.ts'
 
 /** A machine with many containers has many interfaces. */
 const MAX_INTERFACES = 16

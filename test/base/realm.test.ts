@@ -4,7 +4,7 @@ import { runInNewContext, runInThisContext } from 'node:vm'
 import test from 'ava'
 import { isBytes, isError, isInstance, isPlain } from '../../src/base/realm.ts'
 import { encodeBody } from '../../src/core/wire/body.ts'
-import { codeOf } from '../../src/transport/error-text.ts'
+import { codeOf } from '../../src/transport/os/error-text.ts'
 
 for (const [realm, make] of [
   ['this', runInThisContext],

@@ -263,7 +263,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'libzmq asks nobody about strangers',
     clause: 'J3',
-    file: 'src/transport/zmq-sockets.ts',
+    file: 'src/transport/zmq/zmq-sockets.ts',
     find: '        zapDomain: ZAP_DOMAIN,\n',
     replace: '',
   },

@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import type { SendResult } from '../../src/transport/transport.ts'
-import { zmqTransport } from '../../src/transport/zmq.ts'
+import { zmqTransport } from '../../src/transport/zmq/zmq.ts'
 import { test } from '../support/both-sockets.ts'
 import { runToEnd } from '../support/child.ts'
 import { ipcEndpoint, open, Recorder, send, tcpEndpoint } from './recorder.ts'

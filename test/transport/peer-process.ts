@@ -7,9 +7,9 @@
  */
 
 import type { ConnectionId } from '../../src/base/ids.ts'
-import { directTransport } from '../../src/transport/direct.ts'
+import { directTransport } from '../../src/transport/direct/direct.ts'
 import type { Transport } from '../../src/transport/transport.ts'
-import { zmqTransport } from '../../src/transport/zmq.ts'
+import { zmqTransport } from '../../src/transport/zmq/zmq.ts'
 
 const [role, endpoint = 'tcp://127.0.0.1:0', sockets] = process.argv.slice(2)
 const transportOf = sockets === 'direct' ? directTransport : zmqTransport

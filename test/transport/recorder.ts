@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { Context } from 'zeromq'
 import type { ConnectionId } from '../../src/base/ids.ts'
-import { directTransport } from '../../src/transport/direct.ts'
+import { directTransport } from '../../src/transport/direct/direct.ts'
 import type { TransportSettings } from '../../src/transport/settings.ts'
 import type {
   DownCause,
@@ -20,7 +20,7 @@ import type {
   TransportKeys,
   TransportListener,
 } from '../../src/transport/transport.ts'
-import { zmqTransport } from '../../src/transport/zmq.ts'
+import { zmqTransport } from '../../src/transport/zmq/zmq.ts'
 import { socketsOf } from '../support/both-sockets.ts'
 
 /** One thing that was told, and when. */

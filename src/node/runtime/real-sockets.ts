@@ -7,7 +7,7 @@ import { configError } from '../../base/config-error.ts'
 import type { SocketKind } from '../../config/api.ts'
 import type { NodeSettings } from '../../config/settings.ts'
 import { MAX_FRAME_BYTES } from '../../core/wire/limits.ts'
-import { otherRuntime } from '../../transport/systems.ts'
+import { otherRuntime } from '../../transport/os/systems.ts'
 import type { TransportFactory } from '../../transport/transport.ts'
 
 export type SocketSettings = Partial<Pick<NodeSettings, 'sockets' | 'security' | 'log'>>
@@ -40,12 +40,12 @@ export async function loadSockets({ sockets, security, log }: SocketSettings): P
       log?.info(`uses direct sockets, because it cannot use libzmq: ${why}`)
     }
   }
-  const { directTransport } = await import('../../transport/direct.ts')
+  const { directTransport } = await import('../../transport/direct/direct.ts')
   return { sockets: 'direct', transport: directTransport(LIMITS) }
 }
 
 async function loadLibzmq(): Promise<TransportFactory> {
   const runtime = otherRuntime()
   if (runtime !== undefined) throw new Error(`its add-on does not work on ${runtime}`)
-  return (await import('../../transport/zmq.ts')).zmqTransport(LIMITS)
+  return (await import('../../transport/zmq/zmq.ts')).zmqTransport(LIMITS)
 }

@@ -6,7 +6,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import { machineAddresses, ownAddresses } from '../../config/own-addresses.ts'
-import { clearTimeout, performance, setImmediate, setTimeout } from '../../transport/real-timers.ts'
+import { clearTimeout, performance, setImmediate, setTimeout } from '../../transport/os/real-timers.ts'
 import { loadSockets, type SocketSettings } from './real-sockets.ts'
 import type { World } from './world.ts'
 

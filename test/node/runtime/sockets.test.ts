@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { resolveClientSettings, resolveNodeSettings } from '../../../src/config/config.ts'
 import { Authority } from '../../../src/keys/authority.ts'
-import { openingOf } from '../../../src/transport/zmtp.ts'
+import { openingOf } from '../../../src/transport/direct/zmtp.ts'
 import { runToEnd } from '../../support/child.ts'
 import { HANGS_MS, peersOf, portOf, startClient, startNode } from '../../support/mesh.ts'
 

@@ -1,0 +1,127 @@
+/**
+ * Chooses the address that a link dials next. A peer can have several endpoints, and a host name several
+ * addresses. All of them are tried, one after the other: that is one round. The next round begins with the
+ * endpoint that worked last, and looks each name up again.
+ */
+
+import { splitKey } from '../../base/keys.ts'
+import { isError } from '../../base/realm.ts'
+import { hostOf, onEachInterface, withHost } from '../os/endpoint.ts'
+import type { NameLookup } from '../os/name-lookup.ts'
+import { PatientTimer } from '../os/patient-timer.ts'
+
+/** After this time, a link does not wait for a lookup if it knows an address that worked. */
+const PATIENCE_MS = 200
+
+export class DialAddresses {
+  readonly #names: NameLookup
+  readonly #timer = new PatientTimer()
+  #endpoints: readonly string[]
+  /** The endpoints that were not tried in this round. */
+  #round: string[] = []
+  /** The addresses of the present endpoint that were not tried. */
+  #untried: string[] = []
+  #endpoint: string
+  /** The last address with a successful connection. It is dialed when a lookup is slow or fails. */
+  #worked: string | undefined
+  #endLookup: (() => void) | undefined
+  #use: ((found: string | Error) => void) | undefined
+
+  constructor(endpoints: readonly string[], names: NameLookup) {
+    this.#endpoints = endpoints
+    this.#endpoint = endpoints[0] ?? ''
+    this.#names = names
+  }
+
+  /** The endpoint that is dialed now, with its host name, and its key if it has one. */
+  get endpoint(): string {
+    return this.#endpoint
+  }
+
+  /** Whether all addresses were tried. */
+  get isRoundOver(): boolean {
+    return this.#untried.length === 0 && this.#round.length === 0
+  }
+
+  /** The next dial begins with these endpoints. Each new card of a peer brings them, so `#worked` stays. */
+  replace(endpoints: readonly string[]): void {
+    this.#endpoints = endpoints
+    this.#untried = []
+    this.begin()
+  }
+
+  /**
+   * Calls `use` with the next address to dial, or with the error of the lookup; always after this call has
+   * returned.
+   */
+  next(use: (found: string | Error) => void): void {
+    const known = this.#untried.pop()
+    if (known !== undefined) {
+      queueMicrotask(() => use(known))
+      return
+    }
+    if (this.#round.length === 0) this.#round = [...this.#endpoints]
+    this.#endpoint = this.#round.shift() ?? ''
+    const { endpoint } = splitKey(this.#endpoint)
+    const host = hostOf(endpoint)
+    if (host === undefined) {
+      this.#untried = [...onEachInterface(endpoint)]
+      this.next(use)
+    } else this.#lookUp(endpoint, host, use)
+  }
+
+  /** Begins a round with the addresses that are not connected now. */
+  begin(): void {
+    this.#round = this.#endpoints.filter((each) => each !== this.#endpoint || hostOf(each) !== undefined)
+  }
+
+  /** The next dial begins a new round. */
+  restart(): void {
+    this.#round = []
+    this.#untried = []
+  }
+
+  /** A connection to this address was made. The next round begins with its endpoint. */
+  up(address: string): void {
+    this.end()
+    this.#worked = address
+    const others = this.#endpoints.filter((endpoint) => endpoint !== this.#endpoint)
+    if (others.length < this.#endpoints.length) this.#endpoints = [this.#endpoint, ...others]
+  }
+
+  /** Cancels the pending call of `use`. */
+  end(): void {
+    this.#timer.clear()
+    this.#endLookup?.()
+    this.#endLookup = undefined
+    this.#use = undefined
+  }
+
+  #lookUp(endpoint: string, host: string, use: (found: string | Error) => void): void {
+    this.#use = use
+    this.#endLookup?.()
+    this.#endLookup = this.#names.ask(host, (result) => {
+      this.#endLookup = undefined
+      if (!isError(result)) {
+        this.#untried = shuffled(result.map((address) => withHost(endpoint, address)))
+      }
+      if (this.#use !== undefined) this.#answer(this.#untried.pop() ?? this.#worked ?? (result as Error))
+    })
+    const worked = this.#worked
+    if (worked !== undefined) this.#timer.set(PATIENCE_MS, () => this.#answer(worked))
+  }
+
+  #answer(found: string | Error): void {
+    const use = this.#use
+    this.#timer.clear()
+    this.#use = undefined
+    use?.(found)
+  }
+}
+
+function shuffled(endpoints: readonly string[]): string[] {
+  return endpoints
+    .map((endpoint) => ({ endpoint, order: Math.random() }))
+    .sort((a, b) => a.order - b.order)
+    .map(({ endpoint }) => endpoint)
+}

@@ -1,0 +1,26 @@
+/**
+ * Explains a failed handshake in words for the log. libzmq reports little: a peer learns that its own key was
+ * refused, but not that it expected a wrong key of the server. The texts never contain a key.
+ */
+
+import { describeError } from '../os/error-text.ts'
+import type { MonitorEvent } from './sockets.ts'
+
+/**
+ * The reason in a monitor's `handshake:error:*` event; undefined for a timeout, which is reported elsewhere.
+ */
+export function handshakeFault({ type, error }: MonitorEvent, isSecure: boolean): string | undefined {
+  const code = error !== undefined && 'code' in error ? error.code : undefined
+  // The handshake's own timeout.
+  if (code === 'EAGAIN') return undefined
+  if (type === 'handshake:error:auth') return 'it belongs to another mesh, and does not accept our invitation'
+  if (code === 'ERR_ZMTP_MECHANISM_MISMATCH') {
+    return isSecure ? 'it does not speak CURVE' : 'it accepts only peers with an invitation'
+  }
+  const text = describeError(error)
+  if (code !== 'EPIPE' && code !== 'ECONNRESET') return text
+  return isSecure
+    ? 'it closed the connection: it has another key than the one that was dialed, ' +
+        `is not secure, or was busy; ${text}`
+    : `it closed the connection: it accepts only peers with an invitation, or is no ZeroMQ peer; ${text}`
+}

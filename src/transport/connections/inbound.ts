@@ -1,0 +1,154 @@
+/**
+ * The connections that other nodes and clients opened to our ROUTER. Each message begins with the routing id
+ * of its connection.
+ *
+ * libzmq does not report the end of such a connection, so this table is bounded: it forgets those that were
+ * silent for the longest time. It never forgets a member, whose event loop may be blocked for long. After a
+ * connection was released, messages that were already on their way may still arrive, and must not seem to
+ * come from a new connection. So the table remembers the last released ones.
+ */
+
+import type { ConnectionId } from '../../base/ids.ts'
+import type { SendResult } from '../transport.ts'
+
+/** One inbound connection. Its two handlers are created once, so that a send needs no new closure. */
+export class Inbound {
+  readonly connection: ConnectionId
+  readonly routingId: Buffer
+  /** How many messages had arrived on all connections with its last one. */
+  heard = 0
+  /** The callback of the pending send, if there is one. */
+  done: ((result: SendResult) => void) | undefined
+  readonly onSent: () => void
+  readonly onNotSent: (error: unknown) => void
+
+  /** `judge` converts an error of a send to its result. */
+  constructor(connection: ConnectionId, routingId: Buffer, judge: JudgeError) {
+    this.connection = connection
+    this.routingId = routingId
+    this.onSent = () => this.#settle('sent')
+    this.onNotSent = (error) => this.#settle(judge(this, error))
+  }
+
+  #settle(result: SendResult): void {
+    const done = this.done
+    this.done = undefined
+    done?.(result)
+  }
+}
+
+/** Converts an error of a send to its result. */
+export type JudgeError = (inbound: Inbound, error: unknown) => SendResult
+
+/**
+ * When the table is full, this part of it is forgotten at once, so that a flood of connections costs little
+ * for each one.
+ */
+const FORGOTTEN_PART = 1 / 16
+
+/**
+ * How many released connections are remembered: enough for messages that are on their way, and a few hundred
+ * KiB.
+ */
+const MAX_RELEASED = 1024
+
+/** What the table needs. */
+export interface InboundSettings {
+  /** The number of connections that are remembered. */
+  readonly limit: number
+  readonly newConnection: () => ConnectionId
+  readonly judge: JudgeError
+  /**
+   * Whether a connection belongs to a member. There are far fewer members than `limit`, and they are never
+   * forgotten for others.
+   */
+  readonly isMember: (connection: ConnectionId) => boolean
+}
+
+export class InboundTable {
+  readonly #settings: InboundSettings
+  readonly #byRoutingId = new Map<string, Inbound>()
+  readonly #byConnection = new Map<ConnectionId, Inbound>()
+  /** Released connections, the oldest first. They are found only by their routing ids. */
+  readonly #released = new Set<Inbound>()
+  #heard = 0
+
+  constructor(settings: InboundSettings) {
+    this.#settings = settings
+  }
+
+  get size(): number {
+    return this.#byConnection.size
+  }
+
+  /** The connection with this routing id; a new one if it is unknown. */
+  hear(routingId: Buffer): Inbound {
+    const known = this.#byRoutingId.get(keyOf(routingId))
+    const isNew = known === undefined || this.#released.delete(known)
+    if (isNew && this.size >= this.#settings.limit) this.#forgetOldest()
+    const inbound = known ?? this.#create(routingId)
+    if (isNew) this.#byConnection.set(inbound.connection, inbound)
+    // Moving the entry to the end of the map would take longer, the larger the map is.
+    this.#heard += 1
+    inbound.heard = this.#heard
+    return inbound
+  }
+
+  get(connection: ConnectionId): Inbound | undefined {
+    return this.#byConnection.get(connection)
+  }
+
+  /**
+   * Releases a connection: nothing more is sent on it. If its other end sends again soon, it has the same id.
+   */
+  letGo(connection: ConnectionId): void {
+    const inbound = this.#byConnection.get(connection)
+    if (inbound === undefined) return
+    this.#byConnection.delete(connection)
+    this.#released.add(inbound)
+    const [first] = this.#released
+    if (this.#released.size > MAX_RELEASED && first !== undefined) this.#remove(first)
+  }
+
+  /** Forgets a connection that has ended. */
+  forget(connection: ConnectionId): void {
+    const inbound = this.#byConnection.get(connection)
+    if (inbound !== undefined) this.#remove(inbound)
+  }
+
+  #create(routingId: Buffer): Inbound {
+    const { newConnection, judge } = this.#settings
+    const inbound = new Inbound(newConnection(), ownCopy(routingId), judge)
+    this.#byRoutingId.set(keyOf(routingId), inbound)
+    return inbound
+  }
+
+  #remove(inbound: Inbound): void {
+    const { connection, routingId } = inbound
+    this.#byConnection.delete(connection)
+    this.#released.delete(inbound)
+    this.#byRoutingId.delete(keyOf(routingId))
+  }
+
+  #forgetOldest(): void {
+    const { limit, isMember } = this.#settings
+    const others = [...this.#byConnection.values()].filter(({ connection }) => !isMember(connection))
+    others.sort((left, right) => left.heard - right.heard)
+    const count = Math.max(1, Math.floor(limit * FORGOTTEN_PART))
+    for (const inbound of others.slice(0, count)) this.#remove(inbound)
+  }
+}
+
+/**
+ * A received buffer is a view of larger memory, which belongs to libzmq or to a pool of 8 KiB. A view would
+ * keep that memory as long as the connection lasts. `Buffer.from` would also use a pool.
+ */
+function ownCopy(routingId: Buffer): Buffer {
+  const copy = Buffer.allocUnsafeSlow(routingId.length)
+  routingId.copy(copy)
+  return copy
+}
+
+function keyOf(routingId: Buffer): string {
+  return routingId.toString('latin1')
+}

@@ -1,0 +1,147 @@
+/**
+ * The transport with real sockets of either kind (sockets.ts): one that accepts inbound connections
+ * (listening.ts), and one for each peer that we dial (link.ts).
+ *
+ * The transport carries messages and reports the state of connections. It does not queue messages (the send
+ * queue does), does not retry them, does not know which peer is at the other end, and does not read the
+ * content.
+ */
+
+import { assert } from '../../base/assert.ts'
+import type { ConnectionId } from '../../base/ids.ts'
+import { nextTurn } from '../os/real-timers.ts'
+import { canProbe, dialTimeMs } from '../os/systems.ts'
+import { TRANSPORT_SETTINGS, type TransportSettings } from '../settings.ts'
+import type {
+  SendResult,
+  SignOfLife,
+  Transport,
+  TransportFactory,
+  TransportKeys,
+  TransportListener,
+} from '../transport.ts'
+import { Link } from './link.ts'
+import { Listening } from './listening.ts'
+import { Probe, whyFailed } from './probe.ts'
+import type { Sockets } from './sockets.ts'
+
+/** Makes the sockets of one transport. */
+type OpenSockets = (settings: TransportSettings, keys: TransportKeys | undefined) => Sockets
+
+/** Creates transports with one kind of sockets. */
+export function realTransport(open: OpenSockets, changes: Partial<TransportSettings>): TransportFactory {
+  const settings = {
+    ...TRANSPORT_SETTINGS,
+    dialTimeoutMs: dialTimeMs(TRANSPORT_SETTINGS.dialTimeoutMs),
+    ...changes,
+  }
+  return (listener, keys) => new RealTransport(settings, listener, { sockets: open(settings, keys), keys })
+}
+
+class RealTransport implements Transport {
+  readonly #settings: TransportSettings
+  readonly #listener: TransportListener
+  readonly #keys: TransportKeys | undefined
+  readonly #sockets: Sockets
+  readonly #listening: Listening
+  readonly #links = new Map<ConnectionId, Link>()
+  #lastConnection = 0
+  #isClosed = false
+
+  constructor(
+    settings: TransportSettings,
+    listener: TransportListener,
+    { sockets, keys }: { readonly sockets: Sockets; readonly keys: TransportKeys | undefined },
+  ) {
+    this.#settings = settings
+    this.#listener = listener
+    this.#keys = keys
+    this.#sockets = sockets
+    this.#listening = new Listening({
+      settings,
+      sockets: this.#sockets,
+      listener,
+      newConnection: () => this.#newConnection(),
+    })
+  }
+
+  get acceptedCount(): number | undefined {
+    return this.#listening.acceptedCount
+  }
+
+  listen(endpoint: string, dialedAt?: string): Promise<string> {
+    return this.#listening.listen(endpoint, dialedAt)
+  }
+
+  dial(endpoints: readonly string[]): ConnectionId {
+    assert(!this.#isClosed, 'a closed transport cannot dial')
+    const connection = this.#newConnection()
+    const link = new Link({
+      connection,
+      endpoints,
+      times: this.#settings,
+      listener: this.#listener,
+      ownKey: this.#keys?.own.publicKey,
+      sockets: this.#sockets,
+      // A probe that cannot reach the socket would take a busy process for a dead one.
+      openProbe: (at, timeoutMs, over, sign) =>
+        canProbe(at) ? new Probe(at, timeoutMs, over, { sign }) : { end: () => {} },
+      whyFailed,
+    })
+    this.#links.set(connection, link)
+    return connection
+  }
+
+  skip(connection: ConnectionId): void {
+    this.#links.get(connection)?.skip()
+  }
+
+  redirect(connection: ConnectionId, endpoints: readonly string[]): void {
+    this.#links.get(connection)?.redirect(endpoints)
+  }
+
+  reset(connection: ConnectionId): void {
+    this.#links.get(connection)?.reset()
+  }
+
+  probe(connection: ConnectionId, isDeaf: boolean, sign?: SignOfLife): void {
+    this.#links.get(connection)?.probe(isDeaf, sign)
+  }
+
+  hangUp(connection: ConnectionId): void {
+    this.#links.get(connection)?.end()
+    this.#links.delete(connection)
+    this.#listening.letGo(connection)
+  }
+
+  send(connection: ConnectionId, frames: readonly Uint8Array[], done: (result: SendResult) => void): void {
+    const link = this.#links.get(connection)
+    if (link !== undefined) {
+      link.send(frames, done)
+      return
+    }
+    const inbound = this.#listening.get(connection)
+    if (inbound === undefined || this.#isClosed) done('gone')
+    else this.#listening.send(inbound, frames, done)
+  }
+
+  describe(connection: ConnectionId): string {
+    return this.#links.get(connection)?.endpoint ?? `inbound ${connection}`
+  }
+
+  async close(): Promise<void> {
+    if (!this.#isClosed) {
+      this.#isClosed = true
+      for (const link of this.#links.values()) link.end()
+      this.#listening.close()
+      this.#sockets.release()
+    }
+    // Closing rejects pending sends, which settle in microtasks: after this turn each caller has its result.
+    await nextTurn()
+  }
+
+  #newConnection(): ConnectionId {
+    this.#lastConnection += 1
+    return this.#lastConnection as ConnectionId
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * One dial with a direct socket, in the role of a DEALER.
+ */
+
+import { connect, type Socket } from 'node:net'
+import { assert } from '../../base/assert.ts'
+import { addressOf, failedDialOf } from '../connections/probe.ts'
+import type { DialEvents, DialedSocket } from '../connections/sockets.ts'
+import { codeOf, describeError } from '../os/error-text.ts'
+import { otherRuntime } from '../os/systems.ts'
+import type { SendResult } from '../transport.ts'
+import { DirectConnection } from './direct-connection.ts'
+import { ZmtpReader } from './zmtp-reader.ts'
+
+/** All dialed sockets read into this buffer, and copy what they got before the next one reads. */
+const SHARED = Buffer.allocUnsafeSlow(64 * 1024)
+/** When this much of a frame is missing, it is read into its place. */
+const IN_PLACE_BYTES = 16 * 1024
+
+export class DirectDealer implements DialedSocket {
+  readonly #connection: DirectConnection
+  readonly #events: DialEvents
+  #state: 'connecting' | 'greeting' | 'ready' = 'connecting'
+  /** The message that waits for room. */
+  #pending: { readonly frames: readonly Uint8Array[]; done(result: SendResult): void } | undefined
+
+  constructor(endpoint: string, maxFrameBytes: number, events: DialEvents) {
+    this.#events = events
+    const reader = new ZmtpReader('DEALER', maxFrameBytes)
+    const socket = this.#connect(endpoint, reader)
+    this.#connection = new DirectConnection(socket, reader, {
+      ready: () => {
+        this.#state = 'ready'
+        events.ready()
+      },
+      message: events.message,
+      room: () => this.#sendPending(),
+      ended: (error) => this.#ended(error),
+      fault: events.fault,
+    })
+    socket.once('connect', () => {
+      if (!this.#connection.isReading) return
+      this.#state = 'greeting'
+      this.#connection.greet('DEALER')
+      events.connected()
+    })
+  }
+
+  send(frames: readonly Uint8Array[], done: (result: SendResult) => void): void {
+    assert(this.#pending === undefined, 'one send at a time on a connection')
+    const connection = this.#connection
+    if (connection.isWritable && connection.hasRoom) {
+      connection.send(frames)
+      done('sent')
+    } else this.#pending = { frames, done }
+  }
+
+  close(lingerMs: number): void {
+    this.#connection.close(lingerMs)
+    const pending = this.#pending
+    this.#pending = undefined
+    if (pending !== undefined) queueMicrotask(() => pending.done('gone'))
+  }
+
+  /** Node.js can read into our buffers, which saves a large allocation, and a copy of large frames. */
+  #connect(endpoint: string, reader: ZmtpReader): Socket {
+    const read = (chunk: Buffer): void => {
+      if (!this.#connection.isReading) return
+      reader.push(chunk)
+      this.#connection.deliver()
+    }
+    if (otherRuntime() !== undefined) return connect(addressOf(endpoint)).on('data', read)
+    const callback = (bytes: number, buffer: Uint8Array): boolean => {
+      if (buffer === SHARED) {
+        const chunk = Buffer.allocUnsafe(bytes)
+        SHARED.copy(chunk, 0, 0, bytes)
+        read(chunk)
+      } else {
+        reader.filledGap(bytes)
+        this.#connection.deliver()
+      }
+      return true
+    }
+    const buffer = (): Buffer => (this.#connection?.isReading && reader.gap(IN_PLACE_BYTES)) || SHARED
+    return connect({ ...addressOf(endpoint), onread: { buffer, callback } })
+  }
+
+  #sendPending(): void {
+    const pending = this.#pending
+    this.#pending = undefined
+    if (pending !== undefined) this.send(pending.frames, pending.done)
+  }
+
+  #ended(error: Error | undefined): void {
+    const code = codeOf(error)
+    if (this.#state === 'connecting') {
+      const isOurs = code === 'EMFILE' || code === 'ENFILE'
+      if (isOurs) this.#events.lost(`Cannot dial: ${describeError(error)}`)
+      else this.#events.notConnected(code === 'EADDRNOTAVAIL' ? 'no route' : failedDialOf(code))
+      return
+    }
+    if (this.#state === 'greeting') {
+      const cause = error ?? Object.assign(new Error('the connection ended'), { code: 'EPIPE' })
+      this.#events.handshakeFailed({ type: 'handshake:error:other', error: cause })
+    }
+    this.#events.ended()
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * A server of node:net in the role of a ROUTER. It gives each connection a routing id of its own, and ignores
+ * the one that a peer asks for.
+ */
+
+import { rmSync, statSync } from 'node:fs'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import { dirname } from 'node:path'
+import type { Inbound } from '../connections/inbound.ts'
+import { addressOf } from '../connections/probe.ts'
+import type { ListenEvents, ListeningSocket } from '../connections/sockets.ts'
+import { socketPathOf, withHost } from '../os/endpoint.ts'
+import { codeOf, describeError } from '../os/error-text.ts'
+import { PatientTimer } from '../os/patient-timer.ts'
+import { canProbe } from '../os/systems.ts'
+import { BACKLOG, type TransportSettings } from '../settings.ts'
+import { DirectConnection } from './direct-connection.ts'
+import { ZmtpReader } from './zmtp-reader.ts'
+
+const ROUTING_ID_BYTES = 6
+const FULL = Object.assign(new Error('the peer takes no more'), { code: 'EAGAIN' })
+const GONE = Object.assign(new Error('the connection has ended'), { code: 'EHOSTUNREACH' })
+
+export class DirectRouter implements ListeningSocket {
+  readonly #settings: TransportSettings
+  readonly #events: ListenEvents
+  /** The open connections by their routing ids. The file descriptors of the process are their bound. */
+  readonly #connections = new Map<number, DirectConnection>()
+  /** The timers of unfinished handshakes. */
+  readonly #handshakes = new Set<PatientTimer>()
+  #server: Server | undefined
+  #lastId = 0
+  #isClosed = false
+
+  constructor(settings: TransportSettings, events: ListenEvents) {
+    this.#settings = settings
+    this.#events = events
+  }
+
+  get acceptedCount(): number {
+    return this.#lastId
+  }
+
+  open(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  async bind(endpoint: string): Promise<string> {
+    if (!canProbe(endpoint)) throw refusal('ENOTSUP', 'direct sockets have no ipc on Windows; use TCP')
+    this.#checkOpen()
+    const path = socketPathOf(endpoint)
+    if (path !== undefined) {
+      // For a missing folder, Node.js would say EACCES.
+      statSync(dirname(path))
+      rmSync(path, { force: true })
+    }
+    const address = addressOf(endpoint.replace('tcp://*:', 'tcp://0.0.0.0:'))
+    const server = createServer((socket) => this.#accept(socket))
+    await new Promise<void>((resolve, reject) => {
+      server.on('error', reject)
+      // Without `exclusive`, the workers of node:cluster would share one port.
+      server.listen({ ...address, backlog: BACKLOG, exclusive: true }, resolve)
+    })
+    this.#server = server
+    if (this.#isClosed) this.unbind()
+    this.#checkOpen()
+    server.on('error', (error) => {
+      // descriptors.ts reports these once, and not for each connection.
+      if (!['EMFILE', 'ENFILE'].includes(codeOf(error)))
+        this.#events.fault(`Accepting failed: ${describeError(error)}`)
+    })
+    if (path !== undefined) return endpoint
+    const bound = server.address() as AddressInfo
+    return withHost(`tcp://*:${bound.port}`, bound.address)
+  }
+
+  unbind(): void {
+    this.#server?.close()
+    this.#server = undefined
+  }
+
+  /** Nothing waits for this: to accept a connection and to read from it takes two turns anyway. */
+  read(): void {}
+
+  send(inbound: Inbound, frames: readonly Uint8Array[]): void {
+    const connection = this.#connections.get(inbound.routingId.readUIntBE(0, ROUTING_ID_BYTES))
+    if (connection?.isWritable !== true) inbound.onNotSent(GONE)
+    else if (!connection.hasRoom) inbound.onNotSent(FULL)
+    else {
+      connection.send(frames)
+      inbound.onSent()
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.unbind()
+    for (const timer of this.#handshakes) timer.clear()
+    for (const connection of this.#connections.values()) connection.close(this.#settings.lingerMs)
+    this.#connections.clear()
+  }
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw refusal('EBADF', 'the transport was closed')
+  }
+
+  #accept(socket: Socket): void {
+    if (this.#isClosed) {
+      socket.destroy()
+      return
+    }
+    const { maxFrameBytes, handshakeMs, silentAfterMs } = this.#settings
+    this.#lastId += 1
+    const id = this.#lastId
+    const routingId = Buffer.alloc(ROUTING_ID_BYTES)
+    routingId.writeUIntBE(id, 0, ROUTING_ID_BYTES)
+    const timer = new PatientTimer()
+    const endHandshake = (): void => {
+      timer.clear()
+      this.#handshakes.delete(timer)
+    }
+    const reader = new ZmtpReader('ROUTER', maxFrameBytes)
+    const connection = new DirectConnection(socket, reader, {
+      ready: endHandshake,
+      message: (frames) => this.#events.message(routingId, frames),
+      room: () => {},
+      ended: () => {
+        endHandshake()
+        this.#connections.delete(id)
+      },
+      fault: this.#events.fault,
+    })
+    this.#connections.set(id, connection)
+    this.#handshakes.add(timer)
+    timer.set(handshakeMs, () => connection.abort(undefined), silentAfterMs)
+    socket.on('data', (chunk: Buffer) => {
+      if (!connection.isReading) return
+      reader.push(chunk)
+      connection.deliver()
+    })
+    connection.greet('ROUTER')
+  }
+}
+
+function refusal(code: string, text: string): Error {
+  return Object.assign(new Error(text), { code })
+}

@@ -1,0 +1,27 @@
+/**
+ * The transport with direct sockets: they speak the protocol of ZeroMQ on node:net, without libzmq and its
+ * thread. They have no CURVE (docs/decisions/027-direct-sockets.md).
+ */
+
+import { assert } from '../../base/assert.ts'
+import { realTransport } from '../connections/real-transport.ts'
+import type { Sockets } from '../connections/sockets.ts'
+import type { TransportSettings } from '../settings.ts'
+import type { TransportFactory, TransportKeys } from '../transport.ts'
+import { DirectDealer } from './direct-dealer.ts'
+import { DirectRouter } from './direct-router.ts'
+
+/** Creates plain transports that use node:net. */
+export function directTransport(changes: Partial<TransportSettings> = {}): TransportFactory {
+  return realTransport(openSockets, changes)
+}
+
+function openSockets(settings: TransportSettings, keys: TransportKeys | undefined): Sockets {
+  assert(keys === undefined, 'direct sockets are never secure')
+  return {
+    hasThread: false,
+    dial: (endpoint, _serverKey, events) => new DirectDealer(endpoint, settings.maxFrameBytes, events),
+    listener: (events) => new DirectRouter(settings, events),
+    release: () => {},
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * The ROUTER of libzmq and, in a secure transport, the ZAP handler that checks the keys of those who dial it
+ * (zmq-zap.ts).
+ *
+ * The ROUTER deliberately has no monitor. libzmq writes monitor events from its I/O thread, and that thread
+ * blocks when about 2000 events are unread: 767 peers that connected while the event loop was blocked stopped
+ * all traffic of the process.
+ */
+
+import type { Router } from 'zeromq'
+import type { Inbound } from '../connections/inbound.ts'
+import type { ListenEvents, ListeningSocket } from '../connections/sockets.ts'
+import type { TransportKeys } from '../transport.ts'
+import { receiveAll } from './zmq-receive.ts'
+import { keyBytes, type ZmqSockets } from './zmq-sockets.ts'
+import { ZapHandler } from './zmq-zap.ts'
+
+export class ZmqRouter implements ListeningSocket {
+  readonly #sockets: ZmqSockets
+  readonly #keys: TransportKeys | undefined
+  readonly #events: ListenEvents
+  #zapHandler: ZapHandler | undefined
+  #router: Router | undefined
+  #isClosed = false
+
+  constructor(sockets: ZmqSockets, keys: TransportKeys | undefined, events: ListenEvents) {
+    this.#sockets = sockets
+    this.#keys = keys
+    this.#events = events
+  }
+
+  /** In a secure transport, the ZAP handler is opened before the ROUTER. */
+  async open(endpoint: string): Promise<void> {
+    if (this.#keys !== undefined) {
+      this.#zapHandler ??= await ZapHandler.open(this.#sockets.context, {
+        gateKey: keyBytes(this.#keys.gate.publicKey),
+        refused: this.#events.stranger,
+        fault: this.#events.fault,
+      })
+      if (this.#isClosed) {
+        this.#zapHandler.close()
+        throw new Error(`Cannot listen on ${endpoint}: the transport was closed`)
+      }
+    }
+    this.#router = this.#sockets.router(endpoint.includes('['))
+  }
+
+  bind(endpoint: string): string {
+    const router = this.#router
+    if (router === undefined) throw Object.assign(new Error('the transport was closed'), { code: 'EBADF' })
+    router.bindSync(endpoint)
+    return router.lastEndpoint as string
+  }
+
+  unbind(): void {
+    const router = this.#router
+    this.#router = undefined
+    if (router !== undefined && !router.closed) router.close()
+  }
+
+  read(): void {
+    if (this.#router === undefined) return
+    const deliver = (frames: Buffer[]): void => {
+      const routingId = frames.shift()
+      if (routingId !== undefined) this.#events.message(routingId, frames)
+    }
+    void receiveAll(this.#router, deliver, this.#events.fault)
+  }
+
+  send(inbound: Inbound, frames: readonly Uint8Array[]): void {
+    // With a send timeout of 0, the promise is already settled, so sends to several peers never fail with
+    // EBUSY.
+    try {
+      const message = [inbound.routingId, ...frames] as Buffer[]
+      ;(this.#router as Router).send(message).then(inbound.onSent, inbound.onNotSent)
+    } catch (error) {
+      inbound.onNotSent(error)
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.unbind()
+    this.#zapHandler?.close()
+  }
+}

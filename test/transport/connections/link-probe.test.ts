@@ -1,0 +1,161 @@
+/** Which answers to a probe end a link, over pretended sockets. */
+
+import test from 'ava'
+import type { DialEvents } from '../../../src/transport/connections/sockets.ts'
+import { linked } from './fake-link.ts'
+
+test('L18: a link that is up is probed at its address, one probe at a time, and is silent without an answer', async (t) => {
+  const { link, recorder, probes, attempt } = linked(t)
+  const socket = await attempt(0)
+  link.probe(false)
+  t.is(probes.length, 0, 'it is not up')
+  socket.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  link.probe(false)
+  link.probe(false)
+  t.deepEqual(
+    probes.map(({ endpoint }) => endpoint),
+    ['tcp://127.0.0.1:7000'],
+  )
+  probes[0]?.over('lives')
+  link.probe(false)
+  probes[1]?.over('unknown')
+  link.probe(false)
+  t.deepEqual(recorder.downs, [])
+  probes[2]?.over('silent')
+  t.deepEqual(recorder.downs, ['silent'])
+  t.true(socket.closed)
+  await attempt(1)
+})
+
+test('L18: a link on which something came in meanwhile is not silent', async (t) => {
+  const { link, recorder, probes, attempt } = linked(t)
+  const socket = await attempt(0)
+  socket.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  link.probe(false)
+  socket.hear(Buffer.from('late'))
+  await recorder.until(() => recorder.count('receive') === 1)
+  probes[0]?.over('silent')
+  t.deepEqual(recorder.downs, [])
+})
+
+test('L18: a probe ends with its connection, and there is a new one for the next connection', async (t) => {
+  const { link, recorder, probes, attempt } = linked(t)
+  const socket = await attempt(0)
+  socket.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  link.probe(false)
+  link.reset()
+  t.true(probes[0]?.isEnded)
+  const next = await attempt(1)
+  next.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 2)
+  link.probe(false)
+  t.is(probes[1]?.endpoint, 'tcp://127.0.0.1:7000')
+  link.end()
+  t.true(probes[1]?.isEnded)
+})
+
+test('L20: what comes in from a peer that does not hear us keeps the link up, but for one to a host that does not answer', async (t) => {
+  for (const [begin, result] of [
+    ['quiet', 'unreachable'],
+    ['deaf', 'unreachable'],
+    ['deaf', 'silent'],
+  ] as const) {
+    const { link, recorder, probes, attempt } = linked(t)
+    const socket = await attempt(0)
+    socket.emit('handshake')
+    await recorder.until(() => recorder.count('up') === 1)
+    if (begin === 'quiet') link.probe(false)
+    link.probe(true)
+    socket.hear(Buffer.from('anybody there?'))
+    await recorder.until(() => recorder.count('receive') === 1)
+    t.is(probes.length, 1)
+    probes[0]?.over(result)
+    t.deepEqual(recorder.downs, result === 'silent' ? [] : [result], begin)
+  }
+})
+
+test('L22: data of the peer on another connection overrules a failed probe', async (t) => {
+  const { link, recorder, probes, attempt } = linked(t)
+  let hasFlowed = true
+  Object.assign(recorder, { hasFlowed: () => hasFlowed })
+  const socket = await attempt(0)
+  socket.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  link.probe(false)
+  probes[0]?.over('unreachable')
+  t.deepEqual(recorder.downs, [])
+  hasFlowed = false
+  link.probe(false)
+  probes[1]?.over('unreachable')
+  t.deepEqual(recorder.downs, ['unreachable'])
+})
+
+test('a dial whose TCP connection stands outlasts the time of a dial without an answer', async (t) => {
+  const times = { silentAfterMs: 20, dialTimeoutMs: 40, handshakeMs: 15_000 }
+  const far = linked(t, times)
+  const socket = await far.attempt(0)
+  socket.emit('connect:delay', 'connect')
+  // This one begins later and gets no answer, so its second attempt shows that the usual time is over.
+  await linked(t, times).attempt(1)
+  t.false(socket.closed)
+  socket.emit('handshake')
+  await far.recorder.until(() => far.recorder.count('up') === 1)
+})
+
+test('L25: a silent link is kept while its peer only accepts probes, and replaced when it greets them', async (t) => {
+  const { link, recorder, probes, attempt } = linked(t, { staleMs: 0 })
+  const socket = await attempt(0)
+  socket.emit('connect', 'handshake')
+  await recorder.first(({ kind }) => kind === 'up')
+  const answer = (...results: ('lives' | 'accepts')[]): void => {
+    for (const result of results) {
+      link.probe(false, 'connection')
+      probes.at(-1)?.over(result)
+    }
+  }
+  answer('accepts', 'accepts', 'lives', 'accepts', 'lives')
+  socket.hear(Buffer.from('late'))
+  await recorder.first(({ kind }) => kind === 'receive')
+  answer('lives')
+  t.deepEqual(recorder.downs, [])
+  answer('lives')
+  t.deepEqual(recorder.downs, ['closed'])
+})
+
+test('L25: the probe after a slow handshake does not end the link to a busy peer with direct sockets', async (t) => {
+  const answers: (() => void)[] = []
+  const dials: DialEvents[] = []
+  const { recorder } = linked(t, { dialTimeoutMs: 30_000 }, undefined, {
+    sockets: {
+      hasThread: true,
+      dial: (_endpoint, _key, events) => {
+        dials.push(events)
+        events.connected()
+        return { send: () => {}, close: () => {} }
+      },
+    },
+    openProbe: (_endpoint, _timeoutMs, over, sign) => {
+      answers.push(() => over(sign === 'connection' ? 'accepts' : 'silent'))
+      return { end: () => {} }
+    },
+  })
+  // The dial is reported as silent after a second.
+  await recorder.first(({ kind }) => kind === 'down')
+  dials[0]?.ready()
+  t.is(answers.length, 1)
+  answers[0]?.()
+  t.is(recorder.seen.at(-1)?.kind, 'up')
+})
+
+test('L25: a probe for a greeting takes the place of one that a connection would satisfy', async (t) => {
+  const { link, recorder, probes, attempt } = linked(t)
+  const socket = await attempt(0)
+  socket.emit('connect', 'handshake')
+  await recorder.first(({ kind }) => kind === 'up')
+  link.probe(false, 'connection')
+  link.probe(false, 'greeting')
+  t.like(probes, [{ isEnded: true }, { isEnded: false }])
+})

@@ -1,0 +1,216 @@
+/** A link over pretended sockets: the answers to what real ones do too rarely to wait for. */
+
+import test from 'ava'
+import { zmqTransport } from '../../../src/transport/zmq/zmq.ts'
+import { Recorder } from '../recorder.ts'
+import { linked } from './fake-link.ts'
+
+test('a link that is ended lets its last words leave', async (t) => {
+  const { link, recorder, attempt } = linked(t)
+  const socket = await attempt(0)
+  socket.emit('connect:delay', 'connect', 'handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  link.end()
+  t.deepEqual([socket.closed, socket.linger], [true, 150])
+})
+
+test('a close after connect:delay is a refusal, a close without it is silence', async (t) => {
+  const { recorder, attempt } = linked(t)
+  const first = await attempt(0)
+  first.emit('connect:delay', 'close')
+  const second = await attempt(1)
+  second.emit('close')
+  await attempt(2)
+  t.deepEqual(recorder.downs, ['refused', 'silent'])
+})
+
+test('a link reports when no endpoint of its peer answered', async (t) => {
+  const endpoints = ['tcp://127.0.0.1:7000', 'tcp://127.0.0.1:7001']
+  const { recorder, attempt } = linked(t, {}, undefined, { endpoints })
+  const reported: string[] = []
+  recorder.allFailed = (_connection, reason) => reported.push(`${recorder.downs.length} ${reason}`)
+  const first = await attempt(0)
+  first.emit('connect:delay', 'close')
+  const second = await attempt(1)
+  t.deepEqual([first.connectedTo, second.connectedTo, ...reported], endpoints)
+  second.emit('close')
+  await attempt(2)
+  t.deepEqual(reported, ['2 no route'])
+})
+
+test('a monitor that breaks costs the link its socket, not its life', async (t) => {
+  const { recorder, attempt } = linked(t)
+  const first = await attempt(0)
+  first.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  first.breakMonitor()
+  const second = await attempt(1)
+  t.true(first.closed)
+  t.deepEqual(recorder.downs, ['closed'])
+  t.regex(recorder.faults[0] as string, /the monitor broke/)
+  second.breakMonitor()
+  const third = await attempt(2)
+  t.deepEqual(recorder.downs, ['closed', 'silent'])
+  third.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 2)
+})
+
+test('a want of file descriptors, for a socket or a monitor, is a fault and a failed dial', async (t) => {
+  for (const step of ['socket', 'monitor'] as const) {
+    const { recorder, attempt } = linked(t, {}, step)
+    const second = await attempt(1)
+    second.emit('handshake')
+    await recorder.until(() => recorder.count('up') === 1)
+    t.deepEqual(recorder.downs, ['silent'], step)
+    t.deepEqual(recorder.faults.length, 1, step)
+    t.regex(recorder.faults[0] as string, /EMFILE/, step)
+  }
+})
+
+test('a listener that throws on up and on down does not stop the dialing', async (t) => {
+  const { recorder, attempt } = linked(t)
+  recorder.up = () => {
+    throw new Error('a bug in up')
+  }
+  const down = recorder.down.bind(recorder)
+  recorder.down = (connection, cause, reason) => {
+    down(connection, cause, reason)
+    throw new Error('a bug in down')
+  }
+  const first = await attempt(0)
+  first.emit('handshake', 'disconnect')
+  const second = await attempt(1)
+  second.emit('connect:delay', 'close')
+  await attempt(2)
+  t.deepEqual(recorder.downs, ['closed', 'refused'])
+  t.is(recorder.faults.length, 3)
+})
+
+test('a reset from inside of down makes one new attempt, not two', async (t) => {
+  const { link, recorder, data, attempt } = linked(t)
+  recorder.down = () => link.reset()
+  const first = await attempt(0)
+  first.emit('handshake', 'disconnect')
+  const second = await attempt(1)
+  second.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 2)
+  t.is(data.length, 2)
+})
+
+test('a send that is pending when the link is reset settles once, as gone', async (t) => {
+  const { link, recorder, attempt } = linked(t)
+  const socket = await attempt(0)
+  socket.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  const result = new Promise((resolve) => link.send([Buffer.from('x')], resolve))
+  t.throws(() => link.send([Buffer.from('y')], t.fail), { message: /one send at a time/ })
+  t.is(socket.sent, 1)
+  link.reset()
+  t.is(await result, 'gone')
+  t.is(socket.linger, 0, 'a reset throws away what the socket still holds')
+})
+
+test('nothing is told after the end', async (t) => {
+  const { link, recorder, data, attempt } = linked(t)
+  const socket = await attempt(0)
+  socket.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  link.end()
+  socket.emit('disconnect')
+  link.reset()
+  await new Promise((resolve) => setImmediate(resolve))
+  t.deepEqual([recorder.seen.length, data.length], [1, 1])
+})
+
+test('a send that the socket throws back is a fault, and gone', async (t) => {
+  const { link, recorder, attempt } = linked(t)
+  const socket = await attempt(0)
+  socket.emit('handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  socket.sendFault = Object.assign(new Error('busy'), { code: 'EBUSY' })
+  const results: string[] = []
+  link.send([Buffer.from('x')], (result) => results.push(result))
+  t.deepEqual([results, recorder.faults], [['gone'], ['Sending failed: busy (EBUSY)']])
+  socket.sendFault = undefined
+  link.send([Buffer.from('y')], () => undefined)
+  t.is(socket.sent, 1, 'the next one is taken')
+})
+
+test('what a monitor tells out of turn changes nothing', async (t) => {
+  const { link, recorder, data, attempt } = linked(t)
+  const first = await attempt(0)
+  first.emit('handshake', 'handshake', 'close')
+  await recorder.until(() => recorder.count('up') === 1)
+  await new Promise((resolve) => setImmediate(resolve))
+  t.deepEqual([recorder.seen.length, data.length], [1, 1])
+  link.reset()
+  first.breakMonitor()
+  first.hear(Buffer.from('from a former connection'))
+  await attempt(1)
+  t.deepEqual([recorder.seen.length, data.length], [1, 2])
+})
+
+test('a name that is found too late, or not at all, after a reset is of no interest', async (t) => {
+  const recorder = new Recorder()
+  const transport = zmqTransport()(recorder)
+  t.teardown(() => transport.close())
+  const link = transport.dial(['tcp://no-such-host.invalid:7000'])
+  transport.hangUp(link)
+  const other = transport.dial(['tcp://no-such-host.invalid:7000'])
+  await recorder.first(({ kind, connection }) => kind === 'fault' && connection === other)
+  t.deepEqual(
+    recorder.seen.filter(({ connection }) => connection === link),
+    [],
+  )
+})
+
+test('J3: a refused key is silence, and the same fault is reported once', async (t) => {
+  const { recorder, attempt } = linked(t, {}, undefined, { ownKey: 'own' })
+  for (let number = 0; number < 2; number += 1) {
+    const socket = await attempt(number)
+    socket.emit('connect:delay', 'connect', 'handshake:error:auth', 'disconnect')
+  }
+  await attempt(2)
+  t.deepEqual(recorder.downs, ['silent', 'silent'])
+  t.deepEqual(recorder.faults, [
+    'The handshake with tcp://127.0.0.1:7000 failed: it belongs to another mesh, and does not accept our invitation',
+  ])
+})
+
+test('each reason why a dial fails is reported', async (t) => {
+  const answers = ['refused', 'no route', 'no answer'] as const
+  let asked = 0
+  const { recorder, attempt } = linked(t, {}, undefined, {
+    whyFailed: (_endpoint, over) => {
+      const answer = answers[asked] ?? 'refused'
+      asked += 1
+      queueMicrotask(() => over(answer))
+      return { end: () => undefined }
+    },
+  })
+  for (const [number] of answers.entries()) (await attempt(number)).emit('connect:delay', 'close')
+  ;(await attempt(3)).emit('close')
+  ;(await attempt(4)).emit('connect:delay', 'connect', 'disconnect')
+  await attempt(5)
+  t.deepEqual(recorder.reasons, ['refused', 'no route', 'no answer', 'no route', 'no handshake'])
+  t.deepEqual(recorder.downs, ['refused', 'silent', 'silent', 'silent', 'silent'])
+})
+
+test('a dial without an answer is followed by one with more time, until a connection is there', async (t) => {
+  const { link, recorder, attempt } = linked(t, { silentAfterMs: 10, dialTimeoutMs: 40 })
+  const startedAt: number[] = []
+  for (let number = 0; number < 4; number += 1) {
+    await attempt(number)
+    startedAt.push(performance.now())
+  }
+  const [first = 0, second = 0, third = 0, fourth = 0] = startedAt
+  t.true(third - second >= 80 && fourth - third >= 160, `${startedAt.map((at) => at - first)}`)
+  ;(await attempt(3)).emit('connect:delay', 'connect', 'handshake')
+  await recorder.until(() => recorder.count('up') === 1)
+  link.reset()
+  const from = performance.now()
+  await attempt(4)
+  await attempt(5)
+  t.true(performance.now() - from >= 40)
+  t.deepEqual([...new Set(recorder.reasons)], ['no answer'])
+})

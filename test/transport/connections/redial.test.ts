@@ -1,0 +1,27 @@
+/** The pauses between dials: each is checked against its bounds, since chance is in it. */
+
+import test from 'ava'
+import { BREATH_MS, Redial } from '../../../src/transport/connections/redial.ts'
+
+const times = { redialMs: 100, redialMaxMs: 2000 }
+
+/** Whether each pause lies between half and all of what it may be. */
+function areWithin(pausesMs: readonly number[], limitsMs: readonly number[]): boolean {
+  return pausesMs.every((pauseMs, index) => {
+    const limitMs = limitsMs[index] as number
+    return pauseMs >= limitMs / 2 && pauseMs <= limitMs
+  })
+}
+
+test('pauses double up to a limit', (t) => {
+  const limitsMs = [100, 200, 400, 800, 1600, 2000, 2000]
+  const redial = new Redial(times)
+  const pausesMs = limitsMs.map(() => redial.afterFailure())
+  t.true(areWithin(pausesMs, limitsMs), pausesMs.join(' '))
+})
+
+test('a connection that broke as soon as it was up is a failure like any other', (t) => {
+  const redial = new Redial(times)
+  redial.up()
+  t.true(redial.afterBreak() > BREATH_MS)
+})

@@ -1,0 +1,116 @@
+/**
+ * Failures that real sockets are rarely kind enough to show: here they are injected, one for each place that
+ * has an answer to them. Those of links are in link.test.ts.
+ */
+
+import { EventEmitter } from 'node:events'
+import type { Socket } from 'node:net'
+import test, { type ExecutionContext } from 'ava'
+import type { Router } from 'zeromq'
+import type { ConnectionId } from '../../../src/base/ids.ts'
+import type { Inbound } from '../../../src/transport/connections/inbound.ts'
+import { Listening } from '../../../src/transport/connections/listening.ts'
+import { Probe, type ProbeResult } from '../../../src/transport/connections/probe.ts'
+import { TRANSPORT_SETTINGS } from '../../../src/transport/settings.ts'
+import type { SendResult } from '../../../src/transport/transport.ts'
+import { ZmqRouter } from '../../../src/transport/zmq/zmq-router.ts'
+import { ZmqSockets } from '../../../src/transport/zmq/zmq-sockets.ts'
+import { errorWith, type Failures, failing, thrower } from '../failing-socket.ts'
+import { memberKeys } from '../keys.ts'
+import { open, Recorder } from '../recorder.ts'
+
+const TCP = 'tcp://127.0.0.1:0'
+
+/** Sockets whose ROUTER fails as the test says. */
+class FailingSockets extends ZmqSockets {
+  readonly failures: Failures = new Map()
+
+  override router(isIpv6: boolean): Router {
+    return failing(super.router(isIpv6), this.failures)
+  }
+}
+
+interface Scene {
+  readonly listening: Listening
+  readonly sockets: FailingSockets
+  readonly recorder: Recorder
+}
+
+function scene(t: ExecutionContext): Scene {
+  const settings = { ...TRANSPORT_SETTINGS, rebindMs: 100 }
+  const recorder = new Recorder()
+  const sockets = new FailingSockets(settings, undefined)
+  let last = 0
+  const listening = new Listening({
+    settings,
+    sockets: { listener: (events) => new ZmqRouter(sockets, undefined, events) },
+    listener: recorder,
+    newConnection: () => {
+      last += 1
+      return last as ConnectionId
+    },
+  })
+  t.teardown(() => listening.close())
+  return { listening, sockets, recorder }
+}
+
+/** The connection of somebody who has said a word. */
+async function guest(t: ExecutionContext, { listening, recorder }: Scene): Promise<Inbound> {
+  const endpoint = await listening.listen(TCP)
+  const client = open(t)
+  const link = client.transport.dial([endpoint])
+  await client.recorder.first(({ kind }) => kind === 'up')
+  client.transport.send(link, [Buffer.from('hello')], () => undefined)
+  const { connection } = await recorder.first(({ kind }) => kind === 'receive')
+  return listening.get(connection as ConnectionId) as Inbound
+}
+
+test('an address that cannot be listened on is told with the reason, whatever was thrown', async (t) => {
+  const { listening, sockets } = scene(t)
+  sockets.failures.set('bindSync', () => {
+    throw 'a text'
+  })
+  await t.throwsAsync(listening.listen(TCP), { message: `Cannot listen on ${TCP}: a text`, code: 'EUNKNOWN' })
+})
+
+test('an answer that the socket does not take, for a reason of its own, is a fault and gone', async (t) => {
+  const all = scene(t)
+  const inbound = await guest(t, all)
+  all.sockets.failures.set('send', thrower('EBADF'))
+  const results: SendResult[] = []
+  all.listening.send(inbound, [Buffer.from('x')], (result) => results.push(result))
+  t.deepEqual(results, ['gone'])
+  t.deepEqual(
+    all.recorder.seen.filter(({ kind }) => kind === 'fault').map(({ connection }) => connection),
+    [inbound.connection],
+  )
+  t.deepEqual(all.recorder.faults, ['Sending failed: no EBADF (EBADF)'])
+  t.is(all.listening.get(inbound.connection), undefined, 'it is forgotten')
+})
+
+test('a transport that is closed while it begins to listen says so', async (t) => {
+  for (const keys of [undefined, memberKeys()]) {
+    const { transport } = open(t, {}, keys)
+    const listening = transport.listen(TCP)
+    await Promise.all([
+      t.throwsAsync(listening, { message: /^Cannot listen on tcp:.*(was closed|not open|closed)/ }),
+      transport.close(),
+    ])
+  }
+})
+
+test('L18: a process that has no descriptor left to ask with learns nothing, and says so once', (t) => {
+  const results: ProbeResult[] = []
+  for (const code of ['EMFILE', 'ENFILE']) {
+    const socket = new EventEmitter() as EventEmitter & { destroy(): void }
+    socket.destroy = () => undefined
+    const probe = new Probe('tcp://127.0.0.1:7000', 400, (result) => results.push(result), {
+      dial: () => socket as unknown as Socket,
+    })
+    t.teardown(() => probe.end())
+    socket.emit('error', errorWith('ECONNREFUSED'))
+    socket.emit('error', errorWith(code))
+    socket.emit('error', errorWith(code))
+  }
+  t.deepEqual(results, ['unknown', 'unknown'])
+})
