@@ -55,7 +55,7 @@ export const LONG = [
   'readme.',
   ...filesOf('releases/0.2', 'command programs'),
   ...filesOf('releases/0.3', 'command programs'),
-  ...filesOf('sim', 'scenarios seeds'),
+  ...filesOf('sim/scenarios', 'scenarios seeds'),
   ...filesOf('store-proof', 'real simulated'),
   'transport/process.',
   'workloads/',

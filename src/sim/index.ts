@@ -4,8 +4,8 @@
  */
 
 export type { Random } from '../base/random.ts'
-export { nothingRemains, staysBounded } from './check-leaks.ts'
-export { linksAreFifo } from './check-order.ts'
+export { nothingRemains, staysBounded } from './check/check-leaks.ts'
+export { linksAreFifo } from './check/check-order.ts'
 export {
   allAlive,
   CHECKERS,
@@ -15,12 +15,8 @@ export {
   runsOnce,
   settlesOnceInTime,
   talliesAddUp,
-} from './checkers.ts'
-export type { Disorder, Incident, Remains } from './chronicle.ts'
-export type { ClockSkew } from './clock.ts'
-export { CALM, type Direction, type LinkFaults } from './conditions.ts'
-export { type Fault, type FaultKind, type FaultPlanOptions, planFaults, unleash } from './faults.ts'
-export { forEachSeed, type SeedOptions, type SeedRun, type SeedSummary } from './for-each-seed.ts'
+} from './check/checkers.ts'
+export type { Disorder, Incident, Remains } from './check/chronicle.ts'
 export type {
   Asked,
   Counted,
@@ -33,9 +29,12 @@ export type {
   Saw,
   Settled,
   Settlement,
-} from './history.ts'
-export type { InjectionCounts, InjectionKind } from './injections.ts'
+} from './check/history.ts'
+export { forEachSeed, type SeedOptions, type SeedRun, type SeedSummary } from './for-each-seed.ts'
+export { CALM, type Direction, type LinkFaults } from './network/conditions.ts'
+export type { InjectionCounts, InjectionKind } from './network/injections.ts'
 export type { SimOptions } from './options.ts'
+export { type Fault, type FaultKind, type FaultPlanOptions, planFaults, unleash } from './scenarios/faults.ts'
 export {
   describeVerdict,
   runScenario,
@@ -43,7 +42,8 @@ export {
   type Scenario,
   type ScenarioName,
   type Verdict,
-} from './scenarios.ts'
+} from './scenarios/scenarios.ts'
+export { Workload, type WorkloadOptions } from './scenarios/workload.ts'
 export { randomFor } from './seeds.ts'
 export { type Simulation, simulate } from './simulate.ts'
-export { Workload, type WorkloadOptions } from './workload.ts'
+export type { ClockSkew } from './time/clock.ts'

@@ -5,12 +5,12 @@
 
 import type { RevocationStore } from '../keys/invite.ts'
 import type { World } from '../node/runtime/world.ts'
-import { type ClockSkew, SimClock } from './clock.ts'
-import type { Network } from './network.ts'
-import { SimProcess } from './process.ts'
+import type { Network } from './network/network.ts'
+import { SimTransport } from './network/transport.ts'
 import { randomFor } from './seeds.ts'
 import { MemoryStore } from './store.ts'
-import { SimTransport } from './transport.ts'
+import { type ClockSkew, SimClock } from './time/clock.ts'
+import { SimProcess } from './time/process.ts'
 
 /** Monotonic clocks start at a random value below this, in milliseconds: 11 days. */
 const MAX_CLOCK_START_MS = 1_000_000_000

@@ -10,8 +10,8 @@ import { ZmqnetError } from '../errors.ts'
 import type { EngineSource } from '../features/store/engine.ts'
 import type { Node as PlainNode } from '../node/api/node.ts'
 import type { World } from '../node/runtime/world.ts'
-import { type ClockSkew, skewFaults } from './clock.ts'
-import { type LinkFaults, linkFaultsFaults } from './conditions.ts'
+import { type LinkFaults, linkFaultsFaults } from './network/conditions.ts'
+import { type ClockSkew, skewFaults } from './time/clock.ts'
 
 /** The most members of one simulation. Each has links to all others, so the work grows with the square. */
 const MAX_NODES = 256

@@ -5,7 +5,12 @@
 
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { describeVerdict, runScenario, SCENARIOS, type ScenarioName } from '../../src/sim/scenarios.ts'
+import {
+  describeVerdict,
+  runScenario,
+  SCENARIOS,
+  type ScenarioName,
+} from '../../src/sim/scenarios/scenarios.ts'
 import { startScript } from '../support/child.ts'
 
 const NAMES = Object.keys(SCENARIOS) as ScenarioName[]

@@ -4,13 +4,13 @@
  */
 
 import type { ConnectionId } from '../../src/base/ids.ts'
-import { CALM, type LinkFaults } from '../../src/sim/conditions.ts'
 import { Member } from '../../src/sim/member.ts'
-import { Network } from '../../src/sim/network.ts'
-import { Scheduler } from '../../src/sim/scheduler.ts'
+import { CALM, type LinkFaults } from '../../src/sim/network/conditions.ts'
+import { Network } from '../../src/sim/network/network.ts'
 import { randomFor } from '../../src/sim/seeds.ts'
+import { Scheduler } from '../../src/sim/time/scheduler.ts'
+import { Turns } from '../../src/sim/time/turns.ts'
 import { Trace } from '../../src/sim/trace.ts'
-import { Turns } from '../../src/sim/turns.ts'
 import type {
   SendResult,
   Transport,

@@ -5,8 +5,8 @@
  * fires when the process continues.
  */
 
-import type { Clock } from '../base/clock.ts'
-import type { Task } from '../base/deadlines.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Task } from '../../base/deadlines.ts'
 import type { SimProcess } from './process.ts'
 import type { Scheduler } from './scheduler.ts'
 

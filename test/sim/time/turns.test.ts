@@ -4,8 +4,8 @@
  */
 
 import test from 'ava'
-import { Scheduler } from '../../src/sim/scheduler.ts'
-import { Turns } from '../../src/sim/turns.ts'
+import { Scheduler } from '../../../src/sim/time/scheduler.ts'
+import { Turns } from '../../../src/sim/time/turns.ts'
 
 /** Runs an event that does `leave`, then one that looks: was all of it done in between? */
 async function isDoneBefore(leave: (done: () => void) => void): Promise<boolean> {

@@ -1,9 +1,9 @@
 /** A process's view of time, while it runs, stalls, pauses and dies. */
 
 import test from 'ava'
-import { SIM_EPOCH_MS, SimClock } from '../../src/sim/clock.ts'
-import { SimProcess } from '../../src/sim/process.ts'
-import { Scheduler } from '../../src/sim/scheduler.ts'
+import { SIM_EPOCH_MS, SimClock } from '../../../src/sim/time/clock.ts'
+import { SimProcess } from '../../../src/sim/time/process.ts'
+import { Scheduler } from '../../../src/sim/time/scheduler.ts'
 
 function setUp() {
   const scheduler = new Scheduler()

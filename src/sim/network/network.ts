@@ -6,17 +6,17 @@
  * when the host is cut off or the process is paused.
  */
 
-import type { PublicKey } from '../base/keys.ts'
-import type { Random } from '../base/random.ts'
-import { ZmqnetError } from '../errors.ts'
+import type { PublicKey } from '../../base/keys.ts'
+import type { Random } from '../../base/random.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { SimProcess } from '../time/process.ts'
+import type { Scheduler } from '../time/scheduler.ts'
+import type { Trace } from '../trace.ts'
 import { Conditions, type LinkFaults } from './conditions.ts'
 import { Connection, type ConnectionObserver, type ConnectionSide } from './connection.ts'
 import { describeLater } from './describe.ts'
 import { Injections } from './injections.ts'
-import type { SimProcess } from './process.ts'
-import type { Scheduler } from './scheduler.ts'
 import type { Packet } from './stream.ts'
-import type { Trace } from './trace.ts'
 
 /**
  * How many bytes may be in flight in one direction of a connection before the sender must wait: 8 MiB, as

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { Scheduler } from '../../src/sim/scheduler.ts'
+import { Scheduler } from '../../../src/sim/time/scheduler.ts'
 
 test('events run by time, and by insertion when they are due together', (t) => {
   const order = (list: readonly number[]): void => {

@@ -1,12 +1,12 @@
 /** The scenarios convict a bad node, and say how to see it again. */
 
 import test from 'ava'
-import type { NodeSettings } from '../../src/config/settings.ts'
-import type { Node } from '../../src/node/api/node.ts'
-import { startNode } from '../../src/node/member/node.ts'
-import type { World } from '../../src/node/runtime/world.ts'
-import { runScenario } from '../../src/sim/scenarios.ts'
-import { startNaiveNode } from './naive-node.ts'
+import type { NodeSettings } from '../../../src/config/settings.ts'
+import type { Node } from '../../../src/node/api/node.ts'
+import { startNode } from '../../../src/node/member/node.ts'
+import type { World } from '../../../src/node/runtime/world.ts'
+import { runScenario } from '../../../src/sim/scenarios/scenarios.ts'
+import { startNaiveNode } from '../naive-node.ts'
 
 test('a node that runs retries and duplicates again is convicted', async (t) => {
   const verdict = await runScenario('lossy', 1, { startNode: startNaiveNode })

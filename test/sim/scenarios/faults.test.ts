@@ -2,11 +2,11 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { skewFaults } from '../../src/sim/clock.ts'
-import { CALM } from '../../src/sim/conditions.ts'
-import { FAULT_RANGES, type FaultKind, planFaults, unleash } from '../../src/sim/faults.ts'
-import { randomFor } from '../../src/sim/seeds.ts'
-import { simulate } from '../../src/sim/simulate.ts'
+import { CALM } from '../../../src/sim/network/conditions.ts'
+import { FAULT_RANGES, type FaultKind, planFaults, unleash } from '../../../src/sim/scenarios/faults.ts'
+import { randomFor } from '../../../src/sim/seeds.ts'
+import { simulate } from '../../../src/sim/simulate.ts'
+import { skewFaults } from '../../../src/sim/time/clock.ts'
 
 const names = ['alpha', 'bravo', 'charlie', 'delta']
 

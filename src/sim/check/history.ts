@@ -3,8 +3,8 @@
  * judge. It is written down outside of the nodes, so that a node that fools itself does not fool the judge.
  */
 
-import type { ErrorCode, Outcome } from '../errors.ts'
-import type { PeerState } from '../node/api/views.ts'
+import type { ErrorCode, Outcome } from '../../errors.ts'
+import type { PeerState } from '../../node/api/views.ts'
 import type { Disorder, Incident, Remains } from './chronicle.ts'
 
 /** What an operation was. */

@@ -6,8 +6,8 @@
  * run.
  */
 
-import { assert } from '../base/assert.ts'
-import { Deadlines, Task } from '../base/deadlines.ts'
+import { assert } from '../../base/assert.ts'
+import { Deadlines, Task } from '../../base/deadlines.ts'
 
 /** More events than this in one millisecond of virtual time mean an endless loop. */
 const MAX_EVENTS_PER_MS = 1_000_000

@@ -4,9 +4,9 @@
  * does not depend on when it is rendered.
  */
 
-import { decodeFrames } from '../core/wire/batch.ts'
-import { decodeBody, showBody } from '../core/wire/body.ts'
-import type { Body, Message } from '../core/wire/messages.ts'
+import { decodeFrames } from '../../core/wire/batch.ts'
+import { decodeBody, showBody } from '../../core/wire/body.ts'
+import type { Body, Message } from '../../core/wire/messages.ts'
 
 /** The longest part of a body that is shown. */
 const MAX_BODY_CHARACTERS = 60

@@ -4,8 +4,8 @@
  * stalled event loop or a paused process. For those, dial.ts has a probe of its own.
  */
 
-import type { Task } from '../base/deadlines.ts'
-import type { SimProcess } from './process.ts'
+import type { Task } from '../../base/deadlines.ts'
+import type { SimProcess } from '../time/process.ts'
 import type { StreamWorld } from './stream.ts'
 
 /** The shortest time until a cut is detected, ... */

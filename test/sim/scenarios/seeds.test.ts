@@ -3,7 +3,12 @@
  */
 
 import test from 'ava'
-import { describeVerdict, runScenario, SCENARIOS, type ScenarioName } from '../../src/sim/scenarios.ts'
+import {
+  describeVerdict,
+  runScenario,
+  SCENARIOS,
+  type ScenarioName,
+} from '../../../src/sim/scenarios/scenarios.ts'
 
 const SEEDS = [0, 1, 2, 3, 4]
 

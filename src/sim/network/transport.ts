@@ -6,9 +6,9 @@
  * send, make the run fail. With real sockets, both would sometimes cause lost or damaged messages.
  */
 
-import { assert } from '../base/assert.ts'
-import type { ConnectionId } from '../base/ids.ts'
-import type { PublicKey } from '../base/keys.ts'
+import { assert } from '../../base/assert.ts'
+import type { ConnectionId } from '../../base/ids.ts'
+import type { PublicKey } from '../../base/keys.ts'
 import type {
   DownCause,
   DownReason,
@@ -16,13 +16,13 @@ import type {
   Transport,
   TransportKeys,
   TransportListener,
-} from '../transport/transport.ts'
+} from '../../transport/transport.ts'
+import type { SimProcess } from '../time/process.ts'
 import type { Connection, ConnectionSide } from './connection.ts'
 import { copyOf } from './copies.ts'
 import { describeLater } from './describe.ts'
 import { Dial } from './dial.ts'
 import type { Acceptor, Network } from './network.ts'
-import type { SimProcess } from './process.ts'
 import type { Packet } from './stream.ts'
 
 /** The accepting side of a connection. Its first message gives it a name. */

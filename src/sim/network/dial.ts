@@ -4,13 +4,13 @@
  * down. While the other side does not read, one send waits, and this is the backpressure.
  */
 
-import { assert } from '../base/assert.ts'
-import type { Task } from '../base/deadlines.ts'
-import { type PublicKey, splitKey } from '../base/keys.ts'
-import type { DownCause, DownReason, SendResult, TransportKeys } from '../transport/transport.ts'
+import { assert } from '../../base/assert.ts'
+import type { Task } from '../../base/deadlines.ts'
+import { type PublicKey, splitKey } from '../../base/keys.ts'
+import type { DownCause, DownReason, SendResult, TransportKeys } from '../../transport/transport.ts'
+import type { SimProcess } from '../time/process.ts'
 import type { Connection, ConnectionSide } from './connection.ts'
 import { type Acceptor, type Network, parseEndpoint } from './network.ts'
-import type { SimProcess } from './process.ts'
 import type { Packet } from './stream.ts'
 
 /** A dial without any response is reported as silent after this time, ... */

@@ -4,9 +4,9 @@
  */
 
 import test from 'ava'
-import { Member } from '../../src/sim/member.ts'
-import type { TransportKeys } from '../../src/transport/transport.ts'
-import { Rig, type RigPeer } from './rig.ts'
+import { Member } from '../../../src/sim/member.ts'
+import type { TransportKeys } from '../../../src/transport/transport.ts'
+import { Rig, type RigPeer } from '../rig.ts'
 
 const [GATE, OTHER_GATE, BRAVO, ALPHA] = ['g', 'o', 'b', 'a'].map((letter) => letter.repeat(43)) as [
   string,

@@ -1,7 +1,7 @@
 /** Nodes whose clocks go wrong: the mesh goes on. */
 
 import test from 'ava'
-import { type Simulation, simulate } from '../../src/sim/index.ts'
+import { type Simulation, simulate } from '../../../src/sim/index.ts'
 
 const NODES = ['alpha', 'bravo', 'charlie']
 

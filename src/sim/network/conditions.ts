@@ -3,7 +3,7 @@
  * directions are cut. Tests and fault plans change this state; connection.ts follows it.
  */
 
-import { ZmqnetError } from '../errors.ts'
+import { ZmqnetError } from '../../errors.ts'
 
 /** The behavior of one direction between two hosts. */
 export interface LinkFaults {

@@ -7,8 +7,8 @@
  * read everything: otherwise the operating system resets the connection.
  */
 
+import type { SimProcess } from '../time/process.ts'
 import { Keepalive } from './keepalive.ts'
-import type { SimProcess } from './process.ts'
 import { type Packet, Stream, type StreamEnds, type StreamWorld } from './stream.ts'
 
 /** The events of one side, for its owner. */

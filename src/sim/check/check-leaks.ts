@@ -4,7 +4,7 @@
  * inside.
  */
 
-import { QUESTION_MS } from '../node/member/deadlock-check.ts'
+import { QUESTION_MS } from '../../node/member/deadlock-check.ts'
 import type { Remains } from './chronicle.ts'
 import { latestMs } from './due-times.ts'
 import type { Asked, History } from './history.ts'

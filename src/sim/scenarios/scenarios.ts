@@ -3,16 +3,16 @@
  * peace, and judgement. The gate runs each with a few seeds, `npm run simulate` with thousands.
  */
 
-import type { Random } from '../base/random.ts'
-import { isError } from '../base/realm.ts'
-import { allEndWell, judge } from './checkers.ts'
-import { CALM, type LinkFaults } from './conditions.ts'
+import type { Random } from '../../base/random.ts'
+import { isError } from '../../base/realm.ts'
+import { allEndWell, judge } from '../check/checkers.ts'
+import { CALM, type LinkFaults } from '../network/conditions.ts'
+import { DEFAULT_QUEUE_BYTES } from '../network/network.ts'
+import type { SimOptions } from '../options.ts'
+import { randomFor } from '../seeds.ts'
+import { Simulation } from '../simulate.ts'
 import { drill } from './drills.ts'
 import { type FaultKind, planFaults, unleash } from './faults.ts'
-import { DEFAULT_QUEUE_BYTES } from './network.ts'
-import type { SimOptions } from './options.ts'
-import { randomFor } from './seeds.ts'
-import { Simulation } from './simulate.ts'
 import { Workload, type WorkloadOptions } from './workload.ts'
 
 /** How an ordeal goes. Times are virtual milliseconds. */

@@ -7,12 +7,12 @@
  * the stream.
  */
 
-import type { Random } from '../base/random.ts'
+import type { Random } from '../../base/random.ts'
+import type { SimProcess } from '../time/process.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 import type { Conditions, LinkFaults } from './conditions.ts'
 import { copyOf } from './copies.ts'
 import type { Injections } from './injections.ts'
-import type { SimProcess } from './process.ts'
-import type { Scheduler } from './scheduler.ts'
 
 /** The parts that all streams of a network share. */
 export interface StreamWorld {

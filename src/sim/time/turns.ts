@@ -13,7 +13,7 @@
  */
 
 import { createHook } from 'node:async_hooks'
-import { assert } from '../base/assert.ts'
+import { assert } from '../../base/assert.ts'
 import type { Scheduler } from './scheduler.ts'
 
 /** The real event loop gets a turn after at most this many events, for test runners and signals. */

@@ -8,10 +8,10 @@
  * a user does.
  */
 
-import { isError } from '../base/realm.ts'
-import type { Handler } from '../node/api/messages.ts'
-import type { Node } from '../node/api/node.ts'
-import type { Simulation } from './simulate.ts'
+import { isError } from '../../base/realm.ts'
+import type { Handler } from '../../node/api/messages.ts'
+import type { Node } from '../../node/api/node.ts'
+import type { Simulation } from '../simulate.ts'
 
 const VERB = 'drill'
 /**

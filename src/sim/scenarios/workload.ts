@@ -3,13 +3,13 @@
  * asked, run and answered is written down for the checkers. The id of each operation travels in its body.
  */
 
-import type { Random } from '../base/random.ts'
-import { ZmqnetError } from '../errors.ts'
-import type { BodyValue, BroadcastResult, HandlerContext } from '../node/api/messages.ts'
-import type { Node } from '../node/api/node.ts'
-import type { Asked, History, HistoryEntry, OperationKind, Settlement } from './history.ts'
-import { randomFor } from './seeds.ts'
-import type { Simulation } from './simulate.ts'
+import type { Random } from '../../base/random.ts'
+import { ZmqnetError } from '../../errors.ts'
+import type { BodyValue, BroadcastResult, HandlerContext } from '../../node/api/messages.ts'
+import type { Node } from '../../node/api/node.ts'
+import type { Asked, History, HistoryEntry, OperationKind, Settlement } from '../check/history.ts'
+import { randomFor } from '../seeds.ts'
+import type { Simulation } from '../simulate.ts'
 
 /** The verb that the workload handles and asks for. */
 const VERB = 'work'

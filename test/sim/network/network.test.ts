@@ -3,8 +3,8 @@
  */
 
 import test from 'ava'
-import type { ConnectionId } from '../../src/base/ids.ts'
-import { Rig } from './rig.ts'
+import type { ConnectionId } from '../../../src/base/ids.ts'
+import { Rig } from '../rig.ts'
 
 /** The lines without their times. */
 const timeless = (lines: readonly string[]): string[] => lines.map((line) => line.replace(/^\d+ /, ''))
