@@ -9,7 +9,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { createNode } from '../dist/library/index.js'
-import { Filters } from '../dist/src/features/topics/filters.js'
+import { Filters } from '../dist/src/features/topics/protocol/filters.js'
 import { measure } from './load.js'
 
 const FILTERS = 10_000

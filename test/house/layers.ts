@@ -39,7 +39,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'integrations/lmdb/': [...INTEGRATION, 'type features/store/engine.ts', 'state/', 'npm:lmdb'],
   'integrations/mqtt/': [
     ...INTEGRATION,
-    'features/topics/filters.ts',
+    'features/topics/protocol/filters.ts',
     'npm:mqtt',
     'npm:mqtt-packet',
     'npm:ws',

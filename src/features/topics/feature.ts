@@ -23,7 +23,7 @@ import type {
 } from './api.ts'
 import { ClientTopics } from './clients/client-topics.ts'
 import { forEndpoints, makeWill } from './endpoints.ts'
-import { foreignWildcardIn } from './filters.ts'
+import { foreignWildcardIn } from './protocol/filters.ts'
 import { checkAs, readValue } from './reading.ts'
 import { Topics } from './topics.ts'
 

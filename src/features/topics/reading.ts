@@ -5,7 +5,7 @@
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import { type Body, decodeBody, invalid } from '../../node/host.ts'
 import type { About, SubscribeOptions } from './api.ts'
-import type { Message } from './message.ts'
+import type { Message } from './protocol/message.ts'
 import { RETAIN_HEADER, usersHeaders, type Writer } from './retained/entry.ts'
 
 /** Lets a client recognize its own messages, which its node publishes. Handlers do not see it. */

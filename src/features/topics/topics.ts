@@ -22,8 +22,9 @@ import {
 import type { Engine } from '../store/engine.ts'
 import type { KeepOptions, OnMessage, Published, PublishOptions, TopicSubscription } from './api.ts'
 import { ServedClients } from './clients/serving.ts'
-import { Filters, filterFault, topicFault } from './filters.ts'
-import { type Message, unpackMessages } from './message.ts'
+import { Origins } from './history/origins.ts'
+import { Filters, filterFault, topicFault } from './protocol/filters.ts'
+import { type Message, unpackMessages } from './protocol/message.ts'
 import {
   AskProgress,
   CHANGES,
@@ -41,8 +42,7 @@ import {
   Progress,
   WISHES,
   Wishes,
-} from './messages.ts'
-import { Origins } from './origins.ts'
+} from './protocol/verbs.ts'
 import { Forming } from './publishing/forming.ts'
 import { Listeners } from './publishing/listeners.ts'
 import { Pace } from './publishing/pace.ts'

@@ -3,7 +3,7 @@
  * filter without wildcards.
  */
 
-export { Filters, filterFault, topicFault } from '../../features/topics/filters.ts'
+export { Filters, filterFault, topicFault } from '../../features/topics/protocol/filters.ts'
 
 /** Whether `wide` matches every topic that `narrow` matches. */
 export function covers(wide: string, narrow: string): boolean {

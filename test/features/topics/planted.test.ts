@@ -4,7 +4,7 @@
  */
 
 import test from 'ava'
-import { Log } from '../../../src/features/topics/log.ts'
+import { Log } from '../../../src/features/topics/history/log.ts'
 import { forEachSeed } from '../../../src/sim/index.ts'
 import { play } from './promise.ts'
 

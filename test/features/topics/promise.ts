@@ -4,7 +4,7 @@
  * compares what was published with what subscribers were told.
  */
 
-import { Filters } from '../../../src/features/topics/filters.ts'
+import { Filters } from '../../../src/features/topics/protocol/filters.ts'
 import type { Gap, Node } from '../../../src/index.ts'
 import type { SeedRun, Simulation } from '../../../src/sim/index.ts'
 

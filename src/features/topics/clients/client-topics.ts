@@ -22,7 +22,7 @@ import type {
   TopicSubscription,
   TopicsBackend,
 } from '../api.ts'
-import { ClientPublish } from '../messages.ts'
+import { ClientPublish } from '../protocol/verbs.ts'
 import { AUTHOR_HEADER } from '../reading.ts'
 import { Loops } from '../subscribing/consumer.ts'
 import { KEEP_MS } from './items.ts'

@@ -14,7 +14,7 @@ import {
   SUBSCRIBE_VERB,
 } from '../../../node/host.ts'
 import type { OnMessage, TopicsBackend } from '../api.ts'
-import { ClientPublish, ClientSubscribe } from '../messages.ts'
+import { ClientPublish, ClientSubscribe } from '../protocol/verbs.ts'
 import type { Interest, Opened } from '../subscribing/open.ts'
 import type { Subscription } from '../subscribing/subscription.ts'
 import type { Items } from './items.ts'

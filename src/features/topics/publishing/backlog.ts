@@ -3,9 +3,9 @@
  * in the store, in parts, and the publisher asks how far each part is. It is pure.
  */
 
-import type { Hold, Log } from '../log.ts'
-import { Taken } from '../messages.ts'
-import { MAX_KEPT_BYTES, type Store } from '../store.ts'
+import type { Hold, Log } from '../history/log.ts'
+import { MAX_KEPT_BYTES, type Store } from '../history/memory-budget.ts'
+import { Taken } from '../protocol/verbs.ts'
 
 /** Smaller parts need more questions, and larger ones more memory. */
 export const PART_BYTES = 512 * 1024

@@ -2,7 +2,7 @@
  * A node with filters, as a publisher knows it. The publisher itself is one of them.
  */
 
-import type { Origin } from '../origins.ts'
+import type { Origin } from '../history/origins.ts'
 import type { Backlog } from './backlog.ts'
 
 /** After this time, missing messages are no longer attributed to a slow peer. */

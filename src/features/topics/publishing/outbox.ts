@@ -4,10 +4,10 @@
  */
 
 import type { Host } from '../../../node/host.ts'
-import type { Content, Message } from '../message.ts'
-import { MESSAGES } from '../messages.ts'
-import type { Origins } from '../origins.ts'
-import { HEAD_BYTES, Packer, selectMessages } from '../packer.ts'
+import type { Origins } from '../history/origins.ts'
+import type { Content, Message } from '../protocol/message.ts'
+import { HEAD_BYTES, Packer, selectMessages } from '../protocol/packer.ts'
+import { MESSAGES } from '../protocol/verbs.ts'
 import type { Listener, Track } from './listener.ts'
 import type { Listeners } from './listeners.ts'
 import type { Pace } from './pace.ts'

@@ -3,10 +3,10 @@
  */
 
 import type { Host } from '../../../node/host.ts'
-import type { Log } from '../log.ts'
-import { type Message, sizeOf } from '../message.ts'
-import { STUCK_MS, Taken } from '../messages.ts'
-import { type HoldKind, MAX_KEPT_BYTES, type Store } from '../store.ts'
+import type { Log } from '../history/log.ts'
+import { type HoldKind, MAX_KEPT_BYTES, type Store } from '../history/memory-budget.ts'
+import { type Message, sizeOf } from '../protocol/message.ts'
+import { STUCK_MS, Taken } from '../protocol/verbs.ts'
 import { type AwaitedBytes, Backlog, PART_BYTES, type Part } from './backlog.ts'
 import type { Track } from './listener.ts'
 import { Questions } from './questions.ts'

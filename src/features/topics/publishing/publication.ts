@@ -16,7 +16,7 @@ import {
   NO_OPTIONS,
 } from '../../../node/host.ts'
 import type { PublishOptions } from '../api.ts'
-import { isCount, type Message } from '../message.ts'
+import { isCount, type Message } from '../protocol/message.ts'
 import { usersHeaders } from '../retained/entry.ts'
 import type { Order } from './publisher.ts'
 

@@ -4,7 +4,7 @@
  */
 
 import type { Host } from '../../../node/host.ts'
-import { AskProgress, EFFORT, type Head, PROGRESS, Progress, Taken } from '../messages.ts'
+import { AskProgress, EFFORT, type Head, PROGRESS, Progress, Taken } from '../protocol/verbs.ts'
 import { PART_BYTES, type Part } from './backlog.ts'
 import type { Listener, Track } from './listener.ts'
 

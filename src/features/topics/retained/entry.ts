@@ -6,7 +6,7 @@
 import { hash } from 'node:crypto'
 import type { MessageHeaders } from '../../../node/api/messages.ts'
 import { decodeHeaders, NO_HEADERS } from '../../../node/host.ts'
-import type { Message } from '../message.ts'
+import type { Message } from '../protocol/message.ts'
 
 /** The stamp, in decimal digits. */
 export const RETAIN_HEADER = 'zmqnet.retain'

@@ -5,7 +5,7 @@
  */
 
 import type { Host } from '../../../node/host.ts'
-import { Filters } from '../filters.ts'
+import { Filters } from '../protocol/filters.ts'
 import { type Entry, isMarker, isNewer } from './entry.ts'
 import { markerFor } from './expiry.ts'
 import { Card, RETAINED_KEY } from './messages.ts'

@@ -15,7 +15,7 @@ import {
   where,
 } from '../../../base/shapes.ts'
 import type { Body, Host } from '../../../node/host.ts'
-import { filterFault, topicFault } from '../filters.ts'
+import { filterFault, topicFault } from '../protocol/filters.ts'
 import type { Entry } from './entry.ts'
 
 export const topic = where<string>((body) => topicFault(body) === undefined)

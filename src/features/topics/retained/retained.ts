@@ -4,7 +4,7 @@
 
 import { decodeHeaders } from '../../../node/host.ts'
 import type { Engine } from '../../store/engine.ts'
-import type { Message } from '../message.ts'
+import type { Message } from '../protocol/message.ts'
 import { answerHolders } from './answers.ts'
 import { Disk } from './disk.ts'
 import { type Entry, entryOf, isMarker, isNewer, type Writer } from './entry.ts'

@@ -4,8 +4,8 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { Filters, matching } from '../filters.ts'
-import { TopicMap } from '../topic-map.ts'
+import { Filters, matching } from '../protocol/filters.ts'
+import { TopicMap } from '../protocol/topic-map.ts'
 import { type Entry, hashOf, isMarker } from './entry.ts'
 import { expiryOf } from './expiry.ts'
 

@@ -4,7 +4,7 @@
 
 import type { PeerView } from '../../../node/api/views.ts'
 import type { Host } from '../../../node/host.ts'
-import { CHANGES, Changes, EFFORT, type Fetched, FILTERS, Greeted, Wishes } from '../messages.ts'
+import { CHANGES, Changes, EFFORT, type Fetched, FILTERS, Greeted, Wishes } from '../protocol/verbs.ts'
 import type { Subscription } from './subscription.ts'
 
 export interface PeerClock {

@@ -5,7 +5,7 @@
 
 import { decodeHeaders, type Host, listenTo, NO_HEADERS } from '../../../node/host.ts'
 import type { About, OnMessage, SubscribeOptions } from '../api.ts'
-import type { Message } from '../message.ts'
+import type { Message } from '../protocol/message.ts'
 import { checkCount, checkFlag } from '../publishing/publication.ts'
 import { aboutOf, checkAs, readValue, withoutAuthor } from '../reading.ts'
 import { type Entry, usersHeadersOf } from '../retained/entry.ts'

@@ -3,7 +3,7 @@
  */
 
 import type { Host } from '../../../node/host.ts'
-import { type AskProgress, type Head, type Progress, Taken } from '../messages.ts'
+import { type AskProgress, type Head, type Progress, Taken } from '../protocol/verbs.ts'
 import type { Source } from './source.ts'
 import type { Feed, Subscription } from './subscription.ts'
 

@@ -4,7 +4,7 @@
  */
 
 import type { GapReason } from '../gap.ts'
-import { type Message, sizeOf } from '../message.ts'
+import { type Message, sizeOf } from '../protocol/message.ts'
 
 /** Counts the messages that wait for one handler. What does not fit is fetched again later (T12). */
 export class Room {

@@ -5,9 +5,9 @@
 
 import type { Host } from '../../../node/host.ts'
 import type { GapReason } from '../gap.ts'
-import { ownCopy, unpackMessages } from '../message.ts'
-import { EFFORT, FETCH, Fetch, Fetched } from '../messages.ts'
-import type { Origins } from '../origins.ts'
+import type { Origins } from '../history/origins.ts'
+import { ownCopy, unpackMessages } from '../protocol/message.ts'
+import { EFFORT, FETCH, Fetch, Fetched } from '../protocol/verbs.ts'
 import type { Listeners } from '../publishing/listeners.ts'
 import { compareClocks, type Greetings, type PeerClock } from './greetings.ts'
 import { PATIENCE_MS, type Source } from './source.ts'

@@ -3,7 +3,7 @@
  */
 
 import type { GapReason } from '../gap.ts'
-import { TopicMap } from '../topic-map.ts'
+import { TopicMap } from '../protocol/topic-map.ts'
 import type { Feed } from './subscription.ts'
 
 /** A gap is reported after this time, even if somebody who may have the messages has not answered. */

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import { connect } from 'mqtt'
-import { MESSAGES } from '../../../../src/features/topics/messages.ts'
+import { MESSAGES } from '../../../../src/features/topics/protocol/verbs.ts'
 import { WILLS } from '../../../../src/features/topics/wills/messages.ts'
 import { ZmqnetError } from '../../../../src/index.ts'
 import { hashPassword } from '../../../../src/integrations/mqtt/auth/passwords.ts'

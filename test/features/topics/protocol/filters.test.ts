@@ -10,10 +10,10 @@ import {
   foreignWildcardIn,
   matching,
   topicFault,
-} from '../../../src/features/topics/filters.ts'
-import { matcher } from '../../../src/features/topics/retained/table.ts'
-import { TopicMap } from '../../../src/features/topics/topic-map.ts'
-import { simulate } from '../../../src/sim/index.ts'
+} from '../../../../src/features/topics/protocol/filters.ts'
+import { TopicMap } from '../../../../src/features/topics/protocol/topic-map.ts'
+import { matcher } from '../../../../src/features/topics/retained/table.ts'
+import { simulate } from '../../../../src/sim/index.ts'
 
 test('a topic is not empty, and has no wildcards', (t) => {
   for (const topic of ['a', 'site/kitchen/temperature', 'ä/€ 1', 'a$/b'])

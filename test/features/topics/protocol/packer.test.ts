@@ -2,8 +2,8 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { ownCopy, sizeOf, unpackMessages } from '../../../src/features/topics/message.ts'
-import { Packer, selectMessages } from '../../../src/features/topics/packer.ts'
+import { ownCopy, sizeOf, unpackMessages } from '../../../../src/features/topics/protocol/message.ts'
+import { Packer, selectMessages } from '../../../../src/features/topics/protocol/packer.ts'
 
 const content = fc.record({
   topic: fc.constantFrom('a', 'b/c', '\u6e29\u5ea6'),

@@ -3,9 +3,9 @@
  * clocks of two machines differ. Whatever a peer sends is checked here: reading ends at a wrong message.
  */
 
-import { isBytes } from '../../base/realm.ts'
-import type { Body } from '../../node/host.ts'
-import { bodyType, HEADER_BLOCK_BYTES, NO_BYTES, Reader, type Writer } from '../../node/host.ts'
+import { isBytes } from '../../../base/realm.ts'
+import type { Body } from '../../../node/host.ts'
+import { bodyType, HEADER_BLOCK_BYTES, NO_BYTES, Reader, type Writer } from '../../../node/host.ts'
 import { MAX_TOPIC_LENGTH } from './filters.ts'
 
 /** One message of a stream. Times are those of this node's clock, in milliseconds. */

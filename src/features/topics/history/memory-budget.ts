@@ -2,8 +2,8 @@
  * Limits the bytes of all messages that a node keeps: as history, or held for subscribers (T10).
  */
 
+import { type Message, sizeOf } from '../protocol/message.ts'
 import type { Hold, Log } from './log.ts'
-import { type Message, sizeOf } from './message.ts'
 
 /** The most bytes of kept messages. The newest message of a topic is evicted after all older ones. */
 export const MAX_KEPT_BYTES = 16 * 1024 * 1024

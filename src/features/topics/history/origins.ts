@@ -2,16 +2,16 @@
  * The streams that a node can give to others: its own, and those that it keeps for other publishers (T2, T3).
  */
 
-import { trim } from '../../base/trim.ts'
-import type { PeerView } from '../../node/api/views.ts'
-import type { Host } from '../../node/host.ts'
-import type { GapReason } from './gap.ts'
+import { trim } from '../../../base/trim.ts'
+import type { PeerView } from '../../../node/api/views.ts'
+import type { Host } from '../../../node/host.ts'
+import type { GapReason } from '../gap.ts'
+import { type Message, ownCopy, sizeOf } from '../protocol/message.ts'
+import { packMessages } from '../protocol/packer.ts'
+import { TopicMap } from '../protocol/topic-map.ts'
+import type { Fetch, FetchAnswer, Fetched } from '../protocol/verbs.ts'
 import { Log } from './log.ts'
-import { type Message, ownCopy, sizeOf } from './message.ts'
-import type { Fetch, FetchAnswer, Fetched } from './messages.ts'
-import { packMessages } from './packer.ts'
-import { Store } from './store.ts'
-import { TopicMap } from './topic-map.ts'
+import { Store } from './memory-budget.ts'
 
 /** The most topics of one publisher that are remembered. The one that was used the longest ago goes first. */
 export const MAX_TOPICS = 65_536

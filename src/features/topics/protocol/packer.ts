@@ -3,7 +3,7 @@
  * these bytes are also the copy that the publisher keeps.
  */
 
-import { bodyType, HEADER_BLOCK_BYTES, NO_BYTES, Writer } from '../../node/host.ts'
+import { bodyType, HEADER_BLOCK_BYTES, NO_BYTES, Writer } from '../../../node/host.ts'
 import { type Content, MAX_TOPIC_BYTES, type Message, PackedMessage } from './message.ts'
 
 /** What a message takes on the wire beside its topic, its headers and its body. */

@@ -6,7 +6,7 @@
  * a subscriber that was cut off for a while would not learn that it has missed something.
  */
 
-import { type Message, sizeOf } from './message.ts'
+import { type Message, sizeOf } from '../protocol/message.ts'
 
 /** The groups of messages whose times a log remembers. When there are more, neighbors are merged. */
 const MAX_TIMES = 128

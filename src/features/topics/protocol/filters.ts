@@ -6,7 +6,7 @@
  * depend on the number of filters, and a filter adds at most two branches, however many levels it has.
  */
 
-import { isWellFormed } from '../../node/host.ts'
+import { isWellFormed } from '../../../node/host.ts'
 import type { TopicMap } from './topic-map.ts'
 
 /** Longer topics and filters are refused. */

@@ -2,10 +2,10 @@
  * What nodes and clients say to each other about topics. packer.ts packs the published messages themselves.
  */
 
-import * as shape from '../../base/shapes.ts'
-import type { PublishOptions } from './api.ts'
+import * as shape from '../../../base/shapes.ts'
+import type { PublishOptions } from '../api.ts'
+import type { GapReason } from '../gap.ts'
 import { filterFault, topicFault } from './filters.ts'
-import type { GapReason } from './gap.ts'
 import { isCount } from './message.ts'
 
 const { anything, bytes, count, flag, listOf, number, optional, orElse, record, text, tuple, where } = shape

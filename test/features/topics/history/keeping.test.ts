@@ -4,18 +4,18 @@
  */
 
 import test from 'ava'
-import { withFeatures } from '../../../src/assembly.ts'
-import { Log } from '../../../src/features/topics/log.ts'
-import { sizeOf, unpackMessages } from '../../../src/features/topics/message.ts'
-import { MAX_TOPICS } from '../../../src/features/topics/origins.ts'
-import { packMessages } from '../../../src/features/topics/packer.ts'
-import { Store } from '../../../src/features/topics/store.ts'
-import { Reader, Room } from '../../../src/features/topics/subscribing/reader.ts'
-import { Subscription } from '../../../src/features/topics/subscribing/subscription.ts'
-import type { About, Gap, Node } from '../../../src/index.ts'
-import { hostOf } from '../../../src/node/host.ts'
-import { startNode } from '../../../src/node/member/node.ts'
-import { simulate } from '../../../src/sim/index.ts'
+import { withFeatures } from '../../../../src/assembly.ts'
+import { Log } from '../../../../src/features/topics/history/log.ts'
+import { Store } from '../../../../src/features/topics/history/memory-budget.ts'
+import { MAX_TOPICS } from '../../../../src/features/topics/history/origins.ts'
+import { sizeOf, unpackMessages } from '../../../../src/features/topics/protocol/message.ts'
+import { packMessages } from '../../../../src/features/topics/protocol/packer.ts'
+import { Reader, Room } from '../../../../src/features/topics/subscribing/reader.ts'
+import { Subscription } from '../../../../src/features/topics/subscribing/subscription.ts'
+import type { About, Gap, Node } from '../../../../src/index.ts'
+import { hostOf } from '../../../../src/node/host.ts'
+import { startNode } from '../../../../src/node/member/node.ts'
+import { simulate } from '../../../../src/sim/index.ts'
 
 const message = (
   seq: number,
