@@ -1,7 +1,8 @@
 /** Imports go one way through src. Planted violations show that the checks are not blind. */
 
+import { dirname } from 'node:path'
 import test from 'ava'
-import { checkLayers, findCircles } from './layers.ts'
+import { checkLayers, findCircles, findFolderCircles } from './layers.ts'
 import { linesOf, readSources, sourceFile } from './source-file.ts'
 
 const sources = readSources('src')
@@ -12,6 +13,28 @@ test('every import in src follows the layers', (t) => {
 
 test('no files of src import each other in a circle, not even for types', (t) => {
   t.deepEqual(findCircles(sources), [])
+})
+
+test('the subfolders of a part import each other in no circle', (t) => {
+  const parts =
+    'node transport sim features/store integrations/mqtt integrations/http integrations/http/workers'
+  for (const part of parts.split(' ')) t.deepEqual(findFolderCircles(sources, `src/${part}`), [], part)
+})
+
+test('a planted circle of folders is found, although their files form none', (t) => {
+  const files = [
+    sourceFile('p/a/one.ts', "import '../b/one.ts'"),
+    sourceFile('p/b/two.ts', "import './one.ts'"),
+  ]
+  t.deepEqual(findFolderCircles(files, 'p'), [])
+  const back = sourceFile('p/b/deep/three.ts', "import '../../a/two.ts'")
+  t.deepEqual(findFolderCircles([...files, back], 'p'), ['p/a/ > p/b/ > p/a/'])
+})
+
+test('no folder of src has more than 25 loose source files', (t) => {
+  const folders = sources.map(({ path }) => dirname(path))
+  const heaps = [...new Set(folders)].filter((folder) => folders.filter((one) => one === folder).length > 25)
+  t.deepEqual(heaps, [])
 })
 
 test('planted imports against the layers are found', (t) => {

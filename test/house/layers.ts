@@ -100,7 +100,7 @@ export function checkLayers(sources: readonly SourceFile[]): readonly Violation[
 }
 
 /** Circles such as "a.ts > b.ts > a.ts". Imports of types count, too. */
-export function findCircles(sources: readonly SourceFile[]): readonly string[] {
+export function findCircles(sources: readonly Pick<SourceFile, 'path' | 'imports'>[]): readonly string[] {
   const unvisited = new Map(sources.map(({ path, imports }) => [path, imports]))
   const circles = new Set<string>()
   const visit = (path: string, trail: readonly string[]): void => {
@@ -111,6 +111,22 @@ export function findCircles(sources: readonly SourceFile[]): readonly string[] {
   }
   for (const { path } of sources) visit(path, [])
   return [...circles]
+}
+
+/**
+ * Circles such as "a/b > a/c > a/b" between the subfolders of one part. The files at the top of a part do not
+ * count: some are the base of its subfolders, and others join them.
+ */
+export function findFolderCircles(sources: readonly SourceFile[], part: string): readonly string[] {
+  const folderOf = (path = '') => match(`${part}/*/`, path)
+  const folders = new Map<string, Import[]>()
+  for (const { path, imports } of sources) {
+    const folder = folderOf(path)
+    if (folder === undefined) continue
+    const others = imports.map((one) => ({ ...one, target: folderOf(one.target) }))
+    folders.set(folder, [...(folders.get(folder) ?? []), ...others.filter(({ target }) => target !== folder)])
+  }
+  return findCircles([...folders].map(([path, imports]) => ({ path, imports })))
 }
 
 function allows(entry: string, one: Import): boolean {

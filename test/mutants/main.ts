@@ -50,7 +50,7 @@ function noticedBy(folder: string, file: string): 'seeds' | 'tests' | undefined 
   if (!passes(folder, ['dist/test/sim/main.js', '--seeds', `${SEEDS}`])) return 'seeds'
   const part = dirname(file).slice('src/'.length)
   // What joins the state machines is also tested through the node.
-  const parts = part === 'core' ? ['core', 'node'] : [part]
+  const parts = part === 'core' ? ['core', 'node'] : [part.replace(/^transport\/.*/, 'transport')]
   const isUnnoticed = parts.every((each) =>
     passes(folder, ['node_modules/ava/entrypoints/cli.mjs', `dist/test/${each}/**/*.test.js`]),
   )
