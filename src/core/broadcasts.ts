@@ -5,14 +5,14 @@
 import { unreachable } from '../base/assert.ts'
 import { Broadcast, type Missing, type StopRule } from './broadcast.ts'
 import type { Core } from './core.ts'
-import type { Failure, Operation, Order } from './rpc/caller.ts'
+import type { Failure, Operation, OutgoingRequest } from './rpc/caller.ts'
 import { isUsersVerb } from './wire/built-in-verbs.ts'
 import type { Body } from './wire/messages.ts'
 
 /** A broadcast: the request that each peer gets, and when it is over. */
 export interface BroadcastOrder {
   readonly request: Pick<
-    Order,
+    OutgoingRequest,
     'isPatient' | 'verb' | 'headers' | 'body' | 'timeoutMs' | 'retries' | 'deadlineAt'
   >
   /** The names of the peers that are asked. Default: all that have not left. */
@@ -34,7 +34,7 @@ export function startBroadcast(
   )
   const names = peers.map(({ name }) => name)
   const broadcast = new Broadcast(now, names, until)
-  const order: Order = {
+  const order: OutgoingRequest = {
     kind: 'broadcast',
     verb: request.verb,
     headers: request.headers,

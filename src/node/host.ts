@@ -67,7 +67,7 @@ export {
   MAX_MS,
   milliseconds,
   NO_OPTIONS,
-  REQUEST_EFFORT,
+  REQUEST_RETRY_POLICY,
   SEND_OPTIONS,
   timesOf,
 } from './checks/options.ts'

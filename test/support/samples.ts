@@ -6,7 +6,7 @@
 import type { ConnectionId, Incarnation } from '../../src/base/ids.ts'
 import { type Card, encodeCard } from '../../src/core/membership/card.ts'
 import type { Identity } from '../../src/core/peers/identity.ts'
-import type { Order } from '../../src/core/rpc/caller.ts'
+import type { OutgoingRequest } from '../../src/core/rpc/caller.ts'
 import type { Body, Hello, Reject, Reply, Request, Send, Welcome } from '../../src/core/wire/messages.ts'
 
 export const NO_BODY: Body = { type: 'none', bytes: new Uint8Array(0) }
@@ -116,7 +116,7 @@ export function send(sequence: number, changes: Partial<Send> = {}): Send {
   }
 }
 
-export function order(changes: Partial<Order> = {}): Order {
+export function order(changes: Partial<OutgoingRequest> = {}): OutgoingRequest {
   return {
     verb: 'greet',
     body: NO_BODY,

@@ -79,7 +79,7 @@ export interface Absence {
 }
 
 /** One request or one-way message. Times are in milliseconds of the clock of `now`. */
-export interface Order {
+export interface OutgoingRequest {
   readonly kind: RequestKind | 'send'
   readonly verb: string
   readonly headers?: Uint8Array | undefined
@@ -176,14 +176,14 @@ export class Operation implements Timed {
   sequence = 0
   readonly to: PeerOperations
   readonly startedAt: number
-  readonly order: Order
+  readonly order: OutgoingRequest
   /** The quota of the peer in which it counts, and its size there. */
   readonly quota: Quota
   sizeBytes: number
   /** Whether the last chunk of its large body has arrived. */
   isTransferred = false
 
-  constructor(to: PeerOperations, startedAt: number, order: Order) {
+  constructor(to: PeerOperations, startedAt: number, order: OutgoingRequest) {
     this.to = to
     this.startedAt = startedAt
     this.order = order
@@ -260,7 +260,7 @@ export class Caller {
   }
 
   /** Starts an operation. It settles exactly once, perhaps before this returns. */
-  start(now: number, to: PeerOperations, order: Order): Operation {
+  start(now: number, to: PeerOperations, order: OutgoingRequest): Operation {
     const operation = new Operation(to, now, order)
     const { quota } = operation
     const { absence } = to

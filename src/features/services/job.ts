@@ -13,7 +13,7 @@ import {
   invalid,
   maxRuns,
   milliseconds,
-  REQUEST_EFFORT,
+  REQUEST_RETRY_POLICY,
   rejection,
   Snapshot,
   timesOf,
@@ -84,7 +84,7 @@ export class Job implements InLine<Job> {
     if (key !== undefined && !['string', 'number', 'bigint'].includes(typeof key))
       throw invalid(`Cannot ${action}: "key" is a text or a number, not ${key === null ? key : typeof key}`)
     if (where !== undefined) checkWhere(action, where)
-    const { deadlineAt, retries } = timesOf(now, options, REQUEST_EFFORT)
+    const { deadlineAt, retries } = timesOf(now, options, REQUEST_RETRY_POLICY)
     // 0.2 looked at it only when the call had to wait.
     if (wait !== 0 && wait !== Number.POSITIVE_INFINITY) milliseconds('wait', wait)
     try {

@@ -14,7 +14,7 @@ import {
   invalid,
   KnownNames,
   listenTo,
-  REQUEST_EFFORT,
+  REQUEST_RETRY_POLICY,
   signalsOf,
   timesOf,
 } from '../../node/host.ts'
@@ -132,7 +132,7 @@ class MapJobs {
       ...(typeof key !== 'function' && key !== undefined && { key }),
     }
     this.#isAhead = farm.readsAhead && typeof key === 'function'
-    this.#wholeMs = timesOf(0, call, REQUEST_EFFORT).deadlineAt
+    this.#wholeMs = timesOf(0, call, REQUEST_RETRY_POLICY).deadlineAt
   }
 
   async take(inputs: Inputs): Promise<void> {

@@ -10,7 +10,7 @@ import { type ClientHost, decodeBody, FRAMES_VERB, type Pinned, STREAM_VERB } fr
 import { Queue } from '../channel/queue.ts'
 import { readFrame, textFrame } from './frames.ts'
 import { ClientFrames, ClientStream } from './messages.ts'
-import type { Order } from './order.ts'
+import type { StreamRequest } from './order.ts'
 import type { Carrier, ReaderEnd } from './reading.ts'
 import type { Wire } from './wire.ts'
 
@@ -38,7 +38,7 @@ export class ClientStreams implements Carrier {
   }
 
   /** It tries until the signal aborts, which the limit for the start of the stream sees to. */
-  async open(order: Order, opened: Opened): Promise<BodyValue> {
+  async open(order: StreamRequest, opened: Opened): Promise<BodyValue> {
     const client = this.clock
     const { id, end, signal } = opened
     const { action, verb, body, wantsItems, input, startMs, route } = order
@@ -66,7 +66,7 @@ export class ClientStreams implements Carrier {
     }
   }
 
-  #callOnce({ verb, body, route, startMs }: Order, { signal }: Opened): Promise<BodyValue> {
+  #callOnce({ verb, body, route, startMs }: StreamRequest, { signal }: Opened): Promise<BodyValue> {
     const decoded = decodeBody(body.body)
     return this.#plainCall(verb, decoded.ok ? decoded.value : undefined, {
       ...route,

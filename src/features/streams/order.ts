@@ -39,7 +39,7 @@ export type Route = Pick<
   'to' | 'headers' | 'id' | 'wait' | 'key' | 'where' | 'whenDown' | 'servedCall'
 >
 
-export interface Order {
+export interface StreamRequest {
   readonly action: string
   readonly verb: string
   readonly body: Snapshot
@@ -63,7 +63,7 @@ export interface Asked {
 }
 
 /** Throws INVALID_ARGUMENT. */
-export function orderOf({ verb, body, options, wantsItems }: Asked): Order {
+export function orderOf({ verb, body, options, wantsItems }: Asked): StreamRequest {
   const action = `${wantsItems ? 'stream' : 'call'} "${String(verb)}"`
   checkVerb(action, verb)
   checkOptions(action, options)

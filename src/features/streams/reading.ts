@@ -10,7 +10,7 @@ import type { BodyValue } from '../../node/api/messages.ts'
 import { DONE, destroy, listenTo, PullIterator } from '../../node/host.ts'
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import { Inlet } from './inlet.ts'
-import type { Order } from './order.ts'
+import type { StreamRequest } from './order.ts'
 import { Outlet } from './outlet.ts'
 import type { Clock, Wire } from './wire.ts'
 
@@ -31,7 +31,7 @@ export interface Carrier {
   readonly clock: Clock
   nextId(): number
   /** Makes the call. Until it has settled, `end` gets the frames with this id. */
-  open(order: Order, stream: { id: number; end: ReaderEnd; signal: AbortSignal }): Promise<BodyValue>
+  open(order: StreamRequest, stream: { id: number; end: ReaderEnd; signal: AbortSignal }): Promise<BodyValue>
 }
 
 interface Fault {
@@ -44,7 +44,7 @@ type Outcome = { readonly error: unknown } | { readonly reply: BodyValue }
 
 export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
   readonly #carrier: Carrier
-  readonly #order: Order
+  readonly #order: StreamRequest
   readonly #id: number
   readonly #inlet = new Inlet((limit) => this.#say('credit', String(limit)))
   readonly #iterator = new PullIterator<BodyValue>({ take: () => this.#take(), end: () => this.#leave() })
@@ -67,7 +67,7 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
   #stopTimer = (): void => {}
   #unlisten = (): void => {}
 
-  constructor(carrier: Carrier, order: Order) {
+  constructor(carrier: Carrier, order: StreamRequest) {
     this.#carrier = carrier
     this.#order = order
     this.#id = carrier.nextId()

@@ -8,7 +8,7 @@ import { type Host, type InnerContext, STREAM_HEADER, type StreamCall } from '..
 import { Channels } from '../channel/channels.ts'
 import { endsWithFault, readFrame, textFrame } from './frames.ts'
 import { CHANNEL, decodeOpening, encodeOpening, type Opening } from './messages.ts'
-import type { Order } from './order.ts'
+import type { StreamRequest } from './order.ts'
 import { Providing } from './providing.ts'
 import type { Carrier, ReaderEnd } from './reading.ts'
 import type { Wire } from './wire.ts'
@@ -20,7 +20,10 @@ const GONE_MS = 10_000
 const MEET_MS = 10
 
 /** What the call of a stream needs. */
-export type Call = Pick<Order, 'verb' | 'body' | 'wantsItems' | 'route' | 'startMs' | 'deadlineMs'> & {
+export type Call = Pick<
+  StreamRequest,
+  'verb' | 'body' | 'wantsItems' | 'route' | 'startMs' | 'deadlineMs'
+> & {
   readonly input: unknown
 }
 

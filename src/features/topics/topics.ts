@@ -47,7 +47,7 @@ import { Forming } from './publishing/forming.ts'
 import { Listeners } from './publishing/listeners.ts'
 import { Pace } from './publishing/pace.ts'
 import { check, checkCount, checkFlag, DEFAULT_KEEP, MAX_KEEP, orderOf } from './publishing/publication.ts'
-import { type Order, Publisher, withOwnBytes } from './publishing/publisher.ts'
+import { type Publication, Publisher, withOwnBytes } from './publishing/publisher.ts'
 import { Retained } from './retained/retained.ts'
 import { Loops } from './subscribing/consumer.ts'
 import { Greetings, isAwake } from './subscribing/greetings.ts'
@@ -97,7 +97,7 @@ export class Topics {
     this.#publisher = new Publisher({ ...parts, deliver }, this.#forming)
     this.subscriber = new Subscriber({ ...parts, greetings: this.#greetings }, this.#peers)
     const formed = (): Promise<void> | undefined => this.#forming.waitForLinks()
-    const publish = (order: Order): Published | Promise<Published> => {
+    const publish = (order: Publication): Published | Promise<Published> => {
       this.#begin()
       return this.#publisher.publish(order)
     }
@@ -213,11 +213,11 @@ export class Topics {
   }
 
   /** Throws INVALID_ARGUMENT or TOO_LARGE. */
-  orderOf(topic: string, value: BodyValue, options: PublishOptions): Order {
+  orderOf(topic: string, value: BodyValue, options: PublishOptions): Publication {
     return withOwnBytes(this.#orderOf(topic, value, options))
   }
 
-  #orderOf(topic: string, value: BodyValue, options: PublishOptions, maxWaitMs?: number): Order {
+  #orderOf(topic: string, value: BodyValue, options: PublishOptions, maxWaitMs?: number): Publication {
     // A topic that was used before is right.
     if (!this.#origins.own.logs.has(topic)) check('publish on', topic, topicFault(topic))
     const isClearing = value === undefined && options?.retain === true

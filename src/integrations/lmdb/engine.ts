@@ -15,7 +15,7 @@ import type {
 } from '../../features/store/engine.ts'
 import { Child, cannotStart } from './child.ts'
 import { isFault, late, unavailable } from './faults.ts'
-import { clearTimeout, Lane, type Order, setImmediate, setTimeout } from './lane.ts'
+import { clearTimeout, type EngineCommand, Lane, setImmediate, setTimeout } from './lane.ts'
 import { clockOf, thisMachine } from './machine-clock.ts'
 import {
   type Answer,
@@ -124,7 +124,7 @@ class LmdbEngine implements Engine {
     return this.#fault ?? late(this.#dir)
   }
 
-  #ask<Request>(lane: Lane<Request>, order: Order<Request>): Promise<Answer> {
+  #ask<Request>(lane: Lane<Request>, order: EngineCommand<Request>): Promise<Answer> {
     if (this.#closing !== undefined) return Promise.reject(new ZmqnetError(this.#closed()))
     this.#schedule()
     return lane.ask(order)

@@ -16,7 +16,7 @@ const BATCH_BYTES = 4 * 2 ** 20
 const MAX_WAITING = 200_000
 const MAX_TIMER_MS = 2 ** 31 - 1
 
-export interface Order<Request> {
+export interface EngineCommand<Request> {
   readonly request: Request
   readonly ms: number
   /** The size of what it writes. With 0 it changes nothing, so its outcome is never unknown. */
@@ -47,7 +47,7 @@ export class Lane<Request> {
     return this.#sent.length > 0
   }
 
-  ask(order: Order<Request>): Promise<Answer> {
+  ask(order: EngineCommand<Request>): Promise<Answer> {
     return new Promise((resolve, reject) => {
       const settle = (answer: Answer): void => {
         if (pending.isSettled) return

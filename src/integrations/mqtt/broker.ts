@@ -13,7 +13,7 @@ import { REASON } from './codec/packets.ts'
 import { Gate, type GateSettings } from './connection/authorizer.ts'
 import { Device, type Hello } from './connection/device.ts'
 import { type Mesh, type Publication, unsavedText } from './connection/intake.ts'
-import { type Conduct, type Credentials, REFUSED, type Verdict } from './connection/protocol.ts'
+import { type Credentials, type PacketHandler, REFUSED, type Verdict } from './connection/protocol.ts'
 import { covers, hasBadCharacters } from './filters.ts'
 import { quoted, type Reports } from './reports.ts'
 import type { Session, SubscriptionOptions } from './session/session.ts'
@@ -28,7 +28,7 @@ export interface BrokerParts {
   readonly settings: GateSettings
 }
 
-export class Broker implements Conduct {
+export class Broker implements PacketHandler {
   /** While `stopping`, it owes no new acknowledgements. When `silent`, the wills have the last word. */
   phase: 'open' | 'stopping' | 'silent' = 'open'
   /** Each connection, until its socket has closed. */

@@ -11,7 +11,13 @@ import type { Broadcast } from '../../core/broadcast.ts'
 import { startBroadcast } from '../../core/broadcasts.ts'
 import type { CoreEvent } from '../../core/core.ts'
 import type { Peer } from '../../core/peers/peer.ts'
-import type { Failure, Operation, OperationOutcome, Order, WhenDown } from '../../core/rpc/caller.ts'
+import type {
+  Failure,
+  Operation,
+  OperationOutcome,
+  OutgoingRequest,
+  WhenDown,
+} from '../../core/rpc/caller.ts'
 import type { Call } from '../../core/rpc/responder.ts'
 import { decodeBody, encodeBody, encodeCopy } from '../../core/wire/body.ts'
 import { ECHO_VERB, isUsersVerb, RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
@@ -30,8 +36,8 @@ import type {
 import { type Awaiter, awaiters } from '../async/awaiters.ts'
 import { listenTo } from '../async/signals.ts'
 import {
-  BROADCAST_EFFORT,
   BROADCAST_OPTIONS,
+  BROADCAST_RETRY_POLICY,
   CALL_OPTIONS,
   checkOptions,
   checkVerb,
@@ -39,7 +45,7 @@ import {
   invalid,
   type Named,
   NO_OPTIONS,
-  REQUEST_EFFORT,
+  REQUEST_RETRY_POLICY,
   SEND_OPTIONS,
   timesOf,
 } from '../checks/options.ts'
@@ -405,8 +411,8 @@ function abortedError(action: Named, peer: string | undefined, { wasSent, reason
 }
 
 /** One operation of the user: the order for the core, and the promise that gets its outcome. */
-class Ticket implements Order {
-  readonly kind: Order['kind']
+class Ticket implements OutgoingRequest {
+  readonly kind: OutgoingRequest['kind']
   readonly verb: string
   readonly peer: string | undefined
   headers: Uint8Array | undefined
@@ -434,7 +440,7 @@ class Ticket implements Order {
   unlisten: (() => void) | undefined
   aborted: Aborted | undefined
 
-  constructor(kind: Order['kind'], verb: string, peer: string | undefined) {
+  constructor(kind: OutgoingRequest['kind'], verb: string, peer: string | undefined) {
     this.kind = kind
     this.verb = verb
     this.peer = peer
@@ -464,7 +470,11 @@ class Ticket implements Order {
     }
     const given =
       this.kind === 'send' ? { timeout: options.timeout ?? DEFAULT_SEND_TIMEOUT_MS, retries: 0 } : options
-    const times = timesOf(now, given, this.kind === 'broadcast' ? BROADCAST_EFFORT : REQUEST_EFFORT)
+    const times = timesOf(
+      now,
+      given,
+      this.kind === 'broadcast' ? BROADCAST_RETRY_POLICY : REQUEST_RETRY_POLICY,
+    )
     this.timeoutMs = times.timeoutMs
     this.retries = times.retries
     this.deadlineAt = times.deadlineAt

@@ -56,13 +56,13 @@ export function drainOf(options: CloseOptions): number {
 export const NO_OPTIONS = Object.freeze({})
 
 /** The default times and retries of an operation. */
-export interface Effort {
+export interface RetryPolicy {
   readonly timeout: number
   readonly retries: number
 }
 
-export const REQUEST_EFFORT: Effort = { timeout: 2500, retries: 3 }
-export const BROADCAST_EFFORT: Effort = { timeout: 2000, retries: 0 }
+export const REQUEST_RETRY_POLICY: RetryPolicy = { timeout: 2500, retries: 3 }
+export const BROADCAST_RETRY_POLICY: RetryPolicy = { timeout: 2000, retries: 0 }
 export const DEFAULT_SEND_TIMEOUT_MS = 5000
 
 /** The times of an operation that starts at `now`. */
@@ -75,8 +75,8 @@ export interface Times {
 /** Combines the options of an operation with its default times. Throws INVALID_ARGUMENT. */
 export function timesOf(
   now: number,
-  options: Partial<Effort> & { readonly deadline?: number },
-  defaults: Effort,
+  options: Partial<RetryPolicy> & { readonly deadline?: number },
+  defaults: RetryPolicy,
 ): Times {
   const timeoutMs = milliseconds('timeout', options.timeout ?? defaults.timeout)
   const retries = count('retries', options.retries ?? defaults.retries)

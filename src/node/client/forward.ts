@@ -23,7 +23,7 @@ import {
   invalid,
   milliseconds,
   NO_OPTIONS,
-  REQUEST_EFFORT,
+  REQUEST_RETRY_POLICY,
   timesOf,
 } from '../checks/options.ts'
 import { encodeTurn } from '../client-sessions/reorder-buffer.ts'
@@ -174,7 +174,7 @@ export class Forwarder {
     const wholeMs =
       direct?.kind === 'send'
         ? milliseconds('timeout', options.timeout ?? DEFAULT_SEND_TIMEOUT_MS)
-        : timesOf(0, options, REQUEST_EFFORT).deadlineAt
+        : timesOf(0, options, REQUEST_RETRY_POLICY).deadlineAt
     const body = snapshotOf(action, request)
     // A call that may run twice has the same id at each node.
     const identified = request.isInner === true ? options : this.#parts.operations.identified(options)
@@ -391,7 +391,7 @@ function snapshotOf(action: string, { body, direct, options }: ClientRequest): S
 /** The options of a message that the node passes on. */
 function asCall({ timeout, ...options }: Options, wholeMs: number): Options {
   return merged(options, {
-    timeout: Math.ceil(wholeMs / (REQUEST_EFFORT.retries + 1)),
+    timeout: Math.ceil(wholeMs / (REQUEST_RETRY_POLICY.retries + 1)),
     deadline: timeout ?? wholeMs,
   })
 }
@@ -402,7 +402,7 @@ function withTurn(options: Options, start: Start): Options {
 
 function mayRunAgain(error: ZmqnetError, { options, runs }: Task): boolean {
   if (didNotRun(error)) return true
-  const { idempotent, retries = REQUEST_EFFORT.retries } = options
+  const { idempotent, retries = REQUEST_RETRY_POLICY.retries } = options
   return error.outcome === 'unknown' && idempotent === true && runs < maxRuns(retries)
 }
 

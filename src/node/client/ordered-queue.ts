@@ -1,7 +1,8 @@
 /**
  * Keeps requests of a client in their order (H5). Several are on their way at a time, with numbers by which
- * the node sorts them (../client-sessions/reorder-buffer.ts). A burst waits here, so that no limit refuses a request in the middle.
- * Numbers hold only at one incarnation of one node, so the queue runs empty before it goes on at another.
+ * the node sorts them (../client-sessions/reorder-buffer.ts). A burst waits here, so that no limit refuses a
+ * request in the middle. Numbers hold only at one incarnation of one node, so the queue runs empty before it
+ * goes on at another.
  */
 
 import { Fifo } from '../../base/fifo.ts'

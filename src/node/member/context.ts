@@ -32,11 +32,11 @@ import { type Awaiter, mark } from '../async/awaiters.ts'
 import type { Operations } from '../calls/operations.ts'
 import { type InnerContext, NO_INPUT } from '../calls/streaming.ts'
 import {
-  BROADCAST_EFFORT,
+  BROADCAST_RETRY_POLICY,
   DEFAULT_SEND_TIMEOUT_MS,
-  type Effort,
   MAX_MS,
-  REQUEST_EFFORT,
+  REQUEST_RETRY_POLICY,
+  type RetryPolicy,
 } from '../checks/options.ts'
 import type { ClientSession, ClientSessions } from '../client-sessions/client-sessions.ts'
 import type { Reporter } from '../report/reporter.ts'
@@ -166,7 +166,8 @@ export class Context implements InnerContext {
   }
 
   call(verb: string, body: BodyValue, options: CallOptions & Partial<Recipient> = {}): Promise<BodyValue> {
-    const own = options.input === undefined ? this.#inherited(options, REQUEST_EFFORT) : this.#bounds(options)
+    const own =
+      options.input === undefined ? this.#inherited(options, REQUEST_RETRY_POLICY) : this.#bounds(options)
     return this.#settings.operations.call(options.to, verb, body, merged(options, own))
   }
 
@@ -193,7 +194,7 @@ export class Context implements InnerContext {
   }
 
   broadcast(verb: string, body?: BodyValue, options: BroadcastOptions = {}): Promise<BroadcastResult> {
-    const own = this.#inherited(options, BROADCAST_EFFORT)
+    const own = this.#inherited(options, BROADCAST_RETRY_POLICY)
     return this.#settings.operations.broadcast(verb, body, merged(options, own))
   }
 
@@ -243,7 +244,7 @@ export class Context implements InnerContext {
     return error === signal.reason || (isError(error) && error.cause === signal.reason)
   }
 
-  #inherited(options: Partial<Effort> & { readonly deadline?: number }, defaults: Effort) {
+  #inherited(options: Partial<RetryPolicy> & { readonly deadline?: number }, defaults: RetryPolicy) {
     // The options are checked by the call itself, which rejects instead of throwing.
     const { timeout = defaults.timeout, retries = defaults.retries } = options
     const wholeMs = options.deadline ?? timeout * (retries + 1)

@@ -5,7 +5,7 @@
  */
 
 import { Lines, type Room } from './limiter.ts'
-import type { Effort, Party } from './retry.ts'
+import type { OperationLimits, Party } from './retry.ts'
 
 /** The width of the line. A request has a share of it. */
 const WHOLE = 2 ** 20
@@ -17,7 +17,7 @@ const QUEUE_MS = 100
 const LONGEST_QUIET_MS = 500
 
 export interface Load {
-  readonly effort: Effort
+  readonly effort: OperationLimits
   readonly bytes?: number
   /** Its least share of the window, for a request with a large answer. */
   readonly share?: number

@@ -6,7 +6,7 @@
 import { Fifo } from '../../../base/fifo.ts'
 import { ZmqnetError } from '../../../errors.ts'
 import { listenTo } from '../../../node/host.ts'
-import { type Asker, abortedError, DEADLINE_MS, type Effort } from './retry.ts'
+import { type Asker, abortedError, DEADLINE_MS, type OperationLimits } from './retry.ts'
 
 /** Of all lines of one node or client. Each operation counts with its bytes and 1 KiB. */
 const MAX_WAITING_BYTES = 256 * 2 ** 20
@@ -34,7 +34,7 @@ export interface Room {
 
 /** One operation. */
 export interface Turn {
-  readonly effort: Effort
+  readonly effort: OperationLimits
   /** Its share of the line's width, at the moment of its turn. Default 1. */
   weigh?(): number
   readonly bytes?: number
@@ -129,12 +129,12 @@ function one(): number {
   return 1
 }
 
-function full({ action }: Effort): ZmqnetError {
+function full({ action }: OperationLimits): ZmqnetError {
   const message = `Cannot ${action}: too many operations wait for the store; make fewer at a time`
   return new ZmqnetError({ code: 'QUEUE_FULL', message })
 }
 
-function stuck({ action }: Effort): ZmqnetError {
+function stuck({ action }: OperationLimits): ZmqnetError {
   const message = `Cannot ${action}: the operations before it did not end in time, so it was not sent`
   return new ZmqnetError({ code: 'STORE_UNAVAILABLE', message })
 }

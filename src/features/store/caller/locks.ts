@@ -13,7 +13,7 @@ import { checkKey, shown, ttlOf } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
 import { Hold, momentOf } from './lease.ts'
 import { Lines, type Room } from './limiter.ts'
-import { type Asker, DEADLINE_MS, type Effort } from './retry.ts'
+import { type Asker, DEADLINE_MS, type OperationLimits } from './retry.ts'
 
 const WAIT_MS = 30_000
 /** A waiter asks again after this time, which shows that it still lives. */
@@ -33,7 +33,7 @@ const OPTIONS = new KnownNames('lock()', 'ttl wait signal')
 /** One wait for a lock. */
 interface Waiter {
   readonly request: Omit<Request<'acquire'>, 'waitMs'>
-  readonly effort: Effort
+  readonly effort: OperationLimits
   readonly waitMs: number
   waitsUntil: number
   /** Whom the store named last. */

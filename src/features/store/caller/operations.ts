@@ -19,7 +19,7 @@ import { checkKey, checkPrefix, MAX_LIST, openValue, sealValue, shown } from '..
 import type { Pace } from './admission.ts'
 import { fenceOf } from './lease.ts'
 import { Lines, type Room } from './limiter.ts'
-import { type Asker, abortedError, DEADLINE_MS, type Effort, effortOf, mayPass } from './retry.ts'
+import { type Asker, abortedError, DEADLINE_MS, effortOf, mayPass, type OperationLimits } from './retry.ts'
 import { commitOf, sizeOf } from './transaction.ts'
 import { timedOut, Update, type UpdateParts } from './update.ts'
 
@@ -161,7 +161,7 @@ export class Operations {
   }
 
   /** Throws INVALID_ARGUMENT or CLOSED. */
-  begin(action: string, names: KnownNames, options: StoreOptions): Effort {
+  begin(action: string, names: KnownNames, options: StoreOptions): OperationLimits {
     const effort = effortOf(this.#asker.party, { action, names }, options)
     const signal = this.#refusal()
     if (signal !== undefined) throw abortedError({ ...effort, signal })
@@ -169,7 +169,7 @@ export class Operations {
   }
 
   /** An unknown option may be meant as a condition or an expiry, so the write must not happen without it. */
-  #beginWrite(action: string, options: WriteOptions): Effort {
+  #beginWrite(action: string, options: WriteOptions): OperationLimits {
     const other =
       options === NO_OPTIONS
         ? undefined
@@ -180,7 +180,7 @@ export class Operations {
   }
 
   /** Asks the store when there is room. */
-  ask<K extends Kind>(kind: K, request: Request<K>, effort: Effort): Promise<Reply<K>> {
+  ask<K extends Kind>(kind: K, request: Request<K>, effort: OperationLimits): Promise<Reply<K>> {
     const bytes = 'writes' in request ? sizeOf(request.writes) : 0
     const share = kind === 'list' ? PAGE_SHARE : 0
     return this.#pace.run({ effort, bytes, share }, () => this.#asker.ask(kind, request, effort))
@@ -188,7 +188,7 @@ export class Operations {
 
   #commit(
     { conditions, writes }: Request<'commit'>,
-    effort: Effort,
+    effort: OperationLimits,
     { lock }: WriteOptions,
   ): Promise<Reply<'commit'>> {
     return this.ask('commit', { conditions, writes, fence: fenceOf(effort.action, lock) }, effort)

@@ -33,7 +33,7 @@ export interface Carrier {
 export type Party = Pick<Host, 'name' | 'now' | 'wallNow' | 'after' | 'pause' | 'random'>
 
 /** One operation of the user. */
-export interface Effort {
+export interface OperationLimits {
   /** For errors: "Cannot ACTION: ...". */
   readonly action: string
   dueAt: number
@@ -48,7 +48,7 @@ export function effortOf(
   party: Party,
   { action, names }: { action: string; names: KnownNames },
   options: StoreOptions,
-): Effort {
+): OperationLimits {
   checkOptions(action, options)
   names.checkKeys(options)
   const { deadline = options.timeout, signal } = options
@@ -61,7 +61,7 @@ export function mayPass(error: unknown): boolean {
 }
 
 /** The error for a signal that has aborted. zmqnet's own signals have CLOSED as their reason. */
-export function abortedError({ action, signal }: Effort, mayHaveWritten = false): ZmqnetError {
+export function abortedError({ action, signal }: OperationLimits, mayHaveWritten = false): ZmqnetError {
   const cause: unknown = signal?.reason
   const outcome = mayHaveWritten ? 'unknown' : 'not-sent'
   if (cause instanceof Closed)
@@ -92,7 +92,7 @@ export class Asker {
     this.#ended = ended
   }
 
-  async ask<K extends Kind>(kind: K, request: Request<K>, effort: Effort): Promise<Reply<K>> {
+  async ask<K extends Kind>(kind: K, request: Request<K>, effort: OperationLimits): Promise<Reply<K>> {
     const { party } = this
     const { signal } = effort
     const waitsUntil = party.now + waitOf(request)
@@ -122,7 +122,7 @@ export class Asker {
   }
 
   /** Throws ABORTED or CLOSED. */
-  check(effort: Effort): void {
+  check(effort: OperationLimits): void {
     if (effort.signal?.aborted === true) throw abortedError(effort)
     if (this.#ended.aborted) throw abortedError({ ...effort, signal: this.#ended })
   }
@@ -133,7 +133,7 @@ export class Asker {
   }
 }
 
-function inWords({ action }: Effort, kind: Kind, error: ZmqnetError): ZmqnetError {
+function inWords({ action }: OperationLimits, kind: Kind, error: ZmqnetError): ZmqnetError {
   const { code, message: reason, peer, problem, cause } = error
   const isOpen = kind === 'commit' && error.outcome === 'unknown'
   // Of the other requests, the user's own work has not begun.

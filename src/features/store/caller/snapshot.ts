@@ -5,7 +5,7 @@
 
 import type { Change, Reply } from '../protocol/messages.ts'
 import type { Operations } from './operations.ts'
-import type { Asker, Effort } from './retry.ts'
+import type { Asker, OperationLimits } from './retry.ts'
 
 const PAGE = 5000
 const WAIT_MS = 500
@@ -14,7 +14,7 @@ export interface Reader {
   readonly asker: Asker
   readonly operations: Operations
   /** The limits of the next step. */
-  step(): Effort
+  step(): OperationLimits
 }
 
 /** A place in the history of a store. */

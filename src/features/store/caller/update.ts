@@ -10,7 +10,7 @@ import { LONGEST_TURN_MS, type Reply, type Request, TURN_WAIT_MS } from '../prot
 import { openValue, sealValue } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
 import { fenceOf } from './lease.ts'
-import { type Asker, DEADLINE_MS, type Effort } from './retry.ts'
+import { type Asker, DEADLINE_MS, type OperationLimits } from './retry.ts'
 
 /** An update whose function itself writes the key would never end. */
 const MAX_CONFLICTS = 10_000
@@ -20,7 +20,7 @@ const TURN_MS = 500
 export interface UpdateParts {
   readonly asker: Asker
   readonly pace: Pace
-  readonly effort: Effort
+  readonly effort: OperationLimits
   readonly key: string
   readonly lock: Lock | undefined
 }

@@ -18,7 +18,7 @@ import {
 import type { PublishOptions } from '../api.ts'
 import { isCount, type Message } from '../protocol/message.ts'
 import { usersHeaders } from '../retained/entry.ts'
-import type { Order } from './publisher.ts'
+import type { Publication } from './publisher.ts'
 
 export const DEFAULT_KEEP = 100
 /** The most messages that are kept of one stream, and the longest history of a subscriber. */
@@ -29,7 +29,12 @@ const MAX_MESSAGE_BYTES = 4 * 1024 * 1024
 const OWN_HEADER_BYTES = 256
 
 /** Throws INVALID_ARGUMENT or TOO_LARGE. */
-export function orderOf(topic: string, value: BodyValue, options: PublishOptions, maxWaitMs?: number): Order {
+export function orderOf(
+  topic: string,
+  value: BodyValue,
+  options: PublishOptions,
+  maxWaitMs?: number,
+): Publication {
   if (options !== NO_OPTIONS) checkPublishOptions(topic, options)
   const { keep = DEFAULT_KEEP, expiry, until, whenSlow, retain = false } = options
   const expiryMs = expiry === undefined ? Number.POSITIVE_INFINITY : milliseconds('expiry', expiry)
@@ -59,7 +64,7 @@ export function orderOf(topic: string, value: BodyValue, options: PublishOptions
 }
 
 /** For a message that zmqnet publishes itself. It waits for nobody. */
-export function orderFor(message: Pick<Order, 'topic' | 'body' | 'headers' | 'retain'>): Order {
+export function orderFor(message: Pick<Publication, 'topic' | 'body' | 'headers' | 'retain'>): Publication {
   return { ...orderOf(message.topic, undefined, { whenSlow: 'skip' }), ...message }
 }
 

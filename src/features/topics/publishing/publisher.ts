@@ -21,7 +21,7 @@ const MAX_QUEUED_BYTES = 1024 * 1024 * 1024
 const RECORD_BYTES = 1024
 
 /** A checked and encoded message of the user. A raw body is still the user's; see `withOwnBytes`. */
-export interface Order extends Content, Waits {
+export interface Publication extends Content, Waits {
   /** retained/writes.ts has given it its stamp by the time that it comes here. */
   readonly retain: boolean
   readonly keep: number
@@ -33,12 +33,12 @@ export interface Order extends Content, Waits {
 }
 
 interface Queued {
-  readonly order: Order
+  readonly order: Publication
   readonly resolve: (result: Published | Promise<Published>) => void
 }
 
 /** For an order that is not published at once: the user may change a Buffer after the call. */
-export function withOwnBytes(order: Order): Order {
+export function withOwnBytes(order: Publication): Publication {
   const { type, bytes } = order.body
   return type === 'raw' ? { ...order, body: { type, bytes: Buffer.from(bytes) } } : order
 }
@@ -63,7 +63,7 @@ export class Publisher {
     return this.#queue.size > 0
   }
 
-  publish(order: Order): Published | Promise<Published> {
+  publish(order: Publication): Published | Promise<Published> {
     const { topic, forSlowest, whenSlow } = order
     const isBehindOthers =
       this.hasQueue &&
@@ -76,7 +76,7 @@ export class Publisher {
     return this.#queue.first?.order.until !== undefined && this.#forming.wait() !== undefined
   }
 
-  #enqueue(order: Order): Promise<Published> {
+  #enqueue(order: Publication): Promise<Published> {
     const { topic, body } = order
     if (this.#queuedBytes >= MAX_QUEUED_BYTES) {
       const message = `Cannot publish on "${topic}": ${this.#queue.size} messages wait; await each one`
@@ -94,7 +94,7 @@ export class Publisher {
       each.resolve(Promise.reject(closedError(`publish on "${each.order.topic}"`, this.#parts.host.name)))
   }
 
-  #mayBegin({ forSlowest, until }: Order): boolean {
+  #mayBegin({ forSlowest, until }: Publication): boolean {
     if (until !== undefined && this.#forming.wait() !== undefined) return false
     return !forSlowest || this.#parts.pace.hasRoom
   }
@@ -112,7 +112,7 @@ export class Publisher {
     if (!this.hasQueue) this.#queuedTopics.clear()
   }
 
-  #begin(order: Order): Published | Promise<Published> {
+  #begin(order: Publication): Published | Promise<Published> {
     const { host, origins, listeners, pace } = this.#parts
     const { topic, whenSlow } = order
     const { now } = host
@@ -140,12 +140,12 @@ export class Publisher {
     return wait.then(() => this.#resultOf(seq, tracks))
   }
 
-  #limited(wait: Promise<void> | undefined, { maxWaitMs }: Order): Promise<void> {
+  #limited(wait: Promise<void> | undefined, { maxWaitMs }: Publication): Promise<void> {
     if (wait === undefined || maxWaitMs === undefined) return Promise.resolve(wait)
     return new Promise((resolve) => void wait.then(this.#parts.host.after(maxWaitMs, resolve)).then(resolve))
   }
 
-  async #confirm({ seq, tracks, batch, wait }: Begun, order: Order): Promise<Published> {
+  async #confirm({ seq, tracks, batch, wait }: Begun, order: Publication): Promise<Published> {
     const { isAlone } = this.#forming
     await this.outbox.sent()
     const sent = [...batch.sent].filter(([listener]) => tracks.some((track) => track.listener === listener))

@@ -8,7 +8,7 @@ import { Fifo } from '../../../base/fifo.ts'
 import { ZmqnetError } from '../../../errors.ts'
 import { closedError, decodeHeaders, encodeHeaders, type Host } from '../../../node/host.ts'
 import type { Published } from '../api.ts'
-import type { Order } from '../publishing/publisher.ts'
+import type { Publication } from '../publishing/publisher.ts'
 import type { Disk } from './disk.ts'
 import { type Entry, isNewer, RETAIN_HEADER } from './entry.ts'
 import type { Found, Holders } from './holders.ts'
@@ -31,7 +31,7 @@ export interface Condition {
 }
 
 interface Queued {
-  readonly order: Order
+  readonly order: Publication
   readonly condition: Condition | undefined
   resolve(result: Published | Promise<Published> | undefined): void
 }
@@ -44,7 +44,7 @@ export interface WritingParts {
   readonly disk: Disk
   /** Resolves when the members are known; undefined from then on. */
   formed(): Promise<void> | undefined
-  publish(order: Order): Published | Promise<Published>
+  publish(order: Publication): Published | Promise<Published>
 }
 
 export class Writes {
@@ -68,12 +68,12 @@ export class Writes {
     return this.#asking.has(topic)
   }
 
-  publish(order: Order): Published | Promise<Published> {
+  publish(order: Publication): Published | Promise<Published> {
     if (this.isBusy || this.#mustAsk(order)) return this.publishIf(order, undefined) as Promise<Published>
     return this.#release(order, {})
   }
 
-  publishIf(order: Order, condition: Condition | undefined): Promise<Published | undefined> {
+  publishIf(order: Publication, condition: Condition | undefined): Promise<Published | undefined> {
     if (this.#queuedBytes >= MAX_QUEUED_BYTES) {
       const message = `Cannot publish on "${order.topic}": ${this.#queue.size} messages wait; await each one`
       throw new ZmqnetError({ code: 'QUEUE_FULL', message })
@@ -97,7 +97,7 @@ export class Writes {
     for (const queued of this.#queue.takeAll()) this.#finish(queued, undefined)
   }
 
-  #mustAsk({ topic, retain }: Order): boolean {
+  #mustAsk({ topic, retain }: Publication): boolean {
     if (!retain) return false
     const { host, holding } = this.#parts
     const known = holding.table.get(topic)
@@ -142,7 +142,7 @@ export class Writes {
   }
 
   #release(
-    order: Order,
+    order: Publication,
     known: { present?: Entry | undefined; owners?: Set<string> | undefined; yields?: boolean | undefined },
   ): Published | Promise<Published> {
     const { host, holding, publish } = this.#parts

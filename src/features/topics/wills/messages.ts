@@ -3,7 +3,7 @@
  */
 
 import { bytes, count, flag, listOf, optional, type TypeOf, text, tuple } from '../../../base/shapes.ts'
-import type { Order } from '../publishing/publisher.ts'
+import type { Publication } from '../publishing/publisher.ts'
 import { bodyType, topic } from '../retained/messages.ts'
 
 /** Of one node, with those of its devices. */
@@ -17,7 +17,7 @@ export const OF_DEVICE = 'd'
 
 export interface Will {
   /** Undefined for a device without a will. It still cancels the will of its earlier connection. */
-  readonly message: Pick<Order, 'topic' | 'body' | 'headers' | 'retain'> | undefined
+  readonly message: Pick<Publication, 'topic' | 'body' | 'headers' | 'retain'> | undefined
   /** When it was made, on this node's clock. */
   readonly at: number
 }

@@ -29,7 +29,7 @@ export interface Credentials {
 }
 
 /** What the endpoint does for the packets of a device. */
-export interface Conduct {
+export interface PacketHandler {
   admit(device: Device, credentials: Credentials): Promise<Verdict>
   /** CONNACK is sent. */
   ready(device: Device): void
@@ -53,11 +53,11 @@ type Acknowledgement = MqttPacket.IPubackPacket | MqttPacket.IPubrecPacket | Mqt
 
 export class Conversation {
   readonly #device: Device
-  readonly #conduct: Conduct
+  readonly #conduct: PacketHandler
   readonly #codec: Codec
   readonly #decoder: Decoder
 
-  constructor(device: Device, conduct: Conduct, codec: Codec) {
+  constructor(device: Device, conduct: PacketHandler, codec: Codec) {
     this.#device = device
     this.#conduct = conduct
     this.#codec = codec
