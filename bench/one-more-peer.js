@@ -33,6 +33,7 @@ function standIn(names, events) {
     after: (_, run) => events.once('started', run),
     routeCalls: (call) => Object.assign(host, { callAnyone: call }),
     call: async () => {},
+    attempt: async () => {},
     stalledMs: () => 0,
   }
   for (const name of ['handleReserved', 'announce', 'report', 'onReady', 'onClose']) host[name] = nothing
@@ -52,7 +53,7 @@ async function joinUs(checkout, { needs = [], verbs = [], callsAfter = 0 }) {
   new Calls(host, members)
   new Directory(host, members, needs)
   events.emit('started')
-  const callEach = (some) => Promise.all(some.map((verb) => host.callAnyone(verb, null, {})))
+  const callEach = (some) => Promise.all(some.map((verb) => host.callAnyone(verb, null, {}, {})))
   let totalUs = 0
   for (let join = 0; join < JOINS; join += 1) {
     names.delete('new')

@@ -7,7 +7,8 @@
 export const PURE = [
   ...['base', 'cli', 'core', 'features/services', 'house', 'keys'].map((folder) => `${folder}/`),
   ...['config/duration.', 'config/peers-file.', 'config/schema.', 'lan/packet.', 'lan/search.'],
-  ...filesOf('node', 'checks/options errors/failures errors/remote-error runtime/driver runtime/send-queues'),
+  ...filesOf('node', 'checks/options client/retry errors/failures errors/remote-error'),
+  ...filesOf('node/runtime', 'driver send-queues'),
   ...filesOf('node/report', 'default-log event-stream status-line warnings'),
 ]
 

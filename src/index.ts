@@ -77,7 +77,7 @@ export async function connect(first: string | ConnectOptions, second: ConnectOpt
   const traces = await loadTraces()
   const plain = await startClient({ ...settings, log }, await realWorld({ ...settings, log }))
   const client = withClientFeatures(plain)
-  traces?.traceClient(client)
+  traces?.traceClient(client, plain.host)
   return client
 }
 

@@ -11,8 +11,8 @@ import type { NodeEvent } from './api/events.ts'
 import type { BodyValue, CallOptions, Handler, HandlerContext } from './api/messages.ts'
 import type { Client, Node } from './api/node.ts'
 import type { PeerView } from './api/views.ts'
-import type { ClientRequest, Pinned } from './calls/client-request.ts'
-import type { Observer, Operations } from './calls/operations.ts'
+import type { ClientRequest, Pinned, PinnedRequest } from './calls/client-request.ts'
+import type { Observer, Operations, Router } from './calls/operations.ts'
 import type { InnerContext, Streaming } from './calls/streaming.ts'
 import type { FeatureKey } from './checks/card-keys.ts'
 import type { ClosingPart } from './closing.ts'
@@ -56,8 +56,9 @@ export { abortable, DONE, PullIterator } from './async/iterator.ts'
 export { listenTo } from './async/signals.ts'
 export { Backoff } from './async/waiting.ts'
 export { type Answer, answer, bodyAs, checkAllowed, resultOf, timeForClient } from './calls/answer.ts'
-export type { ClientRequest, Pinned } from './calls/client-request.ts'
-export { closedError, type InHandler, type Observer, type StreamCall, signalsOf } from './calls/operations.ts'
+export type { Pinned, RepeatedRequest } from './calls/client-request.ts'
+export type { InnerOptions, StreamCall } from './calls/inner-options.ts'
+export { closedError, type Observer, type Router, signalsOf } from './calls/operations.ts'
 export { destroy, type InnerContext, isStreamed, STREAMS, type Streaming } from './calls/streaming.ts'
 export {
   checkOptions,
@@ -118,10 +119,7 @@ export type ReservedHandler = (body: unknown, context: InnerContext) => BodyValu
 
 /** What a node gives to its features. Any number of them can take part in each `on...`. */
 export interface Host
-  extends Pick<
-    Node,
-    'name' | 'incarnation' | 'call' | 'send' | 'broadcast' | 'handle' | 'unhandle' | 'on' | 'every'
-  > {
+  extends Pick<Node, 'name' | 'incarnation' | 'send' | 'broadcast' | 'handle' | 'unhandle' | 'on' | 'every'> {
   /** The node's monotonic clock, in whole milliseconds. */
   readonly now: number
   /** The wall clock, in milliseconds since 1970. It may jump. */
@@ -176,8 +174,11 @@ export interface Host
   readonly work: { handled: number; published: number }
   /** The recent work of this node, for the live page. */
   readonly meter: Pick<Meter, 'succeeded' | 'failed' | 'add' | 'figures'>
-  /** Sets who makes the calls that name no peer. */
-  routeCalls(call: NonNullable<Operations['callAnyone']>): void
+  readonly call: Operations['call']
+  /** Sets who makes the calls that name no peer, or that wait for a slot. At a client, it makes all. */
+  routeCalls(router: Router): void
+  /** One request to one peer, for the router. */
+  readonly attempt: Operations['attempt']
   /** Resolves with true when the routed calls that were made so far have arrived at this member. */
   confirmArrival(peer: string): Promise<boolean>
   /** Sets who makes and provides streams. */
@@ -188,7 +189,7 @@ export interface Host
   refusal(text: string): Error
   /** The largest body that this node can send to a member. */
   maxBodyBytes(peer: string): number
-  /** Runs a function around each call, broadcast and one-way message of the user. */
+  /** Runs a function around each call of the user, and at a member around broadcasts and sends too. */
   observe(observer: Observer): void
   /** Adds a wait to `ready()`, after the mesh was found. It may take `ms`. */
   onReady(wait: (ms: number) => Promise<void>): void
@@ -199,7 +200,19 @@ export interface Host
 /** What a client gives to its features. */
 export interface ClientHost
   extends Pick<Client, 'name' | 'node'>,
-    Pick<Host, 'now' | 'wallNow' | 'random' | 'after' | 'pause' | 'inNextTurn' | 'onClose'> {
+    Pick<
+      Host,
+      | 'now'
+      | 'wallNow'
+      | 'random'
+      | 'after'
+      | 'pause'
+      | 'inNextTurn'
+      | 'onClose'
+      | 'routeCalls'
+      | 'routeStreams'
+      | 'observe'
+    > {
   /** Tells clients apart that have the same name. */
   readonly incarnation: number
   /** Aborts when its invitation is revoked or has expired. The reason is an error with the code REFUSED. */
@@ -223,7 +236,7 @@ export interface ClientHost
    * One try of a request that any member can do: at the present node, or at another member while that is
    * silent. It fails with ABORTED when such a member answers first, and should then be repeated.
    */
-  askAnswering(request: ClientRequest): Promise<BodyValue>
+  askAnswering(request: Omit<PinnedRequest, 'kind' | 'node'>): Promise<BodyValue>
 }
 
 /** A registered symbol, because each integration is bundled with its own copy of this file. */

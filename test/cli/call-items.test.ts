@@ -11,7 +11,7 @@ import { createFakeIo, type FakeSettings, jsonLinesOf, libraryOf, runFake, unrea
 function streaming(items: Iterable<BodyValue | Error>) {
   return libraryOf({
     ping: async () => 1,
-    async *stream(_verb, _body, { input = [], onKind }) {
+    async *stream(_verb, _body, { input = [] }, { onKind }) {
       for await (const _ of input);
       onKind('items')
       for (const item of items) {

@@ -166,7 +166,7 @@ export function createFakeClient(node: string, parts: Partial<Client>): Client {
     close: async () => {},
     [Symbol.asyncDispose]: async () => {},
     // As in the library, an ordinary handler gives one item.
-    async *stream(verb, body, { onKind, ...options }) {
+    async *stream(verb, body, options, { onKind } = {}) {
       const reply = await client.call(verb, body, options)
       onKind?.('reply')
       yield reply

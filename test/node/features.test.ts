@@ -168,9 +168,15 @@ test('a feature gets its client by declaring its verbs', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, setup })
   const { host } = await sim.client({ seeds: ['alpha'] })
   const ring = (bytes) =>
-    host.ask({ verb: 'zmqnet.ring', body: Buffer.alloc(bytes), action: 'ring', queue: 'bell' })
+    host.ask({
+      kind: 'ordered',
+      verb: 'zmqnet.ring',
+      body: Buffer.alloc(bytes),
+      action: 'ring',
+      queue: 'bell',
+    })
   await sim.run(2000)
-  const heard = host.ask({ verb: 'zmqnet.listen', retryOn: () => true, isInner: true })
+  const heard = host.ask({ kind: 'repeated', verb: 'zmqnet.listen', retryOn: () => true, isInner: true })
   await sim.run(100)
   sim.crash('alpha')
   await sim.run(2000)
@@ -181,7 +187,7 @@ test('a feature gets its client by declaring its verbs', async (t) => {
   ])
   t.deepEqual(rung, [2 ** 20, 1])
   const error = await sim.settle(
-    errorOf(t, host.ask({ verb: 'zmqnet.knock', action: 'knock', needs: 'doors' })),
+    errorOf(t, host.ask({ kind: 'repeated', verb: 'zmqnet.knock', action: 'knock', needs: 'doors' })),
   )
   t.is(error.message, 'Cannot knock: "bravo" runs a release without doors; upgrade it')
 })

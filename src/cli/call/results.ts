@@ -74,13 +74,15 @@ async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerat
     ...options,
     timeout: Math.ceil(leftMs - Math.min(WAY_BACK_MS, leftMs / 5)),
     signal: signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]),
-    onKind(told: Result['kind']) {
-      kind = told
-      clearTimeout(timer)
-    },
   }
+  const onKind = (told: Result['kind']): void => {
+    kind = told
+    clearTimeout(timer)
+  }
+  // The types of the library do not show the inner options of a stream.
+  const args = [verb, body, all, { onKind }] as unknown as [string]
   try {
-    for await (const value of client.stream(verb, body, all)) yield { kind: kind ?? 'items', value }
+    for await (const value of client.stream(...args)) yield { kind: kind ?? 'items', value }
   } catch (error) {
     if (!(error instanceof ZmqnetError) || kind !== undefined) throw error
     error.message = error.message.replace(/^Cannot stream /, 'Cannot call ')

@@ -7,7 +7,7 @@ import type { BodyValue, CallOptions, Recipient } from '../../node/api/messages.
 import type { PeerView } from '../../node/api/views.ts'
 import { checkVerb, type Figures, type Host } from '../../node/host.ts'
 import { Dispatcher } from './dispatcher.ts'
-import { Job, type Ordered } from './job.ts'
+import { Job, type JobRequest } from './job.ts'
 import type { Members } from './members.ts'
 import { FREE } from './messages.ts'
 import type { Capacity } from './pool.ts'
@@ -27,7 +27,8 @@ export class Calls {
   constructor(host: Host, members: Members) {
     this.#parts = { host, members, startedAt: host.now, total: { jobs: 0, bytes: 0 } }
     host.routeCalls(
-      (verb, body, options) => new Promise((resolve) => this.#add({ verb, body, options }, resolve)),
+      (verb, body, options, inner) =>
+        new Promise((resolve) => this.#add({ verb, body, options, inner }, resolve)),
     )
     host.meter.add(() => ({ queues: this.#queues(host.now) }))
     members.onChange(() => this.#membersChanged())
@@ -82,12 +83,12 @@ export class Calls {
     }
   }
 
-  #add(ordered: Ordered, resolve: (result: BodyValue) => void): void {
+  #add(request: JobRequest, resolve: (result: BodyValue) => void): void {
     const { host } = this.#parts
     try {
-      this.#of(ordered.verb).add(new Job(host, ordered, resolve))
+      this.#of(request.verb).add(new Job(host, request, resolve))
     } catch (error) {
-      if (error instanceof ZmqnetError) host.meter.failed(ordered.verb, error)
+      if (error instanceof ZmqnetError) host.meter.failed(request.verb, error)
       throw error
     }
   }

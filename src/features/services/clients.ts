@@ -14,15 +14,15 @@ import {
   CALL_VERB,
   CLIENT_HEADER,
   type ClientHost,
-  type ClientRequest,
   checkAllowed,
   checkOptions,
   checkVerb,
   type Host,
   isName,
-  NO_OPTIONS,
   RESERVED_PREFIX,
+  type RepeatedRequest,
   type ReservedHandler,
+  type Router,
   SEND_OPTIONS,
   SEND_VERB,
   timeForClient,
@@ -46,9 +46,8 @@ export function callForClients(host: Host, calls: Calls): void {
       if (meeting !== undefined) await meeting
       const headers: MessageHeaders = merged(context.headers, { [CLIENT_HEADER]: context.from })
       const { signal } = context
-      const takesTurns = headers[MAP_HEADER] !== undefined
-      const made = merged(options, { headers, deadline: timeForClient(context), signal, takesTurns })
-      return host.call(verb, body, made)
+      const made = merged(options, { headers, deadline: timeForClient(context), signal })
+      return host.call(verb, body, made, { waitsForSlot: headers[MAP_HEADER] !== undefined })
     })
     if (context.headers[MAP_HEADER] === undefined || 'error' in answered) return answered
     return merged(answered, { room: Room.encode(calls.capacity(verb, options)) })
@@ -71,8 +70,8 @@ export function callForClients(host: Host, calls: Calls): void {
 /** For one `map` of a client. It learns the capacity of the members with each answer. */
 export function farmThrough(client: ClientHost): Farm {
   let room: Capacity = { providers: 1, places: 1 }
-  const onAnswer = (answered: BodyValue): void => {
-    if (!('error' in answered))
+  const afterTry = (answered: BodyValue): void => {
+    if (answered !== undefined && !('error' in answered))
       room = Room.decode(answered.room) ?? { providers: 1, places: Number.POSITIVE_INFINITY }
   }
   return {
@@ -81,17 +80,17 @@ export function farmThrough(client: ClientHost): Farm {
     capacity: () => room,
     call: (verb, body, options) => {
       const headers = { ...options.headers, [MAP_HEADER]: '' }
-      return client.ask({ ...relayed(verb, body, options), options: { ...options, headers }, onAnswer })
+      return client.ask({ ...relayed(verb, body, options), options: { ...options, headers }, afterTry })
     },
   }
 }
 
 /**
- * The method `call` of a client. A call to the node itself goes there directly. This function is not async,
+ * Routes the calls of a client. A call to the node itself goes there directly. This function is not async,
  * so that such a call makes no second promise.
  */
-export function callThrough(client: ClientHost): Client['call'] {
-  return (verb, body, options = NO_OPTIONS) => {
+export function callThrough(client: ClientHost): Router {
+  return (verb, body, options) => {
     const { node } = client
     const isForNode = options?.to === node
     // Before the first answer, the node of a client is known only by its address.
@@ -106,12 +105,13 @@ export function callThrough(client: ClientHost): Client['call'] {
     if (!isForNode) return client.ask(relayed(verb, body, options))
     const to = { name: node, relay: (value: BodyValue) => ClientCall.encode({ verb, options, body: value }) }
     const direct = { kind: 'call', verb, to } as const
-    return client.ask({ verb: CALL_VERB, body, options, action: `call "${verb}"`, direct })
+    return client.ask({ kind: 'repeated', verb: CALL_VERB, body, options, action: `call "${verb}"`, direct })
   }
 }
 
-function relayed(verb: string, body: BodyValue, options: CallOptions): ClientRequest {
+function relayed(verb: string, body: BodyValue, options: CallOptions): RepeatedRequest {
   return {
+    kind: 'repeated',
     verb: CALL_VERB,
     body: ClientCall.encode({ verb, options, body }),
     options,
@@ -136,14 +136,7 @@ export function sendThrough(client: ClientHost, sendToNode: Client['send']): Cli
     const to = { name, relay: (value: BodyValue) => ClientSend.encode({ verb, options, body: value }) }
     const needs = 'passing on messages of clients'
     const queue = `to ${String(name)}`
-    return client.ask({
-      verb: SEND_VERB,
-      body,
-      options,
-      action,
-      needs,
-      queue,
-      direct: { kind: 'send', verb, to },
-    })
+    const direct = { kind: 'send', verb, to } as const
+    return client.ask({ kind: 'ordered', verb: SEND_VERB, body, options, action, needs, queue, direct })
   }
 }

@@ -83,8 +83,8 @@ export class Dispatcher {
     const host = this.#host
     const deadline = Math.max(1, (job.endsAt ?? job.deadlineAt) - host.now)
     const routed = { cancel: undefined, isPinned: true }
-    const options = merged(job.options, { to: job.to, deadline, routed, isInner: true })
-    host.call(job.verb, job.snapshot, options).then(
+    const options = merged(job.options, { deadline })
+    host.attempt(job.to, job.verb, job.snapshot, options, merged(job.inner, { routed })).then(
       (reply) => job.succeed(host.now, reply),
       (error: ZmqnetError) => this.#afterPassing(job, error),
     )
@@ -191,36 +191,33 @@ export class Dispatcher {
       window: provider.window,
       cancel: undefined,
     }
-    const { stream, idempotent } = job.options
+    const { stream } = job.inner
     if (stream !== undefined) stream.onItems = () => this.pool.moved(this.#host.now, provider)
-    if (idempotent === true && job.key === undefined && job.to === undefined) {
+    if (job.options.idempotent === true && job.key === undefined && job.to === undefined) {
       job.tries = [...(job.tries ?? []), routed]
       this.#copyable.add(routed)
     }
     provider.began(now, job.weightBytes)
     job.aloneSince = undefined
     const deadline = Math.max(1, (job.endsAt ?? job.deadlineAt) - now)
-    const options = merged(job.options, {
-      to: provider.view.name,
-      whenDown: routed.isPinned ? (job.options.whenDown ?? 'wait') : 'fail',
-      deadline,
-      routed,
-      isInner: true,
-    })
-    this.#host.call(job.verb, job.snapshot, options).then(
-      (reply) => {
-        this.#end(routed)
-        const endedAt = this.#host.now
-        this.pool.succeeded(endedAt, routed)
-        job.succeed(endedAt, reply)
-        this.serve()
-      },
-      (error: ZmqnetError) => {
-        this.#end(routed)
-        if (!job.isSettled) this.#failed(routed, error)
-        this.serve()
-      },
-    )
+    const whenDown = routed.isPinned ? (job.options.whenDown ?? 'wait') : 'fail'
+    const options = merged(job.options, { whenDown, deadline })
+    this.#host
+      .attempt(provider.view.name, job.verb, job.snapshot, options, merged(job.inner, { routed }))
+      .then(
+        (reply) => {
+          this.#end(routed)
+          const endedAt = this.#host.now
+          this.pool.succeeded(endedAt, routed)
+          job.succeed(endedAt, reply)
+          this.serve()
+        },
+        (error: ZmqnetError) => {
+          this.#end(routed)
+          if (!job.isSettled) this.#failed(routed, error)
+          this.serve()
+        },
+      )
   }
 
   #end(ended: Try): void {
@@ -236,7 +233,7 @@ export class Dispatcher {
     const { code, outcome, safeToRetry } = error
     const { now } = this.#host
     const isAtFault =
-      (code === 'HANDLER_FAILED' || code === 'TIMEOUT') && job.options.stream?.isInputBroken !== true
+      (code === 'HANDLER_FAILED' || code === 'TIMEOUT') && job.inner.stream?.isInputBroken !== true
     if (isAtFault) this.pool.failed(now, tried)
     const isFull = code === 'OVERLOADED' || code === 'QUEUE_FULL'
     if (isFull) provider.refusal = /Its unfinished work .*/.exec(error.message)?.[0]

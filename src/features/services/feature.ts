@@ -35,7 +35,7 @@ export const services: Feature = {
     const farm: Farm = {
       clock: host,
       readsAhead: true,
-      call: host.call as Farm['call'],
+      call: host.call,
       capacity: calls.capacity.bind(calls),
     }
     return {
@@ -47,11 +47,13 @@ export const services: Feature = {
       run: tasks.run.bind(tasks),
     }
   },
-  forClient: (host, client) => ({
-    call: callThrough(host),
-    send: sendThrough(host, client.send.bind(client)),
-    map: (verb: string, inputs: Iterable<unknown>, options?: MapOptions) =>
-      map(farmThrough(host), verb, inputs, options),
-    services: (options?: CallOptions) => host.callNode(SERVICES_VERB, undefined, options),
-  }),
+  forClient(host, client) {
+    host.routeCalls(callThrough(host))
+    return {
+      send: sendThrough(host, client.send.bind(client)),
+      map: (verb: string, inputs: Iterable<unknown>, options?: MapOptions) =>
+        map(farmThrough(host), verb, inputs, options),
+      services: (options?: CallOptions) => client.call(SERVICES_VERB, undefined, options),
+    }
+  },
 }

@@ -9,7 +9,7 @@ import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import {
   checkOptions,
   type Host,
-  type InHandler,
+  type InnerOptions,
   invalid,
   maxRuns,
   milliseconds,
@@ -50,7 +50,8 @@ export class Job implements InLine<Job> {
   behind: Job | undefined
   readonly verb: string
   readonly snapshot: Snapshot
-  readonly options: CallOptions & InHandler
+  readonly options: CallOptions
+  readonly inner: InnerOptions
   readonly to: string | undefined
   readonly key: string | undefined
   readonly where: Labels | undefined
@@ -58,8 +59,7 @@ export class Job implements InLine<Job> {
   deadlineAt: number
   /** Set for a stream, whose `deadlineAt` limits only its start (F6). */
   readonly endsAt: number | undefined
-  /** `map` has read it ahead. Its time starts anew as long as its member gets other jobs done. */
-  isAhead: boolean
+  readonly isAhead: boolean
   readonly waitMs: number
   readonly maxRuns: number
   readonly #host: Host
@@ -76,7 +76,7 @@ export class Job implements InLine<Job> {
   stopWaiting: (() => void) | undefined
 
   /** Keeps the arguments as they are now (V15). Throws INVALID_ARGUMENT. */
-  constructor(host: Host, { verb, body, options }: Ordered, resolve: (result: BodyValue) => void) {
+  constructor(host: Host, { verb, body, options, inner }: JobRequest, resolve: (result: BodyValue) => void) {
     const { now } = host
     const action = `call "${verb}"`
     checkOptions(action, options)
@@ -94,13 +94,14 @@ export class Job implements InLine<Job> {
     }
     this.verb = verb
     this.options = typeof headers === 'object' ? { ...options, headers: { ...headers } } : { ...options }
+    this.inner = inner
     this.to = foldName(to)
     this.key = to === undefined ? key?.toString() : undefined
     this.where = to === undefined ? where && { ...where } : undefined
     this.madeAt = now
-    this.isAhead = options.isAhead === true
-    this.deadlineAt = Math.min(deadlineAt, now + (options.stream?.startMs ?? Number.POSITIVE_INFINITY))
-    this.endsAt = options.stream && deadlineAt
+    this.isAhead = inner.isAhead === true
+    this.deadlineAt = Math.min(deadlineAt, now + (inner.stream?.startMs ?? Number.POSITIVE_INFINITY))
+    this.endsAt = inner.stream && deadlineAt
     this.waitMs = wait
     this.maxRuns = maxRuns(retries)
     this.#host = host
@@ -151,17 +152,18 @@ export class Job implements InLine<Job> {
       () =>
         new ZmqnetError({
           code,
-          message: `Cannot ${this.options.stream?.wantsItems ? 'stream' : 'call'} "${this.verb}": ${why}`,
+          message: `Cannot ${this.inner.stream?.wantsItems ? 'stream' : 'call'} "${this.verb}": ${why}`,
           cause,
         }),
     )
   }
 }
 
-export interface Ordered {
+export interface JobRequest {
   readonly verb: string
   readonly body: BodyValue
-  readonly options: CallOptions & InHandler & { readonly isAhead?: boolean; readonly to?: string }
+  readonly options: CallOptions & { readonly to?: string }
+  readonly inner: InnerOptions
 }
 
 /** An earlier try may have run, whatever became of the last one. */

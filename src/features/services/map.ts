@@ -11,10 +11,12 @@ import {
   type ClientHost,
   checkOptions,
   checkVerb,
+  type InnerOptions,
   invalid,
   KnownNames,
   listenTo,
   REQUEST_RETRY_POLICY,
+  type Router,
   signalsOf,
   timesOf,
 } from '../../node/host.ts'
@@ -36,7 +38,7 @@ const KEYS_AHEAD = 8
 /** Who does the jobs: a node, or the node of a client. */
 export interface Farm {
   readonly clock: Pick<ClientHost, 'now' | 'every'>
-  call(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue>
+  readonly call: Router
   /** Whether a job may wait for the member of its key without using its deadline. */
   readonly readsAhead: boolean
   capacity(verb: string, options: CallOptions): Capacity
@@ -100,7 +102,7 @@ class MapJobs {
   readonly #options: MapOptions
   readonly #call: CallOptions
   readonly #wholeMs: number
-  readonly #isAhead: boolean
+  readonly #inner: InnerOptions
   /**
    * The jobs that found no member, while none has succeeded. A misspelt verb must not take a second for each.
    */
@@ -127,11 +129,10 @@ class MapJobs {
     this.#options = options
     this.#call = {
       ...call,
-      ...(options.to !== undefined && { takesTurns: true }),
       signal: this.#ended.signal,
       ...(typeof key !== 'function' && key !== undefined && { key }),
     }
-    this.#isAhead = farm.readsAhead && typeof key === 'function'
+    this.#inner = { waitsForSlot: true, isAhead: farm.readsAhead && typeof key === 'function' }
     this.#wholeMs = timesOf(0, call, REQUEST_RETRY_POLICY).deadlineAt
   }
 
@@ -184,7 +185,7 @@ class MapJobs {
     const { concurrency } = this.#options
     const { places: stated, providers } = this.#farm.capacity(this.#verb, this.#call)
     const places = Math.max(
-      this.#isAhead ? KEYS_AHEAD * stated : stated,
+      this.#inner.isAhead ? KEYS_AHEAD * stated : stated,
       Math.min(this.#unwanted, MAX_WINDOW),
     )
     const wanted = concurrency ?? (Number.isFinite(places) ? places : Math.max(providers, this.#window))
@@ -222,14 +223,11 @@ class MapJobs {
 
   #callFor(input: BodyValue): Promise<BodyValue> {
     const { key, id } = this.#options
-    if (key === undefined && id === undefined) return this.#farm.call(this.#verb, input, this.#call)
+    if (key === undefined && id === undefined)
+      return this.#farm.call(this.#verb, input, this.#call, this.#inner)
     try {
-      const own = {
-        key: typeof key === 'function' ? key(input) : key,
-        id: id?.(input),
-        isAhead: this.#isAhead,
-      } as CallOptions
-      return this.#farm.call(this.#verb, input, merged(this.#call, own))
+      const own = { key: typeof key === 'function' ? key(input) : key, id: id?.(input) } as CallOptions
+      return this.#farm.call(this.#verb, input, merged(this.#call, own), this.#inner)
     } catch (cause) {
       return Promise.reject(invalid(`Cannot get the key or id of an input: ${cause}`, cause))
     }

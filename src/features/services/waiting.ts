@@ -43,7 +43,8 @@ export class Waiting {
   /** The job waits until it is removed, or fails by its deadline or its signal. */
   add(job: Job): void {
     const { host, total } = this.#parts
-    const { signal, handlerSignal } = job.options
+    const { signal } = job.options
+    const { handlerSignal } = job.inner
     if (total.jobs >= MAX_JOBS || total.bytes >= MAX_BYTES) {
       job.refuse(
         'QUEUE_FULL',

@@ -56,7 +56,7 @@ export class ClientStreams implements Carrier {
     const afterTry = (): void => link?.remove(id)
     try {
       const request = { verb: STREAM_VERB, body, bodyFor, afterTry, options, action }
-      return await client.ask({ ...request, breaksWithNode: true, waitsForRoom: true })
+      return await client.ask({ ...request, kind: 'repeated', breaksWithNode: true, waitsForRoom: true })
     } catch (cause) {
       const error = cause as ZmqnetError
       if (!isOfRelease02(error)) throw error
@@ -149,6 +149,7 @@ class NodeLink implements Wire {
   #exchange(frames: readonly Uint8Array[]): Promise<BodyValue> {
     const body = ClientFrames.encode({ incarnation: this.#client.incarnation, frames })
     return this.#client.ask({
+      kind: 'pinned',
       verb: FRAMES_VERB,
       body,
       options: EXCHANGE,

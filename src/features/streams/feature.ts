@@ -2,7 +2,7 @@
  * Adds streams and uploads to nodes and clients. docs/streams.md explains them to users.
  */
 
-import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import type { BodyValue } from '../../node/api/messages.ts'
 import { type Feature, NO_OPTIONS, type Streaming } from '../../node/host.ts'
 import { ClientStreams } from './client.ts'
 import { type Asked, orderOf } from './order.ts'
@@ -19,17 +19,13 @@ export const streams: Feature = {
     return { stream }
   },
   forClient(host, client) {
-    const { call } = client
-    const { stream, upload } = methodsOf(new ClientStreams(host, call))
-    return {
-      stream,
-      call: (verb: string, body?: BodyValue, options?: CallOptions) =>
-        options?.input === undefined ? call(verb, body, options) : upload(verb, body, options),
-    }
+    const streaming = methodsOf(new ClientStreams(host, client.call.bind(client)))
+    host.routeStreams(streaming)
+    return { stream: streaming.stream }
   },
 }
 
-function methodsOf(carrier: Carrier): Pick<Streaming, 'stream' | 'upload'> {
+function methodsOf(carrier: Carrier): Streaming {
   const read = (asked: Asked): AsyncIterableIterator<BodyValue> => {
     try {
       return new Reading(carrier, orderOf(asked))
@@ -38,9 +34,10 @@ function methodsOf(carrier: Carrier): Pick<Streaming, 'stream' | 'upload'> {
     }
   }
   return {
-    stream: (verb, body, options = NO_OPTIONS) => read({ verb, body, options, wantsItems: true }),
-    upload: async (verb, body, options) =>
-      (await read({ verb, body, options, wantsItems: false }).next()).value,
+    stream: (verb, body, options = NO_OPTIONS, inner = NO_OPTIONS) =>
+      read({ verb, body, options, inner, wantsItems: true }),
+    upload: async (verb, body, options, inner = NO_OPTIONS) =>
+      (await read({ verb, body, options, inner, wantsItems: false }).next()).value,
   }
 }
 

@@ -8,7 +8,7 @@ import type { BodyValue, StreamOptions } from '../../node/api/messages.ts'
 import {
   checkOptions,
   checkVerb,
-  type InHandler,
+  type InnerOptions,
   invalid,
   KnownNames,
   MAX_MS,
@@ -25,19 +25,11 @@ const OPTIONS = new KnownNames(
   'stream()',
   'to headers timeout idle maxPause deadline signal input id wait key where whenDown',
   // A stream is never repeated, so the options for that have no effect.
-  { inner: 'handlerSignal servedCall onKind idempotent retries onProgress' },
+  { inner: 'idempotent retries onProgress' },
 )
 
-export interface GivenOptions extends StreamOptions, Pick<InHandler, 'handlerSignal' | 'servedCall'> {
-  /** Called once before the first item or the end, for a reader that shows a reply in another way. */
-  readonly onKind?: (kind: 'items' | 'reply') => void
-}
-
 /** Where the call of a stream goes, as in `call`. */
-export type Route = Pick<
-  GivenOptions,
-  'to' | 'headers' | 'id' | 'wait' | 'key' | 'where' | 'whenDown' | 'servedCall'
->
+export type Route = Pick<StreamOptions, 'to' | 'headers' | 'id' | 'wait' | 'key' | 'where' | 'whenDown'>
 
 export interface StreamRequest {
   readonly action: string
@@ -48,7 +40,7 @@ export interface StreamRequest {
   readonly input: Source | undefined
   readonly route: Route
   readonly signals: readonly AbortSignal[]
-  readonly onKind: GivenOptions['onKind']
+  readonly inner: InnerOptions
   readonly startMs: number
   readonly idleMs: number
   readonly pauseMs: number
@@ -58,28 +50,20 @@ export interface StreamRequest {
 export interface Asked {
   readonly verb: string
   readonly body: BodyValue
-  readonly options: GivenOptions
+  readonly options: StreamOptions
+  readonly inner: InnerOptions
   readonly wantsItems: boolean
 }
 
 /** Throws INVALID_ARGUMENT. */
-export function orderOf({ verb, body, options, wantsItems }: Asked): StreamRequest {
+export function orderOf({ verb, body, options, inner, wantsItems }: Asked): StreamRequest {
   const action = `${wantsItems ? 'stream' : 'call'} "${String(verb)}"`
   checkVerb(action, verb)
   checkOptions(action, options)
   OPTIONS.checkKeys(options)
   const { timeout = START_MS, idle = IDLE_MS, maxPause = PAUSE_MS, deadline = MAX_MS } = options
-  const { to, headers, id, wait, key, where, whenDown, servedCall } = options
-  const route = Object.entries({
-    to,
-    headers: headers && { ...headers },
-    id,
-    wait,
-    key,
-    where,
-    whenDown,
-    servedCall,
-  })
+  const { to, headers, id, wait, key, where, whenDown } = options
+  const route = Object.entries({ to, headers: headers && { ...headers }, id, wait, key, where, whenDown })
   return {
     action,
     verb,
@@ -87,8 +71,8 @@ export function orderOf({ verb, body, options, wantsItems }: Asked): StreamReque
     wantsItems,
     input: sourceOf(action, options.input),
     route: Object.fromEntries(route.filter(([, value]) => value !== undefined)),
-    signals: [options.signal, options.handlerSignal].filter((signal) => signal !== undefined),
-    onKind: options.onKind,
+    signals: [options.signal, inner.handlerSignal].filter((signal) => signal !== undefined),
+    inner,
     startMs: milliseconds('timeout', timeout),
     idleMs: milliseconds('idle', idle),
     pauseMs: milliseconds('maxPause', maxPause),

@@ -274,7 +274,7 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
 
   #tell(kind: 'items' | 'reply'): void {
     this.#hasToldKind = true
-    this.#order.onKind?.(kind)
+    this.#order.inner.onKind?.(kind)
   }
 
   #finish(): void {

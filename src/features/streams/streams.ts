@@ -3,8 +3,14 @@
  * its end.
  */
 
-import type { BodyValue, CallOptions, Handler, Recipient } from '../../node/api/messages.ts'
-import { type Host, type InnerContext, STREAM_HEADER, type StreamCall } from '../../node/host.ts'
+import type { BodyValue, Handler } from '../../node/api/messages.ts'
+import {
+  type Host,
+  type InnerContext,
+  type InnerOptions,
+  STREAM_HEADER,
+  type StreamCall,
+} from '../../node/host.ts'
 import { Channels } from '../channel/channels.ts'
 import { endsWithFault, readFrame, textFrame } from './frames.ts'
 import { CHANNEL, decodeOpening, encodeOpening, type Opening } from './messages.ts'
@@ -25,6 +31,7 @@ export type Call = Pick<
   'verb' | 'body' | 'wantsItems' | 'route' | 'startMs' | 'deadlineMs'
 > & {
   readonly input: unknown
+  readonly inner?: InnerOptions
 }
 
 interface Reader {
@@ -71,10 +78,10 @@ export class Streams implements Carrier {
     const opening = encodeOpening({ reader, incarnation, id, wantsItems, hasInput: call.input !== undefined })
     const headers = { ...route.headers, [STREAM_HEADER]: opening }
     const stream = { startMs, wantsItems, onItems: undefined, isInputBroken: false }
-    const options = { ...route, headers, deadline, signal, stream }
+    const options = { ...route, headers, deadline, signal }
     this.#readers.set(id, { end, call: stream, provider: undefined, isFlowing: false })
     try {
-      return await this.#host.call(verb, body, options as CallOptions & Recipient)
+      return await this.#host.call(verb, body, options, { stream, servedCall: call.inner?.servedCall })
     } finally {
       this.#readers.delete(id)
     }

@@ -19,7 +19,7 @@ import { isError } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { About, PublishOptions } from '../../features/topics/api.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
-import type { Observer } from '../../node/host.ts'
+import type { ClientHost, Observer } from '../../node/host.ts'
 import { hostOf } from '../../node/host.ts'
 
 /** Headers have at most 4 KiB. Baggage, which may have 8 KiB, is left out before it makes a call fail. */
@@ -107,14 +107,8 @@ export function traceNode(node: Node): void {
   traceTopics(node)
 }
 
-export function traceClient(client: Client): void {
-  const call = client.call.bind(client)
-  client.call = (verb: string, body?: unknown, options = {}) =>
-    String(verb).startsWith('zmqnet.') || typeof options !== 'object' || options === null
-      ? call(verb, body, options)
-      : observe({ kind: 'call', verb, to: options.to }, options.headers ?? {}, (headers) =>
-          call(verb, body, { ...options, headers }),
-        )
+export function traceClient(client: Client, host: ClientHost): void {
+  host.observe(observe)
   // The node of the client makes the span of a stream.
   const stream = client.stream.bind(client)
   client.stream = (verb: string, body?: unknown, options = {}) =>

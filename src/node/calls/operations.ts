@@ -31,6 +31,7 @@ import type {
   CallOptions,
   Progress,
   Receipt,
+  Recipient,
   SendOptions,
 } from '../api/messages.ts'
 import { type Awaiter, awaiters } from '../async/awaiters.ts'
@@ -41,51 +42,30 @@ import {
   CALL_OPTIONS,
   checkOptions,
   checkVerb,
-  DEFAULT_SEND_TIMEOUT_MS,
   invalid,
   type Named,
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
   SEND_OPTIONS,
+  sendTimeoutOf,
   timesOf,
 } from '../checks/options.ts'
 import { errorOf } from '../errors/failures.ts'
 import { rejection } from '../errors/rejection.ts'
 import { Meter } from '../report/meter.ts'
 import type { Driver } from '../runtime/driver.ts'
+import type { AttemptOptions, InnerOptions } from './inner-options.ts'
 import type { Streaming } from './streaming.ts'
 
 const NO_SIGNALS: readonly AbortSignal[] = []
 
-/** Set when a handler makes the call: the signal of its context, which also cancels the call. */
-export interface InHandler {
-  readonly handlerSignal?: AbortSignal
-  /** The call that the handler serves. */
-  readonly servedCall?: Call
-  /** For a client: only the node with this name may get it. */
-  readonly onlyAt?: string
-  /** For a client: only this incarnation may get it, because it has the requests before it. */
-  readonly behind?: Incarnation
-  /** Part of an operation that is already observed. */
-  readonly isInner?: boolean
-  /** One try of a call without `to`. Its owner repeats it elsewhere, and gets the means to cancel it here. */
-  readonly routed?: { cancel: (() => void) | undefined; readonly isPinned: boolean }
-  /** A call with `to` that waits for a free place there, like one without. */
-  readonly takesTurns?: boolean
-  /** It has waited in a queue with a limit of its own: see `confirmArrival`. */
-  readonly isQueued?: boolean
-  /** The call of a stream or an upload. It may wait only `startMs` for a member. */
-  readonly stream?: StreamCall
-}
-
-export interface StreamCall {
-  readonly startMs: number
-  readonly wantsItems: boolean
-  /** Whoever routes it sets this. It is called when items arrive. */
-  onItems: (() => void) | undefined
-  /** Its upload has failed, so its handler is not at fault. */
-  isInputBroken: boolean
-}
+/** A call with the inner options. It resolves with the reply. */
+export type Router = (
+  verb: string,
+  body: BodyValue,
+  options: CallOptions & Partial<Recipient>,
+  inner: InnerOptions,
+) => Promise<BodyValue>
 
 /** What an observer learns about an operation. */
 export interface Observed {
@@ -111,10 +91,8 @@ export class Operations {
   readonly #self: string
   readonly #explain: Explain
   #idCount = 0
-  /** Makes the calls that name no peer. A feature above the node sets it. */
-  callAnyone:
-    | ((verb: string, value: BodyValue, options: CallOptions & InHandler) => Promise<BodyValue>)
-    | undefined
+  /** Makes the calls that name no peer, and all calls of a client. A feature above the node sets it. */
+  router: Router | undefined
   /** Makes streams and uploads. A feature above the node sets it. */
   streaming: Streaming | undefined
   #observer: Observer | undefined
@@ -138,10 +116,17 @@ export class Operations {
         : (operation, headers, start) => outer(operation, headers, (given) => added(operation, given, start))
   }
 
-  /** The observer of an operation. Undefined for those of zmqnet itself, and for parts of others. */
-  #observerOf(verb: string, options: InHandler | undefined): Observer | undefined {
-    if (this.#observer === undefined || options?.isInner === true) return undefined
-    return String(verb).startsWith(RESERVED_PREFIX) ? undefined : this.#observer
+  /** Runs `start` inside the observers, with the headers that they add. They do not see reserved verbs. */
+  observed<O extends { readonly headers?: MessageHeaders }, T>(
+    operation: Observed,
+    options: O,
+    start: (options: O) => Promise<T>,
+  ): Promise<T> {
+    const observer = this.#observer
+    if (observer === undefined || String(operation.verb).startsWith(RESERVED_PREFIX)) return start(options)
+    return observer(operation, options?.headers ?? NO_HEADERS, (headers) =>
+      start(merged(options, { headers }) as object as O),
+    )
   }
 
   /** From now on new operations are refused with this error: all, or those of the user. Undefined ends it. */
@@ -150,36 +135,52 @@ export class Operations {
     this.#refusesAll = whose === 'all'
   }
 
-  #checkRefusal(ticket: Ticket, options: InHandler | undefined): void {
+  #checkRefusal(ticket: Ticket, inner: AttemptOptions): void {
     if (this.#refusal === undefined) return
-    const isNew = options?.routed === undefined && isUsersVerb(String(ticket.verb))
+    const isNew = inner.routed === undefined && isUsersVerb(String(ticket.verb))
     if (isNew || this.#refusesAll) throw this.#refusal(`${ticket}`)
   }
 
+  /** Where each call of a member enters, once. */
   call(
+    verb: string,
+    body: BodyValue,
+    options: CallOptions & Partial<Recipient> = NO_OPTIONS,
+    inner: InnerOptions = NO_OPTIONS,
+  ): Promise<BodyValue> {
+    if (options?.input !== undefined && this.streaming !== undefined)
+      return this.streaming.upload(verb, body, options, inner)
+    CALL_OPTIONS.checkKeys(options)
+    if (this.#observer === undefined) return this.#route(verb, body, options, inner)
+    const kind = inner.stream?.wantsItems === true ? 'stream' : 'call'
+    return this.observed({ kind, verb, to: options?.to }, options, (all) =>
+      this.#route(verb, body, all, inner),
+    )
+  }
+
+  #route(
+    verb: string,
+    body: BodyValue,
+    given: CallOptions & Partial<Recipient>,
+    inner: InnerOptions,
+  ): Promise<BodyValue> {
+    const options = this.identified(given)
+    const peer = options?.to
+    const needsSlot = peer === undefined || inner.waitsForSlot === true || inner.stream !== undefined
+    if (!needsSlot || this.router === undefined) return this.attempt(peer, verb, body, options, inner)
+    if (this.#refusal !== undefined) return Promise.reject(this.#refusal(`call "${verb}"`))
+    return this.router(verb, body, options, inner)
+  }
+
+  /** One request to one peer. It is neither observed nor routed, and gets no id. */
+  attempt(
     peer: string | undefined,
     verb: string,
     body: BodyValue,
-    given: CallOptions & InHandler = NO_OPTIONS,
+    options: CallOptions,
+    inner: AttemptOptions = NO_OPTIONS,
   ): Promise<BodyValue> {
-    if (given?.input !== undefined && this.streaming !== undefined)
-      return this.streaming.upload(verb, body, given)
-    const observer = this.#observerOf(verb, given)
-    if (observer !== undefined) {
-      const kind = given?.stream?.wantsItems === true ? 'stream' : 'call'
-      return observer({ kind, verb, to: peer }, given?.headers ?? NO_HEADERS, (headers) =>
-        this.call(peer, verb, body, merged(given, { headers, isInner: true })),
-      )
-    }
-    CALL_OPTIONS.checkKeys(given)
-    const options = this.identified(given)
-    const takesTurns =
-      options?.routed === undefined && (options?.takesTurns === true || options?.stream !== undefined)
-    if ((peer === undefined || takesTurns) && this.callAnyone !== undefined) {
-      if (this.#refusal !== undefined) return Promise.reject(this.#refusal(`call "${verb}"`))
-      return this.callAnyone(verb, body, options)
-    }
-    return this.#start(new Ticket('request', verb, peer), body, options)
+    return this.#start(new Ticket('request', verb, peer), body, options, inner)
   }
 
   /**
@@ -191,7 +192,7 @@ export class Operations {
     const { operations } = core.peers.get(peer) ?? core.loopback ?? {}
     const below = operations?.nextSequence ?? 0
     // Requests arrive in their order.
-    const echo = this.call(peer, ECHO_VERB, undefined, { whenDown: 'fail', retries: 0 })
+    const echo = this.attempt(peer, ECHO_VERB, undefined, { whenDown: 'fail', retries: 0 })
     const hasAnswered = await echo.then(
       () => true,
       () => false,
@@ -215,37 +216,47 @@ export class Operations {
     peer: string | undefined,
     verb: string,
     value: BodyValue,
-    options: SendOptions & InHandler = NO_OPTIONS,
+    options: SendOptions = NO_OPTIONS,
+    inner: InnerOptions = NO_OPTIONS,
   ): Promise<Receipt> {
-    const observer = this.#observerOf(verb, options)
-    if (observer !== undefined) {
-      return observer({ kind: 'send', verb, to: peer }, options?.headers ?? NO_HEADERS, (headers) =>
-        this.send(peer, verb, value, merged(options, { headers, isInner: true })),
-      )
-    }
     SEND_OPTIONS.checkKeys(options)
-    return this.#start(new Ticket('send', verb, peer), value, options)
+    if (this.#observer === undefined) return this.attemptSend(peer, verb, value, options, inner)
+    return this.observed({ kind: 'send', verb, to: peer }, options, (all) =>
+      this.attemptSend(peer, verb, value, all, inner),
+    )
   }
 
-  #start(ticket: Ticket, value: BodyValue, options: CallOptions & InHandler): Promise<BodyValue> {
+  /** Like `attempt`, for a one-way message. */
+  attemptSend(
+    peer: string | undefined,
+    verb: string,
+    value: BodyValue,
+    options: SendOptions,
+    inner: AttemptOptions,
+  ): Promise<Receipt> {
+    return this.#start(new Ticket('send', verb, peer), value, options, inner)
+  }
+
+  #start(ticket: Ticket, value: BodyValue, options: CallOptions, inner: AttemptOptions): Promise<BodyValue> {
     const promise = promiseOf(ticket)
-    ticket.wantsItems = options?.stream?.wantsItems === true
-    if (options?.routed === undefined) ticket.meter = this.meter
+    ticket.wantsItems = inner.stream?.wantsItems === true
+    if (inner.routed === undefined) ticket.meter = this.meter
     try {
       const { now, core } = this.#driver
       const { peer } = ticket
-      this.#checkRefusal(ticket, options)
+      this.#checkRefusal(ticket, inner)
       if (typeof peer !== 'string')
         throw invalid(`Cannot ${ticket}: name the peer with the option "to", such as { to: "bravo" }`)
       const { operations } =
         core.peers.get(peer) || (foldName(peer) === this.#self && core.loopback) || this.#peer(ticket, peer)
       ticket.fill(now, value, options, Math.min(core.self.maxBodyBytes, operations.maxBodyBytes))
+      ticket.setInner(inner)
       ticket.explain = this.#explain
       ticket.isOfClient = core.self.role === 'client'
-      const signals = signalsOf(ticket, peer, options)
+      const signals = signalsOf(ticket, peer, options, inner)
       const operation = core.outbound.caller.start(now, operations, ticket)
-      if (options.routed !== undefined && ticket.isRepeatable)
-        options.routed.cancel = this.#canceller(ticket, [operation])
+      if (inner.routed !== undefined && ticket.isRepeatable)
+        inner.routed.cancel = this.#canceller(ticket, [operation])
       if (signals.length > 0 && operation.phase !== 'settled') this.#cancelOn(signals, ticket, [operation])
       this.#driver.afterCommand()
       return promise
@@ -271,27 +282,34 @@ export class Operations {
   broadcast(
     verb: string,
     value: BodyValue,
-    options: BroadcastOptions & InHandler = {},
+    options: BroadcastOptions = NO_OPTIONS,
+    inner: InnerOptions = NO_OPTIONS,
   ): Promise<BroadcastResult> {
-    const observer = this.#observerOf(verb, options)
-    if (observer !== undefined) {
-      return observer({ kind: 'broadcast', verb, to: undefined }, options?.headers ?? NO_HEADERS, (headers) =>
-        this.broadcast(verb, value, merged(options, { headers, isInner: true })),
-      )
-    }
     BROADCAST_OPTIONS.checkKeys(options)
+    return this.observed({ kind: 'broadcast', verb, to: undefined }, options, (all) =>
+      this.#broadcast(verb, value, all, inner),
+    )
+  }
+
+  #broadcast(
+    verb: string,
+    value: BodyValue,
+    options: BroadcastOptions,
+    inner: InnerOptions,
+  ): Promise<BroadcastResult> {
     return new Promise((resolve) => {
       const { now, core } = this.#driver
       const ticket = new Ticket('broadcast', verb, undefined)
-      this.#checkRefusal(ticket, options)
+      this.#checkRefusal(ticket, inner)
       ticket.fill(now, value, options, core.self.maxBodyBytes)
+      ticket.setInner(inner)
       const { until = 'all', to } = options
       if (to !== undefined) this.#checkRecipients(verb, to)
       if (until !== 'all' && until !== 'majority' && !(Number.isInteger(until) && until >= 1))
         throw invalid(
           `Cannot ${ticket}: "until" is all, majority or a number from 1 on, not ${String(until)}`,
         )
-      const signals = signalsOf(ticket, undefined, options)
+      const signals = signalsOf(ticket, undefined, options, inner)
       const onOver = (at: number, result: Broadcast): void => {
         const { aborted } = ticket
         ticket.unlisten?.()
@@ -387,7 +405,8 @@ function resultOf(result: Broadcast, ms: number): BroadcastResult {
 export function signalsOf(
   action: Named,
   peer: string | undefined,
-  { signal, handlerSignal }: InHandler & { readonly signal?: AbortSignal },
+  { signal }: { readonly signal?: AbortSignal | undefined },
+  { handlerSignal }: InnerOptions = NO_OPTIONS,
 ): readonly AbortSignal[] {
   if (signal === undefined && handlerSignal === undefined) return NO_SIGNALS
   const signals = [signal, handlerSignal].filter((each) => each !== undefined)
@@ -454,7 +473,7 @@ class Ticket implements OutgoingRequest {
   }
 
   /** Checks and encodes the arguments of the user. Throws INVALID_ARGUMENT or TOO_LARGE. */
-  fill(now: number, value: BodyValue, options: CallOptions & InHandler, limitBytes: number): void {
+  fill(now: number, value: BodyValue, options: CallOptions, limitBytes: number): void {
     checkVerb(this, this.verb)
     checkOptions(this, options)
     try {
@@ -468,8 +487,7 @@ class Ticket implements OutgoingRequest {
       const message = `Cannot ${this}: the body has ${length} bytes, the limit is ${limitBytes}`
       throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
     }
-    const given =
-      this.kind === 'send' ? { timeout: options.timeout ?? DEFAULT_SEND_TIMEOUT_MS, retries: 0 } : options
+    const given = this.kind === 'send' ? { timeout: sendTimeoutOf(options), retries: 0 } : options
     const times = timesOf(
       now,
       given,
@@ -479,14 +497,17 @@ class Ticket implements OutgoingRequest {
     this.retries = times.retries
     this.deadlineAt = times.deadlineAt
     this.isRepeatable = options.idempotent === true
-    this.idempotent = this.isRepeatable && options.routed?.isPinned !== false
-    this.isQueued = options.routed !== undefined || options.isQueued === true
     this.isPatient = options.deadline !== undefined && options.timeout === undefined
     this.whenDown = options.whenDown
-    this.onlyAt = options.onlyAt
-    this.behind = options.behind
-    this.servedCall = options.servedCall
     this.onProgress = options.onProgress
+  }
+
+  setInner({ routed, isQueued, onlyAt, behind, servedCall }: AttemptOptions): void {
+    this.idempotent = this.isRepeatable && routed?.isPinned !== false
+    this.isQueued = routed !== undefined || isQueued === true
+    this.onlyAt = onlyAt
+    this.behind = behind
+    this.servedCall = servedCall
   }
 
   /** E5. What members ask each other for zmqnet's own features concerns one incarnation. */

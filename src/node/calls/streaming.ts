@@ -5,6 +5,7 @@
 import type { Readable } from 'node:stream'
 import type { BodyValue, CallOptions, Handler, HandlerContext, StreamOptions } from '../api/messages.ts'
 import type { ClientSession } from '../client-sessions/client-sessions.ts'
+import type { InnerOptions } from './inner-options.ts'
 
 /** Completes a sentence about a verb that was called in the wrong way. */
 export const STREAMS = 'streams; read it with stream()'
@@ -24,11 +25,16 @@ export interface InnerContext extends HandlerContext {
 }
 
 export interface Streaming {
-  stream(verb: string, body?: BodyValue, options?: StreamOptions): AsyncIterableIterator<BodyValue>
+  stream(
+    verb: string,
+    body?: BodyValue,
+    options?: StreamOptions,
+    inner?: InnerOptions,
+  ): AsyncIterableIterator<BodyValue>
   /** A call with an `input`. */
-  upload(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue>
-  /** Runs a handler whose call has a `streamHeader`. */
-  provide(handler: Handler, body: BodyValue, context: InnerContext): Promise<BodyValue>
+  upload(verb: string, body: BodyValue, options: CallOptions, inner?: InnerOptions): Promise<BodyValue>
+  /** Runs a handler whose call has a `streamHeader`. A client has none. */
+  provide?(handler: Handler, body: BodyValue, context: InnerContext): Promise<BodyValue>
 }
 
 export const NO_INPUT: AsyncIterable<never> = Object.freeze({ async *[Symbol.asyncIterator]() {} })

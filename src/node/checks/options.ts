@@ -12,19 +12,14 @@ import type { CloseOptions } from '../api/node.ts'
 export const MAX_MS = 7 * 24 * 3600 * 1000
 const MAX_COUNT = 1000
 
-const INNER = {
-  inner: 'handlerSignal servedCall onlyAt behind isQueued takesTurns isInner routed isAhead stream',
-}
 export const CALL_OPTIONS = new KnownNames(
   'call()',
   'to headers timeout retries deadline signal idempotent id wait key where whenDown onProgress input idle',
-  INNER,
 )
-export const SEND_OPTIONS = new KnownNames('send()', 'to headers timeout whenDown signal onProgress', INNER)
+export const SEND_OPTIONS = new KnownNames('send()', 'to headers timeout whenDown signal onProgress')
 export const BROADCAST_OPTIONS = new KnownNames(
   'broadcast()',
   'to headers timeout retries until deadline signal',
-  INNER,
 )
 const CLOSE_OPTIONS = new KnownNames('close()', 'drain')
 
@@ -63,7 +58,11 @@ export interface RetryPolicy {
 
 export const REQUEST_RETRY_POLICY: RetryPolicy = { timeout: 2500, retries: 3 }
 export const BROADCAST_RETRY_POLICY: RetryPolicy = { timeout: 2000, retries: 0 }
-export const DEFAULT_SEND_TIMEOUT_MS = 5000
+
+/** How long a one-way message may take. The value is not checked. */
+export function sendTimeoutOf(options: Partial<RetryPolicy>): number {
+  return options.timeout ?? 5000
+}
 
 /** The times of an operation that starts at `now`. */
 export interface Times {

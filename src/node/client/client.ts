@@ -16,13 +16,21 @@ import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../../core/wire/built-in-ver
 import type { Refuse } from '../../core/wire/messages.ts'
 import { isName } from '../../core/wire/names.ts'
 import { ZmqnetError } from '../../errors.ts'
-import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } from '../api/messages.ts'
+import type {
+  BodyValue,
+  BroadcastResult,
+  CallOptions,
+  Receipt,
+  Recipient,
+  SendOptions,
+} from '../api/messages.ts'
 import type { Client, CloseOptions, MessageResult } from '../api/node.ts'
 import type { NodeStatus } from '../api/views.ts'
 import { pause } from '../async/waiting.ts'
-import type { ClientRequest } from '../calls/client-request.ts'
+import type { PinnedRequest } from '../calls/client-request.ts'
+import type { AttemptOptions } from '../calls/inner-options.ts'
 import { Operations, reportProgress } from '../calls/operations.ts'
-import { drainOf, NO_OPTIONS } from '../checks/options.ts'
+import { CALL_OPTIONS, drainOf, NO_OPTIONS, SEND_OPTIONS } from '../checks/options.ts'
 import { Closing } from '../closing.ts'
 import { rejection } from '../errors/rejection.ts'
 import type { ClientHost } from '../host.ts'
@@ -138,7 +146,7 @@ class MeshClient implements RunningClient {
       driver: this.#driver,
       operations: this.#operations,
       peer: () => this.#peer,
-      call: (verb, body, options) => this.#callOnce(verb, body, options),
+      call: (verb, body, options, inner) => this.#callOnce(verb, body, options, inner),
       closes: (peer) => this.#roaming?.closes(peer),
     })
   }
@@ -253,18 +261,48 @@ class MeshClient implements RunningClient {
     if (this.#roaming?.isSpreading === true) await pause(this.#driver, SPREAD_MS, this.#settled.signal)
   }
 
+  call(
+    verb: string,
+    body?: BodyValue,
+    options: CallOptions & Partial<Recipient> = NO_OPTIONS,
+  ): Promise<BodyValue> {
+    return this.#operations.observed({ kind: 'call', verb, to: options?.to }, options, (all) => {
+      const { router, streaming } = this.#operations
+      if (all?.input !== undefined && streaming !== undefined) return streaming.upload(verb, body, all)
+      CALL_OPTIONS.checkKeys(all)
+      return router?.(verb, body, all, NO_OPTIONS) ?? this.#callNode(verb, body, all)
+    })
+  }
+
   /** A client that cannot move has nothing to repeat, so its call makes no second promise. */
-  call(verb: string, body?: BodyValue, options: CallOptions = NO_OPTIONS): Promise<BodyValue> {
-    if (this.#roaming === undefined && !this.#closing.hasBegun) return this.#callOnce(verb, body, options)
+  #callNode(verb: string, body?: BodyValue, options: CallOptions = NO_OPTIONS): Promise<BodyValue> {
+    if (this.#roaming === undefined && !this.#closing.hasBegun)
+      return this.#callOnce(verb, body, this.#operations.identified(options), NO_OPTIONS)
     const action = `call "${verb}" on "${this.node}"`
-    return this.#forwarder.ask({ verb, body, options, action, direct: { kind: 'call', verb } })
+    return this.#forwarder.ask({
+      kind: 'repeated',
+      verb,
+      body,
+      options,
+      action,
+      direct: { kind: 'call', verb },
+    })
   }
 
   send(verb: string, body?: BodyValue, options: SendOptions = NO_OPTIONS): Promise<Receipt> {
     const { name } = this.#first
-    if (isName(name) && !this.#closing.hasBegun) return this.#operations.send(name, verb, body, options)
+    SEND_OPTIONS.checkKeys(options)
+    if (isName(name) && !this.#closing.hasBegun)
+      return this.#operations.attemptSend(name, verb, body, options, NO_OPTIONS)
     const action = `send "${verb}" to "${this.node}"`
-    return this.#forwarder.ask({ verb, body, options, action, direct: { kind: 'send', verb } })
+    return this.#forwarder.ask({
+      kind: 'repeated',
+      verb,
+      body,
+      options,
+      action,
+      direct: { kind: 'send', verb },
+    })
   }
 
   async message(body: BodyValue, options?: CallOptions): Promise<MessageResult> {
@@ -300,8 +338,14 @@ class MeshClient implements RunningClient {
       incarnation: this.incarnation,
       revoked: this.#revoked.signal,
       ask: this.#forwarder.ask.bind(this.#forwarder),
-      // A feature may replace the method of the instance.
-      callNode: MeshClient.prototype.call.bind(this),
+      callNode: this.#callNode.bind(this),
+      routeCalls: (router) => {
+        this.#operations.router = router
+      },
+      routeStreams: (streaming) => {
+        this.#operations.streaming = streaming
+      },
+      observe: (observer) => this.#operations.observe(observer),
       every: (ms, run) => this.#every(ms, run),
       after: (ms, run) => this.#driver.after(ms, run),
       inNextTurn: (task) => this.#driver.inNextTurn(task),
@@ -315,10 +359,10 @@ class MeshClient implements RunningClient {
     }
   }
 
-  #askAnswering(request: ClientRequest): Promise<BodyValue> {
+  #askAnswering(request: Omit<PinnedRequest, 'kind' | 'node'>): Promise<BodyValue> {
     const ask = (peer?: Peer, signal?: AbortSignal): Promise<BodyValue> => {
       const options = { ...request.options, ...(signal && { signal }) }
-      return this.#forwarder.ask({ ...request, options, node: this.#forwarder.pin(peer) })
+      return this.#forwarder.ask({ ...request, kind: 'pinned', options, node: this.#forwarder.pin(peer) })
     }
     return this.#roaming?.withAnswering(ask, request.options?.signal) ?? ask()
   }
@@ -361,14 +405,14 @@ class MeshClient implements RunningClient {
   }
 
   /** With a single attempt, a call does not wait for a node whose address refuses connections. */
-  #callOnce(verb: string, body: BodyValue, options: CallOptions): Promise<BodyValue> {
+  #callOnce(verb: string, body: BodyValue, options: CallOptions, inner: AttemptOptions): Promise<BodyValue> {
     const { name, link } = this.#peer
     if (options?.retries !== 0 || link.state === 'open')
-      return this.#operations.call(name, verb, body, options)
+      return this.#operations.attempt(name, verb, body, options, inner)
     const refused = this.#refused.signal
     if (refused.aborted) return Promise.reject(this.#unreachable())
     const signals = options.signal === undefined ? [refused] : [refused, options.signal]
-    return this.#operations.call(name, verb, body, { ...options, signal: AbortSignal.any(signals) })
+    return this.#operations.attempt(name, verb, body, { ...options, signal: AbortSignal.any(signals) }, inner)
   }
 
   get #peer(): Peer {

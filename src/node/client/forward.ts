@@ -7,23 +7,24 @@
 import { merged } from '../../base/merged.ts'
 import { isError } from '../../base/realm.ts'
 import type { Peer } from '../../core/peers/peer.ts'
-import { maxRuns, RECORD_BYTES, RETURN_MS } from '../../core/rpc/caller.ts'
+import { RECORD_BYTES, RETURN_MS } from '../../core/rpc/caller.ts'
 import { decodeBody, Snapshot } from '../../core/wire/body.ts'
 import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
 import { encodeHeaders, TURN_HEADER } from '../../core/wire/headers.ts'
 import { isName } from '../../core/wire/names.ts'
-import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../../errors.ts'
+import { type ErrorDetails, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../api/messages.ts'
-import { Backoff, pause } from '../async/waiting.ts'
-import type { ClientRequest, Pinned } from '../calls/client-request.ts'
-import { type InHandler, type Operations, signalsOf } from '../calls/operations.ts'
+import { pause } from '../async/waiting.ts'
+import type { ClientRequest, Pinned, RepeatedRequest } from '../calls/client-request.ts'
+import type { AttemptOptions } from '../calls/inner-options.ts'
+import { type Operations, signalsOf } from '../calls/operations.ts'
 import {
   checkOptions,
-  DEFAULT_SEND_TIMEOUT_MS,
   invalid,
   milliseconds,
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
+  sendTimeoutOf,
   timesOf,
 } from '../checks/options.ts'
 import { encodeTurn } from '../client-sessions/reorder-buffer.ts'
@@ -31,16 +32,10 @@ import type { Driver } from '../runtime/driver.ts'
 import { Backlog, type Waiting } from './backlog.ts'
 import { changed, inUsersTerms } from './errors.ts'
 import { OrderedQueue, type Slot, type Start } from './ordered-queue.ts'
+import { didNotRun, isLost, pauseBeforeNext } from './retry.ts'
 
-/** The pauses before a request goes to the same node again. A move ends them. */
-const FIRST_PAUSE_MS = 100
-const LONGEST_PAUSE_MS = { forRestart: 400, otherwise: 1000 }
-/** The errors of requests whose node went away. */
-const LOST: readonly ErrorCode[] = ['NOT_SENT', 'PEER_DOWN', 'PEER_RESTARTED', 'REJECTED']
 /** The limit for all that may wait here. A member has the same for its calls, and its publications. */
 const MAX_QUEUED_BYTES = 1024 * 1024 * 1024
-
-type Options = CallOptions & InHandler
 
 /** What the forwarder needs from its client. */
 export interface ForwardParts {
@@ -49,7 +44,7 @@ export interface ForwardParts {
   /** The present node. */
   peer(): Peer
   /** One call to it, which may fail early when its address refuses connections. */
-  call(verb: string, body: BodyValue, options: Options): Promise<BodyValue>
+  call(verb: string, body: BodyValue, options: CallOptions, inner: AttemptOptions): Promise<BodyValue>
   /** This node has answered that it closes. */
   closes(peer: Peer): void
 }
@@ -57,11 +52,13 @@ export interface ForwardParts {
 /** One request, through all its tries. */
 interface Task {
   readonly request: ClientRequest
+  /** What only a repeated request can ask for. */
+  readonly repeat: Partial<RepeatedRequest>
   readonly body: Snapshot
   readonly sizeBytes: number
   readonly startedAt: number
   readonly wholeMs: number
-  options: Options
+  options: CallOptions
   /** How many nodes may have run it. */
   runs: number
   /** The last try: where it went, and its place behind others. */
@@ -69,7 +66,7 @@ interface Task {
   name: string
   start: Start | undefined
   isDirect: boolean
-  backoff: Backoff | undefined
+  pauses: number
   /** That of a closing node. It stays the reason when no other node comes. */
   rejection: ZmqnetError | undefined
 }
@@ -124,7 +121,8 @@ export class Forwarder {
   /** Resolves with the result of the node. The first try begins before this returns, if it has its turn. */
   async ask<Result = BodyValue>(request: ClientRequest): Promise<Result> {
     const task = this.#taskOf(request)
-    const queue = request.queue === undefined ? undefined : this.#queueOf(request.queue)
+    const { waitsForRoom, afterTry, retryOn } = task.repeat
+    const queue = request.kind === 'ordered' ? this.#queueOf(request.queue) : undefined
     const slot = queue?.join(task.sizeBytes)
     this.#count(task, 1)
     let answer: BodyValue
@@ -134,24 +132,23 @@ export class Forwarder {
         answer = undefined
         try {
           if (queue && slot) answer = await this.#inTurn(task, queue, slot)
-          else answer = await (request.waitsForRoom === true ? this.#whenRoom(task) : this.#try(task))
+          else answer = await (waitsForRoom === true ? this.#whenRoom(task) : this.#try(task))
           if (queue !== undefined) queue.movedAt = this.#parts.driver.now
           if (task.isDirect || request.isPlain === true) return answer
-          request.onAnswer?.(answer)
           if (answer?.error === undefined) return answer?.result
           error = errorIn(answer.error, task)
         } catch (cause) {
           if (!(cause instanceof ZmqnetError)) throw cause
           error = task.isDirect ? cause : inUsersTerms(cause, request)
         } finally {
-          request.afterTry?.()
+          afterTry?.(answer)
         }
-        const pauseMs = this.#pauseBeforeNext(task, error, answer !== undefined)
+        const pauseMs = this.#afterFailure(task, error, answer !== undefined)
         if (pauseMs === undefined)
           throw honest(error.code === 'NOT_SENT' ? (task.rejection ?? error) : error, task.runs)
         if (slot !== undefined) queue?.again(slot)
         if (pauseMs > 0) await pause(this.#parts.driver, pauseMs, this.#change.signal, task.options.signal)
-        if (request.retryOn === undefined) task.options = this.#withTimeLeft(task, task.startedAt)
+        if (retryOn === undefined) task.options = this.#withTimeLeft(task, task.startedAt)
       }
     } finally {
       this.#count(task, -1)
@@ -162,9 +159,10 @@ export class Forwarder {
 
   /** Throws for wrong arguments, and when the client closes. */
   #taskOf(request: ClientRequest): Task {
-    const { action = `call "${request.verb}"`, options = NO_OPTIONS as Options, direct } = request
+    const { action = `call "${request.verb}"`, options = NO_OPTIONS as CallOptions, direct } = request
     checkOptions(action, options)
     if (this.#refusal !== undefined && (this.#isOver || request.isInner !== true)) throw this.#refusal(action)
+    const repeat: Task['repeat'] = request.kind === 'repeated' ? request : NO_OPTIONS
     if (mayQueue(request) && this.#queuedBytes >= MAX_QUEUED_BYTES) {
       const message = `Cannot ${action}: ${MAX_QUEUED_BYTES} bytes wait for the node; make fewer at a time`
       throw new ZmqnetError({ code: 'QUEUE_FULL', message })
@@ -173,20 +171,20 @@ export class Forwarder {
     const { now: startedAt } = this.#parts.driver
     const wholeMs =
       direct?.kind === 'send'
-        ? milliseconds('timeout', options.timeout ?? DEFAULT_SEND_TIMEOUT_MS)
+        ? milliseconds('timeout', sendTimeoutOf(options))
         : timesOf(0, options, REQUEST_RETRY_POLICY).deadlineAt
     const body = snapshotOf(action, request)
-    // A call that may run twice has the same id at each node.
-    const identified = request.isInner === true ? options : this.#parts.operations.identified(options)
     return {
       request,
+      repeat,
       body,
       sizeBytes: RECORD_BYTES + body.body.bytes.length,
       startedAt,
       wholeMs,
-      options: identified,
+      // A call that may run twice has the same id at each node.
+      options: this.#parts.operations.identified(options),
       runs: 0,
-      backoff: undefined,
+      pauses: 0,
       rejection: undefined,
       peer,
       name: peer.link.name,
@@ -202,8 +200,10 @@ export class Forwarder {
 
   #try(task: Task, start?: Start): Promise<BodyValue> {
     const { operations, call } = this.#parts
-    const { verb, direct, node, bodyFor, breaksWithNode } = task.request
-    const peer = (node && this.#peers.get(node)) ?? this.#parts.peer()
+    const { request } = task
+    const { verb, direct } = request
+    const { bodyFor, waitsForRoom = false, breaksWithNode = request.kind === 'pinned' } = task.repeat
+    const peer = (request.kind === 'pinned' && this.#peers.get(request.node)) || this.#parts.peer()
     const { name } = peer.link
     task.peer = peer
     task.name = name
@@ -212,19 +212,22 @@ export class Forwarder {
     const mayBeIt =
       direct?.to === undefined || direct.to.name === name || (direct.kind === 'send' && !isName(name))
     task.isDirect = direct !== undefined && mayBeIt
-    let options = start?.behind === undefined ? task.options : merged(task.options, { behind: start.behind })
+    let { options } = task
+    const inner = {
+      behind: start?.behind,
+      isQueued: waitsForRoom,
+      onlyAt: task.isDirect ? direct?.to?.name : undefined,
+    }
     if (direct !== undefined && task.isDirect) {
-      if (direct.to !== undefined) options = { ...options, onlyAt: direct.to.name }
-      if (direct.kind === 'call') return call(direct.verb, task.body, options)
-      const sent = operations.send(peer.name, direct.verb, task.body, options)
+      if (direct.kind === 'call') return call(direct.verb, task.body, options, inner)
+      const sent = operations.attemptSend(peer.name, direct.verb, task.body, options, inner)
       return sent.then((receipt) => (isName(peer.name) ? receipt : { ...receipt, peer: peer.link.name }))
     }
     if (direct?.kind === 'send') options = asCall(options, task.wholeMs)
     if (start !== undefined) options = withTurn(options, start)
-    if (task.request.waitsForRoom === true) options = Object.assign({ isQueued: true }, options)
     const body = direct?.to?.relay(valueIn(task.body)) ?? bodyFor?.(this.pin()) ?? task.body
-    if (node === undefined && breaksWithNode !== true) return call(verb, body, options)
-    return operations.call(peer.name, verb, body, merged(options, { whenDown: 'fail' }))
+    if (!breaksWithNode) return call(verb, body, options, inner)
+    return operations.attempt(peer.name, verb, body, merged(options, { whenDown: 'fail' }), inner)
   }
 
   /** Makes a try when its queue allows it. A publication has no deadline while those before it succeed. */
@@ -260,7 +263,7 @@ export class Forwarder {
   /** Makes a try when `enqueue` says so, with the time that is left. `enqueue` returns what withdraws it. */
   #later(task: Task, enqueue: (begin: (start?: Start) => void) => () => void): Promise<BodyValue> {
     const { driver } = this.#parts
-    const { action = '', options: given, queue } = task.request
+    const { action = '', options: given, kind } = task.request
     const { signal } = task.options
     const giveUp = (): never => {
       signalsOf(action, undefined, { ...(signal && { signal }) })
@@ -274,7 +277,7 @@ export class Forwarder {
       return await this.#try(task, start)
     }
     return new Promise((resolve, reject) => {
-      const timer = given === undefined && queue !== undefined ? undefined : new AbortController()
+      const timer = given === undefined && kind === 'ordered' ? undefined : new AbortController()
       const withdraw = enqueue((start) => {
         timer?.abort(null)
         resolve(begin(start))
@@ -300,58 +303,47 @@ export class Forwarder {
   /** When the node may never have seen a request, it is told not to wait for it. */
   #leave(task: Task, { queue, slot }: { queue: OrderedQueue; slot: Slot }, hasFailed: boolean): void {
     const start = queue.leave(slot)
-    if (queue.isEmpty) this.#queues.delete(task.request.queue as string)
+    if (queue.isEmpty) this.#queues.delete(queue.name)
     if (!hasFailed || start?.behind === undefined || task.isDirect) return
-    const options = withTurn({ behind: start.behind }, start)
-    this.#parts.operations.call(task.peer.name, SKIP_VERB, undefined, options).catch(() => {})
+    const { behind } = start
+    this.#parts.operations
+      .attempt(task.peer.name, SKIP_VERB, undefined, withTurn({}, start), { behind })
+      .catch(() => {})
   }
 
-  /** How long to wait before the next try; undefined when there is none. */
-  #pauseBeforeNext(task: Task, error: ZmqnetError, isAnswer: boolean): number | undefined {
-    const { request, options, peer, name, start } = task
-    const isClosing = isAnswer && error.code === 'CLOSED'
-    if (isClosing) this.#parts.closes(peer)
-    if (request.node !== undefined || this.#isOver || options.signal?.aborted === true) return undefined
-    const current = this.#parts.peer()
-    const hasOtherNode = current !== peer || current.link.name !== name
-    if (options.whenDown === 'fail' && error.code === 'REJECTED' && !hasOtherNode) return undefined
-    const isLost = isClosing || (!isAnswer && LOST.includes(error.code))
-    if (isLost && !didNotRun(error)) task.runs += 1
-    const mayRepeat = isLost && mayRunAgain(error, task)
-    const leftMs = this.#dueAt(task) - this.#parts.driver.now
-    if (mayRepeat && (hasOtherNode || (start?.behind !== undefined && !isClosing)))
-      return leftMs > 0 ? 0 : undefined
-    const mayPass = mayRepeat
-      ? isClosing || request.breaksWithNode === true
-      : isAnswer && error.code === 'UNKNOWN_VERB'
-    // The node holds too much for its clients, so the call waits here, as in a member (H6).
-    const isNodeFull =
-      request.waitsForRoom === true && !isAnswer && error.code === 'OVERLOADED' && didNotRun(error)
-    const waits = isNodeFull || request.retryOn?.(error) === true
-    if (!waits && !(mayPass && this.#awaitsRestart(task, error))) return undefined
-    if (error.code === 'REJECTED') task.rejection = error
-    task.backoff ??= new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS[waits ? 'otherwise' : 'forRestart'])
-    const pauseMs = hasOtherNode ? 0 : task.backoff.next()
-    return leftMs > pauseMs ? pauseMs : undefined
-  }
-
-  /** E5, where the core cannot wait: the node has answered, or the try must fail while the node is down. */
-  #awaitsRestart({ request, options, peer }: Task, { code, peer: at }: ZmqnetError): boolean {
+  /** Notes a failed try. Returns the pause before the next one; undefined when there is none. */
+  #afterFailure(task: Task, error: ZmqnetError, isAnswer: boolean): number | undefined {
+    const { peer, name } = task
+    if (isAnswer && error.code === 'CLOSED') this.#parts.closes(peer)
+    if (this.#isOver || task.options.signal?.aborted === true) return undefined
+    if (isLost(error, isAnswer) && !didNotRun(error)) task.runs += 1
     const { now } = this.#parts.driver
     const { absence, restartedAt } = peer.operations
-    if (options.whenDown === 'fail') return false
-    if (code === 'UNKNOWN_VERB')
-      return at === peer.link.name && request.queue === undefined && now < restartedAt + RETURN_MS
-    return absence?.state !== 'left' || now < absence.since + RETURN_MS
+    const current = this.#parts.peer()
+    const pauseMs = pauseBeforeNext(task.request, {
+      error,
+      isAnswer,
+      runs: task.runs,
+      pauses: task.pauses,
+      leftMs: this.#dueAt(task) - now,
+      hasOtherNode: current !== peer || current.link.name !== name,
+      isBehind: task.start?.behind !== undefined,
+      mayReturn: absence?.state !== 'left' || now < absence.since + RETURN_MS,
+      isStarting: error.peer === peer.link.name && now < restartedAt + RETURN_MS,
+    })
+    if (pauseMs) task.pauses += 1
+    if (pauseMs !== 0 && error.code === 'REJECTED') task.rejection = error
+    return pauseMs
   }
 
-  #dueAt({ request, startedAt, wholeMs }: Task): number {
-    if (request.retryOn !== undefined) return Number.POSITIVE_INFINITY
-    const queue = request.options === undefined ? this.#queues.get(request.queue ?? '') : undefined
+  #dueAt({ request, repeat, startedAt, wholeMs }: Task): number {
+    if (repeat.retryOn !== undefined) return Number.POSITIVE_INFINITY
+    const isPatient = request.kind === 'ordered' && request.options === undefined
+    const queue = isPatient ? this.#queues.get(request.queue) : undefined
     return Math.max(startedAt, queue?.movedAt ?? startedAt) + wholeMs
   }
 
-  #withTimeLeft(task: Task, since: number): Options {
+  #withTimeLeft(task: Task, since: number): CallOptions {
     const leftMs = Math.max(1, since + task.wholeMs - this.#parts.driver.now)
     return merged(
       task.options,
@@ -360,8 +352,8 @@ export class Forwarder {
   }
 }
 
-function mayQueue({ queue, waitsForRoom }: ClientRequest): boolean {
-  return queue !== undefined || waitsForRoom === true
+function mayQueue(request: ClientRequest): boolean {
+  return request.kind === 'repeated' ? request.waitsForRoom === true : request.kind === 'ordered'
 }
 
 /** For its node, the client is the caller that aborts what it has lost touch with. */
@@ -389,25 +381,15 @@ function snapshotOf(action: string, { body, direct, options }: ClientRequest): S
 }
 
 /** The options of a message that the node passes on. */
-function asCall({ timeout, ...options }: Options, wholeMs: number): Options {
+function asCall({ timeout, ...options }: CallOptions, wholeMs: number): CallOptions {
   return merged(options, {
     timeout: Math.ceil(wholeMs / (REQUEST_RETRY_POLICY.retries + 1)),
     deadline: timeout ?? wholeMs,
   })
 }
 
-function withTurn(options: Options, start: Start): Options {
+function withTurn(options: CallOptions, start: Start): CallOptions {
   return merged(options, { headers: merged(options.headers, { [TURN_HEADER]: encodeTurn(start) }) })
-}
-
-function mayRunAgain(error: ZmqnetError, { options, runs }: Task): boolean {
-  if (didNotRun(error)) return true
-  const { idempotent, retries = REQUEST_RETRY_POLICY.retries } = options
-  return error.outcome === 'unknown' && idempotent === true && runs < maxRuns(retries)
-}
-
-function didNotRun({ outcome }: ZmqnetError): boolean {
-  return outcome === 'not-sent' || outcome === 'rejected'
 }
 
 /** The last node knows nothing of what an earlier one may have run. */

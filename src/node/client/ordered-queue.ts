@@ -38,7 +38,7 @@ export interface QueueParts {
 export class OrderedQueue {
   /** When a request last succeeded. */
   movedAt = Number.NEGATIVE_INFINITY
-  readonly #name: string
+  readonly name: string
   readonly #parts: QueueParts
   readonly #waiting = new Fifo<Slot>()
   /** In the order of their numbers. */
@@ -52,7 +52,7 @@ export class OrderedQueue {
   #incarnation: Incarnation | undefined
 
   constructor(name: string, parts: QueueParts) {
-    this.#name = name
+    this.name = name
     this.#parts = parts
     this.#number = parts.counter.next
   }
@@ -128,7 +128,7 @@ export class OrderedQueue {
     const start = {
       number,
       floor,
-      queue: this.#name,
+      queue: this.name,
       behind: floor === number ? undefined : this.#incarnation,
     }
     this.#parts.counter.next += 1

@@ -68,7 +68,7 @@ export class Roaming {
     this.#members = new OtherMembers({
       driver,
       random,
-      call: (verb, signal) => operations.call(this.current.name, verb, undefined, { signal }),
+      call: (verb, signal) => operations.attempt(this.current.name, verb, undefined, { signal }),
       isNear: () => isLocal(driver.transport.describe(this.current.connection)),
       heard: (isClosing, count) => {
         this.#isClosing ||= isClosing

@@ -29,14 +29,15 @@ import type {
   StreamOptions,
 } from '../api/messages.ts'
 import { type Awaiter, mark } from '../async/awaiters.ts'
+import type { InnerOptions } from '../calls/inner-options.ts'
 import type { Operations } from '../calls/operations.ts'
 import { type InnerContext, NO_INPUT } from '../calls/streaming.ts'
 import {
   BROADCAST_RETRY_POLICY,
-  DEFAULT_SEND_TIMEOUT_MS,
   MAX_MS,
   REQUEST_RETRY_POLICY,
   type RetryPolicy,
+  sendTimeoutOf,
 } from '../checks/options.ts'
 import type { ClientSession, ClientSessions } from '../client-sessions/client-sessions.ts'
 import type { Reporter } from '../report/reporter.ts'
@@ -166,20 +167,14 @@ export class Context implements InnerContext {
   }
 
   call(verb: string, body: BodyValue, options: CallOptions & Partial<Recipient> = {}): Promise<BodyValue> {
-    const own =
-      options.input === undefined ? this.#inherited(options, REQUEST_RETRY_POLICY) : this.#bounds(options)
-    return this.#settings.operations.call(options.to, verb, body, merged(options, own))
+    const wholeMs = options.input === undefined ? wholeMsOf(options, REQUEST_RETRY_POLICY) : MAX_MS
+    return this.#settings.operations.call(verb, body, this.#bounded(options, wholeMs), this.#inner)
   }
 
   stream(verb: string, body?: BodyValue, options: StreamOptions = {}): AsyncIterableIterator<BodyValue> {
     const { streaming } = this.#settings.operations
     assert(streaming !== undefined, 'a node has its features')
-    return streaming.stream(verb, body, merged(options, this.#bounds(options)))
-  }
-
-  #bounds({ deadline = MAX_MS }: StreamOptions) {
-    const leftMs = Math.max(1, Math.min(deadline, this.remainingMs))
-    return { deadline: leftMs, handlerSignal: this.signal, servedCall: this.#call }
+    return streaming.stream(verb, body, this.#bounded(options, MAX_MS), this.#inner)
   }
 
   request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
@@ -187,15 +182,24 @@ export class Context implements InnerContext {
   }
 
   send(verb: string, body: BodyValue, options: SendOptions & Partial<Recipient> = {}): Promise<Receipt> {
-    const { to, timeout = DEFAULT_SEND_TIMEOUT_MS } = options
-    const leftMs = Math.max(1, Math.min(timeout, this.remainingMs))
-    const own = { timeout: leftMs, handlerSignal: this.signal, servedCall: this.#call }
-    return this.#settings.operations.send(to, verb, body, merged(options, own))
+    const timeout = Math.max(1, Math.min(sendTimeoutOf(options), this.remainingMs))
+    return this.#settings.operations.send(options.to, verb, body, merged(options, { timeout }), this.#inner)
   }
 
   broadcast(verb: string, body?: BodyValue, options: BroadcastOptions = {}): Promise<BroadcastResult> {
-    const own = this.#inherited(options, BROADCAST_RETRY_POLICY)
-    return this.#settings.operations.broadcast(verb, body, merged(options, own))
+    const bounded = this.#bounded(options, wholeMsOf(options, BROADCAST_RETRY_POLICY))
+    return this.#settings.operations.broadcast(verb, body, bounded, this.#inner)
+  }
+
+  /** An operation ends by the deadline of the handler. It checks the options itself, and then rejects. */
+  #bounded<O extends { readonly deadline?: number }>(options: O, defaultMs: number) {
+    return merged(options, {
+      deadline: Math.max(1, Math.min(options.deadline ?? defaultMs, this.remainingMs)),
+    })
+  }
+
+  get #inner(): InnerOptions {
+    return { handlerSignal: this.signal, servedCall: this.#call }
   }
 
   /** The same context with another verb and kind, for built-in handlers that call a handler of the user. */
@@ -243,17 +247,11 @@ export class Context implements InnerContext {
     // `fetch` rejects with the reason itself; timers and requests reject with an error whose cause it is.
     return error === signal.reason || (isError(error) && error.cause === signal.reason)
   }
+}
 
-  #inherited(options: Partial<RetryPolicy> & { readonly deadline?: number }, defaults: RetryPolicy) {
-    // The options are checked by the call itself, which rejects instead of throwing.
-    const { timeout = defaults.timeout, retries = defaults.retries } = options
-    const wholeMs = options.deadline ?? timeout * (retries + 1)
-    return {
-      deadline: Math.max(1, Math.min(wholeMs, this.remainingMs)),
-      handlerSignal: this.signal,
-      servedCall: this.#call,
-    }
-  }
+function wholeMsOf(options: Partial<RetryPolicy>, defaults: RetryPolicy): number {
+  const { timeout = defaults.timeout, retries = defaults.retries } = options
+  return timeout * (retries + 1)
 }
 
 function nothing(): void {}

@@ -56,7 +56,7 @@ export class DrainingWork {
     if (caller.name === member) return true
     const question = Awaits.encode({ member, sequence })
     return (
-      (await this.#node.operations.call(caller.name, AWAITS_VERB, question, ASK).catch(() => {})) === true
+      (await this.#node.operations.attempt(caller.name, AWAITS_VERB, question, ASK).catch(() => {})) === true
     )
   }
 

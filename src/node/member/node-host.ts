@@ -11,7 +11,7 @@ import type { NodeEvent } from '../api/events.ts'
 import type { BodyValue, Handler, HandlerContext } from '../api/messages.ts'
 import { detached } from '../async/detached.ts'
 import { pause } from '../async/waiting.ts'
-import type { Operations } from '../calls/operations.ts'
+import type { Router } from '../calls/operations.ts'
 import { STREAMS, type Streaming } from '../calls/streaming.ts'
 import { milliseconds } from '../checks/options.ts'
 import type { Closing } from '../closing.ts'
@@ -55,8 +55,10 @@ export class NodeHost implements Host {
     this.handleReserved(SKIP_VERB, () => undefined, { forClients: true })
   }
 
-  readonly call: Host['call'] = (verb, body, options) =>
-    this.#parts.operations.call(options.to, verb, body, options)
+  readonly call: Host['call'] = (verb, body, options, inner) =>
+    this.#parts.operations.call(verb, body, options, inner)
+  readonly attempt: Host['attempt'] = (peer, verb, body, options, inner) =>
+    this.#parts.operations.attempt(peer, verb, body, options, inner)
   readonly send: Host['send'] = (verb, body, options) =>
     this.#parts.operations.send(options.to, verb, body, options)
   readonly broadcast: Host['broadcast'] = (...args) => this.#parts.operations.broadcast(...args)
@@ -193,7 +195,7 @@ export class NodeHost implements Host {
     const { streaming } = this.#parts.operations
     const isGenerator =
       (handler as { [Symbol.toStringTag]?: string })[Symbol.toStringTag] === 'AsyncGeneratorFunction'
-    if (context.streamHeader !== undefined && streaming !== undefined)
+    if (context.streamHeader !== undefined && streaming?.provide !== undefined)
       return streaming.provide(handler, body, context)
     if (isGenerator) throw new Refusal('bad-body', `"${context.verb}" ${STREAMS}`)
     return handler(body, context)
@@ -208,7 +210,7 @@ export class NodeHost implements Host {
     return Math.min(self.maxBodyBytes, peers.get(peer)?.operations.maxBodyBytes ?? self.maxBodyBytes)
   }
 
-  routeCalls(call: NonNullable<Operations['callAnyone']>): void {
-    this.#parts.operations.callAnyone = call
+  routeCalls(router: Router): void {
+    this.#parts.operations.router = router
   }
 }

@@ -276,7 +276,7 @@ class MeshNode implements RunningNode {
     body: BodyValue,
     options: CallOptions & Partial<Recipient> = NO_OPTIONS,
   ): Promise<BodyValue> {
-    return this.#operations.call(options?.to, verb, body, options)
+    return this.#operations.call(verb, body, options)
   }
 
   send(

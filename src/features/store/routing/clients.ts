@@ -70,7 +70,9 @@ export function carrierOf(client: ClientHost): Carrier {
       const asked = { verb, body: packRequest(kind, request), options, isInner: true, isPlain: true }
       // A lock would run out before the client leaves a node that is only silent.
       const asking =
-        kind === 'renew' ? client.askAnswering(asked) : client.ask({ ...asked, node: client.pin() })
+        kind === 'renew'
+          ? client.askAnswering(asked)
+          : client.ask({ ...asked, kind: 'pinned', node: client.pin() })
       const answered = await asking.catch(notPassed)
       // The node has closed, and not this client.
       if (answered?.error?.code === 'CLOSED' || answered?.error?.code === 'NAME_TAKEN')

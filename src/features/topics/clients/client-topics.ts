@@ -65,7 +65,8 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
       : given
     const body = ClientPublish.encode({ topic, options, value })
     const action = `publish on "${topic}"`
-    const published = await client.ask<Published>({ verb: PUBLISH_VERB, body, action, queue: 'topics' })
+    const request = { kind: 'ordered', verb: PUBLISH_VERB, body, action, queue: 'topics' } as const
+    const published = await client.ask<Published>(request)
     if (options?.retain !== true || published.unsaved !== undefined) return published
     const why = `"${client.node}" runs a release without retained values; upgrade it`
     const message = `Cannot retain "${topic}": ${why}; it was published as an ordinary message`
@@ -77,7 +78,7 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
     const action = topic === undefined ? 'subscribe to retained values' : `read the value of "${topic}"`
     const request = { verb: RETAINED_VERB, body: topic, action, needs: 'retained values' }
     const options = { idempotent: true, ...(signal && { signal }) }
-    return (await this.#client.ask({ ...request, options })) ?? undefined
+    return (await this.#client.ask({ ...request, kind: 'repeated', options })) ?? undefined
   }
 
   async subscribe(

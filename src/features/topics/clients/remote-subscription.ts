@@ -70,7 +70,13 @@ export class RemoteSubscription {
     const action = `subscribe to "${filter}"`
     const bodyFor = (): BodyValue => this.#body(0)
     const options = { ...ASK, ...(signal && { signal }) }
-    const first = await client.ask<Items>({ verb: SUBSCRIBE_VERB, bodyFor, options, action })
+    const first = await client.ask<Items>({
+      kind: 'repeated',
+      verb: SUBSCRIBE_VERB,
+      bodyFor,
+      options,
+      action,
+    })
     this.#drains = first.drains === true
     detached(() => this.#read(first.next)).then(
       () => this.messages.close(),
@@ -88,7 +94,7 @@ export class RemoteSubscription {
   /** Resolves with whether the node has heard it. */
   tell(what: 'busy' | 'end', hasMoved = false): Promise<boolean> {
     const request = { verb: SUBSCRIBE_VERB, body: this.#body(what, hasMoved), isInner: true }
-    return this.#client.ask({ ...request, node: this.#client.pin() }).then(
+    return this.#client.ask({ ...request, kind: 'pinned', node: this.#client.pin() }).then(
       () => true,
       () => false,
     )
@@ -169,7 +175,14 @@ export class RemoteSubscription {
     const bodyFor = (): BodyValue => this.#body(next)
     const retryOn = ({ code }: ZmqnetError): boolean => !FINAL.includes(code)
     try {
-      return await client.ask<Items>({ verb: SUBSCRIBE_VERB, bodyFor, options, retryOn, isInner: true })
+      return await client.ask<Items>({
+        kind: 'repeated',
+        verb: SUBSCRIBE_VERB,
+        bodyFor,
+        options,
+        retryOn,
+        isInner: true,
+      })
     } catch (error) {
       if (signal.aborted) return undefined
       throw error

@@ -1,0 +1,76 @@
+/**
+ * Decides whether a client tries a request again, and after which pause (N4, E5, H6). It only computes:
+ * forward.ts gathers the facts, and waits.
+ */
+
+import { maxRuns } from '../../core/rpc/caller.ts'
+import type { ErrorCode, ZmqnetError } from '../../errors.ts'
+import type { CallOptions } from '../api/messages.ts'
+import type { ClientRequest } from '../calls/client-request.ts'
+import { REQUEST_RETRY_POLICY } from '../checks/options.ts'
+
+/** The pauses before a request goes to the same node again. They double, and a move ends them. */
+const FIRST_PAUSE_MS = 100
+const LONGEST_PAUSE_MS = { restart: 400, busy: 1000 }
+/** The errors of requests whose node went away. */
+const LOST: readonly ErrorCode[] = ['NOT_SENT', 'PEER_DOWN', 'PEER_RESTARTED', 'REJECTED']
+
+export interface FailedTry {
+  readonly error: ZmqnetError
+  /** Whether the error is the answer of the node, and not a failure on the way there. */
+  readonly isAnswer: boolean
+  /** How many nodes may have run the request, this one included. */
+  readonly runs: number
+  /** How often it has paused before. */
+  readonly pauses: number
+  readonly leftMs: number
+  readonly hasOtherNode: boolean
+  /** Only the incarnation that has the requests before it could take it. */
+  readonly isBehind: boolean
+  /** The node has not left, or so recently that it may come back. */
+  readonly mayReturn: boolean
+  /** The error is about a node that has just restarted, whose program may not have set its handlers yet. */
+  readonly isStarting: boolean
+}
+
+/** How long to wait before the next try; undefined when there is none. */
+export function pauseBeforeNext(request: ClientRequest, failed: FailedTry): number | undefined {
+  const reason = reasonToRepeat(request, failed)
+  if (reason === undefined) return undefined
+  const isAtOnce = reason === 'lost' || failed.hasOtherNode
+  const pauseMs = isAtOnce ? 0 : Math.min(FIRST_PAUSE_MS * 2 ** failed.pauses, LONGEST_PAUSE_MS[reason])
+  return failed.leftMs > pauseMs ? pauseMs : undefined
+}
+
+function reasonToRepeat(request: ClientRequest, failed: FailedTry): 'lost' | 'busy' | 'restart' | undefined {
+  const { error, isAnswer, hasOtherNode } = failed
+  const failsWhenDown = request.options?.whenDown === 'fail'
+  if (request.kind === 'pinned' || (failsWhenDown && error.code === 'REJECTED' && !hasOtherNode))
+    return undefined
+  const mayRepeat = isLost(error, isAnswer) && mayRunAgain(failed, request.options)
+  // The answer of a lost node is that it closes.
+  if (mayRepeat && (hasOtherNode || (failed.isBehind && !isAnswer))) return 'lost'
+  const { waitsForRoom, retryOn, breaksWithNode } = request.kind === 'repeated' ? request : {}
+  // The node holds too much for its clients, so the call waits here, as in a member.
+  const isFull = waitsForRoom === true && !isAnswer && error.code === 'OVERLOADED' && didNotRun(error)
+  if (isFull || retryOn?.(error) === true) return 'busy'
+  // The core waits for a restart itself, unless the node has answered or the try must fail while it is down.
+  const awaitsRestart = mayRepeat
+    ? (isAnswer || breaksWithNode === true) && failed.mayReturn
+    : isAnswer && error.code === 'UNKNOWN_VERB' && request.kind === 'repeated' && failed.isStarting
+  return awaitsRestart && !failsWhenDown ? 'restart' : undefined
+}
+
+/** Whether a try has failed because its node went away, or closes. */
+export function isLost({ code }: ZmqnetError, isAnswer: boolean): boolean {
+  return isAnswer ? code === 'CLOSED' : LOST.includes(code)
+}
+
+export function didNotRun({ outcome }: ZmqnetError): boolean {
+  return outcome === 'not-sent' || outcome === 'rejected'
+}
+
+function mayRunAgain({ error, runs }: FailedTry, options: CallOptions = {}): boolean {
+  const { idempotent, retries = REQUEST_RETRY_POLICY.retries } = options
+  return didNotRun(error) || (error.outcome === 'unknown' && idempotent === true && runs < maxRuns(retries))
+}
