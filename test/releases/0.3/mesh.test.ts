@@ -1,144 +1,30 @@
-/** Nodes and clients of release 0.3 and of today in one mesh, because users update a mesh node by node. */
+/** Nodes and clients of release 0.3 and of today in one mesh, and what a node of 0.3 does in its own way. */
 
 import test from 'ava'
-import { connectAsync } from 'mqtt'
-import { HANGS_MS, local, signal, temporaryFolder, until, within } from '../../support/mesh.ts'
-import { mqttOf, today } from '../../support/release.ts'
-import { skipsWithoutAedes, withRelease } from './release.ts'
+import { within } from '../../support/mesh.ts'
+import { today } from '../../support/release.ts'
+import { all, finishesMessages, mixedMesh, PARTS, testMesh } from '../shared/mesh.ts'
+import { RELEASE, skipsWithoutAedes, withRelease } from './release.ts'
 
-const BODY = { at: new Date(1e12), bytes: Buffer.from('ab'), list: [1.5, null, 'größer'] }
-const PATIENT = { wait: HANGS_MS, timeout: HANGS_MS }
-/** Together, they are more than a stream or a publisher may be ahead. */
-const PARTS = Array.from({ length: 30 }, (_, index) => Buffer.alloc(100_000, index))
-
-function offer(node) {
-  const { name } = node
-  node.handle(`${name}.echo`, (body, { headers }) => ({ body, tenant: headers.tenant }))
-  node.handle(`${name}.fail`, () => Promise.reject(Object.assign(new Error('no stock'), { code: 'E_STOCK' })))
-  node.handle(`${name}.mirror`, async function* (_, { input }) {
-    yield* input
-  })
-  node.handle(`${name}.size`, async (_, { input }) => Buffer.concat(await all(input)).length)
-  node.handle(`${name}.breaks`, async function* () {
-    yield 1
-    throw new Error('torn')
-  })
-}
-
-async function all(items, count = Number.POSITIVE_INFINITY) {
-  const list = []
-  for await (const item of items) if (list.push(item) === count) break
-  return list
-}
-
-/** The member "here" of one version, and "there" of the other. The client is like "here", but at "there". */
-async function mixedMesh(t, [own, other], { isSecure = false, store } = {}) {
-  const authority = isSecure ? own.library.Authority.create('versions') : undefined
-  const start = async ({ library }, options) => {
-    const invite = authority?.invite(options.name).line
-    const node = await library.createNode({ bind: local(0), invite, ...options })
-    t.teardown(() => node.close({ drain: 0 }))
-    offer(node)
-    return node
-  }
-  const there = await start(other, { name: 'there', seeds: [], store })
-  const seeds = [there.address]
-  const here = await start(own, { name: 'here', seeds })
-  await here.ready(HANGS_MS)
-  await there.call('here.echo', 1, PATIENT)
-  const invite = authority?.invite('guest', { client: true, allow: ['*'] }).line
-  const client = await own.library.connect('there', { seeds, invite, timeout: HANGS_MS })
-  t.teardown(() => client.close({ drain: 0 }))
-  return { here, there, client }
-}
-
-/** Runs a test in both directions. */
-function both(title, check) {
-  test.serial(`${title}: today with 0.3`, withRelease, (t, release) => check(t, [today, release]))
-  test.serial(`${title}: 0.3 with today`, withRelease, (t, release) => check(t, [release, today]))
-}
-
-async function useServices(t, user, name) {
-  const echoed = await user.call(`${name}.echo`, BODY, { ...PATIENT, headers: { tenant: 'a' }, key: 'k' })
-  t.deepEqual(echoed, { body: BODY, tenant: 'a' })
-  const large = Buffer.concat(PARTS)
-  t.true(large.equals((await user.call(`${name}.echo`, large, PATIENT)).body))
-  const failure = await t.throwsAsync(user.call(`${name}.fail`, 1, PATIENT))
-  t.like(failure, { code: 'HANDLER_FAILED', remote: { message: 'no stock', code: 'E_STOCK' } })
-  t.true(
-    large.equals(Buffer.concat(await all(user.stream(`${name}.mirror`, 1, { ...PATIENT, input: PARTS })))),
-  )
-  t.is(await user.call(`${name}.size`, 1, { ...PATIENT, input: PARTS }), large.length)
-  const torn = user.stream(`${name}.breaks`, 1, PATIENT)
-  t.is((await torn.next()).value, 1)
-  await t.throwsAsync(torn.next(), { code: 'HANDLER_FAILED', message: /torn/ })
-}
-
-for (const isSecure of [false, true]) {
-  both(`calls, streams and uploads in a ${isSecure ? 'secure' : 'plain'} mesh`, async (t, versions) => {
-    const { here, client } = await mixedMesh(t, versions, { isSecure })
-    await useServices(t, here, 'there')
-    // Through its node, and at it.
-    for (const name of ['here', 'there']) await useServices(t, client, name)
-    t.is((await here.send('there.echo', 1, { to: 'there' })).outcome, 'delivered')
-    t.like(await here.broadcast('there.echo', 1), { ok: true, expected: 1 })
-  })
-}
+testMesh(RELEASE, { skipsMqtt: skipsWithoutAedes })
 
 test.serial(
   'at a node of 0.3, a client finishes its messages when it closes',
   withRelease,
   async (t, release) => {
-    const { there, client } = await mixedMesh(t, [today, release])
+    const { there, client } = await mixedMesh(t, { versions: [today, release] })
     t.is((await client.send('there.echo', 1, { to: 'there' })).peer, 'there')
     const refused = client.send('here.echo', 1, { to: 'here' })
     await t.throwsAsync(refused, { message: /"there" runs a release without passing on messages of clients/ })
-    const [begun, go, handled] = [signal(), signal(), []]
-    await client.subscribe('idle', () => {})
-    await client.subscribe('rows', async (row) => {
-      begun.resolve()
-      await go.promise
-      handled.push(row)
-    })
-    await Promise.all([1, 2, 3].map((row) => there.publish('rows', row)))
-    await begun.promise
-    const closed = client.close({ drain: 2 * HANGS_MS })
-    go.resolve()
-    await within(HANGS_MS, closed, 'the close')
-    t.deepEqual(handled, [1, 2, 3])
+    await finishesMessages(t, client, there)
   },
 )
-
-both('a burst on a topic arrives whole and in order, and then as history', async (t, versions) => {
-  const { here, there, client } = await mixedMesh(t, versions)
-  for (const [topic, publisher] of Object.entries({ member: here, client })) {
-    const readers = [here, there, client]
-    const subscriptions = await Promise.all(readers.map((each) => each.subscribe(`${topic}/#`)))
-    const reading = Promise.all(subscriptions.map((each) => all(each, PARTS.length)))
-    for (const part of PARTS) await publisher.publish(`${topic}/a`, part, { whenSlow: 'wait' })
-    for (const messages of await reading)
-      t.deepEqual(
-        messages.map(({ value, seq }) => [seq, value[0], value.length]),
-        PARTS.map((part, index) => [index + 1, index, part.length]),
-      )
-    await publisher.publish(`${topic}/a`, BODY, { headers: { tenant: 'a' }, until: 'all' })
-    for (const reader of readers) {
-      const history = []
-      await reader.subscribe(`${topic}/+`, (value, about) => history.push({ value, ...about }), {
-        history: 1,
-      })
-      // A subscription may begin a round trip early.
-      const last = await until(() => history.find(({ seq }) => seq > PARTS.length), 'the history')
-      t.like(last, { value: BODY, seq: PARTS.length + 1, headers: { tenant: 'a' } })
-    }
-  }
-})
 
 test.serial(
   'a publisher of 0.3 does not wait for an iterator that nobody reads',
   withRelease,
   async (t, release) => {
-    const { here, there } = await mixedMesh(t, [today, release])
+    const { here, there } = await mixedMesh(t, { versions: [today, release] })
     const messages = await here.subscribe('pictures')
     const burst = async () => {
       for (const part of PARTS) await there.publish('pictures', part)
@@ -148,111 +34,3 @@ test.serial(
     t.is((await all(messages, PARTS.length)).at(-1).seq, PARTS.length)
   },
 )
-
-both('retained values are read, replaced, cleared and handed over, and a will comes', async (t, versions) => {
-  const { here, there, client } = await mixedMesh(t, versions)
-  const users = [here, there, client]
-  for (const [turn, writer] of users.entries()) {
-    await writer.publish('lamp', { ...BODY, turn }, { retain: true, until: 'all' })
-    for (const reader of users) {
-      t.deepEqual(await reader.retained('lamp'), { ...BODY, turn })
-      const [first] = await all(await reader.subscribe('lamp', { retained: true }), 1)
-      t.like(first, { value: { turn }, replayed: true })
-    }
-  }
-  await here.publish('lamp', undefined, { retain: true, until: 'all' })
-  for (const reader of users) t.is(await reader.retained('lamp'), undefined)
-  await here.publish('door', 'open', { retain: true })
-  await here.will('status', 'offline')
-  const wills = all(await client.subscribe('status'), 1)
-  await here.close({ drain: HANGS_MS })
-  t.like(await wills, [{ value: 'offline', from: 'here' }])
-  t.is(await there.retained('door'), 'open')
-})
-
-both('the store and its locks', async (t, versions) => {
-  const { here, there, client } = await mixedMesh(t, versions, { store: { dir: temporaryFolder(t) } })
-  for (const [key, { store }] of Object.entries({ member: here, client })) {
-    const watch = store.watch(key, { deadline: HANGS_MS })
-    t.like((await watch.next()).value, { reset: true })
-    const { revision } = await store.put(key, BODY)
-    t.deepEqual(await there.store.get(key), { value: BODY, revision })
-    t.like(await store.list(key), { entries: [{ key, value: BODY, revision }], more: false })
-    t.like(await store.transaction({ if: { [key]: null }, put: { [key]: 1 } }), { ok: false })
-    t.like(await store.transaction({ if: { [key]: revision }, delete: [key] }), { ok: true })
-    t.like(await all(watch, 2), [{ changes: [{ key, value: BODY }] }, { changes: [{ key, deleted: true }] }])
-  }
-  const tokens = []
-  // Without the lock, they would read the same count.
-  const count = ({ store }) =>
-    store.lock('counter', async (lock) => {
-      tokens.push(lock.token)
-      await store.put('count', ((await store.get('count'))?.value ?? 0) + 1, { lock })
-    })
-  await Promise.all([here, there, client, here, there, client].map(count))
-  t.like(await client.store.get('count'), { value: 6 })
-  t.true(tokens.every((token, index) => index === 0 || token > tokens[index - 1]))
-  t.deepEqual(
-    await all(here.store.export()).then(withoutHead),
-    await all(there.store.export()).then(withoutHead),
-  )
-})
-
-/** The first line has the time. */
-const withoutHead = (lines) => lines.slice(1)
-
-both('a node that closes finishes the calls and messages that it has accepted', async (t, versions) => {
-  const { here, there } = await mixedMesh(t, versions)
-  const gate = signal()
-  const log = []
-  const work = async (value) => {
-    log.push('begun')
-    await gate.promise
-    return await there.call('here.echo', value, PATIENT).then(({ body }) => log.push(body) && body)
-  }
-  there.handle('work', work)
-  await there.subscribe('work', work)
-  const reply = here.call('work', 'call', PATIENT)
-  await here.publish('work', 'message')
-  await until(() => log.length === 2, 'both have begun')
-  const closed = there.close({ drain: HANGS_MS })
-  gate.resolve()
-  await closed
-  t.deepEqual(log.slice(2).sort(), ['call', 'message'])
-  t.is(await reply, 'call')
-})
-
-both('MQTT devices at endpoints of both versions', async (t, versions) => {
-  if (skipsWithoutAedes(t)) return
-  const { here, there, client } = await mixedMesh(t, versions)
-  const [near, far] = await Promise.all(
-    [here, there].map((node, index) => mqttOf(versions[index]).serveMqtt(node, { port: 0 })),
-  )
-  const device = async ({ urls }, options) => {
-    const connected = await connectAsync(urls[0], { reconnectPeriod: 0, ...options })
-    t.teardown(() => connected.end(true))
-    return connected
-  }
-  const lamp = await device(near, { clientId: 'lamp', will: { topic: 'home/will', payload: 'gone', qos: 1 } })
-  await lamp.publishAsync('home/lamp', 'ON', { qos: 1, retain: true })
-  t.is(await client.retained('home/lamp', { as: 'text' }), 'ON')
-  const panel = await device(far, { clientId: 'panel' })
-  const heard = []
-  panel.on('message', (topic, payload, { retain, qos }) => heard.push(`${topic} ${payload} ${retain} ${qos}`))
-  await panel.subscribeAsync('home/#', { qos: 2 })
-  await until(() => heard.length === 1, 'the retained value')
-  await lamp.publishAsync('home/switch', 'pressed', { qos: 2 })
-  await until(() => heard.length === 2, 'the message of the device')
-  await here.publish('home/rule', { on: true })
-  await until(() => heard.length === 3, 'the message of the program')
-  lamp.stream.destroy()
-  await until(() => heard.length === 4, 'the will')
-  t.deepEqual(heard, [
-    'home/lamp ON true 1',
-    'home/switch pressed false 2',
-    'home/rule {"on":true} false 1',
-    'home/will gone false 1',
-  ])
-  await device(near, { clientId: 'panel' })
-  await until(() => !panel.connected, 'one client id has one connection')
-})

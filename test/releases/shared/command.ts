@@ -1,0 +1,135 @@
+/**
+ * Scripts written against the command of a release keep working: today's shows all that it showed.
+ * `doctor` is not run, because it searches the local network.
+ */
+
+import test from 'ava'
+import { freePorts, local, peersOf } from '../../support/mesh.ts'
+import { hasEvent, Project, today } from '../../support/release.ts'
+import { assertKept, keysIn } from '../../support/release-output.ts'
+import type { Release } from './release.ts'
+
+/** Those of 0.3. */
+const COMMANDS = [
+  ...'serve handle send call services subscribe publish retained lock ping status doctor forget bench'.split(
+    ' ',
+  ),
+  ...'get put delete list watch export import'.split(' ').map((action) => `store ${action}`),
+  ...'authority invite revoke list migrate'.split(' ').map((action) => `keys ${action}`),
+  ...['mqtt add-user', 'mqtt remove-user'],
+]
+/** What 0.3 added or changed. The tests of 0.2 have the other commands. */
+const JSON_LINES = [
+  'call -n alpha count',
+  'call -n alpha fail',
+  'publish -n alpha site/door open --retain --until all',
+  'retained -n alpha site/door',
+  'retained -n alpha site/nothing',
+  'subscribe -n alpha site/# --retained -c 1',
+  'store put flags/beta true',
+  'store get flags/beta',
+  'store get nothing',
+  'store list flags/',
+  'store watch flags/ -c 1',
+  'store export backup.jsonl',
+  'store delete flags/beta',
+  'store import backup.jsonl',
+  'status -n alpha',
+  'keys authority --network plant',
+  'keys invite bravo',
+  'keys list',
+]
+const APP = `export default (node) => {
+  node.handle('greet', (name) => ({ hello: name }))
+  node.handle('count', async function* () { yield 1; yield 2 })
+  node.handle('fail', () => { throw Object.assign(new Error('no stock'), { code: 'E_STOCK' }) })
+}`
+export const TOKEN = 'a-token-that-is-long-enough'
+
+/** What a release has beyond 0.3. */
+interface Additions {
+  readonly commands?: readonly string[]
+  /** They run with `--json`, after the others. */
+  readonly lines?: readonly string[]
+  /** What these lines and `serveFlags` read. */
+  readonly files?: Readonly<Record<string, string>>
+  readonly serveFlags?: readonly string[]
+  /** What else its HTTP server shows. */
+  readonly routesAt?: (address: string) => Promise<string[]>
+}
+
+async function flagsOf(t, { command }, { commands = [] }: Additions) {
+  const project = new Project(t)
+  const flags = []
+  for (const name of [...COMMANDS, ...commands]) {
+    const help = await project.run([command, ...name.split(' '), '--help'])
+    for (const [, short = '', long] of help.matchAll(/^ +(-\w, )?(--[\w-]+)/gm))
+      flags.push(`${name} ${long}`, `${name} ${short}${long}`)
+  }
+  return flags
+}
+
+/** The status and type of each route, the names of the metrics, and the answers of calls. */
+async function routesAt(address) {
+  const shown = []
+  const ask = async (title, path, options) => {
+    const answer = await fetch(`http://${address}${path}`, options)
+    shown.push(`${title} ${answer.status} ${answer.headers.get('content-type')}`)
+    return await answer.text()
+  }
+  for (const path of ['/', '/livez', '/readyz', '/readyz?peers=9', '/metrics', '/mesh.json', '/nothing'])
+    shown.push(...((await ask(path, path)).match(/^# TYPE zmqnet_.*/gm) ?? []))
+  const post = (title, verb, headers = { authorization: `Bearer ${TOKEN}` }) =>
+    ask(title, `/call/${verb}`, {
+      method: 'POST',
+      body: '"you"',
+      headers: { 'content-type': 'application/json', ...headers },
+    })
+  const events = { authorization: `Bearer ${TOKEN}`, accept: 'text/event-stream' }
+  const bodies = [await post('call', 'greet?key=a&deadline=1m'), await post('stream', 'count', events)]
+  const failures = [await post('failure', 'fail'), await post('no token', 'greet', {})]
+  return [...shown, ...bodies.map((body) => JSON.stringify(body)), ...keysIn(failures[0], 'failure')]
+}
+
+async function outputOf(t, { command }, additions: Additions) {
+  const { lines = [], files = {}, serveFlags = [] } = additions
+  const project = new Project(t)
+  project.write('peers.json', await peersOf(['alpha']))
+  for (const [name, text] of Object.entries({ 'app.mjs': APP, ...files })) project.write(name, text)
+  const http = local((await freePorts(1))[0])
+  const env = { ZMQNET_HTTP_TOKEN: TOKEN, ZMQNET_STATE_DIR: project.folder }
+  const start = (line) => project.start([command, ...line.split(' '), '--json'], env)
+  const flags = ['--http-call greet --http-call count --http-call fail', ...serveFlags].join(' ')
+  const alpha = start(
+    `serve -n alpha --load app.mjs --store data --keep-for # --persist --http ${http} ${flags}`,
+  )
+  await alpha.until(hasEvent('listening'), 'start')
+  const shown = []
+  for (const line of [...JSON_LINES, ...lines]) {
+    const { code, out } = await start(line).ended()
+    const title = `${line}, exit code ${code}`
+    // What has happened to the node so far depends on the moment.
+    const keys = out === '' ? [] : keysIn(out, title).filter((key) => !/\.(rttMs|events\[|recent)/.test(key))
+    shown.push(title, ...keys)
+  }
+  const locked = project.start([command, 'lock', 'job', '--', process.execPath, '-e', 'process.exit(7)'], env)
+  shown.push(`lock, exit code ${(await locked.ended()).code}`, ...(await routesAt(http)))
+  shown.push(...((await additions.routesAt?.(http)) ?? []))
+  alpha.kill('SIGTERM')
+  return [...shown, `serve, exit code ${(await alpha.ended()).code}`]
+}
+
+export function testCommand({ name, withRelease, recorded }: Release, additions: Additions = {}): void {
+  /** Asserts that today's command shows each line that was recorded of the release. */
+  const compare = (file, observe) => async (t, release) => {
+    const record = async () => `${[...new Set(await observe(t, release, additions))].join('\n')}\n`
+    const before = await recorded(file, record)
+    assertKept(t, before.trimEnd().split('\n'), await observe(t, today, additions))
+  }
+  test.serial(`each command has the flags of ${name}`, withRelease, compare('flags.txt', flagsOf))
+  test.serial(
+    `the JSON keys, exit codes, routes and metrics of ${name} are there`,
+    withRelease,
+    compare('output.txt', outputOf),
+  )
+}
