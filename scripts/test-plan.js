@@ -56,6 +56,7 @@ export const LONG = [
   'readme.',
   ...filesOf('releases/0.2', 'command programs'),
   ...filesOf('releases/0.3', 'command programs'),
+  'releases/0.4/',
   ...filesOf('sim/scenarios', 'scenarios seeds'),
   ...filesOf('store-proof', 'real simulated'),
   'transport/process.',

@@ -39,10 +39,11 @@ const JSON_LINES = [
   'keys invite bravo',
   'keys list',
 ]
-const APP = `export default (node) => {
+const appWith = (setUp) => `export default async (node) => {
   node.handle('greet', (name) => ({ hello: name }))
   node.handle('count', async function* () { yield 1; yield 2 })
   node.handle('fail', () => { throw Object.assign(new Error('no stock'), { code: 'E_STOCK' }) })
+  ${setUp}
 }`
 export const TOKEN = 'a-token-that-is-long-enough'
 
@@ -51,8 +52,10 @@ interface Additions {
   readonly commands?: readonly string[]
   /** They run with `--json`, after the others. */
   readonly lines?: readonly string[]
-  /** What these lines and `serveFlags` read. */
+  /** What these lines read. */
   readonly files?: Readonly<Record<string, string>>
+  /** Code for the module that `serve` loads. It has `node`. */
+  readonly setUp?: string
   readonly serveFlags?: readonly string[]
   /** What else its HTTP server shows. */
   readonly routesAt?: (address: string) => Promise<string[]>
@@ -92,10 +95,11 @@ async function routesAt(address) {
 }
 
 async function outputOf(t, { command }, additions: Additions) {
-  const { lines = [], files = {}, serveFlags = [] } = additions
+  const { lines = [], files = {}, setUp = '', serveFlags = [] } = additions
   const project = new Project(t)
   project.write('peers.json', await peersOf(['alpha']))
-  for (const [name, text] of Object.entries({ 'app.mjs': APP, ...files })) project.write(name, text)
+  for (const [name, text] of Object.entries({ 'app.mjs': appWith(setUp), ...files }))
+    project.write(name, text)
   const http = local((await freePorts(1))[0])
   const env = { ZMQNET_HTTP_TOKEN: TOKEN, ZMQNET_STATE_DIR: project.folder }
   const start = (line) => project.start([command, ...line.split(' '), '--json'], env)

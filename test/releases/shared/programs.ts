@@ -3,12 +3,12 @@
  * examples that 0.2 had already.
  */
 
-import { cpSync, readFileSync } from 'node:fs'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import test from 'ava'
 import { connectAsync } from 'mqtt'
-import { HANGS_MS, local, peersOf, until } from '../../support/mesh.ts'
+import { HANGS_MS, local, peersOf, temporaryFolder, until } from '../../support/mesh.ts'
 import { Project } from '../../support/release.ts'
 import { blocksOf, checkTypes } from '../../support/release-types.ts'
 import type { Release } from './release.ts'
@@ -138,12 +138,23 @@ async function runsHome(t, release) {
   await stops(t, hub)
 }
 
-export function testPrograms({ name, withRelease }: Release): void {
+/** A copy of the release whose manual has one more page, which declares these globals. */
+function withGlobals(t, release, globals) {
+  if (globals.length === 0) return release
+  const folder = temporaryFolder(t)
+  cpSync(release.folder, folder, { recursive: true })
+  const code = `declare global { ${globals.map((each) => `const ${each}: any`).join('; ')} }`
+  writeFileSync(join(folder, 'docs/globals.md'), ['```ts', code, '```'].join('\n'))
+  return { folder }
+}
+
+/** `globals` are names that the code of its manual gets from another program, such as a test runner. */
+export function testPrograms({ name, withRelease }: Release, globals: readonly string[] = []): void {
   test.serial(`require and import give all that ${name} exported`, hasExports)
   test.serial(
     `the types of ${name} have lost nothing, and the code of its manual compiles`,
     withRelease,
-    (t, release) => checkTypes(t, release, ENTRIES),
+    (t, release) => checkTypes(t, withGlobals(t, release, globals), ENTRIES),
   )
   test.serial(`the programs in the manual of ${name} print what their comments say`, withRelease, runsManual)
   test(`the examples of ${name} for the store run unchanged`, withRelease, runsStoreExamples)
