@@ -239,7 +239,7 @@ async function joinsDevices(t, pair) {
   await until(() => !panel.connected, 'one client id has one connection')
 }
 
-/** Runs a test in both directions. `sockets` are those of the first and of the second version in its title. */
+/** Runs a test in both directions. `sockets` are those of the first and the second version in its title. */
 export function bothWays({ name, withRelease }: Release, sockets?: Pair['sockets']) {
   const kinds = sockets ? ` (sockets: ${sockets.join(' with ')})` : ''
   return (title: string, check: Check): void => {

@@ -19,11 +19,14 @@ const require = createRequire(import.meta.url)
 const ENTRIES = {
   zmqnet: [
     'index',
-    'Authority ZmqnetError browse connect createNode formatDuration keyPathFor loadPeers newKeyPair parseDuration readKeyFile writeKeyFile',
+    'Authority ZmqnetError browse connect createNode formatDuration keyPathFor loadPeers newKeyPair ' +
+      'parseDuration readKeyFile writeKeyFile',
   ],
   'zmqnet/sim': [
     'sim/index',
-    'CALM CHECKERS SCENARIOS Workload allAlive describeVerdict forEachSeed judge linksAreFifo nothingRemains outcomesAreHonest planFaults randomFor runScenario runsOnce settlesOnceInTime simulate staysBounded talliesAddUp unleash',
+    'CALM CHECKERS SCENARIOS Workload allAlive describeVerdict forEachSeed judge linksAreFifo ' +
+      'nothingRemains outcomesAreHonest planFaults randomFor runScenario runsOnce settlesOnceInTime ' +
+      'simulate staysBounded talliesAddUp unleash',
   ],
   'zmqnet/yjs': ['integrations/yjs/provider', 'ZmqnetProvider'],
   'zmqnet/socket.io': ['integrations/socket.io/adapter', 'createAdapter'],
