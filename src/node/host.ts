@@ -18,6 +18,7 @@ import type { FeatureKey } from './checks/card-keys.ts'
 import type { ClosingPart } from './closing.ts'
 import type { Meter } from './report/meter.ts'
 
+export { cannot } from '../base/wording.ts'
 export { KnownNames } from '../config/mistakes.ts'
 export { CLOSING } from '../core/membership/card.ts'
 export { maxRuns } from '../core/rpc/caller.ts'

@@ -4,6 +4,7 @@
  */
 
 import { merged } from '../../base/merged.ts'
+import { workLimitOf } from '../../base/peer-texts.ts'
 import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import { closedError, type Host, wasInterrupted } from '../../node/host.ts'
@@ -236,7 +237,7 @@ export class Dispatcher {
       (code === 'HANDLER_FAILED' || code === 'TIMEOUT') && job.inner.stream?.isInputBroken !== true
     if (isAtFault) this.pool.failed(now, tried)
     const isFull = code === 'OVERLOADED' || code === 'QUEUE_FULL'
-    if (isFull) provider.refusal = /Its unfinished work .*/.exec(error.message)?.[0]
+    if (isFull) provider.refusal = workLimitOf(error)
     // It would have taken at least so long.
     if (code === 'TIMEOUT' || code === 'EXPIRED') this.pool.measure(now, tried)
     const isInterrupted = code === 'HANDLER_FAILED' && wasInterrupted(error.remote)

@@ -4,13 +4,13 @@
 
 import { isError } from '../../base/realm.ts'
 import { foldName } from '../../base/text.ts'
-import { type ErrorCode, ZmqnetError } from '../../errors.ts'
+import { amended, cannot } from '../../base/wording.ts'
+import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import {
   checkOptions,
   type Host,
   type InnerOptions,
-  invalid,
   maxRuns,
   milliseconds,
   REQUEST_RETRY_POLICY,
@@ -82,7 +82,7 @@ export class Job implements InLine<Job> {
     checkOptions(action, options)
     const { to, key, where, headers, wait = DEFAULT_WAIT_MS } = options
     if (key !== undefined && !['string', 'number', 'bigint'].includes(typeof key))
-      throw invalid(`Cannot ${action}: "key" is a text or a number, not ${key === null ? key : typeof key}`)
+      throw cannot(action, `"key" is a text or a number, not ${key === null ? key : typeof key}`)
     if (where !== undefined) checkWhere(action, where)
     const { deadlineAt, retries } = timesOf(now, options, REQUEST_RETRY_POLICY)
     // 0.2 looked at it only when the call had to wait.
@@ -90,7 +90,7 @@ export class Job implements InLine<Job> {
     try {
       this.snapshot = new Snapshot(body)
     } catch (cause) {
-      throw invalid(`Cannot ${action}: ${isError(cause) ? cause.message : String(cause)}`, cause)
+      throw cannot(action, isError(cause) ? cause.message : String(cause), { cause })
     }
     this.verb = verb
     this.options = typeof headers === 'object' ? { ...options, headers: { ...headers } } : { ...options }
@@ -148,14 +148,8 @@ export class Job implements InLine<Job> {
 
   /** It ends without another try. */
   refuse(code: ErrorCode, why: string, cause?: unknown): void {
-    this.fail(
-      () =>
-        new ZmqnetError({
-          code,
-          message: `Cannot ${this.inner.stream?.wantsItems ? 'stream' : 'call'} "${this.verb}": ${why}`,
-          cause,
-        }),
-    )
+    const action = `${this.inner.stream?.wantsItems ? 'stream' : 'call'} "${this.verb}"`
+    this.fail(() => cannot(action, why, { code, cause }))
   }
 }
 
@@ -169,14 +163,6 @@ export interface JobRequest {
 /** An earlier try may have run, whatever became of the last one. */
 function inDoubt(error: ZmqnetError, lost: readonly string[]): ZmqnetError {
   if (error.outcome === 'handled') return error
-  const { code, peer } = error
-  const message = `${error.message}; an earlier attempt may have run: ${lost.join(', ')}`
-  return new ZmqnetError({
-    code,
-    ...(peer && { peer }),
-    message,
-    outcome: 'unknown',
-    safeToRetry: true,
-    cause: error,
-  })
+  const addition = `; an earlier attempt may have run: ${lost.join(', ')}`
+  return amended(error, addition, { outcome: 'unknown', safeToRetry: true, cause: error })
 }

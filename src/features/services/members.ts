@@ -4,7 +4,7 @@
 
 import type { PeerView } from '../../node/api/views.ts'
 import type { Host } from '../../node/host.ts'
-import { CLOSING, invalid, MEMBER_CHANGES } from '../../node/host.ts'
+import { CLOSING, cannot, MEMBER_CHANGES } from '../../node/host.ts'
 
 export class Members {
   readonly #host: Host
@@ -63,7 +63,7 @@ export type Labels = Readonly<Record<string, string>>
 export function checkWhere(action: string, where: Labels): void {
   const isMap = typeof where === 'object' && where !== null && !(Symbol.iterator in where)
   if (isMap && Object.values(where).every((each) => typeof each === 'string')) return
-  throw invalid(`Cannot ${action}: "where" has a text for each label, such as { zone: "a" }`)
+  throw cannot(action, '"where" has a text for each label, such as { zone: "a" }')
 }
 
 export function hasLabels(labels: Labels, where: Labels): boolean {

@@ -3,7 +3,9 @@
  * node, also when the client moves on because the node closes.
  */
 
+import { lacksVerb } from '../../base/peer-texts.ts'
 import { isBytes } from '../../base/realm.ts'
+import { reword } from '../../base/wording.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import { type ClientHost, decodeBody, FRAMES_VERB, type Pinned, STREAM_VERB } from '../../node/host.ts'
@@ -59,10 +61,10 @@ export class ClientStreams implements Carrier {
       return await client.ask({ ...request, kind: 'repeated', breaksWithNode: true, waitsForRoom: true })
     } catch (cause) {
       const error = cause as ZmqnetError
-      if (!isOfRelease02(error)) throw error
+      // Only a node of 0.2 lacks the verb.
+      if (!lacksVerb(error, STREAM_VERB)) throw error
       if (input === undefined) return this.#callOnce(order, opened)
-      error.message = `Cannot ${action}: uploads need a node of 0.3 or later`
-      throw error
+      throw reword(error, { action, reason: 'uploads need a node of 0.3 or later' })
     }
   }
 
@@ -74,11 +76,6 @@ export class ClientStreams implements Carrier {
       signal,
     })
   }
-}
-
-/** Later nodes have the verb, and allow it to every client. */
-function isOfRelease02({ code, message }: ZmqnetError): boolean {
-  return (code === 'UNKNOWN_VERB' || code === 'NOT_ALLOWED') && message.includes(`"${STREAM_VERB}"`)
 }
 
 /** The frames between a client and one node. One request in each direction is open at a time. */

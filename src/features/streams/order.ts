@@ -6,10 +6,10 @@ import type { Readable } from 'node:stream'
 import { isBytes, isError } from '../../base/realm.ts'
 import type { BodyValue, StreamOptions } from '../../node/api/messages.ts'
 import {
+  cannot,
   checkOptions,
   checkVerb,
   type InnerOptions,
-  invalid,
   KnownNames,
   MAX_MS,
   milliseconds,
@@ -84,7 +84,7 @@ function snapshotOf(action: string, body: BodyValue): Snapshot {
   try {
     return new Snapshot(body)
   } catch (cause) {
-    throw invalid(`Cannot ${action}: ${isError(cause) ? cause.message : String(cause)}`, cause)
+    throw cannot(action, isError(cause) ? cause.message : String(cause), { cause })
   }
 }
 
@@ -97,7 +97,7 @@ function sourceOf(action: string, input: unknown): Source | undefined {
     input === null ||
     !(Symbol.iterator in input || Symbol.asyncIterator in input)
   )
-    throw invalid(`Cannot ${action}: "input" is a Readable or another iterable, not ${String(input)}`)
+    throw cannot(action, `"input" is a Readable or another iterable, not ${String(input)}`)
   // A Readable that fails before it is read would end the process. Its iterator still throws the error.
   if ('pipe' in input && 'on' in input && typeof input.on === 'function') input.on('error', () => {})
   return isRequest(input) ? bodyOf(input) : (input as Source)

@@ -5,9 +5,9 @@
  */
 
 import { isError } from '../../base/realm.ts'
-import { type ErrorCode, ZmqnetError } from '../../errors.ts'
+import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
-import { DONE, destroy, listenTo, PullIterator } from '../../node/host.ts'
+import { cannot, DONE, destroy, listenTo, PullIterator } from '../../node/host.ts'
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import { Inlet } from './inlet.ts'
 import type { StreamRequest } from './order.ts'
@@ -234,10 +234,9 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
   #errorOf({ code, why, cause }: Fault, isUnsent = false): ZmqnetError {
     const { action, route } = this.#order
     const peer = this.#provider?.name ?? route.to
-    return new ZmqnetError({
+    return cannot(peer === undefined ? action : `${action} on "${peer}"`, why, {
       code: isUnsent && code === 'TIMEOUT' ? 'NOT_SENT' : code,
       outcome: isUnsent ? 'not-sent' : code === 'HANDLER_FAILED' ? 'handled' : 'unknown',
-      message: `Cannot ${action}${peer === undefined ? '' : ` on "${peer}"`}: ${why}`,
       ...(peer !== undefined && { peer }),
       cause,
     })

@@ -7,6 +7,7 @@ import type { Incarnation } from '../../base/ids.ts'
 import { merged } from '../../base/merged.ts'
 import { isError } from '../../base/realm.ts'
 import { foldName } from '../../base/text.ts'
+import { cannot } from '../../base/wording.ts'
 import type { Broadcast } from '../../core/broadcast.ts'
 import { startBroadcast } from '../../core/broadcasts.ts'
 import type { CoreEvent } from '../../core/core.ts'
@@ -42,7 +43,6 @@ import {
   CALL_OPTIONS,
   checkOptions,
   checkVerb,
-  invalid,
   type Named,
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
@@ -246,7 +246,7 @@ export class Operations {
       const { peer } = ticket
       this.#checkRefusal(ticket, inner)
       if (typeof peer !== 'string')
-        throw invalid(`Cannot ${ticket}: name the peer with the option "to", such as { to: "bravo" }`)
+        throw cannot(ticket, 'name the peer with the option "to", such as { to: "bravo" }')
       const { operations } =
         core.peers.get(peer) || (foldName(peer) === this.#self && core.loopback) || this.#peer(ticket, peer)
       ticket.fill(now, value, options, Math.min(core.self.maxBodyBytes, operations.maxBodyBytes))
@@ -306,9 +306,7 @@ export class Operations {
       const { until = 'all', to } = options
       if (to !== undefined) this.#checkRecipients(verb, to)
       if (until !== 'all' && until !== 'majority' && !(Number.isInteger(until) && until >= 1))
-        throw invalid(
-          `Cannot ${ticket}: "until" is all, majority or a number from 1 on, not ${String(until)}`,
-        )
+        throw cannot(ticket, `"until" is all, majority or a number from 1 on, not ${String(until)}`)
       const signals = signalsOf(ticket, undefined, options, inner)
       const onOver = (at: number, result: Broadcast): void => {
         const { aborted } = ticket
@@ -338,7 +336,7 @@ export class Operations {
 
   #checkRecipients(verb: string, to: readonly string[]): void {
     if (!Array.isArray(to))
-      throw invalid(`Cannot broadcast "${verb}": "to" is an array of names, not ${String(to)}`)
+      throw cannot(`broadcast "${verb}"`, `"to" is an array of names, not ${String(to)}`)
     for (const name of to) this.#peer(`broadcast "${verb}" to "${name}"`, name)
   }
 
@@ -350,13 +348,13 @@ export class Operations {
     let why = `there is no such peer; the peers are ${names}`
     if (names === '') why = 'this node knows no peers yet; await ready() first'
     if (name === this.#self) why = 'a broadcast goes to others'
-    throw invalid(`Cannot ${action}: ${why}`)
+    throw cannot(action, why)
   }
 }
 
 /** The error of an action at a node or client that closes. */
 export function closedError(action: string, name: string): ZmqnetError {
-  return new ZmqnetError({ code: 'CLOSED', message: `Cannot ${action}: "${name}" is closing or closed` })
+  return cannot(action, `"${name}" is closing or closed`, { code: 'CLOSED' })
 }
 
 /** Tells the caller how far a body has come. A listener that throws harms nobody. */
@@ -425,8 +423,8 @@ function abortedError(action: Named, peer: string | undefined, { wasSent, reason
   const where = peer === undefined ? {} : { peer }
   const fate = wasSent ? ({ outcome: 'unknown', safeToRetry: false } as const) : {}
   const when = wasSent ? 'when it was on its way' : 'before it was sent'
-  const message = `Cannot ${action}: the caller aborted it ${when}`
-  return new ZmqnetError({ code: 'ABORTED', message, ...where, ...fate, cause: reason })
+  const details = { code: 'ABORTED', ...where, ...fate, cause: reason } as const
+  return cannot(action, `the caller aborted it ${when}`, details)
 }
 
 /** One operation of the user: the order for the core, and the promise that gets its outcome. */
@@ -480,12 +478,12 @@ class Ticket implements OutgoingRequest {
       this.body = isUsersVerb(this.verb) ? encodeCopy(value) : encodeBody(value)
       if (options.headers !== undefined) this.headers = encodeHeaders(options.headers)
     } catch (cause) {
-      throw invalid(`Cannot ${this}: ${isError(cause) ? cause.message : String(cause)}`, cause)
+      throw cannot(this, isError(cause) ? cause.message : String(cause), { cause })
     }
     const { length } = this.body.bytes
     if (length > limitBytes) {
-      const message = `Cannot ${this}: the body has ${length} bytes, the limit is ${limitBytes}`
-      throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+      const reason = `the body has ${length} bytes, the limit is ${limitBytes}`
+      throw cannot(this, reason, { code: 'TOO_LARGE', safeToRetry: false })
     }
     const given = this.kind === 'send' ? { timeout: sendTimeoutOf(options), retries: 0 } : options
     const times = timesOf(

@@ -3,6 +3,7 @@
  * what the types forbid, because some users write JavaScript.
  */
 
+import { cannot } from '../../base/wording.ts'
 import { KnownNames } from '../../config/mistakes.ts'
 import { MAX_VERB_BYTES } from '../../core/wire/limits.ts'
 import { ZmqnetError } from '../../errors.ts'
@@ -94,24 +95,24 @@ export function checkVerb(action: Named, verb: string): void {
     // A UTF-16 unit takes at most three bytes in UTF-8, so the bytes of short verbs need not be counted.
     if (verb.length * 3 <= MAX_VERB_BYTES || Buffer.byteLength(verb) <= MAX_VERB_BYTES) return
   }
-  throw invalid(`Cannot ${action}: a verb is a string of 1 to ${MAX_VERB_BYTES} bytes`)
+  throw cannot(action, `a verb is a string of 1 to ${MAX_VERB_BYTES} bytes`)
 }
 
 /** Checks that the options are an object with a valid signal. Throws INVALID_ARGUMENT. */
 export function checkOptions(action: Named, options: object): void {
   if (typeof options !== 'object' || options === null) {
-    throw invalid(`Cannot ${action}: the options are an object, not ${String(options)}`)
+    throw cannot(action, `the options are an object, not ${String(options)}`)
   }
   const { onProgress, onGap, whenDown, signal } = options as Readonly<Record<string, unknown>>
   if (onProgress !== undefined && typeof onProgress !== 'function')
-    throw invalid(`Cannot ${action}: "onProgress" is a function, not ${typeof onProgress}`)
+    throw cannot(action, `"onProgress" is a function, not ${typeof onProgress}`)
   if (onGap !== undefined && typeof onGap !== 'function')
-    throw invalid(`Cannot ${action}: "onGap" is a function, not ${typeof onGap}`)
+    throw cannot(action, `"onGap" is a function, not ${typeof onGap}`)
   if (whenDown !== undefined && whenDown !== 'wait' && whenDown !== 'fail') {
-    throw invalid(`Cannot ${action}: "whenDown" is wait or fail, not ${String(whenDown)}`)
+    throw cannot(action, `"whenDown" is wait or fail, not ${String(whenDown)}`)
   }
   if (signal === undefined || signal instanceof AbortSignal) return
-  throw invalid(`Cannot ${action}: "signal" is an AbortSignal, not ${typeof signal}`)
+  throw cannot(action, `"signal" is an AbortSignal, not ${typeof signal}`)
 }
 
 /** The error for wrong arguments. */

@@ -8,6 +8,7 @@ import { Task } from '../../base/deadlines.ts'
 import { addressOf, describeEndpoints, isLocal } from '../../base/endpoint.ts'
 import { type Incarnation, newIncarnation } from '../../base/ids.ts'
 import { splitKey } from '../../base/keys.ts'
+import { amended, cannot, wordingOf } from '../../base/wording.ts'
 import type { ClientSettings } from '../../config/settings.ts'
 import type { CoreEvent } from '../../core/core.ts'
 import type { Link } from '../../core/peers/links.ts'
@@ -15,7 +16,7 @@ import type { Peer } from '../../core/peers/peer.ts'
 import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { Refuse } from '../../core/wire/messages.ts'
 import { isName } from '../../core/wire/names.ts'
-import { ZmqnetError } from '../../errors.ts'
+import { type ErrorDetails, ZmqnetError } from '../../errors.ts'
 import type {
   BodyValue,
   BroadcastResult,
@@ -39,7 +40,6 @@ import { watchAddresses } from '../runtime/address-watch.ts'
 import { Driver } from '../runtime/driver.ts'
 import { HalfOpenCheck } from '../runtime/half-open.ts'
 import type { World } from '../runtime/world.ts'
-import { changed } from './errors.ts'
 import { Forwarder } from './forward.ts'
 import { Roaming, SPREAD_MS } from './roaming.ts'
 import { SeedSearch } from './seed-search.ts'
@@ -176,9 +176,9 @@ class MeshClient implements RunningClient {
   #refusedError(cause?: ZmqnetError): ZmqnetError {
     const { node } = this
     const problem = this.#problem
-    const message = `Cannot talk to "${node}": it refuses this client (${problem})`
     const fate = cause && { cause, outcome: cause.outcome, safeToRetry: cause.safeToRetry }
-    return new ZmqnetError({ code: 'REFUSED', peer: node, problem, message, ...fate })
+    const details = { code: 'REFUSED', peer: node, problem, ...fate } as const
+    return cannot(`talk to "${node}"`, `it refuses this client (${problem})`, details)
   }
 
   #roam(settings: ClientSettings): Roaming {
@@ -438,8 +438,8 @@ class MeshClient implements RunningClient {
   #unreachable(cause?: ZmqnetError): ZmqnetError {
     const { node } = this
     const where = node === this.#address ? 'it' : this.#address
-    const message = `Cannot reach "${node}": ${where} refuses connections`
-    return new ZmqnetError({ code: 'NOT_SENT', peer: node, message, cause, problem: 'refused' })
+    const reason = `${where} refuses connections`
+    return cannot(`reach "${node}"`, reason, { code: 'NOT_SENT', peer: node, cause, problem: 'refused' })
   }
 
   /** Puts the name of a node into an error that has the addresses of the seeds. */
@@ -447,8 +447,12 @@ class MeshClient implements RunningClient {
     const { peer = '' } = error
     const name = this.#roaming?.nameOf(peer) ?? this.node
     if (name === peer) return error
-    const message = error.message.replaceAll(`"${peer}"`, `"${name}"`)
-    return changed(error, { message, peer: name })
+    const { action = '', reason } = wordingOf(error)
+    // The action ends with the peer. A reason that the peer has sent never has its address.
+    const renamed = `${action.slice(0, -`"${peer}"`.length)}"${name}"`
+    const isOwn = error.code === 'NOT_SENT' || error.code === 'PEER_DOWN'
+    const why = isOwn ? reason.replaceAll(`"${peer}"`, `"${name}"`) : reason
+    return cannot(renamed, why, { ...(error as ErrorDetails), cause: error.cause, peer: name })
   }
 
   /** Adds the reason to the error of a call that was never sent. */
@@ -463,7 +467,6 @@ class MeshClient implements RunningClient {
     if (error.code !== 'NOT_SENT' || this.#link.state === 'open') return error
     if (this.#refusal !== undefined) return this.#refusedError(error)
     const problem = this.#problem
-    const message = `${error.message}: ${problem}`
-    return new ZmqnetError({ code: 'NOT_SENT', peer: node, problem, cause: error, message })
+    return amended(error, `: ${problem}`, { peer: node, problem, cause: error })
   }
 }

@@ -5,7 +5,9 @@
  */
 
 import { merged } from '../../base/merged.ts'
+import { lacksVerb, received } from '../../base/peer-texts.ts'
 import { isError } from '../../base/realm.ts'
+import { amended, builtInCallOf, cannot, reword, wordingOf } from '../../base/wording.ts'
 import type { Peer } from '../../core/peers/peer.ts'
 import { RECORD_BYTES, RETURN_MS } from '../../core/rpc/caller.ts'
 import { decodeBody, Snapshot } from '../../core/wire/body.ts'
@@ -20,7 +22,6 @@ import type { AttemptOptions } from '../calls/inner-options.ts'
 import { type Operations, signalsOf } from '../calls/operations.ts'
 import {
   checkOptions,
-  invalid,
   milliseconds,
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
@@ -30,12 +31,13 @@ import {
 import { encodeTurn } from '../client-sessions/reorder-buffer.ts'
 import type { Driver } from '../runtime/driver.ts'
 import { Backlog, type Waiting } from './backlog.ts'
-import { changed, inUsersTerms } from './errors.ts'
 import { OrderedQueue, type Slot, type Start } from './ordered-queue.ts'
 import { didNotRun, isLost, pauseBeforeNext } from './retry.ts'
 
 /** The limit for all that may wait here. A member has the same for its calls, and its publications. */
 const MAX_QUEUED_BYTES = 1024 * 1024 * 1024
+/** The start of the path in an error of the encoder. */
+const THIRD_ITEM = /^(Cannot encode the body: .*?) at \[2\](?:$|(\.|(?=\[)))/
 
 /** What the forwarder needs from its client. */
 export interface ForwardParts {
@@ -164,8 +166,8 @@ export class Forwarder {
     if (this.#refusal !== undefined && (this.#isOver || request.isInner !== true)) throw this.#refusal(action)
     const repeat: Task['repeat'] = request.kind === 'repeated' ? request : NO_OPTIONS
     if (mayQueue(request) && this.#queuedBytes >= MAX_QUEUED_BYTES) {
-      const message = `Cannot ${action}: ${MAX_QUEUED_BYTES} bytes wait for the node; make fewer at a time`
-      throw new ZmqnetError({ code: 'QUEUE_FULL', message })
+      const reason = `${MAX_QUEUED_BYTES} bytes wait for the node; make fewer at a time`
+      throw cannot(action, reason, { code: 'QUEUE_FULL' })
     }
     const peer = this.#parts.peer()
     const { now: startedAt } = this.#parts.driver
@@ -267,8 +269,8 @@ export class Forwarder {
     const { signal } = task.options
     const giveUp = (): never => {
       signalsOf(action, undefined, { ...(signal && { signal }) })
-      const message = `Cannot ${action}: what was before it did not reach "${task.name}" in time`
-      throw new ZmqnetError({ code: 'NOT_SENT', peer: task.name, message })
+      const reason = `what was before it did not reach "${task.name}" in time`
+      throw cannot(action, reason, { code: 'NOT_SENT', peer: task.name })
     }
     const begin = async (start?: Start): Promise<BodyValue> => {
       const since = this.#dueAt(task) - task.wholeMs
@@ -357,10 +359,22 @@ function mayQueue(request: ClientRequest): boolean {
 }
 
 /** For its node, the client is the caller that aborts what it has lost touch with. */
-function errorIn(details: ErrorDetails, { options, name }: Task): ZmqnetError {
-  if (details.code !== 'ABORTED' || options.signal?.aborted === true) return new ZmqnetError(details)
-  const why = `"${name}" gave it up, because it closed or had no connection to this client`
-  return new ZmqnetError({ ...details, message: details.message.replace(/the caller aborted it.*/, why) })
+function errorIn(details: ErrorDetails, { options, name, request }: Task): ZmqnetError {
+  const { direct, action = '' } = request
+  const error = received(new ZmqnetError(details), direct ? `${direct.kind} "${direct.verb}"` : action)
+  const failed = wordingOf(error).action
+  if (error.code !== 'ABORTED' || options.signal?.aborted === true || failed === undefined) return error
+  const reason = `"${name}" gave it up, because it closed or had no connection to this client`
+  return cannot(failed, reason, details)
+}
+
+/** The user knows none of the verbs between the client and its node. */
+function inUsersTerms(error: ZmqnetError, { verb, action, needs }: ClientRequest): ZmqnetError {
+  const { peer } = builtInCallOf(error)
+  if (action === undefined || peer === undefined) return error
+  return needs !== undefined && lacksVerb(error, verb)
+    ? reword(error, { action, reason: `"${peer}" runs a release without ${needs}; upgrade it` })
+    : reword(error, { action: `${action} through "${peer}"` })
 }
 
 function valueIn({ body }: Snapshot): BodyValue {
@@ -375,8 +389,9 @@ function snapshotOf(action: string, { body, direct, options }: ClientRequest): S
   } catch (cause) {
     // The value of the user is the third item of each request that has one.
     let why = isError(cause) ? cause.message : String(cause)
-    if (direct === undefined) why = why.replace(/ at \[2\]\.?(?=[\w[])/, ' at ').replace(/ at \[2\]$/, '')
-    throw invalid(`Cannot ${action}: ${why}`, cause)
+    if (direct === undefined)
+      why = why.replace(THIRD_ITEM, (_, start, more) => (more === undefined ? start : `${start} at `))
+    throw cannot(action, why, { cause })
   }
 }
 
@@ -395,6 +410,5 @@ function withTurn(options: CallOptions, start: Start): CallOptions {
 /** The last node knows nothing of what an earlier one may have run. */
 function honest(error: ZmqnetError, runs: number): ZmqnetError {
   if (runs === 0 || !didNotRun(error)) return error
-  const message = `${error.message}; an earlier node may have run it`
-  return changed(error, { message, outcome: 'unknown', safeToRetry: true })
+  return amended(error, '; an earlier node may have run it', { outcome: 'unknown', safeToRetry: true })
 }

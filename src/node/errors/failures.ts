@@ -4,10 +4,11 @@
 
 import { unreachable } from '../../base/assert.ts'
 import type { Fullness } from '../../base/quota.ts'
+import { cannot } from '../../base/wording.ts'
 import { type Failure, RECORD_BYTES } from '../../core/rpc/caller.ts'
 import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
 import type { Reject, RejectReason } from '../../core/wire/messages.ts'
-import { type ErrorCode, type ErrorDetails, ZmqnetError } from '../../errors.ts'
+import type { ErrorCode, ErrorDetails, ZmqnetError } from '../../errors.ts'
 import { unpackError } from './remote-error.ts'
 
 /** The operation that failed: "request" or "send", the verb and the peer, and its duration. */
@@ -30,7 +31,7 @@ type Details = Omit<ErrorDetails, 'message' | 'peer'> & { readonly why: string }
 /** The error for a failed request or one-way message. */
 export function errorOf(attempted: Attempted, failure: Failure): ZmqnetError {
   const { why, ...details } = detailsOf(attempted, failure)
-  return new ZmqnetError({ ...details, peer: attempted.peer, message: `Cannot ${attempted.action}: ${why}` })
+  return cannot(attempted.action, why, { ...details, peer: attempted.peer })
 }
 
 function detailsOf(attempted: Attempted, failure: Failure): Details {

@@ -4,8 +4,9 @@
 
 import { Task } from '../../base/deadlines.ts'
 import { addressOf } from '../../base/endpoint.ts'
+import { cannot } from '../../base/wording.ts'
 import type { Refuse } from '../../core/wire/messages.ts'
-import { ZmqnetError } from '../../errors.ts'
+import type { ZmqnetError } from '../../errors.ts'
 import type { Closing } from '../closing.ts'
 import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
@@ -54,7 +55,7 @@ export class NameConflict {
       })
     const help = 'end it, or give one of them another name'
     const makeError = (action: string): ZmqnetError =>
-      new ZmqnetError({ code: 'NAME_TAKEN', message: `Cannot ${action}: ${message}; ${help}` })
+      cannot(action, `${message}; ${help}`, { code: 'NAME_TAKEN' })
     this.error = makeError
     this.#isAsking = true
     this.#parts.operations.refuse(makeError)

@@ -253,3 +253,14 @@ test('a closed client refuses new calls, settles the old ones, and closes twice 
     t.like(await errorOf(t, call), { code: 'CLOSED', outcome: 'not-sent', safeToRetry: true })
   }
 })
+
+test('a client names its node in an error, and leaves the address in the text of a handler', async (t) => {
+  const { peers, alpha } = await startMesh(t, ['alpha'])
+  const address = peers.peers[0]?.address ?? ''
+  alpha.handle('dial', () => Promise.reject(new Error(`"${address}" is busy`)))
+  const client = await connect({ seeds: [address], move: false })
+  t.teardown(() => client.close())
+  await client.ping()
+  const { message } = await errorOf(t, client.call('dial', undefined, { to: 'alpha' }))
+  t.is(message, `Cannot call "dial" on "alpha": its handler failed: "${address}" is busy`)
+})

@@ -1,0 +1,45 @@
+/** The sentences that released nodes send, and texts of users that resemble them. */
+
+import test from 'ava'
+import * as texts from '../../src/base/peer-texts.ts'
+import { cannot, wordingOf } from '../../src/base/wording.ts'
+import { type ErrorCode, ZmqnetError } from '../../src/errors.ts'
+
+const failed = (code: ErrorCode, reason: string) => cannot('call "x" on "a"', reason, { code })
+
+test('a received error is split after the action, whatever its verb and reason contain', (t) => {
+  const action = 'call "a": "b" on "c"'
+  const message = `Cannot ${action} on "bravo": its handler failed: "d": e\nf`
+  const error = texts.received(new ZmqnetError({ code: 'HANDLER_FAILED', message }), action)
+  t.deepEqual(wordingOf(error), { action: `${action} on "bravo"`, reason: 'its handler failed: "d": e\nf' })
+  const other = texts.received(new ZmqnetError({ code: 'HANDLER_FAILED', message }), 'call "z"')
+  t.deepEqual(wordingOf(other), { reason: message })
+})
+
+test('a node lacks a built-in verb only when its refusal names exactly that verb', (t) => {
+  const lacks = (code: ErrorCode, reason: string) => texts.lacksVerb(failed(code, reason), 'zmqnet.stream')
+  t.true(lacks('UNKNOWN_VERB', 'No handler for "zmqnet.stream"'))
+  t.true(lacks('NOT_ALLOWED', '"tool" may not use "zmqnet.stream"; to permit it, invite it again'))
+  t.false(lacks('UNKNOWN_VERB', 'No handler for "my "zmqnet.stream""'))
+  t.false(lacks('HANDLER_FAILED', 'No handler for "zmqnet.stream"'))
+})
+
+test('a verb streams only when the node says so about this verb', (t) => {
+  const sentence = '"a": b" streams; read it with stream()'
+  const says = (code: ErrorCode, reason: string) => texts.saysToStream(failed(code, reason), 'a": b')
+  t.true(says('INVALID_BODY', sentence))
+  t.true(says('HANDLER_FAILED', `its handler failed: ${sentence}`))
+  t.false(says('HANDLER_FAILED', `its handler failed: Cannot call it: ${sentence}`))
+  t.false(says('INVALID_BODY', '"a": b" streams too much'))
+})
+
+test('the limit of work is found only in a refusal that consists of it', (t) => {
+  const limit = 'Its unfinished work has 9 bytes, and "maxWork" (--max-work) allows 8'
+  t.is(texts.workLimitOf(failed('OVERLOADED', limit)), limit)
+  t.is(texts.workLimitOf(cannot(`call "${limit}"`, 'it is busy', { code: 'OVERLOADED' })), undefined)
+})
+
+test('an overdue handler is no failure, whatever the name of its verb', (t) => {
+  t.true(texts.saysHandlerFailed('the handler of "a" failed on a call from bravo: Error: "no"'))
+  t.false(texts.saysHandlerFailed('the handler of "a" failed" still runs 5 s after bravo gave up'))
+})
