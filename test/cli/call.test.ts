@@ -3,6 +3,7 @@
  */
 
 import test from 'ava'
+import { cannot } from '../../src/base/wording.ts'
 import type { BodyValue, CallOptions } from '../../src/node/api/messages.ts'
 import { type FakeSettings, jsonOf, libraryOf, runFake } from './fake-io.ts'
 
@@ -103,4 +104,13 @@ test('an unreachable node exits with 3', async (t) => {
 test('a reply that looks like an address with a key is printed unchanged', async (t) => {
   const reply = 'bounces-550e8400-e29b-41d4-a716-446655440000@example.com'
   t.is((await call(['who'], reply)).out, `${reply}\n`)
+})
+
+test('a handler error that mentions streams does not repeat the call as a stream', async (t) => {
+  const reason = 'its handler failed: "save" streams to a full disk'
+  const library = libraryOf({
+    call: () => Promise.reject(cannot('call "save" on "bravo"', reason, { code: 'HANDLER_FAILED' })),
+  })
+  const { err } = await runFake(['call', '-n', 'bravo', 'save', '--idempotent'], { library })
+  t.is(err, `Cannot call "save" on "bravo": ${reason}\n`)
 })

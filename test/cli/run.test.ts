@@ -4,6 +4,7 @@
  */
 
 import test from 'ava'
+import { cannot } from '../../src/base/wording.ts'
 import { run } from '../../src/cli/run.ts'
 import type { ConnectOptions } from '../../src/config/api.ts'
 import { type ErrorCode, ZmqnetError } from '../../src/errors.ts'
@@ -453,7 +454,8 @@ test('a client is closed after success, too', async (t) => {
 
 test('an error names a built-in verb only when the user has typed it', async (t) => {
   const message = 'Cannot call "zmqnet.message" on "bravo": The node is closing'
-  const fail = () => Promise.reject(new ZmqnetError({ code: 'REJECTED', message }))
+  const fail = () =>
+    Promise.reject(cannot('call "zmqnet.message" on "bravo"', 'The node is closing', { code: 'REJECTED' }))
   const library = libraryOf({ message: fail, call: fail })
   const { err } = await runFake(['send', '-n', 'bravo', 'x'], { library })
   t.is(err, 'Cannot send the text to "bravo": The node is closing\n')

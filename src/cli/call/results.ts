@@ -4,6 +4,8 @@
  * those of a call.
  */
 
+import { saysToStream } from '../../base/peer-texts.ts'
+import { builtInCallOf, cannot, reword, wordingOf } from '../../base/wording.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions, Client } from '../../index.ts'
 import { EXIT, exitCodeOf } from '../shared/exit-code.ts'
@@ -37,7 +39,7 @@ export async function* resultsOf(io: Io, client: Client, job: Job): AsyncGenerat
       yield { kind: 'reply', value: await client.call(verb, body, options) }
       return
     } catch (error) {
-      if (!saysToStream(error, verb)) throw error
+      if (!(error instanceof ZmqnetError && saysToStream(error, verb))) throw error
     }
   }
   const startedAt = io.nowMs()
@@ -45,20 +47,14 @@ export async function* resultsOf(io: Io, client: Client, job: Job): AsyncGenerat
   yield* streamed(client, job, Math.max(1, Math.round(answerMs - (io.nowMs() - startedAt))))
 }
 
-function saysToStream(error: unknown, verb: string): boolean {
-  if (!(error instanceof ZmqnetError) || !['INVALID_BODY', 'HANDLER_FAILED'].includes(error.code))
-    return false
-  return error.message.includes(`"${verb}" streams`)
-}
-
 /** A stream would only say that it did not start. A call says what is wrong with the connection. */
 async function reach(client: Client, { verb, options }: Job): Promise<void> {
   const { signal, timeout, retries, deadline, to } = options
   await client.ping(given({ signal, timeout, retries, deadline })).catch((error: unknown) => {
     if (!(error instanceof ZmqnetError) || exitCodeOf(error.code) !== EXIT.unreachable) return
-    const action = `call "${verb}" ${to === undefined ? 'through' : 'on'}`
-    error.message = error.message.replace('call "zmqnet.echo" on', () => action)
-    throw error
+    const { peer } = builtInCallOf(error)
+    const action = `call "${verb}" ${to === undefined ? 'through' : 'on'} "${peer}"`
+    throw peer === undefined ? error : reword(error, { action })
   })
 }
 
@@ -85,11 +81,12 @@ async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerat
     for await (const value of client.stream(...args)) yield { kind: kind ?? 'items', value }
   } catch (error) {
     if (!(error instanceof ZmqnetError) || kind !== undefined) throw error
-    error.message = error.message.replace(/^Cannot stream /, 'Cannot call ')
+    const { action } = wordingOf(error)
+    if (action?.startsWith('stream ')) reword(error, { action: `call ${action.slice('stream '.length)}` })
     if (error.code !== 'ABORTED' || !late.signal.aborted) throw error
     const { peer, outcome } = error
-    const message = `Cannot call "${verb}"${peer ? ` on "${peer}"` : ''}: no answer within ${answerMs} ms`
-    throw new ZmqnetError({ code: 'TIMEOUT', message, ...given({ peer, outcome }) })
+    const call = `call "${verb}"${peer ? ` on "${peer}"` : ''}`
+    throw cannot(call, `no answer within ${answerMs} ms`, { code: 'TIMEOUT', ...given({ peer, outcome }) })
   } finally {
     clearTimeout(timer)
   }

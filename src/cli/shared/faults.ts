@@ -6,6 +6,7 @@
 
 import { isError } from '../../base/realm.ts'
 import { printable, printableLines, printableStack } from '../../base/text.ts'
+import { builtInCallOf, wordingOf } from '../../base/wording.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { EXIT, exitCodeOf, exitCodeOfInterrupt } from './exit-code.ts'
 import type { Io } from './io.ts'
@@ -127,10 +128,13 @@ const ACTIONS: Readonly<Record<string, string>> = {
 }
 
 /** Replaces a built-in verb that the user has not typed. */
-function inUsersWords(message: string, { argv }: Io): string {
-  const [call, verb = ''] = /(?<=^Cannot )call "(zmqnet\.[\w.]+)" on/.exec(message) ?? []
-  if (call === undefined || argv.includes(verb)) return message
-  return message.replace(call, ACTIONS[verb] ?? 'ask').replaceAll(verb, verb.slice('zmqnet.'.length))
+function inUsersWords(error: ZmqnetError, { argv }: Io): string {
+  const { verb, peer } = builtInCallOf(error)
+  if (verb === undefined || argv.includes(verb)) return error.message
+  const { reason } = wordingOf(error)
+  const short =
+    error.code === 'HANDLER_FAILED' ? reason : reason.replaceAll(verb, verb.slice('zmqnet.'.length))
+  return `Cannot ${ACTIONS[verb] ?? 'ask'} "${peer}": ${short}`
 }
 
 /** The code and the message of any error, for a single line of output. */
@@ -141,7 +145,7 @@ export function codeAndMessageOf(
   if (error instanceof ZmqnetError) {
     const { code, problem } = error
     // The faults of a file have a line each. Other messages may contain what a peer has sent.
-    const text = inUsersWords(error.message, io)
+    const text = inUsersWords(error, io)
     const message = code === 'CONFIG' || asksFor('--json', io) ? text : printable(text)
     return { code, message: problem === 'no handshake' ? `${message}; ${handshakeHint(io)}` : message }
   }

@@ -3,6 +3,8 @@
  * library owns the format. This file sees to it that a failure harms neither a backup nor a store.
  */
 
+import { wrongStoreOf } from '../../base/peer-texts.ts'
+import { reword, wordingOf } from '../../base/wording.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { Unfinished, UsageError } from '../shared/faults.ts'
@@ -77,14 +79,13 @@ async function announcing<R>(io: Io, write: () => Promise<R>): Promise<R> {
 
 function explained(error: unknown, { io, values }: Context<typeof importOptions>): unknown {
   if (!(error instanceof ZmqnetError)) return error
-  const [state] = /the import is incomplete.*/.exec(error.message) ?? []
-  if (io.interrupt.aborted && state !== undefined) return new Unfinished(state, { cause: error })
-  if (error.code !== 'STORE_CONFLICT' || values['store-id'] === undefined || state !== undefined) return error
+  const { unfinished } = wordingOf(error)
+  if (io.interrupt.aborted && unfinished !== undefined) return new Unfinished(unfinished, { cause: error })
+  const conflict = values['store-id'] === undefined ? undefined : wrongStoreOf(error)
   const cure =
     'an import does not keep the id of its file: for a new store, leave out --store-id, ' +
     'and then change every storeId to the id that the import prints'
-  error.message = error.message.replace(/;[^;]*$/, `; ${cure}`)
-  return error
+  return conflict === undefined ? error : reword(error, { reason: `${conflict}; ${cure}` })
 }
 
 /** The bytes of a file or pipe, so that each loop reads them from the start. */

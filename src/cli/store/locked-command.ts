@@ -10,7 +10,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ZmqnetError } from '../../errors.ts'
+import { cannot } from '../../base/wording.ts'
 import type { LockedCommand } from '../shared/io.ts'
 import { HAS_GROUPS, ProcessGroup } from './process-group.ts'
 
@@ -48,8 +48,7 @@ export async function runLocked(command: LockedCommand): Promise<number> {
     guard?.stdin?.write('\n')
     return exitCode
   } catch (cause) {
-    const message = `Cannot run "${program}": ${(cause as Error).message}`
-    throw new ZmqnetError({ code: 'INVALID_ARGUMENT', message, cause })
+    throw cannot(`run "${program}"`, (cause as Error).message, { code: 'INVALID_ARGUMENT', cause })
   } finally {
     guard?.stdin?.end()
     for (const name of caught) process.off(name, catchOnly)

@@ -3,6 +3,7 @@
  * that the program gets, and ends them in the order of a planned stop.
  */
 
+import type { ZmqnetError } from '../../errors.ts'
 import type { Store } from './api.ts'
 import { Backup } from './backup/backup.ts'
 import { Pace } from './caller/admission.ts'
@@ -80,9 +81,8 @@ export class PartyStore {
   }
 
   /** A revoked client can renew nothing. Its locks expire in the store. */
-  revoke({ message }: Error): void {
-    for (const hold of this.#locks.holds)
-      hold.end(message.replace(/^Cannot talk to ("[^"]*"): it/, '$1'), 'REFUSED')
+  revoke({ peer, problem }: ZmqnetError): void {
+    for (const hold of this.#locks.holds) hold.end(`"${peer}" refuses this client (${problem})`, 'REFUSED')
   }
 
   /** Returns the number of locks whose work still runs. They expire. */

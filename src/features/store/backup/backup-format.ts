@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import { isBytes } from '../../../base/realm.ts'
 import { encodingOfSettings } from '../../../base/text.ts'
 import type { ZmqnetError } from '../../../errors.ts'
-import { decodeBody, encodeBody, invalid } from '../../../node/host.ts'
+import { cannot, decodeBody, encodeBody, invalid } from '../../../node/host.ts'
 import type { Change, Mark } from '../protocol/messages.ts'
 import { checkKey, MAX_VALUE_BYTES, openValue, seal, sealValue, unseal } from '../protocol/values.ts'
 
@@ -67,7 +67,7 @@ export async function* readExport(source: Source): AsyncGenerator<Mark | Change>
     if (line === '') continue
     const action = `import line ${number}`
     const fields = fieldsOf(action, line, part === 'head')
-    if (part === 'nothing') throw invalid(`Cannot ${action}: the export has ended before it`)
+    if (part === 'nothing') throw cannot(action, 'the export has ended before it')
     if (part === 'head') yield { source: sourceOf(fields), token: tokenOf(action, fields) }
     else if (fields.end !== true) yield changeOf(action, fields)
     else if (fields.crc32 !== undefined && fields.crc32 !== checksum)
@@ -78,8 +78,7 @@ export async function* readExport(source: Source): AsyncGenerator<Mark | Change>
     checksum = crc32(line, checksum)
   }
   if (part === 'head') throw notAnExport('import')
-  if (part === 'keys')
-    throw invalid(`Cannot import: the export is cut off after line ${number}; use a whole one`)
+  if (part === 'keys') throw cannot('import', `the export is cut off after line ${number}; use a whole one`)
 }
 
 type Fields = Readonly<Record<string, unknown>>
@@ -93,21 +92,19 @@ function fieldsOf(action: string, line: string, isHead: boolean): Fields {
   }
   throw isHead
     ? notAnExport(action)
-    : invalid(`Cannot ${action}: it is not an object in JSON; the export is damaged or cut off`)
+    : cannot(action, 'it is not an object in JSON; the export is damaged or cut off')
 }
 
 function notAnExport(action: string): ZmqnetError {
-  return invalid(`Cannot ${action}: this is not an export of a store; make one with "zmqnet store export"`)
+  return cannot(action, 'this is not an export of a store; make one with "zmqnet store export"')
 }
 
 function tokenOf(action: string, { zmqnet, format, token }: Fields): number {
   if (zmqnet !== 'store' || typeof format !== 'number') throw notAnExport(action)
   if (format > FORMAT)
-    throw invalid(
-      `Cannot ${action}: the export has format ${format}, and this release knows ${FORMAT}; upgrade zmqnet`,
-    )
+    throw cannot(action, `the export has format ${format}, and this release knows ${FORMAT}; upgrade zmqnet`)
   if (typeof token === 'number' && Number.isInteger(token) && token >= 0 && token <= MAX_TOKEN) return token
-  throw invalid(`Cannot ${action}: its "token" is not a whole number from 0 to ${MAX_TOKEN}`)
+  throw cannot(action, `its "token" is not a whole number from 0 to ${MAX_TOKEN}`)
 }
 
 /** It becomes part of a key, and an export that was written by hand may have anything there. */
@@ -124,12 +121,12 @@ function changeOf(action: string, fields: Fields): Change {
   const text = bytes ?? msgpack
   const decoded = Buffer.from(typeof text === 'string' ? text : '', 'base64')
   if (decoded.toString('base64') !== text)
-    throw invalid(`Cannot ${action}: it needs "value", or "bytes" or "msgpack" in base64`)
+    throw cannot(action, 'it needs "value", or "bytes" or "msgpack" in base64')
   if (bytes !== undefined || decoded.length > MAX_VALUE_BYTES)
     return { key, value: sealValue(action, key, decoded) }
   const body = { type: 'msgpack', bytes: decoded } as const
   if (decodeBody(body).ok) return { key, value: seal(key, body) }
-  throw invalid(`Cannot ${action}: its "msgpack" is no valid value`)
+  throw cannot(action, 'its "msgpack" is no valid value')
 }
 
 /** Bytes are UTF-8 or UTF-16, which the first two tell. */
@@ -139,7 +136,7 @@ async function* textsOf(source: Source): AsyncGenerator<string> {
   let start: Uint8Array = Buffer.alloc(0)
   for await (const chunk of isText ? [source as string | Uint8Array] : source) {
     if (typeof chunk !== 'string' && !isBytes(chunk))
-      throw invalid(`Cannot import: the source gives texts or bytes, not ${typeof chunk}`)
+      throw cannot('import', `the source gives texts or bytes, not ${typeof chunk}`)
     if (typeof chunk === 'string') yield chunk
     else if (decoder !== undefined) yield decoder.decode(chunk, { stream: true })
     else {
@@ -160,7 +157,7 @@ async function* linesOf(source: Source): AsyncGenerator<string> {
     rest = lines.pop() ?? ''
     yield* lines
     if (rest.length > MAX_LINE_LENGTH)
-      throw invalid(`Cannot import: a line has more than ${MAX_LINE_LENGTH} characters; keep the line ends`)
+      throw cannot('import', `a line has more than ${MAX_LINE_LENGTH} characters; keep the line ends`)
   }
   yield rest
 }

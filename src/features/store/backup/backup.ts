@@ -3,6 +3,7 @@
  * page at a time. Locks are not exported, but tokens keep rising.
  */
 
+import { cannot, reword } from '../../../base/wording.ts'
 import { ZmqnetError } from '../../../errors.ts'
 import { abortable, invalid, KnownNames, listenTo } from '../../../node/host.ts'
 import type { ImportOptions, StoreOptions } from '../api.ts'
@@ -53,8 +54,7 @@ export class Backup {
       for (const change of part.value) yield writer.entry(action, change)
     if (part.value?.store === store) return yield writer.end(part.value.revision)
     const why = 'it was restored meanwhile, or changed faster than it was read'
-    const message = `Cannot ${action}: ${why}; try again when it is less busy`
-    throw new ZmqnetError({ code: 'STORE_UNAVAILABLE', message })
+    throw cannot(action, `${why}; try again when it is less busy`, { code: 'STORE_UNAVAILABLE' })
   }
 
   async restore(source: Source, options: ImportOptions = {}): Promise<{ keys: number }> {
@@ -64,9 +64,9 @@ export class Backup {
     step()
     const { merge = false, dryRun = false } = options
     if (typeof merge !== 'boolean' || typeof dryRun !== 'boolean')
-      throw invalid(`Cannot ${action}: "merge" and "dryRun" are true or false`)
+      throw cannot(action, '"merge" and "dryRun" are true or false')
     if (!(Symbol.iterator in Object(source) || Symbol.asyncIterator in Object(source)))
-      throw invalid(`Cannot ${action}: the source is an iterable, such as createReadStream("backup.jsonl")`)
+      throw cannot(action, 'the source is an iterable, such as createReadStream("backup.jsonl")')
     const batch = new Map<string, Change>()
     let [keys, bytes] = [0, 0]
     /** The keys that are confirmed. Undefined while certainly nothing is written. */
@@ -143,6 +143,7 @@ function partly(cause: unknown, keys: number): ZmqnetError {
   const { code = 'INVALID_ARGUMENT', message: text } =
     cause instanceof ZmqnetError ? cause : { message: `Cannot import: ${String(cause)}` }
   const state = `the import is incomplete, with at least ${keys} of its keys written`
-  const message = `${text}; ${state}; repeat it with "merge" (--merge) to complete it`
-  return new ZmqnetError({ code, outcome: 'unknown', safeToRetry: true, message, cause })
+  const unfinished = `${state}; repeat it with "merge" (--merge) to complete it`
+  const details = { code, outcome: 'unknown', safeToRetry: true, cause } as const
+  return reword(new ZmqnetError({ ...details, message: `${text}; ${unfinished}` }), { unfinished })
 }

@@ -4,8 +4,9 @@
  * from a later time.
  */
 
+import { cannot, wordingOf } from '../../../base/wording.ts'
 import { ZmqnetError } from '../../../errors.ts'
-import { detached, invalid } from '../../../node/host.ts'
+import { detached } from '../../../node/host.ts'
 import type { Lock } from '../api.ts'
 import type { Fence } from '../protocol/messages.ts'
 import { shown } from '../protocol/values.ts'
@@ -34,10 +35,10 @@ export function fenceOf(action: string, lock: Lock | undefined): Fence | undefin
   if (lock === undefined) return undefined
   const hold = holds.get(lock)
   if (hold === undefined)
-    throw invalid(`Cannot ${action}: "lock" is the object that lock() or run() gave to this process`)
+    throw cannot(action, '"lock" is the object that lock() or run() gave to this process')
   if (hold.isHeld) return hold.fence
-  const message = `Cannot ${action}: the lock ${shown(lock.name)} is no longer held: ${hold.why}`
-  throw new ZmqnetError({ code: 'LOCK_LOST', outcome: 'rejected', safeToRetry: false, message })
+  const reason = `the lock ${shown(lock.name)} is no longer held: ${hold.why}`
+  throw cannot(action, reason, { code: 'LOCK_LOST', outcome: 'rejected', safeToRetry: false })
 }
 
 export class Hold {
@@ -135,9 +136,9 @@ export class Hold {
         this.#trouble = undefined
         nextAt = this.#renewalAfter(sent.at)
       } catch (error) {
-        const { code, message } = error as ZmqnetError
+        const { code } = error as ZmqnetError
         if (code === 'CLOSED') this.end(`"${party.name}" has closed`, code)
-        this.#trouble = message.replace('Cannot renew it: ', '')
+        this.#trouble = wordingOf(error as Error).reason
         nextAt = party.now + this.#ttl / 20
       }
     }

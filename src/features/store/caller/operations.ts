@@ -3,9 +3,9 @@
  * line.
  */
 
-import { ZmqnetError } from '../../../errors.ts'
+import type { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { invalid, KnownNames, MAX_MS, NO_OPTIONS } from '../../../node/host.ts'
+import { cannot, KnownNames, MAX_MS, NO_OPTIONS } from '../../../node/host.ts'
 import type {
   ListOptions,
   StoredValue,
@@ -71,7 +71,7 @@ export class Operations {
     checkPrefix(action, prefix)
     if (after !== undefined) checkPrefix(action, after, '"after"')
     if (!Number.isInteger(limit) || limit < 1 || limit > MAX_LIST)
-      throw invalid(`Cannot ${action}: "limit" is a whole number from 1 to ${MAX_LIST}, not ${String(limit)}`)
+      throw cannot(action, `"limit" is a whole number from 1 to ${MAX_LIST}, not ${String(limit)}`)
     const { entries, revision, more } = await this.ask('list', { prefix, after, limit }, effort)
     const opened = entries.map((entry) => ({ ...entry, value: openValue(action, entry.key, entry.value) }))
     return { entries: opened, revision, more }
@@ -111,8 +111,7 @@ export class Operations {
     const effort = this.#beginWrite(`update ${shown(key)}`, options)
     const { action } = effort
     checkKey(action, key)
-    if (typeof change !== 'function')
-      throw invalid(`Cannot ${action}: the change is a function, not ${typeof change}`)
+    if (typeof change !== 'function') throw cannot(action, `the change is a function, not ${typeof change}`)
     fenceOf(action, options.lock)
     const parts = { asker: this.#asker, pace: this.#pace, effort, key, lock: options.lock }
     const late = (): ZmqnetError => timedOut(action, AFTER_OTHER)
@@ -132,8 +131,7 @@ export class Operations {
     if (effort.isPatient === true && outage === undefined) effort.dueAt = now + DEADLINE_MS
     if (outage !== undefined && now >= effort.dueAt - LAST_TRY_MS && effort.isPatient === true) {
       const why = 'the store did not answer the update before it, so it was not sent'
-      const message = `Cannot ${effort.action}: ${why}`
-      throw new ZmqnetError({ code: outage.code, message, cause: outage })
+      throw cannot(effort.action, why, { code: outage.code, cause: outage })
     }
     try {
       const stored = await new Update(parts).run(change)
@@ -151,13 +149,11 @@ export class Operations {
     const { action } = effort
     checkKey(action, name, 'the name of a lock')
     if (!Number.isSafeInteger(token) || token < 0)
-      throw invalid(
-        `Cannot ${action}: the token is that of its holder in store.status(), not ${String(token)}`,
-      )
+      throw cannot(action, `the token is that of its holder in store.status(), not ${String(token)}`)
     const { ok, held } = await this.ask('unlock', { name, token }, effort)
     if (held === undefined) return ok
-    const message = `Cannot ${action}: "${held.holder}" holds it with the token ${held.token}`
-    throw new ZmqnetError({ code: 'LOCK_BUSY', outcome: 'rejected', safeToRetry: false, message })
+    const reason = `"${held.holder}" holds it with the token ${held.token}`
+    throw cannot(action, reason, { code: 'LOCK_BUSY', outcome: 'rejected', safeToRetry: false })
   }
 
   /** Throws INVALID_ARGUMENT or CLOSED. */
@@ -176,7 +172,7 @@ export class Operations {
         : Object.keys(Object(options)).find((name) => !WRITE_NAMES.includes(name))
     if (other === undefined || typeof options !== 'object') return this.begin(action, WRITE_OPTIONS, options)
     const known = `only ${WRITE_NAMES.join(', ')}; conditions need transaction(), and keys do not expire`
-    throw invalid(`Cannot ${action}: it has no option ${shown(other)}, ${known}`)
+    throw cannot(action, `it has no option ${shown(other)}, ${known}`)
   }
 
   /** Asks the store when there is room. */

@@ -4,6 +4,7 @@
  * for one member.
  */
 
+import { cannot } from '../../../base/wording.ts'
 import { type ErrorCode, ZmqnetError } from '../../../errors.ts'
 import { Backoff, checkOptions, type Host, type KnownNames, milliseconds } from '../../../node/host.ts'
 import type { StoreOptions } from '../api.ts'
@@ -64,14 +65,8 @@ export function mayPass(error: unknown): boolean {
 export function abortedError({ action, signal }: OperationLimits, mayHaveWritten = false): ZmqnetError {
   const cause: unknown = signal?.reason
   const outcome = mayHaveWritten ? 'unknown' : 'not-sent'
-  if (cause instanceof Closed)
-    return new ZmqnetError({ code: 'CLOSED', outcome, message: `Cannot ${action}: ${cause.message}` })
-  return new ZmqnetError({
-    code: 'ABORTED',
-    outcome,
-    cause,
-    message: `Cannot ${action}: the caller aborted it`,
-  })
+  if (cause instanceof Closed) return cannot(action, cause.message, { code: 'CLOSED', outcome })
+  return cannot(action, 'the caller aborted it', { code: 'ABORTED', outcome, cause })
 }
 
 export class Closed extends Error {
@@ -139,14 +134,6 @@ function inWords({ action }: OperationLimits, kind: Kind, error: ZmqnetError): Z
   // Of the other requests, the user's own work has not begun.
   const outcome = error.outcome === 'unknown' && !isOpen ? 'not-sent' : error.outcome
   const safeToRetry = !isOpen && (error.safeToRetry || onlyReads(kind) || mayPass(error))
-  const message = `Cannot ${action}: ${reason}${isOpen ? '; the write may still commit' : ''}`
-  return new ZmqnetError({
-    code,
-    outcome,
-    safeToRetry,
-    message,
-    cause,
-    ...(peer && { peer }),
-    ...(problem && { problem }),
-  })
+  const details = { code, outcome, safeToRetry, cause, ...(peer && { peer }), ...(problem && { problem }) }
+  return cannot(action, isOpen ? `${reason}; the write may still commit` : reason, details)
 }

@@ -3,8 +3,8 @@
  * because the writes would otherwise happen without their condition.
  */
 
-import { ZmqnetError } from '../../../errors.ts'
-import { invalid } from '../../../node/host.ts'
+import type { ZmqnetError } from '../../../errors.ts'
+import { cannot } from '../../../node/host.ts'
 import type { StoreTransaction } from '../api.ts'
 import type { Change, Request } from '../protocol/messages.ts'
 import {
@@ -20,7 +20,7 @@ const EXAMPLE = '{ if: { a: revision, b: null }, put: { b: 1 }, delete: ["a"] }'
 
 /** Throws INVALID_ARGUMENT or TOO_LARGE. */
 export function commitOf(action: string, transaction: StoreTransaction): Request<'commit'> {
-  const wrong = (what: string): ZmqnetError => invalid(`Cannot ${action}: ${what}, as in ${EXAMPLE}`)
+  const wrong = (what: string): ZmqnetError => cannot(action, `${what}, as in ${EXAMPLE}`)
   if (!isPlain(transaction)) throw wrong('it is an object')
   const { if: wanted = {}, put = {}, delete: deleted = [], ...others } = transaction
   const [other] = Object.keys(others)
@@ -36,7 +36,7 @@ export function commitOf(action: string, transaction: StoreTransaction): Request
     throw wrong(`the condition of ${shown(key)} is a revision, or null for a key that must not exist`)
   })
   const twice = deleted.find((key) => Object.hasOwn(put, key))
-  if (twice !== undefined) throw invalid(`Cannot ${action}: it puts and deletes ${shown(twice)}`)
+  if (twice !== undefined) throw cannot(action, `it puts and deletes ${shown(twice)}`)
   const writes = [
     ...Object.entries(put).map(([key, value]) => ({ key, value: sealValue(action, key, value) })),
     ...[...new Set<string>(deleted)].map((key) => ({ key })),
@@ -57,6 +57,5 @@ function isPlain(value: unknown): boolean {
 }
 
 function tooLarge(action: string, size: string): ZmqnetError {
-  const message = `Cannot ${action}: it has ${size}; split it`
-  return new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+  return cannot(action, `it has ${size}; split it`, { code: 'TOO_LARGE', safeToRetry: false })
 }

@@ -4,6 +4,7 @@
  */
 
 import { isError } from '../../../base/realm.ts'
+import { builtInCallOf, wordingOf } from '../../../base/wording.ts'
 import { type ErrorCode, type Outcome, ZmqnetError } from '../../../errors.ts'
 
 /** Nothing was written. */
@@ -24,7 +25,8 @@ export function asFailure(error: unknown): ZmqnetError {
 
 /** The error of a call, without its verb, which the user does not know. */
 export function reasonOf(error: ZmqnetError): string {
-  return error.message
-    .replace(/^Cannot call "zmqnet\.[a-z.]+" on ("[^"]*": (?="))?/, '')
-    .replace(/^Cannot /, 'cannot ')
+  const { peer } = builtInCallOf(error)
+  const { action, reason } = wordingOf(error)
+  if (peer !== undefined) return reason.startsWith('"') ? reason : `"${peer}": ${reason}`
+  return action === undefined ? reason : `cannot ${action}: ${reason}`
 }

@@ -5,9 +5,9 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { ZmqnetError } from '../../../errors.ts'
+import type { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { type Body, decodeBody, encodeBody, invalid, isWellFormed, milliseconds } from '../../../node/host.ts'
+import { type Body, cannot, decodeBody, encodeBody, isWellFormed, milliseconds } from '../../../node/host.ts'
 
 export const MAX_KEY_BYTES = 1024
 export const MAX_VALUE_BYTES = 256 * 1024
@@ -37,8 +37,7 @@ export function shown(key: unknown): string {
 
 /** Throws INVALID_ARGUMENT. */
 export function checkKey(action: string, key: string, what = 'a key'): void {
-  if (!isKey(key))
-    throw invalid(`Cannot ${action}: ${what} is a well-formed text of 1 to ${MAX_KEY_BYTES} bytes`)
+  if (!isKey(key)) throw cannot(action, `${what} is a well-formed text of 1 to ${MAX_KEY_BYTES} bytes`)
 }
 
 /** Throws INVALID_ARGUMENT. */
@@ -49,7 +48,7 @@ export function checkPrefix(action: string, prefix: string, what = 'a prefix'): 
 /** Throws INVALID_ARGUMENT. */
 export function ttlOf(action: string, ttl: number = DEFAULT_TTL_MS): number {
   if (milliseconds('ttl', ttl) >= MIN_TTL_MS) return Math.ceil(ttl)
-  throw invalid(`Cannot ${action}: "ttl" is milliseconds from ${MIN_TTL_MS} on, not ${ttl}`)
+  throw cannot(action, `"ttl" is milliseconds from ${MIN_TTL_MS} on, not ${ttl}`)
 }
 
 /** The order of the engines. `<` compares UTF-16 units, which differs for some characters. */
@@ -68,14 +67,14 @@ export function sealValue(action: string, key: string, value: BodyValue): Uint8A
   try {
     body = encodeBody(value)
   } catch (cause) {
-    throw invalid(`Cannot ${action}: ${(cause as Error).message}`, cause)
+    throw cannot(action, (cause as Error).message, { cause })
   }
   if (body.type === 'none')
-    throw invalid(`Cannot ${action}: the value of ${shown(key)} is undefined; store null, or delete the key`)
+    throw cannot(action, `the value of ${shown(key)} is undefined; store null, or delete the key`)
   if (body.bytes.length <= MAX_VALUE_BYTES) return seal(key, body)
   const size = `has ${body.bytes.length} bytes, and the limit is ${MAX_VALUE_BYTES}`
-  const message = `Cannot ${action}: the value of ${shown(key)} ${size}; split it, or keep it in a file`
-  throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+  const reason = `the value of ${shown(key)} ${size}; split it, or keep it in a file`
+  throw cannot(action, reason, { code: 'TOO_LARGE', safeToRetry: false })
 }
 
 export function seal(key: string, { type, bytes }: Body): Uint8Array {
@@ -93,8 +92,8 @@ export function unseal(action: string, key: string, stored: Uint8Array): Body {
     throw damaged(action, key)
   if (sealed[4] === RAW || sealed[4] === MSGPACK)
     return { type: sealed[4] === RAW ? 'raw' : 'msgpack', bytes: sealed.subarray(HEADER_BYTES) }
-  const message = `Cannot ${action}: a newer zmqnet wrote the value of ${shown(key)}; upgrade this process`
-  throw new ZmqnetError({ code: 'STORE_FAILED', outcome: 'rejected', safeToRetry: false, message })
+  const reason = `a newer zmqnet wrote the value of ${shown(key)}; upgrade this process`
+  throw cannot(action, reason, { code: 'STORE_FAILED', outcome: 'rejected', safeToRetry: false })
 }
 
 /** Throws STORE_DAMAGED, or STORE_FAILED for a newer format. */
@@ -106,8 +105,8 @@ export function openValue(action: string, key: string, stored: Uint8Array): Body
 
 function damaged(action: string, key: string): ZmqnetError {
   const cure = 'put it again, delete it, or import a backup'
-  const message = `Cannot ${action}: the stored value of ${JSON.stringify(key)} is damaged; ${cure}`
-  return new ZmqnetError({ code: 'STORE_DAMAGED', outcome: 'rejected', safeToRetry: false, message })
+  const reason = `the stored value of ${JSON.stringify(key)} is damaged; ${cure}`
+  return cannot(action, reason, { code: 'STORE_DAMAGED', outcome: 'rejected', safeToRetry: false })
 }
 
 /** No store commits a million times a second, so no earlier token is higher than this, in any copy. */

@@ -9,9 +9,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { Node } from '../../../assembly.ts'
 import { merged } from '../../../base/merged.ts'
+import { saysToStream, workerSaysToStream } from '../../../base/peer-texts.ts'
 import { isError } from '../../../base/realm.ts'
 import { ZmqnetError } from '../../../errors.ts'
-import { checkVerb, hostOf, invalid, RESERVED_PREFIX } from '../../../node/host.ts'
+import { cannot, checkVerb, hostOf, invalid, RESERVED_PREFIX } from '../../../node/host.ts'
 import { CALL_PATH, holdConnection, type PageOptions, REQUEST_MS, stopListening } from '../listen.ts'
 import { bodyOf, passedHeaders, readBody, readQuery, wantsEvents } from './call-request.ts'
 import { CallResponse, clientErrorOf, type Failure } from './call-response.ts'
@@ -76,11 +77,9 @@ function headerNamesOf(given: readonly string[]): readonly string[] {
   if (!Array.isArray(given)) throw invalid(`"passHeaders" is a list such as ['x-user'], not ${typeof given}`)
   for (const name of given) {
     if (typeof name !== 'string' || !/^[\w!#$%&'+.^`|~-]+$/.test(name))
-      throw invalid(`Cannot pass the header "${String(name)}": give the name of each one, such as x-user`)
+      throw cannot(`pass the header "${String(name)}"`, 'give the name of each one, such as x-user')
     if (name.toLowerCase().startsWith(RESERVED_PREFIX))
-      throw invalid(
-        `Cannot pass the header "${name}": names that begin with "${RESERVED_PREFIX}" are reserved`,
-      )
+      throw cannot(`pass the header "${name}"`, `names that begin with "${RESERVED_PREFIX}" are reserved`)
   }
   return given.length === 0 ? [] : [...new Set([...given.map((name) => name.toLowerCase()), 'content-type'])]
 }
@@ -162,7 +161,7 @@ export class Gateway {
     const call = { request, answer, invite, cancel: new AbortController(), heldBytes: 0, hasBegun: false }
     this.#admit(call, response)
     this.#run(call, verbOf(path), url.slice(path.length)).catch((error) => {
-      const failure = failureOf(error)
+      const failure = failureOf(error, verbOf(path))
       answer.fail(failure, this.#settings.passesStatus ? clientErrorOf(failure) : undefined)
     })
   }
@@ -318,10 +317,10 @@ function overloaded(what: string): ZmqnetError {
 }
 
 /** It looks at the name, because this bundle may have its own copy of the class. */
-function failureOf(error: unknown): Failure {
+function failureOf(error: unknown, verb: string): Failure {
   if (!(isError(error) && error.name === 'ZmqnetError'))
     return { code: 'GATEWAY_FAILED', outcome: 'unknown', message: String(error) }
   const failure = error as ZmqnetError
-  if (!failure.message.includes('stream()')) return failure
+  if (!saysToStream(failure, verb) && !workerSaysToStream(failure)) return failure
   return { ...failure, message: `${failure.message}; over HTTP, send "Accept: text/event-stream"` }
 }

@@ -4,6 +4,7 @@
  */
 
 import type { Node } from '../../../assembly.ts'
+import { saysRevoked } from '../../../base/peer-texts.ts'
 import { hostOf } from '../../../node/host.ts'
 
 /** Whether the node can make calls is known at once, unless its event loop is blocked. */
@@ -45,12 +46,9 @@ export class Health {
   #whyRevoked(): readonly string[] {
     const peers = this.#node.peers()
     if (peers.some(({ link }) => link === 'open')) return []
-    const refusal = peers.find(({ problem, state }) => {
-      // The problem of a peer that was revoked itself begins alike, but names its own invitation.
-      const [, name, pattern] = /^revoked: [^"]*"([^"*]*)(\*?)"/.exec(problem?.text ?? '') ?? []
-      const isOwn = pattern ? this.#node.name.startsWith(name ?? '') : name === this.#node.name
-      return isOwn && state === 'alive'
-    })
+    // The problem of a peer that was revoked itself begins alike, but names its own invitation.
+    const { name } = this.#node
+    const refusal = peers.find(({ problem, state }) => state === 'alive' && saysRevoked(problem?.text, name))
     return refusal === undefined ? [] : [`it is refused by ${refusal.name}: ${refusal.problem?.text}`]
   }
 

@@ -4,6 +4,7 @@
  */
 
 import type { Node } from '../../../assembly.ts'
+import { saysHandlerFailed } from '../../../base/peer-texts.ts'
 import type { NodeStatus, PeerView } from '../../../node/api/views.ts'
 import { FIGURES_VERB, Figures, hostOf } from '../../../node/host.ts'
 import type { Member, Mesh, Point } from '../page/mesh.ts'
@@ -210,9 +211,7 @@ function pointOf(members: Mesh['members'], verbs: Mesh['verbs']): Point {
 /** The events of 0.2 are all that it tells about its handlers. */
 function lastFailureOf(status: NodeStatus | undefined): Member['failure'] {
   const events: NodeStatus['events'] = Array.isArray(status?.events) ? status.events : []
-  const last = events.findLast((event) =>
-    /^the handler of ".*" failed/.test(String(event?.text).slice(0, 300)),
-  )
+  const last = events.findLast((event) => saysHandlerFailed(String(event?.text).slice(0, 300)))
   return last && { text: String(last.text).slice(0, 300), agoMs: Number(last.agoMs) }
 }
 

@@ -348,3 +348,22 @@ for (const what of ['gateway', 'server', 'worker'] as const) {
     t.regex(await received, /^data: "first"\n\nevent: error\ndata: .*\n\n$/)
   })
 }
+
+test('the gateway advises event streams only for a verb that streams', async (t) => {
+  const { worker, url } = await scene(t)
+  const messageOf = async (handler: Parameters<typeof worker.handle>[1]): Promise<string> => {
+    worker.handle('work', handler)
+    return JSON.parse(await text(await post(url))).message
+  }
+  const throwing = (message: string) => () => Promise.reject(new Error(message))
+  const advice = /; over HTTP, send "Accept: text\/event-stream"$/
+  t.regex(await messageOf(twoSteps().handler), advice)
+  t.regex(await messageOf(() => twoSteps().handler()), advice)
+  for (const ofWorker of [
+    'http://localhost:8000/ answers with an event stream: use stream() in place of call()',
+    '"cat" gave more than 9 bytes, the limit of a reply; use stream() for more',
+  ])
+    t.regex(await messageOf(throwing(ofWorker)), advice)
+  t.regex(await messageOf(throwing('upload.stream() failed: disk full')), /disk full$/)
+  t.notRegex(await messageOf(throwing('"other" streams; read it with stream()')), advice)
+})
