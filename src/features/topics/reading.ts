@@ -3,7 +3,7 @@
  */
 
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
-import { type Body, decodeBody, invalid } from '../../node/host.ts'
+import { type Body, cannot, decodeBody, invalid } from '../../node/host.ts'
 import type { About, SubscribeOptions } from './api.ts'
 import type { Message } from './protocol/message.ts'
 import { RETAIN_HEADER, usersHeaders, type Writer } from './retained/entry.ts'
@@ -33,9 +33,7 @@ export function readValue(
     // Devices send nothing for "no value", and some editors begin a text with a byte order mark.
     return text === '' ? undefined : JSON.parse(text.replace(/^\ufeff/, ''))
   } catch {
-    const error = invalid(
-      `Cannot read message ${seq} of "${from}" on "${topic}": it is not JSON; use as: "text"`,
-    )
+    const error = cannot(`read message ${seq} of "${from}" on "${topic}"`, 'it is not JSON; use as: "text"')
     // Devices may send many of these, and the stack would show only zmqnet.
     throw Object.assign(error, { stack: `${error}` })
   }

@@ -8,7 +8,7 @@ import { createServer, type RequestListener, type Server, type ServerResponse } 
 import { Server as NetServer, type Socket } from 'node:net'
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { configError } from '../../base/config-error.ts'
-import { ZmqnetError } from '../../errors.ts'
+import { cannot } from '../../base/wording.ts'
 import { portFault, portOf } from '../socket-options.ts'
 
 export const CALL_PATH = '/call/'
@@ -89,11 +89,7 @@ export async function listenHttp({ host = DEFAULT_HOST, port: given }: HttpOptio
     const { code, message } = cause as NodeJS.ErrnoException
     const isTaken = code === 'EADDRINUSE'
     const why = isTaken ? 'the port is in use; choose another one' : message
-    throw new ZmqnetError({
-      code: isTaken ? 'ADDRESS_IN_USE' : 'CONFIG',
-      message: `Cannot serve HTTP at ${host}:${port}: ${why}`,
-      cause,
-    })
+    throw cannot(`serve HTTP at ${host}:${port}`, why, { code: isTaken ? 'ADDRESS_IN_USE' : 'CONFIG', cause })
   }
 }
 

@@ -3,10 +3,10 @@
  * reader uses a limited amount of memory, and gets an event that says how many it has lost.
  */
 
+import { cannot } from '../../base/wording.ts'
 import type { EventOf, ListenedKind, NodeEvent } from '../api/events.ts'
 import { detached } from '../async/detached.ts'
 import { DONE, PullIterator } from '../async/iterator.ts'
-import { invalid } from '../checks/options.ts'
 import { EVENT_NAMES } from './event-text.ts'
 
 /** The most events that wait for one reader. At a few hundred bytes each, this is well below 1 MiB. */
@@ -60,8 +60,7 @@ export class EventStream {
 
   /** Returns a function that removes the listener. */
   on<K extends ListenedKind>(kind: K, call: (event: EventOf<K>) => void): () => void {
-    if (typeof call !== 'function')
-      throw invalid(`Cannot listen to "${kind}": the listener is not a function`)
+    if (typeof call !== 'function') throw cannot(`listen to "${kind}"`, 'the listener is not a function')
     EVENT_NAMES.check(String(kind))
     const listener = { kind, call }
     if (!this.#isEnded) this.#listeners.add(listener)

@@ -3,7 +3,7 @@
  * directions are cut. Tests and fault plans change this state; connection.ts follows it.
  */
 
-import { ZmqnetError } from '../../errors.ts'
+import { cannot } from '../../base/wording.ts'
 
 /** The behavior of one direction between two hosts. */
 export interface LinkFaults {
@@ -122,8 +122,5 @@ export function linkFaultsFaults(change: Partial<LinkFaults>): string[] {
 function checked(faults: LinkFaults): LinkFaults {
   const wrong = linkFaultsFaults(faults)
   if (wrong.length === 0) return faults
-  throw new ZmqnetError({
-    code: 'INVALID_ARGUMENT',
-    message: `Cannot change the network: ${wrong.join('; ')}`,
-  })
+  throw cannot('change the network', wrong.join('; '), { code: 'INVALID_ARGUMENT' })
 }

@@ -8,7 +8,7 @@
 
 import type { PublicKey } from '../../base/keys.ts'
 import type { Random } from '../../base/random.ts'
-import { ZmqnetError } from '../../errors.ts'
+import { cannot } from '../../base/wording.ts'
 import type { SimProcess } from '../time/process.ts'
 import type { Scheduler } from '../time/scheduler.ts'
 import type { Trace } from '../trace.ts'
@@ -143,10 +143,7 @@ export class Network implements ConnectionObserver {
 export function parseEndpoint(endpoint: string): { readonly host: string; readonly port: number } {
   const match = /^tcp:\/\/([^:/]+):(\d+)$/.exec(endpoint)
   if (match === null) {
-    throw new ZmqnetError({
-      code: 'INVALID_ARGUMENT',
-      message: `Cannot use "${endpoint}" in the simulator: not tcp://host:port`,
-    })
+    throw cannot(`use "${endpoint}" in the simulator`, 'not tcp://host:port', { code: 'INVALID_ARGUMENT' })
   }
   return { host: match[1] as string, port: Number(match[2]) }
 }

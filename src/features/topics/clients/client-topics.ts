@@ -2,13 +2,12 @@
  * The topics of a client, which its node serves (serving.ts), and their part in its `close()`.
  */
 
-import { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
 import {
   type Awaiter,
   type ClientHost,
   type ClosingPart,
-  invalid,
+  cannot,
   listenTo,
   PUBLISH_VERB,
   RETAINED_VERB,
@@ -69,8 +68,8 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
     const published = await client.ask<Published>(request)
     if (options?.retain !== true || published.unsaved !== undefined) return published
     const why = `"${client.node}" runs a release without retained values; upgrade it`
-    const message = `Cannot retain "${topic}": ${why}; it was published as an ordinary message`
-    throw new ZmqnetError({ code: 'REJECTED', outcome: 'handled', safeToRetry: false, message })
+    const reason = `${why}; it was published as an ordinary message`
+    throw cannot(`retain "${topic}"`, reason, { code: 'REJECTED', outcome: 'handled', safeToRetry: false })
   }
 
   /** Without a topic, it only finds out whether the node has retained values. */
@@ -91,7 +90,7 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
     const action = `subscribe to "${filter}"`
     if (retained === true) await this.retained(undefined, signal)
     if (this.#subscriptions.size >= MAX_SUBSCRIPTIONS)
-      throw invalid(`Cannot ${action}: this client has ${MAX_SUBSCRIPTIONS} subscriptions; use wildcards`)
+      throw cannot(action, `this client has ${MAX_SUBSCRIPTIONS} subscriptions; use wildcards`)
     const unlisten = listenTo(signalsOf(action, undefined, options), () => subscription.messages.close())
     const onEnd = (): void => {
       unlisten()

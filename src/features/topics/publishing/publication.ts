@@ -3,9 +3,9 @@
  */
 
 import { isError } from '../../../base/realm.ts'
-import { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue, MessageHeaders } from '../../../node/api/messages.ts'
 import {
+  cannot,
   checkOptions,
   encodeBody,
   encodeHeaders,
@@ -41,8 +41,8 @@ export function orderOf(
   const { body, headers } = encode(topic, value, options.headers === undefined ? NO_HEADERS : options.headers)
   const { length } = body.bytes
   if (length > MAX_MESSAGE_BYTES) {
-    const message = `Cannot publish on "${topic}": it has ${length} bytes, the limit is ${MAX_MESSAGE_BYTES}`
-    throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+    const reason = `it has ${length} bytes, the limit is ${MAX_MESSAGE_BYTES}`
+    throw cannot(`publish on "${topic}"`, reason, { code: 'TOO_LARGE', safeToRetry: false })
   }
   if (retain) checkRoomInHeaders(topic, headers)
   const forSlowest = whenSlow === 'wait' || (until !== undefined && whenSlow !== 'skip')
@@ -78,15 +78,13 @@ function checkPublishOptions(topic: string, options: PublishOptions): void {
   if (whenSlow !== undefined && whenSlow !== 'wait' && whenSlow !== 'skip')
     throw invalid(`"whenSlow" is wait or skip, not ${String(whenSlow)}`)
   if (retain && expiry !== undefined)
-    throw invalid(
-      `Cannot publish on "${topic}": a retained value has no "expiry"; publish undefined to clear it`,
-    )
+    throw cannot(`publish on "${topic}"`, 'a retained value has no "expiry"; publish undefined to clear it')
 }
 
 export function checkRoomInHeaders(topic: string, headers: Uint8Array | undefined): void {
   const limit = HEADER_BLOCK_BYTES - OWN_HEADER_BYTES
   if ((headers?.length ?? 0) > limit)
-    throw invalid(`Cannot publish on "${topic}": the headers have more than ${limit} bytes`)
+    throw cannot(`publish on "${topic}"`, `the headers have more than ${limit} bytes`)
 }
 
 /** Frozen headers cannot change, and an MQTT endpoint gives the same ones with each message. */
@@ -103,7 +101,7 @@ function encode(topic: string, value: BodyValue, headers: MessageHeaders): Pick<
     return { body, headers: bytes }
   } catch (cause) {
     const why = isError(cause) ? cause.message : String(cause)
-    throw invalid(`Cannot publish on "${topic}": ${why}`, cause)
+    throw cannot(`publish on "${topic}"`, why, { cause })
   }
 }
 
@@ -111,7 +109,7 @@ function encode(topic: string, value: BodyValue, headers: MessageHeaders): Pick<
 export function check(action: string, topic: unknown, fault: string | undefined): void {
   if (fault === undefined) return
   const shown = typeof topic === 'string' ? `"${topic.slice(0, 100)}"` : String(topic)
-  throw invalid(`Cannot ${action} ${shown}: ${fault}`)
+  throw cannot(`${action} ${shown}`, fault)
 }
 
 export function checkCount(name: string, value: number): void {

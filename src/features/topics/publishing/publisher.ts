@@ -3,8 +3,7 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import { ZmqnetError } from '../../../errors.ts'
-import { closedError } from '../../../node/host.ts'
+import { cannot, closedError } from '../../../node/host.ts'
 import type { Published, PublishOptions } from '../api.ts'
 import { MAX_KEPT_BYTES } from '../history/memory-budget.ts'
 import type { Content } from '../protocol/message.ts'
@@ -79,8 +78,8 @@ export class Publisher {
   #enqueue(order: Publication): Promise<Published> {
     const { topic, body } = order
     if (this.#queuedBytes >= MAX_QUEUED_BYTES) {
-      const message = `Cannot publish on "${topic}": ${this.#queue.size} messages wait; await each one`
-      throw new ZmqnetError({ code: 'QUEUE_FULL', message })
+      const reason = `${this.#queue.size} messages wait; await each one`
+      throw cannot(`publish on "${topic}"`, reason, { code: 'QUEUE_FULL' })
     }
     if (!this.hasQueue) void this.#forming.wait()?.then(() => this.#admit())
     this.#queuedBytes += body.bytes.length + RECORD_BYTES

@@ -5,8 +5,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Node } from '../../../assembly.ts'
-import { ZmqnetError } from '../../../errors.ts'
-import { closedError, type Host, hostOf, invalid } from '../../../node/host.ts'
+import { cannot, closedError, type Host, hostOf } from '../../../node/host.ts'
 import { afterStep, takeStep } from '../start-order.ts'
 import type { MqttBridge, MqttBridgeOptions } from './api.ts'
 import { Backlog, MAX_BACKLOG_BYTES } from './backlog.ts'
@@ -42,8 +41,7 @@ export async function bridgeMqtt(node: Node, url: string, options: MqttBridgeOpt
   const trouble = await bridge.started.promise
   if (trouble?.kind !== 'version') return { close }
   await close()
-  const message = `Cannot bridge to ${settings.url}: ${trouble.text}`
-  throw new ZmqnetError({ code: 'CONFIG', safeToRetry: false, message })
+  throw cannot(`bridge to ${settings.url}`, trouble.text, { code: 'CONFIG', safeToRetry: false })
 }
 
 /** Resolves when the new bridge gets the messages of the mesh. */
@@ -54,8 +52,7 @@ async function standBy(node: Node, settings: Settings): Promise<MqttBridge & { r
   const action = `bridge to ${settings.url}`
   if (host.isClosing) throw closedError(action, host.name)
   const open = bridgesOf(host)
-  if (open.has(settings.task))
-    throw invalid(`Cannot ${action}: this node has a bridge with these topics there`)
+  if (open.has(settings.task)) throw cannot(action, 'this node has a bridge with these topics there')
   const bridge = new Bridge(node, settings, mqtt)
   open.set(settings.task, bridge)
   let closing: Promise<void> | undefined

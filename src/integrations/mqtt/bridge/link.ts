@@ -5,7 +5,7 @@
 
 import type { Socket } from 'node:net'
 import type { IConnackPacket, IPublishPacket, MqttClient } from 'mqtt'
-import { ZmqnetError } from '../../../errors.ts'
+import { cannot } from '../../../base/wording.ts'
 import type { UserProperties } from './marks.ts'
 import type { Settings } from './options.ts'
 import type { Trouble } from './reports.ts'
@@ -45,8 +45,7 @@ export async function loadMqtt(): Promise<Package> {
   } catch (cause) {
     const [reason] = String((cause as Error).message).split('\n')
     const why = `the package mqtt cannot be loaded (${reason}); run npm install mqtt`
-    const message = `Cannot bridge to an MQTT broker: ${why}`
-    throw new ZmqnetError({ code: 'CONFIG', safeToRetry: false, message, cause })
+    throw cannot('bridge to an MQTT broker', why, { code: 'CONFIG', safeToRetry: false, cause })
   }
 }
 

@@ -8,7 +8,7 @@ import type { IncomingMessage, RequestListener } from 'node:http'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { createServer as createTlsServer, Server as TlsServer } from 'node:tls'
-import { ZmqnetError } from '../../../errors.ts'
+import { cannot } from '../../../base/wording.ts'
 import type { TlsFiles } from '../../socket-options.ts'
 import { followCertificate } from '../auth/certificate.ts'
 import type { Limits } from '../limits.ts'
@@ -179,10 +179,6 @@ async function listen(server: Server, place: Place, backlog: number): Promise<vo
     const { code, message } = cause as NodeJS.ErrnoException
     const isTaken = code === 'EADDRINUSE'
     const why = isTaken ? 'the port is in use, perhaps by a broker; choose another one' : message
-    throw new ZmqnetError({
-      code: isTaken ? 'ADDRESS_IN_USE' : 'CONFIG',
-      message: `Cannot serve MQTT at ${urlOf(place)}: ${why}`,
-      cause,
-    })
+    throw cannot(`serve MQTT at ${urlOf(place)}`, why, { code: isTaken ? 'ADDRESS_IN_USE' : 'CONFIG', cause })
   }
 }
