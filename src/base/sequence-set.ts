@@ -61,8 +61,8 @@ export class SequenceSet {
   }
 
   /** A message has come, and was refused. It may come again, so its number does not count as seen. */
-  refuse(sequence: number): void {
-    if (this.add(sequence)) this.#open(sequence, this.#refused)
+  refuse(sequence: number, limit = MAX_HOLES): void {
+    if (this.add(sequence)) this.#open(sequence, this.#refused, limit)
   }
 
   has(sequence: number): boolean {
@@ -92,9 +92,9 @@ export class SequenceSet {
     return { from: this.#uncertain + 1, ranges: ranges.reverse() }
   }
 
-  #open(hole: number, holes: Set<number>): void {
+  #open(hole: number, holes: Set<number>, limit = MAX_HOLES): void {
     holes.add(hole)
-    if (holes.size <= MAX_HOLES) return
+    if (holes.size <= limit) return
     for (const oldest of holes) {
       holes.delete(oldest)
       this.#uncertain = Math.max(this.#uncertain, oldest)

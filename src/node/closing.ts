@@ -15,6 +15,8 @@ const CHECK_MS = 5
 const GRACE_MS = 200
 /** The same after a handover, which takes its time from the drain, and keeps the other members busy. */
 const AFTER_HANDOVER_MS = 5000
+/** An admitted call could have waited for the next incarnation, so it may outlast the drain by this (E5). */
+const OVERTIME_MS = 30_000
 
 /** What one feature does when its node closes, in this order. */
 export interface ClosingPart {
@@ -27,8 +29,8 @@ export interface ClosingPart {
   hasWork?(closers: ReadonlySet<Awaiter>): boolean
   /** It gives its state to another member. This has deadlines of its own, so it may outlast the drain. */
   handOver?(): Promise<void> | undefined
-  /** The work has ended, or the drain is over. From now on, the user starts no new operation. */
-  refuse?(): void
+  /** The work has ended, or the drain is over. From now on, only admitted calls start operations (E5). */
+  refuse?(runsAdmitted: () => boolean): void
   /** Whether operations that the user has started wait to be sent. */
   hasOperations?(): boolean
   /** It sends what others still need. This may take about `ms`. */
@@ -69,19 +71,23 @@ export class Closing {
     const parts = this.#parts
     const dueAt = driver.now + drainMs
     const closed = (action: string): ZmqnetError => closedError(action, name)
+    const { responder } = driver.core.inbound
+    const runsAdmitted = (): boolean => responder.admitted.size > 0
+    const hasTime = (): boolean => driver.now < dueAt + (runsAdmitted() ? OVERTIME_MS : 0)
     this.hasBegun = true
-    driver.core.inbound.responder.refuseWork()
+    responder.refuseWork()
     for (const part of parts) part.stop?.(drainMs)
 
     const hasWork = (): boolean => driver.core.hasWork || parts.some((part) => part.hasWork?.(this.#closers))
-    while (driver.now < dueAt && hasWork()) await this.#pause()
+    while (hasTime() && hasWork()) await this.#pause()
     const handovers = drainMs > 0 ? parts.flatMap((part) => part.handOver?.() ?? []) : []
     if (handovers.length > 0) await this.#awaitAll(handovers)
     refuse(closed, 'user')
-    for (const part of parts) part.refuse?.()
+    for (const part of parts) part.refuse?.(runsAdmitted)
     const hasOperations = (): boolean =>
       driver.core.hasOperations || parts.some((part) => part.hasOperations?.())
-    while (driver.now < dueAt && (hasOperations() || hasWork())) await this.#pause()
+    while (hasTime() && (hasOperations() || hasWork())) await this.#pause()
+    responder.refuseWork()
     this.#paused = undefined
 
     const graceMs = handovers.length > 0 ? AFTER_HANDOVER_MS : Math.min(GRACE_MS, drainMs)

@@ -44,7 +44,7 @@ export const HIGHEST_PEER_BYTES = 1024 * 1024 * 1024
 export const RECORD_BYTES = 1024
 
 /** The most operations that may wait for one peer. */
-const MAX_OPERATIONS = 65_536
+export const MAX_OPERATIONS = 65_536
 
 /**
  * How long a peer is expected to return after its goodbye, in milliseconds. A restart takes about as long.
@@ -447,6 +447,13 @@ export class Caller {
   giveUp(now: number, operation: Operation): void {
     if (operation.phase === 'waiting' && operation.rejected !== undefined)
       this.#fail(now, operation, { kind: 'not-sent' })
+  }
+
+  /** The closing peer admits an operation that it has rejected. */
+  resend(now: number, operation: Operation): void {
+    if (operation.phase !== 'waiting' || operation.rejected === undefined) return
+    operation.rejected = { ...operation.rejected, by: undefined }
+    this.#sendOrWait(now, operation)
   }
 
   /** The peer stops. `accepted` says what it has accepted. Everything else never runs there. */

@@ -27,6 +27,7 @@ import {
 import { MAX_ACK_RANGES } from '../wire/limits.ts'
 import type { Body, Reject, RejectReason, Request, Send } from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
+import { MAX_OPERATIONS } from './caller.ts'
 import { VerbQuotas, WorkBudget } from './quotas.ts'
 import { type Answer, bytesOf, type HeldReply, Replies } from './replies.ts'
 
@@ -90,6 +91,8 @@ export class RemoteCaller {
   isClient = false
   /** This node itself. Work that it has accepted may need its own verbs while it closes. */
   isSelf = false
+  /** While this node closes, it runs the messages up to this number, which may be callbacks (E5). */
+  admittedUpTo = 0
   /** The largest reply that it accepts. */
   maxBodyBytes = Number.POSITIVE_INFINITY
   /** Whether this caller may use a verb. By default, every verb. */
@@ -129,6 +132,8 @@ export interface ResponderSettings {
 }
 
 export class Responder {
+  /** The calls that this node has admitted while it closes, until they end or abort. */
+  readonly admitted = new Set<Call>()
   readonly #settings: ResponderSettings
   readonly #out: Out<ResponderEvent>
   readonly #deadlines: Deadlines<Call>
@@ -167,6 +172,7 @@ export class Responder {
     call.quota.add(call.sizeBytes)
     if (call.quota === caller.quotas.users) this.#budgetOf(message.verb).bytes += call.sizeBytes
     this.#pendingCount += 1
+    if (call.sequence <= caller.admittedUpTo && isUsersVerb(message.verb)) this.admitted.add(call)
     if (message.kind === 'send') this.#confirm(caller, call.sequence)
     if (call.deadlineAt !== Number.POSITIVE_INFINITY)
       this.#deadlines.set(call, Math.ceil((now + call.deadlineAt) / 2))
@@ -191,7 +197,8 @@ export class Responder {
     }
     const refusal = this.#refusal(now, caller, message, bodyBytes)
     if (refusal === undefined) return true
-    seen.refuse(message.sequence)
+    // The caller keeps all that a closing node rejects, and may send it again.
+    seen.refuse(message.sequence, refusal.reason === 'closing' ? MAX_OPERATIONS : undefined)
     this.#send(caller, { kind: 'reject', sequence: message.sequence, code: '', ...refusal })
     return false
   }
@@ -280,6 +287,7 @@ export class Responder {
     if (call.waitsSince !== undefined) caller.line.splice(caller.line.indexOf(call), 1)
     call.waitsSince = undefined
     this.#pendingCount -= 1
+    if (this.#refusesWork) this.admitted.delete(call)
     if (call.message.kind === 'send' || outcome === undefined) return
     const answer: Answer =
       outcome.kind === 'done'
@@ -318,9 +326,10 @@ export class Responder {
         this.#abort(call, 'orphaned')
   }
 
-  /** From now on, new work of users is refused (E1). */
+  /** From now on, new work of users is refused (E1), also what was admitted and has not arrived. */
   refuseWork(): void {
     this.#refusesWork = true
+    for (const caller of this.#settings.callers()) caller.admittedUpTo = 0
   }
 
   /** From now on new requests are refused. */
@@ -335,12 +344,12 @@ export class Responder {
 
   #refusal(
     now: number,
-    { name, quotas, allows, isSelf }: RemoteCaller,
+    { name, quotas, allows, isSelf, admittedUpTo }: RemoteCaller,
     message: Request | Send,
     bodyBytes: number,
   ): Pick<Reject, 'reason' | 'text'> | undefined {
-    const { verb } = message
-    if (this.#isClosing || (this.#refusesWork && !isSelf && isUsersVerb(verb)))
+    const { verb, sequence } = message
+    if (this.#isClosing || (this.#refusesWork && !isSelf && sequence > admittedUpTo && isUsersVerb(verb)))
       return { reason: 'closing', text: 'The node is closing' }
     if (message.kind === 'request' && message.deadlineAt <= now)
       return { reason: 'expired', text: 'The deadline had passed on arrival' }
@@ -426,6 +435,7 @@ export class Responder {
       this.#refuse(call, reason)
     } else if (!call.isAborted) {
       call.isAborted = true
+      this.admitted.delete(call)
       this.#out.emit({ kind: 'call-aborted', call, reason })
     }
   }

@@ -55,7 +55,7 @@ function closingOf(own: PartyStore, isDone?: () => boolean): ClosingPart {
   return {
     stop: () => own.stop(),
     hasWork: () => own.hasWork(),
-    refuse: () => own.refuse(),
+    refuse: (runsAdmitted) => own.refuse(runsAdmitted),
     hasOperations: () => !own.isIdle,
     deliver: (ms) => own.finish(ms, isDone),
     end: (cutOff) => cutOff('Locks whose work still ran', own.end()),

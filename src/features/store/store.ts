@@ -25,6 +25,7 @@ export class PartyStore {
   readonly #ended = new AbortController()
   /** The locks that were held when the close began. */
   #accepted: readonly Hold[] = []
+  #runsAdmitted = (): boolean => false
 
   constructor(party: Party, carrier: Carrier) {
     const { signal: refused } = this.#refused
@@ -32,9 +33,9 @@ export class PartyStore {
     const room = { asker: this.asker, ended: this.#ended.signal, waitingBytes: 0 }
     const pace = new Pace(room)
     const locks = new Locks(room, pace, refused)
-    // The work under a lock may finish.
+    // The work under a lock may finish, and so may a call that the closing node has admitted.
     const operations = new Operations(room, pace, () =>
-      refused.aborted && locks.holds.size === 0 ? refused : undefined,
+      refused.aborted && locks.holds.size === 0 && !this.#runsAdmitted() ? refused : undefined,
     )
     const watches = new Watches(this.asker, operations, refused)
     const backup = new Backup(this.asker, operations)
@@ -69,7 +70,8 @@ export class PartyStore {
   }
 
   /** Ends watches and waits for locks, and takes no new operations. */
-  refuse(): void {
+  refuse(runsAdmitted: () => boolean): void {
+    this.#runsAdmitted = runsAdmitted
     this.#refused.abort(new Closed(this.asker.party.name))
   }
 

@@ -20,7 +20,7 @@ export interface CloseOptions {
   /**
    * How many milliseconds the accepted work may still take: handlers, received messages, tasks after their
    * signal, own calls, and the delivery of what was published. Default 1000. A handover of MQTT sessions may
-   * take longer, unless this is 0.
+   * take longer, unless this is 0. So may a call that was admitted as a possible callback of a worker.
    */
   readonly drain?: number
 }

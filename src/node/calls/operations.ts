@@ -135,8 +135,13 @@ export class Operations {
     this.#refusesAll = whose === 'all'
   }
 
+  /** The handler of an admitted call can use the node like other accepted work (E2). */
+  get #runsAdmitted(): boolean {
+    return !this.#refusesAll && this.#driver.core.inbound.responder.admitted.size > 0
+  }
+
   #checkRefusal(ticket: Ticket, inner: AttemptOptions): void {
-    if (this.#refusal === undefined) return
+    if (this.#refusal === undefined || this.#runsAdmitted) return
     const isNew = inner.routed === undefined && isUsersVerb(String(ticket.verb))
     if (isNew || this.#refusesAll) throw this.#refusal(`${ticket}`)
   }
@@ -168,7 +173,8 @@ export class Operations {
     const peer = options?.to
     const needsSlot = peer === undefined || inner.waitsForSlot === true || inner.stream !== undefined
     if (!needsSlot || this.router === undefined) return this.attempt(peer, verb, body, options, inner)
-    if (this.#refusal !== undefined) return Promise.reject(this.#refusal(`call "${verb}"`))
+    if (this.#refusal !== undefined && !this.#runsAdmitted)
+      return Promise.reject(this.#refusal(`call "${verb}"`))
     return this.router(verb, body, options, inner)
   }
 

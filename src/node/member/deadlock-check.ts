@@ -1,74 +1,131 @@
 /**
- * Keeps a closing node from waiting for its own restart (E5). An operation that it has rejected fails at once
- * when the work that it drains waits for this operation, perhaps through handlers at several members.
+ * Keeps a closing node from waiting for its own restart (E5): the work that it drains may wait for an
+ * operation that it has rejected, perhaps through handlers at several members.
  *
- * The methods of a context say which call they serve. For those of the node, awaiters.ts finds it out. All
- * this happens only after a rejection, so other calls pay nothing for it.
+ * The context of a handler or the async stack trace can prove this, and the operation then fails at once.
+ * Nothing can disprove it. So without a proof, the closing node admits the operation when it is stalled at a
+ * member. All this happens only after a rejection, so other calls pay nothing for it.
  */
 
 import { count, text, tuple } from '../../base/shapes.ts'
-import type { Operation } from '../../core/rpc/caller.ts'
+import type { Operation, PeerOperations } from '../../core/rpc/caller.ts'
 import type { Call } from '../../core/rpc/responder.ts'
+import { isUsersVerb } from '../../core/wire/built-in-verbs.ts'
+import { pause } from '../async/waiting.ts'
 import { bodyAs } from '../calls/answer.ts'
 import { awaitersOf, servedCallOf } from '../calls/operations.ts'
 import type { Context } from './context.ts'
 import type { NodeParts } from './parts.ts'
 
-/** Asks a caller whether `member` waits for its call with this number. The reply is true or false. */
+/**
+ * Asks a caller whether `member` waits for its call with this number. The reply is true or false. When
+ * `member` itself is asked, the number is one of the asker, and true admits all operations up to it.
+ */
 export const AWAITS_VERB = 'zmqnet.awaits'
 const Awaits = tuple({ member: text, sequence: count })
 export const QUESTION_MS = 2000
 const ASK = { deadline: QUESTION_MS, whenDown: 'fail' } as const
+const ASK_AGAIN_MS = 50
+/** Jobs that end by themselves within this time, or a quarter of the drain, cause no admission. */
+const STALL_MS = 1000
+/** What is sent at the very end of the drain may cross the goodbye, and its outcome is then unknown. */
+const LAST_MS = 100
 
 export class DrainingWork {
   readonly #node: NodeParts
-  readonly #isClosing: () => boolean
+  /** The closing peers that this node asks for admission. */
+  readonly #asked = new Set<PeerOperations>()
+  /** Set when this node closes: the time in which it admits operations. */
+  #admission: { readonly fromAt: number; readonly untilAt: number } | undefined
+  /** When no admitted call ran. Later calls of this node may be theirs, and must not admit even more. */
+  #quietAt = 0
 
-  constructor(node: NodeParts, isClosing: () => boolean) {
+  constructor(node: NodeParts) {
     this.#node = node
-    this.#isClosing = isClosing
+  }
+
+  stop(drainMs: number): void {
+    const { now } = this.#node.driver
+    this.#admission = { fromAt: now + Math.min(STALL_MS, drainMs / 4), untilAt: now + drainMs - LAST_MS }
   }
 
   /** An operation waits for the restart of its peer. */
   check(operation: Operation): void {
     const { driver } = this.#node
-    if (operation.phase !== 'waiting') return
+    const { phase, to } = operation
+    if (phase !== 'waiting') return
     const giveUp = (): void => {
       driver.core.outbound.caller.giveUp(driver.now, operation)
       driver.afterCommand()
     }
     // Two nodes that close might wait for each other.
-    if (this.#isClosing()) giveUp()
-    else void this.#isAwaitedBy(operation.to.peer, operation).then((isAwaited) => isAwaited && giveUp())
+    if (this.#admission !== undefined) giveUp()
+    else void this.#isAwaitedBy(to.peer, operation).then((is) => (is ? giveUp() : this.#seekAdmission(to)))
   }
 
   answer(body: unknown, from: string): Promise<boolean> | boolean {
     const { member, sequence } = bodyAs(Awaits, body)
     const { peers, loopback, self } = this.#node.driver.core
+    if (member === self.name) return this.#admit(from, sequence)
     const operation = (from === self.name ? loopback : peers.get(from))?.operations.pending.get(sequence)
     return operation !== undefined && this.#isAwaitedBy(member, operation)
+  }
+
+  /** The rejected operations go back together, and so keep their order. */
+  async #seekAdmission(to: PeerOperations): Promise<void> {
+    const { driver } = this.#node
+    if (this.#asked.has(to)) return
+    this.#asked.add(to)
+    while (to.absence === undefined) {
+      const rejected = to.pending.all().filter(({ rejected }) => rejected?.by !== undefined)
+      const last = rejected.at(-1)
+      if (last === undefined) break
+      if (this.#running().length > 0 && (await this.#ask(to.peer, to.peer, last.sequence))) {
+        for (const operation of rejected) driver.core.outbound.caller.resend(driver.now, operation)
+        driver.afterCommand()
+      } else await pause(driver, ASK_AGAIN_MS)
+    }
+    this.#asked.delete(to)
+  }
+
+  /** Any member may be the end of a chain that begins with an open call of this node. */
+  #admit(from: string, sequence: number): boolean {
+    const { now, core } = this.#node.driver
+    const caller = [...core.inbound.callers()].findLast(({ name }) => name === from)
+    const { fromAt = now, untilAt = now } = this.#admission ?? {}
+    if (caller === undefined || now < fromAt || now >= untilAt) return false
+    if (core.inbound.responder.admitted.size === 0) this.#quietAt = now
+    const isOpen = ({ order, sentCount, startedAt }: Operation): boolean =>
+      order.kind !== 'send' && isUsersVerb(order.verb) && sentCount > 0 && startedAt <= this.#quietAt
+    if (![...core.peers.values()].some(({ operations }) => operations.pending.first(isOpen))) return false
+    caller.admittedUpTo = sequence
+    return true
   }
 
   async #isAwaitedBy(member: string, operation: Operation): Promise<boolean> {
     const call = servedCallOf(operation) ?? (await this.#callThatAwaits(operation))
     if (call === undefined || !isAwaited(call)) return false
-    const { caller, sequence } = call
-    if (caller.name === member) return true
+    return call.caller.name === member || this.#ask(call.caller.name, member, call.sequence)
+  }
+
+  async #ask(peer: string, member: string, sequence: number): Promise<boolean> {
     const question = Awaits.encode({ member, sequence })
-    return (
-      (await this.#node.operations.attempt(caller.name, AWAITS_VERB, question, ASK).catch(() => {})) === true
-    )
+    return (await this.#node.operations.attempt(peer, AWAITS_VERB, question, ASK).catch(() => {})) === true
   }
 
   async #callThatAwaits(operation: Operation): Promise<Call | undefined> {
+    const byAwaiter = new Map(this.#running().map((call) => [(call.ticket as Context).awaiter, call]))
+    if (byAwaiter.size === 0) return undefined
+    return byAwaiter.get((await awaitersOf(operation)).find((awaiter) => byAwaiter.has(awaiter)) ?? '')
+  }
+
+  /** The calls of members whose handlers run here. */
+  #running(): Call[] {
     const { core } = this.#node.driver
-    if (core.inbound.runningCount === 0) return undefined
-    const running = [...core.inbound.callers(), core.loopback?.remote]
+    if (core.inbound.runningCount === 0) return []
+    return [...core.inbound.callers(), core.loopback?.remote]
       .flatMap((caller) => caller?.pending.all() ?? [])
       .filter((call) => !call.isUrgent && call.ticket !== undefined && isAwaited(call))
-    if (running.length === 0) return undefined
-    const byAwaiter = new Map(running.map((call) => [(call.ticket as Context).awaiter, call]))
-    return byAwaiter.get((await awaitersOf(operation)).find((awaiter) => byAwaiter.has(awaiter)) ?? '')
   }
 }
 

@@ -1,0 +1,163 @@
+/**
+ * A closing node admits callbacks that no stack trace shows, and the admission loses no unrelated call (E5).
+ */
+
+import { EventEmitter } from 'node:events'
+import test from 'ava'
+import { simulate } from '../../src/sim/index.ts'
+
+const WEB = { to: 'web' }
+const DRAIN_MS = 9000
+const SHORT_MS = 2000
+/** How long handlers work, in virtual time. */
+const STEP_MS = 200
+const SHORT_JOB_MS = 500
+const LONG_JOB_MS = 4000
+
+/** Each wrapper ends the async stack trace between a handler and its callback. */
+const WRAPPERS = {
+  'a promise queue': (work) => {
+    const result = Promise.resolve().then(work)
+    result.catch(() => {})
+    return result
+  },
+  'a promise wrapper': (work) => new Promise((resolve, reject) => work().then((it) => resolve(it), reject)),
+  'a timer': (work, sim) => new Promise((resolve) => sim.after(5, () => work().then((it) => resolve(it)))),
+  'an event emitter': (work) =>
+    new Promise((resolve) => {
+      const events = new EventEmitter().on('done', resolve)
+      events.on('work', async () => events.emit('done', await work())).emit('work')
+    }),
+}
+const hidden = WRAPPERS['a promise queue']
+
+const CALLBACKS = {
+  call: (node) => node.call('note', 'back', WEB),
+  send: (node) => node.send('note', 'back', WEB),
+  stream: async (node) => {
+    for await (const _ of node.stream('note', 'back', WEB));
+  },
+}
+
+/** "web" has given a job to "worker", and has just begun to close. It starts again afterwards. */
+async function closingWeb(t, job, { drain = DRAIN_MS, isInHandler = true, to = 'worker' } = {}) {
+  const notes = []
+  let starts = 0
+  const sim = await simulate({
+    seed: 1,
+    nodes: ['web', 'relay', 'worker'],
+    store: ['relay'],
+    setup(node, name) {
+      if (name === 'relay') node.handle('job', () => hidden(() => node.call('job', 0, { to: 'worker' })))
+      if (name === 'worker') node.handle('job', () => sim.sleep(STEP_MS, name).then(() => job(node, sim)))
+      if (name !== 'web') return
+      starts += 1
+      const start = starts
+      node.handle('note', (body) => void notes.push({ start, body }))
+      node.handle('order', () => node.call('job', 0, { to, deadline: 60_000 }))
+      node.handle('slow', (ms) => sim.sleep(ms, name).then(() => 'slow'))
+      node.handle('forward', (ms) => node.call('sleep', ms, { to: 'relay' }))
+      node.handle('save', (value) => node.store.put('key', value))
+    },
+  })
+  t.teardown(() => sim.close())
+  sim.node('relay').handle('sleep', (ms) => sim.sleep(ms, 'relay'))
+  const client = await sim.client('worker')
+  await sim.run(2000)
+  const [caller, verb] = isInHandler ? [sim.node('relay'), 'order'] : [sim.node('web'), 'job']
+  const result = caller.call(verb, 0, { to: isInHandler ? 'web' : to, deadline: 60_000 }).then(
+    () => 'done',
+    ({ code }) => code,
+  )
+  await sim.run(50)
+  const stop = async () => {
+    const since = sim.now
+    await sim.stop('web', { drain })
+    sim.after(100, () => sim.launch('web'))
+    return sim.now - since
+  }
+  const stopMs = new Promise((resolve) => sim.after(0, () => resolve(stop())))
+  await sim.run(1)
+  return { sim, notes, result, client, worker: sim.node('worker'), stopMs }
+}
+
+async function endsSoon(t, { sim, result, stopMs }, ms = SHORT_MS) {
+  t.is(await sim.settle(result, ms), 'done')
+  t.true((await sim.settle(stopMs)) < ms)
+}
+
+for (const [through, wrap] of Object.entries(WRAPPERS)) {
+  for (const [kind, callback] of Object.entries(CALLBACKS)) {
+    test(`E5: a closing node admits a ${kind} that its worker makes through ${through}`, async (t) => {
+      for (const options of [{}, { isInHandler: false }, { to: 'relay' }]) {
+        const scene = await closingWeb(t, (node, sim) => wrap(() => callback(node), sim), options)
+        await endsSoon(t, scene)
+        t.deepEqual(scene.notes, [{ start: 1, body: 'back' }])
+      }
+    })
+  }
+}
+
+test('E5: a hidden callback without "to" fails after its wait, and the job ends', async (t) => {
+  await endsSoon(t, await closingWeb(t, (node) => hidden(() => node.call('note', 0)).catch(() => {})))
+})
+
+test('E5: a job with ten hidden callbacks ends within the default drain', async (t) => {
+  const job = async (node) => {
+    for (let count = 0; count < 10; count += 1) await hidden(() => CALLBACKS.call(node))
+  }
+  await endsSoon(t, await closingWeb(t, job, { drain: 1000 }), 1000)
+})
+
+test('E5: an admitted handler can call and write after the accepted work has ended', async (t) => {
+  const job = (node) => hidden(() => node.call('forward', 10, WEB).then(() => node.call('save', 1, WEB)))
+  await endsSoon(t, await closingWeb(t, job, { isInHandler: false }))
+})
+
+test('E5: an unrelated call waits for the next incarnation when the job is short', async (t) => {
+  const { sim, worker, notes } = await closingWeb(t, (_, sim) => sim.sleep(SHORT_JOB_MS, 'worker'))
+  await sim.settle(worker.call('note', 'other', WEB))
+  t.deepEqual(notes, [{ start: 2, body: 'other' }])
+})
+
+test('E5: an unrelated call succeeds when it outlasts the drain, or comes in its last moment', async (t) => {
+  for (const afterMs of [0, 1800, 1880, 1890, 1900, 1970, 2010]) {
+    const { sim, worker } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'), { drain: 2000 })
+    await sim.run(afterMs)
+    t.is(await sim.settle(worker.call('slow', 5000, WEB)), 'slow')
+  }
+})
+
+test('E5: an admitted handler that never ends is cut off 30 s after the drain', async (t) => {
+  const { sim, worker, stopMs } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'))
+  await sim.settle(worker.send('slow', 1e6, WEB))
+  t.true((await sim.settle(stopMs, 60_000)) < DRAIN_MS + 31_000)
+})
+
+for (const who of ['worker', 'client']) {
+  test(`E5: steady traffic of a ${who} keeps its order, and does not use up the drain`, async (t) => {
+    const job = (node, sim) =>
+      hidden(() => CALLBACKS.call(node)).then(() => sim.sleep(SHORT_JOB_MS, 'worker'))
+    const scene = await closingWeb(t, job)
+    const all = []
+    for (let number = 0; number < 500; number += 1) {
+      all.push(scene[who].send('note', number, WEB), scene[who].call('forward', 300, WEB))
+      await scene.sim.run(10)
+    }
+    await scene.sim.settle(Promise.all(all))
+    await endsSoon(t, scene, 3000)
+    const numbers = scene.notes.map(({ body }) => body).filter((body) => body !== 'back')
+    t.deepEqual(numbers, [...Array(500).keys()])
+  })
+}
+
+test('E5: a burst of 3,000 rejected sends is admitted once and in order', async (t) => {
+  const scene = await closingWeb(t, (node) => hidden(() => CALLBACKS.call(node)))
+  const numbers = [...Array(3000).keys()]
+  await scene.sim.settle(Promise.all(numbers.map((number) => scene.worker.send('note', number, WEB))))
+  await endsSoon(t, scene)
+  t.deepEqual(
+    scene.notes.map(({ body }) => body),
+    [...numbers, 'back'],
+  )
+})
