@@ -4,7 +4,7 @@
  */
 
 import type { ZmqnetError } from '../errors.ts'
-import { type Awaiter, awaiters } from './async/awaiters.ts'
+import { type Awaiter, awaiters, freshCallers } from './async/awaiters.ts'
 import { pause } from './async/waiting.ts'
 import { closedError } from './calls/operations.ts'
 import type { Reporter } from './report/reporter.ts'
@@ -107,9 +107,12 @@ export class Closing {
 
   /** Each call of `close()` awaits this, which notes who awaits that call. */
   async noteClosers(): Promise<void> {
+    // A run that has awaited nothing yet is in no `for await`, although another run of its function may be.
+    const fresh = freshCallers()
     while (this.#paused !== undefined) {
       await this.#paused
-      for (const awaiter of awaiters()) this.#closers.add(awaiter)
+      const skipped = new Set(fresh)
+      for (const awaiter of awaiters()) if (!skipped.delete(awaiter.name)) this.#closers.add(awaiter)
     }
   }
 

@@ -6,25 +6,39 @@
  * a promise that has several listeners, so an awaiter can be missed.
  */
 
-/** Names an async function of the program, or a promise that was marked. */
-export type Awaiter = string
+/** An async function of the program, or a promise that was marked. All runs of a function have one name. */
+export interface Awaiter {
+  readonly name: string
+  /** Where the function stands. It grows with the line and the column. */
+  readonly position: number
+}
 
 const MARK = 'zmqnet mark '
 const MAX_FRAMES = 100
+/** The files of these frames call functions. The frames of the runtime may also resume one. */
+const CALLING_FILE = /^(file:|\/|\w:\\|node:events|node:internal\/timers)/
 let marks = 0
 
 /** Call this after an `await`: before the first one, nobody has the promise of the running function. */
 export function awaiters(): Awaiter[] {
-  return framesBelow(awaiters, MAX_FRAMES).map(nameOf)
+  return framesBelow(awaiters, MAX_FRAMES).map(awaiterOf)
+}
+
+/** The names of the functions on the stack that were just called, and so have not awaited anything yet. */
+export function freshCallers(): string[] {
+  const frames = framesBelow(freshCallers, MAX_FRAMES)
+  const isCaller = (frame?: NodeJS.CallSite): boolean =>
+    frame?.isAsync?.() === false && CALLING_FILE.test(frame.getFileName() ?? '')
+  return frames.filter((_, index) => isCaller(frames[index + 1])).map(nameOf)
 }
 
 /** The function that has called `callee`, which is running. */
 export function callerOf(callee: () => unknown): Awaiter | undefined {
-  return framesBelow(callee, 1).map(nameOf)[0]
+  return framesBelow(callee, 1).map(awaiterOf)[0]
 }
 
-/** The result is among the awaiters of all that this promise waits for. It must have no other listener. */
-export function mark(promise: Promise<unknown>): Awaiter {
+/** The result names an awaiter of all that this promise waits for. It must have no other listener. */
+export function mark(promise: Promise<unknown>): string {
   marks += 1
   const name = `${MARK}${marks}`
   const wait = async (): Promise<void> => void (await promise)
@@ -32,7 +46,14 @@ export function mark(promise: Promise<unknown>): Awaiter {
   return name
 }
 
-export function nameOf(frame: NodeJS.CallSite): Awaiter {
+function awaiterOf(frame: NodeJS.CallSite): Awaiter {
+  return {
+    name: nameOf(frame),
+    position: Number(frame.getLineNumber()) * 2 ** 32 + Number(frame.getColumnNumber()),
+  }
+}
+
+export function nameOf(frame: NodeJS.CallSite): string {
   const name = frame.getFunctionName()
   if (name?.startsWith(MARK)) return name
   // Bun and Deno do not say where a function begins, so there only its name tells it from others.

@@ -28,7 +28,7 @@ import type {
   SendOptions,
   StreamOptions,
 } from '../api/messages.ts'
-import { type Awaiter, mark } from '../async/awaiters.ts'
+import { mark } from '../async/awaiters.ts'
 import type { InnerOptions } from '../calls/inner-options.ts'
 import type { Operations } from '../calls/operations.ts'
 import { type InnerContext, NO_INPUT } from '../calls/streaming.ts'
@@ -62,7 +62,7 @@ export class Context implements InnerContext {
   isStream = false
   keepAlive = nothing
   /** Settles after the promise of the handler. */
-  running: Promise<void> | Awaiter | undefined = undefined
+  running: Promise<void> | string | undefined = undefined
   readonly #settings: HandlersSettings
   readonly #call: Call
   readonly verb: string
@@ -113,7 +113,7 @@ export class Context implements InnerContext {
   }
 
   /** Stands for this handler among the awaiters of a promise. */
-  get awaiter(): Awaiter | undefined {
+  get awaiter(): string | undefined {
     if (typeof this.running === 'object') this.running = mark(this.running)
     return this.running
   }

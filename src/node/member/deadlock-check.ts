@@ -116,7 +116,7 @@ export class DrainingWork {
   async #callThatAwaits(operation: Operation): Promise<Call | undefined> {
     const byAwaiter = new Map(this.#running().map((call) => [(call.ticket as Context).awaiter, call]))
     if (byAwaiter.size === 0) return undefined
-    return byAwaiter.get((await awaitersOf(operation)).find((awaiter) => byAwaiter.has(awaiter)) ?? '')
+    return byAwaiter.get((await awaitersOf(operation)).find(({ name }) => byAwaiter.has(name))?.name ?? '')
   }
 
   /** The calls of members whose handlers run here. */

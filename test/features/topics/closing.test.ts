@@ -139,3 +139,61 @@ test('E2: close() waits for a loop that begins just after it', async (t) => {
   await sim.settle(loop())
   t.deepEqual(log, [1, 2, 3])
 })
+
+/** One function that runs twice: once as a loop, and once to close. Each has the time of its messages. */
+const CONSOLES = {
+  'closes above its loop': ({ close, messages, work, pause }) => [
+    WORK_MS,
+    async (name) => {
+      await pause()
+      if (name === 'stop') await close()
+      else for await (const _ of messages) await work()
+    },
+  ],
+  'closes before it has awaited anything': ({ close, messages, work }) => [
+    WORK_MS,
+    async (name) => {
+      if (name === 'listen') for await (const _ of messages) await work()
+      else await close()
+    },
+  ],
+  'closes while the loop takes messages': ({ close, messages, work, pause }) => [
+    STEP_MS,
+    async (name) => {
+      await pause()
+      if (name === 'listen') for await (const _ of messages) await work()
+      else await close()
+    },
+  ],
+}
+
+for (const [what, make] of Object.entries(CONSOLES)) {
+  test(`E2: close() waits for a loop when another run of its function ${what}`, async (t) => {
+    for (const isClient of [false, true]) {
+      const { sim, node, publish, log } = await scene(t)
+      const party = isClient ? await sim.client('b') : node
+      const [workMs, command] = make({
+        messages: await sim.settle(party.subscribe('news')),
+        close: () => party.close(DRAIN),
+        work: () => sim.sleep(workMs).then(() => log.push('handled')),
+        pause: () => sim.sleep(STEP_MS / 20),
+      })
+      void command('listen')
+      await publish('news', 'news', 'news', 'news')
+      await sim.run(50)
+      await sim.settle(command('stop'))
+      t.is(log.length, 4)
+    }
+  })
+}
+
+test('E2: close() does not wait for a loop that awaits it through a second run of its function', async (t) => {
+  const { sim, node, publish } = await scene(t)
+  const messages = await sim.settle(node.subscribe('commands'))
+  const command = async (name) => {
+    if (name === 'listen') for await (const { value } of messages) await command(value)
+    else await node.close(DRAIN)
+  }
+  await publish('commands')
+  await t.notThrowsAsync(sim.settle(command('listen'), SOON_MS))
+})

@@ -120,7 +120,7 @@ export class RemoteSubscription {
 
   /** Whether `close()` waits for it. */
   hasWork(closers: ReadonlySet<Awaiter>, closingMs: number): boolean {
-    return this.isClosing && !this.consumer.isInVain(closers, this.isUnread ? closingMs : undefined)
+    return this.isClosing && !this.consumer.isInVain(closers, closingMs, this.isUnread)
   }
 
   /** Reports what the handler will not get as gaps, and ends. Counts those that lacked only time. */

@@ -148,9 +148,7 @@ export class Subscriber {
       ({ isBusy, settings }) => isBusy && settings.isGone?.() !== true,
     )
     const closingMs = this.#host.now - this.#withdrawnAt
-    const awaited = busy.filter(
-      ({ consumer, isUnread }) => !consumer.isInVain(closers, isUnread ? closingMs : undefined),
-    )
+    const awaited = busy.filter(({ consumer, isUnread }) => !consumer.isInVain(closers, closingMs, isUnread))
     return awaited.length > 0 || [...this.#sources.values()].some(({ isFetching }) => isFetching)
   }
 
