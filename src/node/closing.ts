@@ -5,12 +5,11 @@
 
 import type { ZmqnetError } from '../errors.ts'
 import { type Awaiter, awaiters, freshCallers } from './async/awaiters.ts'
-import { pause } from './async/waiting.ts'
+import { until } from './async/waiting.ts'
 import { closedError } from './calls/operations.ts'
 import type { Reporter } from './report/reporter.ts'
 import type { Driver } from './runtime/driver.ts'
 
-const CHECK_MS = 5
 /** When the work has used up the drain, its last replies and messages still get this time to arrive. */
 const GRACE_MS = 200
 /** The same after a handover, which takes its time from the drain, and keeps the other members busy. */
@@ -34,7 +33,7 @@ export interface ClosingPart {
   /** Whether operations that the user has started wait to be sent. */
   hasOperations?(): boolean
   /** It sends what others still need. This may take about `ms`. */
-  deliver?(ms: number): Promise<void> | undefined
+  deliver?(ms: number): Promise<unknown> | undefined
   /** The node says goodbye. `cutOff` reports what was not finished. */
   end?(cutOff: (what: string, count: number) => void): Promise<void> | void
 }
@@ -79,14 +78,16 @@ export class Closing {
     for (const part of parts) part.stop?.(drainMs)
 
     const hasWork = (): boolean => driver.core.hasWork || parts.some((part) => part.hasWork?.(this.#closers))
-    while (hasTime() && hasWork()) await this.#pause()
+    const isDone = (): boolean => !(hasTime() && hasWork())
+    if (!isDone()) await until(this, isDone, { withinMs: drainMs + OVERTIME_MS })
     const handovers = drainMs > 0 ? parts.flatMap((part) => part.handOver?.() ?? []) : []
     if (handovers.length > 0) await this.#awaitAll(handovers)
     refuse(closed, 'user')
     for (const part of parts) part.refuse?.(runsAdmitted)
     const hasOperations = (): boolean =>
       driver.core.hasOperations || parts.some((part) => part.hasOperations?.())
-    while (hasTime() && (hasOperations() || hasWork())) await this.#pause()
+    const isIdle = (): boolean => !(hasTime() && (hasOperations() || hasWork()))
+    if (!isIdle()) await until(this, isIdle, { withinMs: drainMs + OVERTIME_MS })
     responder.refuseWork()
     this.#paused = undefined
 
@@ -122,12 +123,17 @@ export class Closing {
     void Promise.allSettled(promises).then(() => {
       isDone = true
     })
-    while (!isDone) await this.#pause()
+    await until(this, () => isDone, { withinMs: Number.POSITIVE_INFINITY })
   }
 
-  #pause(): Promise<void> {
+  get now(): number {
+    return this.#party.driver.now
+  }
+
+  /** With `now`, this makes it the clock of `until`. */
+  pause(ms: number): Promise<void> {
     this.#closers.clear()
-    this.#paused = pause(this.#party.driver, CHECK_MS)
+    this.#paused = this.#party.driver.pause(ms)
     return this.#paused
   }
 }

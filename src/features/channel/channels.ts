@@ -4,13 +4,12 @@
  */
 
 import type { EventOf } from '../../node/api/events.ts'
-import type { Host } from '../../node/host.ts'
+import { type Host, until } from '../../node/host.ts'
 import { BATCH } from './messages.ts'
 import { PATIENCE_MS, type Reason, Sender } from './sender.ts'
 
 /** Senders whose last batch is remembered. A forgotten member stays, because it may still repeat a batch. */
 const MAX_SOURCES = 4096
-const CHECK_MS = 5
 
 const CURES: Readonly<Record<Reason, string>> = {
   overflow: 'send less at a time',
@@ -86,8 +85,7 @@ export class Channels {
 
   /** Waits at most `ms`, until nothing is on its way to a member that may still take it. */
   async delivered(ms = PATIENCE_MS): Promise<void> {
-    const dueAt = this.#host.now + ms
-    while (this.#isDelivering() && this.#host.now < dueAt) await this.#host.pause(CHECK_MS)
+    await until(this.#host, () => !this.#isDelivering(), { withinMs: ms })
   }
 
   #isDelivering(): boolean {

@@ -4,6 +4,7 @@
  */
 
 import type { ZmqnetError } from '../../errors.ts'
+import { until } from '../../node/host.ts'
 import type { Store } from './api.ts'
 import { Backup } from './backup/backup.ts'
 import { Pace } from './caller/admission.ts'
@@ -76,10 +77,11 @@ export class PartyStore {
   }
 
   /** Work that outlasts the drain gets its signal. If it ends within `ms`, its lock is free at once. */
-  finish(ms: number, isIdle = (): boolean => this.isIdle): Promise<void> | undefined {
+  finish(ms: number, isIdle = (): boolean => this.isIdle): Promise<unknown> | undefined {
     for (const hold of this.#locks.holds)
       hold.end(`"${this.asker.party.name}" closes; give close() a longer "drain"`, 'CLOSED')
-    return isIdle() ? undefined : this.#until(isIdle, this.asker.party.now + ms)
+    const { signal } = this.#ended
+    return isIdle() ? undefined : until(this.asker.party, isIdle, { withinMs: ms, everyMs: CHECK_MS, signal })
   }
 
   /** A revoked client can renew nothing. Its locks expire in the store. */
@@ -91,9 +93,5 @@ export class PartyStore {
   end(): number {
     this.#ended.abort(new Closed(this.asker.party.name))
     return this.#locks.holds.size
-  }
-
-  async #until(isOver: () => boolean, dueAt: number): Promise<void> {
-    while (!isOver() && this.asker.party.now < dueAt) await this.asker.pause(CHECK_MS)
   }
 }

@@ -10,6 +10,7 @@ import {
   type InnerOptions,
   STREAM_HEADER,
   type StreamCall,
+  until,
 } from '../../node/host.ts'
 import { Channels } from '../channel/channels.ts'
 import { endsWithFault, readFrame, textFrame } from './frames.ts'
@@ -120,11 +121,9 @@ export class Streams implements Carrier {
   /** The call of a newcomer may come before this node knows it. Until then, no channel leads there. */
   async #meet(opening: Opening, signal: AbortSignal): Promise<void> {
     const host = this.#host
-    for (const dueAt = host.now + GONE_MS; !this.#knows(opening); signal.throwIfAborted()) {
-      if (host.now >= dueAt)
-        throw host.refusal(`"${host.name}" has no link to "${opening.reader}" for the items`)
-      await host.pause(MEET_MS)
-    }
+    if (await until(host, () => this.#knows(opening), { withinMs: GONE_MS, everyMs: MEET_MS, signal })) return
+    signal.throwIfAborted()
+    throw host.refusal(`"${host.name}" has no link to "${opening.reader}" for the items`)
   }
 
   #wireTo(peer: string): Wire {

@@ -6,6 +6,7 @@
 
 import type { IEvent, IWatchResponse } from 'etcd3'
 import type { Revision, Write } from '../../features/store/engine.ts'
+import { REAL_TIME, withTimeout } from '../../node/host.ts'
 import type { Cluster } from './cluster.ts'
 import { Fault } from './faults.ts'
 import type { Host } from './host.ts'
@@ -172,14 +173,10 @@ class Watch {
     for (;;) {
       const reply = (this.#stream.read() as IWatchResponse | null) ?? this.#end
       if (reply !== undefined) return reply
-      const isWoken = await new Promise<boolean>((resolve) => {
-        const timer = setTimeout(resolve, SILENCE_MS, false)
-        this.#wake = () => {
-          clearTimeout(timer)
-          resolve(true)
-        }
+      const woken = new Promise<true>((resolve) => {
+        this.#wake = () => resolve(true)
       })
-      if (!isWoken) return 'silence'
+      if (!(await withTimeout(REAL_TIME, woken, SILENCE_MS))) return 'silence'
     }
   }
 

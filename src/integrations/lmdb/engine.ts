@@ -13,6 +13,7 @@ import type {
   Revision,
   Transaction,
 } from '../../features/store/engine.ts'
+import { REAL_TIME, withTimeout } from '../../node/host.ts'
 import { Child, cannotStart } from './child.ts'
 import { isFault, late, unavailable } from './faults.ts'
 import { clearTimeout, type EngineCommand, Lane, setImmediate, setTimeout } from './lane.ts'
@@ -109,11 +110,7 @@ class LmdbEngine implements Engine {
     const child = this.#child
     clearTimeout(this.#pause)
     this.#drop(this.#closed(), true)
-    if (child === undefined) return
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, CLOSE_STEP_MS)
-      void child.ended.then(() => resolve(clearTimeout(timer)))
-    })
+    await withTimeout(REAL_TIME, child?.ended, CLOSE_STEP_MS)
   }
 
   #closed(): Fault {

@@ -4,9 +4,8 @@
  * once has the last word.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { TopicsForEndpoints } from '../../features/topics/api.ts'
-import { closedError, type Host } from '../../node/host.ts'
+import { closedError, type Host, REAL_TIME, until } from '../../node/host.ts'
 import type { MqttEndpoint } from './api.ts'
 import { Users } from './auth/users.ts'
 import { Broker } from './broker.ts'
@@ -175,9 +174,8 @@ export class Endpoint {
   }
 
   async #drain(): Promise<void> {
-    const dueAt = performance.now() + DRAIN_MS
-    do await sleep(CHECK_MS)
-    while (this.#hasWork() && performance.now() < dueAt)
+    await REAL_TIME.pause(CHECK_MS)
+    await until(REAL_TIME, () => !this.#hasWork(), { withinMs: DRAIN_MS - CHECK_MS })
   }
 
   #end(): Promise<void> {

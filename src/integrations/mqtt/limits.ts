@@ -7,6 +7,8 @@ const KIB = 1024
 const MIB = 1024 * KIB
 
 export const TICK_MS = 500
+/** How long an endpoint waits for the others, so that a frozen member does not stop its devices. */
+export const PATIENCE_MS = 1000
 
 export const LIMITS = {
   /** Connected devices. */

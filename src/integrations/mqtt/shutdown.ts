@@ -3,9 +3,8 @@
  * of the other devices. A device is sent away only when an heir has answered.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import { REAL_TIME, until, withTimeout } from '../../node/host.ts'
 import type { Broker } from './broker.ts'
-import { patiently } from './cluster/patience.ts'
 import type { Device } from './connection/device.ts'
 
 /** For the acknowledgements of both directions. Without them, the messages come again. */
@@ -52,7 +51,7 @@ export class Bequest {
       if (heir === undefined) break
       await this.#dismiss(isDue)
       const isGiven = await handovers.giveAll(heir)
-      await patiently(presence.wills.withdrawn(), TELLING_MS)
+      await withTimeout(REAL_TIME, presence.wills.withdrawn(), TELLING_MS)
       if (isGiven) return
       names = names.filter((name) => name !== heir)
     }
@@ -66,8 +65,8 @@ export class Bequest {
     const isUnsettled = ({ session, intake }: Device): boolean =>
       session !== undefined &&
       (intake.owesAcknowledgements || (!session.isClean && session.unacknowledged > 0))
-    const dueAt = performance.now() + SETTLE_MS
-    while (due.some(isUnsettled) && performance.now() < dueAt) await sleep(CHECK_MS)
+    if (due.some(isUnsettled))
+      await until(REAL_TIME, () => !due.some(isUnsettled), { withinMs: SETTLE_MS, everyMs: CHECK_MS })
     for (const device of due) presence.dismiss(device)
   }
 }

@@ -4,11 +4,10 @@
  */
 
 import type { Node } from '../../node/api/node.ts'
-import { type Host, hostOf } from '../../node/host.ts'
+import { type Host, hostOf, until } from '../../node/host.ts'
 import { hasArrived } from './arrival.ts'
 import { type Delivery, Outbox } from './outbox.ts'
 
-const CHECK_MS = 5
 /** How long a node that stops right after its start still looks for its mesh. */
 const ARRIVAL_MS = 1000
 
@@ -35,12 +34,13 @@ export class LastChanges {
     this.#host.onClose({
       deliver: (ms) => {
         const endsAt = this.#host.now + ms
-        const send = (): Promise<void> | undefined => {
+        const send = (): Promise<unknown> | undefined => {
           for (const document of documents.values()) document.destroy()
-          return this.#underWay > 0 ? this.#waitWhile(() => this.#underWay > 0, endsAt) : undefined
+          if (this.#underWay === 0) return undefined
+          return until(this.#host, () => this.#underWay === 0, { withinMs: endsAt - this.#host.now })
         }
         if (!isEarly()) return send()
-        return this.#waitWhile(isEarly, this.#host.now + Math.min(ms / 2, ARRIVAL_MS)).then(send)
+        return until(this.#host, () => !isEarly(), { withinMs: Math.min(ms / 2, ARRIVAL_MS) }).then(send)
       },
       end: (cutOff) => {
         for (const outbox of this.#outboxes.values()) outbox.reportLosses()
@@ -58,9 +58,5 @@ export class LastChanges {
 
   get #underWay(): number {
     return [...this.#outboxes.values()].reduce((sum, { count }) => sum + count, 0)
-  }
-
-  async #waitWhile(condition: () => boolean, endsAt: number): Promise<void> {
-    while (this.#host.now < endsAt && condition()) await this.#host.pause(CHECK_MS)
   }
 }

@@ -1,12 +1,25 @@
 /**
- * How code above the core waits. It uses only the timers of its node or client, so it runs in the simulator.
+ * How code above the core waits. With the timers of its node or client, it also runs in the simulator.
  */
 
+import { clearTimeout, performance, setTimeout } from '../../transport/os/real-timers.ts'
 import { listenTo } from './signals.ts'
 
 export interface Timers {
   /** Runs a task once. Returns a function that cancels it. */
   after(ms: number, task: () => void): () => void
+}
+
+/** The timers of the process. Unlike those of a node, they go on after `close()`, and are never simulated. */
+export const REAL_TIME = {
+  get now(): number {
+    return performance.now()
+  },
+  after(ms: number, task: () => void): () => void {
+    const timer = setTimeout(task, Math.max(1, ms))
+    return () => clearTimeout(timer)
+  },
+  pause: (ms: number, signal?: AbortSignal): Promise<void> => pause(REAL_TIME, ms, signal),
 }
 
 /**
@@ -24,6 +37,31 @@ export function pause(timers: Timers, ms: number, ...signals: (AbortSignal | und
     }
     const cancel = timers.after(ms, end)
     const unlisten = listenTo(given, end)
+  })
+}
+
+/** Checks a condition at once, and then after each pause. Resolves with false at the timeout or the signal. */
+export async function until(
+  clock: Pick<typeof REAL_TIME, 'now' | 'pause'>,
+  condition: () => boolean,
+  { withinMs, everyMs = 5, signal }: { withinMs: number; everyMs?: number; signal?: AbortSignal },
+): Promise<boolean> {
+  for (const dueAt = clock.now + withinMs; signal?.aborted !== true; await clock.pause(everyMs, signal)) {
+    if (condition()) return true
+    if (clock.now >= dueAt) break
+  }
+  return false
+}
+
+/** Settles like `work`, or resolves with undefined after `ms`. The work itself goes on. */
+export function withTimeout<T>(
+  timers: Timers,
+  work: Promise<T> | undefined,
+  ms: number,
+): Promise<T | undefined> {
+  if (work === undefined) return Promise.resolve(undefined)
+  return new Promise((resolve, reject) => {
+    work.then(resolve, reject).finally(timers.after(ms, () => resolve(undefined)))
   })
 }
 

@@ -3,7 +3,7 @@
  * when it has something (H2). It ends when the client has stopped asking, has left, or is revoked.
  */
 
-import type { Timers } from '../async/waiting.ts'
+import { type Timers, withTimeout } from '../async/waiting.ts'
 import type { ClientSession } from './client-sessions.ts'
 
 type Clock = Timers & { readonly now: number }
@@ -51,13 +51,10 @@ export class LongPoll {
   wait(ms = this.#settings.answerMs): Promise<void> {
     this.wake()
     if (this.#isOver) return Promise.resolve()
-    return new Promise((resolve) => {
-      const cancel = this.#host.after(ms, () => this.wake())
-      this.#answer = () => {
-        cancel()
-        resolve()
-      }
+    const woken = new Promise<void>((resolve) => {
+      this.#answer = resolve
     })
+    return withTimeout(this.#host, woken, ms)
   }
 
   /** Answers the request that waits. */

@@ -10,7 +10,6 @@ import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { NodeEvent } from '../api/events.ts'
 import type { BodyValue, Handler, HandlerContext } from '../api/messages.ts'
 import { detached } from '../async/detached.ts'
-import { pause } from '../async/waiting.ts'
 import type { Router } from '../calls/operations.ts'
 import { STREAMS, type Streaming } from '../calls/streaming.ts'
 import { milliseconds } from '../checks/options.ts'
@@ -71,7 +70,7 @@ export class NodeHost implements Host {
   readonly on: Host['on'] = (kind, listener) => this.#parts.reporter.events.on(kind, listener)
   readonly report: Host['report'] = (event) => this.#parts.reporter.report(event)
   readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
-  readonly pause: Host['pause'] = (ms, ...signals) => pause(this, ms, ...signals)
+  readonly pause: Host['pause'] = (...args) => this.#parts.driver.pause(...args)
   readonly stalledMs: Host['stalledMs'] = (now) => this.#parts.driver.stalledMs(now)
   readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)
   readonly onClose: Host['onClose'] = (part) => this.#parts.closing.add(part)

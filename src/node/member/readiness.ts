@@ -3,23 +3,15 @@
  * this is an event, so it is checked again and again while somebody waits.
  */
 
-import { Task } from '../../base/deadlines.ts'
 import { addressOf } from '../../base/endpoint.ts'
 import type { Peer } from '../../core/peers/peer.ts'
 import { ZmqnetError } from '../../errors.ts'
-import { rejection } from '../errors/rejection.ts'
+import { until } from '../async/waiting.ts'
 import type { Driver } from '../runtime/driver.ts'
 
 const CHECK_MS = 10
 /** What `ready` does, for errors. */
 const READY = 'get ready'
-
-/** One call of `ready` that waits. */
-interface Wait {
-  readonly resolve: (failure?: Promise<never>) => void
-  readonly timeoutMs: number
-  readonly endsAt: number
-}
 
 export interface ReadinessParts {
   readonly name: string
@@ -32,10 +24,10 @@ export interface ReadinessParts {
 
 export class Readiness {
   readonly #parts: ReadinessParts
-  readonly #waits = new Set<Wait>()
-  readonly #task = new Task(() => this.#check())
   readonly #features: ((ms: number) => Promise<void>)[] = []
   #refusal: ((action: string) => ZmqnetError) | undefined
+  /** Ends the present waits. Its reason is their refusal. */
+  #refused = new AbortController()
 
   constructor(parts: ReadinessParts) {
     this.#parts = parts
@@ -55,10 +47,9 @@ export class Readiness {
     if (this.#refusal !== undefined) throw this.#refusal(READY)
     const { driver } = this.#parts
     const endsAt = driver.now + timeoutMs
-    await new Promise((resolve) => {
-      this.#waits.add({ resolve, timeoutMs, endsAt })
-      this.#check()
-    })
+    const { signal } = this.#refused
+    if (!(await until(driver, () => this.isReady, { withinMs: timeoutMs, everyMs: CHECK_MS, signal })))
+      throw signal.aborted ? signal.reason(READY) : this.#timeout(timeoutMs)
     for (const wait of this.#features) await wait(endsAt - driver.now)
   }
 
@@ -66,20 +57,8 @@ export class Readiness {
   refuse(makeError: ((action: string) => ZmqnetError) | undefined): void {
     this.#refusal = makeError
     if (makeError === undefined) return
-    for (const { resolve } of this.#waits) resolve(rejection(() => makeError(READY)))
-    this.#waits.clear()
-  }
-
-  #check(): void {
-    const { driver } = this.#parts
-    const { isReady } = this
-    for (const wait of this.#waits) {
-      if (isReady) wait.resolve()
-      else if (driver.now >= wait.endsAt) wait.resolve(rejection(() => this.#timeout(wait.timeoutMs)))
-      else continue
-      this.#waits.delete(wait)
-    }
-    if (this.#waits.size > 0) driver.schedule(this.#task, driver.now + CHECK_MS)
+    this.#refused.abort(makeError)
+    this.#refused = new AbortController()
   }
 
   /** The listed peers that are not there. */

@@ -20,6 +20,7 @@ import type { UnsentCause } from '../../core/wire/out.ts'
 import type { Security } from '../../keys/invite.ts'
 import type { DownCause, DownReason, Transport, TransportListener } from '../../transport/transport.ts'
 import type { Connected, Counters } from '../api/views.ts'
+import { pause } from '../async/waiting.ts'
 import { withAdvice } from './foreign-socket.ts'
 import { SendQueues } from './send-queues.ts'
 import type { World } from './world.ts'
@@ -241,6 +242,8 @@ export class Driver implements TransportListener {
     this.schedule(task, this.now + Math.max(1, Math.ceil(ms)))
     return () => this.schedule(task, Number.POSITIVE_INFINITY)
   }
+
+  readonly pause = (ms: number, ...signals: (AbortSignal | undefined)[]) => pause(this, ms, ...signals)
 
   up(connection: ConnectionId, serverKey?: PublicKey): void {
     if (this.#isDeaf) return

@@ -4,7 +4,7 @@
  * be lost, and a turn may end too early.
  */
 
-import type { Host } from '../../../node/host.ts'
+import { type Host, withTimeout } from '../../../node/host.ts'
 import type { Turn } from '../protocol/messages.ts'
 
 /** A line stays for so long after somebody had to wait, so that the next updates meet no conflict. */
@@ -80,14 +80,10 @@ export class UpdateTurns {
 
   #wait(place: Place, ms: number): Promise<void> {
     place.wake?.()
-    return new Promise((resolve) => {
-      const cancel = this.#clock.after(ms, () => place.wake?.())
-      place.wake = () => {
-        place.wake = undefined
-        cancel()
-        resolve()
-      }
+    const woken = new Promise<void>((resolve) => {
+      place.wake = resolve
     })
+    return withTimeout(this.#clock, woken, ms)
   }
 }
 

@@ -2,7 +2,7 @@
  * The time in which a node does not know all subscribers yet: after its start, and when a member joins.
  */
 
-import type { Host } from '../../../node/host.ts'
+import { type Host, until, withTimeout } from '../../../node/host.ts'
 
 /** How long after its first use of topics a node waits for members that do not come. */
 const PATIENCE_MS = 2000
@@ -44,7 +44,10 @@ export class Forming {
   /** For a node that closes. Resolves when no greeting is under way, or at `dueAt`. */
   async greeted(dueAt: number): Promise<void> {
     const host = this.#host
-    while (!this.#hasMetAll && host.isMeeting && host.now < dueAt) await host.pause(CHECK_MS)
+    await until(host, () => this.#hasMetAll || !host.isMeeting, {
+      withinMs: dueAt - host.now,
+      everyMs: CHECK_MS,
+    })
   }
 
   isChanging(now: number): boolean {
@@ -62,12 +65,9 @@ export class Forming {
     if (this.#isOver) return undefined
     this.#wait ??= new Promise((resolve) => {
       this.#end = resolve
-      const dueAt = host.now + PATIENCE_MS
-      const check = (): void => {
-        if (!host.hasMetAll && host.now < dueAt) host.after(CHECK_MS, check)
-        else void this.#meet(PATIENCE_MS).then(() => this.end())
-      }
-      check()
+      void until(host, () => host.hasMetAll, { withinMs: PATIENCE_MS, everyMs: CHECK_MS })
+        .then(() => this.#meet(PATIENCE_MS))
+        .then(() => this.end())
     })
     return this.#wait
   }
@@ -79,7 +79,7 @@ export class Forming {
     const host = this.#host
     const leftMs = this.#startedAt + PATIENCE_MS - host.now
     if (leftMs <= 0 || this.#isOver) return undefined
-    this.#waitForLinks ??= Promise.race([this.wait(), host.pause(leftMs)])
+    this.#waitForLinks ??= withTimeout(host, this.wait(), leftMs)
     return this.#waitForLinks
   }
 

@@ -3,7 +3,7 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import { cannot, closedError } from '../../../node/host.ts'
+import { cannot, closedError, withTimeout } from '../../../node/host.ts'
 import type { Published, PublishOptions } from '../api.ts'
 import { MAX_KEPT_BYTES } from '../history/memory-budget.ts'
 import type { Content } from '../protocol/message.ts'
@@ -140,8 +140,7 @@ export class Publisher {
   }
 
   #limited(wait: Promise<void> | undefined, { maxWaitMs }: Publication): Promise<void> {
-    if (wait === undefined || maxWaitMs === undefined) return Promise.resolve(wait)
-    return new Promise((resolve) => void wait.then(this.#parts.host.after(maxWaitMs, resolve)).then(resolve))
+    return maxWaitMs === undefined ? Promise.resolve(wait) : withTimeout(this.#parts.host, wait, maxWaitMs)
   }
 
   async #confirm({ seq, tracks, batch, wait }: Begun, order: Publication): Promise<Published> {

@@ -2,7 +2,7 @@
  * The retained values of a node: it joins what the node holds, writes, fetches and saves (T15, T16).
  */
 
-import { decodeHeaders } from '../../../node/host.ts'
+import { decodeHeaders, withTimeout } from '../../../node/host.ts'
 import type { Engine } from '../../store/engine.ts'
 import type { Message } from '../protocol/message.ts'
 import { answerHolders } from './answers.ts'
@@ -125,9 +125,7 @@ export class Retained {
     const handing = this.#pushes.handOver(orphans, ms).then((count) => {
       this.#notHandedOver = count
     })
-    const done = new AbortController()
-    void Promise.all([saving, handing]).then(() => done.abort())
-    return this.#parts.host.pause(ms + 1, done.signal)
+    return withTimeout(this.#parts.host, Promise.all([saving, handing]), ms + 1)
   }
 
   end(cutOff: (what: string, count: number) => void): Promise<void> | undefined {

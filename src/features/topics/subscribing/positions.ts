@@ -3,7 +3,7 @@
  * their positions when one takes over a consumer of the other.
  */
 
-import type { Host } from '../../../node/host.ts'
+import { type Host, until } from '../../../node/host.ts'
 import type { Position } from '../api.ts'
 import type { Subscriber } from './subscriber.ts'
 import type { Feed, Subscription } from './subscription.ts'
@@ -33,16 +33,15 @@ export class Positions {
 
   async reach(given: readonly Position[], filters: readonly string[], ms: number): Promise<boolean> {
     const host = this.#host
-    const dueAt = host.now + ms
     const subscribedMs = host.now - this.#subscription.since
     let open = given.filter(({ ageMs }) => ageMs <= subscribedMs)
     for (const feed of this.#subscriber.feedsOf(this.#subscription, filters))
       if (takenOf(feed) < feed.reader.last) open.push(positionOf(feed, feed.reader.last, 0))
-    for (;;) {
+    const isReached = (): boolean => {
       open = open.filter((position) => this.#isBefore(position))
-      if (open.length === 0 || host.now >= dueAt) return open.length === 0
-      await host.pause(CHECK_MS)
+      return open.length === 0
     }
+    return await until(host, isReached, { withinMs: ms, everyMs: CHECK_MS })
   }
 
   /** The first message of a stream can come only while its publisher lives. */

@@ -5,14 +5,13 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { Node } from '../../../assembly.ts'
 import { merged } from '../../../base/merged.ts'
 import { saysToStream, workerSaysToStream } from '../../../base/peer-texts.ts'
 import { isError } from '../../../base/realm.ts'
 import { ZmqnetError } from '../../../errors.ts'
-import { cannot, checkVerb, hostOf, invalid, RESERVED_PREFIX } from '../../../node/host.ts'
+import { cannot, checkVerb, hostOf, invalid, REAL_TIME, RESERVED_PREFIX, until } from '../../../node/host.ts'
 import { CALL_PATH, holdConnection, type PageOptions, REQUEST_MS, stopListening } from '../listen.ts'
 import { bodyOf, passedHeaders, readBody, readQuery, wantsEvents } from './call-request.ts'
 import { CallResponse, clientErrorOf, type Failure } from './call-response.ts'
@@ -176,8 +175,7 @@ export class Gateway {
       answer.fail(new ZmqnetError({ code: 'CLOSED', outcome: hasBegun ? 'unknown' : 'not-sent', message }))
       cancel.abort()
     }
-    const dueAt = performance.now() + LAST_WORD_MS
-    while (this.#open.size > 0 && performance.now() < dueAt) await sleep(CHECK_MS)
+    await until(REAL_TIME, () => this.#open.size === 0, { withinMs: LAST_WORD_MS })
     for (const { request } of this.#open) request.socket.destroy()
   }
 
@@ -190,19 +188,19 @@ export class Gateway {
     if (drainMs === 0 || this.#isClosed) return
     this.#drains += 1
     const { server, isShared } = this.#port
-    const startedAt = performance.now()
-    const lasts = (share: number): boolean =>
-      !this.#isClosed && performance.now() < startedAt + share * drainMs
+    const dueAt = REAL_TIME.now + drainMs
     const earlier = [...this.#open]
-    while (lasts(0.5) && earlier.some((call) => this.#open.has(call))) await sleep(CHECK_MS)
+    const haveEnded = (): boolean => this.#isClosed || !earlier.some((call) => this.#open.has(call))
+    await until(REAL_TIME, haveEnded, { withinMs: drainMs / 2 })
     if (!isShared()) this.#portClosed ??= stopListening(server, Math.min(PORT_CLOSE_MS, drainMs / 4))
     await this.#portClosed
     this.#isRefusing = server.listening
     const wantedMs = Math.max(MIN_QUIET_MS, Math.min(MAX_QUIET_MS, drainMs / 4))
     this.#quietMs = 0
-    while (lasts(1) && ((await this.#mayGetCalls(wantedMs)) || this.#open.size > 0)) {
+    const lasts = (): boolean => !this.#isClosed && REAL_TIME.now < dueAt
+    while (lasts() && ((await this.#mayGetCalls(wantedMs)) || this.#open.size > 0)) {
       this.#quietMs += CHECK_MS
-      await sleep(CHECK_MS)
+      await REAL_TIME.pause(CHECK_MS)
     }
     this.#isRefusing = true
     if (!isShared()) server.closeIdleConnections()

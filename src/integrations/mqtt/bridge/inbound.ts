@@ -3,6 +3,7 @@
  * compares them with those of the mesh. Other messages go to the mesh at once.
  */
 
+import { withTimeout } from '../../../node/host.ts'
 import { quoted } from '../reports.ts'
 import { MAX_BACKLOG_BYTES } from './backlog.ts'
 import { ownerOf } from './filters.ts'
@@ -66,7 +67,7 @@ export class Inbound {
       size = this.#collected?.size ?? 0
       this.#isComplete &&= host.now < dueAt && size < RECEIVE_MAXIMUM
       if (host.now >= dueAt) return
-      await Promise.race([host.pause(QUIET_MS), link.ended])
+      await withTimeout(host, link.ended, QUIET_MS)
     }
   }
 

@@ -2,7 +2,7 @@
  * One run of the task of a bridge: it connects, again and again, until it is told to finish.
  */
 
-import { Backoff } from '../../../node/host.ts'
+import { Backoff, until } from '../../../node/host.ts'
 import { Thaw } from '../stall-recovery.ts'
 import { Counter } from './counter.ts'
 import { Inbound, type Parts } from './inbound.ts'
@@ -108,9 +108,8 @@ export class Run {
     if (waking === undefined && !this.#wasReplaced) return
     this.#wasReplaced = false
     await Promise.race([waking, this.#over.promise])
-    const dueAt = host.now + TAKEOVER_MS
-    while (this.#progress.isRunningElsewhere && this.#sendsBefore === undefined && host.now < dueAt)
-      await Promise.race([host.pause(FIRST_PAUSE_MS), this.#over.promise])
+    const limits = { withinMs: TAKEOVER_MS, everyMs: FIRST_PAUSE_MS, signal: this.#finishing.signal }
+    await until(host, () => !this.#progress.isRunningElsewhere, limits)
   }
 
   #noteTry(trouble: Trouble | undefined): void {

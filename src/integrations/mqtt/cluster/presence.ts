@@ -4,16 +4,16 @@
  */
 
 import type { TopicsForEndpoints } from '../../../features/topics/api.ts'
-import type { Host } from '../../../node/host.ts'
+import { type Host, REAL_TIME, withTimeout } from '../../../node/host.ts'
 import { REASON } from '../codec/packets.ts'
 import type { Device, Hello } from '../connection/device.ts'
 import type { Mesh } from '../connection/intake.ts'
 import { REFUSED, type Verdict } from '../connection/protocol.ts'
+import { PATIENCE_MS } from '../limits.ts'
 import type { Reports } from '../reports.ts'
 import type { Sessions } from '../session/sessions.ts'
 import type { Handovers } from './handover/handovers.ts'
 import { HANDOVER_MS } from './handover/pages.ts'
-import { PATIENCE_MS, patiently } from './patience.ts'
 import { type Connection, mayTakeOver, Rivals } from './takeover.ts'
 import { type Will, Wills } from './wills.ts'
 
@@ -58,7 +58,7 @@ export class Presence {
       },
       isMoving: (id) => parts.handovers.moving(id) !== undefined,
       lose: (id, user, node) => this.#lose(id, user, node),
-      moved: (claim, node) => patiently(this.#moved(claim, node)),
+      moved: (claim, node) => withTimeout(REAL_TIME, this.#moved(claim, node), PATIENCE_MS),
     })
     this.wills = new Wills({ ...parts, rivals: this.rivals, isConnected: (id) => this.#holders.has(id) })
   }
@@ -77,7 +77,7 @@ export class Presence {
     const user = device.user?.name
     const isIn = (state: Device['state']): boolean => device.state === state
     this.wills.beforeConnection(id, user, isClean)
-    await patiently(this.wills.publishing.get(id))
+    await withTimeout(REAL_TIME, this.wills.publishing.get(id), PATIENCE_MS)
     if (!isIn('stranger')) return TAKEN
     const former = this.#holders.get(id)
     if (former && !mayTakeOver(user, former.user?.name)) return { code: REFUSED.id, text: OF_ANOTHER_USER }
@@ -89,12 +89,11 @@ export class Presence {
     const isSettled = await this.#claim(device)
     if (this.#refused.has(device)) return { code: REFUSED.id, text: OF_ANOTHER_USER }
     if (!isIn('greeting')) return TAKEN
-    const noted = this.wills.note(id, will)
-    noted.catch((error: Error) => {
+    const noted = this.wills.note(id, will).catch((error: Error) => {
       if (device.state !== 'ended') this.#parts.reports.refused(device, `its will is lost: ${error.message}`)
       this.disconnect(device, false)
     })
-    await patiently(noted, device.since + PATIENCE_MS - host.now)
+    await withTimeout(REAL_TIME, noted, device.since + PATIENCE_MS - host.now)
     await handovers.moving(id)
     if (!isIn('greeting')) return TAKEN
     if (!isSettled || handovers.moving(id) !== undefined) return MOVING
@@ -116,7 +115,8 @@ export class Presence {
     const isLacking = (): boolean => !isClean && device.state === 'greeting' && sessions.get(id) === undefined
     for (let inVain = 0; host.now < device.since + HANDOVER_MS; ) {
       await handovers.moving(id)
-      const wasMoving = await patiently(this.rivals.claim(id), isLacking() ? SEARCH_MS + 100 : PATIENCE_MS)
+      const claimMs = isLacking() ? SEARCH_MS + 100 : PATIENCE_MS
+      const wasMoving = await withTimeout(REAL_TIME, this.rivals.claim(id), claimMs)
       // Another handover may take the place of one that ends.
       while (handovers.moving(id) !== undefined) await handovers.moving(id)
       if (!isLacking()) return true
@@ -214,7 +214,7 @@ export class Presence {
     // One that waits for CONNACK gets its refusal there.
     if (device.state === 'greeting' && device.session === undefined) this.leave(device, false)
     else this.#replace(device, node)
-    return patiently(this.#moved({ id, user, ageMs: 0, isGreeting: false }, node))
+    return withTimeout(REAL_TIME, this.#moved({ id, user, ageMs: 0, isGreeting: false }, node), PATIENCE_MS)
   }
 
   #replace(device: Device, node: string): void {

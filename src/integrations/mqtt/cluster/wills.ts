@@ -4,12 +4,12 @@
  */
 
 import type { TopicsForEndpoints } from '../../../features/topics/api.ts'
-import type { Host } from '../../../node/host.ts'
+import { type Host, REAL_TIME, withTimeout } from '../../../node/host.ts'
 import { QOS_HEADERS } from '../codec/message.ts'
 import { type Mesh, meshValueOf, type Publication, publishInto } from '../connection/intake.ts'
+import { PATIENCE_MS } from '../limits.ts'
 import type { Reports } from '../reports.ts'
 import type { Sessions } from '../session/sessions.ts'
-import { patiently } from './patience.ts'
 import type { Rivals } from './takeover.ts'
 
 export interface Will {
@@ -116,7 +116,7 @@ export class Wills {
   /** A node that was frozen sees the broken socket before it hears that the device has moved. So it asks. */
   async #publishUnlessMoved(will: Will): Promise<void> {
     const { mesh, reports, rivals } = this.#parts
-    if (await patiently(rivals.hasMoved(will))) return
+    if (await withTimeout(REAL_TIME, rivals.hasMoved(will), PATIENCE_MS)) return
     try {
       await publishInto(mesh, { ...will.message, payload: Buffer.from(will.message.payload) })
     } catch (error) {

@@ -9,8 +9,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync } from 'node:fs'
 import { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { interrupted } from '../../../../node/host.ts'
+import { interrupted, REAL_TIME, until } from '../../../../node/host.ts'
 import { failure } from '../worker.ts'
 import { openPipes, type Pipes } from './pipes.ts'
 
@@ -150,13 +149,8 @@ export class CommandProcess {
 
   async #stop(): Promise<void> {
     const { stdin, stdout, stderr } = this.#streams
-    const dueAt = performance.now() + this.#launch.graceMs
-    let isThere = this.#signal('SIGTERM')
-    while (isThere && performance.now() < dueAt) {
-      await sleep(POLL_MS)
-      isThere = this.#signal(0)
-    }
-    if (isThere) this.kill()
+    const grace = { withinMs: this.#launch.graceMs, everyMs: POLL_MS }
+    if (this.#signal('SIGTERM') && !(await until(REAL_TIME, () => !this.#signal(0), grace))) this.kill()
     // Only now, or the command would take a broken upload for a whole one.
     for (const pipe of [stdin, stdout, stderr]) pipe.destroy()
   }

@@ -3,9 +3,10 @@
  * taker's do, so none falls between the two.
  */
 
+import { REAL_TIME, withTimeout } from '../../../../node/host.ts'
 import type { Message } from '../../codec/message.ts'
+import { PATIENCE_MS } from '../../limits.ts'
 import type { Session } from '../../session/session.ts'
-import { patiently } from '../patience.ts'
 import type { DelayedWill } from '../wills.ts'
 import { Pages } from './pages.ts'
 import { catchUp, filtersOf, type HandoverParts } from './parts.ts'
@@ -47,7 +48,8 @@ async function addSessions(parts: HandoverParts, pages: Pages, given: readonly S
   }
   const { positions } = await pages.send('listen')
   // A message of QoS 2 that the mesh refuses must come again.
-  await patiently(Promise.allSettled(given.flatMap(({ unreleased }) => [...unreleased.values()])))
+  const publications = given.flatMap(({ unreleased }) => [...unreleased.values()])
+  await withTimeout(REAL_TIME, Promise.allSettled(publications), PATIENCE_MS)
   const filters = filtersOf(given)
   const isWhole = await catchUp(parts, positions, filters)
   // No message may come between the positions and the queues.

@@ -5,8 +5,8 @@
 
 import type { ZmqnetError } from '../../../../errors.ts'
 import { bodyAs, Refusal } from '../../../../node/host.ts'
+import { PATIENCE_MS } from '../../limits.ts'
 import type { Session } from '../../session/session.ts'
-import { PATIENCE_MS } from '../patience.ts'
 import { takeSeat } from '../registration.ts'
 import { Arrival } from './arrival.ts'
 import { give } from './giving.ts'
