@@ -128,6 +128,11 @@ export interface Host
   readonly network: string
   /** For how long the event loop of this node was blocked in all, up to `now`. */
   stalledMs(now: number): number
+  /**
+   * Reports a stall of at least `minMs`, before the node handles a message or a timer. Other input may come
+   * sooner: then `stalledMs` reports it first. Returns a function that ends this.
+   */
+  onStall(minMs: number, listener: () => void): () => void
   readonly random: Random
   /** Whether `close()` was called. Timers run on until the node has closed. */
   readonly isClosing: boolean

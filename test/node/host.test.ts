@@ -48,3 +48,43 @@ test('any number of features take part in ready and close', async (t) => {
   await sim.stop('alpha')
   t.is(steps.join(), 'ready a,ready b,stop a,stop b,deliver a,deliver b,end a,end b')
 })
+
+test('onStall reports each stall of at least its minimum once, until it is ended', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const host = hostOf(sim.node('alpha'))
+  const reports: number[] = []
+  const ends = [500, 3000].map((minMs) => host.onStall(minMs, () => reports.push(minMs)))
+  const reportsOf = async (stallMs: number): Promise<number[]> => {
+    sim.stall('alpha', stallMs)
+    await sim.run(stallMs + 2000)
+    return reports.splice(0)
+  }
+  t.deepEqual(await reportsOf(300), [])
+  t.deepEqual(await reportsOf(1500), [500])
+  t.deepEqual(await reportsOf(4000), [500, 3000])
+  for (const end of ends) end()
+  t.deepEqual(await reportsOf(4000), [])
+})
+
+test('short stalls that are far apart do not add up for onStall', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const host = hostOf(sim.node('alpha'))
+  host.onStall(1000, () => t.fail('no stall was so long'))
+  for (let count = 0; count < 10; count++) {
+    sim.stall('alpha', 900)
+    await sim.run(2000)
+  }
+  t.true(host.stalledMs(host.now) > 1000)
+})
+
+test('onStall reports a stall before the handler of a request that waited through it', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  await sim.settle(sim.node('bravo').ready())
+  const steps: string[] = []
+  hostOf(sim.node('alpha')).onStall(500, () => steps.push('stall'))
+  sim.node('alpha').handle('job', () => void steps.push('request'))
+  await sim.run(1010)
+  sim.stall('alpha', 1200)
+  await sim.settle(sim.node('bravo').call('job', null, { to: 'alpha' }))
+  t.deepEqual(steps, ['stall', 'request'])
+})

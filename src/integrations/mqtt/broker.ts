@@ -40,7 +40,7 @@ export class Broker implements PacketHandler {
   attachment: Attachment | undefined
   readonly #parts: BrokerParts
   readonly #gate: Gate
-  readonly #thaw: Thaw
+  readonly thaw: Thaw
   readonly #strangers = new Set<Device>()
   /** The last topic of the mesh that was fit for devices. */
   #goodTopic = ''
@@ -70,7 +70,7 @@ export class Broker implements PacketHandler {
       isInUse: (session) => this.presence.holderOf(session.id)?.session === session,
     })
     this.presence = new Presence({ ...parts, sessions: this.sessions, handovers: this.handovers })
-    this.#thaw = new Thaw(parts.host, () => this.presence.dropMoved())
+    this.thaw = new Thaw(parts.host, () => this.presence.dropMoved())
   }
 
   accept(socket: Duplex, address: string): Device {
@@ -83,7 +83,7 @@ export class Broker implements PacketHandler {
       saveAgain: this.#parts.topics.saveAgain,
       onFault: (each, text, reason) => this.fault(each, text, reason),
       onRefused: (each, text) => this.#parts.reports.refused(each, text, each.hello?.version !== 5),
-      waking: () => this.#thaw.look(),
+      waking: () => this.thaw.look(),
     })
     this.devices.add(device)
     void device.wire.closed.then(() => device.state === 'ended' && this.devices.delete(device))
@@ -196,7 +196,7 @@ export class Broker implements PacketHandler {
   }
 
   tick(): void {
-    if (this.#thaw.look() !== undefined) return
+    if (this.thaw.look() !== undefined) return
     for (const device of this.devices) if (device.state !== 'ended') device.tick()
     this.sessions.tick(this.#parts.host.now)
     this.presence.wills.tick()

@@ -94,7 +94,7 @@ export class Endpoint {
     }
     const options = { onGap, persist, outlastsStop: true }
     broker.attachment = await this.#topics.attach(filter, broker.deliver, options)
-    this.#ends.push(broker.attachment.end)
+    this.#ends.push(broker.attachment.end, broker.thaw.watch())
     broker.presence.rivals.refresh()
   }
 

@@ -16,25 +16,24 @@ const NEWS_MS = 500
 export class Thaw {
   readonly #host: Host
   readonly #onLinked: () => Promise<unknown> | undefined
-  #stalledMs: number
   #waking: Promise<void> | undefined
 
   /** The waking ends with the promise of `onLinked`. */
   constructor(host: Host, onLinked: () => Promise<unknown> | undefined = () => undefined) {
     this.#host = host
     this.#onLinked = onLinked
-    this.#stalledMs = host.stalledMs(host.now)
   }
 
-  /**
-   * A promise while the node wakes. Call this at least each second, so that short stalls do not add up. A
-   * further stall does not prolong the waking, or a node that is blocked again and again would never read.
-   */
+  /** A further stall does not prolong the waking, or a node that stalls again and again would never read. */
+  watch(): () => void {
+    return this.#host.onStall(STALL_MS, () => {
+      if (this.#host.peers().length > 0) this.#waking ??= this.#wake()
+    })
+  }
+
+  /** A promise while the node wakes. It measures, because a socket may be read before the node's alarm. */
   look(): Promise<void> | undefined {
-    const host = this.#host
-    const before = this.#stalledMs
-    this.#stalledMs = host.stalledMs(host.now)
-    if (this.#stalledMs - before >= STALL_MS && host.peers().length > 0) this.#waking ??= this.#wake()
+    this.#host.stalledMs(this.#host.now)
     return this.#waking
   }
 
@@ -44,10 +43,11 @@ export class Thaw {
       host.peers().every(({ state, link }) => state === 'left' || (state === 'alive' && link === 'open'))
     // At first, the links that have ended still look open.
     await host.pause(NEWS_MS / 2)
+    // It counts checks and not time, so that a further stall does not use up the wait.
     for (let checks = 0; checks < LINKS_MS / CHECK_MS && !isLinked(); checks++) await host.pause(CHECK_MS)
     await host.pause(NEWS_MS)
     await this.#onLinked()
-    this.#stalledMs = host.stalledMs(host.now)
+    host.stalledMs(host.now)
     this.#waking = undefined
   }
 }

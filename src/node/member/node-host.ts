@@ -72,6 +72,7 @@ export class NodeHost implements Host {
   readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
   readonly pause: Host['pause'] = (...args) => this.#parts.driver.pause(...args)
   readonly stalledMs: Host['stalledMs'] = (now) => this.#parts.driver.stalledMs(now)
+  readonly onStall: Host['onStall'] = (minMs, listener) => this.#parts.driver.onStall(minMs, listener)
   readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)
   readonly onClose: Host['onClose'] = (part) => this.#parts.closing.add(part)
 

@@ -53,6 +53,7 @@ export class Driver implements TransportListener {
   readonly credentials: Credentials | undefined
   readonly #check = new Task(() => {
     this.schedule(this.#check, this.now + CHECK_MS)
+    for (const watch of this.#stallWatches) watch.sumMs = 0
     this.core.recheck(this.now)
     this.#slowPeers.check(this.now, this.#sendQueues.waiting())
     this.afterCommand()
@@ -75,6 +76,8 @@ export class Driver implements TransportListener {
   #handingOnSince = 0
   #stalledMs = 0
   #stalledUntil = 0
+  /** One for each store session, MQTT endpoint and bridge. `sumMs` is what it has not been told yet. */
+  readonly #stallWatches = new Set<{ readonly minMs: number; sumMs: number; listener(): void }>()
 
   /** `security` is set in secure mode. */
   constructor(world: World, owner: DriverOwner, security?: Security | undefined) {
@@ -190,11 +193,24 @@ export class Driver implements TransportListener {
   /** For how long the event loop was blocked in all, as far as late alarms show it. */
   stalledMs(now: number): number {
     const lateMs = now - Math.max(this.#alarmAt, this.#stalledUntil)
-    if (lateMs > STALL_MS) {
-      this.#stalledMs += lateMs
-      this.#stalledUntil = now
+    if (lateMs <= STALL_MS) return this.#stalledMs
+    this.#stalledMs += lateMs
+    this.#stalledUntil = now
+    for (const watch of this.#stallWatches) {
+      watch.sumMs += lateMs
+      if (watch.sumMs < watch.minMs) continue
+      watch.sumMs = 0
+      watch.listener()
     }
     return this.#stalledMs
+  }
+
+  /** A long stall may be measured in pieces, so these add up until the next periodic check. */
+  onStall(minMs: number, listener: () => void): () => void {
+    this.stalledMs(this.now)
+    const watch = { minMs, sumMs: 0, listener }
+    this.#stallWatches.add(watch)
+    return () => void this.#stallWatches.delete(watch)
   }
 
   /** Whether nothing waits to be sent, to be answered or to be confirmed. */
@@ -288,6 +304,8 @@ export class Driver implements TransportListener {
 
   #receive(connection: ConnectionId, frames: readonly Uint8Array[]): void {
     const { now } = this
+    // After a stall, the sockets may be read before the alarm rings.
+    this.stalledMs(now)
     const decoded = decodeFrames(frames, now)
     this.#counts.framesReceived += 1
     this.#counts.received += decoded.messages.length

@@ -86,6 +86,7 @@ export class Session {
     this.#following.abort()
     void this.engine.close()
     this.table.end()
+    this.stalls.end()
     this.dismiss()
   }
 
@@ -103,7 +104,6 @@ export class Session {
   /** Like `check`, and notices changes that do not come although the store has them. */
   async probe(ms: number): Promise<void> {
     const { revision } = this
-    this.stalls.look()
     const isBehind = revision < this.identity.head
     await this.check(ms)
     await this.imports.refresh(ms)

@@ -10,29 +10,24 @@ const STALL_MS = 500
 /** What has piled up is read within this time. */
 const BACKLOG_MS = 1000
 
-export type StallClock = Pick<Host, 'after' | 'pause' | 'now' | 'stalledMs'>
+export type StallClock = Pick<Host, 'after' | 'pause' | 'now' | 'stalledMs' | 'onStall'>
 
 export class Stalls {
+  readonly end: () => void
   readonly #clock: StallClock
-  #totalMs: number
   #seenAt = Number.NEGATIVE_INFINITY
 
   constructor(clock: StallClock) {
     this.#clock = clock
-    this.#totalMs = clock.stalledMs(clock.now)
-  }
-
-  /** Call this about every second, so that a stall is not noticed much later than it was. */
-  look(): void {
-    const { now } = this.#clock
-    const totalMs = this.#clock.stalledMs(now)
-    if (totalMs - this.#totalMs >= STALL_MS) this.#seenAt = now
-    this.#totalMs = totalMs
+    this.end = clock.onStall(STALL_MS, () => {
+      this.#seenAt = clock.now
+    })
   }
 
   /** Whether there was a stall shortly before this time, or since. */
   isNear(at: number): boolean {
-    this.look()
+    // An answer of the engine may be the first thing after a stall.
+    this.#clock.stalledMs(this.#clock.now)
     return at <= this.#seenAt + BACKLOG_MS
   }
 

@@ -21,7 +21,6 @@ const STABLE_MS = 10_000
  */
 const MAX_SHORT_LIVES = 4
 const GOODBYE_MS = 500
-const LOOK_MS = 500
 /** The longest time that a node that was frozen leaves the broker to its successor. */
 const TAKEOVER_MS = 10_000
 
@@ -50,7 +49,7 @@ export class Run {
     this.#progress = progress
     this.#mqtt = mqtt
     this.#stalls = new Thaw(parts.host)
-    this.ended = this.#run(turn).finally(parts.host.every(LOOK_MS, () => void this.#stalls.look()))
+    this.ended = this.#run(turn).finally(this.#stalls.watch())
   }
 
   /** The broker keeps further messages for the next copy. */
