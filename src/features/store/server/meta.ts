@@ -106,20 +106,6 @@ export function nextGeneration(
   return { generation: meta.generation, transaction }
 }
 
-export function lineageOf({ generation, ancestors = [] }: Identity): string[] {
-  return [...ancestors.map((ancestor) => ancestor.generation), generation]
-}
-
-/** Where a generation has ended in this history: not before `head`, and before `next`. */
-export function spanOf(identity: Identity, generation: string): { head: number; next: number } | undefined {
-  const { ancestors = [], revision } = identity
-  if (generation === identity.generation)
-    return { head: Number.POSITIVE_INFINITY, next: Number.POSITIVE_INFINITY }
-  const index = ancestors.findIndex((ancestor) => ancestor.generation === generation)
-  const ancestor = ancestors[index]
-  return ancestor && { head: ancestor.head, next: ancestors[index + 1]?.from ?? revision }
-}
-
 function randomId(random: Random): string {
   const half = (): string =>
     random

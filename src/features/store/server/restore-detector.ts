@@ -9,23 +9,13 @@
 import type { Host } from '../../../node/host.ts'
 import type { Committed, Engine, Page, Range, Revision, Transaction } from '../engine.ts'
 import { asFailure, refused, unavailable } from '../protocol/failures.ts'
-import {
-  type Identity,
-  identityOf,
-  lineageOf,
-  nextGeneration,
-  readIdentity,
-  spanOf,
-  unchanged,
-} from './meta.ts'
+import { continues, lineageOf, spanOf } from './generations.ts'
+import { HistoryCheck } from './history-check.ts'
+import { type Identity, identityOf, nextGeneration, readIdentity, unchanged } from './meta.ts'
 import { META, OWNERS } from './records.ts'
 
-/** No engine is stopped, restored and started in less time. So a busy store needs no look into its past. */
-const SILENCE_MS = 200
 /** The server reads each second. Within this time, nobody saves a store, writes to it and restores it. */
 const ABSENCE_MS = 2000
-const HISTORY_MS = 3000
-const AGAIN_MS = 500
 
 export type ContinuityHost = Pick<Host, 'after' | 'pause' | 'now' | 'wallNow' | 'random'>
 
@@ -50,13 +40,11 @@ export class Continuity implements Engine {
   restore: Restore | undefined
   readonly #host: ContinuityHost
   readonly #engine: Engine
+  readonly #history: HistoryCheck
   readonly #onBreak: () => void
   readonly #ended = new AbortController()
   /** The highest revision that the engine has given in any way. */
   #highest: number
-  #followed: { readonly last: Revision; readonly at: number } | undefined
-  /** The revisions before a silence, which the history must still have. */
-  readonly #witnesses: Revision[] = []
   /** The generation that this member is writing. After a cut, it descends from none. */
   #own: string | undefined
   #hasBegun: boolean
@@ -66,6 +54,12 @@ export class Continuity implements Engine {
   constructor(host: ContinuityHost, engine: Engine, start: Start & { onBreak(): void }) {
     this.#host = host
     this.#engine = engine
+    this.#history = new HistoryCheck({
+      host,
+      engine,
+      signal: this.#ended.signal,
+      onBreak: () => this.#break(),
+    })
     this.#onBreak = start.onBreak
     this.identity = start.identity
     this.restore = start.restore
@@ -114,7 +108,7 @@ export class Continuity implements Engine {
   async check(ms: number): Promise<void> {
     const known = this.identity
     const found = await readIdentity(this, ms)
-    if (found === undefined || !this.#continues(known, found)) throw this.#break()
+    if (found === undefined || !continues(known, found, this.#own)) throw this.#break()
     if (found.head >= this.identity.head) this.#adopt(found)
   }
 
@@ -125,7 +119,7 @@ export class Continuity implements Engine {
     if (span === undefined || revision > this.#highest || revision >= span.next) return false
     if (revision <= span.head) return true
     // Either it was written while the next generation began, or etcd has used the number for other keys.
-    const found = await this.#firstFrom(revision, ms)
+    const found = await this.#history.firstFrom(revision, ms)
     return found !== 'gone' && found.revision === revision
   }
 
@@ -168,17 +162,13 @@ export class Continuity implements Engine {
 
   /** Takes what the session follows, before anybody else. False when the session has ended. */
   see(revisions: readonly Revision[]): boolean {
-    const { now } = this.#host
-    const before = this.#followed
-    if (before !== undefined && now - before.at >= SILENCE_MS) this.#question(before.last)
-    for (const last of revisions) {
-      const { revision, writes } = last
-      this.#followed = { last, at: now }
+    this.#history.see(revisions)
+    for (const { revision, writes } of revisions) {
       this.#highest = Math.max(this.#highest, revision)
       const write = revision > this.identity.revision ? writes.find(({ key }) => key === META) : undefined
       if (write === undefined) continue
       const found = identityOf({ value: write.value, revision })
-      if (found !== undefined && this.#continues(this.identity, found)) this.#adopt(found)
+      if (found !== undefined && continues(this.identity, found, this.#own)) this.#adopt(found)
       else this.#break()
     }
     return !this.#ended.signal.aborted
@@ -208,12 +198,6 @@ export class Continuity implements Engine {
     if (isAway && this.#engine.refusesRestores !== true) this.#hasBegun = false
   }
 
-  #continues(known: Identity, found: Identity): boolean {
-    if (found.generation === this.#own && found.revision > known.head) return true
-    const span = found.id === known.id ? spanOf(found, known.generation) : undefined
-    return span !== undefined && known.head < span.next
-  }
-
   #adopt(identity: Identity): void {
     this.identity = identity
     this.#highest = Math.max(this.#highest, identity.head)
@@ -232,53 +216,8 @@ export class Continuity implements Engine {
     }
     return replaced()
   }
-
-  /** While the engine is slow, the oldest witnesses are enough. */
-  #question(witness: Revision): void {
-    if (this.#witnesses.length < 8 && this.#witnesses.push(witness) === 1) void this.#hearWitnesses()
-  }
-
-  async #hearWitnesses(): Promise<void> {
-    const { signal } = this.#ended
-    for (
-      let [witness] = this.#witnesses;
-      witness !== undefined && !signal.aborted;
-      [witness] = this.#witnesses
-    )
-      try {
-        // A history that was compacted up to here has gone on for long, and proves no restore.
-        const found = await this.#firstFrom(witness.revision, HISTORY_MS)
-        if (found !== 'gone' && !isSame(found, witness)) this.#break()
-        this.#witnesses.shift()
-      } catch {
-        // The probe of the server reports the faults of its engine.
-        await this.#host.pause(AGAIN_MS, signal)
-      }
-  }
-
-  async #firstFrom(revision: number, ms: number): Promise<Revision | 'gone'> {
-    const stop = new AbortController()
-    const cancel = this.#host.after(ms, () => stop.abort())
-    try {
-      for await (const item of this.#engine.follow(revision - 1, stop.signal))
-        return item === 'gone' ? item : (item[0] as Revision)
-      throw unavailable('the history of the store does not answer')
-    } finally {
-      cancel()
-      stop.abort()
-    }
-  }
 }
 
 function replaced(): Error {
   return unavailable('the store was replaced')
-}
-
-function isSame(one: Revision, other: Revision): boolean {
-  if (one.revision !== other.revision || one.writes.length !== other.writes.length) return false
-  const values = new Map(one.writes.map(({ key, value }) => [key, value]))
-  return other.writes.every(({ key, value = [] }) => {
-    const own = values.get(key) ?? []
-    return values.has(key) && own.length === value.length && value.every((byte, at) => byte === own[at])
-  })
 }
