@@ -21,7 +21,8 @@ export class Directory {
   readonly #reported = new Set<string>()
   /** For each need, the member that met it when it was last checked. */
   readonly #metBy = new Map<string, string>()
-  readonly #waits = new Set<() => void>()
+  /** Aborts when the waits of `ready` must check again. */
+  #changed = new AbortController()
   #hasBegun = false
   #isClosed = false
 
@@ -61,32 +62,24 @@ export class Directory {
   }
 
   /** Waits until nothing that this node needs is missing. */
-  ready(timeoutMs: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const { name } = this.#host
-      const settle = (error?: ZmqnetError): void => {
-        stopTimer()
-        this.#waits.delete(check)
-        if (error === undefined) resolve()
-        else reject(error)
-      }
-      const check = (): void => {
-        if (this.#isClosed) settle(closedError('get ready', name))
-        else if (this.#missing().length === 0) settle()
-      }
-      const stopTimer = this.#host.after(timeoutMs, () => {
+  async ready(timeoutMs: number): Promise<void> {
+    const host = this.#host
+    const dueAt = host.now + timeoutMs
+    while (!this.#isClosed) {
+      if (this.#missing().length === 0) return
+      if (host.now >= dueAt) {
         const each = this.#missing().map((verb) => `"${verb}" is missing: ${this.#members.whyNone(verb)}`)
-        const message = `"${name}" was not ready within ${timeoutMs} ms: ${each.join(', ')}`
-        settle(new ZmqnetError({ code: 'TIMEOUT', message }))
-      })
-      this.#waits.add(check)
-      check()
-    })
+        const message = `"${host.name}" was not ready within ${timeoutMs} ms: ${each.join(', ')}`
+        throw new ZmqnetError({ code: 'TIMEOUT', message })
+      }
+      await host.pause(dueAt - host.now, this.#changed.signal)
+    }
+    throw closedError('get ready', host.name)
   }
 
   close(): void {
     this.#isClosed = true
-    for (const check of this.#waits) check()
+    this.#changed.abort()
   }
 
   /** It runs at each change of any member, so it looks at all members only for needs that are in doubt. */
@@ -105,7 +98,8 @@ export class Directory {
   }
 
   #check(): void {
-    for (const check of this.#waits) check()
+    this.#changed.abort(null)
+    this.#changed = new AbortController()
     if (!this.#hasBegun) return
     const missing = this.#missing()
     for (const verb of this.#needs) {

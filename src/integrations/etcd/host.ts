@@ -4,6 +4,7 @@
  */
 
 import type { IRangeResponse, IResponseHeader } from 'etcd3'
+import { REAL_TIME } from '../../node/host.ts'
 import { Connection, loadEtcd3, type Methods, type Stream } from './connection.ts'
 import { Fault, faultOf } from './faults.ts'
 import type { Keys } from './keys.ts'
@@ -152,11 +153,8 @@ export class Host {
   }
 
   #within<Result>(ms: number, slot: Slot, request: Promise<Result>): Promise<Result> {
-    const timer = setTimeout(
-      () => slot.interrupt?.(new Fault('unsure', `${this.address} does not answer`)),
-      ms,
-    )
-    return request.finally(() => clearTimeout(timer))
+    const interrupt = () => slot.interrupt?.(new Fault('unsure', `${this.address} does not answer`))
+    return request.finally(REAL_TIME.after(ms, interrupt))
   }
 
   #answered({ raft_term, cluster_id }: IResponseHeader): void {

@@ -62,9 +62,8 @@ class LmdbEngine implements Engine {
   #fault: Fault | undefined
   #pauseMs = 0
   #pause: NodeJS.Timeout | undefined
-  /** Counts the reasons to look at the log again, so that a follower misses none while it is busy. */
-  #news = 0
-  readonly #sleepers = new Set<() => void>()
+  /** Aborts at each reason to look at the log again, so that a follower misses none while it is busy. */
+  #news = new AbortController()
 
   constructor(dir: string, history: History) {
     this.#dir = dir
@@ -86,7 +85,7 @@ class LmdbEngine implements Engine {
 
   async *follow(start: number, signal: AbortSignal): AsyncGenerator<readonly Revision[] | 'gone'> {
     for (let after = start; !signal.aborted; ) {
-      const news = this.#news
+      const news = this.#news.signal
       const asked = this.#ask(this.#reads, { request: { after }, ms: 2 * FOLLOW_MS, bytes: 0 })
       const changes = await unlessAborted(asked as Promise<Changes>, signal)
       if (changes === undefined) return
@@ -94,7 +93,7 @@ class LmdbEngine implements Engine {
       if (revisions === 'gone') return yield revisions
       after = revisions.at(-1)?.revision ?? after
       if (revisions.length > 0) yield revisions
-      if (after === revision && news === this.#news && !signal.aborted) await this.#sleep(FOLLOW_MS, signal)
+      if (after === revision) await REAL_TIME.pause(FOLLOW_MS, news, signal)
     }
   }
 
@@ -106,7 +105,7 @@ class LmdbEngine implements Engine {
   async #close(): Promise<void> {
     const end = machineMs() + CLOSE_STEP_MS
     while (this.#isOpen && (this.#writes.isBusy || this.#writes.hasWaiting) && machineMs() < end)
-      await this.#sleep(end - machineMs())
+      await REAL_TIME.pause(end - machineMs(), this.#news.signal)
     const child = this.#child
     clearTimeout(this.#pause)
     this.#drop(this.#closed(), true)
@@ -199,22 +198,8 @@ class LmdbEngine implements Engine {
   }
 
   #wakeAll(): void {
-    this.#news += 1
-    for (const wake of this.#sleepers) wake()
-  }
-
-  #sleep(ms: number, signal?: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        clearTimeout(timer)
-        this.#sleepers.delete(wake)
-        signal?.removeEventListener('abort', wake)
-        resolve()
-      }
-      const timer = setTimeout(wake, ms)
-      this.#sleepers.add(wake)
-      signal?.addEventListener('abort', wake)
-    })
+    this.#news.abort(null)
+    this.#news = new AbortController()
   }
 }
 

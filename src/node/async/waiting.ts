@@ -19,7 +19,8 @@ export const REAL_TIME = {
     const timer = setTimeout(task, Math.max(1, ms))
     return () => clearTimeout(timer)
   },
-  pause: (ms: number, signal?: AbortSignal): Promise<void> => pause(REAL_TIME, ms, signal),
+  pause: (ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void> =>
+    pause(REAL_TIME, ms, ...signals),
 }
 
 /**
@@ -40,7 +41,7 @@ export function pause(timers: Timers, ms: number, ...signals: (AbortSignal | und
   })
 }
 
-/** Checks a condition at once, and then after each pause. Resolves with false at the timeout or the signal. */
+/** Checks a condition at once, and after each pause. Resolves with false at the timeout or the signal. */
 export async function until(
   clock: Pick<typeof REAL_TIME, 'now' | 'pause'>,
   condition: () => boolean,

@@ -139,19 +139,12 @@ export class Backlog {
 
   #awaitRelief(): Promise<void> {
     if (this.#relief !== undefined) return this.#relief.promise
-    let end = (): void => {}
-    const promise = new Promise<void>((resolve) => {
-      const cancel = this.#host.after(RELIEF_MS, () => {
-        this.#isOverrun = true
-        end()
-      })
-      end = () => {
-        cancel()
-        this.#relief = undefined
-        resolve()
-      }
+    const relieved = new AbortController()
+    const promise = this.#host.pause(RELIEF_MS, relieved.signal).then(() => {
+      this.#isOverrun ||= !relieved.signal.aborted
+      this.#relief = undefined
     })
-    this.#relief = { promise, end }
+    this.#relief = { promise, end: () => relieved.abort() }
     return promise
   }
 }

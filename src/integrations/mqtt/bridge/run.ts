@@ -2,7 +2,7 @@
  * One run of the task of a bridge: it connects, again and again, until it is told to finish.
  */
 
-import { Backoff, until } from '../../../node/host.ts'
+import { Backoff, REAL_TIME, until } from '../../../node/host.ts'
 import { Thaw } from '../stall-recovery.ts'
 import { Counter } from './counter.ts'
 import { Inbound, type Parts } from './inbound.ts'
@@ -188,8 +188,7 @@ export class Run {
     outbound.sendsBefore = Number.NEGATIVE_INFINITY
     link.leave(this.#progress.isSessionSpare)
     // The timers of the node may have ended by then.
-    const timer = setTimeout(() => link.destroy(), GOODBYE_MS)
-    void link.ended.then(() => clearTimeout(timer))
+    void link.ended.then(REAL_TIME.after(GOODBYE_MS, () => link.destroy()))
   }
 }
 
