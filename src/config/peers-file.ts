@@ -22,6 +22,7 @@ import {
 import { found } from '../base/found.ts'
 import { foldName } from '../base/text.ts'
 import { NAME_RULE } from '../core/wire/names.ts'
+import type { LoadedPeer, LoadedPeers } from './api.ts'
 import { readDuration } from './duration.ts'
 import {
   claim,
@@ -36,29 +37,8 @@ import {
   TOP_FIELDS,
 } from './fields.ts'
 
-/** A member, as the file describes it. */
-export interface PeerEntry {
-  readonly name: string
-  /** The ZeroMQ endpoint that the others dial. */
-  readonly address: string
-  /** The host name that the machine itself reports. */
-  readonly host?: string
-  /** A number or name that other tools use; the mesh ignores it. */
-  readonly pid?: number | string
-}
-
-/** The content of a peers file. A setting is absent when the file does not have it. */
-export interface PeersFile {
-  readonly peers: readonly PeerEntry[]
-  /** The endpoints of nodes that may or may not be in the list. They lead to the other members. */
-  readonly seeds?: readonly string[]
-  readonly network?: string
-  readonly tickMs?: number
-  readonly logLevel?: number
-}
-
 export type PeersFileResult =
-  | { readonly ok: true; readonly config: PeersFile; readonly warnings?: readonly Fault[] }
+  | { readonly ok: true; readonly config: LoadedPeers; readonly warnings?: readonly Fault[] }
   | { readonly ok: false; readonly faults: readonly Fault[] }
 
 /**
@@ -192,7 +172,7 @@ function readLogLevel(value: unknown, path: string, report: Report): number | un
   return undefined
 }
 
-function readPeers(fields: Fields, owners: Places, report: Report): readonly PeerEntry[] {
+function readPeers(fields: Fields, owners: Places, report: Report): readonly LoadedPeer[] {
   const { replicas, peers } = fields
   if (replicas !== undefined && peers !== undefined) {
     report('', 'expected one list, "replicas" or "peers", found both')
@@ -230,7 +210,7 @@ interface Places {
 /** Earlier versions had keys here. Without them, the mesh would silently become plain. */
 const KEY_FIELDS = ['public_key', 'publicKey', 'former_key', 'formerKey', 'revoked']
 
-function readPeer(fields: Fields, path: string, owners: Places, report: Report): readonly PeerEntry[] {
+function readPeer(fields: Fields, path: string, owners: Places, report: Report): readonly LoadedPeer[] {
   reportMisspelt(fields, PEER_FIELDS, `${path}.`, report)
   const keyField = KEY_FIELDS.find((field) => fields[field] !== undefined)
   if (keyField !== undefined) {

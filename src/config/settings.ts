@@ -7,14 +7,33 @@ import type { Pace } from '../core/transfer/outgoing.ts'
 import type { Security } from '../keys/invite.ts'
 import type { LoadedPeer, Logger, SocketKind, StoreEngine } from './api.ts'
 
+/** What nodes and clients have in common. */
+interface SharedSettings {
+  readonly network: string
+  readonly tickMs: number
+  /** The largest body that it sends and receives, in bytes. */
+  readonly maxBodyBytes: number
+  /** The most data that waits for one peer, in bytes. Default: DEFAULT_PEER_BYTES. */
+  readonly maxPeerBytes?: number | undefined
+  /** How large bodies are split into chunks. Only the simulator changes this. */
+  readonly pace?: Pace | undefined
+  /**
+   * What its invitation gives, in secure mode. A client has the name in it, and several clients may use one
+   * name at the same time.
+   */
+  readonly security?: Security | undefined
+  /** The sockets that the user has chosen, if any. */
+  readonly sockets?: SocketKind | undefined
+  readonly log: Logger | undefined
+}
+
 /** The settings of a node, after files, environment and defaults were read. */
-export interface NodeSettings {
+export interface NodeSettings extends SharedSettings {
   readonly name: string
   /** The pattern from which the name came, such as "worker-*". */
   readonly pattern?: string | undefined
   /** The seeds are ports of this machine: one that refuses the connection is no error. */
   readonly isOnOneMachine?: boolean | undefined
-  readonly network: string
   /** Whether it searches the local network for other nodes. */
   readonly discover?: boolean | undefined
   /** All members, this node included. */
@@ -28,22 +47,11 @@ export interface NodeSettings {
   readonly forgetMs?: number | undefined
   /** The endpoint to listen on. */
   readonly bind: string
-  readonly tickMs: number
   readonly statusEveryMs: number
-  /** The largest body that it sends and receives, in bytes. */
-  readonly maxBodyBytes: number
-  /** The most data that waits for one peer, in bytes. Default: DEFAULT_PEER_BYTES. */
-  readonly maxPeerBytes?: number | undefined
   /** The memory for unfinished work of others, in bytes. Default: DEFAULT_WORK_BYTES. */
   readonly maxWorkBytes?: number | undefined
-  /** How large bodies are split into chunks. Only the simulator changes this. */
-  readonly pace?: Pace | undefined
   /** Whether other machines can reach it although it is not secure. Then each start logs a warning. */
   readonly isOpen?: boolean | undefined
-  /** What its invitation gives, in secure mode. */
-  readonly security?: Security | undefined
-  /** The sockets that the user has chosen, if any. */
-  readonly sockets?: SocketKind | undefined
   /** The store that it serves: the absolute path of an embedded one, or an engine. */
   readonly store?: string | StoreEngine | undefined
   /** The folder for its retained values, if it persists any. */
@@ -54,33 +62,16 @@ export interface NodeSettings {
   readonly watch?: boolean | undefined
   /** The level for `log: true` and `log: console`: 0 logs errors only, 3 logs everything. */
   readonly logLevel?: number | undefined
-  readonly log: Logger | undefined
 }
 
 /** The settings of a client, after files, environment and defaults were read. */
-export interface ClientSettings {
+export interface ClientSettings extends SharedSettings {
   /** The node: its name, or its addresses when the name is unknown. The addresses are dialed in turn. */
   readonly target: Listed
   /** Whether it goes on from the target to a member that it chooses at random. */
   readonly spread?: boolean | undefined
   /** With false, it dials only the target. */
   readonly move?: boolean | undefined
-  readonly network: string
-  readonly tickMs: number
-  /** The largest body that it sends and receives, in bytes. */
-  readonly maxBodyBytes: number
-  /** The most data that waits for the node, in bytes. Default: DEFAULT_PEER_BYTES. */
-  readonly maxPeerBytes?: number | undefined
-  /** How large bodies are split into chunks. Only the simulator changes this. */
-  readonly pace?: Pace | undefined
-  /**
-   * What its invitation gives, in secure mode. The client has the name in it, and several clients may use one
-   * name at the same time.
-   */
-  readonly security?: Security | undefined
-  /** The sockets that the user has chosen, if any. */
-  readonly sockets?: SocketKind | undefined
-  readonly log: Logger | undefined
   /** Milliseconds to wait for the connection; 0 does not wait. */
   readonly timeoutMs: number
 }

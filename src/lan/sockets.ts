@@ -44,18 +44,9 @@ export interface LanParts {
   moved(): Promise<void>
 }
 
-/** The search of one node. */
-export interface LanConnection {
-  readonly state: LanStatus
-  /** Whether a node that is still alone has had time to hear an answer. */
-  readonly hasLooked: boolean
-  /** Tells others that the node leaves, and closes the sockets. */
-  close(): Promise<void>
-}
-
 /** Begins to search, when the node is in its mesh. */
 export function joinLan(parts: LanParts): LanConnection {
-  return new Lan(parts)
+  return new LanConnection(parts)
 }
 
 /** Asks the local network for the nodes of all networks, as tools do, and collects the answers. */
@@ -79,7 +70,8 @@ export async function browseLan(waitMs: number): Promise<readonly LanNode[]> {
   return [...found.values()]
 }
 
-class Lan implements LanConnection {
+/** The search of one node. */
+export class LanConnection {
   readonly #parts: LanParts
   readonly #view: LanView
   readonly #search: LanSearch
@@ -116,10 +108,12 @@ class Lan implements LanConnection {
     return { addresses, problem, heardMs }
   }
 
+  /** Whether a node that is still alone has had time to hear an answer. */
   get hasLooked(): boolean {
     return this.#search.hasLooked
   }
 
+  /** Tells others that the node leaves, and closes the sockets. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#parts.driver.schedule(this.#task, Number.POSITIVE_INFINITY)

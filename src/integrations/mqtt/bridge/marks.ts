@@ -5,6 +5,7 @@
  */
 
 import type { MessageHeaders } from '../../../node/api/messages.ts'
+import type { PeerView } from '../../../node/api/views.ts'
 import type { Host } from '../../../node/host.ts'
 
 /** The name of the header, and of the user property. */
@@ -59,13 +60,7 @@ export class Marks {
     return { isOwn: this.#lives.has(`${life}`), writtenAt }
   }
 
-  #lifeOf({
-    name,
-    incarnation,
-  }: {
-    readonly name: string
-    readonly incarnation?: number | undefined
-  }): string {
+  #lifeOf({ name, incarnation }: Pick<PeerView, 'name' | 'incarnation'>): string {
     return `${this.#host.network} ${name} ${incarnation}`
   }
 }
