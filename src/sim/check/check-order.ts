@@ -7,6 +7,7 @@
  * touched are left out. Requests have no order: their retries may not.
  */
 
+import { groupBy } from '../../base/group-by.ts'
 import type { Asked, Handled, History } from './history.ts'
 
 interface Taken {
@@ -58,15 +59,9 @@ export function linksAreFifo(history: History): string[] {
 
 /** All one-way messages in the order of their calls, by sender and receiver. */
 function waysOf(history: History): Map<string, Asked[]> {
-  const ways = new Map<string, Asked[]>()
-  for (const entry of history.entries) {
-    if (entry.kind !== 'asked' || entry.operation !== 'send') continue
-    const way = `${entry.caller} to ${entry.callees[0]}`
-    const sends = ways.get(way)
-    if (sends === undefined) ways.set(way, [entry])
-    else sends.push(entry)
-  }
-  return ways
+  const asked = history.entries.filter((entry) => entry.kind === 'asked')
+  const sends = asked.filter(({ operation }) => operation === 'send')
+  return groupBy(sends, ({ caller, callees }) => `${caller} to ${callees[0]}`)
 }
 
 /** Where each message was taken first. */

@@ -5,10 +5,11 @@
  * They stand outside of the nodes on purpose, and know nothing of how a node keeps a promise.
  */
 
+import { groupBy } from '../../base/group-by.ts'
 import { nothingRemains, staysBounded } from './check-leaks.ts'
 import { linksAreFifo } from './check-order.ts'
 import { crashed, latestMs } from './due-times.ts'
-import type { Asked, Handled, History, Settled, Settlement } from './history.ts'
+import type { Asked, Handled, History, Saw, Settled, Settlement } from './history.ts'
 
 /** One judge. */
 export type Checker = (history: History) => string[]
@@ -35,7 +36,7 @@ export function judge(history: History): string[] {
 
 /** Every operation settles exactly once, by its deadline and a little; unless its caller crashed first. */
 export function settlesOnceInTime(history: History): string[] {
-  const settled = groupById(history.entries.filter((entry) => entry.kind === 'settled'))
+  const settled = settledById(history)
   const faults: string[] = []
   for (const asked of askedOf(history)) {
     const ends = settled.get(asked.id) ?? []
@@ -108,7 +109,7 @@ export function talliesAddUp(history: History): string[] {
  * `not-sent`, `rejected` or "safe to retry" mean that it never did, not even later.
  */
 export function outcomesAreHonest(history: History): string[] {
-  const runs = groupById(handledOf(history))
+  const runs = groupBy(handledOf(history), ({ id }) => id)
   const faults: string[] = []
   for (const [asked, settlement] of settlementsOf(history)) {
     const ranAt = (callee: string): boolean =>
@@ -125,9 +126,7 @@ export function outcomesAreHonest(history: History): string[] {
  */
 export function allAlive(history: History): string[] {
   const faults: string[] = []
-  const views = new Map(
-    history.entries.flatMap((entry) => (entry.kind === 'saw' ? [[entry.name, entry]] : [])),
-  )
+  const views = viewsOf(history)
   if (views.size === 0) return []
   for (const name of history.names) if (!views.has(name)) faults.push(`${name} was not up to look`)
   for (const [name, { atMs, peers }] of views) {
@@ -147,9 +146,7 @@ export function allAlive(history: History): string[] {
  * The last views that nodes gave say that no large body is on its way any more: all was settled long before.
  */
 export function noTransferLeft(history: History): string[] {
-  const views = new Map(
-    history.entries.flatMap((entry) => (entry.kind === 'saw' ? [[entry.name, entry]] : [])),
-  )
+  const views = viewsOf(history)
   return [...views.values()].flatMap(({ name, transfers, atMs }) =>
     transfers === 0 ? [] : [`${name} has ${transfers} transfers at ${atMs} ms`],
   )
@@ -230,20 +227,20 @@ function handledOf(history: History): Handled[] {
 }
 
 function settlementsOf(history: History): (readonly [Asked, Settlement])[] {
-  const settled = groupById<Settled>(history.entries.filter((entry) => entry.kind === 'settled'))
+  const settled = settledById(history)
   return askedOf(history).flatMap((asked) =>
     (settled.get(asked.id) ?? []).map(({ settlement }) => [asked, settlement] as const),
   )
 }
 
-function groupById<T extends { readonly id: string }>(items: readonly T[]): Map<string, T[]> {
-  const groups = new Map<string, T[]>()
-  for (const item of items) {
-    const group = groups.get(item.id)
-    if (group === undefined) groups.set(item.id, [item])
-    else group.push(item)
-  }
-  return groups
+function settledById(history: History): Map<string, Settled[]> {
+  const settled = history.entries.filter((entry) => entry.kind === 'settled')
+  return groupBy(settled, ({ id }) => id)
+}
+
+/** The last view that each node gave. */
+function viewsOf(history: History): Map<string, Saw> {
+  return new Map(history.entries.flatMap((entry) => (entry.kind === 'saw' ? [[entry.name, entry]] : [])))
 }
 
 function nameOf(asked: Asked): string {

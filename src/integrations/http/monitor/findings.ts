@@ -2,12 +2,12 @@
  * Judges a view of the mesh: what is wrong, in words, the worst first. docs/live-page.md lists the rules.
  */
 
+import { groupBy } from '../../../base/group-by.ts'
 import type { StoreStatus } from '../../../features/store/api.ts'
 import type { Finding, Member, Mesh, Subscription, Task, Verb } from '../page/mesh.ts'
 import { byName, duration, groupedList, hasEnded, list, percent } from '../page/words.ts'
 import type { Loss } from './endpoint-losses.ts'
 import { storeTroubles } from './store-troubles.ts'
-import { groupBy } from './work.ts'
 
 /** The kinds of findings, the worst first. Those before `task` are red, the others yellow. */
 const ORDER = [

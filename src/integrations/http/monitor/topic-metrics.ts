@@ -5,8 +5,9 @@
 
 import * as client from 'prom-client'
 import type { Node } from '../../../assembly.ts'
+import { groupBy } from '../../../base/group-by.ts'
 import { type Figures, hostOf } from '../../../node/host.ts'
-import { groupBy, sum } from './work.ts'
+import { sum } from './work.ts'
 
 /** The series of a counter stay until the process ends. */
 const MAX_FILTERS = 100

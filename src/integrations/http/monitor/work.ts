@@ -3,6 +3,7 @@
  * cards also shows for members that give no figures, such as those of 0.2.
  */
 
+import { groupBy } from '../../../base/group-by.ts'
 import type { PeerView } from '../../../node/api/views.ts'
 import { type Figures, OTHER_VERBS, type VerbCounts } from '../../../node/host.ts'
 import type { Endpoint, Subscription, Task, Verb, Worker } from '../page/mesh.ts'
@@ -18,16 +19,6 @@ type Of<T> = T & { readonly member: string }
 
 export function sum<T>(items: readonly T[], of: (item: T) => number): number {
   return items.reduce((total, item) => total + of(item), 0)
-}
-
-export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>()
-  for (const item of items) {
-    const group = groups.get(keyOf(item)) ?? []
-    groups.set(keyOf(item), group)
-    group.push(item)
-  }
-  return groups
 }
 
 function collect<T>(figures: AllFigures, of: (one: Figures) => readonly T[]): Of<T>[] {
