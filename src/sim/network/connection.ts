@@ -30,17 +30,11 @@ export interface ConnectionObserver {
 }
 
 /** One side of a connection, with its outgoing stream. */
-class End {
+interface End {
   readonly side: ConnectionSide
   readonly outgoing: Stream
   readonly keepalive: Keepalive
-  open = true
-
-  constructor(side: ConnectionSide, outgoing: Stream, keepalive: Keepalive) {
-    this.side = side
-    this.outgoing = outgoing
-    this.keepalive = keepalive
-  }
+  open: boolean
 }
 
 /** An established connection. */
@@ -54,27 +48,21 @@ export class Connection {
     dialer: ConnectionSide,
     acceptor: ConnectionSide,
   ) {
-    const end = (
-      here: ConnectionSide,
-      there: ConnectionSide,
-      ownEnd: () => End,
-      otherEnd: () => End,
-    ): End => {
+    const open = (here: ConnectionSide, there: ConnectionSide): End => {
       const ends: StreamEnds = {
         from: here.process,
         to: there.process,
         deliver: (packet) => there.deliver(packet),
         lost: (packet, why) => observer.lost(here.process, there.process, packet, why),
-        ended: () => there.process.runIo(() => this.#ends(otherEnd(), 'closed')),
+        ended: () => there.process.runIo(() => this.#ends(this.#opposite(end), 'closed')),
         drained: () => here.drained(),
       }
-      const silent = (): void => this.#ends(ownEnd(), 'silent')
-      return new End(here, new Stream(world, ends), new Keepalive(world, here.process, there.process, silent))
+      const keepalive = new Keepalive(world, here.process, there.process, () => this.#ends(end, 'silent'))
+      const end: End = { side: here, outgoing: new Stream(world, ends), keepalive, open: true }
+      return end
     }
-    const ofDialer = (): End => this.#dialer
-    const ofAcceptor = (): End => this.#acceptor
-    this.#dialer = end(dialer, acceptor, ofDialer, ofAcceptor)
-    this.#acceptor = end(acceptor, dialer, ofAcceptor, ofDialer)
+    this.#dialer = open(dialer, acceptor)
+    this.#acceptor = open(acceptor, dialer)
   }
 
   get toAcceptor(): Stream {
@@ -92,12 +80,12 @@ export class Connection {
 
   /** Closes the dialing side, on purpose or because its process died. */
   closeDialer(): void {
-    this.#close(this.#dialer, this.#acceptor, true)
+    this.#close(this.#dialer, true)
   }
 
   /** Closes the accepting side, on purpose or because its process died. */
   closeAcceptor(): void {
-    this.#close(this.#acceptor, this.#dialer, true)
+    this.#close(this.#acceptor, true)
   }
 
   /** Makes it half-open, if this host has dialed it. */
@@ -126,13 +114,17 @@ export class Connection {
    */
   #ends(end: End, cause: 'closed' | 'silent' | 'unreachable'): void {
     if (!end.open) return
-    const other = end === this.#dialer ? this.#acceptor : this.#dialer
-    this.#close(end, other, cause !== 'closed')
+    this.#close(end, cause !== 'closed')
     end.side.ended(cause)
   }
 
-  #close(end: End, other: End, losesWhatComes: boolean): void {
+  #opposite(end: End): End {
+    return end === this.#dialer ? this.#acceptor : this.#dialer
+  }
+
+  #close(end: End, losesWhatComes: boolean): void {
     if (!end.open) return
+    const other = this.#opposite(end)
     end.open = false
     end.keepalive.stop()
     const hasUnread = losesWhatComes && other.outgoing.inFlightBytes > 0

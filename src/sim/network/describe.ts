@@ -48,9 +48,6 @@ function describeMessage(message: Message): string {
       return `welcome from ${message.name}/${message.incarnation}, window ${message.window}`
     case 'refuse':
       return `refuse ${message.reason}`
-    case 'say-hello':
-    case 'goodbye':
-      return message.kind
     case 'heartbeat': {
       const { number, wantsReply, hearsNothing } = message
       return `heartbeat ${number}${wantsReply ? '?' : ''}${hearsNothing ? ', hears nothing' : ''}`

@@ -9,19 +9,12 @@
 import { assert } from '../../base/assert.ts'
 import type { ConnectionId } from '../../base/ids.ts'
 import type { PublicKey } from '../../base/keys.ts'
-import type {
-  DownCause,
-  DownReason,
-  SendResult,
-  Transport,
-  TransportKeys,
-  TransportListener,
-} from '../../transport/transport.ts'
+import type { SendResult, Transport, TransportKeys, TransportListener } from '../../transport/transport.ts'
 import type { SimProcess } from '../time/process.ts'
 import type { Connection, ConnectionSide } from './connection.ts'
 import { copyOf } from './copies.ts'
 import { describeLater } from './describe.ts'
-import { Dial } from './dial.ts'
+import { Dial, type DialListener } from './dial.ts'
 import type { Acceptor, Network } from './network.ts'
 import type { Packet } from './stream.ts'
 
@@ -30,16 +23,12 @@ class Inbound implements ConnectionSide {
   readonly process: SimProcess
   id: ConnectionId | undefined
   connection: Connection | undefined
-  #open = true
+  open = true
   readonly #transport: SimTransport
 
   constructor(transport: SimTransport, process: SimProcess) {
     this.#transport = transport
     this.process = process
-  }
-
-  get open(): boolean {
-    return this.#open
   }
 
   attach(connection: Connection): void {
@@ -51,7 +40,7 @@ class Inbound implements ConnectionSide {
   }
 
   ended(): void {
-    this.#open = false
+    this.open = false
     this.#transport.forget(this)
   }
 
@@ -111,19 +100,18 @@ export class SimTransport implements Transport, Acceptor {
   dial(endpoints: readonly string[]): ConnectionId {
     const id = this.#nextId()
     assert(!this.#closed, 'a closed transport does not dial')
-    const listener = {
-      up: (serverKey: PublicKey | undefined): void => {
+    const listener: DialListener = {
+      up: (serverKey) => {
         this.#note(id, 'up')
         this.#listener.up(id, serverKey)
       },
-      down: (cause: DownCause, reason: DownReason): void => {
+      down: (cause, reason) => {
         this.#note(id, `down ${cause}`)
         this.#listener.down(id, cause, reason)
       },
-      hasFlowed: (withinMs: number, isDeaf: boolean): boolean =>
-        this.#listener.hasFlowed?.(id, withinMs, isDeaf) === true,
-      allFailed: (reason: DownReason): void => this.#listener.allFailed?.(id, reason),
-      receive: (packet: Packet): void => this.#receive(id, packet),
+      hasFlowed: (withinMs, isDeaf) => this.#listener.hasFlowed?.(id, withinMs, isDeaf) === true,
+      allFailed: (reason) => this.#listener.allFailed?.(id, reason),
+      receive: (packet) => this.#receive(id, packet),
     }
     this.#dials.set(id, new Dial(this.#network, this.process, endpoints, listener, this.#keys))
     this.#endpoints.set(id, endpoints[0] ?? '')
