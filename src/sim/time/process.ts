@@ -74,9 +74,7 @@ export class SimProcess {
   resume(): void {
     if (!this.#paused) return
     this.#paused = false
-    const held = this.#heldIo
-    this.#heldIo = []
-    for (const task of held) this.#scheduler.soon(() => this.runIo(task))
+    for (const task of this.#heldIo.splice(0)) this.#scheduler.soon(() => this.runIo(task))
     this.#thaw()
   }
 
@@ -96,8 +94,6 @@ export class SimProcess {
 
   #thaw(): void {
     if (this.frozen || !this.#alive) return
-    const held = this.#held
-    this.#held = []
-    for (const task of held) this.turn(task)
+    for (const task of this.#held.splice(0)) this.turn(task)
   }
 }

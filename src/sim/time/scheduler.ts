@@ -8,6 +8,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { Deadlines, Task } from '../../base/deadlines.ts'
+import { Fifo } from '../../base/fifo.ts'
 
 /** More events than this in one millisecond of virtual time mean an endless loop. */
 const MAX_EVENTS_PER_MS = 1_000_000
@@ -15,8 +16,7 @@ const MAX_EVENTS_PER_MS = 1_000_000
 /** The queue of events and the virtual clock. */
 export class Scheduler {
   readonly #events = new Deadlines<Task>()
-  #soon: (() => void)[] = []
-  #soonHead = 0
+  readonly #soon = new Fifo<() => void>()
   #nowMs = 0
   #runs = 0
   #runsInThisMs = 0
@@ -33,7 +33,7 @@ export class Scheduler {
 
   /** The time of the next event; Infinity when there is none. */
   get nextMs(): number {
-    if (this.#soonHead < this.#soon.length) return this.#nowMs
+    if (this.#soon.size > 0) return this.#nowMs
     return this.#events.next
   }
 
@@ -78,20 +78,10 @@ export class Scheduler {
 
   #take(limitMs: number): (() => void) | undefined {
     // Scheduled events run before those that were postponed to the end of the millisecond.
-    if (this.#soonHead < this.#soon.length && this.#events.next > this.#nowMs) return this.#takeSoon()
+    if (this.#soon.size > 0 && this.#events.next > this.#nowMs) return this.#soon.shift()
     const event = this.#events.due(limitMs)
     if (event === undefined) return undefined
     this.#nowMs = event.dueAt
     return event.run
-  }
-
-  #takeSoon(): (() => void) | undefined {
-    const task = this.#soon[this.#soonHead]
-    this.#soonHead += 1
-    if (this.#soonHead === this.#soon.length) {
-      this.#soon = []
-      this.#soonHead = 0
-    }
-    return task
   }
 }
