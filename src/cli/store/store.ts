@@ -20,8 +20,7 @@ export const getOptions = { raw, ...options } as const
 
 export const deleteOptions = {
   'if-revision': {
-    ...TEXT,
-    coerce: readRevision,
+    ...wholeNumber('revision'),
     describe: 'Only if the key has this revision, which get --json shows; 0: only if it does not exist',
   },
   ...options,
@@ -41,9 +40,13 @@ export const watchOptions = {
   ...options,
 } as const
 
-function readRevision(text: string): number {
-  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
-  throw new RangeError(`"${text}" is not a revision, which is a whole number`)
+/** An option whose value is a number of the store, such as a revision. */
+export function wholeNumber(noun: string) {
+  const coerce = (text: string): number => {
+    if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
+    throw new RangeError(`"${text}" is not a ${noun}, which is a whole number`)
+  }
+  return { ...TEXT, coerce } as const
 }
 
 /** The options of an operation, as the command line gives them. */

@@ -6,21 +6,16 @@ import { printable } from '../../base/text.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { Refusal, UsageError } from '../shared/faults.ts'
-import { type Context, TEXT } from '../shared/options.ts'
+import type { Context } from '../shared/options.ts'
 import { withStore } from './access.ts'
-import { options, stepOf } from './store.ts'
+import { options, stepOf, wholeNumber } from './store.ts'
 
 const MAY_RUN = 'may still run, and learns of the loss only at its next renewal'
 
 export const unlockOptions = {
-  token: { ...TEXT, coerce: readToken, describe: 'The token of its holder, which zmqnet status shows' },
+  token: { ...wholeNumber('token'), describe: 'The token of its holder, which zmqnet status shows' },
   ...options,
 } as const
-
-function readToken(text: string): number {
-  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
-  throw new RangeError(`"${text}" is not a token, which is a whole number`)
-}
 
 export async function unlock(context: Context<typeof unlockOptions>): Promise<number> {
   const { io, out, values, words } = context

@@ -84,7 +84,8 @@ function scan(text: string): readonly LongInteger[] | string {
   return found
 }
 
-function endOfString(text: string, start: number): number {
+/** The offset of the quote that closes the string at `start`; the length of the text without one. */
+export function endOfString(text: string, start: number): number {
   for (let end = text.indexOf('"', start + 1); end !== -1; end = text.indexOf('"', end + 1)) {
     let backslashes = 0
     while (text[end - backslashes - 1] === '\\') backslashes += 1

@@ -7,7 +7,7 @@ import type { Writable } from 'node:stream'
 import { isBytes } from '../../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../../node/api/messages.ts'
 import { checkOptions, checkVerb, count, invalid, RESERVED_PREFIX } from '../../../node/host.ts'
-import { parseJson, printJson } from '../json.ts'
+import { endOfString, parseJson, printJson } from '../json.ts'
 
 /** The default `maxBody` of a node. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024
@@ -86,12 +86,10 @@ export function pastLimits(who: string, fault: string): Error {
 function isOneContainer(output: string): boolean {
   const text = output.trim()
   let depth = 0
-  let isInString = false
   if (text[0] !== '[' && text[0] !== '{') return false
   for (let offset = 0; offset < text.length; offset += 1) {
     const character = text[offset]
-    if (character === '"') isInString = !isInString
-    else if (isInString) offset += character === '\\' ? 1 : 0
+    if (character === '"') offset = endOfString(text, offset)
     else if (character === '[' || character === '{') depth += 1
     else if (character === ']' || character === '}') depth -= 1
     if (depth === 0) return offset === text.length - 1
