@@ -5,6 +5,7 @@
  */
 
 import { styleText } from 'node:util'
+import { groupBy } from '../../base/group-by.ts'
 import { oneWaysOf } from '../../compat/one-way.ts'
 import { formatDuration, type NodeStatus, type PeerView, type StoreStatus } from '../../index.ts'
 import { type Before, countsOf, problemsOf, rateOf } from '../../integrations/http/monitor/mesh-view.ts'
@@ -251,14 +252,11 @@ function matrixOf(answers: readonly Answer[]): string[] {
 
 /** One line for all nodes that miss a member for the same reason. */
 function linesOfProblems(problems: ReturnType<typeof problemsOf>): string[] {
-  const lines = new Map<string, string[]>()
-  for (const { from, to, text } of problems) {
-    const what = `not see ${to} (${text})`
-    lines.set(what, [...(lines.get(what) ?? []), from])
-  }
-  return [...lines].map(
-    ([what, who]) => `${styleText('yellow', who.join(', '))} ${who.length === 1 ? 'does' : 'do'} ${what}`,
-  )
+  const alike = groupBy(problems, ({ to, text }) => `not see ${to} (${text})`)
+  return [...alike].map(([what, group]) => {
+    const who = group.map(({ from }) => from)
+    return `${styleText('yellow', who.join(', '))} ${who.length === 1 ? 'does' : 'do'} ${what}`
+  })
 }
 
 /** The latest events of these nodes, the newest last. One that several nodes report has one line. */

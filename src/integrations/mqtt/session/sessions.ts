@@ -4,6 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
+import { groupBy } from '../../../base/group-by.ts'
 import type { Message, Qos } from '../codec/message.ts'
 import { Filters } from '../filters.ts'
 import { type Limits, TICK_MS } from '../limits.ts'
@@ -141,8 +142,7 @@ export class Sessions {
     if (all.length < 2) return all
     let targets = this.#targets.get(all)
     if (targets === undefined) {
-      const bySession = new Map(all.map(({ session }): [Session, Subscription[]] => [session, []]))
-      for (const each of all) bySession.get(each.session)?.push(each)
+      const bySession = groupBy(all, ({ session }) => session)
       targets = Array.from(bySession.values(), (parts) => merged(parts) as Target)
       this.#targets.set(all, targets)
     }
