@@ -7,7 +7,7 @@ import { configError, describeFaults } from '../base/config-error.ts'
 import { readJson } from '../base/json.ts'
 import { DEFAULT_NETWORK } from '../config/config.ts'
 import { type Fields, isFields } from '../config/fields.ts'
-import { parsePeersFile } from '../config/peers-file.ts'
+import { KEY_FIELDS, parsePeersFile } from '../config/peers-file.ts'
 import { VERB_OF_WORD } from '../core/wire/built-in-verbs.ts'
 import { isName, NAME_RULE } from '../core/wire/names.ts'
 import { Authority } from '../keys/authority.ts'
@@ -24,7 +24,6 @@ export interface Migration {
 
 /** What a client of 0.1 could use when no rule named it. */
 const FORMER_CLIENT_ALLOW: readonly string[] = ['message', 'status']
-const KEY_FIELDS: readonly string[] = ['public_key', 'publicKey', 'former_key', 'formerKey', 'revoked']
 
 /** Throws CONFIG when the file is wrong or has no keys. */
 export function migrate(text: string): Migration {

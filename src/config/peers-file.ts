@@ -208,7 +208,7 @@ interface Places {
 }
 
 /** Earlier versions had keys here. Without them, the mesh would silently become plain. */
-const KEY_FIELDS = ['public_key', 'publicKey', 'former_key', 'formerKey', 'revoked']
+export const KEY_FIELDS = ['public_key', 'publicKey', 'former_key', 'formerKey', 'revoked']
 
 function readPeer(fields: Fields, path: string, owners: Places, report: Report): readonly LoadedPeer[] {
   reportMisspelt(fields, PEER_FIELDS, `${path}.`, report)

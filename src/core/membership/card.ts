@@ -35,21 +35,11 @@ export interface Card {
 export function encodeCard(card: Card): Uint8Array {
   const fault = faultOf({ ...card })
   if (fault !== undefined) throw new Error(`Cannot share the card of "${card.name}": ${fault}`)
-  const { name, incarnation, revision, addresses, labels, version, announced, pattern } = card
-  const { bytes } = encodeBody({
-    name,
-    incarnation,
-    revision,
-    addresses,
-    labels,
-    version,
-    announced,
-    pattern,
-  })
+  const { bytes } = encodeBody(knownFieldsOf(card))
   if (bytes.length > MAX_CARD_BYTES) {
     throw new Error(
-      `Cannot share the card of "${name}": it has ${bytes.length} bytes, and at most ${MAX_CARD_BYTES} are ` +
-        'allowed. Use fewer or shorter verbs, labels and announced values',
+      `Cannot share the card of "${card.name}": it has ${bytes.length} bytes, and at most ` +
+        `${MAX_CARD_BYTES} are allowed. Use fewer or shorter verbs, labels and announced values`,
     )
   }
   return bytes
@@ -63,9 +53,12 @@ export function decodeCard(bytes: Uint8Array): Card | string {
   if (!body.ok) return body.error
   if (!isRecord(body.value)) return 'the card is not a map'
   const fault = faultOf(body.value)
-  if (fault !== undefined) return fault
-  const { name, incarnation, revision, addresses, labels, version, announced, pattern } =
-    body.value as unknown as Card
+  return fault ?? knownFieldsOf(body.value as unknown as Card)
+}
+
+/** The fields that travel, in their order on the wire. */
+function knownFieldsOf(card: Card): Card {
+  const { name, incarnation, revision, addresses, labels, version, announced, pattern } = card
   return { name, incarnation, revision, addresses, labels, version, announced, pattern }
 }
 
