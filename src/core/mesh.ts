@@ -15,7 +15,6 @@ import {
   type Member,
   Membership,
   type MembershipEvent,
-  type MembershipMessage,
   type MembershipSettings,
 } from './membership/membership.ts'
 import type { Outbound } from './outbound.ts'
@@ -94,7 +93,7 @@ export class Mesh {
     this.#parts = parts
     this.#deadlines = timers.add((at, dial) => this.#failed(at, dial))
     this.membership = new Membership(timers, now, settings, parts.random, {
-      send: (name, message) => this.#send(name, message),
+      send: (name, message) => parts.outbound.send(name, message),
       dial: (at, contact) => this.#dial(at, contact),
       hangUp: (contact) => this.#hangUp(contact),
       emit: (event) => this.#onMembership(event),
@@ -293,10 +292,6 @@ export class Mesh {
   #forget(dial: Dial): void {
     this.#dials.delete(dial.link.connection)
     this.#deadlines.remove(dial)
-  }
-
-  #send(name: string, message: MembershipMessage): void {
-    this.#parts.outbound.send(name, message)
   }
 
   #onMembership(event: MembershipEvent): void {

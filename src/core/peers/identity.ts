@@ -108,13 +108,10 @@ export function judgeHello(
   if (hello.expects !== '' && hello.expects !== self.name) {
     return { reason: 'wrong-node', text: `This is "${self.name}", not "${hello.expects}"` }
   }
-  if (hello.role === 'client') {
-    if (hello.name === self.name)
-      return { reason: 'name-taken', text: `"${self.name}" is this node's own name` }
-    // A handler knows a caller only by its name, so a client must not have the name of a member.
-    return isMember(hello.name)
-      ? { reason: 'name-taken', text: `"${hello.name}" is the name of a member` }
-      : undefined
-  }
+  if (hello.role !== 'client') return undefined
+  if (hello.name === self.name)
+    return { reason: 'name-taken', text: `"${self.name}" is this node's own name` }
+  // A handler knows a caller only by its name, so a client must not have the name of a member.
+  if (isMember(hello.name)) return { reason: 'name-taken', text: `"${hello.name}" is the name of a member` }
   return undefined
 }

@@ -15,7 +15,7 @@
  * other end.
  */
 
-import { assert, unreachable } from '../../base/assert.ts'
+import { assert } from '../../base/assert.ts'
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
 import { type ConnectionId, isSameWindow, type WindowId } from '../../base/ids.ts'
 import type { PublicKey } from '../../base/keys.ts'
@@ -284,24 +284,11 @@ export class Links {
 
   /** The time for an answer is over. */
   #answerIsLate(now: number, link: Link): void {
-    switch (link.state) {
-      case 'refused':
-        this.#hello(now, link, 1)
-        return
-      case 'greeting':
-        if (link.hellos < HELLO_LIMIT) {
-          this.#hello(now, link, link.hellos + 1)
-          return
-        }
-        this.#out.emit({ kind: 'link-mute', link, now })
-        return
-      case 'open':
-      case 'down':
-        assert(false, 'only a link that waits for an answer has a deadline')
-        return
-      default:
-        unreachable(link.state)
-    }
+    const { state, hellos } = link
+    assert(state === 'refused' || state === 'greeting', 'only a link that waits for an answer has a deadline')
+    if (state === 'refused') this.#hello(now, link, 1)
+    else if (hellos < HELLO_LIMIT) this.#hello(now, link, hellos + 1)
+    else this.#out.emit({ kind: 'link-mute', link, now })
   }
 
   #hello(now: number, link: Link, hellos: number): void {
