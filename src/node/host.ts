@@ -19,6 +19,7 @@ import type { ClosingPart } from './closing.ts'
 import type { Meter } from './report/meter.ts'
 
 export { cannot } from '../base/wording.ts'
+export { followFiles } from '../config/file-watch.ts'
 export { KnownNames } from '../config/mistakes.ts'
 export { CLOSING } from '../core/membership/card.ts'
 export { maxRuns } from '../core/rpc/caller.ts'

@@ -5,8 +5,8 @@
 
 import { resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { followFiles } from '../../../node/host.ts'
 import { readTls, type TlsFiles } from '../../socket-options.ts'
-import { followFiles } from './file-watch.ts'
 
 /** Of the parts that were given as files. */
 export type TlsPaths = Partial<Record<keyof TlsFiles, string>>

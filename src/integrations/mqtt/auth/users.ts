@@ -3,9 +3,9 @@
  */
 
 import { resolve } from 'node:path'
+import { followFiles } from '../../../node/host.ts'
 import type { MqttUsers } from '../api.ts'
 import { quoted } from '../reports.ts'
-import { followFiles } from './file-watch.ts'
 import { type Asker, decoyOf, NO_HASH, Passwords } from './passwords.ts'
 import { filled } from './placeholders.ts'
 import { checkUsers, parseUsers, type Rights, readUsersText } from './users-file.ts'

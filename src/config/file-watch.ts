@@ -1,5 +1,5 @@
 /**
- * Notices when the files of a running endpoint change: those of its users and of its certificate.
+ * Notices when a file changes: the peers file of a node, or the users or certificate of an MQTT endpoint.
  */
 
 import { unwatchFile, watchFile } from 'node:fs'
@@ -8,7 +8,10 @@ const INTERVAL_MS = 500
 /** After a change, an editor gets this time to write the rest. */
 const PAUSE_MS = 200
 
-/** Calls `read` at first, too, since a file may have just changed. Returns a function that ends this. */
+/**
+ * Calls `read` at first, too, since a file may have just changed. Returns a function that ends this. It does
+ * not keep the process alive.
+ */
 export function followFiles(paths: readonly string[], read: () => void): () => void {
   let timer: NodeJS.Timeout | undefined
   const readSoon = (): void => {
