@@ -49,6 +49,8 @@ export interface Party {
 
 export class Closing {
   hasBegun = false
+  /** The end of the drain. It moves when a deadlock has used up its time (E5). */
+  dueAt = 0
   readonly #party: Party
   readonly #parts: ClosingPart[] = []
   /** Who was seen to await `close()` since the last pause. */
@@ -68,18 +70,18 @@ export class Closing {
   async run(drainMs: number): Promise<void> {
     const { name, driver, reporter, refuse } = this.#party
     const parts = this.#parts
-    const dueAt = driver.now + drainMs
+    this.dueAt = driver.now + drainMs
     const closed = (action: string): ZmqnetError => closedError(action, name)
     const { responder } = driver.core.inbound
     const runsAdmitted = (): boolean => responder.admitted.size > 0
-    const hasTime = (): boolean => driver.now < dueAt + (runsAdmitted() ? OVERTIME_MS : 0)
+    const hasTime = (): boolean => driver.now < this.dueAt + (runsAdmitted() ? OVERTIME_MS : 0)
     this.hasBegun = true
     responder.refuseWork()
     for (const part of parts) part.stop?.(drainMs)
 
     const hasWork = (): boolean => driver.core.hasWork || parts.some((part) => part.hasWork?.(this.#closers))
     const isDone = (): boolean => !(hasTime() && hasWork())
-    if (!isDone()) await until(this, isDone, { withinMs: drainMs + OVERTIME_MS })
+    if (!isDone()) await until(this, isDone, { withinMs: 2 * drainMs + OVERTIME_MS })
     const handovers = drainMs > 0 ? parts.flatMap((part) => part.handOver?.() ?? []) : []
     if (handovers.length > 0) await this.#awaitAll(handovers)
     refuse(closed, 'user')
@@ -87,12 +89,12 @@ export class Closing {
     const hasOperations = (): boolean =>
       driver.core.hasOperations || parts.some((part) => part.hasOperations?.())
     const isIdle = (): boolean => !(hasTime() && (hasOperations() || hasWork()))
-    if (!isIdle()) await until(this, isIdle, { withinMs: drainMs + OVERTIME_MS })
+    if (!isIdle()) await until(this, isIdle, { withinMs: 2 * drainMs + OVERTIME_MS })
     responder.refuseWork()
     this.#paused = undefined
 
     const graceMs = handovers.length > 0 ? AFTER_HANDOVER_MS : Math.min(GRACE_MS, drainMs)
-    const lastAt = Math.max(dueAt, driver.now + graceMs)
+    const lastAt = Math.max(this.dueAt, driver.now + graceMs)
     const deliveries = parts.flatMap((part) => part.deliver?.(lastAt - driver.now) ?? [])
     if (deliveries.length > 0) await Promise.all(deliveries)
 
@@ -102,7 +104,7 @@ export class Closing {
       if (count > 0) reporter.lost(what, text)
     }
     const ends = parts.map((part) => part.end?.(cutOff))
-    const [running] = await Promise.all([driver.shutDown(dueAt, lastAt), ...ends])
+    const [running] = await Promise.all([driver.shutDown(this.dueAt, lastAt), ...ends])
     cutOff('Handlers that still ran', running)
   }
 

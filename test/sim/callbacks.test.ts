@@ -7,8 +7,7 @@ import test from 'ava'
 import { simulate } from '../../src/sim/index.ts'
 
 const WEB = { to: 'web' }
-const DRAIN_MS = 9000
-const SHORT_MS = 2000
+const DRAIN_MS = 3000
 /** How long handlers work, in virtual time. */
 const STEP_MS = 200
 const SHORT_JOB_MS = 500
@@ -34,13 +33,11 @@ const hidden = WRAPPERS['a promise queue']
 const CALLBACKS = {
   call: (node) => node.call('note', 'back', WEB),
   send: (node) => node.send('note', 'back', WEB),
-  stream: async (node) => {
-    for await (const _ of node.stream('note', 'back', WEB));
-  },
 }
 
 /** "web" has given a job to "worker", and has just begun to close. It starts again afterwards. */
-async function closingWeb(t, job, { drain = DRAIN_MS, isInHandler = true, to = 'worker' } = {}) {
+async function closingWeb(t, job, options = {}) {
+  const { drain = DRAIN_MS, isInHandler = true, to = 'worker', deadline = 60_000 } = options
   const notes = []
   let starts = 0
   const sim = await simulate({
@@ -54,9 +51,10 @@ async function closingWeb(t, job, { drain = DRAIN_MS, isInHandler = true, to = '
       starts += 1
       const start = starts
       node.handle('note', (body) => void notes.push({ start, body }))
-      node.handle('order', () => node.call('job', 0, { to, deadline: 60_000 }))
+      node.handle('order', () => node.call('job', 0, { to, deadline }))
       node.handle('slow', (ms) => sim.sleep(ms, name).then(() => 'slow'))
       node.handle('forward', (ms) => node.call('sleep', ms, { to: 'relay' }))
+      node.handle('lock', () => node.store.lock('name', () => start))
       node.handle('save', (value) => node.store.put('key', value))
     },
   })
@@ -81,7 +79,7 @@ async function closingWeb(t, job, { drain = DRAIN_MS, isInHandler = true, to = '
   return { sim, notes, result, client, worker: sim.node('worker'), stopMs }
 }
 
-async function endsSoon(t, { sim, result, stopMs }, ms = SHORT_MS) {
+async function endsSoon(t, { sim, result, stopMs }, ms = DRAIN_MS) {
   t.is(await sim.settle(result, ms), 'done')
   t.true((await sim.settle(stopMs)) < ms)
 }
@@ -102,16 +100,37 @@ test('E5: a hidden callback without "to" fails after its wait, and the job ends'
   await endsSoon(t, await closingWeb(t, (node) => hidden(() => node.call('note', 0)).catch(() => {})))
 })
 
-test('E5: a job with ten hidden callbacks ends within the default drain', async (t) => {
+test('E5: a job with ten hidden callbacks ends with the default drain', async (t) => {
   const job = async (node) => {
     for (let count = 0; count < 10; count += 1) await hidden(() => CALLBACKS.call(node))
   }
-  await endsSoon(t, await closingWeb(t, job, { drain: 1000 }), 1000)
+  await endsSoon(t, await closingWeb(t, job, { drain: 1000 }), 2000)
 })
 
 test('E5: an admitted handler can call and write after the accepted work has ended', async (t) => {
   const job = (node) => hidden(() => node.call('forward', 10, WEB).then(() => node.call('save', 1, WEB)))
   await endsSoon(t, await closingWeb(t, job, { isInHandler: false }))
+})
+
+test('E5: a hidden callback is admitted before the deadline of its job, when the drain is longer', async (t) => {
+  const job = (node) => hidden(() => CALLBACKS.call(node))
+  await endsSoon(t, await closingWeb(t, job, { drain: 60_000, deadline: 8000 }), 5000)
+})
+
+test('E5: the drain gets back the time that a hidden callback has waited', async (t) => {
+  const job = (node, sim) => hidden(() => CALLBACKS.call(node)).then(() => sim.sleep(2500, 'worker'))
+  await endsSoon(t, await closingWeb(t, job), 2 * DRAIN_MS)
+})
+
+test('E5: a stop whose own calls fit the drain admits nothing', async (t) => {
+  const { sim, worker } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'), { drain: 6000 })
+  t.is(await sim.settle(worker.call('lock', 0, WEB)), 2)
+})
+
+test('E5: streams and the calls of clients always wait for the next incarnation', async (t) => {
+  const { sim, worker, client, notes } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'))
+  await sim.settle(Promise.all([worker.stream('note', 0, WEB).next(), client.call('note', 0, WEB)]))
+  t.deepEqual(notes, Array(2).fill({ start: 2, body: 0 }))
 })
 
 test('E5: an unrelated call waits for the next incarnation when the job is short', async (t) => {
@@ -121,7 +140,7 @@ test('E5: an unrelated call waits for the next incarnation when the job is short
 })
 
 test('E5: an unrelated call succeeds when it outlasts the drain, or comes in its last moment', async (t) => {
-  for (const afterMs of [0, 1800, 1880, 1890, 1900, 1970, 2010]) {
+  for (const afterMs of [0, 1400, 1800, 1880, 1890, 1900, 1970, 2010]) {
     const { sim, worker } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'), { drain: 2000 })
     await sim.run(afterMs)
     t.is(await sim.settle(worker.call('slow', 5000, WEB)), 'slow')
@@ -131,7 +150,7 @@ test('E5: an unrelated call succeeds when it outlasts the drain, or comes in its
 test('E5: an admitted handler that never ends is cut off 30 s after the drain', async (t) => {
   const { sim, worker, stopMs } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'))
   await sim.settle(worker.send('slow', 1e6, WEB))
-  t.true((await sim.settle(stopMs, 60_000)) < DRAIN_MS + 31_000)
+  t.true((await sim.settle(stopMs, 60_000)) < 2 * DRAIN_MS + 31_000)
 })
 
 for (const who of ['worker', 'client']) {
@@ -145,7 +164,7 @@ for (const who of ['worker', 'client']) {
       await scene.sim.run(10)
     }
     await scene.sim.settle(Promise.all(all))
-    await endsSoon(t, scene, 3000)
+    await endsSoon(t, scene, DRAIN_MS + 1000)
     const numbers = scene.notes.map(({ body }) => body).filter((body) => body !== 'back')
     t.deepEqual(numbers, [...Array(500).keys()])
   })

@@ -3,17 +3,19 @@
  * operation that it has rejected, perhaps through handlers at several members.
  *
  * The context of a handler or the async stack trace can prove this, and the operation then fails at once.
- * Nothing can disprove it. So without a proof, the closing node admits the operation when it is stalled at a
- * member. All this happens only after a rejection, so other calls pay nothing for it.
+ * Nothing can disprove it. So without a proof, the closing node admits the operation, but only when it is
+ * about to lose a call of its own. All this happens after a rejection, so other calls pay nothing for it.
  */
 
 import { count, text, tuple } from '../../base/shapes.ts'
 import type { Operation, PeerOperations } from '../../core/rpc/caller.ts'
 import type { Call } from '../../core/rpc/responder.ts'
 import { isUsersVerb } from '../../core/wire/built-in-verbs.ts'
+import { CLIENT_HEADER, decodeHeaders, STREAM_HEADER } from '../../core/wire/headers.ts'
 import { pause } from '../async/waiting.ts'
 import { bodyAs } from '../calls/answer.ts'
 import { awaitersOf, servedCallOf } from '../calls/operations.ts'
+import type { Closing } from '../closing.ts'
 import type { Context } from './context.ts'
 import type { NodeParts } from './parts.ts'
 
@@ -26,27 +28,28 @@ const Awaits = tuple({ member: text, sequence: count })
 export const QUESTION_MS = 2000
 const ASK = { deadline: QUESTION_MS, whenDown: 'fail' } as const
 const ASK_AGAIN_MS = 50
-/** Jobs that end by themselves within this time, or a quarter of the drain, cause no admission. */
-const STALL_MS = 1000
+/** Admission begins this long before the end of the drain, or in its last quarter if that is less. */
+const LATE_MS = 1000
 /** What is sent at the very end of the drain may cross the goodbye, and its outcome is then unknown. */
 const LAST_MS = 100
 
 export class DrainingWork {
   readonly #node: NodeParts
+  readonly #closing: Closing
   /** The closing peers that this node asks for admission. */
   readonly #asked = new Set<PeerOperations>()
-  /** Set when this node closes: the time in which it admits operations. */
-  #admission: { readonly fromAt: number; readonly untilAt: number } | undefined
+  /** When this node began to close, until it admits an operation. */
+  #stalledSince: number | undefined
   /** When no admitted call ran. Later calls of this node may be theirs, and must not admit even more. */
   #quietAt = 0
 
-  constructor(node: NodeParts) {
+  constructor(node: NodeParts, closing: Closing) {
     this.#node = node
+    this.#closing = closing
   }
 
-  stop(drainMs: number): void {
-    const { now } = this.#node.driver
-    this.#admission = { fromAt: now + Math.min(STALL_MS, drainMs / 4), untilAt: now + drainMs - LAST_MS }
+  stop(): void {
+    this.#stalledSince = this.#node.driver.now
   }
 
   /** An operation waits for the restart of its peer. */
@@ -59,7 +62,7 @@ export class DrainingWork {
       driver.afterCommand()
     }
     // Two nodes that close might wait for each other.
-    if (this.#admission !== undefined) giveUp()
+    if (this.#closing.hasBegun) giveUp()
     else void this.#isAwaitedBy(to.peer, operation).then((is) => (is ? giveUp() : this.#seekAdmission(to)))
   }
 
@@ -77,7 +80,7 @@ export class DrainingWork {
     if (this.#asked.has(to)) return
     this.#asked.add(to)
     while (to.absence === undefined) {
-      const rejected = to.pending.all().filter(({ rejected }) => rejected?.by !== undefined)
+      const rejected = to.pending.all().filter(wantsAdmission)
       const last = rejected.at(-1)
       if (last === undefined) break
       if (this.#running().length > 0 && (await this.#ask(to.peer, to.peer, last.sequence))) {
@@ -92,12 +95,20 @@ export class DrainingWork {
   #admit(from: string, sequence: number): boolean {
     const { now, core } = this.#node.driver
     const caller = [...core.inbound.callers()].findLast(({ name }) => name === from)
-    const { fromAt = now, untilAt = now } = this.#admission ?? {}
-    if (caller === undefined || now < fromAt || now >= untilAt) return false
+    const { dueAt } = this.#closing
+    if (caller === undefined || now >= dueAt - LAST_MS) return false
     if (core.inbound.responder.admitted.size === 0) this.#quietAt = now
-    const isOpen = ({ order, sentCount, startedAt }: Operation): boolean =>
-      order.kind !== 'send' && isUsersVerb(order.verb) && sentCount > 0 && startedAt <= this.#quietAt
-    if (![...core.peers.values()].some(({ operations }) => operations.pending.first(isOpen))) return false
+    const since = this.#stalledSince
+    const isLate = since === undefined || dueAt - now <= Math.min(LATE_MS, (dueAt - since) / 4)
+    const isAtRisk = ({ order, sentCount, startedAt }: Operation): boolean =>
+      order.kind !== 'send' &&
+      isUsersVerb(order.verb) &&
+      sentCount > 0 &&
+      startedAt <= this.#quietAt &&
+      (isLate || order.deadlineAt - now <= now - Math.max(since, startedAt))
+    if (![...core.peers.values()].some(({ operations }) => operations.pending.first(isAtRisk))) return false
+    this.#closing.dueAt += now - (since ?? now)
+    this.#stalledSince = undefined
     caller.admittedUpTo = sequence
     return true
   }
@@ -127,6 +138,13 @@ export class DrainingWork {
       .flatMap((caller) => caller?.pending.all() ?? [])
       .filter((call) => !call.isUrgent && call.ticket !== undefined && isAwaited(call))
   }
+}
+
+/** A stream could delay the restart without end, and a client makes no callback. */
+function wantsAdmission({ rejected, order }: Operation): boolean {
+  if (rejected?.by === undefined) return false
+  const headers = order.headers && decodeHeaders(order.headers)
+  return (headers?.[STREAM_HEADER] ?? headers?.[CLIENT_HEADER]) === undefined
 }
 
 /** Whether a member still waits for the answer to this call. */

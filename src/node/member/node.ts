@@ -134,7 +134,7 @@ class MeshNode implements RunningNode {
     this.#closing = new Closing({ ...this.#parts, name, refuse: (...how) => this.#operations.refuse(...how) })
     this.#closing.add({ stop: () => this.#card.withdraw() })
     this.#clients = new ClientSessions(this.#driver)
-    this.#draining = new DrainingWork(this.#parts)
+    this.#draining = new DrainingWork(this.#parts, this.#closing)
     this.#closing.add(this.#draining)
     const onFailure = (context: HandlerContext, error: unknown): void =>
       this.#host.handlerFailed(context, error)
