@@ -4,10 +4,10 @@
 
 import type { BodyValue } from '../../node/api/messages.ts'
 import {
+  cannot,
   checkOptions,
   type Feature,
   type Host,
-  invalid,
   KnownNames,
   NO_OPTIONS,
   signalsOf,
@@ -31,9 +31,8 @@ export const topics: Feature = {
   forNode(host, { disk }) {
     const own = new Topics(host, () => {
       if (disk !== undefined) return (disk() as EngineSource).connect(host.network)
-      throw invalid(
-        'Cannot persist retained values: this user has no state folder; name one with stateDir (--state-dir)',
-      )
+      const reason = 'this user has no state folder; name one with stateDir (--state-dir)'
+      throw cannot('persist retained values', reason)
     })
     host.onReady((ms) => own.ready(ms))
     host.onClose(own)
@@ -71,7 +70,7 @@ function methodsOf(backend: TopicsBackend, host: Pick<Host, 'lost'>): object {
     ) => {
       const [onMessage, options] = typeof second === 'function' ? [second, third] : [undefined, second]
       const action = `subscribe to "${String(filter)}"`
-      if (typeof third === 'function') throw invalid(`Cannot ${action}: the handler comes before the options`)
+      if (typeof third === 'function') throw cannot(action, 'the handler comes before the options')
       checkOptions(action, options)
       SUBSCRIBE_OPTIONS.checkKeys(options)
       signalsOf(action, undefined, options)

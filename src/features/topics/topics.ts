@@ -11,10 +11,10 @@ import {
   type Awaiter,
   type Body,
   bodyAs,
+  cannot,
   checkSchema,
   closedError,
   type Host,
-  invalid,
   Refusal,
   type StandardSchema,
   validate,
@@ -333,7 +333,7 @@ export class Topics {
     for (const { schema } of this.#schemas.match(topic)) {
       const checked = validate(schema, value)
       if (checked.fault !== undefined)
-        throw invalid(`Cannot publish on "${topic}": the value does not match its schema: ${checked.fault}`)
+        throw cannot(`publish on "${topic}"`, `the value does not match its schema: ${checked.fault}`)
       value = checked.value
     }
     return value

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import { isBytes } from '../../../base/realm.ts'
 import { encodingOfSettings } from '../../../base/text.ts'
 import type { ZmqnetError } from '../../../errors.ts'
-import { cannot, decodeBody, encodeBody, invalid } from '../../../node/host.ts'
+import { cannot, decodeBody, encodeBody } from '../../../node/host.ts'
 import type { Change, Mark } from '../protocol/messages.ts'
 import { checkKey, MAX_VALUE_BYTES, openValue, seal, sealValue, unseal } from '../protocol/values.ts'
 
@@ -71,8 +71,9 @@ export async function* readExport(source: Source): AsyncGenerator<Mark | Change>
     if (part === 'head') yield { source: sourceOf(fields), token: tokenOf(action, fields) }
     else if (fields.end !== true) yield changeOf(action, fields)
     else if (fields.crc32 !== undefined && fields.crc32 !== checksum)
-      throw invalid(
-        'Cannot import: the export is damaged; if you have edited it, remove "crc32" from its last line',
+      throw cannot(
+        'import',
+        'the export is damaged; if you have edited it, remove "crc32" from its last line',
       )
     part = part === 'keys' && fields.end === true ? 'nothing' : 'keys'
     checksum = crc32(line, checksum)

@@ -5,7 +5,7 @@
 
 import { cannot, reword } from '../../../base/wording.ts'
 import { ZmqnetError } from '../../../errors.ts'
-import { abortable, invalid, KnownNames, listenTo } from '../../../node/host.ts'
+import { abortable, KnownNames, listenTo } from '../../../node/host.ts'
 import type { ImportOptions, StoreOptions } from '../api.ts'
 import { type Operations, READ_OPTIONS } from '../caller/operations.ts'
 import type { Asker } from '../caller/retry.ts'
@@ -118,8 +118,9 @@ export class Backup {
     const { token } = mark
     const { entries } = await this.#operations.ask('list', { prefix: '', limit: 1 }, step())
     if (entries.length > 0 && merge !== true && !(await this.#isUnfinished(mark, step)))
-      throw invalid(
-        'Cannot import: the store has keys already; use an empty one, or allow it with "merge" (--merge)',
+      throw cannot(
+        'import',
+        'the store has keys already; use an empty one, or allow it with "merge" (--merge)',
       )
     // With the microseconds of the wall clock, tokens also rise when the same backup is restored twice.
     // Tokens do not run ahead of it without need, because a later restore has only the clock.

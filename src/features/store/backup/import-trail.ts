@@ -3,7 +3,7 @@
  * import takes its first keys away, and its mark too, while each single commit succeeds.
  */
 
-import { ZmqnetError } from '../../../errors.ts'
+import { cannot } from '../../../node/host.ts'
 import type { Cursor, Reader } from '../caller/snapshot.ts'
 
 /** Only the cursor of the reply is needed, so the prefix is one that hardly has keys. */
@@ -28,7 +28,7 @@ export class ImportTrail {
       await send()
       if (await this.look()) return
     }
-    throw failure('the store was opened again and again')
+    throw cannot('import', 'the store was opened again and again', { code: 'STORE_UNAVAILABLE' })
   }
 
   /** Whether the generation is that of the last look. Throws when the store has gone back since then. */
@@ -45,11 +45,8 @@ export class ImportTrail {
       const request = { prefix: NOTHING.prefix, after, waitMs: 0, until: after, generation: former }
       this.isLost = (await operations.ask('changes', request, step())).isGone
     }
-    if (this.isLost) throw failure('the store was restored or replaced meanwhile')
+    if (this.isLost)
+      throw cannot('import', 'the store was restored or replaced meanwhile', { code: 'STORE_UNAVAILABLE' })
     return isSame
   }
-}
-
-function failure(why: string): ZmqnetError {
-  return new ZmqnetError({ code: 'STORE_UNAVAILABLE', message: `Cannot import: ${why}` })
 }

@@ -4,8 +4,8 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import { ZmqnetError } from '../../../errors.ts'
-import { listenTo } from '../../../node/host.ts'
+import type { ZmqnetError } from '../../../errors.ts'
+import { cannot, listenTo } from '../../../node/host.ts'
 import { type Asker, abortedError, DEADLINE_MS, type OperationLimits } from './retry.ts'
 
 /** Of all lines of one node or client. Each operation counts with its bytes and 1 KiB. */
@@ -130,11 +130,11 @@ function one(): number {
 }
 
 function full({ action }: OperationLimits): ZmqnetError {
-  const message = `Cannot ${action}: too many operations wait for the store; make fewer at a time`
-  return new ZmqnetError({ code: 'QUEUE_FULL', message })
+  const reason = 'too many operations wait for the store; make fewer at a time'
+  return cannot(action, reason, { code: 'QUEUE_FULL' })
 }
 
 function stuck({ action }: OperationLimits): ZmqnetError {
-  const message = `Cannot ${action}: the operations before it did not end in time, so it was not sent`
-  return new ZmqnetError({ code: 'STORE_UNAVAILABLE', message })
+  const reason = 'the operations before it did not end in time, so it was not sent'
+  return cannot(action, reason, { code: 'STORE_UNAVAILABLE' })
 }

@@ -5,9 +5,8 @@
 
 import { isError } from '../../../base/realm.ts'
 import { ZmqnetError } from '../../../errors.ts'
-import { checkOptions, invalid, KnownNames, listenTo, MAX_MS, milliseconds } from '../../../node/host.ts'
+import { cannot, checkOptions, KnownNames, listenTo, MAX_MS, milliseconds } from '../../../node/host.ts'
 import type { Lock, LockOptions } from '../api.ts'
-import { unavailable } from '../protocol/failures.ts'
 import type { Request } from '../protocol/messages.ts'
 import { checkKey, shown, ttlOf } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
@@ -76,8 +75,7 @@ export class Locks {
   ): Promise<Awaited<Result>> {
     const action = `lock ${shown(name)}`
     checkKey(action, name, 'the name of a lock')
-    if (typeof work !== 'function')
-      throw invalid(`Cannot ${action}: the work is a function, not ${typeof work}`)
+    if (typeof work !== 'function') throw cannot(action, `the work is a function, not ${typeof work}`)
     checkOptions(action, options)
     OPTIONS.checkKeys(options)
     const hold = await this.#wait(action, name, options)
@@ -157,7 +155,7 @@ export class Locks {
     const { effort } = waiter
     do {
       if (party.now >= effort.dueAt)
-        throw unavailable(`Cannot ${effort.action}: the store did not decide in time`)
+        throw cannot(effort.action, 'the store did not decide in time', { code: 'STORE_UNAVAILABLE' })
       const leftMs = waiter.waitsUntil - party.now
       const waitMs = leftMs > 0 ? Math.min(POLL_MS, leftMs) : waiter.holder === undefined ? UNCLEAR_MS : 0
       const hold = await this.#ask(waiter, Math.ceil(waitMs))
@@ -175,8 +173,8 @@ export class Locks {
       holder === this.#asker.party.name && [...this.holds].some(({ fence }) => fence.name === name)
     const after = waitMs === 0 ? '' : `, after a wait of ${waitMs} ms`
     const hint = isOwn ? '; this node holds it itself, and a lock is not reentrant' : ''
-    const message = `Cannot ${effort.action}: "${holder}" holds it${after}${hint}`
-    return new ZmqnetError({ code: 'LOCK_BUSY', outcome: 'rejected', message })
+    const reason = `"${holder}" holds it${after}${hint}`
+    return cannot(effort.action, reason, { code: 'LOCK_BUSY', outcome: 'rejected' })
   }
 
   /** One request. Without the lock, it notes the holder. */

@@ -3,8 +3,9 @@
  * is unchanged. After a conflict, it takes turns with other processes (P9, update-turns.ts).
  */
 
-import { ZmqnetError } from '../../../errors.ts'
+import type { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
+import { cannot } from '../../../node/host.ts'
 import type { Lock, StoredValue } from '../api.ts'
 import { LONGEST_TURN_MS, type Reply, type Request, TURN_WAIT_MS } from '../protocol/messages.ts'
 import { openValue, sealValue } from '../protocol/values.ts'
@@ -142,6 +143,6 @@ export class Update {
 }
 
 export function timedOut(action: string, when: string): ZmqnetError {
-  const message = `Cannot ${action}: the time is over ${when}; nothing was written`
-  return new ZmqnetError({ code: 'TIMEOUT', outcome: 'rejected', message })
+  const reason = `the time is over ${when}; nothing was written`
+  return cannot(action, reason, { code: 'TIMEOUT', outcome: 'rejected' })
 }

@@ -4,8 +4,7 @@
  * was restored (P11), gets the state again.
  */
 
-import { ZmqnetError } from '../../../errors.ts'
-import { abortable, invalid, listenTo } from '../../../node/host.ts'
+import { abortable, cannot, listenTo } from '../../../node/host.ts'
 import type { StoreChanges, StoreOptions } from '../api.ts'
 import { NO_END } from '../protocol/messages.ts'
 import { byKey, checkPrefix, openValue, shown } from '../protocol/values.ts'
@@ -37,7 +36,7 @@ export class Watches {
 
   watch(prefix = '', options: StoreOptions = {}): AsyncIterableIterator<StoreChanges> {
     if (typeof options === 'function' || typeof prefix === 'function')
-      throw invalid('Cannot watch with a function: use for await (const { changes } of store.watch(prefix))')
+      throw cannot('watch with a function', 'use for await (const { changes } of store.watch(prefix))')
     return abortable((stop) => this.#run(prefix, options, stop))
   }
 
@@ -51,7 +50,10 @@ export class Watches {
     const { action, signal: given } = first
     checkPrefix(action, prefix)
     asker.check(first)
-    if (this.#count >= MAX_WATCHES) throw tooMany(action)
+    if (this.#count >= MAX_WATCHES) {
+      const reason = `${MAX_WATCHES} watches are open; let one watch cover many keys`
+      throw cannot(action, reason, { code: 'QUEUE_FULL' })
+    }
     const unlisten = listenTo(given === undefined ? [this.#refused] : [this.#refused, given], (why) =>
       stop.abort(why),
     )
@@ -114,7 +116,10 @@ async function stateOf(reader: Reader, prefix: string): Promise<{ state: StoreCh
     for (; part.done !== true; part = await parts.next())
       for (const entry of part.value) {
         bytes += bytesOf(entry) - bytesOf(entries.get(entry.key))
-        if (bytes > MAX_STATE_BYTES) throw tooLarge(action)
+        if (bytes > MAX_STATE_BYTES) {
+          const reason = `these keys have over ${MAX_STATE_BYTES} bytes; watch a longer prefix`
+          throw cannot(action, reason, { code: 'TOO_LARGE', safeToRetry: false })
+        }
         if (entry.value === undefined) entries.delete(entry.key)
         else entries.set(entry.key, entry)
       }
@@ -125,8 +130,8 @@ async function stateOf(reader: Reader, prefix: string): Promise<{ state: StoreCh
         state: itemOf(action, [...entries.values()], { revision: cursor.revision, reset: true }),
       }
   }
-  const message = `Cannot ${action}: the keys change faster than they can be read; watch a longer prefix`
-  throw new ZmqnetError({ code: 'STORE_UNAVAILABLE', message })
+  const reason = 'the keys change faster than they can be read; watch a longer prefix'
+  throw cannot(action, reason, { code: 'STORE_UNAVAILABLE' })
 }
 
 function itemOf(action: string, part: Part, about: Omit<StoreChanges, 'changes'>): StoreChanges {
@@ -141,14 +146,4 @@ function itemOf(action: string, part: Part, about: Omit<StoreChanges, 'changes'>
 
 function bytesOf(entry: Part[number] | undefined): number {
   return entry?.value === undefined ? 0 : KEY_BYTES + entry.key.length + entry.value.length
-}
-
-function tooMany(action: string): ZmqnetError {
-  const message = `Cannot ${action}: ${MAX_WATCHES} watches are open; let one watch cover many keys`
-  return new ZmqnetError({ code: 'QUEUE_FULL', message })
-}
-
-function tooLarge(action: string): ZmqnetError {
-  const message = `Cannot ${action}: these keys have over ${MAX_STATE_BYTES} bytes; watch a longer prefix`
-  return new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
 }

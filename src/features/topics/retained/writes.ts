@@ -5,8 +5,7 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import { ZmqnetError } from '../../../errors.ts'
-import { closedError, decodeHeaders, encodeHeaders, type Host } from '../../../node/host.ts'
+import { cannot, closedError, decodeHeaders, encodeHeaders, type Host } from '../../../node/host.ts'
 import type { Published } from '../api.ts'
 import type { Publication } from '../publishing/publisher.ts'
 import type { Disk } from './disk.ts'
@@ -75,8 +74,8 @@ export class Writes {
 
   publishIf(order: Publication, condition: Condition | undefined): Promise<Published | undefined> {
     if (this.#queuedBytes >= MAX_QUEUED_BYTES) {
-      const message = `Cannot publish on "${order.topic}": ${this.#queue.size} messages wait; await each one`
-      throw new ZmqnetError({ code: 'QUEUE_FULL', message })
+      const reason = `${this.#queue.size} messages wait; await each one`
+      throw cannot(`publish on "${order.topic}"`, reason, { code: 'QUEUE_FULL' })
     }
     this.#queuedBytes += order.body.bytes.length + RECORD_BYTES
     if (!this.isBusy) void this.#work()
@@ -155,8 +154,8 @@ export class Writes {
       [RETAIN_HEADER]: `${stamp}`,
     })
     if (!holding.table.hasRoom({ topic, body, headers })) {
-      const message = `Cannot publish on "${topic}": ${FULL}; clear some by publishing undefined`
-      const error = new ZmqnetError({ code: 'QUEUE_FULL', safeToRetry: true, message })
+      const reason = `${FULL}; clear some by publishing undefined`
+      const error = cannot(`publish on "${topic}"`, reason, { code: 'QUEUE_FULL', safeToRetry: true })
       throw Object.defineProperty(error, NO_ROOM, { value: true })
     }
     const published = publish({ ...order, headers })

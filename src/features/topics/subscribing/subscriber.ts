@@ -5,7 +5,7 @@
 
 import { trim } from '../../../base/trim.ts'
 import type { PeerView } from '../../../node/api/views.ts'
-import { type Awaiter, type Figures, type Host, invalid } from '../../../node/host.ts'
+import { type Awaiter, cannot, type Figures, type Host } from '../../../node/host.ts'
 import type { Position } from '../api.ts'
 import { MAX_TOPICS } from '../history/origins.ts'
 import { Filters, matcherOf, matching, topicFault } from '../protocol/filters.ts'
@@ -67,9 +67,9 @@ export class Subscriber {
     const { filter, history, isKeeper } = settings
     const { origins, greetings, listeners } = this.#parts
     if (this.#subscriptions.size >= MAX_SUBSCRIPTIONS)
-      throw invalid(`Cannot subscribe to "${filter}": this node has ${MAX_SUBSCRIPTIONS} subscriptions`)
+      throw cannot(`subscribe to "${filter}"`, `this node has ${MAX_SUBSCRIPTIONS} subscriptions`)
     if (this.#filterCharacters + filter.length > MAX_FILTER_CHARACTERS)
-      throw invalid(`Cannot subscribe: the filters of this node have ${MAX_FILTER_CHARACTERS} characters`)
+      throw cannot('subscribe', `the filters of this node have ${MAX_FILTER_CHARACTERS} characters`)
     this.#filterCharacters += filter.length
     this.#revision += 1
     const subscription = new Subscription(this.#parts, String(this.#revision), settings)

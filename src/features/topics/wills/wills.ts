@@ -3,8 +3,8 @@
  * due. A node that was taken for dead undoes what its wills have said.
  */
 
-import { ZmqnetError } from '../../../errors.ts'
-import { bodyAs, closedError, decodeHeaders, encodeHeaders, type Host } from '../../../node/host.ts'
+import type { ZmqnetError } from '../../../errors.ts'
+import { bodyAs, cannot, closedError, decodeHeaders, encodeHeaders, type Host } from '../../../node/host.ts'
 import { orderFor } from '../publishing/publication.ts'
 import { type Entry, nameOf, testatorOf, usersHeaders, WILL_HEADER, type Writer } from '../retained/entry.ts'
 import type { Retained } from '../retained/retained.ts'
@@ -103,16 +103,13 @@ export class Wills {
   #checkRoom(action: string, key: string, will: Will): void {
     const bytes = will.message?.body.bytes.length ?? 0
     if (bytes > MAX_WILL_BYTES) {
-      const message = `Cannot ${action}: it has ${bytes} bytes, the limit is ${MAX_WILL_BYTES}`
-      throw new ZmqnetError({ code: 'TOO_LARGE', safeToRetry: false, message })
+      const reason = `it has ${bytes} bytes, the limit is ${MAX_WILL_BYTES}`
+      throw cannot(action, reason, { code: 'TOO_LARGE', safeToRetry: false })
     }
-    if (
-      (this.#own.size < MAX_WILLS || this.#own.has(key)) &&
-      this.#bytes + sizeOf(will, key) <= MAX_WILLS_BYTES
-    )
-      return
-    const message = `Cannot ${action}: this node has ${MAX_WILLS} wills or ${MAX_WILLS_BYTES} bytes of them`
-    throw new ZmqnetError({ code: 'QUEUE_FULL', message })
+    const hasPlace = this.#own.size < MAX_WILLS || this.#own.has(key)
+    if (hasPlace && this.#bytes + sizeOf(will, key) <= MAX_WILLS_BYTES) return
+    const reason = `this node has ${MAX_WILLS} wills or ${MAX_WILLS_BYTES} bytes of them`
+    throw cannot(action, reason, { code: 'QUEUE_FULL' })
   }
 
   #set(key: string, will: Will | undefined): Promise<unknown> {
