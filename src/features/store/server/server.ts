@@ -12,10 +12,11 @@ import type { Try } from '../protocol/messages.ts'
 import { Card, type Kind, onlyReads, type Reply, type Request, STORE_KEY } from '../protocol/messages.ts'
 import { openIdentity } from './meta.ts'
 import { Session } from './session.ts'
-import { followWarnings } from './warnings.ts'
 
 const PROBE_EVERY_MS = 1000
 const PROBE_MS = 3000
+const WARNINGS_EVERY_MS = 10_000
+const WARNINGS_MS = 5000
 /**
  * Requests at the engine, and those that wait for a change or a lock. Further ones are asked to come again.
  */
@@ -60,7 +61,7 @@ export class Server {
   readonly #waiting = new Set<() => void>()
   #isClosed = false
   #isReported = false
-  #warnings: readonly Warning[] | undefined
+  #warnings: readonly Warning[] = []
   /** The warning of an unfinished import, and how to call off its report. */
   #unfinished: { readonly text: string; cancel(): void } | undefined
   /** Set while the card says that the id has changed. */
@@ -74,13 +75,9 @@ export class Server {
     this.#announce()
     void this.#probe()
     host.every(PROBE_EVERY_MS, () => this.#probe())
-    followWarnings(host, this.#engine, {
-      isClosed: () => this.#isClosed,
-      onChange: (warnings) => {
-        this.#warnings = warnings
-        this.#announce()
-      },
-    })
+    if (this.#engine.warnings === undefined) return
+    void this.#askWarnings()
+    host.every(WARNINGS_EVERY_MS, () => this.#askWarnings())
   }
 
   get isIdle(): boolean {
@@ -224,6 +221,15 @@ export class Server {
     }
   }
 
+  /** Asks the engine what endangers it, for the card. */
+  async #askWarnings(): Promise<void> {
+    if (this.#isClosed) return
+    const warnings = (await this.#engine.warnings?.(WARNINGS_MS)) ?? []
+    if (this.#isClosed || JSON.stringify(warnings) === JSON.stringify(this.#warnings)) return
+    this.#warnings = warnings
+    this.#announce()
+  }
+
   #failed(kind: Kind, error: ZmqnetError): ZmqnetError {
     if (error.code === 'STORE_FAILED' && !onlyReads(kind) && this.#session?.hasEnded === false)
       this.#setProblem({ text: error.message, until: this.#session.revision })
@@ -246,7 +252,7 @@ export class Server {
     const { kind: engine, location } = this.#serving.source
     const problem = this.#problem?.text.slice(0, MAX_PROBLEM_LENGTH)
     const card = { engine, location: location.slice(0, MAX_PROBLEM_LENGTH), id: this.#session?.identity.id }
-    const all = [this.#session?.imports.warning ?? [], this.#warnings ?? []].flat()
+    const all = [this.#session?.imports.warning ?? [], this.#warnings].flat()
     const warnings = hasRoom && all.length > 0 ? all : undefined
     const hasSwitched = this.#cancelSwitch === undefined ? undefined : true
     try {
