@@ -12,11 +12,7 @@ import { PartyStore } from './store.ts'
 
 export const store: Feature = {
   forNode(host, { store: source, storeId: pinned }) {
-    const router = new Router(host, {
-      ...(source && { source: source as EngineSource }),
-      pinned,
-      network: host.network,
-    })
+    const router = new Router(host, source as EngineSource | undefined, pinned)
     const own = new PartyStore(host, router)
     const status: Store['status'] = (options) => statusOf(own.asker, router, options)
     const dismissClients = serveClients(host, router, status)

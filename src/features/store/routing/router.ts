@@ -7,11 +7,12 @@ import { ZmqnetError } from '../../../errors.ts'
 import { answer, type Host, listenTo, MEMBER_CHANGES } from '../../../node/host.ts'
 import type { StoreServer } from '../api.ts'
 import type { Carrier } from '../caller/retry.ts'
+import type { EngineSource } from '../engine.ts'
 import { reasonOf, unavailable } from '../protocol/failures.ts'
 import type { Try } from '../protocol/messages.ts'
 import { type Kind, lineOf, type Reply, type Request, SERVE_VERB } from '../protocol/messages.ts'
 import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from '../protocol/wire.ts'
-import { MEANWHILE, Server, type Serving } from '../server/server.ts'
+import { MEANWHILE, Server } from '../server/server.ts'
 import { Directory, type Known } from './directory.ts'
 
 /** For so long, a new node waits for its first greetings, which may show that the mesh has another store. */
@@ -28,16 +29,13 @@ export class Router implements Carrier {
   #isLooking = false
   #hasConflict = false
 
-  constructor(
-    host: Host,
-    { source, ...serving }: Omit<Serving, 'source'> & Partial<Pick<Serving, 'source'>>,
-  ) {
+  constructor(host: Host, source: EngineSource | undefined, pinned: string | undefined) {
     this.#host = host
-    this.#pinned = serving.pinned
-    this.#directory = new Directory(host, serving.pinned)
+    this.#pinned = pinned
+    this.#directory = new Directory(host, pinned)
     this.#metAt = host.now + MEETING_MS
     for (const kind of MEMBER_CHANGES) host.on(kind, () => this.changed())
-    this.server = source && new Server(host, { ...serving, source }, () => this.changed())
+    this.server = source && new Server(host, { source, pinned }, () => this.changed())
     if (this.server !== undefined) this.#serveOthers(this.server)
   }
 

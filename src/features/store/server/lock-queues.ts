@@ -7,12 +7,12 @@
 import { isError } from '../../../base/realm.ts'
 import type { ZmqnetError } from '../../../errors.ts'
 import { type Host, listenTo } from '../../../node/host.ts'
-import type { Engine } from '../engine.ts'
 import { asFailure } from '../protocol/failures.ts'
 import type { Reply, Request } from '../protocol/messages.ts'
 import type { LockTable, SeenLock } from './lock-table.ts'
 import { type Identity, unchanged } from './meta.ts'
 import { freeing, OWNERS, Owner, RENEWAL, RENEWALS, writeOf } from './records.ts'
+import type { Continuity } from './restore-detector.ts'
 import type { Stalls } from './stalls.ts'
 
 /** How long a waiter keeps its place between two requests. */
@@ -40,12 +40,10 @@ interface Line {
 
 /** What the lines need of their store. */
 export interface Locking {
-  readonly engine: Engine
+  readonly engine: Continuity
   readonly table: LockTable
   readonly identity: Identity
   readonly stalls: Stalls
-  /** Reads `identity` again. */
-  check(ms: number): Promise<void>
 }
 
 export class LockLines {
@@ -111,8 +109,12 @@ export class LockLines {
     const line = this.#lines.get(name)
     const waiter = line?.waiters.get(id)
     if (line !== undefined && waiter !== undefined) this.#remove(line, waiter)
-    const lock = await this.#store.table.refresh(name, ms)
-    if (lock?.owner.id === id) await this.#store.table.free(name, { ...lock, ...this.#seenAs(name, lock) })
+    const { table } = this.#store
+    const lock = await table.refresh(name, ms)
+    if (lock?.owner.id !== id) return
+    // Only the table knows of its renewals.
+    const seen = table.get(name)
+    await table.free(name, seen?.acquired === lock.acquired ? seen : lock)
   }
 
   async unlock({ name, token }: Request<'unlock'>, ms: number): Promise<Reply<'unlock'>> {
@@ -171,7 +173,7 @@ export class LockLines {
       const { ok, revision } = await engine.commit({ conditions, writes }, COMMIT_MS)
       if (!ok) {
         const lock = await table.refresh(name, COMMIT_MS)
-        if ((lock?.acquired ?? 0) === former) await this.#store.check(COMMIT_MS)
+        if ((lock?.acquired ?? 0) === former) await engine.check(COMMIT_MS)
         return false
       }
       const lock = { owner, acquired: revision, renewed: revision }
@@ -189,11 +191,6 @@ export class LockLines {
       line.isBusy = false
       this.advance(name)
     }
-  }
-
-  #seenAs(name: string, lock: SeenLock): SeenLock | undefined {
-    const seen = this.#store.table.get(name)
-    return seen?.acquired === lock.acquired ? seen : undefined
   }
 
   #tell(line: Line, waiter: Waiter, { owner, acquired }: SeenLock, waitedMs?: number): void {

@@ -36,7 +36,7 @@ export interface Start {
 
 export class Continuity implements Engine {
   identity: Identity
-  /** Lasts until a new generation is on disk. */
+  /** What the next session must still answer. It lasts until a new generation is on disk. */
   restore: Restore | undefined
   readonly #host: ContinuityHost
   readonly #engine: Engine

@@ -35,7 +35,6 @@ export const MEANWHILE = 'its operations fail meanwhile'
 
 export interface Serving {
   readonly source: EngineSource
-  readonly network: string
   readonly pinned: string | undefined
 }
 
@@ -70,7 +69,7 @@ export class Server {
   constructor(host: Host, serving: Serving, onChange: () => void) {
     this.#host = host
     this.#serving = serving
-    this.#engine = serving.source.connect(serving.network)
+    this.#engine = serving.source.connect(host.network)
     this.#onChange = onChange
     this.#announce()
     void this.#probe()
@@ -159,7 +158,7 @@ export class Server {
       }
       session = new Session(this.#host, this.#engine, {
         ...opened,
-        restore: this.#session?.restore,
+        restore: this.#session?.engine.restore,
         onImports,
       })
       await session.start(PROBE_MS)
@@ -203,7 +202,7 @@ export class Server {
     const session = this.#session
     if (this.#isProbing) {
       // A slow engine then still answers once a second, so its delay is no absence (P11).
-      if (session?.hasEnded === false) await session.check(PROBE_MS).catch(() => {})
+      if (session?.hasEnded === false) await session.engine.check(PROBE_MS).catch(() => {})
       return
     }
     this.#isProbing = true

@@ -14,7 +14,7 @@ import { LockLines } from './lock-queues.ts'
 import { LockTable } from './lock-table.ts'
 import { type Identity, unchanged } from './meta.ts'
 import { OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
-import { Continuity, type ContinuityHost, type Restore, type Start } from './restore-detector.ts'
+import { Continuity, type ContinuityHost, type Start } from './restore-detector.ts'
 import { type StallClock, Stalls } from './stalls.ts'
 import { UpdateTurns } from './update-turns.ts'
 
@@ -69,11 +69,6 @@ export class Session {
     return this.engine.identity
   }
 
-  /** A restore that the next session must still answer. */
-  get restore(): Restore | undefined {
-    return this.engine.restore
-  }
-
   async start(ms: number): Promise<void> {
     // A store that is full still serves reads.
     await this.engine.begin(ms).catch(() => {})
@@ -96,16 +91,11 @@ export class Session {
     this.#lines.end()
   }
 
-  /** Reads whether the store answers and is still the same. */
-  check(ms: number): Promise<void> {
-    return this.engine.check(ms)
-  }
-
-  /** Like `check`, and notices changes that do not come although the store has them. */
+  /** Checks the store, and notices changes that do not come although the store has them. */
   async probe(ms: number): Promise<void> {
     const { revision } = this
     const isBehind = revision < this.identity.head
-    await this.check(ms)
+    await this.engine.check(ms)
     await this.imports.refresh(ms)
     if (!isBehind || this.revision > revision) return
     this.#following.abort()
@@ -229,7 +219,7 @@ export class Session {
 
   /** Another member may have begun a generation before this revision, which has not been followed yet. */
   async #originOf(revision: number, ms: number): Promise<{ store: string; generation: string }> {
-    if (revision > Math.max(this.revision, this.identity.head)) await this.check(ms)
+    if (revision > Math.max(this.revision, this.identity.head)) await this.engine.check(ms)
     return { store: this.identity.id, generation: this.identity.generation }
   }
 
@@ -244,7 +234,7 @@ export class Session {
     const range = { from: OWNERS, prefix: OWNERS, limit: SHOWN_LOCKS }
     const [{ entries, more }] = await Promise.all([
       this.engine.read(range, ms),
-      this.check(ms),
+      this.engine.check(ms),
       this.imports.read(ms),
     ])
     const locks = entries.map(({ key, value, revision }) => {
@@ -276,7 +266,7 @@ export class Session {
         for await (const revisions of this.engine.follow(this.revision, this.#following.signal)) {
           if (revisions === 'gone') {
             // The history was compacted, or the store is older than it was. The next session must know which.
-            await this.check(CHECK_MS).catch(() => {})
+            await this.engine.check(CHECK_MS).catch(() => {})
             return this.end()
           }
           if (!this.engine.see(revisions)) return
