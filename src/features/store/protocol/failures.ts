@@ -23,6 +23,11 @@ export function asFailure(error: unknown): ZmqnetError {
   return new ZmqnetError({ code: 'STORE_FAILED', outcome: 'unknown', message, cause: error })
 }
 
+/** For a read that fails while a commit is decided: whatever its fault, the commit may be tried again. */
+export function notWritten(error: unknown): never {
+  throw unavailable(asFailure(error).message, 'rejected')
+}
+
 /** The error of a call, without its verb, which the user does not know. */
 export function reasonOf(error: ZmqnetError): string {
   const { peer } = builtInCallOf(error)

@@ -8,7 +8,7 @@
 
 import type { Host } from '../../../node/host.ts'
 import type { Committed, Engine, Page, Range, Revision, Transaction } from '../engine.ts'
-import { asFailure, refused, unavailable } from '../protocol/failures.ts'
+import { asFailure, notWritten, refused, unavailable } from '../protocol/failures.ts'
 import { continues, lineageOf, spanOf } from './generations.ts'
 import { HistoryCheck } from './history-check.ts'
 import { type Identity, identityOf, nextGeneration, readIdentity, unchanged } from './meta.ts'
@@ -149,9 +149,7 @@ export class Continuity implements Engine {
         if (!committed.ok || writes.some(({ key }) => key.startsWith(OWNERS))) throw error
       }
       if (committed.ok || !isFenced) return committed
-      await this.check(ms).catch((error: unknown) => {
-        throw unavailable(asFailure(error).message, 'rejected')
-      })
+      await this.check(ms).catch(notWritten)
       if (this.identity.revision === identity.revision) return committed
     }
   }

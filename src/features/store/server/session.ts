@@ -5,7 +5,7 @@
 
 import type { ZmqnetError } from '../../../errors.ts'
 import type { Condition, Engine } from '../engine.ts'
-import { asFailure, refused, unavailable } from '../protocol/failures.ts'
+import { asFailure, notWritten, refused, unavailable } from '../protocol/failures.ts'
 import { type Fence, type Kind, NO_END, type Reply, type Request, type Try } from '../protocol/messages.ts'
 import { byKey, shown } from '../protocol/values.ts'
 import { Feed } from './feed.ts'
@@ -167,9 +167,7 @@ export class Session {
     // After a restore, another value may have the revision that an update has read.
     if (generation !== undefined && revision > 0) {
       conditions.push(unchanged(this.identity))
-      const isKnown = await this.engine.includes(generation, revision, ms).catch((error: unknown) => {
-        throw unavailable(asFailure(error).message, 'rejected')
-      })
+      const isKnown = await this.engine.includes(generation, revision, ms).catch(notWritten)
       if (!isKnown) return { ok: false, revision: this.identity.head }
     }
     if (fence === undefined) return this.engine.commit({ conditions, writes }, ms)
@@ -179,9 +177,7 @@ export class Session {
     const committed = await this.engine.commit({ conditions, writes }, ms)
     if (committed.ok) return committed
     if (conditions.length === 1) throw lost()
-    const lock = await this.table.refresh(fence.name, ms).catch((error: unknown) => {
-      throw unavailable(asFailure(error).message, 'rejected')
-    })
+    const lock = await this.table.refresh(fence.name, ms).catch(notWritten)
     if (lock?.acquired !== fence.revision) throw lost()
     return committed
   }
@@ -252,9 +248,7 @@ export class Session {
     if (owner === undefined) return true
     const seen = this.table.get(name)
     if (seen?.acquired === revision) return seen.owner.id === owner
-    const lock = await this.table.refresh(name, ms).catch((error: unknown) => {
-      throw unavailable(asFailure(error).message, 'rejected')
-    })
+    const lock = await this.table.refresh(name, ms).catch(notWritten)
     return lock?.owner.id === owner
   }
 
