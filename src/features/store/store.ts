@@ -6,7 +6,7 @@
 import type { ZmqnetError } from '../../errors.ts'
 import { until } from '../../node/host.ts'
 import type { Store } from './api.ts'
-import { Backup } from './backup/backup.ts'
+import { exportStore, importStore } from './backup/backup.ts'
 import { Pace } from './caller/admission.ts'
 import type { Hold } from './caller/lease.ts'
 import { Locks } from './caller/locks.ts'
@@ -38,8 +38,7 @@ export class PartyStore {
     const operations = new Operations(room, pace, () =>
       refused.aborted && locks.holds.size === 0 && !this.#runsAdmitted() ? refused : undefined,
     )
-    const watches = new Watches(this.asker, operations, refused)
-    const backup = new Backup(this.asker, operations)
+    const watches = new Watches(operations, refused)
     this.#operations = operations
     this.#locks = locks
     this.api = {
@@ -52,8 +51,8 @@ export class PartyStore {
       watch: watches.watch.bind(watches),
       lock: locks.lock.bind(locks),
       unlock: operations.unlock.bind(operations),
-      export: backup.exported.bind(backup),
-      import: backup.restore.bind(backup),
+      export: exportStore.bind(undefined, operations),
+      import: importStore.bind(undefined, operations),
     }
   }
 

@@ -8,7 +8,6 @@ import { ZmqnetError } from '../../../errors.ts'
 import { abortable, KnownNames, listenTo } from '../../../node/host.ts'
 import type { ImportOptions, StoreOptions } from '../api.ts'
 import { type Operations, READ_OPTIONS } from '../caller/operations.ts'
-import type { Asker } from '../caller/retry.ts'
 import { type Reader, snapshot } from '../caller/snapshot.ts'
 import type { Change, Mark } from '../protocol/messages.ts'
 import { clockToken, MAX_KEYS, MAX_TRANSACTION_BYTES } from '../protocol/values.ts'
@@ -19,125 +18,115 @@ import { ImportTrail } from './import-trail.ts'
 const TOKEN_MARGIN = 2 ** 32
 const IMPORT_OPTIONS = new KnownNames('an import', 'merge dryRun deadline timeout signal')
 
-export class Backup {
-  readonly #asker: Asker
-  readonly #operations: Operations
+export function exportStore(
+  operations: Operations,
+  options: StoreOptions = {},
+): AsyncIterableIterator<string> {
+  const step: Reader['step'] = () => operations.begin('export the store', READ_OPTIONS, options)
+  return abortable((stop) => runExport({ operations, step }, stop))
+}
 
-  constructor(asker: Asker, operations: Operations) {
-    this.#asker = asker
-    this.#operations = operations
+async function* runExport(reader: Reader, stop: AbortController): AsyncGenerator<string, void> {
+  const first = reader.step()
+  reader.operations.asker.check(first)
+  const unlisten = listenTo(first.signal === undefined ? [] : [first.signal], (why) => stop.abort(why))
+  try {
+    yield* exportLines(first.action, { ...reader, step: () => ({ ...reader.step(), signal: stop.signal }) })
+  } finally {
+    unlisten()
   }
+}
 
-  exported(options: StoreOptions = {}): AsyncIterableIterator<string> {
-    return abortable((stop) => this.#export(options, stop))
-  }
+async function* exportLines(action: string, reader: Reader): AsyncGenerator<string, void> {
+  const { store, token } = await reader.operations.ask('describe', {}, reader.step())
+  const writer = new ExportWriter()
+  yield writer.head(store, token)
+  const parts = snapshot(reader, '')
+  let part = await parts.next()
+  for (; part.done !== true; part = await parts.next())
+    for (const change of part.value) yield writer.entry(action, change)
+  if (part.value?.store === store) return yield writer.end(part.value.revision)
+  const why = 'it was restored meanwhile, or changed faster than it was read'
+  throw cannot(action, `${why}; try again when it is less busy`, { code: 'STORE_UNAVAILABLE' })
+}
 
-  async *#export(options: StoreOptions, stop: AbortController): AsyncGenerator<string, void> {
-    const reader = this.#reader('export the store', READ_OPTIONS, options)
-    const first = reader.step()
-    this.#asker.check(first)
-    const unlisten = listenTo(first.signal === undefined ? [] : [first.signal], (why) => stop.abort(why))
-    try {
-      yield* this.#lines(first.action, { ...reader, step: () => ({ ...reader.step(), signal: stop.signal }) })
-    } finally {
-      unlisten()
+export async function importStore(
+  operations: Operations,
+  source: Source,
+  options: ImportOptions = {},
+): Promise<{ keys: number }> {
+  const action = 'import'
+  const step: Reader['step'] = () => operations.begin(action, IMPORT_OPTIONS, options)
+  const reader = { operations, step }
+  step()
+  const { merge = false, dryRun = false } = options
+  if (typeof merge !== 'boolean' || typeof dryRun !== 'boolean')
+    throw cannot(action, '"merge" and "dryRun" are true or false')
+  if (!(Symbol.iterator in Object(source) || Symbol.asyncIterator in Object(source)))
+    throw cannot(action, 'the source is an iterable, such as createReadStream("backup.jsonl")')
+  const batch = new Map<string, Change>()
+  let [keys, bytes] = [0, 0]
+  /** The keys that are confirmed. Undefined while certainly nothing is written. */
+  let written: number | undefined
+  let mark: Mark | undefined
+  const trail = new ImportTrail(reader)
+  const setMark = (isOver: boolean) => operations.ask('raise', { token: 0, mark, isOver }, step())
+  const flush = async (): Promise<void> => {
+    if (!dryRun && batch.size > 0) {
+      if (written === undefined) await setMark(false)
+      await trail.write(async () => {
+        await operations.ask('commit', { conditions: [], writes: [...batch.values()] }, step())
+        written ??= 0
+      })
+      written = keys
     }
+    batch.clear()
+    bytes = 0
   }
-
-  async *#lines(action: string, reader: Reader): AsyncGenerator<string, void> {
-    const { store, token } = await this.#operations.ask('describe', {}, reader.step())
-    const writer = new ExportWriter()
-    yield writer.head(store, token)
-    const parts = snapshot(reader, '')
-    let part = await parts.next()
-    for (; part.done !== true; part = await parts.next())
-      for (const change of part.value) yield writer.entry(action, change)
-    if (part.value?.store === store) return yield writer.end(part.value.revision)
-    const why = 'it was restored meanwhile, or changed faster than it was read'
-    throw cannot(action, `${why}; try again when it is less busy`, { code: 'STORE_UNAVAILABLE' })
-  }
-
-  async restore(source: Source, options: ImportOptions = {}): Promise<{ keys: number }> {
-    const action = 'import'
-    const reader = this.#reader(action, IMPORT_OPTIONS, options)
-    const { operations, step } = reader
-    step()
-    const { merge = false, dryRun = false } = options
-    if (typeof merge !== 'boolean' || typeof dryRun !== 'boolean')
-      throw cannot(action, '"merge" and "dryRun" are true or false')
-    if (!(Symbol.iterator in Object(source) || Symbol.asyncIterator in Object(source)))
-      throw cannot(action, 'the source is an iterable, such as createReadStream("backup.jsonl")')
-    const batch = new Map<string, Change>()
-    let [keys, bytes] = [0, 0]
-    /** The keys that are confirmed. Undefined while certainly nothing is written. */
-    let written: number | undefined
-    let mark: Mark | undefined
-    const trail = new ImportTrail(reader)
-    const setMark = (isOver: boolean) => operations.ask('raise', { token: 0, mark, isOver }, step())
-    const flush = async (): Promise<void> => {
-      if (!dryRun && batch.size > 0) {
-        if (written === undefined) await setMark(false)
-        await trail.write(async () => {
-          await operations.ask('commit', { conditions: [], writes: [...batch.values()] }, step())
-          written ??= 0
-        })
-        written = keys
+  try {
+    for await (const item of readExport(source)) {
+      if ('source' in item) {
+        mark = item
+        await prepare(reader, item, { merge, dryRun })
+        if (!dryRun) await trail.look()
+        continue
       }
-      batch.clear()
-      bytes = 0
+      const size = item.value?.length ?? 0
+      if (batch.size === MAX_KEYS || bytes + size > MAX_TRANSACTION_BYTES) await flush()
+      batch.set(item.key, item)
+      bytes += size
+      if (item.value !== undefined) keys += 1
     }
-    try {
-      for await (const item of readExport(source)) {
-        if ('source' in item) {
-          mark = item
-          await this.#prepare(item, { merge, dryRun }, step)
-          if (!dryRun) await trail.look()
-          continue
-        }
-        const size = item.value?.length ?? 0
-        if (batch.size === MAX_KEYS || bytes + size > MAX_TRANSACTION_BYTES) await flush()
-        batch.set(item.key, item)
-        bytes += size
-        if (item.value !== undefined) keys += 1
-      }
-      await flush()
-      if (!dryRun) await trail.write(() => setMark(true))
-      return { keys }
-    } catch (error) {
-      if (trail.isLost && written !== undefined) {
-        written = 0
-        // The mark may have gone with the keys. Without it, the error still tells the caller.
-        await setMark(false).catch(() => {})
-      }
-      if (error instanceof ZmqnetError && error.outcome === 'unknown' && !dryRun) written ??= 0
-      throw written === undefined ? error : partly(error, written)
+    await flush()
+    if (!dryRun) await trail.write(() => setMark(true))
+    return { keys }
+  } catch (error) {
+    if (trail.isLost && written !== undefined) {
+      written = 0
+      // The mark may have gone with the keys. Without it, the error still tells the caller.
+      await setMark(false).catch(() => {})
     }
+    if (error instanceof ZmqnetError && error.outcome === 'unknown' && !dryRun) written ??= 0
+    throw written === undefined ? error : partly(error, written)
   }
+}
 
-  async #prepare(mark: Mark, { merge, dryRun }: ImportOptions, step: Reader['step']): Promise<void> {
-    const { token } = mark
-    const { entries } = await this.#operations.ask('list', { prefix: '', limit: 1 }, step())
-    if (entries.length > 0 && merge !== true && !(await this.#isUnfinished(mark, step)))
-      throw cannot(
-        'import',
-        'the store has keys already; use an empty one, or allow it with "merge" (--merge)',
-      )
-    // With the microseconds of the wall clock, tokens also rise when the same backup is restored twice.
-    // Tokens do not run ahead of it without need, because a later restore has only the clock.
-    const clock = clockToken(this.#asker.party.wallNow)
-    const least = token < clock ? clock : token + TOKEN_MARGIN
-    if (dryRun !== true) await this.#operations.ask('raise', { token: least }, step())
-  }
+async function prepare(reader: Reader, mark: Mark, { merge, dryRun }: ImportOptions): Promise<void> {
+  const { operations, step } = reader
+  const { token } = mark
+  const { entries } = await operations.ask('list', { prefix: '', limit: 1 }, step())
+  if (entries.length > 0 && merge !== true && !(await isUnfinished(reader, mark)))
+    throw cannot('import', 'the store has keys already; use an empty one, or allow it with "merge" (--merge)')
+  // With the microseconds of the wall clock, tokens also rise when the same backup is restored twice.
+  // Tokens do not run ahead of it without need, because a later restore has only the clock.
+  const clock = clockToken(operations.asker.party.wallNow)
+  const least = token < clock ? clock : token + TOKEN_MARGIN
+  if (dryRun !== true) await operations.ask('raise', { token: least }, step())
+}
 
-  async #isUnfinished({ source, token }: Mark, step: Reader['step']): Promise<boolean> {
-    const { imports = [] } = await this.#operations.ask('describe', {}, step())
-    return imports.some((mark) => mark.source === source && mark.token === token)
-  }
-
-  #reader(action: string, names: KnownNames, options: StoreOptions): Reader {
-    const operations = this.#operations
-    return { asker: this.#asker, operations, step: () => operations.begin(action, names, options) }
-  }
+async function isUnfinished({ operations, step }: Reader, { source, token }: Mark): Promise<boolean> {
+  const { imports = [] } = await operations.ask('describe', {}, step())
+  return imports.some((mark) => mark.source === source && mark.token === token)
 }
 
 function partly(cause: unknown, keys: number): ZmqnetError {

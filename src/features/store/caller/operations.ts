@@ -37,7 +37,7 @@ const WRITE_NAMES = ['lock', 'deadline', 'timeout', 'signal']
 const WRITE_OPTIONS = new KnownNames('a write to the store', WRITE_NAMES.join(' '))
 
 export class Operations {
-  readonly #asker: Asker
+  readonly asker: Asker
   readonly #pace: Pace
   /** Updates of one key take turns, because all but one of them would have a conflict. */
   readonly #updates: Lines
@@ -47,7 +47,7 @@ export class Operations {
 
   /** `refusal` gives a signal that has aborted when new operations are refused. */
   constructor(room: Room, pace: Pace, refusal: () => AbortSignal | undefined) {
-    this.#asker = room.asker
+    this.asker = room.asker
     this.#pace = pace
     this.#updates = new Lines(room, 1)
     this.#refusal = refusal
@@ -113,10 +113,10 @@ export class Operations {
     checkKey(action, key)
     if (typeof change !== 'function') throw cannot(action, `the change is a function, not ${typeof change}`)
     fenceOf(action, options.lock)
-    const parts = { asker: this.#asker, pace: this.#pace, effort, key, lock: options.lock }
+    const parts = { asker: this.asker, pace: this.#pace, effort, key, lock: options.lock }
     const late = (): ZmqnetError => timedOut(action, AFTER_OTHER)
     // Each update before it ends in time, so the default deadline need not count them.
-    const inLine = effort.isPatient === true ? { ...effort, dueAt: this.#asker.party.now + MAX_MS } : effort
+    const inLine = effort.isPatient === true ? { ...effort, dueAt: this.asker.party.now + MAX_MS } : effort
     return await this.#updates.run(key, { effort: inLine, late }, () => this.#inTurn(parts, change))
   }
 
@@ -126,7 +126,7 @@ export class Operations {
     change: (value: BodyValue) => BodyValue,
   ): Promise<StoredValue | undefined> {
     const { effort } = parts
-    const { now } = this.#asker.party
+    const { now } = this.asker.party
     const outage = this.#outage
     if (effort.isPatient === true && outage === undefined) effort.dueAt = now + DEADLINE_MS
     if (outage !== undefined && now >= effort.dueAt - LAST_TRY_MS && effort.isPatient === true) {
@@ -138,7 +138,7 @@ export class Operations {
       this.#outage = undefined
       return stored
     } catch (error) {
-      const isOver = mayPass(error) && this.#asker.party.now >= effort.dueAt - LAST_TRY_MS
+      const isOver = mayPass(error) && this.asker.party.now >= effort.dueAt - LAST_TRY_MS
       this.#outage = isOver ? (error as ZmqnetError) : undefined
       throw error
     }
@@ -158,7 +158,7 @@ export class Operations {
 
   /** Throws INVALID_ARGUMENT or CLOSED. */
   begin(action: string, names: KnownNames, options: StoreOptions): OperationLimits {
-    const effort = effortOf(this.#asker.party, { action, names }, options)
+    const effort = effortOf(this.asker.party, { action, names }, options)
     const signal = this.#refusal()
     if (signal !== undefined) throw abortedError({ ...effort, signal })
     return effort
@@ -179,7 +179,7 @@ export class Operations {
   ask<K extends Kind>(kind: K, request: Request<K>, effort: OperationLimits): Promise<Reply<K>> {
     const bytes = 'writes' in request ? sizeOf(request.writes) : 0
     const share = kind === 'list' ? PAGE_SHARE : 0
-    return this.#pace.run({ effort, bytes, share }, () => this.#asker.ask(kind, request, effort))
+    return this.#pace.run({ effort, bytes, share }, () => this.asker.ask(kind, request, effort))
   }
 
   #commit(

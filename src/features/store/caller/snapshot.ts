@@ -5,13 +5,12 @@
 
 import type { Change, Reply } from '../protocol/messages.ts'
 import type { Operations } from './operations.ts'
-import type { Asker, OperationLimits } from './retry.ts'
+import type { OperationLimits } from './retry.ts'
 
 const PAGE = 5000
 const WAIT_MS = 500
 
 export interface Reader {
-  readonly asker: Asker
   readonly operations: Operations
   /** The limits of the next step. */
   step(): OperationLimits
@@ -38,7 +37,8 @@ export type Part = readonly (Change & { readonly revision: number })[]
  * was replaced meanwhile, or changed more than its history holds.
  */
 export async function* snapshot(reader: Reader, prefix: string): AsyncGenerator<Part, Cursor | undefined> {
-  const { asker, operations } = reader
+  const { operations } = reader
+  const { asker } = operations
   let page = await operations.ask('list', { prefix, limit: PAGE }, reader.step())
   const { store } = page
   let { revision, generation } = page

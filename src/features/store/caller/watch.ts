@@ -9,7 +9,7 @@ import type { StoreChanges, StoreOptions } from '../api.ts'
 import { NO_END } from '../protocol/messages.ts'
 import { byKey, checkPrefix, openValue, shown } from '../protocol/values.ts'
 import { type Operations, READ_OPTIONS } from './operations.ts'
-import { type Asker, DEADLINE_MS, mayPass } from './retry.ts'
+import { DEADLINE_MS, mayPass } from './retry.ts'
 import { breaksWith, type Cursor, type Part, type Reader, snapshot } from './snapshot.ts'
 
 const MAX_WATCHES = 4096
@@ -22,14 +22,12 @@ const AGAIN_MS = 500
 const MAX_TRIES = 3
 
 export class Watches {
-  readonly #asker: Asker
   readonly #operations: Operations
   readonly #refused: AbortSignal
   #count = 0
 
   /** `refused` aborts when the party closes. */
-  constructor(asker: Asker, operations: Operations, refused: AbortSignal) {
-    this.#asker = asker
+  constructor(operations: Operations, refused: AbortSignal) {
     this.#operations = operations
     this.#refused = refused
   }
@@ -45,7 +43,7 @@ export class Watches {
     options: StoreOptions,
     stop: AbortController,
   ): AsyncGenerator<StoreChanges, void> {
-    const asker = this.#asker
+    const { asker } = this.#operations
     const first = this.#operations.begin(`watch ${shown(prefix)}`, READ_OPTIONS, options)
     const { action, signal: given } = first
     checkPrefix(action, prefix)
@@ -59,7 +57,6 @@ export class Watches {
     )
     this.#count += 1
     const reader = (ms: number): Reader => ({
-      asker,
       operations: this.#operations,
       step: () => ({ ...first, dueAt: asker.party.now + ms, signal: stop.signal }),
     })
@@ -77,7 +74,7 @@ export class Watches {
 }
 
 async function* follow(reader: Reader, prefix: string, start: Cursor): AsyncGenerator<StoreChanges, void> {
-  const { asker } = reader
+  const { asker } = reader.operations
   for (let cursor = start; ; ) {
     const effort = reader.step()
     try {
