@@ -35,7 +35,8 @@ export class Sender {
   /** An open call would hold up the goodbye of this node. */
   readonly #ended = new AbortController()
   #queue: Queue
-  #room: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
+  #room: Promise<void> | undefined
+  #onRoom = (): void => {}
   /** `broken`: the peer has been dead for too long, so items are only counted. */
   #state: 'idle' | 'sending' | 'broken' | 'ended' = 'idle'
   #unconfirmedCount = 0
@@ -63,18 +64,14 @@ export class Sender {
 
   room(): Promise<void> | undefined {
     if (this.#queue.sizeBytes < ROOM_BYTES) return undefined
-    if (this.#room === undefined) {
-      let resolve = (): void => {}
-      const promise = new Promise<void>((given) => {
-        resolve = given
-      })
-      this.#room = { promise, resolve }
-    }
-    return this.#room.promise
+    this.#room ??= new Promise((resolve) => {
+      this.#onRoom = resolve
+    })
+    return this.#room
   }
 
   #makeRoom(): void {
-    this.#room?.resolve()
+    this.#onRoom()
     this.#room = undefined
   }
 
