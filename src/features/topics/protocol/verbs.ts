@@ -9,8 +9,8 @@ import { filterFault, topicFault } from './filters.ts'
 import { isCount } from './message.ts'
 
 const { anything, bytes, count, flag, listOf, number, optional, orElse, record, text, tuple, where } = shape
-const topic = where<string>((body) => topicFault(body) === undefined)
-const filter = where<string>((body) => filterFault(body) === undefined)
+export const topic = where<string>((body) => topicFault(body) === undefined)
+export const filter = where<string>((body) => filterFault(body) === undefined)
 
 /** Published messages, one way. The body is what `packMessages` makes. */
 export const MESSAGES = 'zmqnet.topics.messages'

@@ -5,7 +5,7 @@
 
 import { hash } from 'node:crypto'
 import type { MessageHeaders } from '../../../node/api/messages.ts'
-import { decodeHeaders, NO_HEADERS } from '../../../node/host.ts'
+import { decodeHeaders, encodeHeaders, NO_HEADERS } from '../../../node/host.ts'
 import type { Message } from '../protocol/message.ts'
 
 /** The stamp, in decimal digits. */
@@ -64,6 +64,11 @@ export function entryOf(
 
 export function nameOf({ from, incarnation }: Writer): string {
   return `${from} ${incarnation}`
+}
+
+/** Adds a header to those that are encoded. */
+export function withHeader(headers: Message['headers'], name: string, value: string): Message['headers'] {
+  return encodeHeaders({ ...(headers && decodeHeaders(headers)), [name]: value })
 }
 
 /** Whose will it is, as `nameOf` says it; undefined for any other value. */

@@ -15,11 +15,9 @@ import {
   where,
 } from '../../../base/shapes.ts'
 import type { Body, Host } from '../../../node/host.ts'
-import { filterFault, topicFault } from '../protocol/filters.ts'
+import { filter, topic } from '../protocol/verbs.ts'
 import type { Entry } from './entry.ts'
 
-export const topic = where<string>((body) => topicFault(body) === undefined)
-const filter = where<string>((body) => filterFault(body) === undefined)
 export const bodyType = where<Body['type']>((body) => body === 'none' || body === 'raw' || body === 'msgpack')
 
 /** A message has about this size at most, unless one value is larger. */

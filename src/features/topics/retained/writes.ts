@@ -5,11 +5,11 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import { cannot, closedError, decodeHeaders, encodeHeaders, type Host } from '../../../node/host.ts'
+import { cannot, closedError, type Host } from '../../../node/host.ts'
 import type { Published } from '../api.ts'
 import type { Publication } from '../publishing/publisher.ts'
 import type { Disk } from './disk.ts'
-import { type Entry, isNewer, RETAIN_HEADER } from './entry.ts'
+import { type Entry, isNewer, RETAIN_HEADER, withHeader } from './entry.ts'
 import type { Found, Holders } from './holders.ts'
 import { FULL, type Holding } from './holding.ts'
 import { PAGE_TOPICS } from './messages.ts'
@@ -149,10 +149,7 @@ export class Writes {
     const { topic, body } = order
     const { present = holding.table.get(topic), owners = [], yields = false } = known
     const stamp = Math.max(yields ? 0 : Math.floor(host.wallNow), (present?.stamp ?? 0) + 1)
-    const headers = encodeHeaders({
-      ...(order.headers && decodeHeaders(order.headers)),
-      [RETAIN_HEADER]: `${stamp}`,
-    })
+    const headers = withHeader(order.headers, RETAIN_HEADER, `${stamp}`)
     if (!holding.table.hasRoom({ topic, body, headers })) {
       const reason = `${FULL}; clear some by publishing undefined`
       const error = cannot(`publish on "${topic}"`, reason, { code: 'QUEUE_FULL', safeToRetry: true })

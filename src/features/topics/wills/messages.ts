@@ -3,8 +3,9 @@
  */
 
 import { bytes, count, flag, listOf, optional, type TypeOf, text, tuple } from '../../../base/shapes.ts'
+import { topic } from '../protocol/verbs.ts'
 import type { Publication } from '../publishing/publisher.ts'
-import { bodyType, topic } from '../retained/messages.ts'
+import { bodyType } from '../retained/messages.ts'
 
 /** Of one node, with those of its devices. */
 export const MAX_WILLS = 65_536
@@ -48,13 +49,10 @@ export function sizeOf({ message }: Will, key: string): number {
 }
 
 export function packedWill(key: string, { message, at }: Will, now: number): Changes['made'][number] {
-  const { topic, body, retain, headers } = message ?? {}
   const ageMs = Math.max(0, now - at)
-  return {
-    key,
-    ageMs,
-    message: topic && body ? { topic, ...body, retain: retain === true, headers } : undefined,
-  }
+  if (message === undefined) return { key, ageMs, message }
+  const { topic, body, retain, headers } = message
+  return { key, ageMs, message: { topic, ...body, retain, headers } }
 }
 
 /** The bytes are copied, because they are a part of a larger buffer. */

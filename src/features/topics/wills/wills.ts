@@ -6,7 +6,7 @@
 import type { ZmqnetError } from '../../../errors.ts'
 import { bodyAs, cannot, closedError, decodeHeaders, encodeHeaders, type Host } from '../../../node/host.ts'
 import { orderFor } from '../publishing/publication.ts'
-import { type Entry, nameOf, testatorOf, usersHeaders, WILL_HEADER, type Writer } from '../retained/entry.ts'
+import { type Entry, nameOf, testatorOf, usersHeaders, WILL_HEADER, withHeader } from '../retained/entry.ts'
 import type { Retained } from '../retained/retained.ts'
 import { type Estate, Estates } from './estates.ts'
 import {
@@ -89,15 +89,15 @@ export class Wills {
     this.#leaving = 'now'
     for (const [key, { message }] of this.#own)
       if (key.startsWith(OF_NODE) && message?.retain === true) this.finalTopics.add(message.topic)
-    void this.#execute({ ...this.#self, wills: this.#own }, this.#host.now)
+    void this.#execute(this.#self, this.#host.now)
       .then((keys) => Promise.all(keys.map((key) => this.withdraw(key))))
       .finally(() => {
         this.#leaving = 'done'
       })
   }
 
-  get #self(): Writer {
-    return { from: this.#host.name, incarnation: this.#host.incarnation }
+  get #self(): Testator {
+    return { from: this.#host.name, incarnation: this.#host.incarnation, wills: this.#own }
   }
 
   #checkRoom(action: string, key: string, will: Will): void {
@@ -129,7 +129,7 @@ export class Wills {
 
   /** Resolves with the keys of the wills that are published or cancelled. */
   async #execute(testator: Testator, lastSeenAt: number): Promise<readonly string[]> {
-    const all: readonly Testator[] = [{ ...this.#self, wills: this.#own }, ...this.#estates.living]
+    const all: readonly Testator[] = [this.#self, ...this.#estates.living]
     const others = all.filter((each) => nameOf(each) !== nameOf(testator))
     const results = Array.from(testator.wills, async ([key, { message }]) => {
       const isOfNode = key.startsWith(OF_NODE)
@@ -158,10 +158,7 @@ export class Wills {
         )
       }
       try {
-        const headers = encodeHeaders({
-          ...(message.headers && decodeHeaders(message.headers)),
-          [WILL_HEADER]: nameOf(testator),
-        })
+        const headers = withHeader(message.headers, WILL_HEADER, nameOf(testator))
         await this.#retained.writes.publishIf(orderFor({ ...message, headers }), { unless, yields: true })
         return [key]
       } catch (error) {
