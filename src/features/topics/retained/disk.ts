@@ -46,7 +46,7 @@ export class Disk {
     this.#host = host
     this.#holding = holding
     this.#open = open
-    holding.onChange = (topic) => {
+    holding.table.onChange = (topic) => {
       if (!this.covers(topic)) return
       this.#dirty.add(topic)
       if (!this.#hasProblem) void this.saved()
@@ -185,19 +185,16 @@ export class Disk {
         }
       }
     }
-    try {
-      // The engine syncs once for all that wait together.
-      const ends = await Promise.allSettled(
-        Array.from({ length: Math.min(LANES, Math.ceil(topics.size / 50)) }, lane),
-      )
-      for (const end of ends) if (end.status === 'rejected') throw end.reason
+    // The engine syncs once for all that wait together.
+    const lanes = Array.from({ length: Math.min(LANES, Math.ceil(topics.size / 50)) }, lane)
+    const failure = (await Promise.allSettled(lanes)).find((end) => end.status === 'rejected')
+    if (failure === undefined) {
       this.#hasProblem = false
       return true
-    } catch (error) {
-      for (const topic of topics) this.#dirty.add(topic)
-      this.#failed('cannot be written', error)
-      return false
     }
+    for (const topic of topics) this.#dirty.add(topic)
+    this.#failed('cannot be written', failure.reason)
+    return false
   }
 
   *#transactions(

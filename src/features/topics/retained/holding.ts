@@ -33,12 +33,10 @@ export interface Interest {
 export type Way = 'live' | 'holder' | 'handover'
 
 export class Holding {
-  readonly table: Table
+  readonly table = new Table()
   readonly interests = new Set<Interest>()
   /** Gets each entry of another node that is newer than what this node had. */
   onNewer = (_entry: Entry): void => {}
-  /** Gets each topic whose entry was set or deleted. */
-  onChange = (_topic: string): void => {}
   /** Called when it becomes a holder. */
   onBegin = (): void => {}
   isHolder = false
@@ -48,7 +46,6 @@ export class Holding {
 
   constructor(host: Host) {
     this.#host = host
-    this.table = new Table((topic) => this.onChange(topic))
   }
 
   get filters(): readonly string[] {

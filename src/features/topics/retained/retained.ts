@@ -36,7 +36,6 @@ export class Retained {
   /** Run every second. */
   readonly refreshes = new Set<() => void>()
   readonly #parts: RetainedParts
-  readonly #name: string
   readonly #holders: Holders
   readonly #disk: Disk
   readonly #sync: Sync
@@ -52,10 +51,9 @@ export class Retained {
     const disk = new Disk(host, holding, parts.openDisk)
     const pushes = new Pushes(host, holding, holders)
     this.writes = new Writes({ ...parts, holding, holders, pushes, disk })
-    this.#sync = new Sync(host, { holding, holders, isLoading: () => disk.loading })
+    this.#sync = new Sync(host, { holding, holders, disk })
     this.#parts = parts
     this.holding = holding
-    this.#name = host.name
     this.#holders = holders
     this.#disk = disk
     this.#pushes = pushes
@@ -66,7 +64,7 @@ export class Retained {
   /** By the names of this node and of the reachable holders: whether each keeps this topic on its disk. */
   disksFor(topic: string): Map<string, boolean> {
     const disks = new Map(this.#holders.reachable.map(({ name, saves }) => [name, saves(topic)]))
-    return disks.set(this.#name, this.#disk.covers(topic))
+    return disks.set(this.#parts.host.name, this.#disk.covers(topic))
   }
 
   /** From now on, this node holds all values that match. Throws when it cannot persist them. */

@@ -4,6 +4,7 @@
  */
 
 import type { Host } from '../../../node/host.ts'
+import type { Disk } from './disk.ts'
 import { hashOf } from './entry.ts'
 import type { Holders } from './holders.ts'
 import type { Holding } from './holding.ts'
@@ -32,7 +33,7 @@ export class Sync {
   readonly #host: Host
   readonly #holding: Holding
   readonly #holders: Holders
-  readonly #isLoading: () => Promise<void> | undefined
+  readonly #disk: Disk
   /** By holder, the filters to compare. Everything includes the own values of this node. */
   readonly #due = new Map<string, Set<string> | typeof EVERYTHING>()
   /** The holders that it has met on their present link, and the last sum of which it had all values. */
@@ -40,14 +41,11 @@ export class Sync {
   #running: Promise<void> | undefined
   #roundAt: number
 
-  constructor(
-    host: Host,
-    parts: { holding: Holding; holders: Holders; isLoading(): Promise<void> | undefined },
-  ) {
+  constructor(host: Host, parts: { holding: Holding; holders: Holders; disk: Disk }) {
     this.#host = host
     this.#holding = parts.holding
     this.#holders = parts.holders
-    this.#isLoading = parts.isLoading
+    this.#disk = parts.disk
     this.#roundAt = host.now + ROUND_MS
   }
 
@@ -103,7 +101,7 @@ export class Sync {
   }
 
   async #work(): Promise<void> {
-    await this.#isLoading()
+    await this.#disk.loading
     for (const [name, due] of this.#due) {
       this.#due.delete(name)
       if (this.#host.isClosing) continue

@@ -19,17 +19,14 @@ const MAX_MARKERS = 100_000
 const BUCKETS = 1024
 
 export class Table {
+  /** Gets each topic whose entry was set or deleted. */
+  onChange = (_topic: string): void => {}
   readonly #entries = new TopicMap<Entry>()
   readonly #markers = new Set<Entry>()
   /** The values that expire, and when. */
   readonly #expiries = new Map<Entry, number>()
   readonly #buckets = new Map<number, Set<Entry>>()
-  readonly #onChange: (topic: string) => void
   #bytes = 0
-
-  constructor(onChange: (topic: string) => void) {
-    this.#onChange = onChange
-  }
 
   get(topic: string): Entry | undefined {
     return this.#entries.get(topic)
@@ -69,7 +66,7 @@ export class Table {
     if (isMarker(entry)) this.#markers.add(entry)
     const expiresAt = expiryOf(entry)
     if (expiresAt !== undefined) this.#expiries.set(entry, expiresAt)
-    this.#onChange(topic)
+    this.onChange(topic)
     if (this.#markers.size <= MAX_MARKERS) return entry
     // In one go, because a set finds its first item ever more slowly after deletions.
     for (const oldest of [...this.#markers].slice(0, MAX_MARKERS / 100)) this.delete(oldest.topic)
@@ -79,7 +76,7 @@ export class Table {
   delete(topic: string): void {
     this.#remove(topic, bucketOf(topic))
     this.#entries.delete(topic)
-    this.#onChange(topic)
+    this.onChange(topic)
   }
 
   expire(now: number): void {
