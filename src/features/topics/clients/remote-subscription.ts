@@ -5,7 +5,13 @@
 
 import type { ErrorCode, ZmqnetError } from '../../../errors.ts'
 import type { BodyValue, CallOptions } from '../../../node/api/messages.ts'
-import { type Awaiter, type ClientHost, detached, SUBSCRIBE_VERB } from '../../../node/host.ts'
+import {
+  type Awaiter,
+  type ClientHost,
+  detached,
+  type RepeatedRequest,
+  SUBSCRIBE_VERB,
+} from '../../../node/host.ts'
 import type { OnMessage, SubscribeOptions } from '../api.ts'
 import { ABANDONED_CURE, CURES, type Gap } from '../gap.ts'
 import { ClientSubscribe } from '../protocol/verbs.ts'
@@ -65,29 +71,21 @@ export class RemoteSubscription {
   }
 
   async open(): Promise<void> {
-    const { filter, onMessage, signal } = this.#settings
-    const client = this.#client
-    const action = `subscribe to "${filter}"`
-    const bodyFor = (): BodyValue => this.#body(0)
+    const { filter, signal } = this.#settings
     const options = { ...ASK, ...(signal && { signal }) }
-    const first = await client.ask<Items>({
-      kind: 'repeated',
-      verb: SUBSCRIBE_VERB,
-      bodyFor,
-      options,
-      action,
-    })
+    const first = await this.#request(0, { options, action: `subscribe to "${filter}"` })
     this.#drains = first.drains === true
     detached(() => this.#read(first.next)).then(
       () => this.messages.close(),
-      (error: unknown) => this.fail(error, onMessage !== undefined),
+      (error: unknown) => this.fail(error),
     )
   }
 
   /** Ends the loop with an error. A handler cannot get that, so it is reported. */
-  fail(error: unknown, isReported = this.#settings.onMessage !== undefined): void {
+  fail(error: unknown): void {
     if (this.#isOver) return
-    if (isReported) this.#client.failed(`the subscription to "${this.#settings.filter}" has ended`, error)
+    const { filter, onMessage } = this.#settings
+    if (onMessage !== undefined) this.#client.failed(`the subscription to "${filter}" has ended`, error)
     this.messages.fail(error)
   }
 
@@ -167,28 +165,24 @@ export class RemoteSubscription {
 
   /** Undefined when the client has moved on, or the subscription has ended. */
   async #ask(next: number): Promise<Items | undefined> {
-    const client = this.#client
     const isLimited = this.isClosing && !this.#drains
-    const cancel = isLimited ? client.after(OLD_NODE_MS, () => this.messages.close()) : undefined
+    const cancel = isLimited ? this.#client.after(OLD_NODE_MS, () => this.messages.close()) : undefined
     const { signal } = this.#asking
     const options = { ...ASK, signal }
-    const bodyFor = (): BodyValue => this.#body(next)
     const retryOn = ({ code }: ZmqnetError): boolean => !FINAL.includes(code)
     try {
-      return await client.ask<Items>({
-        kind: 'repeated',
-        verb: SUBSCRIBE_VERB,
-        bodyFor,
-        options,
-        retryOn,
-        isInner: true,
-      })
+      return await this.#request(next, { options, retryOn, isInner: true })
     } catch (error) {
       if (signal.aborted) return undefined
       throw error
     } finally {
       cancel?.()
     }
+  }
+
+  #request(next: number, how: Omit<RepeatedRequest, 'kind' | 'verb' | 'bodyFor'>): Promise<Items> {
+    const bodyFor = (): BodyValue => this.#body(next)
+    return this.#client.ask<Items>({ kind: 'repeated', verb: SUBSCRIBE_VERB, bodyFor, ...how })
   }
 
   /** Errors of the user's code are reported, and the next item comes all the same. */
