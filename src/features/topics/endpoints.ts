@@ -11,7 +11,7 @@ import { checkFlag, checkRoomInHeaders } from './publishing/publication.ts'
 import { readValue } from './reading.ts'
 import { isMarker } from './retained/entry.ts'
 import { copiedBody, replayed } from './subscribing/open.ts'
-import { Positions } from './subscribing/positions.ts'
+import { positionsOf } from './subscribing/positions.ts'
 import type { Topics } from './topics.ts'
 import { OF_DEVICE, OF_NODE, type Will } from './wills/messages.ts'
 
@@ -40,10 +40,8 @@ export function forEndpoints(host: Host, topics: Topics): TopicsForEndpoints {
         ...(onGap && { onGap }),
       })
       await filled
-      const positions = new Positions(host, subscription, topics.subscriber)
       return {
-        positions: (filters) => positions.recent(filters),
-        reach: (given, filters, ms) => positions.reach(given, filters, ms),
+        ...positionsOf(host, subscription, topics.subscriber),
         withdraw: () => topics.subscriber.withdraw(subscription),
         end: () => messages.close(),
       }

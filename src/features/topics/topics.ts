@@ -123,12 +123,10 @@ export class Topics {
       subscribe: this.#subscribe.bind(this),
       unsubscribe: (subscription: Subscription) => this.subscriber.unsubscribe(subscription),
       announce: () => this.#greetings.announce(),
+      onEnd: (messages: ReceivedMessages) => this.#open.delete(messages),
     }
-    let messages: ReceivedMessages | undefined
-    const onEnd = (): unknown => messages && this.#open.delete(messages)
-    const opened = openSubscription(parts, { filter, onMessage, onEnd }, interest)
-    const { subscription } = opened
-    messages = opened.messages
+    const opened = openSubscription(parts, { filter, onMessage }, interest)
+    const { subscription, messages } = opened
     messages.onLoop = (loop) => this.#loops.note(subscription.consumer, loop)
     this.#open.add(messages)
     if (subscription.settings.history > 0) void this.#awaitHistory(subscription)

@@ -99,14 +99,10 @@ export class Publisher {
   }
 
   #admit(): void {
-    for (
-      let first = this.#queue.first;
-      first !== undefined && this.#mayBegin(first.order);
-      first = this.#queue.first
-    ) {
-      this.#queue.shift()
-      this.#queuedBytes -= first.order.body.bytes.length + RECORD_BYTES
-      first.resolve(this.#begin(first.order))
+    while (this.#queue.first !== undefined && this.#mayBegin(this.#queue.first.order)) {
+      const { order, resolve } = this.#queue.shift() as Queued
+      this.#queuedBytes -= order.body.bytes.length + RECORD_BYTES
+      resolve(this.#begin(order))
     }
     if (!this.hasQueue) this.#queuedTopics.clear()
   }

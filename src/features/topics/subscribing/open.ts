@@ -23,6 +23,7 @@ export interface SubscribingParts {
   /** Throws for a wrong filter, and when the node has closed. */
   subscribe(settings: SubscriptionSettings): Subscription
   unsubscribe(subscription: Subscription): void
+  onEnd(messages: ReceivedMessages): void
   /** Resolves when the members that can be reached know the filters. */
   announce(): Promise<void>
 }
@@ -45,7 +46,7 @@ export interface Opened {
 
 export function openSubscription(
   parts: SubscribingParts,
-  { filter, onMessage, onEnd }: { filter: string; onMessage: OnMessage | undefined; onEnd(): void },
+  { filter, onMessage }: { filter: string; onMessage: OnMessage | undefined },
   interest: Interest,
 ): Opened {
   const { retained } = parts
@@ -54,7 +55,7 @@ export function openSubscription(
   checkCount('history', history)
   checkFlag('retained', wantsValues)
   checkAs(as)
-  const ends = [onEnd]
+  const ends: (() => void)[] = [() => parts.onEnd(messages)]
   const messages = new ReceivedMessages(() => {
     for (const end of ends) end()
   })

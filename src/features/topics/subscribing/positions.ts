@@ -4,7 +4,7 @@
  */
 
 import { type Host, until } from '../../../node/host.ts'
-import type { Position } from '../api.ts'
+import type { Attachment, Position } from '../api.ts'
 import type { Subscriber } from './subscriber.ts'
 import type { Feed, Subscription } from './subscription.ts'
 
@@ -12,46 +12,39 @@ import type { Feed, Subscription } from './subscription.ts'
 const RECENT_MS = 60_000
 const CHECK_MS = 2
 
-export class Positions {
-  readonly #host: Host
-  readonly #subscription: Subscription
-  readonly #subscriber: Subscriber
-
-  constructor(host: Host, subscription: Subscription, subscriber: Subscriber) {
-    this.#host = host
-    this.#subscription = subscription
-    this.#subscriber = subscriber
-  }
-
-  recent(filters: readonly string[]): Position[] {
-    const { now } = this.#host
-    return this.#subscriber
-      .feedsOf(this.#subscription, filters)
-      .filter(({ takenAt }) => now - takenAt < RECENT_MS)
-      .map((feed) => positionOf(feed, takenOf(feed), now - feed.takenAt))
-  }
-
-  async reach(given: readonly Position[], filters: readonly string[], ms: number): Promise<boolean> {
-    const host = this.#host
-    const subscribedMs = host.now - this.#subscription.since
-    let open = given.filter(({ ageMs }) => ageMs <= subscribedMs)
-    for (const feed of this.#subscriber.feedsOf(this.#subscription, filters))
-      if (takenOf(feed) < feed.reader.last) open.push(positionOf(feed, feed.reader.last, 0))
-    const isReached = (): boolean => {
-      open = open.filter((position) => this.#isBefore(position))
-      return open.length === 0
-    }
-    return await until(host, isReached, { withinMs: ms, everyMs: CHECK_MS })
-  }
-
+export function positionsOf(
+  host: Host,
+  subscription: Subscription,
+  subscriber: Subscriber,
+): Pick<Attachment, 'positions' | 'reach'> {
   /** The first message of a stream can come only while its publisher lives. */
-  #isBefore(position: Position): boolean {
-    const feed = this.#subscriber.feedOf(this.#subscription, position)
+  const isBefore = (position: Position): boolean => {
+    const feed = subscriber.feedOf(subscription, position)
     if (feed !== undefined) return takenOf(feed) < position.seq
-    const peer = this.#host.peer(position.from)
-    if (peer === undefined) return position.from !== this.#host.name
+    const peer = host.peer(position.from)
+    if (peer === undefined) return position.from !== host.name
     const known = peer.incarnation ?? 0
     return known < position.incarnation || (known === position.incarnation && peer.state === 'alive')
+  }
+  return {
+    positions(filters) {
+      const { now } = host
+      return subscriber
+        .feedsOf(subscription, filters)
+        .filter(({ takenAt }) => now - takenAt < RECENT_MS)
+        .map((feed) => positionOf(feed, takenOf(feed), now - feed.takenAt))
+    },
+    async reach(given, filters, ms) {
+      const subscribedMs = host.now - subscription.since
+      let open = given.filter(({ ageMs }) => ageMs <= subscribedMs)
+      for (const feed of subscriber.feedsOf(subscription, filters))
+        if (takenOf(feed) < feed.reader.last) open.push(positionOf(feed, feed.reader.last, 0))
+      const isReached = (): boolean => {
+        open = open.filter(isBefore)
+        return open.length === 0
+      }
+      return await until(host, isReached, { withinMs: ms, everyMs: CHECK_MS })
+    },
   }
 }
 
