@@ -42,7 +42,7 @@ export function forEndpoints(host: Host, topics: Topics): TopicsForEndpoints {
       await filled
       return {
         ...positionsOf(host, subscription, topics.subscriber),
-        withdraw: () => topics.subscriber.withdraw(subscription),
+        withdraw: () => topics.subscriber.withdraw([subscription]),
         end: () => messages.close(),
       }
     },

@@ -47,24 +47,15 @@ export class Listeners {
   }
 
   /** A peer says all that it wants. Resolves when it was told of all streams that match. */
-  async listen(
-    peer: string,
-    { incarnation, filters, isKeeper, revision, hasProgress }: Wishes,
-  ): Promise<void> {
+  async listen(peer: string, wishes: Wishes): Promise<void> {
+    const { incarnation, filters, revision, hasProgress } = wishes
     const listener = this.#listener(peer, incarnation)
     // Something newer came earlier, on another connection.
     if (revision < listener.revision) return
     listener.hasProgress = hasProgress
     const wanted = new Set(filters)
     const removed = [...listener.tracks.keys()].filter((filter) => !wanted.has(filter))
-    await this.change(peer, {
-      incarnation,
-      base: listener.revision,
-      revision,
-      added: filters,
-      removed,
-      isKeeper,
-    })
+    await this.change(peer, { ...wishes, base: listener.revision, added: filters, removed })
   }
 
   async change(

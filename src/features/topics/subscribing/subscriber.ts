@@ -109,24 +109,19 @@ export class Subscriber {
 
   /** These subscriptions get only what this node already knows of. */
   seal(subscriptions: readonly Subscription[]): void {
-    for (const subscription of subscriptions) {
-      this.#filters.delete(subscription.settings.filter, subscription)
-      this.#parts.greetings.delete(subscription)
-    }
+    for (const subscription of subscriptions) this.#filters.delete(subscription.settings.filter, subscription)
     this.#revision += 1
-    void this.#parts.greetings.announce()
+    this.withdraw(subscriptions)
   }
 
   /** Tells the peers that the present subscriptions want nothing more. */
   stop(): void {
     this.#withdrawnAt = this.#host.now
-    for (const subscription of this.#subscriptions)
-      if (subscription.settings.outlastsStop !== true) this.#parts.greetings.delete(subscription)
-    void this.#parts.greetings.announce()
+    this.withdraw([...this.#subscriptions].filter(({ settings }) => settings.outlastsStop !== true))
   }
 
-  withdraw(subscription: Subscription): void {
-    this.#parts.greetings.delete(subscription)
+  withdraw(subscriptions: readonly Subscription[]): void {
+    for (const subscription of subscriptions) this.#parts.greetings.delete(subscription)
     void this.#parts.greetings.announce()
   }
 
