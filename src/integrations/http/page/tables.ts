@@ -8,11 +8,17 @@ import type { Endpoint, Finding, Lock, Member, Mesh, StoreServer, Subscription, 
 import { byName, duration, groupedList, groupOf, list, percent, rate } from './words.ts'
 
 const OFFERS = 4
+/** Beside the first one, these columns have words. All others have numbers. */
+const WORDS = ['Workers', 'Runs on', 'Others', 'State', 'Holder', 'Offers']
 
 type Level = Finding['level'] | ''
 
 interface Table<T> {
   readonly id: string
+  /** The first one names the table. */
+  readonly columns: readonly [string, ...string[]]
+  /** What the first column shows behind that name. */
+  readonly count?: string
   readonly items: readonly T[]
   /** With more items than this, it has groups. */
   readonly mostRows: number
@@ -43,11 +49,23 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
       table.items.filter((item) => matches(table.words(item))),
       mesh.findings,
     )
-    find(`#${table.id}`).hidden = rows.length === 0
+    const [name, ...others] = table.columns
+    const section = find(`#${table.id}`)
+    if (section.children.length === 0)
+      section.append(
+        make('table', { class: 'rows', 'aria-label': name }, make('thead', {}), make('tbody', {})),
+      )
+    section.hidden = rows.length === 0
+    const heads = others.map((text) =>
+      make('th', { scope: 'col', class: WORDS.includes(text) ? '' : 'number' }, text),
+    )
+    const first = make('th', { scope: 'col' }, name, table.count ?? '')
+    fill(find(`#${table.id} thead`), [make('tr', {}, first, ...heads)])
     fill(find(`#${table.id} tbody`), rows)
   }
   show<Verb>({
     id: 'verbs',
+    columns: ['Verbs', 'Calls/s', 'Errors', 'p50', 'p99', 'Waiting', 'In use', 'Workers'],
     items: [...mesh.verbs].sort((one, other) => Number(other.calls > 0) - Number(one.calls > 0)),
     mostRows: 6,
     words: ({ verb, workers, codes }) => [verb, ...codes, ...workers.map(({ name }) => name)],
@@ -56,6 +74,7 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
   })
   show<Subscription>({
     id: 'subscriptions',
+    columns: ['Subscriptions', 'Waiting', 'Behind', 'Gaps', 'Errors'],
     items: [...mesh.subscriptions].sort(
       (one, other) => byName(one.filter, other.filter) || byName(one.member, other.member),
     ),
@@ -67,6 +86,7 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
   })
   show<Task>({
     id: 'tasks',
+    columns: ['Tasks', 'Runs on', 'Others'],
     items: mesh.tasks,
     mostRows: 4,
     words: ({ name, runsOn, standby }) => [name, ...runsOn, ...standby],
@@ -77,6 +97,7 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
   showEndpoints(mesh, show)
   show<Member>({
     id: 'members',
+    columns: ['Members', 'State', 'Offers', 'Calls/s', 'Published/s', 'Open work', 'Round trip', 'Up'],
     items: [...mesh.members].sort((one, other) => byName(one.name, other.name)),
     mostRows: 8,
     words: (member) => [member.name, member.state, ...aboutOf(member), ...member.handles],
@@ -90,6 +111,7 @@ function showStore({ store }: Mesh, show: <T>(table: Table<T>) => void): void {
   const { servers = [], locks = [], lockCount = 0, revision, problem: fault } = store ?? {}
   show<StoreServer>({
     id: 'store',
+    columns: ['Store', 'State', 'Revision'],
     items: servers,
     mostRows: 4,
     words: ({ name, engine, location, id = '' }) => ['store', name, engine, location, id],
@@ -106,10 +128,10 @@ function showStore({ store }: Mesh, show: <T>(table: Table<T>) => void): void {
       number('Revision', String(revision ?? '–')),
     ],
   })
-  find('#lock-count').textContent =
-    lockCount > locks.length ? `Locks: ${locks.length} of ${lockCount}` : 'Locks'
   show<Lock>({
     id: 'locks',
+    columns: ['Locks', 'Holder', 'Token', 'TTL'],
+    count: lockCount > locks.length ? `: ${locks.length} of ${lockCount}` : '',
     items: locks,
     mostRows: 4,
     words: ({ name, holder }) => [name, holder],
@@ -125,10 +147,10 @@ function showStore({ store }: Mesh, show: <T>(table: Table<T>) => void): void {
 
 function showEndpoints({ endpoints }: Mesh, show: <T>(table: Table<T>) => void): void {
   const devices = sum(endpoints, (one) => one.devices)
-  find('#device-count').textContent =
-    `MQTT: ${devices.toLocaleString('en')} device${devices === 1 ? '' : 's'}`
   show<Endpoint>({
     id: 'mqtt',
+    columns: ['MQTT', 'Devices', 'Received', 'Sent', 'Refused', 'Dropped', 'Gaps'],
+    count: `: ${devices.toLocaleString('en')} device${devices === 1 ? '' : 's'}`,
     items: [...endpoints].sort((one, other) => byName(one.member, other.member)),
     mostRows: 4,
     words: ({ member, urls }) => ['mqtt', member, ...urls],
