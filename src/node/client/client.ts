@@ -27,7 +27,6 @@ import type {
 } from '../api/messages.ts'
 import type { Client, CloseOptions, MessageResult } from '../api/node.ts'
 import type { NodeStatus } from '../api/views.ts'
-import { pause } from '../async/waiting.ts'
 import type { PinnedRequest } from '../calls/client-request.ts'
 import type { AttemptOptions } from '../calls/inner-options.ts'
 import { Operations, reportProgress } from '../calls/operations.ts'
@@ -258,7 +257,7 @@ class MeshClient implements RunningClient {
 
   /** Waits for the member that the client chooses, so that its subscriptions do not begin with a move. */
   async spread(): Promise<void> {
-    if (this.#roaming?.isSpreading === true) await pause(this.#driver, SPREAD_MS, this.#settled.signal)
+    if (this.#roaming?.isSpreading === true) await this.#driver.pause(SPREAD_MS, this.#settled.signal)
   }
 
   call(
@@ -346,12 +345,12 @@ class MeshClient implements RunningClient {
         this.#operations.streaming = streaming
       },
       observe: (observer) => this.#operations.observe(observer),
-      every: (ms, run) => this.#every(ms, run),
+      every: (ms, run) => this.#driver.every(ms, run),
       after: (ms, run) => this.#driver.after(ms, run),
       inNextTurn: (task) => this.#driver.inNextTurn(task),
       pin: () => this.#forwarder.pin(),
       askAnswering: (request) => this.#askAnswering(request),
-      pause: (ms, ...signals) => pause(this.#driver, ms, ...signals),
+      pause: this.#driver.pause,
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (part) => this.#closing.add(part),
@@ -365,15 +364,6 @@ class MeshClient implements RunningClient {
       return this.#forwarder.ask({ ...request, kind: 'pinned', options, node: this.#forwarder.pin(peer) })
     }
     return this.#roaming?.withAnswering(ask, request.options?.signal) ?? ask()
-  }
-
-  #every(ms: number, run: () => void): () => void {
-    const task = new Task(() => {
-      this.#driver.schedule(task, this.#driver.now + ms)
-      run()
-    })
-    this.#driver.schedule(task, this.#driver.now + ms)
-    return () => this.#driver.schedule(task, Number.POSITIVE_INFINITY)
   }
 
   async close(options: CloseOptions = {}): Promise<void> {

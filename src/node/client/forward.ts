@@ -16,7 +16,6 @@ import { encodeHeaders, TURN_HEADER } from '../../core/wire/headers.ts'
 import { isName } from '../../core/wire/names.ts'
 import { type ErrorDetails, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../api/messages.ts'
-import { pause } from '../async/waiting.ts'
 import type { ClientRequest, Pinned, RepeatedRequest } from '../calls/client-request.ts'
 import type { AttemptOptions } from '../calls/inner-options.ts'
 import { type Operations, signalsOf } from '../calls/operations.ts'
@@ -149,7 +148,7 @@ export class Forwarder {
         if (pauseMs === undefined)
           throw honest(error.code === 'NOT_SENT' ? (task.rejection ?? error) : error, task.runs)
         if (slot !== undefined) queue?.again(slot)
-        if (pauseMs > 0) await pause(this.#parts.driver, pauseMs, this.#change.signal, task.options.signal)
+        if (pauseMs > 0) await this.#parts.driver.pause(pauseMs, this.#change.signal, task.options.signal)
         if (retryOn === undefined) task.options = this.#withTimeLeft(task, task.startedAt)
       }
     } finally {
@@ -285,7 +284,8 @@ export class Forwarder {
         resolve(begin(start))
       })
       if (timer === undefined) return
-      pause(driver, this.#dueAt(task) - driver.now, timer.signal, signal)
+      driver
+        .pause(this.#dueAt(task) - driver.now, timer.signal, signal)
         .then(() => {
           if (timer.signal.aborted) return
           withdraw()

@@ -12,7 +12,6 @@ import type { Operation, PeerOperations } from '../../core/rpc/caller.ts'
 import type { Call } from '../../core/rpc/responder.ts'
 import { isUsersVerb } from '../../core/wire/built-in-verbs.ts'
 import { CLIENT_HEADER, decodeHeaders, STREAM_HEADER } from '../../core/wire/headers.ts'
-import { pause } from '../async/waiting.ts'
 import { bodyAs } from '../calls/answer.ts'
 import { awaitersOf, servedCallOf } from '../calls/operations.ts'
 import type { Closing } from '../closing.ts'
@@ -86,7 +85,7 @@ export class DrainingWork {
       if (this.#running().length > 0 && (await this.#ask(to.peer, to.peer, last.sequence))) {
         for (const operation of rejected) driver.core.outbound.caller.resend(driver.now, operation)
         driver.afterCommand()
-      } else await pause(driver, ASK_AGAIN_MS)
+      } else await driver.pause(ASK_AGAIN_MS)
     }
     this.#asked.delete(to)
   }

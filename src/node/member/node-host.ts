@@ -2,7 +2,6 @@
  * The host of a running node. host.ts says what each member means.
  */
 
-import { Task } from '../../base/deadlines.ts'
 import type { Random } from '../../base/random.ts'
 import { foldName } from '../../base/text.ts'
 import { RETURN_MS } from '../../core/rpc/caller.ts'
@@ -123,16 +122,12 @@ export class NodeHost implements Host {
   }
 
   every(ms: number, run: () => unknown): () => void {
-    const periodMs = milliseconds('ms', ms)
-    const task = new Task(() => {
-      this.#parts.driver.schedule(task, this.#parts.driver.now + periodMs)
+    return this.#parts.driver.every(milliseconds('ms', ms), () => {
       new Promise((resolve) => resolve(detached(run))).catch((error: unknown) => {
         // Errors while the node closes are expected.
         if (!this.#parts.closing.hasBegun) this.#parts.reporter.failed('a repeated task failed', error)
       })
     })
-    this.#parts.driver.schedule(task, this.#parts.driver.now + periodMs)
-    return () => this.#parts.driver.schedule(task, Number.POSITIVE_INFINITY)
   }
 
   handle(verb: string, handler: Handler): void {

@@ -259,6 +259,16 @@ export class Driver implements TransportListener {
     return () => this.schedule(task, Number.POSITIVE_INFINITY)
   }
 
+  /** Runs a function again and again. Returns one that ends this. */
+  every(ms: number, run: () => void): () => void {
+    const task = new Task(() => {
+      this.schedule(task, this.now + ms)
+      run()
+    })
+    this.schedule(task, this.now + ms)
+    return () => this.schedule(task, Number.POSITIVE_INFINITY)
+  }
+
   readonly pause = (ms: number, ...signals: (AbortSignal | undefined)[]) => pause(this, ms, ...signals)
 
   up(connection: ConnectionId, serverKey?: PublicKey): void {
