@@ -112,12 +112,7 @@ class MeshClient implements RunningClient {
       security,
     )
     this.#operations = new Operations(this.#driver, this.name, (error) => this.#explain(error))
-    this.#reporter = new Reporter({
-      log,
-      now: () => this.#driver.now,
-      describe: (connection) => addressOf(this.#driver.transport.describe(connection)),
-      onChange: () => {},
-    })
+    this.#reporter = new Reporter({ log, driver: this.#driver })
     this.#forwarder = this.#forward()
     this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
     this.#search = new SeedSearch(this.#driver, target)

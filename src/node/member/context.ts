@@ -50,8 +50,6 @@ export interface HandlersSettings {
   readonly operations: Operations
   readonly reporter: Reporter
   readonly clients: ClientSessions
-  /** A handler threw an error, or a one-way message had no handler. */
-  readonly onFailure: (context: HandlerContext, error: unknown) => void
 }
 
 type Reason = AbortReason | 'unreachable'
@@ -238,7 +236,7 @@ export class Context implements InnerContext {
    * failure; but a one-way message is then lost.
    */
   failed(error: unknown): void {
-    if (this.kind === 'send' || !this.#isStop(error)) this.#settings.onFailure(this, error)
+    if (this.kind === 'send' || !this.#isStop(error)) this.#settings.reporter.handlerFailed(this, error)
   }
 
   #isStop(error: unknown): boolean {

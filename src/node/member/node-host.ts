@@ -68,6 +68,7 @@ export class NodeHost implements Host {
   readonly peer: Host['peer'] = (name) => peerView(this.#parts.driver.core, this.now, name)
   readonly on: Host['on'] = (kind, listener) => this.#parts.reporter.events.on(kind, listener)
   readonly report: Host['report'] = (event) => this.#parts.reporter.report(event)
+  readonly handlerFailed: Host['handlerFailed'] = (...args) => this.#parts.reporter.handlerFailed(...args)
   readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
   readonly pause: Host['pause'] = (...args) => this.#parts.driver.pause(...args)
   readonly stalledMs: Host['stalledMs'] = (now) => this.#parts.driver.stalledMs(now)
@@ -139,10 +140,6 @@ export class NodeHost implements Host {
       this.#parts.handlers.delete(verb)
       throw error
     }
-  }
-
-  handlerFailed({ verb, from, kind }: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void {
-    this.report({ kind: 'handler:failed', verb, from, messageKind: kind, error })
   }
 
   unhandle(verb: string): boolean {

@@ -3,7 +3,6 @@
  */
 
 import { Task } from '../../base/deadlines.ts'
-import { addressOf } from '../../base/endpoint.ts'
 import type { LoadedPeer } from '../../config/api.ts'
 import { loadPeers } from '../../config/config.ts'
 import { followPeersFile } from '../../config/peers-watch.ts'
@@ -20,7 +19,6 @@ import type {
   BroadcastResult,
   CallOptions,
   Handler,
-  HandlerContext,
   Receipt,
   Recipient,
   SendOptions,
@@ -109,12 +107,7 @@ class MeshNode implements RunningNode {
       },
       settings.security,
     )
-    this.#reporter = new Reporter({
-      log,
-      now: () => this.#driver.now,
-      describe: (connection) => addressOf(this.#driver.transport.describe(connection)),
-      onChange: () => this.#onChange(),
-    })
+    this.#reporter = new Reporter({ log, driver: this.#driver, onChange: () => this.#onChange() })
     this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
     this.#operations = new Operations(this.#driver, name)
     this.#readiness = new Readiness({
@@ -136,9 +129,7 @@ class MeshNode implements RunningNode {
     this.#clients = new ClientSessions(this.#driver)
     this.#draining = new DrainingWork(this.#parts, this.#closing)
     this.#closing.add(this.#draining)
-    const onFailure = (context: HandlerContext, error: unknown): void =>
-      this.#host.handlerFailed(context, error)
-    this.#handlers = new Handlers({ ...this.#parts, clients: this.#clients, onFailure }, this.#builtInVerbs())
+    this.#handlers = new Handlers({ ...this.#parts, clients: this.#clients }, this.#builtInVerbs())
     const parts = { ...this.#parts, card: this.#card, readiness: this.#readiness, closing: this.#closing }
     this.#conflict = new NameConflict({ ...parts, enter: () => this.#enter() })
     this.#host = new NodeHost({ ...parts, handlers: this.#handlers })

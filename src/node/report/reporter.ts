@@ -2,12 +2,15 @@
  * Reports what happens to a node: as events for programs, and as log lines for people.
  */
 
+import { addressOf } from '../../base/endpoint.ts'
 import type { ConnectionId } from '../../base/ids.ts'
 import { printable } from '../../base/text.ts'
 import type { Logger } from '../../config/api.ts'
 import type { CoreEvent } from '../../core/core.ts'
 import type { NodeEvent } from '../api/events.ts'
+import type { HandlerContext } from '../api/messages.ts'
 import type { EventView, RefusedView } from '../api/views.ts'
+import type { Driver } from '../runtime/driver.ts'
 import { EventStream } from './event-stream.ts'
 import { lineOf, traceOf } from './event-text.ts'
 
@@ -22,10 +25,9 @@ const IS_CHANGE = /^(member|peer):|^(link:up|link:down|peers:applied)$/
 /** What a reporter needs. */
 export interface ReporterSettings {
   readonly log: Logger | undefined
-  readonly now: () => number
-  readonly describe: (connection: ConnectionId) => string
+  readonly driver: Pick<Driver, 'now' | 'transport'>
   /** Something changed that is part of the status line. */
-  readonly onChange: () => void
+  readonly onChange?: () => void
 }
 
 /** The reporter of one node or client. */
@@ -59,7 +61,7 @@ export class Reporter {
 
   /** Logs a warning that may be frequent. */
   warn(text: string, cause?: string): void {
-    this.#warnings.warn(this.#settings.now(), printable(text), cause)
+    this.#warnings.warn(this.#settings.driver.now, printable(text), cause)
   }
 
   /** Work or data is lost. Without a log, the process gets one warning for each kind of loss. */
@@ -71,19 +73,24 @@ export class Reporter {
 
   /** Code of the user threw an error, and only this report exists. */
   failed(what: string, error: unknown): void {
-    this.#failures.warn(this.#settings.now(), `${printable(what)}: ${traceOf(error)}`)
+    this.#failures.warn(this.#settings.driver.now, `${printable(what)}: ${traceOf(error)}`)
+  }
+
+  /** A handler threw an error, or a one-way message had no handler. */
+  handlerFailed({ verb, from, kind }: Pick<HandlerContext, 'verb' | 'from' | 'kind'>, error: unknown): void {
+    this.report({ kind: 'handler:failed', verb, from, messageKind: kind, error })
   }
 
   /** Emits an event and logs it. `isSearch`: a client passed by on its way to another node. */
   report(event: NodeEvent, isSearch = false): void {
-    const { log, now } = this.#settings
+    const { log, driver } = this.#settings
     const [level, text, cause] = lineOf(event)
     this.events.push(event)
     if (level !== 'debug') this.#noteEvent(text)
     if (event.kind === 'handler:failed') {
       // The caller of a request gets the error. For a one-way message, only this report exists.
       const isAnswered = event.messageKind === 'call' || event.messageKind === 'broadcast'
-      if (log !== undefined || !isAnswered) this.#failures.warn(now(), text)
+      if (log !== undefined || !isAnswered) this.#failures.warn(driver.now, text)
     } else if (level === 'warn' && cause !== undefined) this.warn(text, `${event.kind} ${cause}`)
     else log?.[level](text)
     if (event.kind === 'handler:overdue' && log === undefined && !this.events.isHeard(event.kind))
@@ -91,7 +98,7 @@ export class Reporter {
     if (event.kind === 'security:refused') this.#noteRefusal(event.party, event.connection, event.text)
     if (event.kind === 'hello:refused' && event.reason !== 'closing' && !isSearch)
       this.#noteRefusal(event.name, event.connection, `${event.reason}: ${event.text}`)
-    if (IS_CHANGE.test(event.kind)) this.#settings.onChange()
+    if (IS_CHANGE.test(event.kind)) this.#settings.onChange?.()
   }
 
   /** Reports an event of the core, if it is news for users. */
@@ -102,8 +109,7 @@ export class Reporter {
   }
 
   #newsOf(event: CoreEvent): NodeEvent | undefined {
-    const { describe } = this.#settings
-    const connection = 'connection' in event ? describe(event.connection) : ''
+    const connection = 'connection' in event ? this.#addressOf(event.connection) : ''
     switch (event.kind) {
       case 'member-joined':
         return { kind: 'member:joined', member: event.member.name }
@@ -145,7 +151,7 @@ export class Reporter {
         return { kind: 'security:refused', party: event.party, connection, text: event.text }
       case 'link-distrusted': {
         const { peer: party, connection: id } = event.link
-        return { kind: 'security:refused', party, connection: describe(id), text: event.text }
+        return { kind: 'security:refused', party, connection: this.#addressOf(id), text: event.text }
       }
       case 'session-opened':
       case 'session-closed': {
@@ -158,23 +164,27 @@ export class Reporter {
     }
   }
 
+  #addressOf(connection: ConnectionId): string {
+    return addressOf(this.#settings.driver.transport.describe(connection))
+  }
+
   /** The parties that were refused lately, the newest last. */
   refusals(): readonly RefusedView[] {
-    const now = this.#settings.now()
+    const now = this.#settings.driver.now
     return [...this.#refusals.values()].map(({ at, ...view }) => ({ ...view, agoMs: now - at }))
   }
 
   #noteRefusal(name: string | undefined, connection: string, text: string): void {
     const key = `${name} ${text}`
     this.#refusals.delete(key)
-    this.#refusals.set(key, { name, connection, text, at: this.#settings.now() })
+    this.#refusals.set(key, { name, connection, text, at: this.#settings.driver.now })
     const [oldest] = this.#refusals.keys()
     if (this.#refusals.size > MAX_REFUSALS && oldest !== undefined) this.#refusals.delete(oldest)
   }
 
   /** The latest events, the newest last. */
   latest(): readonly EventView[] {
-    const now = this.#settings.now()
+    const now = this.#settings.driver.now
     return this.#latest.map(({ text, at }) => ({ text, agoMs: now - at }))
   }
 
@@ -183,7 +193,7 @@ export class Reporter {
     const text = line.split('\n', 1).join().slice(0, MAX_EVENT_LENGTH)
     // Who wants a name that is taken asks every second. One line, with the latest time, is enough.
     if (this.#latest.at(-1)?.text === text) this.#latest.pop()
-    this.#latest.push({ text, at: this.#settings.now() })
+    this.#latest.push({ text, at: this.#settings.driver.now })
     if (this.#latest.length > MAX_EVENTS) this.#latest.shift()
   }
 

@@ -30,7 +30,7 @@ test('at most 100 different warnings are written in 30 s', (t) => {
 
 test('a revoked node that comes again and again, on new connections, is logged once', (t) => {
   const log = new LogLines()
-  const reporter = new Reporter({ log, now: () => 0, describe: String, onChange: () => {} })
+  const reporter = new Reporter({ log, driver: { now: 0 } })
   for (let inbound = 1; inbound <= 50; inbound += 1) {
     const connection = `inbound ${inbound}`
     reporter.report({ kind: 'security:refused', party: 'bravo', connection, text: 'revoked' })
