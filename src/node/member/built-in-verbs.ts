@@ -19,8 +19,11 @@ import {
 } from '../../core/wire/built-in-verbs.ts'
 import { CLIENT_HEADER } from '../../core/wire/headers.ts'
 import type { BodyValue, BroadcastResult, Handler } from '../api/messages.ts'
-import type { Connected, NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
+import type { NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
+import { trySavingRevocations } from './certificates.ts'
 import type { Context } from './context.ts'
+import { forget, forgetHere } from './forgetting.ts'
+import type { NodeParts } from './parts.ts'
 
 /** The longest time for the broadcast of one client message, in milliseconds. */
 const FAN_OUT_MS = 2000
@@ -34,32 +37,23 @@ const WAY_BACK_MIN_MS = 20
 export type TallyBody = Pick<BroadcastResult, 'ok' | 'expected' | 'acked' | 'missing' | 'ms'>
 
 /** What the built-in verbs need from their node. */
-export interface BuiltInSettings {
+interface Parts extends NodeParts {
   readonly status: () => NodeStatus
-  readonly log: (text: string) => void
-  /**
-   * Forgets a member in the whole mesh, or only at this node. Returns whether it was known, or why it stays.
-   */
-  readonly forget: (name: string, isHereOnly: boolean) => boolean | string | Promise<boolean | string>
-  /** Learns a revocation. Returns the parties with this name that are still connected. */
-  readonly revoke: (name: string, statement: Uint8Array) => readonly Connected[]
-  /** Returns why they could not be saved, if so. */
-  readonly saveRevocations: () => string | undefined
   /** The current handler of `message`. */
   readonly messageHandler: () => Handler | undefined
 }
 
-export function builtInVerbs(settings: BuiltInSettings): Map<string, Handler> {
+export function builtInVerbs(parts: Parts): Map<string, Handler> {
   return new Map<string, Handler>([
-    [MESSAGE_VERB, (body, { from }) => settings.log(`message from ${from}: ${shorten(body)}`)],
-    [RELAY_VERB, (body, context) => relay(settings, body, context as Context)],
+    [MESSAGE_VERB, (body, { from }) => parts.reporter.info(`message from ${from}: ${shorten(body)}`)],
+    [RELAY_VERB, (body, context) => relay(parts, body, context as Context)],
     [ECHO_VERB, (body) => body],
     [SINK_VERB, () => undefined],
     [CAST_VERB, (body, context) => fanOut(context as Context, ECHO_VERB, body)],
-    [STATUS_VERB, () => statusFor(settings.status())],
-    [FORGET_VERB, (name, { kind }) => settings.forget(String(name), kind === 'broadcast')],
-    [REVOKE_VERB, (body, context) => revoke(settings, body, context as Context)],
-    [REVOKED_VERB, (body) => learn(settings, body)],
+    [STATUS_VERB, () => statusFor(parts.status())],
+    [FORGET_VERB, (name, { kind }) => forgetMember(parts, String(name), kind === 'broadcast')],
+    [REVOKE_VERB, (body, context) => revoke(parts, body, context as Context)],
+    [REVOKED_VERB, (body) => learn(parts, body)],
   ])
 }
 
@@ -68,10 +62,19 @@ function statusFor(status: NodeStatus): NodeStatus {
   return { ...status, pending: status.pending - 1 }
 }
 
+/** Forgets a member in the whole mesh, or only here. Returns whether it was known, or why it stays. */
+function forgetMember(parts: Parts, name: string, isHereOnly: boolean): BodyValue {
+  if (isHereOnly) return forgetHere(parts.driver, name)
+  return forget(parts, name).then(
+    () => true,
+    (error: Error) => error.message,
+  )
+}
+
 /** The node learns the revocation itself, and then tells all other members. */
-async function revoke(settings: BuiltInSettings, body: BodyValue, context: Context): Promise<RevokeAnswer> {
-  const connected = learn(settings, body)
-  const { name, peers } = settings.status()
+async function revoke(parts: Parts, body: BodyValue, context: Context): Promise<RevokeAnswer> {
+  const connected = learn(parts, body)
+  const { name, peers } = parts.status()
   const to = peers.filter(({ link }) => link === 'open').map((peer) => peer.name)
   const { acked, missing } = await fanOut(context, REVOKED_VERB, body, to)
   const others = acked.flatMap(({ reply }) => reply as RevokeAnswer['connected'])
@@ -82,23 +85,23 @@ async function revoke(settings: BuiltInSettings, body: BodyValue, context: Conte
  * The statement is signed, so it does not matter who sends it. The receipt is an item of the list, because
  * that is all that a member of 0.2 passes back. The command of 0.2 does not ask for one.
  */
-function learn(settings: BuiltInSettings, body: BodyValue): RevokeAnswer['connected'] {
+function learn(parts: Parts, body: BodyValue): RevokeAnswer['connected'] {
   const { name, statement, wantsReceipt } = (body ?? {}) as Record<string, unknown>
   if (typeof name !== 'string' || !isBytes(statement)) throw new Error('This is no revocation')
-  const connected = settings.revoke(name, statement)
+  const connected = parts.driver.revoke(name, statement)
   if (wantsReceipt !== true) return connected
   // Also when it knew the revocation: the last try to save it may have failed.
-  const problem = settings.saveRevocations()
-  const receipt: SaveReceipt = { peer: settings.status().name, ...(problem !== undefined && { problem }) }
+  const problem = trySavingRevocations(parts)
+  const receipt: SaveReceipt = { peer: parts.status().name, ...(problem !== undefined && { problem }) }
   return [...connected, receipt]
 }
 
 /** The node handles the message itself, and broadcasts it to all other nodes. */
-async function relay(settings: BuiltInSettings, body: BodyValue, context: Context): Promise<TallyBody> {
+async function relay(parts: Parts, body: BodyValue, context: Context): Promise<TallyBody> {
   const result = fanOut(context, MESSAGE_VERB, body)
   const own = context.as(MESSAGE_VERB, 'message')
   try {
-    await settings.messageHandler()?.(body, own)
+    await parts.messageHandler()?.(body, own)
   } catch (error) {
     // The result covers the other nodes only, so the client does not get this error.
     own.failed(error)

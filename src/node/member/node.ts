@@ -37,9 +37,9 @@ import { Driver } from '../runtime/driver.ts'
 import { HalfOpenCheck } from '../runtime/half-open.ts'
 import type { World } from '../runtime/world.ts'
 import { builtInVerbs } from './built-in-verbs.ts'
-import { checkCertificate, DAY_MS, saveRevocations, trySavingRevocations } from './certificates.ts'
+import { checkCertificate, DAY_MS, saveRevocations } from './certificates.ts'
 import { AWAITS_VERB, DrainingWork } from './deadlock-check.ts'
-import { forget, forgetHere } from './forgetting.ts'
+import { forget } from './forgetting.ts'
 import { Handlers } from './handlers.ts'
 import { NameConflict } from './name-conflict.ts'
 import { NodeHost } from './node-host.ts'
@@ -110,12 +110,6 @@ class MeshNode implements RunningNode {
     this.#reporter = new Reporter({ log, driver: this.#driver, onChange: () => this.#onChange() })
     this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
     this.#operations = new Operations(this.#driver, name)
-    this.#readiness = new Readiness({
-      name,
-      driver: this.#driver,
-      isOnOneMachine: settings.isOnOneMachine === true,
-      hasLooked: () => this.#lan?.hasLooked !== false,
-    })
     this.#parts = {
       settings,
       world,
@@ -123,34 +117,23 @@ class MeshNode implements RunningNode {
       reporter: this.#reporter,
       operations: this.#operations,
     }
+    this.#readiness = new Readiness({ ...this.#parts, hasLooked: () => this.#lan?.hasLooked !== false })
     this.#card = new OwnCard(this.#parts)
     this.#closing = new Closing({ ...this.#parts, name, refuse: (...how) => this.#operations.refuse(...how) })
     this.#closing.add({ stop: () => this.#card.withdraw() })
     this.#clients = new ClientSessions(this.#driver)
     this.#draining = new DrainingWork(this.#parts, this.#closing)
     this.#closing.add(this.#draining)
-    this.#handlers = new Handlers({ ...this.#parts, clients: this.#clients }, this.#builtInVerbs())
+    const builtIn = builtInVerbs({
+      ...this.#parts,
+      status: () => this.status(),
+      messageHandler: () => this.#handlers.get(MESSAGE_VERB),
+    })
+    this.#handlers = new Handlers({ ...this.#parts, clients: this.#clients }, builtIn)
     const parts = { ...this.#parts, card: this.#card, readiness: this.#readiness, closing: this.#closing }
     this.#conflict = new NameConflict({ ...parts, enter: () => this.#enter() })
     this.#host = new NodeHost({ ...parts, handlers: this.#handlers })
     this.#host.handleReserved(AWAITS_VERB, (body, { from }) => this.#draining.answer(body, from))
-  }
-
-  #builtInVerbs(): Map<string, Handler> {
-    return builtInVerbs({
-      status: () => this.status(),
-      revoke: (name, statement) => this.#driver.revoke(name, statement),
-      saveRevocations: () => trySavingRevocations(this.#parts),
-      log: (text) => this.#reporter.info(text),
-      forget: (member, isHereOnly) =>
-        isHereOnly
-          ? forgetHere(this.#driver, member)
-          : this.forget(member).then(
-              () => true,
-              (error: Error) => error.message,
-            ),
-      messageHandler: () => this.#handlers.get(MESSAGE_VERB),
-    })
   }
 
   get [HOST](): Host {

@@ -7,29 +7,25 @@ import { addressOf } from '../../base/endpoint.ts'
 import type { Peer } from '../../core/peers/peer.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { until } from '../async/waiting.ts'
-import type { Driver } from '../runtime/driver.ts'
+import type { NodeParts } from './parts.ts'
 
 const CHECK_MS = 10
 /** What `ready` does, for errors. */
 const READY = 'get ready'
 
-export interface ReadinessParts {
-  readonly name: string
-  readonly driver: Driver
-  /** The seeds are the usual ports of this machine, where other programs may listen. */
-  readonly isOnOneMachine: boolean
+interface Parts extends NodeParts {
   /** Whether the node has searched the local network, or does not search there. */
   readonly hasLooked: () => boolean
 }
 
 export class Readiness {
-  readonly #parts: ReadinessParts
+  readonly #parts: Parts
   readonly #features: ((ms: number) => Promise<void>)[] = []
   #refusal: ((action: string) => ZmqnetError) | undefined
   /** Ends the present waits. Its reason is their refusal. */
   #refused = new AbortController()
 
-  constructor(parts: ReadinessParts) {
+  constructor(parts: Parts) {
     this.#parts = parts
   }
 
@@ -73,18 +69,19 @@ export class Readiness {
 
   /** Whether a seed has answered, and everybody on its list was met or tried; or there is nobody to find. */
   #hasFoundMesh(): boolean {
-    const { name, driver, isOnOneMachine, hasLooked } = this.#parts
+    const { settings, driver, hasLooked } = this.#parts
     const { membership } = driver.core.mesh ?? {}
     if (membership === undefined || membership.hasMetAll) return true
     if (!hasLooked()) return false
     return membership.seeds.every(({ source, answeredBy, problem }) => {
-      const mayBeWrong = isOnOneMachine || source === 'lan'
-      return answeredBy === name || (mayBeWrong && problem !== '')
+      // On one machine, the seeds are its usual ports, where other programs may listen.
+      const mayBeWrong = settings.isOnOneMachine === true || source === 'lan'
+      return answeredBy === settings.name || (mayBeWrong && problem !== '')
     })
   }
 
   #timeout(timeoutMs: number): ZmqnetError {
-    const { name, driver } = this.#parts
+    const { settings, driver } = this.#parts
     const each = this.#missing().map(
       ({ name, life, link }) => `${name} is ${life.state} (link ${link.state})`,
     )
@@ -94,7 +91,7 @@ export class Readiness {
     }
     return new ZmqnetError({
       code: 'TIMEOUT',
-      message: `"${name}" was not ready within ${timeoutMs} ms: ${each.join(', ')}`,
+      message: `"${settings.name}" was not ready within ${timeoutMs} ms: ${each.join(', ')}`,
     })
   }
 }
