@@ -40,7 +40,7 @@ import { Driver } from '../runtime/driver.ts'
 import { HalfOpenCheck } from '../runtime/half-open.ts'
 import type { World } from '../runtime/world.ts'
 import { Forwarder } from './forward.ts'
-import { Roaming, SPREAD_MS } from './roaming.ts'
+import { Roaming } from './roaming.ts'
 import { SeedSearch } from './seed-search.ts'
 
 /**
@@ -70,10 +70,6 @@ class MeshClient implements RunningClient {
   readonly #firstAddress: string
   /** Undefined for a client that stays with the nodes that it named. */
   readonly #roaming: Roaming | undefined
-  /** What the features do before each move. */
-  readonly #leaves = new Set<() => void>()
-  /** Aborts when a client that spreads has found its member. */
-  readonly #settled = new AbortController()
   readonly #revoked = new AbortController()
   readonly name: string
   readonly incarnation: Incarnation
@@ -176,10 +172,6 @@ class MeshClient implements RunningClient {
   }
 
   #roam(settings: ClientSettings): Roaming {
-    const leaving = (): void => {
-      for (const leave of this.#leaves) leave()
-    }
-    const settled = (): void => this.#settled.abort()
     const moved = (from: string): void => {
       this.#reporter.info(`${this.name} moves from ${from} to ${this.node}`)
       // The link of a standby has opened before.
@@ -187,7 +179,7 @@ class MeshClient implements RunningClient {
       this.#forwarder.moved()
     }
     const parts = { driver: this.#driver, operations: this.#operations, random: this.#world.random }
-    return new Roaming({ ...parts, settings, leaving, moved, settled }, this.#first)
+    return new Roaming({ ...parts, settings, moved }, this.#first)
   }
 
   #onEvent(event: CoreEvent): void {
@@ -250,9 +242,8 @@ class MeshClient implements RunningClient {
     })
   }
 
-  /** Waits for the member that the client chooses, so that its subscriptions do not begin with a move. */
-  async spread(): Promise<void> {
-    if (this.#roaming?.isSpreading === true) await this.#driver.pause(SPREAD_MS, this.#settled.signal)
+  spread(): Promise<void> | undefined {
+    return this.#roaming?.spread()
   }
 
   call(
@@ -349,7 +340,7 @@ class MeshClient implements RunningClient {
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (part) => this.#closing.add(part),
-      onLeave: (leave) => this.#leaves.add(leave),
+      onLeave: (leave) => this.#roaming?.beforeMove.add(leave),
     }
   }
 

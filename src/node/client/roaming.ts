@@ -19,7 +19,7 @@ import { OtherMembers } from './other-members.ts'
 /** The next member is dialed when the others have not answered in this time, as in RFC 8305. */
 const STEP_MS = 250
 /** A client that spreads stays with its seed when no other member has answered in this time. */
-export const SPREAD_MS = 3000
+const SPREAD_MS = 3000
 
 const CHANGES = new Set<CoreEvent['kind']>(['link-opened', 'link-closed', 'peer-state', 'peer-hung'])
 
@@ -28,17 +28,15 @@ export interface RoamingParts {
   readonly driver: Driver
   readonly operations: Operations
   readonly random: Random
-  /** The client is about to leave its node. */
-  leaving(): void
   /** The client has another node. */
   moved(from: string): void
-  /** A client that spreads has found its member, which may be its seed. */
-  settled(): void
 }
 
 export class Roaming {
   /** The node that gets new calls. */
   current: Peer
+  /** What the features do before each move. */
+  readonly beforeMove = new Set<() => void>()
   readonly #parts: RoamingParts
   readonly #members: OtherMembers
   /** The members that are dialed. The first one that answers is the next node, or the standby. */
@@ -52,6 +50,8 @@ export class Roaming {
   /** With `spread`: whether the choice is still to be made, and until when it tries to reach its choice. */
   #mustChoose: boolean
   #spreadsUntil: number | undefined
+  /** Aborts when a client that spreads has found its member, which may be its seed. */
+  readonly #settled = new AbortController()
   /** Whether the client has had requests that cannot wait for a silent node. */
   #wantsStandby = false
   /** Aborts each such request that is open at the present node. The store limits their number. */
@@ -78,9 +78,10 @@ export class Roaming {
     })
   }
 
-  /** Whether the client has yet to find the member that it chooses at random. */
-  get isSpreading(): boolean {
-    return this.#mustChoose || this.#spreadsUntil !== undefined
+  /** Waits for the member that the client chooses, so that its subscriptions do not begin with a move. */
+  async spread(): Promise<void> {
+    const isSpreading = this.#mustChoose || this.#spreadsUntil !== undefined
+    if (isSpreading) await this.#parts.driver.pause(SPREAD_MS, this.#settled.signal)
   }
 
   /** Whether the client knows a member to which it could move. */
@@ -181,7 +182,7 @@ export class Roaming {
 
   #settle(): void {
     this.#spreadsUntil = undefined
-    this.#parts.settled()
+    this.#settled.abort()
   }
 
   #advance(): void {
@@ -234,7 +235,7 @@ export class Roaming {
     const old = this.current
     this.#dialed.delete(next)
     this.#members.stop()
-    this.#parts.leaving()
+    for (const leave of this.beforeMove) leave()
     if (this.#isClosing) this.#members.forget(old.link.name)
     this.#former.add(old)
     this.current = next
