@@ -4,6 +4,7 @@
  */
 
 import { type ErrorDetails, ZmqnetError } from '../errors.ts'
+import { isError } from './realm.ts'
 
 export interface Wording {
   /** What failed, such as `call "resize" on "bravo"`. Without it, the reason is the whole message. */
@@ -25,6 +26,11 @@ export function cannot(action: { toString(): string }, reason: string, details: 
   const code = details.code ?? 'INVALID_ARGUMENT'
   const all = { ...(details.code === undefined && { safeToRetry: false }), ...details, code }
   return reword(new ZmqnetError({ ...all, message: sentenceOf(wording) }), wording)
+}
+
+/** The message of an error, or any other thrown value as text. */
+export function textOfThrown(thrown: unknown): string {
+  return isError(thrown) ? thrown.message : String(thrown)
 }
 
 /** The parts count only while nobody has replaced the message. */

@@ -18,7 +18,7 @@ import type { FeatureKey } from './checks/card-keys.ts'
 import type { ClosingPart } from './closing.ts'
 import type { Meter } from './report/meter.ts'
 
-export { cannot } from '../base/wording.ts'
+export { cannot, textOfThrown } from '../base/wording.ts'
 export { followFiles } from '../config/file-watch.ts'
 export { KnownNames } from '../config/mistakes.ts'
 export { CLOSING } from '../core/membership/card.ts'
@@ -61,7 +61,14 @@ export { type Answer, answer, bodyAs, checkAllowed, resultOf, timeForClient } fr
 export type { Pinned, RepeatedRequest } from './calls/client-request.ts'
 export type { InnerOptions, StreamCall } from './calls/inner-options.ts'
 export { closedError, type Observer, type Router, signalsOf } from './calls/operations.ts'
-export { destroy, type InnerContext, isStreamed, STREAMS, type Streaming } from './calls/streaming.ts'
+export {
+  destroy,
+  type InnerContext,
+  isIterable,
+  isStreamed,
+  STREAMS,
+  type Streaming,
+} from './calls/streaming.ts'
 export {
   checkOptions,
   checkVerb,
@@ -72,6 +79,7 @@ export {
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
   SEND_OPTIONS,
+  snapshotOf,
   timesOf,
 } from './checks/options.ts'
 export { checkSchema, type StandardSchema, validate } from './checks/schema.ts'

@@ -2,7 +2,6 @@
  * One call that waits for a free place: what the user asked for, and what has been tried.
  */
 
-import { isError } from '../../base/realm.ts'
 import { foldName } from '../../base/text.ts'
 import { amended, cannot } from '../../base/wording.ts'
 import type { ErrorCode, ZmqnetError } from '../../errors.ts'
@@ -15,7 +14,8 @@ import {
   milliseconds,
   REQUEST_RETRY_POLICY,
   rejection,
-  Snapshot,
+  type Snapshot,
+  snapshotOf,
   timesOf,
 } from '../../node/host.ts'
 import type { InLine, Line } from './line.ts'
@@ -87,11 +87,7 @@ export class Job implements InLine<Job> {
     const { deadlineAt, retries } = timesOf(now, options, REQUEST_RETRY_POLICY)
     // 0.2 looked at it only when the call had to wait.
     if (wait !== 0 && wait !== Number.POSITIVE_INFINITY) milliseconds('wait', wait)
-    try {
-      this.snapshot = new Snapshot(body)
-    } catch (cause) {
-      throw cannot(action, isError(cause) ? cause.message : String(cause), { cause })
-    }
+    this.snapshot = snapshotOf(action, body)
     this.verb = verb
     this.options = typeof headers === 'object' ? { ...options, headers: { ...headers } } : { ...options }
     this.inner = inner

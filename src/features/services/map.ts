@@ -13,6 +13,7 @@ import {
   checkVerb,
   type InnerOptions,
   invalid,
+  isIterable,
   KnownNames,
   listenTo,
   REQUEST_RETRY_POLICY,
@@ -65,11 +66,7 @@ async function* run(
   checkOptions(action, options)
   OPTIONS.checkKeys(options)
   checkWhere(action, options.where ?? {})
-  if (
-    typeof inputs !== 'object' ||
-    inputs === null ||
-    !(Symbol.iterator in inputs || Symbol.asyncIterator in inputs)
-  )
+  if (!isIterable(inputs))
     throw invalid(`Cannot ${action}: the inputs are an array or another iterable, not ${String(inputs)}`)
   if (options.id !== undefined && typeof options.id !== 'function')
     throw invalid(`Cannot ${action}: "id" is a function that gives each input its own`)

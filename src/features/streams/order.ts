@@ -3,17 +3,19 @@
  */
 
 import type { Readable } from 'node:stream'
-import { isBytes, isError } from '../../base/realm.ts'
+import { isBytes } from '../../base/realm.ts'
 import type { BodyValue, StreamOptions } from '../../node/api/messages.ts'
 import {
   cannot,
   checkOptions,
   checkVerb,
   type InnerOptions,
+  isIterable,
   KnownNames,
   MAX_MS,
   milliseconds,
-  Snapshot,
+  type Snapshot,
+  snapshotOf,
 } from '../../node/host.ts'
 import type { Source } from './outlet.ts'
 
@@ -80,27 +82,15 @@ export function orderOf({ verb, body, options, inner, wantsItems }: Asked): Stre
   }
 }
 
-function snapshotOf(action: string, body: BodyValue): Snapshot {
-  try {
-    return new Snapshot(body)
-  } catch (cause) {
-    throw cannot(action, isError(cause) ? cause.message : String(cause), { cause })
-  }
-}
-
 function sourceOf(action: string, input: unknown): Source | undefined {
   if (input === undefined) return undefined
   // Nobody means their single characters or bytes.
   if (typeof input === 'string' || isBytes(input)) return [input]
-  if (
-    typeof input !== 'object' ||
-    input === null ||
-    !(Symbol.iterator in input || Symbol.asyncIterator in input)
-  )
+  if (!isIterable(input))
     throw cannot(action, `"input" is a Readable or another iterable, not ${String(input)}`)
   // A Readable that fails before it is read would end the process. Its iterator still throws the error.
   if ('pipe' in input && 'on' in input && typeof input.on === 'function') input.on('error', () => {})
-  return isRequest(input) ? bodyOf(input) : (input as Source)
+  return isRequest(input) ? bodyOf(input) : input
 }
 
 /** A request of a server, not the response of one. */

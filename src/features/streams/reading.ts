@@ -4,10 +4,9 @@
  * their `Carrier`.
  */
 
-import { isError } from '../../base/realm.ts'
 import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
-import { cannot, DONE, destroy, listenTo, PullIterator } from '../../node/host.ts'
+import { cannot, DONE, destroy, listenTo, PullIterator, textOfThrown } from '../../node/host.ts'
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import { Inlet } from './inlet.ts'
 import type { StreamRequest } from './order.ts'
@@ -182,7 +181,7 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
       () => end(''),
       (cause: unknown) => {
         if (this.#provider === undefined) return
-        const why = `its input failed: ${isError(cause) ? cause.message : String(cause)}`
+        const why = `its input failed: ${textOfThrown(cause)}`
         this.#fault ??= { code: 'ABORTED', why, cause }
         end(why)
       },

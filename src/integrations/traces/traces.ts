@@ -16,6 +16,7 @@ import {
 } from '@opentelemetry/api'
 import type { Client, Node } from '../../assembly.ts'
 import { isError } from '../../base/realm.ts'
+import { textOfThrown } from '../../base/wording.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { About, PublishOptions } from '../../features/topics/api.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
@@ -52,7 +53,7 @@ function inSpan<T>(
     try {
       return await work(span)
     } catch (error) {
-      const message = isError(error) ? error.message : String(error)
+      const message = textOfThrown(error)
       span.setStatus({ code: SpanStatusCode.ERROR, message })
       if (error instanceof ZmqnetError)
         span.setAttributes({ 'error.type': error.code, 'zmqnet.outcome': error.outcome })

@@ -9,12 +9,11 @@
 import { EventEmitter } from 'node:events'
 import { Awareness } from 'y-protocols/awareness'
 import * as Y from 'yjs'
-import { isError } from '../../base/realm.ts'
 import { type ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import type { Node } from '../../node/api/node.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import { type Host, hostOf } from '../../node/host.ts'
+import { type Host, hostOf, textOfThrown } from '../../node/host.ts'
 import { hasArrived } from './arrival.ts'
 import { type Documents, documentsOf } from './documents.ts'
 import { Kinds } from './kinds.ts'
@@ -334,7 +333,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     } catch (error) {
       // It is tried again with the next tick.
       peer.has = -1
-      peer.problem = `has an error: ${isError(error) ? error.message : String(error)}`
+      peer.problem = `has an error: ${textOfThrown(error)}`
       // What came from there is wrong, or code of the user failed on it.
       if (!(error instanceof ZmqnetError))
         this.#host.handlerFailed({ verb: VERB, from: name, kind: 'call' }, error)

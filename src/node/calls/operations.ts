@@ -5,9 +5,8 @@
 
 import type { Incarnation } from '../../base/ids.ts'
 import { merged } from '../../base/merged.ts'
-import { isError } from '../../base/realm.ts'
 import { foldName } from '../../base/text.ts'
-import { cannot } from '../../base/wording.ts'
+import { cannot, textOfThrown } from '../../base/wording.ts'
 import type { Broadcast } from '../../core/broadcast.ts'
 import { startBroadcast } from '../../core/broadcasts.ts'
 import type { CoreEvent } from '../../core/core.ts'
@@ -484,7 +483,7 @@ class Ticket implements OutgoingRequest {
       this.body = isUsersVerb(this.verb) ? encodeCopy(value) : encodeBody(value)
       if (options.headers !== undefined) this.headers = encodeHeaders(options.headers)
     } catch (cause) {
-      throw cannot(this, isError(cause) ? cause.message : String(cause), { cause })
+      throw cannot(this, textOfThrown(cause), { cause })
     }
     const { length } = this.body.bytes
     if (length > limitBytes) {

@@ -48,6 +48,12 @@ export function isStreamed(result: unknown): result is AsyncIterable<unknown> | 
   )
 }
 
+/** Whether `for await` can read it. A text does not count. */
+export function isIterable(value: unknown): value is Iterable<unknown> | AsyncIterable<unknown> {
+  if (typeof value !== 'object' || value === null) return false
+  return Symbol.iterator in value || Symbol.asyncIterator in value
+}
+
 /** Frees what a Readable holds. Other sources hold nothing before they are read. */
 export function destroy(source: unknown): void {
   const readable = source as Partial<Readable>

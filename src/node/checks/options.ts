@@ -3,8 +3,9 @@
  * what the types forbid, because some users write JavaScript.
  */
 
-import { cannot } from '../../base/wording.ts'
+import { cannot, textOfThrown } from '../../base/wording.ts'
 import { KnownNames } from '../../config/mistakes.ts'
+import { Snapshot } from '../../core/wire/body.ts'
 import { MAX_VERB_BYTES } from '../../core/wire/limits.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { CloseOptions } from '../api/node.ts'
@@ -113,6 +114,15 @@ export function checkOptions(action: Named, options: object): void {
   }
   if (signal === undefined || signal instanceof AbortSignal) return
   throw cannot(action, `"signal" is an AbortSignal, not ${typeof signal}`)
+}
+
+/** Keeps a body as it is now. Throws INVALID_ARGUMENT when it cannot be encoded. */
+export function snapshotOf(action: Named, body: unknown): Snapshot {
+  try {
+    return new Snapshot(body)
+  } catch (cause) {
+    throw cannot(action, textOfThrown(cause), { cause })
+  }
 }
 
 /** The error for wrong arguments. */

@@ -6,8 +6,7 @@
 
 import { merged } from '../../base/merged.ts'
 import { lacksVerb, received } from '../../base/peer-texts.ts'
-import { isError } from '../../base/realm.ts'
-import { amended, builtInCallOf, cannot, reword, wordingOf } from '../../base/wording.ts'
+import { amended, builtInCallOf, cannot, reword, textOfThrown, wordingOf } from '../../base/wording.ts'
 import type { Peer } from '../../core/peers/peer.ts'
 import { RECORD_BYTES, RETURN_MS } from '../../core/rpc/caller.ts'
 import { decodeBody, Snapshot } from '../../core/wire/body.ts'
@@ -388,7 +387,7 @@ function snapshotOf(action: string, { body, direct, options }: ClientRequest): S
     return new Snapshot(body)
   } catch (cause) {
     // The value of the user is the third item of each request that has one.
-    let why = isError(cause) ? cause.message : String(cause)
+    let why = textOfThrown(cause)
     if (direct === undefined)
       why = why.replace(THIRD_ITEM, (_, start, more) => (more === undefined ? start : `${start} at `))
     throw cannot(action, why, { cause })
