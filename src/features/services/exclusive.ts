@@ -4,7 +4,7 @@
  */
 
 import type { ZmqnetError } from '../../errors.ts'
-import { invalid, listenTo } from '../../node/host.ts'
+import { cannot, listenTo } from '../../node/host.ts'
 import type { Lock, Store } from '../store/api.ts'
 import { checkKey, ttlOf } from '../store/protocol/values.ts'
 import type { RunOptions } from './api.ts'
@@ -24,9 +24,9 @@ export interface Candidate {
 /** Throws INVALID_ARGUMENT. */
 export function checkExclusive(name: string, { exclusive = false, copies = 1, ttl }: RunOptions): void {
   const action = `run "${name}"`
-  if (typeof exclusive !== 'boolean') throw invalid(`Cannot ${action}: "exclusive" is true or false`)
+  if (typeof exclusive !== 'boolean') throw cannot(action, '"exclusive" is true or false')
   if (!exclusive) return
-  if (copies !== 1) throw invalid(`Cannot ${action}: an exclusive task has one copy, not ${copies}`)
+  if (copies !== 1) throw cannot(action, `an exclusive task has one copy, not ${copies}`)
   checkKey(action, name, 'the name of an exclusive task')
   ttlOf(action, ttl)
 }

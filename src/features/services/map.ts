@@ -4,15 +4,15 @@
  */
 
 import { merged } from '../../base/merged.ts'
-import { ZmqnetError } from '../../errors.ts'
+import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import {
   abortable,
   type ClientHost,
+  cannot,
   checkOptions,
   checkVerb,
   type InnerOptions,
-  invalid,
   isIterable,
   KnownNames,
   listenTo,
@@ -67,13 +67,13 @@ async function* run(
   OPTIONS.checkKeys(options)
   checkWhere(action, options.where ?? {})
   if (!isIterable(inputs))
-    throw invalid(`Cannot ${action}: the inputs are an array or another iterable, not ${String(inputs)}`)
+    throw cannot(action, `the inputs are an array or another iterable, not ${String(inputs)}`)
   if (options.id !== undefined && typeof options.id !== 'function')
-    throw invalid(`Cannot ${action}: "id" is a function that gives each input its own`)
+    throw cannot(action, '"id" is a function that gives each input its own')
   if (typeof (options.ordered ?? false) !== 'boolean')
-    throw invalid(`Cannot ${action}: "ordered" is true or false, not ${JSON.stringify(options.ordered)}`)
+    throw cannot(action, `"ordered" is true or false, not ${JSON.stringify(options.ordered)}`)
   if (!((options.concurrency ?? 1) >= 1))
-    throw invalid(`Cannot ${action}: "concurrency" is at least 1, not ${options.concurrency}`)
+    throw cannot(action, `"concurrency" is at least 1, not ${options.concurrency}`)
   const signals = signalsOf(action, undefined, options)
   const jobs = new MapJobs(farm, verb, options)
   const unlisten = listenTo([...signals, stop], (reason) => jobs.end(reason))
@@ -82,8 +82,8 @@ async function* run(
     void jobs.take(inputs)
     for (let result = await jobs.next(); result !== undefined; result = await jobs.next()) yield result
     if (options.signal?.aborted) {
-      const message = `Cannot ${action}: the caller aborted it`
-      throw new ZmqnetError({ code: 'ABORTED', outcome: 'unknown', message, cause: options.signal.reason })
+      const cause = options.signal.reason
+      throw cannot(action, 'the caller aborted it', { code: 'ABORTED', outcome: 'unknown', cause })
     }
   } finally {
     stopLooking()
@@ -226,7 +226,7 @@ class MapJobs {
       const own = { key: typeof key === 'function' ? key(input) : key, id: id?.(input) } as CallOptions
       return this.#farm.call(this.#verb, input, merged(this.#call, own), this.#inner)
     } catch (cause) {
-      return Promise.reject(invalid(`Cannot get the key or id of an input: ${cause}`, cause))
+      return Promise.reject(cannot('get the key or id of an input', `${cause}`, { cause }))
     }
   }
 

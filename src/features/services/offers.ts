@@ -5,6 +5,7 @@
 
 import type { Handler } from '../../node/api/messages.ts'
 import {
+  cannot,
   checkOptions,
   checkSchema,
   count,
@@ -79,7 +80,7 @@ export class Offers {
     checkOptions(`handle "${verb}"`, options)
     OPTIONS.checkKeys(options)
     const { body: schema, concurrency } = options
-    if (typeof handler !== 'function') throw invalid(`Cannot handle "${verb}": the handler is not a function`)
+    if (typeof handler !== 'function') throw cannot(`handle "${verb}"`, 'the handler is not a function')
     let wrapped: Handler = (body, context) => {
       this.#host.work.handled += 1
       const middleware = this.#middleware

@@ -9,6 +9,7 @@ import type { ZmqnetError } from '../../errors.ts'
 import type { PeerView } from '../../node/api/views.ts'
 import {
   Backoff,
+  cannot,
   checkOptions,
   count,
   detached,
@@ -72,7 +73,7 @@ class OwnTask {
     checkOptions(`run "${name}"`, options)
     OPTIONS.checkKeys(options)
     const { copies = 1, where = {} } = options
-    if (typeof run !== 'function') throw invalid(`Cannot run "${name}": the task is not a function`)
+    if (typeof run !== 'function') throw cannot(`run "${name}"`, 'the task is not a function')
     checkWhere(`run "${name}"`, where)
     if (count('copies', copies) === 0) throw invalid('"copies" is at least 1, not 0')
     checkExclusive(name, options)
@@ -106,7 +107,7 @@ export class Tasks {
   }
 
   run(name: string, run: ExclusiveTask, options: RunOptions = {}): () => void {
-    if (this.#tasks.has(name)) throw invalid(`Cannot run "${name}": this node has a task of this name`)
+    if (this.#tasks.has(name)) throw cannot(`run "${name}"`, 'this node has a task of this name')
     const task = new OwnTask(name, run, options)
     if (this.#host.isClosing) return () => {}
     this.#tasks.set(name, task)

@@ -4,13 +4,14 @@
  * called, so it asks for its frames again and again.
  */
 
-import { ZmqnetError } from '../../errors.ts'
+import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import {
   answer,
   bodyAs,
   CLIENT_HEADER,
   type ClientSession,
+  cannot,
   checkAllowed,
   decodeBody,
   FRAMES_VERB,
@@ -103,8 +104,8 @@ export class Relay {
         const { reason } = broken.signal
         if (typeof reason !== 'string') throw cause
         const { peer } = cause as ZmqnetError
-        const message = `Cannot stream "${verb}" on "${peer}": ${reason}`
-        throw new ZmqnetError({ code: 'PEER_DOWN', outcome: 'unknown', message, ...(peer && { peer }) })
+        const details = { code: 'PEER_DOWN', outcome: 'unknown', ...(peer && { peer }) } as const
+        throw cannot(`stream "${verb}" on "${peer}"`, reason, details)
       } finally {
         mailbox.streams.delete(stream.id)
         if (mailbox.streams.size === 0) mailbox.poll.wake()

@@ -9,11 +9,11 @@
 import { EventEmitter } from 'node:events'
 import { Awareness } from 'y-protocols/awareness'
 import * as Y from 'yjs'
-import { type ErrorCode, ZmqnetError } from '../../errors.ts'
+import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
 import type { Node } from '../../node/api/node.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import { type Host, hostOf, textOfThrown } from '../../node/host.ts'
+import { cannot, type Host, hostOf, textOfThrown } from '../../node/host.ts'
 import { hasArrived } from './arrival.ts'
 import { type Documents, documentsOf } from './documents.ts'
 import { Kinds } from './kinds.ts'
@@ -24,6 +24,9 @@ const TICK_MS = 1000
 const DEFAULT_CONFIRM_MS = 10_000
 /** The newest changes are kept for members that lack only these. */
 const MAX_LOG_BYTES = 1024 * 1024
+/** The errors of `confirmed`. The others may have the changes nevertheless. */
+const CLOSED = { code: 'CLOSED', outcome: 'unknown', safeToRetry: true } as const
+const TIMEOUT = { ...CLOSED, code: 'TIMEOUT' } as const
 
 /** The events of a provider. */
 export interface ProviderEvents {
@@ -83,11 +86,11 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
   constructor(node: Node, name: string, doc: Y.Doc, options: { readonly awareness?: Awareness } = {}) {
     super()
     const documents = documentsOf(node)
-    const refuse = (why: string): never =>
-      fail('INVALID_ARGUMENT', `Cannot share the document "${name}": ${why}`)
-    if (typeof name !== 'string' || name === '') refuse('its name is a text that is not empty')
-    if (documents.has(name)) refuse('this node already shares a document of this name')
-    if (!(doc instanceof Y.Doc)) refuse('it is not a Y.Doc of the copy of Yjs that zmqnet/yjs uses')
+    const action = `share the document "${name}"`
+    if (typeof name !== 'string' || name === '') throw cannot(action, 'its name is a text that is not empty')
+    if (documents.has(name)) throw cannot(action, 'this node already shares a document of this name')
+    if (!(doc instanceof Y.Doc))
+      throw cannot(action, 'it is not a Y.Doc of the copy of Yjs that zmqnet/yjs uses')
     this.#node = node
     this.#host = hostOf(node)
     this.#documents = documents
@@ -141,9 +144,9 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
    */
   async confirmed(until: 'all' | 'majority' | number = 'all', timeout = DEFAULT_CONFIRM_MS): Promise<void> {
     const count = this.#count
-    const what = `Cannot confirm the changes of the document "${this.#name}"`
+    const action = `confirm the changes of the document "${this.#name}"`
     if (until !== 'all' && until !== 'majority' && !(Number.isInteger(until) && until >= 0))
-      fail('INVALID_ARGUMENT', `${what}: "until" is all, majority or a number, not ${String(until)}`)
+      throw cannot(action, `"until" is all, majority or a number, not ${String(until)}`)
     let isLate = false
     const stop = this.#host.every(timeout, () => {
       isLate = true
@@ -151,7 +154,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
     })
     try {
       for (;;) {
-        if (this.#end === undefined) fail('CLOSED', `${what}: the provider has ended`)
+        if (this.#end === undefined) throw cannot(action, 'the provider has ended', CLOSED)
         const members = this.#members()
         const all = members.length
         const lacking = this.#lacking(count, members)
@@ -159,7 +162,7 @@ export class ZmqnetProvider extends EventEmitter<ProviderEvents> {
         const wanted = until === 'all' ? all : until === 'majority' ? Math.floor((all + 1) / 2) : until
         if (having >= wanted) return
         const who = lacking.map(({ peer, text }) => `; ${peer} ${text}`).join('')
-        if (isLate) fail('TIMEOUT', `${what}: ${having} others have them, not ${wanted}${who}`)
+        if (isLate) throw cannot(action, `${having} others have them, not ${wanted}${who}`, TIMEOUT)
         await new Promise<void>((resolve) => this.#waits.push(resolve))
       }
     } finally {
@@ -437,9 +440,4 @@ function checkUpdate(update: Uint8Array): void {
   } catch (cause) {
     throw new Error('These bytes are not an update of Yjs', { cause })
   }
-}
-
-function fail(code: ErrorCode, message: string): never {
-  const isWrong = code === 'INVALID_ARGUMENT'
-  throw new ZmqnetError({ code, outcome: isWrong ? 'not-sent' : 'unknown', safeToRetry: !isWrong, message })
 }

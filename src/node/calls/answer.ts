@@ -4,6 +4,7 @@
  */
 
 import type { MessageShape } from '../../base/shapes.ts'
+import { cannot } from '../../base/wording.ts'
 import { RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { Refusal } from '../errors/refusal.ts'
@@ -32,8 +33,8 @@ export function checkAllowed(node: string, verb: string, context: InnerContext):
   const isReserved = verb.startsWith(RESERVED_PREFIX)
   if (!isReserved && context.allows(verb)) return
   const help = isReserved ? '' : `; to permit it, invite it again with "${verb}" in --allow`
-  const message = `Cannot call "${verb}": "${node}" does not allow it to "${context.from}"${help}`
-  throw new ZmqnetError({ code: 'NOT_ALLOWED', outcome: 'rejected', message })
+  const reason = `"${node}" does not allow it to "${context.from}"${help}`
+  throw cannot(`call "${verb}"`, reason, { code: 'NOT_ALLOWED', outcome: 'rejected' })
 }
 
 /** Reads the answer at the client. */

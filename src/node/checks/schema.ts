@@ -4,7 +4,7 @@
  */
 
 import { isInstance } from '../../base/realm.ts'
-import { invalid } from './options.ts'
+import { cannot } from '../../base/wording.ts'
 
 /** A schema of zod, valibot, arktype and others (https://standardschema.dev). It has to be synchronous. */
 export interface StandardSchema<Value = unknown> {
@@ -27,7 +27,7 @@ export interface SchemaResult {
 /** Throws INVALID_ARGUMENT when it is no schema. */
 export function checkSchema(action: string, schema: StandardSchema): void {
   if (typeof schema?.['~standard']?.validate === 'function') return
-  throw invalid(`Cannot ${action}: the schema does not follow Standard Schema, as those of zod do`)
+  throw cannot(action, 'the schema does not follow Standard Schema, as those of zod do')
 }
 
 /** The value that the schema gives, or why it refuses the value: "address.city: expected a string". */

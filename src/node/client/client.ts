@@ -16,7 +16,7 @@ import type { Peer } from '../../core/peers/peer.ts'
 import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { Refuse } from '../../core/wire/messages.ts'
 import { isName } from '../../core/wire/names.ts'
-import { type ErrorDetails, ZmqnetError } from '../../errors.ts'
+import type { ErrorDetails, ZmqnetError } from '../../errors.ts'
 import type {
   BodyValue,
   BroadcastResult,
@@ -229,9 +229,9 @@ class MeshClient implements RunningClient {
     return new Promise((resolve) => {
       const task = new Task(() => {
         const problem = this.#problem
-        const message = `Cannot connect to "${this.node}" within ${timeoutMs} ms: ${problem}`
+        const action = `connect to "${this.node}" within ${timeoutMs} ms`
         const code = this.#refusal === undefined ? 'NOT_SENT' : 'REFUSED'
-        const makeError = (): ZmqnetError => new ZmqnetError({ code, peer: this.node, message, problem })
+        const makeError = (): ZmqnetError => cannot(action, problem, { code, peer: this.node, problem })
         resolve(this.close({ drain: 0 }).then(() => rejection(makeError)))
       })
       this.#onContact = () => {

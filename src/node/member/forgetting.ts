@@ -3,6 +3,7 @@
  */
 
 import { foldName } from '../../base/text.ts'
+import { cannot } from '../../base/wording.ts'
 import { FORGET_VERB } from '../../core/wire/built-in-verbs.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { invalid } from '../checks/options.ts'
@@ -12,7 +13,7 @@ import type { NodeParts } from './parts.ts'
 export async function forget({ driver, operations }: NodeParts, given: string): Promise<void> {
   const name = foldName(given)
   const own = forgetHere(driver, name)
-  if (typeof own === 'string') throw invalid(`Cannot forget a member: ${own}`)
+  if (typeof own === 'string') throw cannot('forget a member', own)
   const { acked, missing } = await operations.broadcast(FORGET_VERB, name)
   const refused = acked.find(({ reply }) => typeof reply === 'string')
   if (refused !== undefined) throw invalid(`${refused.peer} cannot forget a member: ${refused.reply}`)
@@ -22,7 +23,7 @@ export async function forget({ driver, operations }: NodeParts, given: string): 
     throw new ZmqnetError({ code: 'TIMEOUT', safeToRetry: true, message })
   }
   if (!own && acked.every(({ reply }) => reply === false))
-    throw invalid(`Cannot forget "${name}": no member has this name`)
+    throw cannot(`forget "${name}"`, 'no member has this name')
 }
 
 /** Returns whether the member was known, or why it stays. */

@@ -5,6 +5,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { Task } from '../../base/deadlines.ts'
+import { cannot } from '../../base/wording.ts'
 import type { AbortReason, Call, CallOutcome } from '../../core/rpc/responder.ts'
 import { decodeBody, encodeBody } from '../../core/wire/body.ts'
 import { RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
@@ -13,7 +14,7 @@ import type { Body } from '../../core/wire/messages.ts'
 import type { BodyValue, Handler } from '../api/messages.ts'
 import { detached } from '../async/detached.ts'
 import { destroy, isStreamed, STREAMS } from '../calls/streaming.ts'
-import { checkVerb, invalid } from '../checks/options.ts'
+import { checkVerb } from '../checks/options.ts'
 import { Refusal } from '../errors/refusal.ts'
 import { packError } from '../errors/remote-error.ts'
 import { Context, type HandlersSettings } from './context.ts'
@@ -63,9 +64,9 @@ export class Handlers {
   set(verb: string, handler: Handler): void {
     checkVerb(`handle ${JSON.stringify(verb)}`, verb)
     if (verb.startsWith(RESERVED_PREFIX)) {
-      throw invalid(`Cannot handle "${verb}": verbs that begin with "${RESERVED_PREFIX}" are reserved`)
+      throw cannot(`handle "${verb}"`, `verbs that begin with "${RESERVED_PREFIX}" are reserved`)
     }
-    if (typeof handler !== 'function') throw invalid(`Cannot handle "${verb}": the handler is not a function`)
+    if (typeof handler !== 'function') throw cannot(`handle "${verb}"`, 'the handler is not a function')
     this.#handlers.set(verb, handler)
   }
 

@@ -3,6 +3,7 @@
  */
 
 import { Task } from '../../base/deadlines.ts'
+import { cannot } from '../../base/wording.ts'
 import type { LoadedPeer } from '../../config/api.ts'
 import { loadPeers } from '../../config/config.ts'
 import { followPeersFile } from '../../config/peers-watch.ts'
@@ -10,7 +11,6 @@ import type { NodeSettings } from '../../config/settings.ts'
 import type { CoreEvent } from '../../core/core.ts'
 import { DEFAULT_FORGET_MS, type Listed } from '../../core/membership/membership.ts'
 import { MESSAGE_VERB } from '../../core/wire/built-in-verbs.ts'
-import { ZmqnetError } from '../../errors.ts'
 import type { LanConnection } from '../../lan/sockets.ts'
 import type { EventOf, ListenedKind, NodeEvent } from '../api/events.ts'
 import type {
@@ -27,7 +27,7 @@ import type { CloseOptions, Node } from '../api/node.ts'
 import type { NodeStatus, PeerView } from '../api/views.ts'
 import { closedError, Operations, reportProgress } from '../calls/operations.ts'
 import { escapedKey, withUsersKeys } from '../checks/card-keys.ts'
-import { drainOf, invalid, milliseconds, NO_OPTIONS } from '../checks/options.ts'
+import { drainOf, milliseconds, NO_OPTIONS } from '../checks/options.ts'
 import { ClientSessions } from '../client-sessions/client-sessions.ts'
 import { Closing } from '../closing.ts'
 import { HOST, type Host } from '../host.ts'
@@ -211,8 +211,8 @@ class MeshNode implements RunningNode {
     if (this.#closing.hasBegun) throw closedError('read the peers again', this.name)
     const { peersPath } = this.#settings
     if (peersPath === undefined) {
-      const message = `Cannot read the peers of "${this.name}" again: its list is not from a file`
-      throw new ZmqnetError({ code: 'CONFIG', safeToRetry: false, message })
+      const details = { code: 'CONFIG', safeToRetry: false } as const
+      throw cannot(`read the peers of "${this.name}" again`, 'its list is not from a file', details)
     }
     this.applyPeers(loadPeers(peersPath).peers)
   }
@@ -275,7 +275,7 @@ class MeshNode implements RunningNode {
   }
 
   every(ms: number, run: () => unknown): () => void {
-    if (typeof run !== 'function') throw invalid(`Cannot repeat a task: it is ${typeof run}, not a function`)
+    if (typeof run !== 'function') throw cannot('repeat a task', `it is ${typeof run}, not a function`)
     return this.#host.every(ms, () => this.#closing.hasBegun || run())
   }
 

@@ -5,8 +5,9 @@
 import { addressOf, isLocal } from '../../base/endpoint.ts'
 import { splitKey } from '../../base/keys.ts'
 import { misspelt } from '../../base/spelling.ts'
+import { cannot } from '../../base/wording.ts'
 import type { NodeSettings } from '../../config/settings.ts'
-import { ZmqnetError } from '../../errors.ts'
+import type { ZmqnetError } from '../../errors.ts'
 import type { LanConnection } from '../../lan/sockets.ts'
 import { watchAddresses } from '../runtime/address-watch.ts'
 import type { OwnCard } from './own-card.ts'
@@ -95,10 +96,9 @@ function listenError(name: string, bind: string, cause: unknown): ZmqnetError {
   if (code === 'EADDRNOTAVAIL')
     why =
       'this machine does not have this address; listen on another one, such as bind: "*:7001" (serve --bind)'
-  return new ZmqnetError({
+  return cannot(`start "${name}" on ${addressOf(bind)}`, why, {
     code: isTaken ? 'ADDRESS_IN_USE' : 'CONFIG',
     safeToRetry: isTaken,
-    message: `Cannot start "${name}" on ${addressOf(bind)}: ${why}`,
     cause,
   })
 }
