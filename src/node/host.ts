@@ -90,6 +90,7 @@ export { Refusal } from './errors/refusal.ts'
 export { rejection } from './errors/rejection.ts'
 export { interrupted, wasInterrupted } from './errors/remote-error.ts'
 export { FIGURES_VERB, Figures, LastError, OTHER_VERBS, type VerbCounts } from './report/stats.ts'
+export { textsIn } from './report/views.ts'
 
 /** The options of a node that concern its features. */
 export interface FeatureOptions {

@@ -4,7 +4,7 @@
  */
 
 import { ZmqnetError } from '../../errors.ts'
-import { checkVerb, closedError, type Host, SERVICES_VERB } from '../../node/host.ts'
+import { checkVerb, closedError, type Host, SERVICES_VERB, textsIn } from '../../node/host.ts'
 import type { ServiceView } from './api.ts'
 import { isAble, type Members } from './members.ts'
 
@@ -112,9 +112,4 @@ export class Directory {
       }
     }
   }
-}
-
-/** The texts in a value on a card. It comes from another process, so anything may be there. */
-function textsIn(value: unknown): readonly string[] {
-  return Array.isArray(value) ? value.filter((each) => typeof each === 'string') : []
 }

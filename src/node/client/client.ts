@@ -27,7 +27,7 @@ import type {
 } from '../api/messages.ts'
 import type { Client, CloseOptions, MessageResult } from '../api/node.ts'
 import type { NodeStatus } from '../api/views.ts'
-import type { PinnedRequest } from '../calls/client-request.ts'
+import type { Direct, PinnedRequest } from '../calls/client-request.ts'
 import type { AttemptOptions } from '../calls/inner-options.ts'
 import { Operations, reportProgress } from '../calls/operations.ts'
 import { CALL_OPTIONS, drainOf, NO_OPTIONS, SEND_OPTIONS } from '../checks/options.ts'
@@ -263,15 +263,7 @@ class MeshClient implements RunningClient {
   #callNode(verb: string, body?: BodyValue, options: CallOptions = NO_OPTIONS): Promise<BodyValue> {
     if (this.#roaming === undefined && !this.#closing.hasBegun)
       return this.#callOnce(verb, body, this.#operations.identified(options), NO_OPTIONS)
-    const action = `call "${verb}" on "${this.node}"`
-    return this.#forwarder.ask({
-      kind: 'repeated',
-      verb,
-      body,
-      options,
-      action,
-      direct: { kind: 'call', verb },
-    })
+    return this.#askNode({ kind: 'call', verb }, body, options)
   }
 
   send(verb: string, body?: BodyValue, options: SendOptions = NO_OPTIONS): Promise<Receipt> {
@@ -279,15 +271,14 @@ class MeshClient implements RunningClient {
     SEND_OPTIONS.checkKeys(options)
     if (isName(name) && !this.#closing.hasBegun)
       return this.#operations.attemptSend(name, verb, body, options, NO_OPTIONS)
-    const action = `send "${verb}" to "${this.node}"`
-    return this.#forwarder.ask({
-      kind: 'repeated',
-      verb,
-      body,
-      options,
-      action,
-      direct: { kind: 'send', verb },
-    })
+    return this.#askNode({ kind: 'send', verb }, body, options)
+  }
+
+  /** Goes to a handler of whichever node the client has, and follows a move. */
+  #askNode(direct: Direct, body: BodyValue, options: CallOptions): Promise<BodyValue> {
+    const { kind, verb } = direct
+    const action = `${kind} "${verb}" ${kind === 'call' ? 'on' : 'to'} "${this.node}"`
+    return this.#forwarder.ask({ kind: 'repeated', verb, body, options, action, direct })
   }
 
   async message(body: BodyValue, options?: CallOptions): Promise<MessageResult> {

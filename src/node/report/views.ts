@@ -29,7 +29,7 @@ export function peerView(core: Core, now: number, name: string): PeerView | unde
     name,
     address: addresses[0] ?? '',
     addresses,
-    handles: verbsOf(card?.announced),
+    handles: textsIn(card?.announced?.[HANDLES]),
     announced: card?.announced ?? {},
     labels: card?.labels ?? {},
     version: card?.version,
@@ -94,8 +94,7 @@ function describeOutages(peers: readonly PeerView[]): string {
   return each.join('; ')
 }
 
-/** The verbs on a card. It comes from another process, so anything may be there. */
-function verbsOf(announced: Readonly<Record<string, unknown>> = {}): readonly string[] {
-  const verbs = announced[HANDLES]
-  return Array.isArray(verbs) ? verbs.filter((verb) => typeof verb === 'string') : []
+/** The texts in a value on a card. It comes from another process, so anything may be there. */
+export function textsIn(value: unknown): readonly string[] {
+  return Array.isArray(value) ? value.filter((each) => typeof each === 'string') : []
 }
