@@ -84,11 +84,6 @@ export class Roaming {
     if (isSpreading) await this.#parts.driver.pause(SPREAD_MS, this.#settled.signal)
   }
 
-  /** Whether the client knows a member to which it could move. */
-  get hasChoice(): boolean {
-    return this.#members.all.some(({ name }) => name !== this.current.link.name)
-  }
-
   /** The name of the node behind a peer. The peer at the seeds is called by their addresses. */
   nameOf(peer: string): string {
     return peer === this.#seedLink.peer ? this.#seedLink.name : peer
@@ -176,7 +171,8 @@ export class Roaming {
   #choose(others: number): void {
     const { driver, random } = this.#parts
     this.#mustChoose = false
-    if (this.hasChoice && random.below(others + 1) > 0) this.#spreadsUntil = driver.now + SPREAD_MS
+    const hasChoice = this.#members.all.some(({ name }) => name !== this.current.link.name)
+    if (hasChoice && random.below(others + 1) > 0) this.#spreadsUntil = driver.now + SPREAD_MS
     else this.#settle()
   }
 

@@ -362,7 +362,7 @@ export class Driver implements TransportListener {
    * Sends GOODBYE, waits until `dueAt` for pending work and until `lastAt` for the last replies to arrive,
    * and closes. Returns how many handlers were still running.
    */
-  async shutDown(dueAt: number, lastAt = dueAt): Promise<number> {
+  async shutDown(dueAt: number, lastAt: number): Promise<number> {
     this.core.drain()
     this.afterCommand()
     await this.#whenIdle(dueAt)
