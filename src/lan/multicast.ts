@@ -7,7 +7,7 @@
  */
 
 import { createSocket, type Socket } from 'node:dgram'
-import { isError } from '../base/realm.ts'
+import { textOfThrown } from '../base/wording.ts'
 import { type LanPacket, readLanPacket } from './packet.ts'
 import { type Way, waysFrom } from './ways.ts'
 
@@ -104,7 +104,7 @@ export class Multicast {
   }
 
   #report(key: string, subject: string, error: unknown): void {
-    const text = `${subject}: ${isError(error) ? error.message : String(error)}`
+    const text = `${subject}: ${textOfThrown(error)}`
     if (this.#problems.get(key) === text) return
     this.#problems.set(key, text)
     this.#listener.failed?.()

@@ -9,7 +9,7 @@
 import { writeFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import type { Random } from '../base/random.ts'
-import { isError } from '../base/realm.ts'
+import { textOfThrown } from '../base/wording.ts'
 import { refuse, type SimOptions, wholeFaults } from './options.ts'
 import { randomFor } from './seeds.ts'
 import { type Simulation, simulate } from './simulate.ts'
@@ -121,7 +121,7 @@ function describeFailure(
   simulation: Simulation | undefined,
   { command = ownCommand(), traceLines = 20 }: SeedOptions,
 ): string {
-  const what = isError(error) ? error.message : String(error)
+  const what = textOfThrown(error)
   const lines = [`Seed ${seed} failed: ${what}`, `Replay it: ZMQNET_SEED=${seed} ${command}`]
   if (simulation !== undefined && traceLines > 0) {
     const end = simulation.trace.slice(-traceLines)

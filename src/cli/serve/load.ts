@@ -5,7 +5,7 @@
 
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { isError } from '../../base/realm.ts'
+import { textOfThrown } from '../../base/wording.ts'
 import type { Node } from '../../index.ts'
 import { AppError, UsageError } from '../shared/faults.ts'
 
@@ -21,8 +21,7 @@ let appPath: string | undefined
  */
 export function blameApp(cause: unknown): unknown {
   if (appPath === undefined) return cause
-  const text = isError(cause) ? cause.message : String(cause)
-  return new AppError(`Your module "${appPath}" failed: ${text}`, { cause })
+  return new AppError(`Your module "${appPath}" failed: ${textOfThrown(cause)}`, { cause })
 }
 
 /** Throws a UsageError when there is no such module, or it exports no function. */

@@ -6,7 +6,7 @@
 
 import { isError } from '../../base/realm.ts'
 import { printable, printableLines, printableStack } from '../../base/text.ts'
-import { builtInCallOf, wordingOf } from '../../base/wording.ts'
+import { builtInCallOf, textOfThrown, wordingOf } from '../../base/wording.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { EXIT, exitCodeOf, exitCodeOfInterrupt } from './exit-code.ts'
 import type { Io } from './io.ts'
@@ -149,5 +149,5 @@ export function codeAndMessageOf(
     const message = code === 'CONFIG' || asksFor('--json', io) ? text : printable(text)
     return { code, message: problem === 'no handshake' ? `${message}; ${handshakeHint(io)}` : message }
   }
-  return { code: 'UNEXPECTED', message: isError(error) ? error.message : String(error) }
+  return { code: 'UNEXPECTED', message: textOfThrown(error) }
 }

@@ -45,8 +45,7 @@ export function callForClients(host: Host, calls: Calls): void {
       const meeting = host.untilMet(options.to)
       if (meeting !== undefined) await meeting
       const headers: MessageHeaders = merged(context.headers, { [CLIENT_HEADER]: context.from })
-      const { signal } = context
-      const made = merged(options, { headers, deadline: timeForClient(context), signal })
+      const made = merged(options, { headers, deadline: timeForClient(context), signal: context.signal })
       return host.call(verb, body, made, { waitsForSlot: headers[MAP_HEADER] !== undefined })
     })
     if (context.headers[MAP_HEADER] === undefined || 'error' in answered) return answered

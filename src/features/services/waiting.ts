@@ -43,8 +43,6 @@ export class Waiting {
   /** The job waits until it is removed, or fails by its deadline or its signal. */
   add(job: Job): void {
     const { host, total } = this.#parts
-    const { signal } = job.options
-    const { handlerSignal } = job.inner
     if (total.jobs >= MAX_JOBS || total.bytes >= MAX_BYTES) {
       job.refuse(
         'QUEUE_FULL',
@@ -63,11 +61,8 @@ export class Waiting {
     job.aloneSince = candidates.length > 0 ? undefined : (job.aloneSince ?? now)
     const dueAt = Math.min(job.deadlineAt, (job.aloneSince ?? job.deadlineAt) + job.waitMs)
     job.stopWaiting = host.after(dueAt - now, () => this.#due(job))
-    if (signal !== undefined || handlerSignal !== undefined)
-      this.#listen(
-        job,
-        [signal, handlerSignal].filter((each) => each !== undefined),
-      )
+    const signals = [job.options.signal, job.inner.handlerSignal].filter((each) => each !== undefined)
+    if (signals.length > 0) this.#listen(job, signals)
   }
 
   remove(job: Job): void {

@@ -10,10 +10,10 @@ export type OnAbort = (reason: unknown) => void
 const waiting = new WeakMap<AbortSignal, Set<OnAbort>>()
 
 /** Calls `onAbort` when one of the signals aborts. Returns a function that ends this. */
-export function listenTo(signals: readonly AbortSignal[], onAbort: OnAbort): () => void {
-  for (const signal of signals) add(signal, onAbort)
+export function listenTo(signals: readonly (AbortSignal | undefined)[], onAbort: OnAbort): () => void {
+  for (const signal of signals) if (signal !== undefined) add(signal, onAbort)
   return () => {
-    for (const signal of signals) remove(signal, onAbort)
+    for (const signal of signals) if (signal !== undefined) remove(signal, onAbort)
   }
 }
 

@@ -28,8 +28,7 @@ export const REAL_TIME = {
  * their node, so code that must get on after `close()` needs a signal.
  */
 export function pause(timers: Timers, ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
-  const given = signals.filter((signal) => signal !== undefined)
-  if (given.some(({ aborted }) => aborted)) return Promise.resolve()
+  if (signals.some((signal) => signal?.aborted)) return Promise.resolve()
   return new Promise((resolve) => {
     const end = (): void => {
       cancel()
@@ -37,7 +36,7 @@ export function pause(timers: Timers, ms: number, ...signals: (AbortSignal | und
       resolve()
     }
     const cancel = timers.after(ms, end)
-    const unlisten = listenTo(given, end)
+    const unlisten = listenTo(signals, end)
   })
 }
 

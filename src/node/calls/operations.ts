@@ -58,13 +58,11 @@ import type { Streaming } from './streaming.ts'
 
 const NO_SIGNALS: readonly AbortSignal[] = []
 
-/** A call with the inner options. It resolves with the reply. */
-export type Router = (
-  verb: string,
-  body: BodyValue,
-  options: CallOptions & Partial<Recipient>,
-  inner: InnerOptions,
-) => Promise<BodyValue>
+/** The options of a call, which may name its peer. */
+export type CallTo = CallOptions & Partial<Recipient>
+
+/** Takes over a call after its entry, and resolves with the reply. */
+export type Router = (...call: Required<Parameters<Operations['call']>>) => Promise<BodyValue>
 
 /** What an observer learns about an operation. */
 export interface Observed {
@@ -149,7 +147,7 @@ export class Operations {
   call(
     verb: string,
     body: BodyValue,
-    options: CallOptions & Partial<Recipient> = NO_OPTIONS,
+    options: CallTo = NO_OPTIONS,
     inner: InnerOptions = NO_OPTIONS,
   ): Promise<BodyValue> {
     if (options?.input !== undefined && this.streaming !== undefined)
@@ -162,12 +160,7 @@ export class Operations {
     )
   }
 
-  #route(
-    verb: string,
-    body: BodyValue,
-    given: CallOptions & Partial<Recipient>,
-    inner: InnerOptions,
-  ): Promise<BodyValue> {
+  #route(verb: string, body: BodyValue, given: CallTo, inner: InnerOptions): Promise<BodyValue> {
     const options = this.identified(given)
     const peer = options?.to
     const needsSlot = peer === undefined || inner.waitsForSlot === true || inner.stream !== undefined

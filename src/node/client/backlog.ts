@@ -5,8 +5,8 @@
 
 import { Fifo } from '../../base/fifo.ts'
 import type { Peer } from '../../core/peers/peer.ts'
-import { pause, type Timers } from '../async/waiting.ts'
 import type { Operations } from '../calls/operations.ts'
+import type { Driver } from '../runtime/driver.ts'
 
 /** The rest is for what the sizes here leave out, such as headers. */
 const SHARE = 0.75
@@ -19,7 +19,7 @@ export interface Waiting {
 }
 
 export interface BacklogParts {
-  readonly driver: Timers
+  readonly driver: Driver
   readonly operations: Operations
   peer(): Peer
 }
@@ -62,7 +62,7 @@ export class Backlog {
     const { driver, operations, peer } = this.#parts
     this.#isLooking = true
     while (this.#waiting.size > 0) {
-      await pause(driver, LOOK_MS)
+      await driver.pause(LOOK_MS)
       await operations.confirmArrival(peer().name)
       this.admit()
     }

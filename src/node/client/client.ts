@@ -4,7 +4,6 @@
  * its node goes away (roaming.ts).
  */
 
-import { Task } from '../../base/deadlines.ts'
 import { addressOf, describeEndpoints, isLocal } from '../../base/endpoint.ts'
 import { type Incarnation, newIncarnation } from '../../base/ids.ts'
 import { splitKey } from '../../base/keys.ts'
@@ -17,22 +16,14 @@ import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../../core/wire/built-in-ver
 import type { Refuse } from '../../core/wire/messages.ts'
 import { isName } from '../../core/wire/names.ts'
 import type { ErrorDetails, ZmqnetError } from '../../errors.ts'
-import type {
-  BodyValue,
-  BroadcastResult,
-  CallOptions,
-  Receipt,
-  Recipient,
-  SendOptions,
-} from '../api/messages.ts'
+import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } from '../api/messages.ts'
 import type { Client, CloseOptions, MessageResult } from '../api/node.ts'
 import type { NodeStatus } from '../api/views.ts'
 import type { Direct, PinnedRequest } from '../calls/client-request.ts'
 import type { AttemptOptions } from '../calls/inner-options.ts'
-import { Operations, reportProgress } from '../calls/operations.ts'
+import { type CallTo, Operations, reportProgress } from '../calls/operations.ts'
 import { CALL_OPTIONS, drainOf, NO_OPTIONS, SEND_OPTIONS } from '../checks/options.ts'
 import { Closing } from '../closing.ts'
-import { rejection } from '../errors/rejection.ts'
 import type { ClientHost } from '../host.ts'
 import { Reporter } from '../report/reporter.ts'
 import { watchAddresses } from '../runtime/address-watch.ts'
@@ -84,9 +75,9 @@ class MeshClient implements RunningClient {
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
   #refused = new AbortController()
-  readonly #refusing = new Task(() => this.#refused.abort())
-  #isRefusing = false
-  #onContact: (() => void) | undefined
+  /** Set while the address refuses connections. It cancels the abort. */
+  #refusing: (() => void) | undefined
+  readonly #contacted = new AbortController()
   #closed: Promise<void> | undefined
 
   constructor(settings: ClientSettings, world: World) {
@@ -211,9 +202,7 @@ class MeshClient implements RunningClient {
   #allFailed(reason: string): void {
     if (this.#link.problem?.text !== reason) return
     if (reason !== 'refused') this.#endRefusing()
-    if (reason !== 'refused' || this.#isRefusing) return
-    this.#isRefusing = true
-    this.#driver.schedule(this.#refusing, this.#driver.now + REFUSED_MS)
+    else this.#refusing ??= this.#driver.after(REFUSED_MS, () => this.#refused.abort())
   }
 
   get node(): string {
@@ -225,32 +214,21 @@ class MeshClient implements RunningClient {
   }
 
   /** Resolves when the node is connected for the first time. */
-  contact(timeoutMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const task = new Task(() => {
-        const problem = this.#problem
-        const action = `connect to "${this.node}" within ${timeoutMs} ms`
-        const code = this.#refusal === undefined ? 'NOT_SENT' : 'REFUSED'
-        const makeError = (): ZmqnetError => cannot(action, problem, { code, peer: this.node, problem })
-        resolve(this.close({ drain: 0 }).then(() => rejection(makeError)))
-      })
-      this.#onContact = () => {
-        this.#driver.schedule(task, Number.POSITIVE_INFINITY)
-        resolve()
-      }
-      this.#driver.schedule(task, this.#driver.now + timeoutMs)
-    })
+  async contact(timeoutMs: number): Promise<void> {
+    await this.#driver.pause(timeoutMs, this.#contacted.signal)
+    if (this.#contacted.signal.aborted) return
+    const { node } = this
+    const problem = this.#problem
+    const code = this.#refusal === undefined ? 'NOT_SENT' : 'REFUSED'
+    await this.close({ drain: 0 })
+    throw cannot(`connect to "${node}" within ${timeoutMs} ms`, problem, { code, peer: node, problem })
   }
 
   spread(): Promise<void> | undefined {
     return this.#roaming?.spread()
   }
 
-  call(
-    verb: string,
-    body?: BodyValue,
-    options: CallOptions & Partial<Recipient> = NO_OPTIONS,
-  ): Promise<BodyValue> {
+  call(verb: string, body?: BodyValue, options: CallTo = NO_OPTIONS): Promise<BodyValue> {
     return this.#operations.observed({ kind: 'call', verb, to: options?.to }, options, (all) => {
       const { router, streaming } = this.#operations
       if (all?.input !== undefined && streaming !== undefined) return streaming.upload(verb, body, all)
@@ -362,12 +340,12 @@ class MeshClient implements RunningClient {
     if (this.#revoked.signal.aborted) return
     this.#refusal = undefined
     this.#endRefusing()
-    this.#onContact?.()
+    this.#contacted.abort(null)
   }
 
   #endRefusing(): void {
-    this.#isRefusing = false
-    this.#driver.schedule(this.#refusing, Number.POSITIVE_INFINITY)
+    this.#refusing?.()
+    this.#refusing = undefined
     if (this.#refused.signal.aborted) this.#refused = new AbortController()
   }
 
@@ -399,7 +377,7 @@ class MeshClient implements RunningClient {
 
   /** Why the node is not reached. It begins with the reason. */
   get #problem(): string {
-    return this.#refusal ?? (this.#isRefusing ? 'refused' : (this.#link.problem?.text ?? 'no answer'))
+    return this.#refusal ?? (this.#refusing ? 'refused' : (this.#link.problem?.text ?? 'no answer'))
   }
 
   #unreachable(cause?: ZmqnetError): ZmqnetError {

@@ -162,7 +162,6 @@ export class Forwarder {
     const { action = `call "${request.verb}"`, options = NO_OPTIONS as CallOptions, direct } = request
     checkOptions(action, options)
     if (this.#refusal !== undefined && (this.#isOver || request.isInner !== true)) throw this.#refusal(action)
-    const repeat: Task['repeat'] = request.kind === 'repeated' ? request : NO_OPTIONS
     if (mayQueue(request) && this.#queuedBytes >= MAX_QUEUED_BYTES) {
       const reason = `${MAX_QUEUED_BYTES} bytes wait for the node; make fewer at a time`
       throw cannot(action, reason, { code: 'QUEUE_FULL' })
@@ -176,7 +175,7 @@ export class Forwarder {
     const body = snapshotOf(action, request)
     return {
       request,
-      repeat,
+      repeat: request.kind === 'repeated' ? request : NO_OPTIONS,
       body,
       sizeBytes: RECORD_BYTES + body.body.bytes.length,
       startedAt,
@@ -266,7 +265,7 @@ export class Forwarder {
     const { action = '', options: given, kind } = task.request
     const { signal } = task.options
     const giveUp = (): never => {
-      signalsOf(action, undefined, { ...(signal && { signal }) })
+      signalsOf(action, undefined, { signal })
       const reason = `what was before it did not reach "${task.name}" in time`
       throw cannot(action, reason, { code: 'NOT_SENT', peer: task.name })
     }

@@ -4,7 +4,6 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import { Task } from '../../base/deadlines.ts'
 import { cannot } from '../../base/wording.ts'
 import type { AbortReason, Call, CallOutcome } from '../../core/rpc/responder.ts'
 import { decodeBody, encodeBody } from '../../core/wire/body.ts'
@@ -236,8 +235,7 @@ export class Handlers {
       from: caller.name,
       overdueMs: OVERDUE_MS,
     } as const
-    const check = new Task(() => caller.pending.get(sequence) !== undefined && reporter.report(event))
-    driver.schedule(check, driver.now + OVERDUE_MS)
+    driver.after(OVERDUE_MS, () => caller.pending.get(sequence) !== undefined && reporter.report(event))
   }
 }
 

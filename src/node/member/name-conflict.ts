@@ -2,7 +2,6 @@
  * What a node does while another process has its name.
  */
 
-import { Task } from '../../base/deadlines.ts'
 import { addressOf } from '../../base/endpoint.ts'
 import { cannot } from '../../base/wording.ts'
 import type { Refuse } from '../../core/wire/messages.ts'
@@ -64,13 +63,12 @@ export class NameConflict {
     const known = [holder, ...[...members].flatMap(({ addresses }) => addresses)].filter(Boolean)
     if (known.length > 0) this.formerPeers = known.slice(0, MAX_FORMER_PEERS)
     this.#parts.driver.leave()
-    const again = new Task(() => {
+    this.#parts.driver.after(NAME_AGAIN_MS, () => {
       if (this.#parts.closing.hasBegun) return
       this.#isAsking = false
       this.#parts.card.renew()
       this.#parts.enter()
     })
-    this.#parts.driver.schedule(again, this.#parts.driver.now + NAME_AGAIN_MS)
   }
 
   /** A member accepts this node, so the name is free. */

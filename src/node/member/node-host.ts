@@ -9,6 +9,7 @@ import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { NodeEvent } from '../api/events.ts'
 import type { BodyValue, Handler, HandlerContext } from '../api/messages.ts'
 import { detached } from '../async/detached.ts'
+import { until } from '../async/waiting.ts'
 import type { Router } from '../calls/operations.ts'
 import { STREAMS, type Streaming } from '../calls/streaming.ts'
 import { milliseconds } from '../checks/options.ts'
@@ -162,13 +163,10 @@ export class NodeHost implements Host {
     const member = foldName(String(name))
     const waiting = this.#meetings.get(member)
     if (name === undefined || waiting !== undefined || !this.#mayMeet(member)) return waiting
-    const meet = async (): Promise<void> => {
-      do await this.pause(MEET_MS)
-      while (this.#mayMeet(member))
-      this.#meetings.delete(member)
-    }
-    this.#meetings.set(member, meet())
-    return this.#meetings.get(member)
+    const met = until(this, () => !this.#mayMeet(member), { withinMs: RETURN_MS, everyMs: MEET_MS })
+    const meeting = met.then(() => void this.#meetings.delete(member))
+    this.#meetings.set(member, meeting)
+    return meeting
   }
 
   #mayMeet(member: string): boolean {

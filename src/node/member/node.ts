@@ -17,7 +17,6 @@ import type {
   BodyValue,
   BroadcastOptions,
   BroadcastResult,
-  CallOptions,
   Handler,
   Receipt,
   Recipient,
@@ -25,9 +24,9 @@ import type {
 } from '../api/messages.ts'
 import type { CloseOptions, Node } from '../api/node.ts'
 import type { NodeStatus, PeerView } from '../api/views.ts'
-import { closedError, Operations, reportProgress } from '../calls/operations.ts'
+import { type CallTo, closedError, Operations, reportProgress } from '../calls/operations.ts'
 import { escapedKey, withUsersKeys } from '../checks/card-keys.ts'
-import { drainOf, milliseconds, NO_OPTIONS } from '../checks/options.ts'
+import { drainOf, milliseconds } from '../checks/options.ts'
 import { ClientSessions } from '../client-sessions/client-sessions.ts'
 import { Closing } from '../closing.ts'
 import { HOST, type Host } from '../host.ts'
@@ -246,19 +245,11 @@ class MeshNode implements RunningNode {
     this.#card.setLabels(labels)
   }
 
-  call(
-    verb: string,
-    body: BodyValue,
-    options: CallOptions & Partial<Recipient> = NO_OPTIONS,
-  ): Promise<BodyValue> {
+  call(verb: string, body: BodyValue, options?: CallTo): Promise<BodyValue> {
     return this.#operations.call(verb, body, options)
   }
 
-  send(
-    verb: string,
-    body: BodyValue,
-    options: SendOptions & Partial<Recipient> = NO_OPTIONS,
-  ): Promise<Receipt> {
+  send(verb: string, body: BodyValue, options?: SendOptions & Partial<Recipient>): Promise<Receipt> {
     return this.#operations.send(options?.to, verb, body, options)
   }
 

@@ -4,7 +4,6 @@
  * seem to lead to a busy peer for minutes.
  */
 
-import { Task } from '../../base/deadlines.ts'
 import { isLocal } from '../../base/endpoint.ts'
 import type { Driver } from './driver.ts'
 import type { World } from './world.ts'
@@ -32,10 +31,9 @@ export function watchAddresses(driver: Driver, world: World, locate?: () => Prom
     }
     // The card changes in the next turn, and the new greetings must have it.
     if (isChanged) driver.inNextTurn(() => dialAgain(driver, isLost))
-    driver.schedule(task, driver.now + LOOK_MS)
+    driver.after(LOOK_MS, () => void look())
   }
-  const task = new Task(() => void look())
-  driver.schedule(task, driver.now + LOOK_MS)
+  driver.after(LOOK_MS, () => void look())
 }
 
 /** ZeroMQ does not say which address a link uses. A new connection repeats nothing and loses nothing. */

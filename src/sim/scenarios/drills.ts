@@ -8,7 +8,7 @@
  * a user does.
  */
 
-import { isError } from '../../base/realm.ts'
+import { textOfThrown } from '../../base/wording.ts'
 import type { Handler } from '../../node/api/messages.ts'
 import type { Node } from '../../node/api/node.ts'
 import type { Simulation } from '../simulate.ts'
@@ -308,7 +308,7 @@ class Drills {
     try {
       await (typeof outcome === 'function' ? outcome() : outcome)
     } catch (error) {
-      this.faults.push(`drill: ${what}: ${isError(error) ? error.message : String(error)}`)
+      this.faults.push(`drill: ${what}: ${textOfThrown(error)}`)
     }
   }
 

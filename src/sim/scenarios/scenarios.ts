@@ -4,7 +4,7 @@
  */
 
 import type { Random } from '../../base/random.ts'
-import { isError } from '../../base/realm.ts'
+import { textOfThrown } from '../../base/wording.ts'
 import { allEndWell, judge } from '../check/checkers.ts'
 import { CALM, type LinkFaults } from '../network/conditions.ts'
 import { DEFAULT_QUEUE_BYTES } from '../network/network.ts'
@@ -240,7 +240,7 @@ export async function runScenario(
     const history = workload.history(simulation)
     faults.push(...judge(history), ...(scenario.isPeaceful ? allEndWell(history) : []), ...drilled)
   } catch (error) {
-    faults.push(isError(error) ? error.message : String(error))
+    faults.push(textOfThrown(error))
   }
   faults.push(...simulation.errors.map((line) => `a node logged an error at ${line}`))
   if (secure) faults.push(...falseAlarms(simulation.trace))

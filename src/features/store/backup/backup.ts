@@ -29,7 +29,7 @@ export function exportStore(
 async function* runExport(reader: Reader, stop: AbortController): AsyncGenerator<string, void> {
   const first = reader.step()
   reader.operations.asker.check(first)
-  const unlisten = listenTo(first.signal === undefined ? [] : [first.signal], (why) => stop.abort(why))
+  const unlisten = listenTo([first.signal], (why) => stop.abort(why))
   try {
     yield* exportLines(first.action, { ...reader, step: () => ({ ...reader.step(), signal: stop.signal }) })
   } finally {

@@ -103,8 +103,8 @@ export class Locks {
     const ttl = ttlOf(action, given)
     const waitMs = wait === 0 ? 0 : milliseconds('wait', wait === Number.POSITIVE_INFINITY ? MAX_MS : wait)
     const stop = new AbortController()
-    const signals = signal === undefined ? [this.#refused] : [this.#refused, signal]
-    for (const each of signals) if (each.aborted) stop.abort(each.reason)
+    const signals = [this.#refused, signal]
+    for (const each of signals) if (each?.aborted) stop.abort(each.reason)
     const unlisten = listenTo(signals, (reason) => stop.abort(reason))
     const waitsUntil = party.now + waitMs
     const dueAt = Math.max(party.now + DEADLINE_MS, waitsUntil + ANSWER_MS)

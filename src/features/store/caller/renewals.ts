@@ -41,7 +41,7 @@ export class Renewals implements Carrier {
   #renew(fence: Fence, { ms, signal }: Try): Promise<Reply<'renew'>> {
     let unlisten = (): void => {}
     return new Promise<Reply<'renew'>>((resolve, reject) => {
-      unlisten = listenTo(signal === undefined ? [] : [signal], () => reject(unavailable('it has ended')))
+      unlisten = listenTo([signal], () => reject(unavailable('it has ended')))
       this.#groupFor(ms).push({ fence, dueAt: this.#party.now + ms, signal, resolve, reject })
     }).finally(() => unlisten())
   }

@@ -52,9 +52,7 @@ export class Watches {
       const reason = `${MAX_WATCHES} watches are open; let one watch cover many keys`
       throw cannot(action, reason, { code: 'QUEUE_FULL' })
     }
-    const unlisten = listenTo(given === undefined ? [this.#refused] : [this.#refused, given], (why) =>
-      stop.abort(why),
-    )
+    const unlisten = listenTo([this.#refused, given], (why) => stop.abort(why))
     this.#count += 1
     const reader = (ms: number): Reader => ({
       operations: this.#operations,

@@ -3,8 +3,7 @@
  * user in front of it.
  */
 
-import { isError } from '../../../base/realm.ts'
-import { builtInCallOf, wordingOf } from '../../../base/wording.ts'
+import { builtInCallOf, textOfThrown, wordingOf } from '../../../base/wording.ts'
 import { type ErrorCode, type Outcome, ZmqnetError } from '../../../errors.ts'
 
 /** Nothing was written. */
@@ -19,7 +18,7 @@ export function unavailable(message: string, outcome: Outcome = 'not-sent'): Zmq
 /** An engine may throw anything by mistake. Then nobody knows what it did. */
 export function asFailure(error: unknown): ZmqnetError {
   if (error instanceof ZmqnetError) return error
-  const message = `the engine failed: ${isError(error) ? error.message : String(error)}`
+  const message = `the engine failed: ${textOfThrown(error)}`
   return new ZmqnetError({ code: 'STORE_FAILED', outcome: 'unknown', message, cause: error })
 }
 

@@ -74,7 +74,7 @@ export class Router implements Carrier {
         stop.abort()
       }
     }
-    const unlisten = listenTo(limits.signal === undefined ? [] : [limits.signal], () => stop.abort())
+    const unlisten = listenTo([limits.signal], () => stop.abort())
     this.#waiting.add(look)
     try {
       return await this.#send(server, { kind, request }, { ms: limits.ms, signal: stop.signal })

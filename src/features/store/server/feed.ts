@@ -66,7 +66,7 @@ export class Feed {
         resolve(found)
       }
       const cancel = this.#clock.after(waitMs, () => look(true))
-      const unlisten = listenTo(signal === undefined ? [] : [signal], () => look(true))
+      const unlisten = listenTo([signal], () => look(true))
       this.#waiting.add(look)
       look(false)
     })

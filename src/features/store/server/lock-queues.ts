@@ -73,7 +73,7 @@ export class LockLines {
     waiter.open?.end({})
     waiter.cancel()
     return new Promise((resolve, reject) => {
-      const unlisten = listenTo(signal === undefined ? [] : [signal], () => this.#remove(line, waiter))
+      const unlisten = listenTo([signal], () => this.#remove(line, waiter))
       const end = (result: Reply<'acquire'> | ZmqnetError): void => {
         unlisten()
         waiter.cancel()

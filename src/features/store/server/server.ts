@@ -109,7 +109,7 @@ export class Server {
         reject(unavailable(text, hasBegun ? 'unknown' : 'not-sent'))
       }
       const cancel = this.#host.after(ms, giveUp)
-      const unlisten = listenTo(signal === undefined ? [] : [signal], giveUp)
+      const unlisten = listenTo([signal], giveUp)
       open.add(giveUp)
       const begin = async (session: Session): Promise<Reply<K>> => {
         if (!open.has(giveUp) || this.#host.now >= dueAt) throw unavailable('the store opened too late')

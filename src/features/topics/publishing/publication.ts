@@ -2,7 +2,7 @@
  * Checks and encodes what a program publishes.
  */
 
-import { isError } from '../../../base/realm.ts'
+import { textOfThrown } from '../../../base/wording.ts'
 import type { BodyValue, MessageHeaders } from '../../../node/api/messages.ts'
 import {
   cannot,
@@ -100,8 +100,7 @@ function encode(topic: string, value: BodyValue, headers: MessageHeaders): Pick<
     if (bytes !== undefined && Object.isFrozen(headers)) encodedHeaders.set(headers, new Uint8Array(bytes))
     return { body, headers: bytes }
   } catch (cause) {
-    const why = isError(cause) ? cause.message : String(cause)
-    throw cannot(`publish on "${topic}"`, why, { cause })
+    throw cannot(`publish on "${topic}"`, textOfThrown(cause), { cause })
   }
 }
 

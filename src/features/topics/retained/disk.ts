@@ -5,7 +5,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { isError } from '../../../base/realm.ts'
+import { textOfThrown } from '../../../base/wording.ts'
 import { encodeBody, type Host } from '../../../node/host.ts'
 import type { Engine, Stored, Write } from '../../store/engine.ts'
 import { openValue, seal } from '../../store/protocol/values.ts'
@@ -229,7 +229,7 @@ export class Disk {
   #failed(what: string, error: unknown): void {
     const isQuiet = this.#hasProblem || this.isClosed
     this.#hasProblem = true
-    const text = `retained values ${what}: ${isError(error) ? error.message : error}`
+    const text = `retained values ${what}: ${textOfThrown(error)}`
     if (!isQuiet)
       this.#host.reportLoss({ kind: 'retained:problem', text }, 'they are only in memory meanwhile')
   }
