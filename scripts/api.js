@@ -172,7 +172,7 @@ class Page {
       this.#described.set(key, owner ?? symbol.name)
     }
     const references = [...shared].map(
-      ([owner, names]) => `- As in ${link(owner)}: ${names.map(code).join(', ')}.`,
+      ([owner, names]) => `- As in ${link(owner)}: ${names.sort().map(code).join(', ')}.`,
     )
     return [...references.map((line) => wrap(line, '  ')), ...lines]
   }
