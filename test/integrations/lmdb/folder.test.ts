@@ -4,7 +4,7 @@
 
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import test from 'ava'
 import { get, LMDB, put, refusal, Scene, skipsUnless } from './scene.ts'
 
@@ -41,6 +41,7 @@ test('without the package lmdb, the error has the command that installs it', asy
   const scene = new Scene(t)
   for (const part of ['errors.js', 'state', 'integrations/lmdb'])
     fs.cpSync(new URL(`../../../src/${part}`, import.meta.url), join(scene.root, part), { recursive: true })
+  fs.symlinkSync(fileURLToPath(new URL('../../../src/node', import.meta.url)), join(scene.root, 'node'))
   fs.writeFileSync(join(scene.root, 'package.json'), '{ "type": "module" }')
   const { lmdbStore } = await import(pathToFileURL(join(scene.root, 'integrations/lmdb/engine.js')).href)
   const engine = lmdbStore(scene.dir).connect('test')
