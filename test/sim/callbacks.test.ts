@@ -118,7 +118,8 @@ test('E5: a hidden callback is admitted before the deadline of its job, when the
 })
 
 test('E5: the drain gets back the time that a hidden callback has waited', async (t) => {
-  const job = (node, sim) => hidden(() => CALLBACKS.call(node)).then(() => sim.sleep(2500, 'worker'))
+  const job = (node, sim) =>
+    hidden(() => CALLBACKS.call(node)).then(() => sim.sleep(DRAIN_MS - SHORT_JOB_MS, 'worker'))
   await endsSoon(t, await closingWeb(t, job), 2 * DRAIN_MS)
 })
 

@@ -42,6 +42,18 @@ function number(label: string, value: string, level: Level = ''): Element {
   return make('td', { class: `number ${kind}`, 'data-label': label }, level ? tag(value, level) : value)
 }
 
+function fillTable<T>({ id, columns: [name, ...others], count = '' }: Table<T>, rows: Element[]): void {
+  const section = find(`#${id}`)
+  if (section.children.length === 0)
+    section.append(make('table', { class: 'rows', 'aria-label': name }, make('thead', {}), make('tbody', {})))
+  section.hidden = rows.length === 0
+  const column = (text: string) =>
+    make('th', { scope: 'col', class: WORDS.includes(text) ? '' : 'number' }, text)
+  const first = make('th', { scope: 'col' }, name, count)
+  fill(find(`#${id} thead`), [make('tr', {}, first, ...others.map(column))])
+  fill(find(`#${id} tbody`), rows)
+}
+
 export function showTables(mesh: Mesh, matches: (words: readonly string[]) => boolean): void {
   const show = <T>(table: Table<T>): void => {
     const rows = rowsOf(
@@ -49,19 +61,7 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
       table.items.filter((item) => matches(table.words(item))),
       mesh.findings,
     )
-    const [name, ...others] = table.columns
-    const section = find(`#${table.id}`)
-    if (section.children.length === 0)
-      section.append(
-        make('table', { class: 'rows', 'aria-label': name }, make('thead', {}), make('tbody', {})),
-      )
-    section.hidden = rows.length === 0
-    const heads = others.map((text) =>
-      make('th', { scope: 'col', class: WORDS.includes(text) ? '' : 'number' }, text),
-    )
-    const first = make('th', { scope: 'col' }, name, table.count ?? '')
-    fill(find(`#${table.id} thead`), [make('tr', {}, first, ...heads)])
-    fill(find(`#${table.id} tbody`), rows)
+    fillTable(table, rows)
   }
   show<Verb>({
     id: 'verbs',
