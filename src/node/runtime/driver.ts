@@ -315,7 +315,7 @@ export class Driver implements TransportListener {
   #receive(connection: ConnectionId, frames: readonly Uint8Array[]): void {
     const { now } = this
     // After a stall, the sockets may be read before the alarm rings.
-    this.stalledMs(now)
+    if (this.#stallWatches.size > 0) this.stalledMs(now)
     const decoded = decodeFrames(frames, now)
     this.#counts.framesReceived += 1
     this.#counts.received += decoded.messages.length
