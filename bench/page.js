@@ -1,6 +1,6 @@
 /**
- * Writes the figures of docs/performance.md and its chart from bench/results/latest.json. With `--measure`,
- * it measures first: all rows, or those of `--only`. Further options go to main.js.
+ * Writes the figures of docs/reference/performance.md and its chart from bench/results/latest.json. With
+ * `--measure`, it measures first: all rows, or those of `--only`. Further options go to main.js.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -11,8 +11,8 @@ import { choose } from './options.js'
 import { compare, withRange } from './table.js'
 
 const RESULTS = join(import.meta.dirname, 'results', 'latest.json')
-const PAGE = join(import.meta.dirname, '..', 'docs', 'performance.md')
-const CHART = join(import.meta.dirname, '..', 'docs', 'performance.svg')
+const PAGE = join(import.meta.dirname, '..', 'docs', 'reference', 'performance.md')
+const CHART = join(import.meta.dirname, '..', 'docs', 'reference', 'performance.svg')
 const BETWEEN_MARKS = /(?<=<!-- figures: begin -->\n).*(?=<!-- figures: end -->)/s
 const SOCKETS = ['libzmq', 'direct']
 /** On a slow machine, some rows get fewer sets, so that the run ends within nine minutes. */

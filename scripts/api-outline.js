@@ -1,6 +1,6 @@
 /**
- * The order of docs/api.md, which is that in which a user needs things. An export or member that is not named
- * here comes after those that are, so nothing is lost when this file is forgotten.
+ * The order of docs/reference/api.md, which is that in which a user needs things. An export or member that is
+ * not named here comes after those that are, so nothing is lost when this file is forgotten.
  */
 
 export const INTRODUCTION = `# API reference

@@ -1,6 +1,6 @@
 /**
- * Signatures as docs/api.md shows them: what a caller must know, without what only the compiler needs. A type
- * that cannot be imported is replaced by its content.
+ * Signatures as docs/reference/api.md shows them: what a caller must know, without what only the compiler
+ * needs. A type that cannot be imported is replaced by its content.
  */
 
 import { SyntaxKind } from 'typescript/unstable/ast'

@@ -1,6 +1,6 @@
 /**
- * Writes docs/api.md: everything that the package exports, with the types and comments of the sources, in the
- * order of api-outline.js. A test compares the file with what this script would write.
+ * Writes docs/reference/api.md: everything that the package exports, with the types and comments of the
+ * sources, in the order of api-outline.js. A test compares the file with what this script would write.
  *
  * Usage: npm run api
  */
@@ -21,10 +21,10 @@ import {
 } from './api-signatures.js'
 import { ROOT } from './setup.js'
 
-const PATH = join(ROOT, 'docs', 'api.md')
+const PATH = join(ROOT, 'docs', 'reference', 'api.md')
 const MAX_COLUMNS = 110
 
-/** The text of docs/api.md. */
+/** The text of docs/reference/api.md. */
 export function describeApi() {
   const entries = entryPoints()
   // The project exists only in memory: the exported files, and what they import.
@@ -248,7 +248,10 @@ function bullet(head, comment) {
 
 /** Comments name pages by their path, and cite clauses of the protocol for those who change the code. */
 function prose(comment) {
-  return comment.replace(/\s+\((?:clauses?\s+)?[A-Z]\d+\)/g, '').replace(/docs\/([\w-]+\.md)/g, '[$1]($1)')
+  return comment
+    .replace(/\s+\((?:clauses?\s+)?[A-Z]\d+\)/g, '')
+    .replace(/docs\/reference\/([\w-]+\.md)/g, '[$1]($1)')
+    .replace(/docs\/(\w+\/[\w-]+\.md)/g, '[$1](../$1)')
 }
 
 /** Breaks lines, and begins each but the first with `indent`. */

@@ -6,6 +6,7 @@
 /** They share one process, because a process costs most of a second. They open no sockets. */
 export const PURE = [
   ...['base', 'cli', 'core', 'features/services', 'house', 'keys'].map((folder) => `${folder}/`),
+  ...filesOf('docs', 'guides links reference'),
   ...['config/duration.', 'config/peers-file.', 'config/schema.', 'lan/packet.', 'lan/search.'],
   ...filesOf('node', 'checks/options client/retry errors/failures errors/remote-error'),
   ...filesOf('node/runtime', 'driver send-queues'),
@@ -32,13 +33,15 @@ export const SIMULATED = [
 ]
 
 /** They send multicast, so they get a network namespace, which nothing can leave. */
-export const MULTICAST = ['docs.', 'lan/sockets.', 'processes/doctor']
+export const MULTICAST = ['docs/pages/', 'lan/sockets.', 'processes/doctor']
 
 /** They overload a node on purpose, and judge what it still gets done. So nothing runs beside them. */
 export const SOLO = ['hostile/flood.', 'processes/overload.']
 
 /** Only `npm test -- --all` runs these. Each of their features has quicker tests too. */
 export const LONG = [
+  'docs/pages/',
+  'examples.',
   ...filesOf('features/services', 'busy-day large-work ledger shared-link'),
   ...filesOf('features/store', 'engines guide simulated/bursts'),
   ...filesOf('features/topics', 'pace persist planted promise'),
@@ -53,7 +56,6 @@ export const LONG = [
   ...filesOf('node/calls', 'large-bodies many-answers'),
   ...filesOf('processes', 'cluster crash deploy doctor ending install joining launch new-address one-way'),
   ...filesOf('processes', 'overload process-io recipes settings slow store-commands tokens worker-thread'),
-  'readme.',
   ...filesOf('releases/0.2', 'command programs'),
   ...filesOf('releases/0.3', 'command programs'),
   'releases/0.4/',

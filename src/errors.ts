@@ -10,7 +10,7 @@
  */
 export type Outcome = 'not-sent' | 'unknown' | 'delivered' | 'handled' | 'rejected'
 
-/** The stable codes. docs/errors.md explains each code and what to do about it. */
+/** The stable codes. docs/reference/errors.md explains each code and what to do about it. */
 export type ErrorCode =
   | 'CONFIG' // the peers file or an option is wrong; the message lists all errors
   | 'INVALID_ARGUMENT' // the call can never succeed: an unknown peer, a body that cannot be encoded

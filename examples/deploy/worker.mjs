@@ -11,7 +11,7 @@ const node = await createNode({
   network: 'farm',
   bind: BIND,
   seeds: [SEED],
-  insecure: !BIND.startsWith('127.'), // or an invitation, see docs/security.md
+  insecure: !BIND.startsWith('127.'), // or an invitation, see docs/reference/security.md
 })
 node.handle('square', async (number) => {
   await sleep(20) // the work

@@ -4,7 +4,7 @@
  *
  * Items with the same deadline are in one list. Clocks have whole milliseconds, and most owners use one
  * timeout for all items. So there are few lists, and a new one is mostly the latest. There is no Set and no
- * Map here, because V8 keeps the tables of one that changes often (docs/decisions/018).
+ * Map here, because V8 keeps the tables of one that changes often (docs/internals/decisions/018).
  */
 
 import { assert } from './assert.ts'

@@ -26,7 +26,7 @@ export async function run(io: Io): Promise<number> {
  * Returns the command to run. yargs handles some things itself, such as the help; then nothing is left to
  * run.
  */
-async function parse(io: Io): Promise<() => Promise<number>> {
+export async function parse(io: Io): Promise<() => Promise<number>> {
   let command: (() => Promise<number>) | undefined
   let printed = ''
   const argv = currentArguments(io.argv, io.env)

@@ -45,7 +45,8 @@ export interface RuleConfig {
 export function keysAreGone(what: string): ZmqnetError {
   return configError(
     `Cannot use ${what}: invitations have replaced key files. Convert the peers file with ` +
-      '"zmqnet keys migrate", and set ZMQNET_INVITE; "zmqnet keys invite" adds others (docs/upgrading.md)',
+      '"zmqnet keys migrate", and set ZMQNET_INVITE; "zmqnet keys invite" adds others ' +
+      '(docs/reference/upgrading.md)',
   )
 }
 

@@ -1,6 +1,6 @@
 /**
  * The methods and result fields of release 0.1, added to today's nodes and clients. Where 0.1 and 0.2 give
- * one spelling two meanings, that of 0.2 holds; docs/upgrading.md lists these.
+ * one spelling two meanings, that of 0.2 holds; docs/reference/upgrading.md lists these.
  */
 
 import { splitKey } from '../base/keys.ts'

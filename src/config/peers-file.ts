@@ -214,7 +214,7 @@ function readPeer(fields: Fields, path: string, owners: Places, report: Report):
   reportMisspelt(fields, PEER_FIELDS, `${path}.`, report)
   const keyField = KEY_FIELDS.find((field) => fields[field] !== undefined)
   if (keyField !== undefined) {
-    const advice = 'turn them into invitations: zmqnet keys migrate (docs/upgrading.md)'
+    const advice = 'turn them into invitations: zmqnet keys migrate (docs/reference/upgrading.md)'
     report(`${path}.${keyField}`, `keys do not belong in the peers file any more; ${advice}`)
   }
   const name = readOneName(fields.name, `${path}.name`, report)

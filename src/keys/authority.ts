@@ -20,8 +20,8 @@ export interface Invitee {
   /** Invites a client instead of a node. Default false. */
   readonly client?: boolean | undefined
   /**
-   * What a client may use: verbs, beginnings such as "jobs.*", and the words in docs/security.md. Default:
-   * "message", "status" and "services". Every client may ping.
+   * What a client may use: verbs, beginnings such as "jobs.*", and the words in docs/reference/security.md.
+   * Default: "message", "status" and "services". Every client may ping.
    */
   readonly allow?: readonly string[] | undefined
   /** The end of the invitation, in milliseconds since 1970. Default: none. */

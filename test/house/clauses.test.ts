@@ -6,7 +6,7 @@ import { malformedVectors, vectors } from '../core/wire/vectors.ts'
 import { MUTANTS } from '../mutants/list.ts'
 import { pathsUnder } from './source-file.ts'
 
-const page = readFileSync('docs/protocol.md', 'utf8')
+const page = readFileSync('docs/reference/protocol.md', 'utf8')
 const definitions = [...pathsUnder('docs', '.md'), ...pathsUnder('src', '.md')].flatMap((path) =>
   [...readFileSync(path, 'utf8').matchAll(/^(?:-|\|) \*\*([A-Z]\d+)\b/gm)].map(([, clause]) => ({
     clause,
@@ -29,7 +29,7 @@ test('each clause that the name of a test begins with is defined, in docs/ or be
   t.deepEqual(unknown(MUTANTS.flatMap(({ clause }) => clause ?? [])), [])
 })
 
-test('docs/protocol.md refers only to clauses that it has', (t) => {
+test('docs/reference/protocol.md refers only to clauses that it has', (t) => {
   const named = [...page.matchAll(/\b[BCJKLMORSUX]\d{1,2}\b/g)].map(([clause]) => clause)
   t.true(named.length > 100)
   t.deepEqual(unknown(named), [])

@@ -1,5 +1,5 @@
 /**
- * What each part of src/ may import (docs/architecture.md), and the search for circles of imports.
+ * What each part of src/ may import (docs/internals/architecture.md), and the search for circles of imports.
  */
 
 import { posix } from 'node:path'

@@ -11,7 +11,7 @@ import { pathsUnder, readSources } from './source-file.ts'
 const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
 
 test('each run-time dependency has a decision that names it in its title', (t) => {
-  const folder = 'docs/decisions'
+  const folder = 'docs/internals/decisions'
   const titles = readdirSync(folder).map(
     (name) => readFileSync(`${folder}/${name}`, 'utf8').split('\n')[0] ?? '',
   )

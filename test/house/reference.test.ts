@@ -1,13 +1,13 @@
 /**
- * docs/api.md is written for users. test/docs.test.ts checks that it is current; these tests check that
- * nothing of the inside has come into it through a type or a comment.
+ * docs/reference/api.md is written for users. test/docs/code.test.ts checks that it is current; these tests
+ * check that nothing of the inside has come into it through a type or a comment.
  */
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { Authority, DEFAULT_CLIENT_ALLOW } from '../../src/keys/authority.ts'
 
-const PAGE = readFileSync('docs/api.md', 'utf8')
+const PAGE = readFileSync('docs/reference/api.md', 'utf8')
 
 /** The types of TypeScript and Node.js that the page may use. */
 const KNOWN =

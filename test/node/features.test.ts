@@ -1,6 +1,6 @@
 /**
  * What a feature above the node builds on: tasks on the node's clock, broadcasts to some peers, and verbs of
- * our own. The first test is the example of docs/architecture.md.
+ * our own. The first test is the example of docs/internals/architecture.md.
  */
 
 import test from 'ava'

@@ -1,4 +1,4 @@
-/** What docs/simulator.md says about time is true, for each method of a simulation. */
+/** What docs/guides/testing.md says about time is true, for each method of a simulation. */
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
@@ -70,7 +70,7 @@ test('the guide, the reference and the source name exactly the calls that move v
 
   const moving = []
   for (const [name, use] of Object.entries(USES)) if (await movesTime(use)) moving.push(name)
-  for (const path of ['docs/simulator.md', 'docs/api.md', 'src/sim/simulate.ts']) {
+  for (const path of ['docs/guides/testing.md', 'docs/reference/api.md', 'src/sim/simulate.ts']) {
     const sentence = /time (?:moves|advances) only[^.]+/i.exec(readFileSync(path, 'utf8'))?.[0]
     t.deepEqual(sentence?.match(/(?<=`)\w+(?=`)/g)?.sort(), moving, path)
   }

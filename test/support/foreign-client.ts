@@ -1,6 +1,7 @@
 /**
- * The simple client of docs/protocol.md, as somebody would write it in another language: from that page, with
- * ZeroMQ and msgpack, and with nothing of src/. The steps are those of the section "A simple client".
+ * The simple client of docs/reference/protocol.md, as somebody would write it in another language: from that
+ * page, with ZeroMQ and msgpack, and with nothing of src/. The steps are those of the section "A simple
+ * client".
  */
 
 import { Packr } from 'msgpackr'

@@ -6,7 +6,7 @@ import { DEFAULT_MAX_BODY_BYTES } from '../../src/core/wire/limits.ts'
 import type { Message } from '../../src/core/wire/messages.ts'
 import { card, connection, incarnation } from './samples.ts'
 
-/** The node "alpha" of docs/protocol.md, which knows no other member. */
+/** The node "alpha" of docs/reference/protocol.md, which knows no other member. */
 export function nodeThat(send: (message: Message) => void): Core {
   const own = incarnation(1)
   const self = { name: 'alpha', role: 'node', incarnation: own, network: 'plant' } as const

@@ -1,6 +1,6 @@
 /**
  * Who is in the mesh, as this node knows it: the members, and what it does to meet the others. README.md in
- * this folder has the rules M6, M7 and M10, and the numbers; M1 to M4 are in docs/protocol.md.
+ * this folder has the rules M6, M7 and M10, and the numbers; M1 to M4 are in docs/reference/protocol.md.
  *
  * This machine opens no connections and judges nobody's health. Its owner dials the members, reports their
  * states, and decides who keeps a name that two nodes use.

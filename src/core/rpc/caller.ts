@@ -24,8 +24,8 @@ import type { Out, UnsentCause } from '../wire/out.ts'
 import { VerbQuotas } from './quotas.ts'
 
 /**
- * The default limit of the bytes that wait for one peer. docs/decisions/017-memory-per-peer.md has the
- * calculation.
+ * The default limit of the bytes that wait for one peer. docs/internals/decisions/017-memory-per-peer.md has
+ * the calculation.
  */
 export const DEFAULT_PEER_BYTES = 16 * 1024 * 1024
 

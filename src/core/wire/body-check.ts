@@ -3,7 +3,7 @@
  * instance of a class, or an object with `toJSON`, becomes what JSON makes of it. A value that would lose its
  * content, such as a Map, is an error at the sender, with its path, because the sender can correct it.
  *
- * docs/protocol.md has the table of the values that can be sent (clause B53).
+ * docs/reference/protocol.md has the table of the values that can be sent (clause B53).
  */
 
 import { unpack } from 'msgpackr/pack'

@@ -1,6 +1,7 @@
 /**
- * All limits of the wire format, each with its calculation. They are part of the protocol (docs/protocol.md):
- * every receiver accepts a message within these limits, and may refuse one beyond them.
+ * All limits of the wire format, each with its calculation. They are part of the protocol
+ * (docs/reference/protocol.md): every receiver accepts a message within these limits, and may refuse one
+ * beyond them.
  *
  * Limits of queues and windows are in the files that own them.
  */

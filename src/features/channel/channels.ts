@@ -115,7 +115,8 @@ export class Channels {
     const { fromIncarnation, sequence, waiting, dropped, items } = batch
     const last = this.#sources.get(from)
     if (last?.fromIncarnation === fromIncarnation && sequence <= last.sequence) return true
-    // The order matters only near the limit, and each `delete` wears out the table (docs/decisions/018).
+    // The order matters only near the limit, and each `delete` wears out the table
+    // (docs/internals/decisions/018).
     if (this.#sources.size > MAX_SOURCES / 2) this.#sources.delete(from)
     this.#sources.set(from, { fromIncarnation, sequence, waiting })
     const [oldest = ''] = this.#sources.keys()

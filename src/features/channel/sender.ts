@@ -47,7 +47,8 @@ export class Sender {
     this.#host = host
     this.#settings = settings
     this.#queue = new Queue(settings.maxQueueBytes)
-    // Otherwise the signal's Map of listeners would lose its entry after each batch (docs/decisions/018).
+    // Otherwise the signal's Map of listeners would lose its entry after each batch
+    // (docs/internals/decisions/018).
     this.#ended.signal.addEventListener('abort', () => {})
   }
 

@@ -1,6 +1,6 @@
 /**
  * Distributed work of one node: combines what it offers, the calls that it makes, the directory and its
- * tasks, and adds their methods to the node. docs/services.md explains it to users.
+ * tasks, and adds their methods to the node. docs/reference/calls.md explains it to users.
  */
 
 import type { CallOptions } from '../../node/api/messages.ts'

@@ -1,5 +1,5 @@
 /**
- * The store and its locks, as programs use them. docs/store.md explains them.
+ * The store and its locks, as programs use them. docs/reference/store.md explains them.
  */
 
 import type { ErrorCode } from '../../errors.ts'

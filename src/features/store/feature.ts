@@ -1,5 +1,6 @@
 /**
- * Adds the store to nodes and clients. docs/store.md explains it to users, and README.md has its rules.
+ * Adds the store to nodes and clients. docs/reference/store.md explains it to users, and README.md has its
+ * rules.
  */
 
 import type { ClosingPart, Feature } from '../../node/host.ts'

@@ -1,5 +1,5 @@
 /**
- * Adds streams and uploads to nodes and clients. docs/streams.md explains them to users.
+ * Adds streams and uploads to nodes and clients. docs/guides/streams.md explains them to users.
  */
 
 import type { BodyValue } from '../../node/api/messages.ts'

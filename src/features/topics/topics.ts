@@ -2,7 +2,7 @@
  * Topics of a node: checks what users ask for, and connects publisher and subscriber with the node.
  *
  * The promise: for each publisher and topic, a subscriber gets everything that was published since it
- * subscribed, in order and once, or a gap says what is missing. docs/topics.md explains it.
+ * subscribed, in order and once, or a gap says what is missing. docs/reference/topics.md explains it.
  */
 
 import type { BodyValue } from '../../node/api/messages.ts'

@@ -1,7 +1,7 @@
 /**
- * The program in which LMDB runs, as a child of the node (docs/decisions/022-lmdb.md). Its main thread opens
- * the store and writes, and can be blocked by another process for any time. So a second thread reads, and
- * ends the process when the node is gone.
+ * The program in which LMDB runs, as a child of the node (docs/internals/decisions/022-lmdb.md). Its main
+ * thread opens the store and writes, and can be blocked by another process for any time. So a second thread
+ * reads, and ends the process when the node is gone.
  */
 
 import { Socket } from 'node:net'

@@ -46,7 +46,7 @@ export class Reports {
       count: 0,
       text: `${why}, and MQTT cannot tell that`,
     } as const
-    this.#host.reportLoss(event, 'see "topic:gap" in docs/topics.md')
+    this.#host.reportLoss(event, 'see "topic:gap" in docs/reference/topics.md')
   }
 
   excused(text: string): void {

@@ -94,7 +94,7 @@ export type NodeEvent =
     }
   /**
    * `count` messages to a peer (`out`) or from it (`in`) may be lost. `channel` says whose they are:
-   * "socket.io" or "yjs". docs/socket-io.md and docs/shared-state.md explain the reasons.
+   * "socket.io" or "yjs". docs/guides/socket-io.md and docs/reference/adapters.md explain the reasons.
    */
   | {
       readonly kind: 'channel:lost'
@@ -112,8 +112,8 @@ export type NodeEvent =
       readonly avoided: boolean
     }
   /**
-   * A subscription to `filter` lacks messages of the publisher `from`. docs/topics.md explains the reasons.
-   * Without numbers, it is not known which messages are missing, or whether there were any.
+   * A subscription to `filter` lacks messages of the publisher `from`. docs/reference/topics.md explains the
+   * reasons. Without numbers, it is not known which messages are missing, or whether there were any.
    */
   | {
       readonly kind: 'topic:gap'

@@ -23,7 +23,7 @@ function add(signal: AbortSignal, onAbort: OnAbort): void {
     known.add(onAbort)
     return
   }
-  // A new Set is in V8's young generation, where its changes are cheap (docs/decisions/018).
+  // A new Set is in V8's young generation, where its changes are cheap (docs/internals/decisions/018).
   waiting.set(signal, new Set([onAbort]))
   signal.addEventListener('abort', aborted)
 }

@@ -5,7 +5,8 @@
 
 import { FRAME_MAGIC } from '../../core/wire/limits.ts'
 
-const INSTEAD = 'over HTTP (docs/http.md), or with a DEALER socket that follows docs/protocol.md'
+const INSTEAD =
+  'over HTTP (docs/reference/http.md), or with a DEALER socket that follows docs/reference/protocol.md'
 
 /** The fault of these frames, with what works instead when their sender does not know the protocol. */
 export function withAdvice(fault: string, frames: readonly Uint8Array[]): string {

@@ -1,6 +1,6 @@
 /**
  * The transport with direct sockets: they speak the protocol of ZeroMQ on node:net, without libzmq and its
- * thread. They have no CURVE (docs/decisions/027-direct-sockets.md).
+ * thread. They have no CURVE (docs/internals/decisions/027-direct-sockets.md).
  */
 
 import { assert } from '../../base/assert.ts'

@@ -1,7 +1,7 @@
 /**
  * What macOS and Windows do differently from Linux when a node dials. The facts come from the documents of
- * these systems: no test runs there (docs/supported.md). Each function takes the system as an argument, so
- * that its branches can be tested on Linux.
+ * these systems: no test runs there (docs/reference/supported.md). Each function takes the system as an
+ * argument, so that its branches can be tested on Linux.
  */
 
 import type { NetworkInterfaceInfo } from 'node:os'

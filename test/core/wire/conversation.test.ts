@@ -1,5 +1,6 @@
 /**
- * docs/protocol.md shows a conversation in bytes. Here a real node takes part in it, and must say the same.
+ * docs/reference/protocol.md shows a conversation in bytes. Here a real node takes part in it, and must say
+ * the same.
  */
 
 import { readFileSync } from 'node:fs'
@@ -10,14 +11,14 @@ import type { Message } from '../../../src/core/wire/messages.ts'
 import { nodeThat } from '../../support/lone-core.ts'
 import { connection } from '../../support/samples.ts'
 
-const page = readFileSync('docs/protocol.md', 'utf8')
+const page = readFileSync('docs/reference/protocol.md', 'utf8')
 
 /** The frames of the page. In each line, two spaces separate the bytes from their meaning. */
 const frames = [...page.matchAll(/^```hex\n([\s\S]*?)^```$/gm)].map(([, block = '']) =>
   block.replace(/ {2}.*$/gm, '').replace(/\s/g, ''),
 )
 
-test('a node answers the client of docs/protocol.md with the bytes that the page shows', (t) => {
+test('a node answers the client of docs/reference/protocol.md with the bytes that the page shows', (t) => {
   const [hello = '', welcome = '', request = '', reply = '', heartbeat = '', goodbye = ''] = frames
   const sent: string[] = []
   const client = connection(1)

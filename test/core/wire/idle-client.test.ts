@@ -1,4 +1,4 @@
-/** The simple client of docs/protocol.md through minutes of silence, at a core whose clock the test moves. */
+/** The simple client of docs/reference/protocol.md through minutes of silence, at a core whose clock the test moves. */
 
 import test from 'ava'
 import { decodeFrames, pack } from '../../../src/core/wire/batch.ts'

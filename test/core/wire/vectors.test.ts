@@ -1,6 +1,6 @@
 /**
- * docs/vectors.json against the codec: every vector in both directions, every malformed one with its
- * sentence, and every truncation and every corruption of a single byte, none of which may throw.
+ * docs/reference/vectors.json against the codec: every vector in both directions, every malformed one with
+ * its sentence, and every truncation and every corruption of a single byte, none of which may throw.
  */
 
 import test from 'ava'

@@ -1,6 +1,6 @@
 /**
- * The test vectors of docs/vectors.json, turned into messages and bytes. One table drives encoding, decoding
- * and the corruption tests.
+ * The test vectors of docs/reference/vectors.json, turned into messages and bytes. One table drives encoding,
+ * decoding and the corruption tests.
  */
 
 import { readFileSync } from 'node:fs'
@@ -48,7 +48,7 @@ interface JsonFile {
 const BYTES = new Set(['nonce', 'hello', 'certificate', 'signature', 'statements', 'card', 'cards'])
 
 const file = JSON.parse(
-  readFileSync(new URL('../../../../docs/vectors.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('../../../../docs/reference/vectors.json', import.meta.url), 'utf8'),
 ) as JsonFile
 
 export const vectors: readonly Vector[] = file.vectors.map((vector) => ({

@@ -1,6 +1,6 @@
 /**
  * Runs each scene with a member and with a client as its party, in a plain and in a secure mesh. The party's
- * neighbor is "hub", which is also the node of the client. docs/clients.md lists the differences.
+ * neighbor is "hub", which is also the node of the client. docs/reference/clients.md lists the differences.
  */
 
 import test from 'ava'

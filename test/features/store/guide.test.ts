@@ -1,5 +1,5 @@
 /**
- * The programs of docs/store.md run unchanged on both engines, in processes of their own.
+ * The programs of docs/reference/store.md run unchanged on both engines, in processes of their own.
  */
 
 import { writeFileSync } from 'node:fs'

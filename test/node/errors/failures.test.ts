@@ -102,7 +102,7 @@ test('every reason of a reject has an error', (t) => {
 })
 
 test('a reject of which a handler may have run is never called safe', (t) => {
-  // The bytes of these reasons are 0x80 and above: docs/protocol.md, B43.
+  // The bytes of these reasons are 0x80 and above: docs/reference/protocol.md, B43.
   for (const reason of ['handler-failed', 'forgotten', 'cancelled'] as const) {
     t.false(errorOf(attempted, rejected(reason)).safeToRetry, reason)
   }

@@ -1,4 +1,4 @@
-/** A client that knows only docs/protocol.md, at real nodes. */
+/** A client that knows only docs/reference/protocol.md, at real nodes. */
 
 import { randomBytes } from 'node:crypto'
 import type { ExecutionContext } from 'ava'
@@ -154,7 +154,7 @@ test('R16: a simple client goes on after a restart of its node', async (t) => {
   t.is(await client.request('zmqnet.echo', 3), 3)
 })
 
-test('U2, U3: a node answers the requests in docs/vectors.json with the replies there', async (t) => {
+test('U2, U3: a node answers the requests in docs/reference/vectors.json with the replies there', async (t) => {
   const { address, bravo } = await start(t)
   bravo.handle('greet', (name) => `hello, ${name}`)
   const dealer = new RawDealer(t, address)

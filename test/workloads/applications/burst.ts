@@ -6,7 +6,7 @@ import { figure, names, type Workload } from '../workload.ts'
 import { Books, type Farm, farm } from './farm.ts'
 
 const nodes = ['caller', ...names('worker', 4)]
-/** So many calls may wait for a worker (docs/limits.md). */
+/** So many calls may wait for a worker (docs/reference/limits.md). */
 const MAX_WAITING = 65_536
 
 /** The places cannot do all jobs within the deadline. */

@@ -1,5 +1,6 @@
 /**
- * Judges a view of the mesh: what is wrong, in words, the worst first. docs/live-page.md lists the rules.
+ * Judges a view of the mesh: what is wrong, in words, the worst first. docs/operate/monitor.md lists the
+ * rules.
  */
 
 import { groupBy } from '../../../base/group-by.ts'

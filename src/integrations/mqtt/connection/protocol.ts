@@ -1,6 +1,6 @@
 /**
  * The conversation with one device: it hands each packet to the endpoint, and writes the answer.
- * docs/decisions/024-mqtt-packet.md says why no broker library does this.
+ * docs/internals/decisions/024-mqtt-packet.md says why no broker library does this.
  */
 
 import type * as MqttPacket from 'mqtt-packet'

@@ -1,4 +1,4 @@
-/** A rolling restart of `zmqnet serve` behind a real nginx, with the recipe of docs/http.md. */
+/** A rolling restart of `zmqnet serve` behind a real nginx, with the recipe of docs/reference/http.md. */
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,7 +19,7 @@ import { skipsWithoutServer } from '../../../support/skip.ts'
 /** Debian puts nginx into /usr/sbin, which is not in the PATH of ordinary users. */
 const OPTIONS = { isBare: true, env: { PATH: `${process.env.PATH}:/usr/sbin` } }
 const hasNginx = probe('nginx', ['-v'], OPTIONS).code === 0
-const [, RECIPE] = /^```nginx\n(.*?)^```$/ms.exec(readFileSync('docs/http.md', 'utf8'))
+const [, RECIPE] = /^```nginx\n(.*?)^```$/ms.exec(readFileSync('docs/reference/http.md', 'utf8'))
 const HEADERS = { authorization: 'Bearer secret', 'content-type': 'application/json', 'x-user': 'ann' }
 
 async function startNginx(t: ExecutionContext, recipe: string): Promise<void> {

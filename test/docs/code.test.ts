@@ -1,0 +1,96 @@
+/**
+ * The code in the manual agrees with the product: JavaScript with the types, and commands with the parser of
+ * the command line. The tests in pages/ run it.
+ */
+
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import test from 'ava'
+import { parse } from '../../src/cli/run.ts'
+import { createFakeIo } from '../cli/fake-io.ts'
+import { pathsUnder } from '../house/source-file.ts'
+import { runToEnd } from '../support/child.ts'
+import { blocksIn, ENTRIES, isExample, PAGES } from './blocks.ts'
+
+/** The names by which a block may use a node or a client that it does not make. */
+const NAMES = `
+declare const node: import('zmqnet').Node, worker: typeof node, caller: typeof node
+declare const sensor: typeof node, panel: typeof node, client: import('zmqnet').Client
+declare const createNode: typeof import('zmqnet').createNode, connect: typeof import('zmqnet').connect
+`
+/** Other names and packages come from the test of the page, which fails when one is missing. */
+const UNKNOWN = /error TS(?:2304|2552|2593|18004|2307: Cannot find module '(?!zmqnet))/
+
+const OPTIONS = {
+  target: 'es2023',
+  module: 'nodenext',
+  moduleDetection: 'force',
+  types: ['node'],
+  checkJs: true,
+  strict: true,
+  noImplicitAny: false,
+  useUnknownInCatchVariables: false,
+  noEmit: true,
+  skipLibCheck: true,
+}
+
+const scripts = PAGES.flatMap((page) => blocksIn(page, 'js', 'ts'))
+
+test('the JavaScript of the manual agrees with the types', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'zmqnet-docs-'))
+  t.teardown(() => rmSync(folder, { recursive: true }))
+  symlinkSync(resolve('node_modules'), join(folder, 'node_modules'))
+  const paths = Object.entries(ENTRIES).map(([name, url]) => [
+    name,
+    [fileURLToPath(url).replace(/js$/, 'd.ts')],
+  ])
+  const compilerOptions = { ...OPTIONS, paths: Object.fromEntries(paths) }
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
+  writeFileSync(join(folder, 'names.d.ts'), NAMES)
+  writeFileSync(join(folder, 'planted.mjs'), "await node.publish('a', 1, { retian: true })")
+  for (const { page, line, language, code } of scripts)
+    writeFileSync(join(folder, `${page.replaceAll('/', ' ')} line ${line}.m${language}`), code)
+  const tsc = resolve('node_modules/typescript/bin/tsc')
+  const { out } = await runToEnd(process.execPath, [tsc, '--project', folder], { cwd: folder })
+  const errors = out.split('\n').filter((line) => line.includes('error TS') && !UNKNOWN.test(line))
+  t.deepEqual(
+    errors.map((line) => (line.startsWith('planted.mjs') ? 'planted' : line)),
+    ['planted'],
+  )
+})
+
+test('each page with JavaScript has a test in pages/', (t) => {
+  const tests = pathsUnder('test/docs/pages', '.test.ts').map((path) => readFileSync(path, 'utf8'))
+  const pages = new Set(scripts.filter(({ code }) => !isExample(code)).map(({ page }) => page))
+  t.deepEqual(
+    [...pages].filter((page) => !tests.some((source) => source.includes(`'${page}'`))),
+    [],
+  )
+})
+
+/** The arguments of each `zmqnet` in a block, up to a comment, a pipe or a redirection. */
+function commandsIn(code: string): string[][] {
+  const starts = /(?:^|[|;&(] ?)(?:\$ )?(?:\w+=\S+ )*(?:npx )?zmqnet (.*)/gm
+  return [...code.replaceAll('\\\n', ' ').matchAll(starts)].map(([, rest = '']) => {
+    const words = rest.match(/(?:'[^']*'|"[^"]*"|[^\s'";)])+|[;)]/g) ?? []
+    const end = words.findIndex((word) => /^(?:[#|&;)<]|\d?>)/.test(word))
+    return words.slice(0, end < 0 ? undefined : end).map((word) => word.replace(/^(['"])(.*)\1$/, '$2'))
+  })
+}
+
+test('the parser of the command line takes each command of the manual', async (t) => {
+  const commands = PAGES.flatMap((page) =>
+    blocksIn(page, 'sh', 'console').flatMap(({ code }) => commandsIn(code).map((argv) => ({ page, argv }))),
+  )
+  t.true(commands.length > 50)
+  for (const { page, argv } of commands)
+    await t.notThrowsAsync(parse(createFakeIo(argv)), `${page}: zmqnet ${argv.join(' ')}`)
+  await t.throwsAsync(parse(createFakeIo(commandsIn('npx zmqnet status --nonsense')[0] ?? [])))
+})
+
+test('docs/reference/api.md is what `npm run api` writes', async (t) => {
+  const script = (await import(pathToFileURL(resolve('scripts/api.js')).href)) as { describeApi(): string }
+  t.is(readFileSync('docs/reference/api.md', 'utf8'), script.describeApi())
+})
