@@ -1,10 +1,8 @@
 import { createNode } from 'zmqnet'
 
-const first = await createNode({ name: 'first', network: 'hello' })
-const second = await createNode({ name: 'second', network: 'hello' })
-await second.ready() // on one machine, the nodes of a network find each other
-console.log(first.members().map((member) => member.name)) // [ 'first', 'second' ]
+const worker = await createNode({ name: 'worker-*', network: 'hello' })
+worker.handle('greet', ({ name }) => `hello ${name}`, { concurrency: 4 })
 
-second.handle('greet', (body) => `hello ${body.name}`)
-console.log(await first.call('greet', { name: 'you' }, { to: 'second' })) // hello you
-await Promise.all([first.close(), second.close()])
+const caller = await createNode({ network: 'hello' }) // finds the worker without an address
+console.log(await caller.call('greet', { name: 'you' })) // hello you
+await Promise.all([caller.close(), worker.close()])

@@ -15,9 +15,9 @@ import { chooseLog } from './node/report/default-log.ts'
 import { realWorld } from './node/runtime/real-world.ts'
 
 /**
- * Starts a node. It listens, dials every other peer of the list, and keeps these links open until it is
- * closed. The promise resolves as soon as the node listens; `node.ready()` waits for the peers. With an
- * invitation, the node is secure: every link is encrypted, and both ends prove who they are.
+ * Starts a node, and joins its mesh. It keeps a link to every other member until it is closed. The promise
+ * resolves as soon as the node listens; `node.ready()` waits for the peers. With an invitation, the node is
+ * secure: every link is encrypted, and both ends prove who they are.
  *
  * Throws a ZmqnetError. CONFIG: the peers file, the invitation or the options are wrong; the message lists
  * all errors. ADDRESS_IN_USE: another process listens at the address of the node.

@@ -52,3 +52,13 @@ test('only the rows of tables are longer than a line', (t) => {
   )
   t.deepEqual(long, [])
 })
+
+test('the figures of the README are those of the page on performance', (t) => {
+  const rows = [...textOf('README.md').matchAll(/\| (\d\.\d\d) \| (\d\.\d\d) \|$/gm)]
+  t.true(rows.length > 0)
+  for (const [, libzmq, direct] of rows)
+    t.regex(
+      textOf('docs/reference/performance.md'),
+      new RegExp(`\\*\\*${libzmq}\\*\\*.*\\*\\*${direct}\\*\\*`),
+    )
+})
