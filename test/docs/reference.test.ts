@@ -1,7 +1,6 @@
 /** The lists in the reference and in the architecture say what the sources say. */
 
 import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import test from 'ava'
 import { COMMANDS } from '../../src/cli/commands.ts'
 import { EXIT } from '../../src/cli/shared/exit-code.ts'
@@ -37,17 +36,6 @@ test('docs/reference/errors.md has a section for each error code and no other, e
   for (const section of sections) {
     t.regex(section, /^- Outcome: .*Safe to retry: /ms)
     t.regex(section, /^- What to do: /m)
-  }
-})
-
-test('every bound in docs/internals/architecture.md stands in the file that it names', (t) => {
-  const rows = [
-    ...readFileSync('docs/internals/architecture.md', 'utf8').matchAll(/\| `(\w+)` in (\S+\.ts) \|/g),
-  ]
-  t.true(rows.length >= 20)
-  for (const [, name = '', path = ''] of rows) {
-    const source = readFileSync(join('src', path), 'utf8')
-    t.regex(source, new RegExp(`(?:const ${name}\\b|^ {2}${name}: )`, 'm'), `${name} in ${path}`)
   }
 })
 

@@ -13,7 +13,7 @@ import type { Hello, Role } from '../wire/messages.ts'
 
 /**
  * The maximum number of memories of a node. Most are almost empty, and the replies in all of them have a
- * common limit (MAX_REPLY_BYTES).
+ * common limit (MAX_REPLY_BYTES). Beyond it, those that left first are forgotten, clients before nodes.
  */
 export const MAX_CALLERS = 4096
 /**

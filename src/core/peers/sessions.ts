@@ -33,7 +33,7 @@ import { type Identity, judgeHello, type Refusal } from './identity.ts'
  * each name in the peers list has one session. So clients cannot take the places of members.
  */
 export const MAX_CLIENTS = 3072
-/** The maximum number of Hellos that wait because their name is in use. */
+/** The maximum number of Hellos that wait because their name is in use. Further ones are refused. */
 const MAX_CLAIMS = 256
 /** The maximum number of these from clients: the rest is reserved for members. */
 const MAX_CLIENT_CLAIMS = 192

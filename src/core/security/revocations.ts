@@ -2,6 +2,9 @@
  * The revocations that a node knows (J6). They arrive in any order, repeated and old, from invitations, peers
  * and users, and all members end with the same set. So only those are kept that no other one includes: for
  * one name, this is the newest.
+ *
+ * One arrives as a call of `zmqnet.revoke` or before a WELCOME. `Core.learn` then ends the sessions and links
+ * that it makes void, and keys/revocation-files.ts saves it.
  */
 
 import { MAX_REVOCATIONS } from '../wire/limits.ts'

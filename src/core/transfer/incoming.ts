@@ -20,7 +20,7 @@ import type { BodyMessage, Chunk, Offer } from '../wire/messages.ts'
 import type { Out } from '../wire/out.ts'
 import type { Pace } from './outgoing.ts'
 
-/** The most open transfers from one connection. Our own sender opens a quarter of that. */
+/** The most open transfers from one connection; more are OVERLOADED. Our own sender opens a quarter. */
 export const MAX_INCOMING_PER_CONNECTION = 16
 
 /**

@@ -8,7 +8,10 @@ import { type Host, until } from '../../node/host.ts'
 import { BATCH } from './messages.ts'
 import { PATIENCE_MS, type Reason, Sender } from './sender.ts'
 
-/** Senders whose last batch is remembered. A forgotten member stays, because it may still repeat a batch. */
+/**
+ * Senders whose last batch is remembered; beyond, the quietest goes. A forgotten member stays, because it may
+ * still repeat a batch.
+ */
 const MAX_SOURCES = 4096
 
 const CURES: Readonly<Record<Reason, string>> = {

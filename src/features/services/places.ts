@@ -7,7 +7,7 @@ import type { BodyValue, Handler, HandlerContext } from '../../node/api/messages
 import { type Host, Refusal } from '../../node/host.ts'
 import { FREE } from './messages.ts'
 
-/** The callers that are offered a place. The others try again after a second. */
+/** The callers that are offered a slot. The others try again after a second. */
 const MAX_REFUSED = 1024
 /** How long a place is kept for a caller, beside the time on the network. */
 const KEPT_MS = 50

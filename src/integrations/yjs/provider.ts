@@ -22,7 +22,7 @@ import { Presence } from './presence.ts'
 
 const TICK_MS = 1000
 const DEFAULT_CONFIRM_MS = 10_000
-/** The newest changes are kept for members that lack only these. */
+/** The newest changes are kept for members that lack only these. Those that lack more are synchronized. */
 const MAX_LOG_BYTES = 1024 * 1024
 /** The errors of `confirmed`. The others may have the changes nevertheless. */
 const CLOSED = { code: 'CLOSED', outcome: 'unknown', safeToRetry: true } as const

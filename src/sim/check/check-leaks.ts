@@ -12,7 +12,7 @@ import type { Asked, History } from './history.ts'
 /**
  * The most that a node may say is not over, for each peer: 65,536 requests, 32,768 one-way messages under way
  * and 65,536 that wait, and 16,384 running handlers each of requests and of one-way messages.
- * (docs/reference/limits.md, Bounds)
+ * (docs/reference/limits.md)
  */
 export const MAX_PENDING_PER_PEER = 65_536 + 32_768 + 65_536 + 2 * 16_384
 

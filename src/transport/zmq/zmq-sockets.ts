@@ -17,7 +17,7 @@ import { ZAP_DOMAIN } from './zmq-zap.ts'
 
 /**
  * A link needs three sockets (its own and the two ends of its monitor), and closed sockets are released with
- * a delay.
+ * a delay. Beyond this number, a dial fails.
  */
 const MAX_SOCKETS = 16_384
 
