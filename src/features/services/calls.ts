@@ -15,7 +15,7 @@ import type { WaitingParts } from './waiting.ts'
 
 /** Beyond this number of verbs, those that nobody handles are forgotten. */
 const MAX_IDLE_VERBS = 1024
-/** The verbs whose queues the live page learns of. */
+/** The verbs whose queues the dashboard learns of. */
 const MAX_SHOWN_VERBS = 128
 
 export class Calls {

@@ -1,6 +1,6 @@
 /**
  * An exclusive task runs where its lock is held. Each node that can run it waits for the lock, and keeps it
- * until the task has ended, so that two runs never overlap in a planned stop.
+ * until the task has ended, so that two runs never overlap in a graceful shutdown.
  */
 
 import type { ZmqnetError } from '../../errors.ts'

@@ -116,7 +116,7 @@ export interface CallOptions {
   readonly id?: string
   /**
    * Without `to`: milliseconds to wait while no live member handles the verb. Then the call fails with
-   * NO_PROVIDER. Default 1000.
+   * NO_PROVIDER. Default 1000; up to 10000 while a new node looks for its mesh.
    */
   readonly wait?: number
   /**
@@ -153,7 +153,7 @@ export interface StreamOptions
     Partial<Recipient> {
   /** Milliseconds until a handler must have begun, with the wait for a free slot. Default 10000. */
   readonly timeout?: number
-  /** Milliseconds in which nothing comes while the reader waits. Default 60000. */
+  /** Milliseconds in which nothing comes while the reader waits, and no upload moves. Default 60000. */
   readonly idle?: number
   /** Milliseconds in which the reader asks for nothing while the handler runs. Default 300000. */
   readonly maxPause?: number
