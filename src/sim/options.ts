@@ -42,7 +42,10 @@ export interface SimOptions {
   readonly network?: Partial<LinkFaults>
   /** The verbs that some nodes need, by name, as in the options of a node. */
   readonly needs?: Readonly<Record<string, readonly string[]>>
-  /** The nodes that serve the store; true for all. It is in memory, and outlives them. Default: none. */
+  /**
+   * The nodes that serve the store; true for all. It is in memory, needs no package, and outlives every
+   * crash. Default: none.
+   */
   readonly store?: boolean | readonly string[]
   /** The initial state of some nodes' clocks, by name. Default: all are correct. */
   readonly clocks?: { readonly [name: string]: ClockSkew }
@@ -61,7 +64,7 @@ export interface SimOptions {
   readonly secure?: boolean
   /** @deprecated It has no effect: all links are alike. */
   readonly machines?: Readonly<Record<string, readonly string[]>>
-  /** Called for each node after its start and after each restart. It sets the handlers. */
+  /** Called for each node after its start and after each restart. Create the application here. */
   readonly setup?: (node: Node, name: string) => void
   /** @internal Replaces the engine of the store at a node, to plant a fault in it. */
   readonly wrapStore?: (source: EngineSource, name: string) => EngineSource

@@ -33,7 +33,18 @@ import { Scheduler } from './time/scheduler.ts'
 import { Turns } from './time/turns.ts'
 import { Trace } from './trace.ts'
 
-/** A simulated mesh. Its time moves only during `run`, `runUntil`, `settle`, `stop` and `close`. */
+/**
+ * A simulated mesh. Its time moves only during `run`, `runUntil`, `settle`, `stop` and `close`, in whole
+ * milliseconds. One hour of five idle nodes takes a few seconds. A test must give each promise that needs
+ * time to `settle`. A handler may await as usual, but must not call `run` or `runUntil`.
+ *
+ * It simulates the bytes of every message, with the real codec; connections that open, are refused, time out,
+ * break and fill up; processes and their event loops; clocks; and random values. Each node has a disk in
+ * memory for retained values with `persist`, which needs no package and outlives every crash.
+ *
+ * It does not simulate libzmq and the kernel, the time that work takes (a handler takes none unless it
+ * sleeps), full or damaged disks, LMDB and etcd, threads, memory, or servers for HTTP and MQTT.
+ */
 export class Simulation implements AsyncDisposable {
   readonly seed: number
   readonly #options: SimOptions
@@ -94,7 +105,7 @@ export class Simulation implements AsyncDisposable {
     return this.#names
   }
 
-  /** The trace so far, one line for each event: milliseconds, node, what happened. */
+  /** One line for each action of a node, handler, process or message: milliseconds, node, what happened. */
   get trace(): readonly string[] {
     return this.#trace.lines()
   }
@@ -134,7 +145,7 @@ export class Simulation implements AsyncDisposable {
     return this.#trace.hash()
   }
 
-  /** The public API of a running node. */
+  /** The public API of a running node. After a restart, it is a new object. */
   node(name: string): Node {
     const node = this.#nodes.get(name)
     assert(node !== undefined, `node "${name}" is not up at ${this.now} ms`)
@@ -211,8 +222,8 @@ export class Simulation implements AsyncDisposable {
   }
 
   /**
-   * Runs `task` after `ms` of virtual time. With a name, it is a turn of that process, and does not run if
-   * the process has died by then.
+   * Runs `task` after `ms` of virtual time. With a name, it runs in the process of that node: late if the
+   * process is paused, and never if it has died.
    */
   after(ms: number, task: () => void, name?: string): void {
     const process = name === undefined ? undefined : this.#member(name).process
@@ -227,7 +238,7 @@ export class Simulation implements AsyncDisposable {
     return new Promise((resolve) => this.after(ms, resolve, name))
   }
 
-  /** Cuts all directions between two groups of nodes. */
+  /** Cuts both directions between two groups. Cuts add up: two of them need two repairs, or `heal`. */
   partition(some: readonly string[], others: readonly string[]): void {
     this.#network.injections.add('partition')
     for (const one of some) {
@@ -290,7 +301,7 @@ export class Simulation implements AsyncDisposable {
     this.#network.conditions.heal()
   }
 
-  /** Changes the behavior of the network, everywhere or in one direction. */
+  /** Changes the behavior of the network from now on, everywhere or in one direction. */
   setFaults(faults: Partial<LinkFaults>, direction: Direction = {}): void {
     for (const name of [direction.from, direction.to]) if (name !== undefined) this.#member(name)
     this.#note(`faults ${JSON.stringify(faults)} ${JSON.stringify(direction)}`)
@@ -318,7 +329,7 @@ export class Simulation implements AsyncDisposable {
     member.kill()
   }
 
-  /** Restarts a node that has crashed or stopped, with a new incarnation. It takes no time. */
+  /** Restarts a node that has crashed or stopped, as a new incarnation. It is not connected yet. */
   async restart(name: string): Promise<void> {
     await this.settle(this.#begin(name))
   }
@@ -358,8 +369,8 @@ export class Simulation implements AsyncDisposable {
   }
 
   /**
-   * Closes a node normally, with a goodbye. From now on it does not count as up. Advances time until it is
-   * closed.
+   * Shuts a node down gracefully. From now on it does not count as up. Advances time until the node has
+   * finished its work and said goodbye; an idle node may need no time, and a paused one waits for `resume`.
    */
   async stop(name: string, options?: CloseOptions): Promise<void> {
     const node = this.node(name)
@@ -375,7 +386,7 @@ export class Simulation implements AsyncDisposable {
     if (process.alive) this.#recordClosed(member, node)
   }
 
-  /** Pauses a whole process as SIGSTOP does, including its I/O thread. */
+  /** Pauses a whole process as SIGSTOP does. Its sockets do not answer either. */
   pause(name: string): void {
     this.#incident({ kind: 'pause', name })
     this.#member(name).process.pause()
@@ -387,7 +398,7 @@ export class Simulation implements AsyncDisposable {
     this.#member(name).process.resume()
   }
 
-  /** Blocks the event loop of a process for `ms`. Its sockets stay alive. */
+  /** Blocks the event loop of a process for `ms`, as a long computation does. Its sockets still work. */
   stall(name: string, ms: number): void {
     refuse(`stall "${name}"`, wholeFaults('the time', ms))
     const untilMs = this.now + ms
@@ -495,7 +506,7 @@ export class Simulation implements AsyncDisposable {
 
 /**
  * Creates a mesh and starts all of its nodes at virtual time 0. When this resolves, the nodes are not
- * connected yet.
+ * connected yet. If options are wrong, one error lists all mistakes.
  */
 export async function simulate(options: SimOptions): Promise<Simulation> {
   const simulation = new Simulation(options)

@@ -1,8 +1,9 @@
-/** What docs/guides/testing.md says about time is true, for each method of a simulation. */
+/** What docs/guides/testing.md and the API reference say about the simulator is true. */
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { type Simulation, simulate } from '../../src/sim/index.ts'
+import { FAULT_RANGES } from '../../src/sim/scenarios/faults.ts'
 
 const STEP_MS = 10
 const WORK_MS = 100
@@ -97,4 +98,29 @@ test('a direction that was cut twice needs two repairs', async (t) => {
   sim.partition(['alpha'], ['bravo'])
   t.deepEqual([await stateAfterRepair(), await stateAfterRepair()], ['dead', 'alive'])
   await sim.close()
+})
+
+test('the store and the disk of a node outlive a crash, and a restart gives a new object', async (t) => {
+  const sim = await simulate({
+    seed: 1,
+    nodes: ['alpha'],
+    store: true,
+    setup: (node) => node.keepFor('home/#', { persist: true }),
+  })
+  const before = sim.node('alpha')
+  await sim.settle(before.store.put('mode', 'away'))
+  await sim.settle(before.publish('home/door', 'shut', { retain: true, until: 'all' }))
+  sim.crash('alpha')
+  await sim.restart('alpha')
+  const after = sim.node('alpha')
+  t.not(after, before)
+  t.is((await sim.settle(after.store.get('mode')))?.value, 'away')
+  t.is(await sim.settle(after.retained('home/door')), 'shut')
+  await sim.close()
+})
+
+test('the comment of FaultKind has each kind of fault, with its durations', (t) => {
+  const rows = readFileSync('src/sim/scenarios/faults.ts', 'utf8').matchAll(/`(\w+)`, (\d+) to (\d+) ms:/g)
+  const stated = [...rows].map(([, kind, least, most]) => [kind, [Number(least), Number(most)]])
+  t.deepEqual(Object.fromEntries(stated), FAULT_RANGES)
 })

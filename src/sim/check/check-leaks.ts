@@ -98,7 +98,7 @@ export function nothingRemains(history: History): string[] {
   })
 }
 
-/** Whether a callee was in a planned stop at some time from the asking until `untilMs`. */
+/** Whether a callee was in a graceful shutdown at some time from the asking until `untilMs`. */
 function hasMetStop({ incidents }: History, { callees, atMs }: Asked, untilMs: number): boolean {
   const stopping = new Set<string>()
   for (const incident of incidents) {

@@ -22,6 +22,26 @@ export type Fault = FaultTime &
     | { readonly kind: 'skew'; readonly name: string; readonly skew: ClockSkew }
   )
 
+/**
+ * The kinds of faults, with the durations that `planFaults` chooses:
+ *
+ * `partition`, 50 to 8000 ms: two random groups cannot reach each other.
+ *
+ * `cut`, 50 to 8000 ms: one direction between two nodes is cut.
+ *
+ * `crash`, 1 to 5000 ms: a process is killed, and started again after that time.
+ *
+ * `stop`, 1 to 3000 ms: a node shuts down gracefully, and is started again after that time.
+ *
+ * `pause`, 20 to 5000 ms: a process is frozen, as by SIGSTOP.
+ *
+ * `stall`, 20 to 4000 ms: an event loop is blocked.
+ *
+ * `weather`, 200 to 5000 ms: messages take 1 to 300 ms, and 0 to 39 % are lost, duplicated or reordered.
+ *
+ * `skew`, 200 to 15000 ms: the clocks of a node are up to 5 % too slow or too fast, and its wall clock is
+ * up to 2 h wrong. In one of four cases, its monotonic clock also jumps ahead by up to 2 s.
+ */
 export type FaultKind = Fault['kind']
 
 interface FaultTime {
@@ -75,7 +95,7 @@ export interface FaultPlanOptions {
   readonly kinds?: readonly FaultKind[]
 }
 
-/** Makes a plan, in order of time. Equal random generators give equal plans. */
+/** Chooses random faults, each with an end, in order of time. Equal random generators give equal plans. */
 export function planFaults(random: Random, options: FaultPlanOptions): Fault[] {
   const { fromMs, untilMs, everyMs = 2000 } = options
   const kinds = options.kinds ?? (Object.keys(FAULT_RANGES) as FaultKind[])
@@ -91,7 +111,10 @@ export function planFaults(random: Random, options: FaultPlanOptions): Fault[] {
   }
 }
 
-/** Schedules the faults of a plan. A fault is skipped when its node is already down. */
+/**
+ * Schedules the faults of a plan. A fault is skipped when its node is already down. After a fault of the kind
+ * `weather`, the network returns to `calm`.
+ */
 export function unleash(simulation: Simulation, faults: readonly Fault[], calm: LinkFaults): void {
   for (const fault of faults)
     simulation.after(fault.atMs - simulation.now, () => strike(simulation, fault, calm))
