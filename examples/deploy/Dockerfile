@@ -1,5 +1,6 @@
-# Build it in a folder with worker.mjs, after npm install ./zmqnet-VERSION.tgz there (see the README).
-# Not tested: this file was written without a Docker daemon. What it starts, worker.mjs, is tested.
+# Build it in a folder with worker.mjs, after npm install ./zmqnet-VERSION.tgz there.
+# The image has no invitation: mount one, and name its file in ZMQNET_INVITE.
+# Not tested with a Docker daemon. What it starts, worker.mjs, is tested.
 FROM node:22-slim
 WORKDIR /app
 COPY package.json package-lock.json zmqnet-*.tgz ./
@@ -9,8 +10,8 @@ COPY worker.mjs ./
 RUN install -d -o node -g node /var/lib/zmqnet
 ENV ZMQNET_STATE_DIR=/var/lib/zmqnet
 USER node
-EXPOSE 7001 9100
+EXPOSE 7001 9464
 HEALTHCHECK --interval=10s --timeout=3s --start-period=10s \
-  CMD ["node", "-e", "fetch('http://127.0.0.1:9100/livez').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+  CMD ["node", "-e", "fetch('http://127.0.0.1:9464/livez').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
 # node is the first process and gets SIGTERM itself. A shell or npm in between would not pass it on.
 CMD ["node", "worker.mjs"]

@@ -1,23 +1,30 @@
-# Five workers: docker compose up --scale workers=5
-# Not tested: this file was written without a Docker daemon.
+# Five workers and their dashboard. docs/operate/deploy.md makes the two invitations.
+#   docker compose up --scale workers=5
+# Not tested with a Docker daemon. The tests run both programs as processes.
 services:
-  workers:
+  workers: # this name stands for all its containers, and is the address in the invitations
     build: .
-    environment: { SEED: 'workers:7001' } # one name for all containers
+    secrets: [worker-invite]
+    environment: { ZMQNET_INVITE: /run/secrets/worker-invite }
     deploy: { replicas: 3 }
     read_only: true
     volumes: ['state:/var/lib/zmqnet'] # the state folder, which nodes may share
     cap_drop: [ALL]
     security_opt: ['no-new-privileges:true']
     stop_grace_period: 30s # longer than the drain time of worker.mjs
-  # The live page of the mesh: http://localhost:9100
-  page:
+  dashboard: # http://localhost:9464
     build: .
-    command: >-
-      node node_modules/zmqnet/bin/zmqnet.js serve -n page --network farm
-      --bind *:7001 --seed workers:7001 --insecure --http 0.0.0.0:9100
-    ports: ['127.0.0.1:9100:9100']
+    command: node node_modules/zmqnet/bin/zmqnet.js serve --bind *:7001 --http 0.0.0.0:9464
+    secrets: [dashboard-invite]
+    environment: { ZMQNET_INVITE: /run/secrets/dashboard-invite }
+    ports: ['127.0.0.1:9464:9464'] # it has no login, so only this machine gets the port
     read_only: true
     volumes: ['state:/var/lib/zmqnet']
+    cap_drop: [ALL]
+    security_opt: ['no-new-privileges:true']
+# Compose mounts these files with their owner and mode, so user 1000 of the image must be able to read them.
+secrets:
+  worker-invite: { file: worker.invite }
+  dashboard-invite: { file: dashboard.invite }
 volumes:
   state:

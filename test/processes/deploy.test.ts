@@ -1,13 +1,14 @@
 /**
- * The files in examples/deploy, as far as processes can run them: five workers are replaced one by one under
- * load, as Kubernetes does it, and no request is lost. A service of systemd finishes its work.
+ * The files in examples/deploy, as far as processes can run them: five workers that share an invitation are
+ * replaced one by one under load, as Kubernetes does it, and no request is lost. A service of systemd
+ * finishes its work.
  */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { Authority } from '../../src/index.ts'
-import { type Running, startProgram } from '../support/child.ts'
+import { type Running, runToEnd, startProgram } from '../support/child.ts'
 import { freePorts, HANGS_MS, local, startNode, temporaryFolder, until } from '../support/mesh.ts'
 
 const HERE = { cwd: '.', deadlineMs: HANGS_MS }
@@ -17,8 +18,14 @@ interface Worker {
   readonly url: string
 }
 
-async function startWorker(t: ExecutionContext, seed: string): Promise<Worker> {
-  const env = { SEED: seed, BIND: local(0), HTTP_HOST: '127.0.0.1', HTTP_PORT: '0' }
+async function startWorker(t: ExecutionContext, invitation: string, seeds?: string): Promise<Worker> {
+  const env = {
+    ZMQNET_INVITE: invitation,
+    SEEDS: seeds,
+    BIND: local(0),
+    HTTP_HOST: '127.0.0.1',
+    HTTP_PORT: '0',
+  }
   const worker = startProgram(t, process.execPath, ['examples/deploy/worker.mjs'], { env, ...HERE })
   const line = await worker.until(() => worker.lines[0], 'start')
   const url = /http:\S+/.exec(line)?.[0] ?? ''
@@ -29,9 +36,41 @@ async function startWorker(t: ExecutionContext, seed: string): Promise<Worker> {
   return { process: worker, url }
 }
 
+/** A secure mesh with one node, to which all later invitations lead. */
+async function startCaller(t: ExecutionContext) {
+  const address = local((await freePorts(1))[0])
+  const authority = Authority.create('farm')
+  const { line } = authority.invite('caller', { address })
+  return { authority, caller: await startNode(t, { name: 'caller', invite: line, bind: address }) }
+}
+
+test('no file is insecure, or takes the port of the node exporter', (t) => {
+  for (const name of readdirSync('examples/deploy'))
+    t.notRegex(readFileSync(join('examples/deploy', name), 'utf8'), /insecure|9100/, name)
+})
+
+test('the worker does not start without an invitation', async (t) => {
+  const { code, err } = await runToEnd(process.execPath, ['examples/deploy/worker.mjs'], HERE)
+  t.is(code, 1)
+  t.regex(err, /invitation.*CONFIG/s)
+})
+
+test('SEEDS leads a worker to a mesh whose keys are not in its invitation', async (t) => {
+  const authority = Authority.create('farm')
+  const old = await startNode(t, {
+    name: 'worker-*',
+    invite: authority.invite('worker-*').line,
+    bind: local(0),
+  })
+  await startWorker(t, authority.invite('worker-*').line, old.address)
+  t.is(await old.call('square', 3, { wait: HANGS_MS }), 9)
+})
+
 test('five workers that are replaced one by one lose no request', async (t) => {
-  const caller = await startNode(t, { name: 'caller', network: 'farm', bind: local(0) })
-  const old = await Promise.all([1, 2, 3, 4, 5].map(() => startWorker(t, caller.address)))
+  const { authority, caller } = await startCaller(t)
+  const invitation = join(temporaryFolder(t), 'invite')
+  writeFileSync(invitation, authority.invite('worker-*').line)
+  const old = await Promise.all([1, 2, 3, 4, 5].map(() => startWorker(t, invitation)))
   let isOver = false
   let done = 0
   const load = [1, 2, 3, 4].map(async (number) => {
@@ -42,7 +81,7 @@ test('five workers that are replaced one by one lose no request', async (t) => {
     worker.kill('SIGTERM')
     const { code } = await worker.ended()
     t.is(code, 0)
-    await startWorker(t, caller.address)
+    await startWorker(t, invitation)
     t.true(done > doneBefore)
   }
   isOver = true
@@ -57,10 +96,7 @@ test('the service keeps revocations in its state folder, and finishes its work w
     app,
     "export default (node) => node.handle('work', (_, context) => context.call('part', 1, { to: 'caller' }))",
   )
-  const [port] = await freePorts(1)
-  const authority = Authority.create('plant')
-  const { line } = authority.invite('caller', { address: local(port) })
-  const caller = await startNode(t, { name: 'caller', invite: line, bind: local(port) })
+  const { authority, caller } = await startCaller(t)
   writeFileSync(invitation, authority.invite('service').line)
 
   const unit = readFileSync('examples/deploy/zmqnet.service', 'utf8')
@@ -72,7 +108,7 @@ test('the service keeps revocations in its state folder, and finishes its work w
     [`\${CREDENTIALS_DIRECTORY}/invite`, invitation],
     ['*:7001', local(0)],
     ['/opt/app/app.mjs', app],
-    ['127.0.0.1:9100', '0'],
+    ['127.0.0.1:9464', '0'],
   ])
   const service = startProgram(
     t,
@@ -96,5 +132,5 @@ test('the service keeps revocations in its state folder, and finishes its work w
   })
   t.is(await caller.call('work', undefined, { wait: HANGS_MS, timeout: 2 * HANGS_MS }), 'done')
   t.like(await service.ended(), { code: 0, signal: null })
-  t.true(existsSync(join(folder, 'state', 'plant', 'revocations')))
+  t.true(existsSync(join(folder, 'state', 'farm', 'revocations')))
 })
