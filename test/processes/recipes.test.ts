@@ -1,21 +1,11 @@
-/**
- * The recipes of docs/recipes.md, from the text of the page. Jest, pm2 and Home Assistant do not run here:
- * each test does what its program does. integrations/http/nginx.test.ts has the recipe for nginx.
- */
+/** The files for pm2 in examples/deploy. pm2 does not run here: the test starts and stops as it does. */
 
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { connectAsync, type IClientOptions } from 'mqtt'
-import { programPath, start } from '../cli/processes.ts'
-import { runOk, startProgram } from '../support/child.ts'
-import { HANGS_MS, signal, startNode, temporaryFolder, until } from '../support/mesh.ts'
-
-const SECTIONS = readFileSync('docs/recipes.md', 'utf8').split(/^## /m)
-const sectionOf = (heading: string): string => SECTIONS.find((text) => text.startsWith(`${heading}\n`))
-const blocksOf = (heading: string): string[] =>
-  [...sectionOf(heading).matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code]) => code)
+import { Authority } from '../../src/index.ts'
+import { startProgram } from '../support/child.ts'
+import { freePorts, HANGS_MS, local, signal, startNode, temporaryFolder } from '../support/mesh.ts'
 
 /** A package with these files, in which zmqnet is installed. */
 function packageWith(t: ExecutionContext, files: Readonly<Record<string, string>>): string {
@@ -27,33 +17,22 @@ function packageWith(t: ExecutionContext, files: Readonly<Record<string, string>
   return folder
 }
 
-const JEST_GLOBALS = `
-const { before, after, test } = require('node:test')
-const { deepStrictEqual } = require('node:assert')
-const expect = (value) => ({ toEqual: (expected) => deepStrictEqual(value, expected) })
-Object.assign(globalThis, { beforeAll: before, afterAll: after, test, expect })
-`
-
-test('the test file for Jest passes, and leaves nothing open', async (t) => {
-  const cwd = packageWith(t, { 'globals.js': JEST_GLOBALS, 'greet.test.js': blocksOf('Jest')[0] })
-  const argv = ['--test-reporter=tap', '--require', './globals.js', 'greet.test.js']
-  t.regex((await runOk(process.execPath, argv, { cwd })).out, /^# pass 1\n# fail 0$/m)
-})
-
 test('the worker for pm2 says that it is ready, and finishes its call after SIGINT', async (t) => {
-  const [config, program] = blocksOf('pm2')
-  const network = `farm-${process.pid}`
+  const [app] = JSON.parse(readFileSync('examples/deploy/pm2.json', 'utf8')).apps
+  const program = readFileSync(join('examples/deploy', app.script), 'utf8')
+  const address = local((await freePorts(1))[0])
+  const authority = Authority.create('farm')
+  const invite = authority.invite('caller', { address }).line
   // The handler waits for this test, which lets it go when the signal has arrived.
   const held = program
-    .replace("'farm'", `'${network}'`)
+    .replace('createNode({', `createNode({ bind: '${local(0)}',`)
     .replace('number ** 2', "(await node.call('hold', number)) ** 2")
     .concat("process.once('SIGINT', () => setImmediate(console.log, 'closing'))")
-  const cwd = packageWith(t, { 'ecosystem.config.js': config, 'worker.js': held })
-  const [app] = createRequire(import.meta.url)(join(cwd, 'ecosystem.config.js')).apps
+  const cwd = packageWith(t, { [app.script]: held, 'pm2.invite': authority.invite('pm2-*').line })
   t.true(app.wait_ready)
   t.true(app.kill_timeout > Number(/drain: ([\d_]+)/.exec(program)[1].replaceAll('_', '')))
 
-  const caller = await startNode(t, { name: 'caller', network })
+  const caller = await startNode(t, { name: 'caller', invite, bind: address })
   const [begun, release] = [signal(), signal()]
   caller.handle('hold', (number) => {
     begun.resolve()
@@ -79,62 +58,4 @@ test('the worker for pm2 says that it is ready, and finishes its call after SIGI
   release.resolve()
   t.is(await open, 9)
   t.is((await old.ended()).code, 0)
-})
-
-/** The values of a row in the table of Home Assistant's settings. */
-function setting(name: string): string[] {
-  const row = sectionOf('Home Assistant')
-    .split('\n')
-    .find((line) => line.startsWith(`| ${name}`))
-  return [...row.matchAll(/`(.*?)`/g)].map(([, value]) => value)
-}
-
-test('with the settings for Home Assistant, birth, will and discovery work, also after a restart', async (t) => {
-  const cwd = temporaryFolder(t)
-  const options = { cwd, env: { ZMQNET_STATE_DIR: cwd } }
-  const [addUser, serve] = blocksOf('Home Assistant')[0]
-    .replace(`0.0.0.0:${setting('Port')[0]}`, '127.0.0.1:0')
-    .replace('--network home', `--network home-${process.pid}`)
-    .split('\n')
-    .map((line) => line.split(' ').slice(1))
-  await runOk(process.execPath, [programPath, ...addUser], { ...options, input: 'secret\n' })
-  const startHub = async () => {
-    const hub = start(t, serve, options)
-    const [url] = await hub.until(() => /mqtt:\/\/127\.0\.0\.1:\d+/.exec(hub.output), 'endpoint')
-    return Object.assign(hub, { url })
-  }
-  const connect = async (url: string, filter: string, more: IClientOptions) => {
-    const login = { username: setting('Username')[0], password: 'secret', reconnectPeriod: 0 }
-    const client = await connectAsync(url, { ...login, ...more })
-    t.teardown(() => client.end(true))
-    const heard: string[] = []
-    client.on('error', () => {}).on('message', (topic, payload) => heard.push(`${topic} ${payload}`))
-    await client.subscribeAsync(filter)
-    return Object.assign(client, { heard })
-  }
-  const [[prefix], [online, birthTopic]] = [setting('Discovery prefix'), setting('Birth message')]
-  const [offline, willTopic] = setting('Will message')
-  const startAssistant = async (url: string) => {
-    const assistant = await connect(url, `${prefix}/+/+/config`, {
-      protocolVersion: Number(setting('MQTT protocol')[0]) as 5,
-      will: { topic: willTopic, payload: Buffer.from(offline) },
-    })
-    await assistant.publishAsync(birthTopic, online)
-    return assistant
-  }
-
-  const hub = await startHub()
-  const lamp = await connect(hub.url, 'homeassistant/status', { protocolVersion: 4 })
-  const assistant = await startAssistant(hub.url)
-  await until(() => lamp.heard.length > 0, 'the birth message')
-  const [topic, config] = ['homeassistant/light/lamp/config', '{"command_topic":"hall/lamp"}']
-  await lamp.publishAsync(topic, config, { qos: 1, retain: true })
-  t.is(await until(() => assistant.heard[0], 'the discovery'), `${topic} ${config}`)
-  assistant.stream.destroy()
-  await until(() => lamp.heard.length > 1, 'the will')
-  t.deepEqual(lamp.heard, ['homeassistant/status online', 'homeassistant/status offline'])
-
-  await hub.end()
-  const again = await startAssistant((await startHub()).url)
-  t.is(await until(() => again.heard[0], 'the retained discovery'), `${topic} ${config}`)
 })

@@ -1,9 +1,11 @@
-/** A rolling restart of `zmqnet serve` behind a real nginx, with the recipe of docs/reference/http.md. */
+/** A rolling restart of `zmqnet serve` behind a real nginx, with the recipe of docs/operate/deploy.md. */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { Authority } from '../../../../src/index.ts'
 import { hasEvent, start } from '../../../cli/processes.ts'
+import { blockWith } from '../../../docs/blocks.ts'
 import { probe, startProgram } from '../../../support/child.ts'
 import {
   freePorts,
@@ -19,7 +21,7 @@ import { skipsWithoutServer } from '../../../support/skip.ts'
 /** Debian puts nginx into /usr/sbin, which is not in the PATH of ordinary users. */
 const OPTIONS = { isBare: true, env: { PATH: `${process.env.PATH}:/usr/sbin` } }
 const hasNginx = probe('nginx', ['-v'], OPTIONS).code === 0
-const [, RECIPE] = /^```nginx\n(.*?)^```$/ms.exec(readFileSync('docs/reference/http.md', 'utf8'))
+const RECIPE = blockWith('docs/operate/deploy.md', 'upstream gateways')
 const HEADERS = { authorization: 'Bearer secret', 'content-type': 'application/json', 'x-user': 'ann' }
 
 async function startNginx(t: ExecutionContext, recipe: string): Promise<void> {
@@ -42,7 +44,10 @@ for (const [how, recipe] of [
   test.serial(`a rolling restart behind nginx ${how} keepalive loses no request`, async (t) => {
     if (skipsWithoutServer(t, hasNginx, 'there is no nginx on this machine (Debian: apt-get install nginx)'))
       return
-    const worker = await startNode(t, { name: 'worker', bind: '127.0.0.1:0' })
+    const authority = Authority.create('farm')
+    const invite = authority.invite('worker').line
+    const worker = await startNode(t, { name: 'worker', invite, bind: '127.0.0.1:0' })
+    const env = { ZMQNET_INVITE: authority.invite('gateway-*').line, ZMQNET_HTTP_TOKEN: 'secret' }
     let release = signal()
     worker.handle('greet', (_, { headers }) => headers['x-user'])
     worker.handle('refuse', () => Promise.reject(Object.assign(new Error('no'), { status: 409 })))
@@ -52,9 +57,9 @@ for (const [how, recipe] of [
     })
     const [one, two, front] = await freePorts(3)
     const serve = async (port: number) => {
-      const line = `serve --json -n gateway-* --bind 127.0.0.1:0 --seed ${worker.address} --drain 2m --http ${port}`
+      const line = `serve --json --bind 127.0.0.1:0 --seed ${worker.address} --drain 2m --http ${port}`
       const calls = '--http-call greet,refuse,tokens --http-pass-header x-user --http-pass-status'
-      const gateway = start(t, `${line} ${calls}`.split(' '), { env: { ZMQNET_HTTP_TOKEN: 'secret' } })
+      const gateway = start(t, `${line} ${calls}`.split(' '), { env })
       await gateway.until(hasEvent('http'), 'start')
       return gateway
     }
@@ -67,7 +72,7 @@ for (const [how, recipe] of [
     const gateways = await Promise.all([one, two].map(serve))
     await startNginx(
       t,
-      recipe.replace(/:(9100|9101|8080)/g, (_, port) => `:${{ 9100: one, 9101: two, 8080: front }[port]}`),
+      recipe.replace(/:(8081|8082|8080)/g, (_, port) => `:${{ 8081: one, 8082: two, 8080: front }[port]}`),
     )
     t.is((await post(front, 'refuse')).status, 409)
 

@@ -1,0 +1,50 @@
+/**
+ * The guides for deployment and upgrades quote the files of examples/deploy, and their commands make
+ * invitations with which these files form a mesh. processes/deploy.test.ts has the rolling update.
+ */
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import test from 'ava'
+import { programPath, start } from '../../cli/processes.ts'
+import { runOk, startProgram } from '../../support/child.ts'
+import { freePorts, HANGS_MS, local, temporaryFolder } from '../../support/mesh.ts'
+import { blocksIn, blockWith } from '../blocks.ts'
+import { testPage } from '../page.ts'
+
+const [DEPLOY, UPGRADE] = ['docs/operate/deploy.md', 'docs/operate/upgrade.md']
+const example = (name: string): string => readFileSync(join('examples/deploy', name), 'utf8')
+
+testPage(DEPLOY)
+testPage(UPGRADE)
+
+test('the YAML of the guide is a part of the examples', (t) => {
+  const withoutIndent = (text: string): string => text.replace(/^ +/gm, '')
+  const files = withoutIndent(example('compose.yaml') + example('kubernetes.yaml'))
+  for (const { code } of blocksIn(DEPLOY, 'yaml')) t.true(files.includes(withoutIndent(code)), code)
+})
+
+test('with the invitations of the guide, a worker and the dashboard of Compose form a mesh', async (t) => {
+  const cwd = temporaryFolder(t)
+  const address = local((await freePorts(1))[0])
+  writeFileSync(join(cwd, 'zmqnet'), `exec '${process.execPath}' '${programPath}' "$@"`)
+  const shell = (code: string) => {
+    const script = code.replaceAll('npx zmqnet', 'sh zmqnet').replace('workers:7001', address)
+    return runOk('sh', ['-ec', script], { cwd })
+  }
+  await shell(blockWith(DEPLOY, 'keys authority'))
+
+  const worker = startProgram(t, process.execPath, [resolve('examples/deploy/worker.mjs')], {
+    cwd,
+    env: { ZMQNET_INVITE: 'worker.invite', BIND: address, HTTP_HOST: '127.0.0.1', HTTP_PORT: '0' },
+  })
+  await worker.until(() => worker.lines[0], 'start')
+  const command = /zmqnet\.js (.*)/.exec(example('compose.yaml'))[1]
+  const argv = command.replace('*:7001', local(0)).replace('0.0.0.0:9464', '0').split(' ')
+  const dashboard = start(t, argv, { cwd, env: { ZMQNET_INVITE: 'dashboard.invite' }, deadlineMs: HANGS_MS })
+  await dashboard.untilErr((err) => /peer worker-\w+ is alive/.test(err), 'worker')
+
+  const { out } = await shell(blockWith(UPGRADE, 'zmqnet status'))
+  t.regex(out, /2 of 2 nodes answered, and all see each other/)
+  t.regex(out, /^square +worker-/m)
+})
