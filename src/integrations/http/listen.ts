@@ -38,7 +38,7 @@ export interface PageOptions {
   /** Comes before each path, such as "/zmqnet". Default: none. */
   readonly prefix?: string
   /**
-   * On loopback, the live page answers only to IP addresses, `localhost` and these names, such as that of a
+   * On loopback, the dashboard answers only to IP addresses, `localhost` and these names, such as that of a
    * reverse proxy.
    */
   readonly allowedHosts?: readonly string[]

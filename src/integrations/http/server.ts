@@ -29,7 +29,7 @@ const DRAIN_MS = 10_000
 
 /** Serves the pages of a node. */
 export interface HttpServer {
-  /** Where it listens, with the prefix, such as "http://127.0.0.1:9100". */
+  /** Where it listens, with the prefix, such as "http://127.0.0.1:9464". */
   readonly url: string
   /**
    * Stops it, as the end of the node does. A server with pages of the program goes on without ours. Open
@@ -39,10 +39,10 @@ export interface HttpServer {
 }
 
 /**
- * Serves `/livez`, `/readyz`, `/metrics` and the live page `/` of a node. In place of a port, it also takes a
- * server of the program that listens already. All other requests then still reach the program, and the live
- * page is at `/mesh`. With `call`, it also serves `POST /call/VERB`. Throws ADDRESS_IN_USE, or CONFIG when it
- * cannot listen.
+ * Serves `/livez`, `/readyz`, `/metrics` and the dashboard `/` of a node. In place of a port, it also takes a
+ * server of the program that listens already. All other requests then still reach the program, and the
+ * dashboard is at `/mesh`. With `call`, it also serves `POST /call/VERB`. Throws ADDRESS_IN_USE, or CONFIG
+ * when it cannot listen.
  */
 export async function serveHttp(
   node: Node<BodyValue>,

@@ -60,6 +60,9 @@ export interface MqttEndpoint {
   readonly port: number
   /** Where it listens, with the real ports. */
   readonly urls: readonly string[]
-  /** Finishes the messages in flight, publishes the wills of the devices, and disconnects them. */
+  /**
+   * Finishes the messages in flight, hands the persistent sessions and the wills to another endpoint, and
+   * disconnects the devices. When no other endpoint takes them, it publishes the wills, and the sessions end.
+   */
   close(): Promise<void>
 }

@@ -1,6 +1,6 @@
 /**
  * `POST /call/VERB`: lets programs in any language call the listed verbs. This file decides who may call,
- * bounds the open calls, and loses none at a planned stop. docs/reference/http.md has the rules.
+ * bounds the open calls, and loses none at a graceful shutdown. docs/reference/http.md has the rules.
  */
 
 import { createHash, timingSafeEqual } from 'node:crypto'

@@ -1,5 +1,5 @@
 /**
- * Lets each topic belong to exactly one filter of a bridge, so that filters that overlap double no message.
+ * Lets each topic belong to exactly one filter of a bridge, so that overlapping filters duplicate no message.
  */
 
 import { covers } from '../filters.ts'

@@ -1,6 +1,6 @@
 /**
  * How far a bridge is. The running copy tells the nodes that stand by, so that a successor neither loses nor
- * doubles messages, and takes over the session at the broker.
+ * duplicates messages, and takes over the session at the broker.
  */
 
 import type { PeerView } from '../../../node/api/views.ts'

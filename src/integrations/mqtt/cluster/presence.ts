@@ -19,7 +19,7 @@ import { type Will, Wills } from './wills.ts'
 
 /** For each of two claims, when a device asks for a session that this node does not have. */
 const SEARCH_MS = 2000
-/** A device that a planned stop sends away has this time to connect elsewhere, as after a crash. */
+/** A device that a shutdown sends away has this time to connect elsewhere, as after a crash. */
 const GRACE_MS = 5000
 /** After a freeze, the input waits so long for a live endpoint that does not say who has moved. */
 const ANSWERS_MS = 10_000
@@ -128,7 +128,7 @@ export class Presence {
     return false
   }
 
-  /** Ends a connection for a planned stop. Its will waits, so that another endpoint can take it. */
+  /** Ends a connection for a graceful shutdown. Its will waits, so that another endpoint can take it. */
   dismiss(device: Device): void {
     device.announceEnd(REASON.shuttingDown)
     this.leave(device, true, GRACE_MS)

@@ -22,7 +22,7 @@ export interface DelayedWill extends Will {
   /** When its connection began. */
   readonly connectedAt: number
   readonly dueAt: number
-  /** Until then, the end of its session does not bring it early: a planned stop has sent the device away. */
+  /** Until then, the end of its session does not bring it early: a shutdown has sent the device away. */
   readonly graceEndsAt: number
 }
 
