@@ -1,5 +1,5 @@
 /**
- * The small home of docs/reference/mqtt.md, with its hubs in processes of their own.
+ * The small home of docs/guides/mqtt.md, with its hubs in processes of their own.
  */
 
 import { writeFileSync } from 'node:fs'
