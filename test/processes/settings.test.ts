@@ -1,4 +1,4 @@
-/** Processes that share a document, and keep it on disk: the example of docs/reference/adapters.md. */
+/** Processes that share a document, and keep it on disk: the example of docs/guides/yjs.md. */
 
 import { readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
  * The store of one node or client: it combines the operations, locks, watches and backups into the object
- * that the program gets, and ends them in the order of a planned stop.
+ * that the program gets, and ends them in the order of a graceful shutdown.
  */
 
 import type { ZmqnetError } from '../../errors.ts'

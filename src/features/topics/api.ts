@@ -49,7 +49,8 @@ export interface Received<Value = BodyValue> extends About {
 export interface ReadOptions {
   /**
    * Decodes bytes, such as the payloads of MQTT devices, as UTF-8 or as JSON. Other values stay as they are.
-   * A subscription reports bytes that are not JSON like a failed handler. Default: bytes stay bytes.
+   * A subscription skips bytes that are not JSON, and reports them like a failed handler. Default: bytes stay
+   * bytes.
    */
   readonly as?: 'json' | 'text' | undefined
 }
@@ -61,7 +62,10 @@ export interface SubscribeOptions extends ReadOptions {
    * It skips values that it knows to be superseded, and gets undefined when one is cleared. Default false.
    */
   readonly retained?: boolean
-  /** How many older messages to get from each publisher and topic, if they are still kept. Default 0. */
+  /**
+   * How many older messages to get first from each publisher and topic, if they are still kept. They come
+   * oldest first, and what a limit has cut is a gap. Default 0.
+   */
   readonly history?: number
   /** Whether to get what this node publishes itself. Default true. */
   readonly self?: boolean
@@ -113,6 +117,7 @@ export interface PublishOptions {
 
 /** What became of a message by the time that `publish` ended. */
 export interface Published {
+  /** The number of the message among those of this node on its topic. */
   readonly seq: number
   /** Whether the condition in `until` was met. */
   readonly ok: boolean
@@ -188,7 +193,7 @@ export interface TopicsOfNode<Topics = AnyTopics> extends TopicsOfClient<Topics>
    */
   keepFor(filter: string, options?: KeepOptions | number): void
   /**
-   * Has this value published when the node ends: at once in a planned stop, and by another member 5 s after a
+   * Has this value published when the node ends: at once when it closes, and by another member 5 s after a
    * crash. It replaces an earlier will on the topic. Resolves when the reachable members know it, with a
    * function that withdraws it.
    */

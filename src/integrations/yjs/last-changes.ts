@@ -1,5 +1,5 @@
 /**
- * The part of documents in a planned stop: the node stays until the others have their last changes, also
+ * The part of documents in a graceful shutdown: the node stays until the others have their last changes, also
  * those of providers that were destroyed just before.
  */
 

@@ -1,5 +1,5 @@
 /**
- * The programs of docs/reference/store.md run unchanged on both engines, in processes of their own.
+ * The examples of docs/guides/store.md and locks.md run unchanged on both engines, in processes of their own.
  */
 
 import { writeFileSync } from 'node:fs'
@@ -53,7 +53,7 @@ for (const engine of ['lmdb', 'etcd']) {
     t.true(await start('invoice.mjs', '7', '1').shows('30 is paid; press Enter to add 1'))
   })
 
-  check('nightly.mjs neither doubles nor skips a night in a rolling restart', async (t, start) => {
+  check('nightly.mjs neither repeats nor skips a night in a rolling restart', async (t, start) => {
     const all = [start('nightly.mjs'), start('nightly.mjs')]
     const running = new Set(all)
     const nights = () => all.flatMap(({ lines }) => lines.map((line) => Date.parse(line.slice(8)))).sort()

@@ -1,4 +1,4 @@
-/** What Socket.IO servers can rely on between each other (docs/guides/socket-io.md), in the simulator. */
+/** What Socket.IO servers can rely on between each other (docs/reference/adapters.md), in the simulator. */
 
 import test, { type ExecutionContext } from 'ava'
 import { Server } from 'socket.io'

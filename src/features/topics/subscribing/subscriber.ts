@@ -28,7 +28,7 @@ const MAX_WAITING_BYTES = 64 * 1024 * 1024
 const MAX_STREAMS = 2 * MAX_TOPICS
 /** The incarnations of publishers that are remembered. Beyond, those that are gone are forgotten. */
 const MAX_SOURCES = 1024
-/** The subscriptions that the live page learns of. */
+/** The subscriptions that the dashboard learns of. */
 const MAX_SHOWN = 64
 
 export class Subscriber {

@@ -147,7 +147,7 @@ export class Subscription {
     return this.#isRunning && (now - this.movedAt >= STUCK_MS || this.settings.isGone?.() === true)
   }
 
-  /** How it keeps up, for the live page. */
+  /** How it keeps up, for the dashboard. */
   figures(now: number): Figures['subscriptions'][number] {
     let waiting = this.#queue.size
     for (const { reader } of this.feeds)

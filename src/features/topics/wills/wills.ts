@@ -36,7 +36,7 @@ export class Wills {
   readonly #telling: Telling
   readonly #estates: Estates
   #revivedAt = Number.NEGATIVE_INFINITY
-  /** The topics on which a planned stop has retained a will. It is the last word of this node there. */
+  /** The topics on which a graceful shutdown has retained a will. It is the last word of this node there. */
   readonly finalTopics = new Set<string>()
   #leaving: 'now' | 'done' | undefined
 
@@ -82,7 +82,7 @@ export class Wills {
     if (this.#own.has(key)) await this.#set(key, undefined)
   }
 
-  /** A planned stop. What this node cannot publish in time is left to the others. */
+  /** A graceful shutdown. What this node cannot publish in time is left to the others. */
   leave(): void {
     this.#leaving = 'done'
     if (this.#own.size === 0) return
