@@ -211,7 +211,7 @@ const KEYS: Readonly<Record<string, Command>> = {
     options: keys.authorityOptions,
     run: keys.makeAuthority,
     does: 'Make the file that can invite and revoke',
-    examples: { '$0 keys authority --network plant': 'For a mesh called plant' },
+    examples: { '$0 keys authority --network farm': 'For a mesh called farm' },
   },
   invite: {
     options: keys.inviteOptions,
@@ -221,7 +221,7 @@ const KEYS: Readonly<Record<string, Command>> = {
     examples: {
       '$0 keys invite alpha --address 10.0.0.1:7001 > alpha.invite': 'For one node',
       "$0 keys invite 'worker-*' > worker.invite": 'For all nodes whose names begin so',
-      "$0 keys invite ops --client --allow 'message,status'": 'For a client',
+      "$0 keys invite ops --client --allow 'square,status,services'": 'For a client',
     },
     notes: 'Whoever has the line has this name in the mesh: keep it like a password.',
   },

@@ -37,10 +37,11 @@ export interface NodeOptions {
   readonly discover?: boolean
   /**
    * Where others reach this node, "host:port", when it is not the address on which it listens: behind port
-   * forwarding or a load balancer, for example. Several are tried in turn.
+   * forwarding or a load balancer, for example. Several are tried in turn. Default: the address on which it
+   * listens; with all interfaces, the one that it uses to reach its seed.
    */
   readonly advertise?: string | readonly string[]
-  /** Short texts that all members see, such as the zone of the node. */
+  /** Short texts that all members see, such as `{ zone: 'a' }`. Default: none. */
   readonly labels?: Readonly<Record<string, string>>
   /** Verbs that other members must offer. `ready` waits for them, and events report when one is missing. */
   readonly needs?: readonly string[]
@@ -50,15 +51,16 @@ export interface NodeOptions {
    */
   readonly forget?: number
   /**
-   * Where to listen: "host:port" or an endpoint. Port 0 takes a free port. Default: its address in the peers
-   * list or the invitation; else the first free port from 3264 on, which is on 127.0.0.1 unless the node has
-   * an invitation or `insecure`.
+   * Where to listen: "host:port" or an endpoint. "*:7001" is all interfaces, and "0.0.0.0:7001" the same with
+   * IPv4 only. Port 0 takes a free port. Default: its address in the peers list or the invitation; else the
+   * first free port from 3264 on, on 127.0.0.1, or on all interfaces with an invitation or `insecure`.
    */
   readonly bind?: string
   /**
    * true: human-readable lines on stderr. Or a logger of your own. With true and `console`, the `log_level`
-   * of the peers list applies; any other logger has its own level. false (default): no log. Only a failed
-   * handler of a one-way message causes a warning of the process, because nobody else gets the error.
+   * of the peers list applies; any other logger has its own level. false (default): no log. The process
+   * then gets a warning for what nobody else would learn: a failed handler of a one-way message or a topic, a
+   * gap, or work that `close` cuts off. An unknown option always causes a warning.
    */
   readonly log?: boolean | Logger
   /** The shortest time between two heartbeats, in milliseconds. Default: as in the peers list, else 500. */
@@ -90,9 +92,9 @@ export interface NodeOptions {
    */
   readonly invite?: string
   /**
-   * The folder for what must outlive the process, such as revocations. It is made when there is something to
-   * keep, and nodes may share it. Default: ZMQNET_STATE_DIR, else systemd's STATE_DIRECTORY, else the state
-   * folder of the user, such as ~/.local/state/zmqnet.
+   * The folder for what must outlive the process: revocations, the store and retained values. It is made when
+   * there is something to keep, and nodes may share it. Default: ZMQNET_STATE_DIR, else systemd's
+   * STATE_DIRECTORY, else the state folder of the user, such as ~/.local/state/zmqnet.
    */
   readonly stateDir?: string
   /**

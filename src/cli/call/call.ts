@@ -42,7 +42,10 @@ export const options = {
     coerce: labelsOf,
     describe: 'A label that the node must have, such as gpu=yes; may be repeated',
   },
-  input: { ...TEXT, describe: 'A file to upload to the handler, or - for standard input' },
+  input: {
+    ...TEXT,
+    describe: 'A file to upload to the handler, or - for standard input. Not with --lines or --idempotent',
+  },
   idle: { ...DURATION, describe: 'How long a stream or an upload may be silent. Default: 1m' },
   lines: { ...FLAG, describe: 'Make one call for each line of standard input' },
   ordered: { ...FLAG, describe: 'With --lines: print the replies in the order of the lines' },

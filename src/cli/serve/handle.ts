@@ -1,6 +1,6 @@
 /**
  * `zmqnet handle`: a node whose one verb is handled by a web server or a command. It is `zmqnet serve` in all
- * else, so it has the same options, log and planned stop.
+ * else, so it has the same options, log and graceful shutdown.
  */
 
 import type { Logger, Node } from '../../index.ts'

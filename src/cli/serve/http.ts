@@ -11,11 +11,11 @@ export const httpOptions = {
   http: {
     ...TEXT,
     coerce: httpAddressOf,
-    describe: 'Where to serve health, metrics and a live page of the mesh: 127.0.0.1:9100, or only a port',
+    describe: 'Where to serve health, metrics and the dashboard of the mesh: 127.0.0.1:9464, or only a port',
   },
   'http-allow-host': {
     ...TEXTS,
-    describe: 'A host name under which the live page on loopback is shown, as by a proxy; may be repeated',
+    describe: 'A host name under which the dashboard on loopback is shown, as by a proxy; may be repeated',
   },
   'http-call': {
     ...TEXTS,
@@ -41,7 +41,7 @@ export async function openHttp(
   const { values } = context
   for (const option of ['http-allow-host', 'http-call'] as const)
     if (values.http === undefined && values[option] !== undefined)
-      throw new UsageError(`--${option} needs --http, such as --http 9100`)
+      throw new UsageError(`--${option} needs --http, such as --http 9464`)
   for (const option of ['http-max-body', 'http-pass-header', 'http-pass-status'] as const)
     if (values['http-call'] === undefined && (values[option] ?? false) !== false)
       throw new UsageError(`--${option} needs --http-call, such as --http-call embed`)
@@ -83,6 +83,6 @@ function listOf(texts: readonly string[], example: string): string[] {
 function httpAddressOf(text: string): { readonly host: string; readonly port: number } {
   const [, host = '127.0.0.1', port] = /^(?:\[?([^[\]]+)\]?:)?(\d{1,5})$/.exec(text) ?? []
   if (port === undefined || Number(port) > 65_535)
-    throw new RangeError(`"${text}" is not an address such as 127.0.0.1:9100`)
+    throw new RangeError(`"${text}" is not an address such as 127.0.0.1:9464`)
   return { host, port: Number(port) }
 }

@@ -15,7 +15,7 @@ export const mqttOptions = {
     coerce: (texts: readonly string[]) => texts.map((text) => readListener(String(text))),
     describe:
       'Where MQTT devices connect: [HOST:]PORT, or a URL with mqtt://, mqtts://, ws:// or wss://; ' +
-      `may be repeated. Alone: ${DEFAULT_LISTENER}`,
+      `may be repeated. The default host is 127.0.0.1. Alone: ${DEFAULT_LISTENER}`,
   },
   'mqtt-users': { ...TEXT, describe: 'The file of the users of --mqtt, from zmqnet mqtt add-user' },
   'mqtt-anonymous': { ...FLAG, describe: 'Let devices connect without a login, also from other machines' },

@@ -87,7 +87,8 @@ export const nodeOptions = {
     'state-dir': {
       ...TEXT,
       describe:
-        'Where it keeps revocations. Default: ZMQNET_STATE_DIR, else STATE_DIRECTORY, else that of the user',
+        'Where it keeps revocations, the store and retained values. ' +
+        'Default: ZMQNET_STATE_DIR, else STATE_DIRECTORY, else the state folder of the user',
     },
   }),
   ...grouped('Topics', topicOptions),

@@ -17,11 +17,15 @@ export const topicOptions = {
   },
   persist: {
     ...FLAG,
-    describe: 'Have the retained values of --keep-for and --mqtt on disk, in the state folder. Alone: all',
+    describe:
+      'Have the retained values of --keep-for and --mqtt on disk, in the state folder. ' +
+      "With neither, it implies --keep-for '#'",
   },
   will: {
     ...TEXTS,
-    describe: 'Published when this node stops or dies: status/kitchen=offline; may be repeated',
+    describe:
+      'Published when this node stops or dies: status/kitchen=offline. ' +
+      'The topic ends at the first =; may be repeated',
   },
   'will-retain': { ...FLAG, describe: 'Each --will becomes the retained value of its topic' },
 } as const

@@ -1,5 +1,5 @@
 /**
- * The live page: one HTML document that needs nothing from outside. scripts/page.js makes this module of the
+ * The dashboard: one HTML document that needs nothing from outside. scripts/page.js makes this module of the
  * files in page/, so that it also works in a user's bundle, where no file lies beside the code.
  */
 

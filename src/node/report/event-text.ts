@@ -1,5 +1,5 @@
 /**
- * The events of a node in words, for the log and for the live page. A new event needs one entry here, and
+ * The events of a node in words, for the log and for the dashboard. A new event needs one entry here, and
  * both show it.
  */
 

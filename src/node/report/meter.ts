@@ -1,6 +1,6 @@
 /**
  * Counts the calls that a node makes and handles, by verb, and collects the figures of its features. It is
- * always on, so that the live page shows trouble as soon as it opens. Verbs of zmqnet itself do not count.
+ * always on, so that the dashboard shows trouble as soon as it opens. Verbs of zmqnet itself do not count.
  */
 
 import { Task } from '../../base/deadlines.ts'

@@ -1,5 +1,5 @@
 /**
- * What a member tells about its recent work, as the reply to FIGURES_VERB. The live page adds up the replies
+ * What a member tells about its recent work, as the reply to FIGURES_VERB. The dashboard adds up the replies
  * of all members. Members of 0.2 do not know the verb.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Judges a view of the mesh: what is wrong, in words, the worst first. docs/operate/monitor.md lists the
+ * Judges a view of the mesh: what is wrong, in words, the worst first. docs/reference/monitoring.md lists the
  * rules.
  */
 

@@ -1,5 +1,5 @@
 /**
- * What the live page shows: how all members see each other, what they do, and the latest events. One view
+ * What the dashboard shows: how all members see each other, what they do, and the latest events. One view
  * serves all who look. The members are asked only while somebody looks, and never more often than `everyMs`.
  */
 

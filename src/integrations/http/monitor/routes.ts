@@ -1,5 +1,5 @@
 /**
- * The pages of a node: health for orchestrators, metrics for Prometheus, and a live page for people. They
+ * The pages of a node: health for orchestrators, metrics for Prometheus, and a dashboard for people. They
  * only read, and the view of the mesh is made once for all who look.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Says what is wrong with a store, and the cure. The live page, `zmqnet status` and `zmqnet doctor` share it.
+ * Says what is wrong with a store, and the cure. The dashboard, `zmqnet status` and `zmqnet doctor` share it.
  */
 
 import type { ErrorCode } from '../../../errors.ts'

@@ -1,5 +1,5 @@
 /**
- * The store of a member's mesh, for its live page and its metrics. The cards tell whether there is one, so a
+ * The store of a member's mesh, for its dashboard and its metrics. The cards tell whether there is one, so a
  * mesh without a store is not asked.
  */
 

@@ -1,6 +1,6 @@
 /**
  * The metrics of the subscriptions and the MQTT endpoint of a node. They come from its figures, so they agree
- * with the live page.
+ * with the dashboard.
  */
 
 import * as client from 'prom-client'

@@ -1,5 +1,5 @@
 /**
- * Makes and replaces the elements of the live page. All texts from the mesh are set as text, never as HTML.
+ * Makes and replaces the elements of the dashboard. All texts from the mesh are set as text, never as HTML.
  */
 
 export type Child = Element | string

@@ -1,5 +1,5 @@
 /**
- * What the live page reads of /mesh.json. It imports nothing, because the page is compiled for a browser.
+ * What the dashboard reads of /mesh.json. It imports nothing, because the page is compiled for a browser.
  */
 
 export interface Mesh {

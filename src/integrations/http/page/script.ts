@@ -1,5 +1,5 @@
 /**
- * Runs the live page in the browser. It asks for /mesh.json again and again, and changes only what differs,
+ * Runs the dashboard in the browser. It asks for /mesh.json again and again, and changes only what differs,
  * so that the page stays readable for eyes, screen readers and slow phones.
  */
 

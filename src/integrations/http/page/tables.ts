@@ -1,5 +1,5 @@
 /**
- * The tables of the live page: verbs, subscriptions, tasks, store, MQTT and members. Rows with a finding come
+ * The tables of the dashboard: verbs, subscriptions, tasks, store, MQTT and members. Rows with a finding come
  * first, those that are alike form a group, and a long table shows only its beginning.
  */
 

@@ -1,5 +1,5 @@
 /**
- * How the live page puts numbers and names into words. The server uses it, too, for the findings.
+ * How the dashboard puts numbers and names into words. The server uses it, too, for the findings.
  */
 
 import type { Member } from './mesh.ts'
