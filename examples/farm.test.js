@@ -1,5 +1,5 @@
 /**
- * The farm of docs/reference/calls.md in the simulator: node examples/farm.test.js
+ * The farm of docs/guides/calls.md in the simulator: node examples/farm.test.js
  *
  * Each second, a worker crashes or is cut off. A ledger outside of the mesh counts how often each job ran. In
  * five different runs, no job may be lost.

@@ -42,6 +42,7 @@ export const SOLO = ['hostile/flood.', 'processes/overload.']
 export const LONG = [
   'docs/pages/',
   'examples.',
+  'processes/worker-thread.',
   ...filesOf('features/services', 'busy-day large-work ledger shared-link'),
   ...filesOf('features/store', 'engines guide simulated/bursts'),
   ...filesOf('features/topics', 'pace persist planted promise'),
@@ -55,7 +56,7 @@ export const LONG = [
   'integrations/yjs/promise.',
   ...filesOf('node/calls', 'large-bodies many-answers'),
   ...filesOf('processes', 'cluster crash deploy doctor ending install joining launch new-address one-way'),
-  ...filesOf('processes', 'overload process-io recipes settings slow store-commands tokens worker-thread'),
+  ...filesOf('processes', 'overload process-io recipes settings slow store-commands tokens tutorial'),
   ...filesOf('releases/0.2', 'command programs'),
   ...filesOf('releases/0.3', 'command programs'),
   'releases/0.4/',

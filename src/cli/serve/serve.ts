@@ -181,7 +181,7 @@ export async function runNode(
     if (servePages !== undefined) {
       const url = await servePages(node)
       if (values.json) out.json({ event: 'http', url })
-      else log.info(`The live page of the mesh is at ${url}`)
+      else log.info(`The dashboard of the mesh is at ${url}`)
     }
     if (mqtt !== undefined) log.info(`MQTT devices can connect at ${mqtt.join(', ')}`)
     if (mqtt !== undefined && values.json) out.json({ event: 'mqtt', urls: mqtt })
