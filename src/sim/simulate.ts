@@ -36,7 +36,8 @@ import { Trace } from './trace.ts'
 /**
  * A simulated mesh. Its time moves only during `run`, `runUntil`, `settle`, `stop` and `close`, in whole
  * milliseconds. One hour of five idle nodes takes a few seconds. A test must give each promise that needs
- * time to `settle`. A handler may await as usual, but must not call `run` or `runUntil`.
+ * time to `settle`. Promises and microtasks work as usual. A handler may await, but must not call `run` or
+ * `runUntil`.
  *
  * It simulates the bytes of every message, with the real codec; connections that open, are refused, time out,
  * break and fill up; processes and their event loops; clocks; and random values. Each node has a disk in

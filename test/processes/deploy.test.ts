@@ -45,7 +45,7 @@ async function startCaller(t: ExecutionContext) {
 }
 
 test('no file is insecure, or takes the port of the node exporter', (t) => {
-  for (const name of readdirSync('examples/deploy'))
+  for (const name of readdirSync('examples/deploy').filter((each) => each !== 'README.md'))
     t.notRegex(readFileSync(join('examples/deploy', name), 'utf8'), /insecure|9100/, name)
 })
 

@@ -17,8 +17,8 @@ export interface Gap {
   /**
    * expired: they were too old. evicted: the publisher only keeps newer ones. slow: the same, because this
    * subscriber did not keep up. publisher-gone: nobody who can be reached has them. interrupted: only for
-   * clients, whose node has restarted or was out of reach for a minute. closed: the `drain` of this node or
-   * client was over.
+   * a client that has moved, or whose node has restarted or was out of reach for a minute. closed: the
+   * `drain` of this node or client was over.
    */
   readonly reason: GapReason
 }

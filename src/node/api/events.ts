@@ -94,7 +94,7 @@ export type NodeEvent =
     }
   /**
    * `count` messages to a peer (`out`) or from it (`in`) may be lost. `channel` says whose they are:
-   * "socket.io" or "yjs". docs/guides/socket-io.md and docs/reference/adapters.md explain the reasons.
+   * "socket.io" or "yjs". docs/reference/adapters.md explains the reasons.
    */
   | {
       readonly kind: 'channel:lost'
