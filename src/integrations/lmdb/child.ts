@@ -7,6 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
+import { printable } from '../../base/text.ts'
 import { damaged, failed, unavailable } from './faults.ts'
 import {
   type Batch,
@@ -21,6 +22,9 @@ import {
 
 /** LMDB trusts its file, so this is how it meets a damaged one. */
 const CRASHES = ['SIGBUS', 'SIGSEGV', 'SIGABRT', 'SIGFPE']
+/** How many characters of stderr are kept, and how many of them an error shows. */
+const STDERR_KEPT = 8192
+const STDERR_SHOWN = 600
 
 export class Child {
   /** Resolves when the process is gone. */
@@ -39,21 +43,28 @@ export class Child {
       if (!this.#isKilled) onReport(message, descriptor)
     }
     // Unlike `fork`, this passes on no flags such as --inspect or -e.
-    const child = spawn(process.execPath, ['--max-semi-space-size=4', program, JSON.stringify(settings)], {
-      stdio: ['ignore', 'ignore', 'ignore', 'overlapped', 'overlapped'],
+    const flags = ['--max-semi-space-size=4', ...yarnHooks()]
+    const child = spawn(process.execPath, [...flags, program, JSON.stringify(settings)], {
+      stdio: ['ignore', 'ignore', 'pipe', 'overlapped', 'overlapped'],
       env: environment(),
       // Ctrl-C and Ctrl-Z of a terminal must not reach it.
       detached: true,
       windowsHide: true,
     })
     this.#process = child
+    let stderr = ''
+    const errors = child.stderr?.setEncoding('utf8') as Socket | undefined
+    errors?.on('error', () => {}).unref()
+    errors?.on('data', (text: string) => {
+      stderr = (stderr + text).slice(-STDERR_KEPT)
+    })
     this.ended = new Promise((resolve) => {
       const end = (fault: Fault): void => {
         report({ kind: 'broken', fault: { ...fault, outcome: 'unknown' } })
         resolve()
       }
       child.on('error', (error) => end(cannotStart(error)))
-      child.on('close', (code, signal) => end(faultOfEnd(settings.dir, signal ?? `code ${code}`)))
+      child.on('close', (code, signal) => end(faultOfEnd(settings.dir, signal ?? `code ${code}`, stderr)))
     })
     child.unref()
     for (const descriptor of [WRITES_DESCRIPTOR, READS_DESCRIPTOR]) {
@@ -78,11 +89,25 @@ export function cannotStart(error: Error): Fault {
   return unavailable(`the process for LMDB cannot start (${error.message}); check the limits of this process`)
 }
 
-function faultOfEnd(dir: string, cause: string): Fault {
-  if (CRASHES.includes(cause)) return damaged(dir, `LMDB crashed with ${cause}`)
-  return unavailable(
-    `the process for LMDB in ${dir} ended with ${cause}; the next operation starts a new one`,
-  )
+function faultOfEnd(dir: string, cause: string, stderr: string): Fault {
+  // The frames of a stack would push the reason out.
+  const lines = stderr.replace(/^(\s+at |Node\.js v).*/gm, '')
+  const last = printable(lines.replace(/\s+/g, ' ').trim().slice(-STDERR_SHOWN))
+  const how = last === '' ? cause : `${cause} (stderr: ${last})`
+  if (CRASHES.includes(cause)) return damaged(dir, `LMDB crashed with ${how}`)
+  return unavailable(`the process for LMDB in ${dir} ended with ${how}; the next operation starts a new one`)
+}
+
+/** The hooks of Yarn's Plug'n'Play that this process has. Only they find packages and read its zip files. */
+function yarnHooks(): string[] {
+  // Yarn quotes a path with spaces as JSON does.
+  const words = process.env.NODE_OPTIONS?.match(/"[^"]*"|[^\s"]+/g) ?? []
+  const unquoted = words.map((word) => word.replaceAll('"', '').replaceAll('\\\\', '\\'))
+  return [...unquoted, ...process.execArgv].flatMap((word) => {
+    const path = word.replace(/^--[\w-]+=/, '')
+    if (/\.pnp\.c?js$/.test(path)) return ['--require', path]
+    return path.endsWith('.pnp.loader.mjs') ? ['--no-warnings', '--experimental-loader', path] : []
+  })
 }
 
 /** Without NODE_OPTIONS and the like, which would load the program's own hooks or open a debugger. */

@@ -27,7 +27,10 @@ else serveReads(workerData)
 function serveWrites(settings: Settings): void {
   // A service manager signals all processes of a service, and the node still writes while it closes.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})
-  new Worker(import.meta.filename, { workerData: settings.dir }).on('error', end)
+  new Worker(import.meta.filename, { workerData: settings.dir }).on('error', (error) => {
+    console.error(error)
+    end()
+  })
   const socket = socketToNode(WRITES_DESCRIPTOR)
   try {
     const { database, known, mutex } = Database.open(settings)

@@ -94,6 +94,14 @@ test('beside a frozen writer, a program ends in each way, and its LMDB process w
   await Promise.all(endings.map(check))
 })
 
+test("the LMDB process gets only Yarn's hooks, and its error has the end of its stderr", async (t) => {
+  if (skipsUnless(t, ...CHILDREN)) return
+  const body = `process.env.NODE_OPTIONS = '-r /no/other.js --require "/no/my app/.pnp.cjs"'
+    await put(engine, 'a', '1').catch(sayFault)`
+  const line = await new Scene(t).program(body).line()
+  t.regex(line, /ended with code 1 \(stderr: .*Cannot find module '\/no\/my app\/\.pnp\.cjs'/)
+})
+
 test('the LMDB process outlasts signals, ignores NODE_OPTIONS, and is replaced after a kill', async (t) => {
   if (skipsUnless(t, ...CHILDREN)) return
   const scene = new Scene(t)
