@@ -4,9 +4,13 @@
  */
 
 import { createSocket } from 'node:dgram'
+import { isIP, isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { parseAddress } from '../base/endpoint.ts'
+import { isError } from '../base/realm.ts'
 import { MAX_ADDRESSES } from '../core/membership/card.ts'
+import { names } from '../transport/os/name-lookup.ts'
+import { clearTimeout, setTimeout } from '../transport/os/real-timers.ts'
 
 /** A name server that needs longer does not delay the start of a node. */
 const LOOKUP_MS = 1000
@@ -21,8 +25,8 @@ export async function ownAddresses(
   if (port === undefined) return [bound]
   // A node at 0.0.0.0 does not listen on its addresses of IPv6.
   const isHeard = (address: string): boolean => !bound.startsWith('tcp://0.0.0.0:') || !address.includes(':')
-  for (const seed of seeds) {
-    const host = await sourceFor(seed)
+  for await (const seed of targetsOf(seeds)) {
+    const host = await sourceFor(seed.host, seed.port)
     if (host !== undefined && isHeard(host)) return [endpointOf(host, port)]
   }
   const all = Object.values(networkInterfaces()).flatMap((each) => each ?? [])
@@ -50,25 +54,38 @@ export function machineAddresses(): readonly string[] | undefined {
   }
 }
 
-/** The local address of packets to a seed. Connecting a UDP socket sends nothing. */
-function sourceFor(seed: string): Promise<string | undefined> {
-  const parsed = parseAddress(seed)
-  if (!parsed.ok || parsed.address.kind !== 'tcp') return Promise.resolve(undefined)
-  const { host, port } = parsed.address
-  return new Promise((resolve) => {
-    const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4')
-    let isOver = false
-    const end = (address: string | undefined): void => {
-      if (isOver) return
-      isOver = true
-      clearTimeout(timer)
-      socket.close()
-      resolve(address)
-    }
-    const timer = setTimeout(() => end(undefined), LOOKUP_MS)
-    socket.once('error', () => end(undefined))
-    socket.connect(port, host, (error?: Error) => end(error ? undefined : socket.address().address))
+/** The IP addresses of the seeds, in their order. The lookups begin together, in the shared queue. */
+async function* targetsOf(seeds: readonly string[]): AsyncGenerator<{ host: string; port: number }> {
+  const cancels: (() => void)[] = []
+  const lookUp = (host: string): Promise<string | undefined> =>
+    new Promise((resolve) => {
+      const timer = setTimeout(() => resolve(undefined), LOOKUP_MS)
+      const cancel = names.ask(host, (all) => resolve(isError(all) ? undefined : all.find(isIPv4)))
+      cancels.push(cancel, () => clearTimeout(timer))
+    })
+  const targets = seeds.flatMap((seed) => {
+    const parsed = parseAddress(seed)
+    if (!parsed.ok || parsed.address.kind !== 'tcp') return []
+    const { host, port } = parsed.address
+    return { found: isIP(host) === 0 ? lookUp(host) : host, port }
   })
+  try {
+    for (const { found, port } of targets) {
+      const host = await found
+      if (host !== undefined) yield { host, port }
+    }
+  } finally {
+    for (const cancel of cancels) cancel()
+  }
+}
+
+/** The local address of packets to an IP address. Connecting a UDP socket sends nothing. */
+function sourceFor(host: string, port: number): Promise<string | undefined> {
+  const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4')
+  return new Promise<string | undefined>((resolve) => {
+    socket.on('error', () => resolve(undefined))
+    socket.connect(port, host, (error?: Error) => resolve(error ? undefined : socket.address().address))
+  }).finally(() => socket.close())
 }
 
 function endpointOf(host: string, port: string): string {

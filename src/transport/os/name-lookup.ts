@@ -1,11 +1,20 @@
 /**
  * Looks up host names, one at a time in the whole process. A lookup cannot be canceled, and it occupies a
  * thread. The program needs these threads for its files and its own lookups, and many slow lookups would
- * block both.
+ * block both. More lookups at once would not help a name that waits, because libuv runs only two. So the
+ * hosts file answers for its names when the system does not answer soon.
  */
 
 import type { LookupAddress } from 'node:dns'
+import { readFile } from 'node:fs/promises'
+import { isIP } from 'node:net'
 import { isError } from '../../base/realm.ts'
+import { clearTimeout, setTimeout } from './real-timers.ts'
+
+/** The system has this time to answer, so that its own order of sources holds while it works. */
+const HOSTS_AFTER_MS = 100
+const HOSTS_PATH =
+  process.platform === 'win32' ? `${process.env.SystemRoot}\\System32\\drivers\\etc\\hosts` : '/etc/hosts'
 
 /** The result of a lookup: the addresses of a host, at least one, or an error. */
 export type LookupResult = readonly string[] | Error
@@ -14,23 +23,37 @@ type Lookup = (host: string) => Promise<readonly Pick<LookupAddress, 'address'>[
 
 export class NameLookup {
   readonly #lookup: Lookup
+  readonly #readHosts: () => Promise<string>
   /** The callbacks that wait for each host. The first host is being looked up. */
   readonly #waiting = new Map<string, Set<(result: LookupResult) => void>>()
   #isBusy = false
   /** A result that came when nobody waited any more. The next one who asks gets it. */
   #late: { readonly host: string; readonly found: readonly string[] } | undefined
 
-  constructor(lookup: Lookup = lookUp) {
+  constructor(lookup: Lookup = lookUp, readHosts = (): Promise<string> => readFile(HOSTS_PATH, 'latin1')) {
     this.#lookup = lookup
+    this.#readHosts = readHosts
   }
 
   /** Calls `answer` once, after any delay. The returned function cancels that. */
   ask(host: string, answer: (result: LookupResult) => void): () => void {
     const callbacks = this.#waiting.get(host) ?? new Set()
-    callbacks.add(answer)
+    const cancel = (): void => {
+      clearTimeout(timer)
+      callbacks.delete(end)
+    }
+    const end = (result: LookupResult): void => {
+      cancel()
+      answer(result)
+    }
+    const timer = setTimeout(async () => {
+      const listed = addressesIn(await this.#readHosts().catch(() => ''), host)
+      if (listed.length > 0 && callbacks.has(end)) end(listed)
+    }, HOSTS_AFTER_MS)
+    callbacks.add(end)
     this.#waiting.set(host, callbacks)
     void this.#work()
-    return () => callbacks.delete(answer)
+    return cancel
   }
 
   async #work(): Promise<void> {
@@ -63,6 +86,19 @@ export class NameLookup {
 
 /** The instance that the whole process shares. */
 export const names = new NameLookup()
+
+/** The addresses of a host in the text of a hosts file: see hosts(5). */
+function addressesIn(hosts: string, host: string): string[] {
+  const name = host.toLowerCase()
+  const lines = hosts
+    .toLowerCase()
+    .split('\n')
+    .filter((line) => line.includes(name))
+  return lines.flatMap((line) => {
+    const [address = '', ...aliases] = line.replace(/#.*/, '').trim().split(/\s+/)
+    return aliases.includes(name) && isIP(address) !== 0 ? address : []
+  })
+}
 
 /** Loads its module only when needed: that takes a millisecond, and most addresses are numeric. */
 async function lookUp(host: string): Promise<readonly LookupAddress[]> {

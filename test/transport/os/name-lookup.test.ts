@@ -49,6 +49,17 @@ test('one name is looked up at a time, and who asks for the same one shares the 
   t.is(answers.at(-1), 'second: Error: unknown')
 })
 
+test('the hosts file answers for its names while a silent name server holds the queue', async (t) => {
+  const hosts = '10.0.0.8 old # bravo\n10.0.0.9 bravo2\n 10.0.0.2\tb.example Bravo\r\nfd00::2 bravo\nx bravo'
+  const names = new NameLookup(
+    () => new Promise(() => {}),
+    async () => hosts,
+  )
+  names.ask('gone', () => t.fail('it is not in the file'))
+  names.ask('bravo', () => t.fail('it was ended'))()
+  t.deepEqual(await new Promise((resolve) => names.ask('BRAVO', resolve)), ['10.0.0.2', 'fd00::2'])
+})
+
 test('a name for which nobody waits any more is not looked up', async (t) => {
   const server = new Server()
   const ends = ['bravo', 'charlie'].map((host) => server.names.ask(host, () => t.fail('it was ended')))
