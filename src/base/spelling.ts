@@ -15,6 +15,13 @@ export function misspelt(word: string, candidates: readonly string[]): string | 
   return same ?? candidates.find((candidate) => isOneSlipApart(plain, plainOf(candidate)))
 }
 
+/** As `misspelt`, but also finds a candidate that `word` begins, or that begins `word`. */
+export function nearest(word: string, candidates: readonly string[]): string | undefined {
+  const isAlike = (name: string): boolean =>
+    word.length > 2 && (name.startsWith(word) || word.startsWith(name))
+  return misspelt(word, candidates) ?? candidates.find(isAlike)
+}
+
 function plainOf(word: string): string {
   return word.toLowerCase().replace(/[-_\s]/g, '')
 }

@@ -3,7 +3,7 @@
  * may be anywhere in the line.
  */
 
-import { misspelt } from '../base/spelling.ts'
+import { nearest } from '../base/spelling.ts'
 import { type Entry, PROGRAM } from './commands.ts'
 
 interface Named {
@@ -36,9 +36,7 @@ export function commandIn(argv: readonly string[]): Named {
 
 function unknown(path: readonly string[], word: string, names: readonly string[]): string {
   const fault = `Unknown command: ${[...path, word].join(' ')}`
-  const isAlike = (name: string): boolean =>
-    word.length > 2 && (name.startsWith(word) || word.startsWith(name))
-  const meant = misspelt(word, names) ?? names.find(isAlike)
+  const meant = nearest(word, names)
   if (meant !== undefined) return `${fault}. Did you mean ${[...path, meant].join(' ')}?`
   return path.length === 0 ? fault : `${fault}. The actions are ${names.join(', ')}`
 }

@@ -3,14 +3,16 @@
  * test decides what to do with the code.
  */
 
+import { nearest } from '../base/spelling.ts'
 import { chooseShell, currentArguments } from '../compat/command-line.ts'
 import { commandIn } from './command-name.ts'
-import { createParser } from './commands.ts'
+import { createParser, type Entry } from './commands.ts'
 import { helpOf } from './help.ts'
 import { DEFAULT_LISTENER } from './serve/mqtt-address.ts'
 import { EXIT } from './shared/exit-code.ts'
 import { reportFault, UsageError } from './shared/faults.ts'
 import type { Io } from './shared/io.ts'
+import { FLAG, globalOptions } from './shared/options.ts'
 
 /** Runs the command and returns the exit code. */
 export async function run(io: Io): Promise<number> {
@@ -43,9 +45,8 @@ export async function parse(io: Io): Promise<() => Promise<number>> {
     })
   } catch (error) {
     const { message } = error as Error
-    const hint = message.startsWith('Unknown argument')
-      ? '; a text that begins with a dash goes after --'
-      : ''
+    const unknown = /^Unknown arguments?: (.*)/.exec(message)?.[1]
+    const hint = unknown === undefined ? '' : hintFor(unknown.split(', '), named.entry)
     throw new UsageError(named.fault ?? `${message}${hint}`)
   }
   if (command !== undefined) return command
@@ -56,6 +57,18 @@ export async function parse(io: Io): Promise<() => Promise<number>> {
     io.stdout.write(`${printed.trimEnd()}\n`)
     return EXIT.done
   }
+}
+
+/** Suggests an option for the first unknown one that is near to any. */
+function hintFor(unknown: readonly string[], entry: Entry): string {
+  const known = Object.keys({ ...entry.options, ...globalOptions, help: FLAG, version: FLAG })
+  for (const name of unknown) {
+    // `serve` takes its file with -c, and the other commands with -p.
+    if (name === 'c' || name === 'config') return '. Did you mean -p (--peers), which names the file?'
+    const meant = nearest(name, known)
+    if (meant !== undefined) return `. Did you mean --${meant}?`
+  }
+  return '; a text that begins with a dash goes after --'
 }
 
 /**
