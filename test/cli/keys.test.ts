@@ -58,7 +58,7 @@ test('authority writes its file, and never replaces one', async (t) => {
   t.is(again.io.files.get(PATH), text)
 })
 
-test('invite prints the line alone, and says how to end earlier invitations', async (t) => {
+test('invite prints the line alone, and says how to end an earlier invitation only if there is one', async (t) => {
   const files = { [PATH]: authority().toFile() }
   const argv = ['keys', 'invite', 'charlie', '--address', '10.0.0.3:7001', '--until', '2030-12-31']
   const { exitCode, out, err, io } = await runFake(argv, { files })
@@ -67,8 +67,10 @@ test('invite prints the line alone, and says how to end earlier invitations', as
   t.like(security?.certificate, { name: 'charlie', until: Date.UTC(2030, 11, 31) })
   t.is(security?.seeds.length, 3)
   t.is(Authority.parse(io.files.get(PATH) ?? '').seeds.length, 3)
-  const [, before = ''] = /zmqnet keys revoke 'charlie' --before (\S+)$/m.exec(err) ?? []
-  t.is(Date.parse(before), (security?.certificate.issued ?? 0) - 1)
+  t.is(err, '')
+  const again = await runFake(argv, { files: { [PATH]: io.files.get(PATH) ?? '' } })
+  const [, before = ''] = /zmqnet keys revoke 'charlie' --before (\S+)$/m.exec(again.err) ?? []
+  t.is(Date.parse(before), (readInvite('node', { invite: again.out }, {})?.certificate.issued ?? 0) - 1)
 })
 
 test('a client is invited for its verbs', async (t) => {

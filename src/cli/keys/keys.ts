@@ -85,19 +85,20 @@ export async function invite(context: Context<typeof inviteOptions>): Promise<nu
     allow: allow?.split(',').map((verb) => verb.trim()),
     until,
   }
-  const { line, issued } = await withAuthority(io, path, (authority) => {
+  const { line, issued, isAgain } = await withAuthority(io, path, (authority) => {
     const { seeds } = authority
+    const isAgain = authority.list().invited.some((earlier) => earlier.name === name)
     const invitation = authority.invite(name, invitee)
     if (seeds.length === 1 && !authority.seeds.includes(seeds[0] as string)) io.stderr.write(ONLY_SEED)
-    return invitation
+    return { ...invitation, isAgain }
   })
   const before = new Date(issued - 1).toISOString()
   if (values.json) out.json({ name, invitation: line, before })
   else {
     out.lines(line)
     const command = `zmqnet keys revoke '${name}' --before ${before}`
-    const hint = `A first invitation needs nothing else. If ${name} had one before, end that one`
-    io.stderr.write(`${hint} when this one is in use: ${command}\n`)
+    const hint = `${name} was invited before. End the earlier invitation when this one is in use`
+    if (isAgain) io.stderr.write(`${hint}: ${command}\n`)
   }
   return EXIT.done
 }
