@@ -14,6 +14,8 @@ test('handle refuses wrong arguments before it starts a node', async (t) => {
     ['a --url app:secret@host/embed', /The address of the server is not a URL/],
     ['a -c 0 -- cat', /"concurrency" is at least 1/],
     ['a --spool 9 -- cat', /are for a web server/],
+    ['a --no-http-bigints -- cat', /it is --bigints/],
+    ['a --keep-alive -- cat', /are for a web server/],
     ['a --url http://127.0.0.1:1 --spool 0', /"spool" is the most bytes/],
     ['a --url http://127.0.0.1:1 --pass-header x-a --pass-header Host', /Cannot pass on the header "Host"/],
     ['a -- no-such-program', /Cannot run "no-such-program"/],

@@ -17,11 +17,16 @@ export const options = {
   },
   'max-reply': { ...COUNT, describe: 'The most bytes of one reply, event or line. Default: 67108864' },
   lines: { ...FLAG, describe: 'Make each line of the output an item of a stream, as for NDJSON' },
+  bigints: {
+    ...FLAG,
+    describe: 'Keep integers beyond 2^53 as JSON numbers. --no-bigints writes texts, and reads them rounded',
+  },
   'pass-header': {
     ...TEXTS,
     describe: 'Give the server this header of a call, and its content-type; may be repeated',
   },
   spool: { ...COUNT, describe: 'Send uploads of up to so many bytes with Content-Length, not in chunks' },
+  'keep-alive': { ...FLAG, describe: 'Let a server that always reads the body do that after its answer' },
   ...serve.nodeOptions,
   // Such work often takes seconds. Kubernetes kills a process 30 s after SIGTERM.
   drain: { ...DURATION, default: '25s', describe: 'How long running calls and streams may take at a stop' },
@@ -50,8 +55,8 @@ export async function run(context: HandleContext): Promise<number> {
 /** Checks the arguments before a node joins the mesh. Other commands do not load the workers. */
 async function offerOf({ io, values, words: [verb = '', ...command] }: HandleContext): Promise<Offer> {
   const { url, concurrency, 'max-reply': maxReply, lines, 'pass-header': passHeaders, spool } = values
-  const limits = given({ concurrency, maxReply, lines })
-  const ofServer = given({ passHeaders, spool })
+  const limits = given({ concurrency, maxReply, lines, bigints: values.bigints })
+  const ofServer = given({ passHeaders, spool, keepAlive: values['keep-alive'] })
   const dashes = io.argv.indexOf('--')
   // Without the dashes, options of the command would be taken for ours.
   if (command.length !== (dashes < 0 ? 0 : io.argv.length - dashes - 1))
@@ -61,8 +66,10 @@ async function offerOf({ io, values, words: [verb = '', ...command] }: HandleCon
   const { checkWorker } = await import('../../integrations/http/workers/worker.ts')
   checkWorker(verb, limits)
   if (url === undefined) {
-    if (passHeaders !== undefined || spool !== undefined)
-      throw new UsageError('--pass-header and --spool are for a web server; leave them out, or use --url')
+    if (Object.keys(ofServer).length > 0)
+      throw new UsageError(
+        '--pass-header, --spool and --keep-alive are for a web server; leave them out, or use --url',
+      )
     const { handleCommand, launchOf } = await import(
       '../../integrations/http/workers/command/command-worker.ts'
     )

@@ -32,6 +32,10 @@ export const httpOptions = {
     ...FLAG,
     describe: "Answer such a call with the status of its handler's error, if that is 400 to 499",
   },
+  'http-bigints': {
+    ...FLAG,
+    describe: 'Keep long integers as JSON numbers. --no-http-bigints writes texts, and reads them rounded',
+  },
 } as const
 
 /** Listens, if --http is given. The function that it returns adds the pages of a node, and gives the URL. */
@@ -45,6 +49,8 @@ export async function openHttp(
   for (const option of ['http-max-body', 'http-pass-header', 'http-pass-status'] as const)
     if (values['http-call'] === undefined && (values[option] ?? false) !== false)
       throw new UsageError(`--${option} needs --http-call, such as --http-call embed`)
+  if (values['http-call'] === undefined && values['http-bigints'] !== undefined)
+    throw new UsageError('--http-bigints needs --http-call; for the worker of handle, it is --bigints')
   if (values.http === undefined) return undefined
   const { answerWhileStarting, listenHttp } = await import('../../integrations/http/listen.ts')
   const { serveHttp } = await import('../../integrations/http/server.ts')
@@ -62,9 +68,9 @@ export async function openHttp(
 async function pageOptionsOf({ io, values }: Context<typeof httpOptions>): Promise<PageOptions> {
   const { gatewaySettings } = await import('../../integrations/http/gateway/gateway.ts')
   const { 'http-allow-host': allowedHosts, 'http-call': call, 'http-max-body': maxBody } = values
-  const { 'http-pass-header': passHeaders, 'http-pass-status': passStatus } = values
+  const { 'http-pass-header': passHeaders, 'http-pass-status': passStatus, 'http-bigints': bigints } = values
   const token = io.env.ZMQNET_HTTP_TOKEN ?? ''
-  const options = given({ allowedHosts, call, maxBody, passHeaders, passStatus, token })
+  const options = given({ allowedHosts, call, maxBody, passHeaders, passStatus, bigints, token })
   try {
     gatewaySettings(options)
   } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * JSON between the mesh and programs in other languages. Integers keep all their digits in both directions,
+ * JSON between the mesh and programs in other languages. The option `bigints` decides about long integers,
  * and a text that cannot become a body is refused before it is parsed. base/json.ts is for what people write:
  * its parser is too slow for bodies.
  */
@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto'
 import { isBytes } from '../../base/realm.ts'
 import type { BodyValue } from '../../node/api/messages.ts'
-import { MAX_BODY_DEPTH, MAX_BODY_VALUES } from '../../node/host.ts'
+import { type Host, invalid, MAX_BODY_DEPTH, MAX_BODY_VALUES } from '../../node/host.ts'
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 /** A number holds each integer that has fewer digits. */
@@ -28,29 +28,54 @@ interface LongInteger {
   readonly written: string
 }
 
-/** An integer stays a number when that prints with the same digits. Any other becomes a bigint. */
-export function parseJson(source: string | Uint8Array): ParsedJson {
+/** Is asked when a long integer passes: whether JSON has it as a number with all digits. */
+export type Bigints = () => boolean
+
+/** Throws INVALID_ARGUMENT. */
+export function checkBigints(given: boolean | undefined): boolean | undefined {
+  if (given === undefined || typeof given === 'boolean') return given
+  throw invalid(`"bigints" is true or false, not ${typeof given}`)
+}
+
+/** No form suits all programs, so one that has not chosen gets a warning. `flag` is that of the command. */
+export function bigintsOf(given: boolean | undefined, host: Host, who: string, flag: string): Bigints {
+  let choice = given
+  return () => {
+    if (choice === undefined) {
+      const text =
+        `An integer beyond 2^53 has passed ${who}. It is a bigint in the mesh and a number in JSON, which ` +
+        `JavaScript rounds. Give "bigints: true" (--${flag}) to keep this, or "bigints: false" ` +
+        `(--no-${flag}) to write a bigint as a text and to read only numbers, as 0.3 did`
+      host.lost('bigints', text)
+    }
+    choice ??= true
+    return choice
+  }
+}
+
+/** An integer stays a number when that prints with the same digits. Any other is a bigint, or is rounded. */
+export function parseJson(source: string | Uint8Array, bigints: Bigints = () => true): ParsedJson {
   try {
     const text = typeof source === 'string' ? source : UTF8.decode(source)
     const found = scan(text)
     if (typeof found === 'string') return { ok: false, kind: 'limit', fault: found }
     // Also with long integers, because only the text as it is shows its faults, and their places.
     const value = JSON.parse(text)
-    return found.length === 0 ? { ok: true, value } : withBigints(text, found)
+    return found.length > 0 && bigints() ? withBigints(text, found) : { ok: true, value }
   } catch (error) {
     return { ok: false, kind: 'syntax', fault: `is not JSON in UTF-8 (${(error as Error).message})` }
   }
 }
 
-/** On one line. Bytes become {"base64": "..."}, a bigint becomes a number, and undefined becomes null. */
-export function printJson(value: BodyValue): string {
-  if (typeof value === 'bigint') return value.toString()
+/** On one line. Bytes become {"base64": "..."}, a bigint a number or a text, and undefined null. */
+export function printJson(value: BodyValue, bigints: Bigints = () => true): string {
+  if (typeof value === 'bigint') return bigints() ? `${value}` : `"${value}"`
   if (isPrintable(value)) return JSON.stringify(value) ?? 'null'
   if (isBytes(value))
     return `{"base64":"${Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')}"}`
-  if (Array.isArray(value)) return `[${value.map(printJson).join(',')}]`
+  if (Array.isArray(value)) return `[${value.map((item) => printJson(item, bigints)).join(',')}]`
   const fields = Object.entries(value).filter(([, item]) => item !== undefined)
-  return `{${fields.map(([key, item]) => `${JSON.stringify(key)}:${printJson(item)}`).join(',')}}`
+  return `{${fields.map(([key, item]) => `${JSON.stringify(key)}:${printJson(item, bigints)}`).join(',')}}`
 }
 
 /** Whether JSON.stringify may have it. That throws at a bigint, and makes an array of each Buffer. */

@@ -58,6 +58,11 @@ export interface PageOptions {
    * false: it is 500.
    */
   readonly passStatus?: boolean
+  /**
+   * Integers beyond 2^53 in calls. True: a bigint in the mesh is a number with all digits in JSON. False: a
+   * bigint leaves as a text, and a number arrives rounded. Default: true, with a warning at the first one.
+   */
+  readonly bigints?: boolean
 }
 
 /** Where the pages of a node are served. */

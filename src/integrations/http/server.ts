@@ -3,6 +3,7 @@
  * that of the program.
  */
 
+import cluster from 'node:cluster'
 import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { Server as NetServer } from 'node:net'
@@ -21,7 +22,7 @@ export type { Worker, WorkerOptions } from './workers/worker.ts'
 
 const OPTIONS = new KnownNames(
   'serveHttp()',
-  'port host prefix allowedHosts call token maxBody passHeaders passStatus',
+  'port host prefix allowedHosts call token maxBody passHeaders passStatus bigints',
 )
 /** `listen` of a server may have to look up a name first. */
 const LISTEN_MS = 5000
@@ -49,7 +50,7 @@ export async function serveHttp(
   where: HttpOptions | Server = {},
   options: PageOptions = {},
 ): Promise<HttpServer> {
-  hostOf(node)
+  const host = hostOf(node)
   const all = where instanceof NetServer ? options : { ...where, ...options }
   OPTIONS.checkKeys(all)
   const prefix = prefixOf(all)
@@ -57,6 +58,7 @@ export async function serveHttp(
   const settings = gatewaySettings(all)
   const server = where instanceof NetServer ? await listening(where) : await listenHttp(where)
   const { address, url } = placeOf(server)
+  if (cluster.isWorker) host.lost('cluster metrics', sharedPortWarning(`${url}${prefix}`))
   const isShared = (): boolean => server.listenerCount('request') > 0
   const gateway = settings && new Gateway(node, settings, { server, isShared })
   const isStopping = (): boolean => gateway?.isStopping === true
@@ -92,6 +94,14 @@ export async function serveHttp(
   // It ends when the node has closed.
   void routes.view.follow().then(() => close({ drain: 0 }))
   return { url: `${url}${prefix}`, close }
+}
+
+/** A worker cannot see whether others share its port. Sharing suits calls, so it is no error. */
+function sharedPortWarning(url: string): string {
+  return (
+    `This process is a worker of node:cluster. If others share its port, they answer ${url}/metrics in ` +
+    'turn, and counters seem to fall; let Prometheus read a port that only one worker has'
+  )
 }
 
 function prefixOf({ prefix = '' }: PageOptions): string {

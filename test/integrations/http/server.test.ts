@@ -1,5 +1,6 @@
 /** Health, metrics and the view of the mesh over HTTP, with real nodes. */
 
+import cluster from 'node:cluster'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -29,6 +30,18 @@ interface Mesh {
 async function meshOf(url: string): Promise<Mesh> {
   return JSON.parse((await get(url, '/mesh.json')).text) as Mesh
 }
+
+test.serial('a worker of node:cluster is warned that a shared port mixes the counters', async (t) => {
+  const warnings: string[] = []
+  const log = { debug() {}, info() {}, error() {}, warn: (text: string) => void warnings.push(text) }
+  const alpha = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0', log })
+  const count = () => warnings.filter((text) => text.includes('node:cluster')).length
+  await serveHttp(alpha)
+  t.is(count(), 0)
+  Object.assign(cluster, { isWorker: true })
+  await serveHttp(alpha).finally(() => Object.assign(cluster, { isWorker: false }))
+  t.is(count(), 1)
+})
 
 test('a node is live while its event loop runs, and ready when it sees enough peers', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])

@@ -6,7 +6,7 @@
 import type { IncomingMessage } from 'node:http'
 import { ZmqnetError } from '../../../errors.ts'
 import { invalid, milliseconds } from '../../../node/host.ts'
-import { parseJson } from '../json.ts'
+import { type Bigints, parseJson } from '../json.ts'
 
 /** A caller over HTTP cancels by hanging up, so it can be given more time than one in the mesh. */
 const WAIT_MS = 60_000
@@ -130,12 +130,16 @@ export function readBody(request: IncomingMessage, limits: BodyLimits): Promise<
 }
 
 /** What the handler gets. Throws INVALID_BODY. */
-export function bodyOf({ headers }: Pick<IncomingMessage, 'headers'>, bytes: Buffer): unknown {
+export function bodyOf(
+  { headers }: Pick<IncomingMessage, 'headers'>,
+  bytes: Buffer,
+  bigints: Bigints,
+): unknown {
   const type = headers['content-type']
   const isJson = JSON_TYPE.test(type ?? '')
   if (bytes.length === 0 && (isJson || type === undefined)) return undefined
   if (!isJson) return bytes
-  const json = parseJson(bytes)
+  const json = parseJson(bytes, bigints)
   if (json.ok) return json.value
   const cure = json.kind === 'syntax' ? '; correct it, or send bytes with another Content-Type' : ''
   throw new ZmqnetError({

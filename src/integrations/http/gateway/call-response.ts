@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { merged } from '../../../base/merged.ts'
 import { isBytes } from '../../../base/realm.ts'
 import { ZmqnetError } from '../../../errors.ts'
-import { printJson } from '../json.ts'
+import { type Bigints, printJson } from '../json.ts'
 
 /** Proxies end a response that is silent for 30 or 60 s. */
 const KEEP_ALIVE_MS = 15_000
@@ -51,25 +51,30 @@ export function clientErrorOf({ remote }: Failure): number | undefined {
     : undefined
 }
 
-function describe(failure: Failure): string {
+function describe(failure: Failure, bigints: Bigints): string {
   const { code, message, outcome = 'not-sent', safeToRetry = false, peer, remote } = failure
-  return line({ code, message, outcome, safeToRetry, ...(peer && { peer }), ...(remote && { remote }) })
+  return line(
+    { code, message, outcome, safeToRetry, ...(peer && { peer }), ...(remote && { remote }) },
+    bigints,
+  )
 }
 
 /** JSON on one line, also for readers that break lines at the separators of Unicode, as Python does. */
-function line(value: unknown): string {
+function line(value: unknown, bigints: Bigints): string {
   const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
-  return printJson(value).replace(/[\u0085\u2028\u2029]/g, escaped)
+  return printJson(value, bigints).replace(/[\u0085\u2028\u2029]/g, escaped)
 }
 
 export class CallResponse {
   readonly #request: IncomingMessage
   readonly #response: ServerResponse
+  readonly #bigints: Bigints
   /** The one timer: it keeps events alive, or it limits the wait for the client. */
   #timer: NodeJS.Timeout | undefined
   #isOver = false
 
-  constructor(request: IncomingMessage, response: ServerResponse) {
+  constructor(request: IncomingMessage, response: ServerResponse, bigints: Bigints) {
+    this.#bigints = bigints
     this.#request = request
     this.#response = response
     response.once('close', () => this.abandon())
@@ -84,7 +89,7 @@ export class CallResponse {
   reply(value: unknown, maxPauseMs: number): void {
     if (this.#isOver) return
     if (isBytes(value)) this.#whole(200, 'application/octet-stream', value)
-    else this.#whole(200, 'application/json', `${line(value)}\n`)
+    else this.#whole(200, 'application/json', `${line(value, this.#bigints)}\n`)
     this.#end(maxPauseMs)
   }
 
@@ -94,7 +99,7 @@ export class CallResponse {
     this.#timer = setInterval(() => response.writableNeedDrain || this.#event(':\n\n'), KEEP_ALIVE_MS)
     for await (const item of items) {
       if (this.#isOver) return
-      if (!this.#event(`data: ${line(item)}\n\n`)) await this.#drained(maxPauseMs, signal)
+      if (!this.#event(`data: ${line(item, this.#bigints)}\n\n`)) await this.#drained(maxPauseMs, signal)
     }
     if (this.#isOver) return
     this.#event('event: end\ndata: null\n\n')
@@ -104,8 +109,9 @@ export class CallResponse {
   /** Does nothing when the answer is complete. */
   fail(failure: Failure, status = statusOf(failure)): void {
     if (this.#isOver) return
-    if (this.#response.headersSent) this.#event(`event: error\ndata: ${describe(failure)}\n\n`)
-    else this.#whole(status, 'application/json', `${describe(failure)}\n`)
+    const text = describe(failure, this.#bigints)
+    if (this.#response.headersSent) this.#event(`event: error\ndata: ${text}\n\n`)
+    else this.#whole(status, 'application/json', `${text}\n`)
     this.#end(LINGER_MS)
   }
 

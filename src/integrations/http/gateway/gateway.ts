@@ -12,6 +12,7 @@ import { saysToStream, workerSaysToStream } from '../../../base/peer-texts.ts'
 import { isError } from '../../../base/realm.ts'
 import { ZmqnetError } from '../../../errors.ts'
 import { cannot, checkVerb, hostOf, invalid, REAL_TIME, RESERVED_PREFIX, until } from '../../../node/host.ts'
+import { type Bigints, bigintsOf, checkBigints } from '../json.ts'
 import { CALL_PATH, holdConnection, type PageOptions, REQUEST_MS, stopListening } from '../listen.ts'
 import { bodyOf, passedHeaders, readBody, readQuery, wantsEvents } from './call-request.ts'
 import { CallResponse, clientErrorOf, type Failure } from './call-response.ts'
@@ -39,6 +40,7 @@ export interface GatewaySettings {
   readonly maxBodyBytes: number
   readonly passedHeaders: readonly string[]
   readonly passesStatus: boolean
+  readonly bigints: boolean | undefined
 }
 
 /** Where the calls arrive. */
@@ -69,6 +71,7 @@ export function gatewaySettings(options: PageOptions): GatewaySettings | undefin
     maxBodyBytes: maxBody,
     passedHeaders: headerNamesOf(passHeaders),
     passesStatus: passStatus,
+    bigints: checkBigints(options.bigints),
   }
 }
 
@@ -112,6 +115,7 @@ export class Gateway {
   readonly #settings: GatewaySettings
   readonly #open = new Set<OpenCall>()
   readonly #port: Port
+  readonly #bigints: Bigints
   #heldBytes = 0
   /** Since the end of the last call, in checks of a drain. So a stall of this process is not quiet. */
   #quietMs = 0
@@ -127,6 +131,7 @@ export class Gateway {
     this.#node = node
     this.#settings = settings
     this.#port = port
+    this.#bigints = bigintsOf(settings.bigints, hostOf(node), 'the HTTP gateway', 'http-bigints')
     hostOf(node).onClose({
       stop: (drainMs) => void this.#drain(drainMs),
       hasWork: () => this.#drains > 0,
@@ -149,7 +154,7 @@ export class Gateway {
   answer(url: string, response: ServerResponse, awaitsContinue: boolean): void {
     const request = response.req
     const [path = ''] = url.split('?', 1)
-    const answer = new CallResponse(request, response)
+    const answer = new CallResponse(request, response, this.#bigints)
     if (this.#isStopping) response.setHeader('connection', 'close')
     const refusal = this.#refusal(path, request, response)
     if (refusal !== undefined) {
@@ -273,7 +278,7 @@ export class Gateway {
     const isStream = wantsEvents(request)
     const { maxPause, ...query } = readQuery(search, isStream)
     const options = merged(query, { signal, ...passedHeaders(request, this.#settings.passedHeaders) })
-    const body = bodyOf(request, await this.#read(call)) as never
+    const body = bodyOf(request, await this.#read(call), this.#bigints) as never
     await this.#portClosed
     signal.throwIfAborted()
     call.hasBegun = true

@@ -4,6 +4,7 @@
  */
 
 import type { BodyValue } from '../../../node/api/messages.ts'
+import type { Bigints } from '../json.ts'
 import { failure, guessValue } from './worker.ts'
 
 const NEWLINE = 0x0a
@@ -12,6 +13,7 @@ interface Source {
   /** It begins the message of an error. */
   readonly who: string
   readonly maxReplyBytes: number
+  readonly bigints: Bigints
   /** Whether `pieces` throws when the output was cut off. */
   readonly hasClearEnd: boolean
 }
@@ -34,21 +36,21 @@ export async function* itemsOfLines(
       line += decoder.decode(piece.subarray(start, end), { stream: newline < 0 })
       start = end + 1
       if (newline < 0) break
-      if (line.trim() !== '') yield itemOf(line, who)
+      if (line.trim() !== '') yield itemOf(line, source)
       line = ''
       sizeBytes = 0
     }
   }
   line += decoder.decode()
   if (line.trim() === '') return
-  const last = itemOf(line, who)
+  const last = itemOf(line, source)
   // Only its bracket shows that such a line is whole.
   if (!hasClearEnd && typeof last !== 'object')
     throw failure(`The reply of ${who} ended within a line; a newline ends each`)
   yield last
 }
 
-function itemOf(line: string, who: string): BodyValue {
-  const value = guessValue(line, who)
+function itemOf(line: string, { who, bigints }: Source): BodyValue {
+  const value = guessValue(line, who, bigints)
   return value === undefined ? line.replace(/\r$/, '') : value
 }

@@ -7,7 +7,7 @@ import type { Writable } from 'node:stream'
 import { isBytes } from '../../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../../node/api/messages.ts'
 import { checkOptions, checkVerb, count, invalid, RESERVED_PREFIX } from '../../../node/host.ts'
-import { endOfString, parseJson, printJson } from '../json.ts'
+import { type Bigints, checkBigints, endOfString, parseJson, printJson } from '../json.ts'
 
 /** The default `maxBody` of a node. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024
@@ -34,6 +34,11 @@ export interface WorkerOptions {
    * NDJSON. It changes nothing for `call`, or for an event stream. Default false: the items are bytes.
    */
   readonly lines?: boolean
+  /**
+   * Integers beyond 2^53. True: a bigint in the mesh is a number with all digits in JSON. False: a bigint
+   * leaves as a text, and a number arrives rounded. Default: true, with a warning at the first one.
+   */
+  readonly bigints?: boolean
 }
 
 /** A verb that another program handles. */
@@ -50,6 +55,7 @@ export function checkWorker(verb: string, options: WorkerOptions): number {
   checkOptions(`handle "${verb}"`, options)
   const { concurrency = 1, maxReply = MAX_REPLY_BYTES, lines = false } = options
   if (typeof lines !== 'boolean') throw invalid(`"lines" is true or false, not ${typeof lines}`)
+  checkBigints(options.bigints)
   if (count('concurrency', concurrency) === 0) throw invalid('"concurrency" is at least 1, not 0')
   if (Number.isInteger(maxReply) && maxReply > 0 && maxReply <= HIGHEST_MAX_REPLY_BYTES) return maxReply
   throw invalid(`"maxReply" is a number of bytes from 1 to ${HIGHEST_MAX_REPLY_BYTES}, not ${maxReply}`)
@@ -64,8 +70,8 @@ export function failure(message: string, fields: object = {}): Error {
  * The value of output that may or may not be JSON; undefined when it is not. A bare number that no value can
  * hold is not, as the hash 12e45678. Throws for JSON past the limits of a body. `who` begins that message.
  */
-export function guessValue(source: string | Uint8Array, who: string): BodyValue {
-  const parsed = parseJson(source)
+export function guessValue(source: string | Uint8Array, who: string, bigints: Bigints): BodyValue {
+  const parsed = parseJson(source, bigints)
   const text = (): string => (typeof source === 'string' ? source : UTF8.decode(source))
   if (!parsed.ok) {
     if (parsed.kind === 'limit' && isOneContainer(text())) throw pastLimits(who, parsed.fault)
@@ -98,9 +104,9 @@ function isOneContainer(output: string): boolean {
 }
 
 /** An upload takes the place of the body. This is the body for a header or a variable: JSON in ASCII. */
-export function besideUpload(body: BodyValue): string {
+export function besideUpload(body: BodyValue, bigints: Bigints): string {
   const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
-  const text = printJson(body).replace(/[^ -~]/g, escaped)
+  const text = printJson(body, bigints).replace(/[^ -~]/g, escaped)
   if (text.length <= MAX_BESIDE_BYTES) return text
   throw failure(
     `Beside an upload, the body has at most ${MAX_BESIDE_BYTES} bytes as JSON, not ${text.length}`,
@@ -116,14 +122,18 @@ export function uploadOf({ input }: HandlerContext): AsyncIterable<BodyValue> | 
 }
 
 /** What a program reads for one item of an upload. */
-export function pieceOf(item: BodyValue): Uint8Array | string {
-  return isBytes(item) || typeof item === 'string' ? item : `${printJson(item)}\n`
+export function pieceOf(item: BodyValue, bigints: Bigints): Uint8Array | string {
+  return isBytes(item) || typeof item === 'string' ? item : `${printJson(item, bigints)}\n`
 }
 
 /** Writes an upload as fast as the program reads it. When it breaks, this rejects and `sink` stays open. */
-export async function writeUpload(upload: AsyncIterable<BodyValue>, sink: Writable): Promise<void> {
+export async function writeUpload(
+  upload: AsyncIterable<BodyValue>,
+  sink: Writable,
+  bigints: Bigints,
+): Promise<void> {
   for await (const item of upload) {
-    const error = await new Promise((resolve) => sink.write(pieceOf(item), resolve))
+    const error = await new Promise((resolve) => sink.write(pieceOf(item, bigints), resolve))
     // A program need not read all of its input. Its status or exit code tells whether it has failed.
     if (error) return
   }

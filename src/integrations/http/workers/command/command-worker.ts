@@ -10,7 +10,7 @@ import type { Node } from '../../../../assembly.ts'
 import { isBytes } from '../../../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../../../node/api/messages.ts'
 import { hostOf, type InnerContext, invalid, KnownNames, milliseconds } from '../../../../node/host.ts'
-import { printJson } from '../../json.ts'
+import { type Bigints, bigintsOf, printJson } from '../../json.ts'
 import { itemsOfLines } from '../lines.ts'
 import {
   besideUpload,
@@ -24,7 +24,7 @@ import {
 } from '../worker.ts'
 import { CommandProcess, type Launch } from './command-process.ts'
 
-const OPTIONS = new KnownNames('handleCommand()', 'concurrency maxReply lines cwd env grace')
+const OPTIONS = new KnownNames('handleCommand()', 'concurrency maxReply lines bigints cwd env grace')
 const GRACE_MS = 2000
 
 /** The options of `handleCommand`. */
@@ -35,6 +35,12 @@ export interface CommandWorkerOptions extends WorkerOptions {
   readonly env?: Readonly<Record<string, string>>
   /** Milliseconds between SIGTERM and SIGKILL for a command whose call was cancelled. Default 2000. */
   readonly grace?: number
+}
+
+interface Settings {
+  readonly launch: Launch
+  readonly own: Set<CommandProcess>
+  readonly bigints: Bigints
 }
 
 /** The commands of all workers, within their `concurrency`. They must not outlive this process. */
@@ -60,15 +66,16 @@ export async function handleCommand(
   const launch = launchOf(command, options)
   const own = new Set<CommandProcess>()
   const who = `"${launch.program}"`
+  const bigints = bigintsOf(options.bigints, host, `the worker of "${verb}"`, 'bigints')
   const reply = async (output: AsyncIterable<Buffer>): Promise<BodyValue> => {
     const bytes = await collect(output, maxReplyBytes, who)
-    const value = guessValue(bytes, who)
+    const value = guessValue(bytes, who, bigints)
     return value === undefined ? bytes : value
   }
   const handler = (body: BodyValue, context: HandlerContext): BodyValue => {
-    const output = run(body, context as InnerContext, { launch, own })
+    const output = run(body, context as InnerContext, { launch, own, bigints })
     if (!context.isStream) return reply(output)
-    return options.lines ? itemsOfLines(output, { who, maxReplyBytes, hasClearEnd: true }) : output
+    return options.lines ? itemsOfLines(output, { who, maxReplyBytes, bigints, hasClearEnd: true }) : output
   }
   node.handle(verb, handler, { concurrency: options.concurrency ?? availableParallelism() })
   host.onClose({ end: async () => void (await Promise.all([...own].map((each) => each.stop()))) })
@@ -79,11 +86,11 @@ export async function handleCommand(
 async function* run(
   body: BodyValue,
   context: InnerContext,
-  { launch, own }: { readonly launch: Launch; readonly own: Set<CommandProcess> },
+  { launch, own, bigints }: Settings,
 ): AsyncGenerator<Buffer> {
   const { signal, id } = context
   const upload = uploadOf(context)
-  const beside = upload === undefined || body === undefined ? undefined : besideUpload(body)
+  const beside = upload === undefined || body === undefined ? undefined : besideUpload(body, bigints)
   signal.throwIfAborted()
   const env = { ...launch.env, ZMQNET_BODY: beside, ZMQNET_ID: id }
   const command = await CommandProcess.start({ ...launch, env }, () => context.keepAlive())
@@ -94,8 +101,9 @@ async function* run(
   signal.addEventListener('abort', cancel)
   try {
     signal.throwIfAborted()
-    if (upload !== undefined) writeUpload(upload, command.stdin).catch((error) => command.stop(error))
-    else command.stdin.end(body === undefined || isBytes(body) ? body : printJson(body))
+    if (upload !== undefined)
+      writeUpload(upload, command.stdin, bigints).catch((error) => command.stop(error))
+    else command.stdin.end(body === undefined || isBytes(body) ? body : printJson(body, bigints))
     yield* command.output()
   } finally {
     signal.removeEventListener('abort', cancel)

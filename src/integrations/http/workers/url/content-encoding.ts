@@ -33,6 +33,10 @@ export function encodingsOf(headers: IncomingHttpHeaders): readonly string[] {
     .reverse()
 }
 
+export function canDecode(encodings: readonly string[]): boolean {
+  return encodings.length <= MAX_ENCODINGS && encodings.every((name) => DECODERS.get(name) !== undefined)
+}
+
 export function decoded(
   pieces: AsyncIterable<Buffer>,
   encodings: readonly string[],

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { BodyValue } from '../../../../node/api/messages.ts'
 import type { InnerContext } from '../../../../node/host.ts'
+import type { Bigints } from '../../json.ts'
 import { failure, pieceOf } from '../worker.ts'
 
 const PIECE_BYTES = 64 * 1024
@@ -25,6 +26,7 @@ export async function spool(
   upload: AsyncIterable<BodyValue>,
   maxBytes: number,
   context: Pick<InnerContext, 'keepAlive'>,
+  bigints: Bigints,
 ): Promise<Spooled> {
   const path = join(tmpdir(), `zmqnet-upload-${randomUUID()}`)
   const file = await open(path, 'wx+', 0o600).catch(cannotKeep)
@@ -33,7 +35,7 @@ export async function spool(
   try {
     await unlink(path).catch(cannotKeep)
     for await (const item of upload) {
-      const piece = pieceOf(item)
+      const piece = pieceOf(item, bigints)
       sizeBytes += Buffer.byteLength(piece)
       if (sizeBytes > maxBytes) {
         const message = `The upload has more than ${maxBytes} bytes; raise "spool" of the worker`

@@ -6,11 +6,18 @@
  * no length. This keeps the two directions apart. It knows nothing of statuses or bodies.
  */
 
+import { once } from 'node:events'
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 
 /** A server that has answered, and then reads nothing for so long, does not want the rest of the request. */
 const UNREAD_MS = 2000
+/** How long a server that is about to close gets for that, before its request counts as read. */
+const CLOSE_MS = 250
+/** A reset for unread bytes comes a moment after the regular close. */
+const RESET_MS = 20
+/** A request of this size is one packet, so the server has got its body together with its head. */
+const PACKET_BYTES = { sameHost: 16 * 1024, network: 1400 }
 
 type Written = (error?: NodeJS.ErrnoException | null) => void
 
@@ -18,6 +25,9 @@ export class Connection {
   readonly #socket: Socket
   #hasRefusedBytes = false
   #isReset = false
+  /** Whether both sides have said "keep-alive", so that the server reads on after its answer. */
+  #isKept = false
+  #awaitsClose = false
   /** Called when a write begins or ends. */
   #onProgress = (): void => {}
 
@@ -40,12 +50,31 @@ export class Connection {
 
   /** Lets the request go on after the end of its response, where Node.js would end the socket. */
   outlast(request: ClientRequest, response: IncomingMessage): void {
+    this.#isKept = request.shouldKeepAlive
     response.prependOnceListener('end', () => {
-      request.shouldKeepAlive = !request.writableFinished
+      request.shouldKeepAlive = this.#awaitsClose || !request.writableFinished
     })
   }
 
-  /** Resolves when the request has left, or when the server has closed or does not read on. */
+  /**
+   * Returns a function that tells whether the server has left bytes unread. The buffers of the system hold
+   * megabytes, so a request that has left proves nothing: only a reset at the close of the server shows it.
+   */
+  watch(request: ClientRequest, isInPieces: boolean): () => Promise<boolean> {
+    const socket = this.#socket
+    const place = socket.remoteAddress === socket.localAddress ? 'sameHost' : 'network'
+    if (!isInPieces && socket.bytesWritten <= PACKET_BYTES[place]) return async () => false
+    this.#awaitsClose = !this.#isKept
+    const isCut = (): boolean => !request.writableFinished || this.#hasRefusedBytes || this.#isReset
+    return async () => {
+      await this.sent(request)
+      if (this.#awaitsClose && !isCut() && !socket.destroyed)
+        await once(socket.resume(), 'close', { signal: AbortSignal.timeout(CLOSE_MS) }).catch(() => {})
+      return isCut()
+    }
+  }
+
+  /** Resolves when the request has left, or when the server has closed, or stalls without keep-alive. */
   sent(request: ClientRequest): Promise<void> {
     const socket = this.#socket
     return new Promise((resolve) => {
@@ -60,7 +89,7 @@ export class Connection {
         hasMoved = false
         // After a stall of this process, writes go on before the immediate runs. With nothing to write, it is
         // the caller's upload that pauses, and that has a limit of its own.
-        setImmediate(() => !hasMoved && socket.writableLength > 0 && end())
+        setImmediate(() => !hasMoved && !this.#isKept && socket.writableLength > 0 && end())
       }, UNREAD_MS)
       this.#onProgress = () => {
         hasMoved = true
@@ -105,14 +134,18 @@ export class Connection {
   #checkTheEnd(): void {
     const socket = this.#socket
     const push = socket.push.bind(socket)
-    socket.push = (piece, encoding) => {
-      if (piece !== null) return push(piece, encoding)
+    const end = (): void => {
       // TLS hides the failure of an empty write. Servers ignore an empty line after a request.
       if (socket.writable) socket.end('encrypted' in socket ? '\r\n' : '')
       setImmediate(() => {
         push(null)
         socket.read(0)
       })
+    }
+    socket.push = (piece, encoding) => {
+      if (piece !== null) return push(piece, encoding)
+      if (this.#awaitsClose) setTimeout(end, RESET_MS)
+      else end()
       return false
     }
   }

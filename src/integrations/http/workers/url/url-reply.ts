@@ -5,10 +5,10 @@
 import { isUtf8 } from 'node:buffer'
 import type { BodyValue } from '../../../../node/api/messages.ts'
 import { interrupted } from '../../../../node/host.ts'
-import { parseJson } from '../../json.ts'
+import { type Bigints, parseJson } from '../../json.ts'
 import { itemsOfLines } from '../lines.ts'
 import { collect, failure, guessValue, pastLimits } from '../worker.ts'
-import { decoded, encodingsOf } from './content-encoding.ts'
+import { canDecode, decoded, encodingsOf } from './content-encoding.ts'
 import { EventParser } from './event-parser.ts'
 import type { Answer } from './url-request.ts'
 
@@ -23,6 +23,7 @@ export interface Reading {
   readonly maxReplyBytes: number
   readonly isStream: boolean
   readonly wantsLines: boolean
+  readonly bigints: Bigints
   readonly signal: AbortSignal
   /** Says that bytes have come, also when they make no item yet. */
   keepAlive(): void
@@ -32,34 +33,42 @@ export interface Reading {
 
 /** The reply, or an async iterable. It hangs up when it has read all that it needs. */
 export async function replyOf(answer: Answer, reading: Reading): Promise<BodyValue> {
-  const { server, isStream, maxReplyBytes } = reading
+  const { server, isStream, maxReplyBytes, bigints } = reading
   const { statusCode: status = 0, headers } = answer.response
   const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase() ?? ''
-  const pieces = decoded(piecesOf(answer, reading), encodingsOf(headers), reading)
+  const isJson = JSON_TYPE.test(type)
+  const isEvents = type === 'text/event-stream'
+  const isParsed = isJson || isEvents || (isStream && reading.wantsLines) || !isSuccess(answer)
+  const encodings = encodingsOf(headers)
+  // The caller may be able to unpack bytes that this process cannot.
+  const pieces = decoded(
+    piecesOf(answer, reading),
+    isParsed || canDecode(encodings) ? encodings : [],
+    reading,
+  )
   reading.keepAlive()
   if (!isSuccess(answer)) {
-    const error = reported(`${server} answered ${status}`, await startOf(pieces), status)
+    const error = reported(`${server} answered ${status}`, await startOf(pieces), bigints, status)
     throw status === 503 ? interrupted(error) : error
   }
   // Without one of these, a server that was killed looks like one that has finished.
   const hasClearEnd = 'content-length' in headers || /chunked/i.test(headers['transfer-encoding'] ?? '')
-  if (type === 'text/event-stream') {
-    if (isStream) return itemsOf(pieces, reading, hasClearEnd)
+  if (isEvents) {
+    if (isStream) return itemsOf(pieces, answer, reading, hasClearEnd)
     throw failure(`${server} answers with an event stream: use stream() in place of call()`)
   }
-  const isJson = JSON_TYPE.test(type)
   // JSON and events show by themselves whether they are whole.
   const whole = hasClearEnd || status === 204 ? pieces : unlessReset(pieces, answer, server)
   // Some servers give their lines the type of JSON. One value, which may have many lines, has a length.
   if (isStream && reading.wantsLines && status !== 204 && !(isJson && 'content-length' in headers))
-    return itemsOfLines(whole, { who: server, maxReplyBytes, hasClearEnd })
+    return itemsOfLines(whole, { who: server, maxReplyBytes, bigints, hasClearEnd })
   if (isStream && !isJson && hasClearEnd && status !== 204) return pieces
   const bytes = await collect(isJson ? pieces : whole, maxReplyBytes, server)
   if (status === 204) return undefined
   if (!isJson) return bytes
   if (bytes.length === 0 && hasClearEnd) return undefined
   const isLatin1 = LATIN_1.test(headers['content-type'] ?? '') && !isUtf8(bytes)
-  const parsed = parseJson(isLatin1 ? bytes.toString('latin1') : bytes)
+  const parsed = parseJson(isLatin1 ? bytes.toString('latin1') : bytes, bigints)
   if (parsed.ok) return parsed.value
   if (parsed.kind === 'limit') throw pastLimits(server, parsed.fault)
   const what = `${server} answered with the type ${type}, but its ${bytes.length} bytes are not JSON`
@@ -71,6 +80,15 @@ export async function replyOf(answer: Answer, reading: Reading): Promise<BodyVal
 
 function isSuccess({ response: { statusCode = 0 } }: Answer): boolean {
   return statusCode >= 200 && statusCode <= 299
+}
+
+/** The status 202 promises work on the body, so it is no success when the server lacks a part of it. */
+async function checkAccepted(answer: Answer, server: string): Promise<void> {
+  if (!(await answer.isCut())) return
+  const cure =
+    'let it read the body before it answers, or, if it always reads the body later, give "keepAlive" ' +
+    '(--keep-alive)'
+  throw failure(`${server} answered 202, but did not take the whole request; ${cure}`, { status: 202 })
 }
 
 function broken(server: string): Error {
@@ -89,16 +107,19 @@ async function* unlessReset(
 }
 
 async function* piecesOf(answer: Answer, reading: Reading): AsyncGenerator<Buffer> {
+  let isWhole = false
   try {
     for await (const piece of answer.response) {
       reading.keepAlive()
       yield piece
     }
+    isWhole = true
     // A server may accept a request first, and read it then.
-    if (isSuccess(answer)) await answer.sent()
-  } catch {
+    if (answer.response.statusCode === 202) await checkAccepted(answer, reading.server)
+    else if (isSuccess(answer)) await answer.sent()
+  } catch (error) {
     reading.signal.throwIfAborted()
-    throw broken(reading.server)
+    throw isWhole ? error : broken(reading.server)
   } finally {
     reading.hangUp()
   }
@@ -108,16 +129,17 @@ async function* piecesOf(answer: Answer, reading: Reading): AsyncGenerator<Buffe
 
 async function* itemsOf(
   pieces: AsyncIterable<Buffer>,
-  { server, maxReplyBytes }: Reading,
+  answer: Answer,
+  { server, maxReplyBytes, bigints }: Reading,
   hasClearEnd: boolean,
 ): AsyncGenerator<BodyValue> {
   const parser = new EventParser(maxReplyBytes)
   for await (const piece of pieces) {
     for (const { name, data } of parser.push(piece)) {
-      if (name === 'end') return
-      if (name === 'error') throw reported(`${server} reported an error`, data ?? '')
+      if (name === 'end') return await checkAccepted(answer, server)
+      if (name === 'error') throw reported(`${server} reported an error`, data ?? '', bigints)
       if (data === undefined) continue
-      const value = guessValue(data, server)
+      const value = guessValue(data, server, bigints)
       yield value === undefined ? data : value
     }
     if (parser.isTooLarge)
@@ -141,8 +163,8 @@ async function startOf(pieces: AsyncIterable<Buffer>): Promise<string> {
 }
 
 /** The error that a server reports. JSON may have `message` and `code`, also inside of `error`. */
-function reported(what: string, text: string, status?: number): Error {
-  const parsed = parseJson(text)
+function reported(what: string, text: string, bigints: Bigints, status?: number): Error {
+  const parsed = parseJson(text, bigints)
   const value = parsed.ok ? parsed.value : undefined
   const { message, code } = Object(value?.error ?? value)
   const why = [message, value, text].find((each) => typeof each === 'string')

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import { isBytes } from '../../../../base/realm.ts'
 import type { BodyValue, HandlerContext } from '../../../../node/api/messages.ts'
 import { interrupted, invalid } from '../../../../node/host.ts'
-import { printJson } from '../../json.ts'
+import { type Bigints, printJson } from '../../json.ts'
 import { besideUpload, failure, uploadOf, writeUpload } from '../worker.ts'
 import { Connection } from './url-connection.ts'
 
@@ -36,6 +36,7 @@ interface Target {
   readonly url: URL
   /** The URL, as errors show it. */
   readonly server: string
+  readonly bigints: Bigints
   keepAlive(): void
 }
 
@@ -45,6 +46,8 @@ export interface Answer {
   isReset(): boolean
   /** Resolves when the server has got as much of the request as it wants. */
   sent(): Promise<void>
+  /** Whether the server has left a part of the request unread. It is false unless the status is 202. */
+  isCut(): Promise<boolean>
 }
 
 /** Throws INVALID_ARGUMENT unless these are names of headers that a caller may set. */
@@ -58,11 +61,15 @@ export function checkHeaders(names: readonly string[]): void {
   }
 }
 
-/** `passed` has the names of the headers of the call that the server gets. */
+/** The headers of the request. Those of the call are among them only if `passHeaders` names them. */
 export function headersOf(
   body: BodyValue,
   context: HandlerContext,
-  passed: readonly string[] | undefined,
+  {
+    passHeaders: passed,
+    keepAlive,
+  }: { readonly passHeaders?: readonly string[]; readonly keepAlive?: boolean },
+  bigints: Bigints,
 ): OutgoingHttpHeaders {
   const hasUpload = uploadOf(context) !== undefined
   const isRaw = hasUpload || isBytes(body)
@@ -70,13 +77,13 @@ export function headersOf(
   // Any other value leaves as JSON, and no other type may be claimed for it.
   const isTrue = isRaw || typeof body === 'string' || JSON_TYPE.test(type ?? '')
   return {
-    // Otherwise a server that leaves the body unread could take it for a second request.
-    connection: 'close',
+    // Without "close", a server that leaves the body unread could take it for a second request.
+    connection: keepAlive ? 'keep-alive' : 'close',
     accept: `${context.isStream ? 'text/event-stream, ' : ''}application/json, */*`,
     'accept-encoding': 'identity',
     'content-type': (isTrue && type) || (isRaw ? BYTES_TYPE : 'application/json'),
     ...given,
-    ...(hasUpload && body !== undefined && { 'zmqnet-body': besideUpload(body) }),
+    ...(hasUpload && body !== undefined && { 'zmqnet-body': besideUpload(body, bigints) }),
     ...(context.id !== undefined && { 'zmqnet-id': encodeURIComponent(context.id) }),
   }
 }
@@ -95,8 +102,8 @@ function passedHeaders({ headers }: HandlerContext, names: readonly string[]): R
 
 /** Resolves with the head of the response. */
 export function post(socket: Socket, target: Target, content: Content): Promise<Answer> {
-  const { url, server, keepAlive } = target
-  const payload = content.upload === undefined ? payloadOf(content) : undefined
+  const { url, server, bigints, keepAlive } = target
+  const payload = content.upload === undefined ? payloadOf(content, bigints) : undefined
   const upload = payload && payload.length > PIECE_BYTES ? piecesOf(payload) : content.upload
   const headers = { ...content.headers, host: url.host, ...(payload && { 'content-length': payload.length }) }
   const connection = new Connection(socket)
@@ -107,7 +114,9 @@ export function post(socket: Socket, target: Target, content: Content): Promise<
   return new Promise((resolve, reject) => {
     posting.on('information', keepAlive).once('response', (response) => {
       connection.outlast(posting, response)
-      resolve({ response, isReset: () => connection.isReset, sent: () => connection.sent(posting) })
+      const isCut =
+        response.statusCode === 202 ? connection.watch(posting, upload !== undefined) : async () => false
+      resolve({ response, isCut, isReset: () => connection.isReset, sent: () => connection.sent(posting) })
     })
     // Without this listener, Node.js says nothing at all about such an answer.
     posting.once('upgrade', () =>
@@ -123,7 +132,7 @@ export function post(socket: Socket, target: Target, content: Content): Promise<
     })
     if (upload === undefined) posting.end(payload)
     else
-      writeUpload(upload, posting).catch((error: Error) => {
+      writeUpload(upload, posting, bigints).catch((error: Error) => {
         reject(error)
         // The last chunk is missing then, so the server can tell that the upload is not whole.
         posting.destroy(error)
@@ -137,9 +146,9 @@ async function* piecesOf(payload: Uint8Array): AsyncGenerator<Uint8Array> {
 }
 
 /** A text has no quotes when its caller gave it another type than JSON. */
-function payloadOf({ body, headers }: Content): Uint8Array {
+function payloadOf({ body, headers }: Content, bigints: Bigints): Uint8Array {
   if (isBytes(body)) return body
   const isPlain = typeof body === 'string' && !JSON_TYPE.test(String(headers['content-type']))
   // With a text, Node.js would write the headers in UTF-8, too.
-  return Buffer.from(isPlain ? body : printJson(body))
+  return Buffer.from(isPlain ? body : printJson(body, bigints))
 }

@@ -10,13 +10,17 @@ import type { Socket } from 'node:net'
 import type { Node } from '../../../../assembly.ts'
 import type { BodyValue } from '../../../../node/api/messages.ts'
 import { type Host, hostOf, type InnerContext, invalid, KnownNames } from '../../../../node/host.ts'
+import { type Bigints, bigintsOf } from '../../json.ts'
 import { checkWorker, failure, uploadOf, type Worker, type WorkerOptions } from '../worker.ts'
 import { type Spooled, spool } from './spool.ts'
 import { Dialer, type NoConnection } from './url-dialer.ts'
 import { replyOf } from './url-reply.ts'
 import { type Content, checkHeaders, headersOf, post } from './url-request.ts'
 
-const OPTIONS = new KnownNames('handleUrl()', 'concurrency maxReply lines passHeaders spool onChange')
+const OPTIONS = new KnownNames(
+  'handleUrl()',
+  'concurrency maxReply lines bigints passHeaders spool keepAlive onChange',
+)
 /** How often an idle or absent server is tried. */
 const PROBE_MS = 500
 
@@ -32,6 +36,11 @@ export interface UrlWorkerOptions extends WorkerOptions {
    * for a server that reads no chunks. A larger one fails. Default: uploads go on at once, in chunks.
    */
   readonly spool?: number
+  /**
+   * Sends `Connection: keep-alive`, so that a server can answer first and read the body then. Give it only
+   * for a server that always reads the body: another could take it for a request. Default false.
+   */
+  readonly keepAlive?: boolean
   /** Called at the start, and when the server begins or ceases to accept connections. `text` is for a log. */
   readonly onChange?: (isOffered: boolean, text: string) => void
 }
@@ -64,8 +73,9 @@ export function checkUrl(given: string | URL): URL {
 }
 
 /** Throws INVALID_ARGUMENT for a wrong one of the options that only a web server has. */
-export function checkUrlOptions({ passHeaders = [], spool = 1 }: UrlWorkerOptions): void {
+export function checkUrlOptions({ passHeaders = [], spool = 1, keepAlive = false }: UrlWorkerOptions): void {
   checkHeaders(passHeaders)
+  if (typeof keepAlive !== 'boolean') throw invalid(`"keepAlive" is true or false, not ${typeof keepAlive}`)
   if (!Number.isSafeInteger(spool) || spool < 1)
     throw invalid(`"spool" is the most bytes of an upload, from 1 on, not ${spool}`)
 }
@@ -83,6 +93,7 @@ class UrlWorker {
   /** The URL for messages. Callers see them, and the rest may contain a password. */
   readonly #server: string
   readonly #dialer: Dialer
+  readonly #bigints: Bigints
   readonly #closed = new AbortController()
   #isOffered: boolean | undefined
   #stopTimer: (() => void) | undefined
@@ -92,6 +103,7 @@ class UrlWorker {
     this.#host = hostOf(node)
     this.#settings = settings
     this.#dialer = new Dialer(settings.url)
+    this.#bigints = bigintsOf(settings.bigints, this.#host, `the worker of "${settings.verb}"`, 'bigints')
     this.#server = `${settings.url.origin}${settings.url.pathname}`
   }
 
@@ -142,8 +154,8 @@ class UrlWorker {
 
   async #handle(body: BodyValue, context: InnerContext): Promise<BodyValue> {
     const { signal } = context
-    const { passHeaders: passed, spool: maxBytes } = this.#settings
-    const headers = headersOf(body, context, passed)
+    const { spool: maxBytes } = this.#settings
+    const headers = headersOf(body, context, this.#settings, this.#bigints)
     // The upload is not touched before this, so that another member can still get all of it.
     const socket = await this.#dial(signal)
     if ('why' in socket) throw this.#host.refusal(`${this.#server} ${socket.why}`)
@@ -152,7 +164,7 @@ class UrlWorker {
       return this.#exchange(socket, context, { headers, body, upload })
     // A connection that waits for the whole upload would block a server that has only one thread.
     socket.destroy()
-    const spooled = await spool(upload, maxBytes, context)
+    const spooled = await spool(upload, maxBytes, context, this.#bigints)
     return this.#sendSpooled(spooled, context, { headers, body })
   }
 
@@ -183,14 +195,15 @@ class UrlWorker {
     const { signal, isStream } = context
     const { url, maxReplyBytes, lines: wantsLines = false } = this.#settings
     const server = this.#server
+    const bigints = this.#bigints
     const hangUp = (): void => void socket.destroy()
     const keepAlive = (): void => context.keepAlive()
     signal.addEventListener('abort', hangUp)
     socket.once('close', () => signal.removeEventListener('abort', hangUp))
     try {
       signal.throwIfAborted()
-      const answer = await post(socket, { url, server, keepAlive }, content)
-      const reading = { server, maxReplyBytes, isStream, wantsLines, signal, hangUp, keepAlive }
+      const answer = await post(socket, { url, server, bigints, keepAlive }, content)
+      const reading = { server, maxReplyBytes, isStream, wantsLines, bigints, signal, hangUp, keepAlive }
       return await replyOf(answer, reading)
     } catch (error) {
       hangUp()

@@ -66,9 +66,22 @@ for (const [what, body, input, options, end] of [
 
 test('the answer of a web server counts when it never reads the body', async (t) => {
   for (const how of ['write', 'end'] as const) {
-    const node = await scene(t, (socket) => socket[how](ACCEPTED))
+    const node = await scene(t, (socket) => socket[how](ACCEPTED.replace('202', '200')))
     t.is(textOf(await node.call('work', LARGE, PATIENT)), 'ok')
   }
+})
+
+test('a 202 fails the call when the web server never reads the body', async (t) => {
+  for (const how of ['write', 'end'] as const) {
+    const node = await scene(t, (socket) => socket[how](ACCEPTED))
+    t.regex((await errorOf(t, node.call('work', LARGE, PATIENT))).message, /202.*"keepAlive"/)
+  }
+})
+
+test('a 202 fails the call when the web server closes on a body that has left', async (t) => {
+  const node = await scene(t, (socket) => socket.write(ACCEPTED, () => socket.resetAndDestroy()))
+  t.like((await errorOf(t, node.call('work', LARGE.subarray(0, 300_000), PATIENT))).remote, { status: 202 })
+  t.is(textOf(await node.call('work', 'one packet', PATIENT)), 'ok')
 })
 
 test('a refusal of a web server does not wait for the rest of an upload', async (t) => {

@@ -253,6 +253,30 @@ test('a reply is unpacked within its limit, and may be empty or in Latin-1', asy
     t.regex((await errorOf(t, call(name))).message, expected)
 })
 
+test('a reply in an encoding that cannot be unpacked is bytes, unless it is JSON', async (t) => {
+  const { call } = await scene(t, async (request, response) => {
+    const type = JSON.parse(await text(request))
+    response.writeHead(200, { 'content-type': type, 'content-encoding': 'br, br, br, zstd' }).end('packed')
+  })
+  t.is(textOf(await call('image/png')), 'packed')
+  t.regex((await errorOf(t, call('application/json'))).message, /Cannot unpack/)
+})
+
+test('with keepAlive, a server of node:http reads the whole body after its 202', async (t) => {
+  const body = Buffer.alloc(8_000_000)
+  let sizeBytes = 0
+  const listener: RequestListener = (request, response) => {
+    response.writeHead(202).end()
+    request.on('data', ({ length }) => {
+      sizeBytes += length
+    })
+  }
+  const { call } = await scene(t, listener, { keepAlive: true })
+  await call(body)
+  await until(() => sizeBytes === body.length, 'the whole body')
+  t.pass()
+})
+
 test('a web server gets only the listed headers of a call, and its type', async (t) => {
   const listener: RequestListener = async (request, response) => {
     const { 'x-user': user, cookie, 'content-type': type } = request.headers

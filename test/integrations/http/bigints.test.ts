@@ -1,0 +1,84 @@
+/** The option `bigints` of the gateway and of both workers, with real nodes. */
+
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
+import test from 'ava'
+import { bigintsOf, parseJson, printJson } from '../../../src/integrations/http/json.ts'
+import { handleCommand, handleUrl, serveHttp } from '../../../src/integrations/http/server.ts'
+import { errorOf, HANGS_MS, startMesh } from '../../support/mesh.ts'
+import { drain, textOf } from './workers/worker-scene.ts'
+
+const PATIENT = { timeout: HANGS_MS, deadline: HANGS_MS, wait: HANGS_MS }
+const ID = 1234567890123456789n
+
+test('without the option, the first long integer gives one warning', (t) => {
+  for (const given of [undefined, true, false]) {
+    const warnings: string[] = []
+    const bigints = bigintsOf(given, { lost: (_kind, text) => warnings.push(text) } as never, 'it', 'flag')
+    printJson(parseJson(`[1, "${ID}"]`, bigints).value, bigints)
+    t.deepEqual(warnings, [])
+    printJson(parseJson(`[${ID}, ${ID}]`, bigints).value, bigints)
+    t.is(warnings.filter((each) => each.includes('"bigints: false"')).length, given === undefined ? 1 : 0)
+  }
+})
+
+for (const [bigints, written, read] of [
+  [true, `${ID}`, ID],
+  [false, `"${ID}"`, Number(ID)],
+] as const) {
+  test(`bigints: ${bigints} holds for bodies, replies, items and errors of the gateway`, async (t) => {
+    const { alpha } = await startMesh(t, ['alpha'])
+    alpha.handle('echo', (body) => [body === read, ID])
+    alpha.handle('fail', () => Promise.reject(Object.assign(new Error('no'), { data: [ID] })))
+    const { url } = await serveHttp(alpha, { call: ['echo', 'fail'], token: 'a', bigints })
+    const post = async (verb: string, accept = '*/*') => {
+      const headers = { authorization: 'Bearer a', 'content-type': 'application/json', accept }
+      return (await fetch(`${url}/call/${verb}`, { method: 'POST', headers, body: `${ID}` })).text()
+    }
+    t.is(await post('echo'), `[true,${written}]\n`)
+    t.true((await post('echo', 'text/event-stream')).startsWith(`data: [true,${written}]`))
+    t.true((await post('fail')).includes(`"data":[${written}]`))
+  })
+
+  test(`bigints: ${bigints} holds for all that passes a web server`, async (t) => {
+    const { alpha } = await startMesh(t, ['alpha'])
+    const got: string[] = []
+    const server = createServer(async (request, response) => {
+      got.push(`${request.headers['zmqnet-body'] ?? ''} ${await text(request)}`)
+      const type = { '/events': 'text/event-stream', '/lines': 'text/plain' }[`${request.url}`]
+      response.writeHead(200, { 'content-type': type ?? 'application/json' })
+      response.end(`${request.url === '/events' ? 'data: ' : ''}${ID}\n\n`)
+    }).listen(0, '127.0.0.1')
+    t.teardown(() => void server.close().closeAllConnections())
+    await once(server, 'listening')
+    const { port } = server.address() as AddressInfo
+    for (const [verb, more] of Object.entries({ events: {}, lines: { lines: true }, spool: { spool: 99 } })) {
+      await handleUrl(alpha, verb, `http://127.0.0.1:${port}/${verb}`, { bigints, ...more })
+      t.deepEqual(await drain(alpha.stream(verb, ID, PATIENT)), { items: [read] })
+      await drain(alpha.stream(verb, ID, { ...PATIENT, input: [ID] }))
+      t.deepEqual(got.splice(0), [` ${written}`, `${written} ${written}\n`])
+    }
+  })
+
+  test(`bigints: ${bigints} holds for all that passes a command`, async (t) => {
+    const { alpha } = await startMesh(t, ['alpha'])
+    await handleCommand(alpha, 'in', ['sh', '-c', 'echo "got $ZMQNET_BODY $(cat)"'], { bigints })
+    await handleCommand(alpha, 'out', ['echo', `${ID}`], { bigints, lines: true })
+    t.is(textOf(await alpha.call('in', ID, PATIENT)), `got  ${written}\n`)
+    t.is(textOf(await alpha.call('in', ID, { ...PATIENT, input: [ID] })), `got ${written} ${written}\n`)
+    t.is(await alpha.call('out', 1, PATIENT), read)
+    t.deepEqual(await drain(alpha.stream('out', 1, PATIENT)), { items: [read] })
+  })
+}
+
+test('bigints is true or false', async (t) => {
+  const { alpha } = await startMesh(t, ['alpha'])
+  const wrong = { bigints: 'false' as never }
+  t.regex((await errorOf(t, handleCommand(alpha, 'a', ['cat'], wrong))).message, /true or false/)
+  t.regex(
+    (await errorOf(t, serveHttp(alpha, { call: ['a'], token: 'a', ...wrong }))).message,
+    /true or false/,
+  )
+})
