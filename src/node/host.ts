@@ -146,6 +146,12 @@ export interface Host
   readonly random: Random
   /** Whether `close()` was called. Timers run on until the node has closed. */
   readonly isClosing: boolean
+  /** Set while another node has this name, and makes the error NAME_TAKEN. Features do nothing then. */
+  readonly nameTaken: ((action: string) => ZmqnetError) | undefined
+  /** Calls `listener` when `nameTaken` is set, and when it ends. The peers go without an event. */
+  onNameChange(listener: () => void): void
+  /** Resolves when a new node knows whether its name is taken, or cannot know soon. Else undefined. */
+  untilAnswered(): Promise<void> | undefined
   /** Runs a task once. Returns a function that cancels it. */
   after(ms: number, task: () => void): () => void
   /** Resolves after this time, or as soon as one of the signals has aborted. */

@@ -138,13 +138,14 @@ test('an invitation that all users can read is worth a warning', async (t) => {
   t.notRegex((await serve(['-n', 'alpha', '-u', '1s', '--invite', 'safe/a.invite'])).err, /chmod/)
 })
 
-test('an address in use exits with 2 and names it', async (t) => {
+test('an address in use exits with 2, and the error of a listed name says who may have taken the entry', async (t) => {
   const message = 'Cannot listen on tcp://127.0.0.1:3001: the address is in use'
   const library = { createNode: () => Promise.reject(new ZmqnetError({ code: 'ADDRESS_IN_USE', message })) }
   const { exitCode, err } = await runFake(['serve', '-n', 'alpha'], { library })
   t.is(exitCode, 2)
-  t.is(err, `${message}\n`)
-  const json = await runFake(['serve', '-n', 'alpha', '--json'], { library })
+  t.true(err.startsWith(`${message}; a "serve" without -n takes the entry of its host`), err)
+  t.regex(err, /-n 'worker-\*'/)
+  const json = await runFake(['serve', '-n', 'unlisted', '--json'], { library })
   t.deepEqual(jsonOf(json.out), { error: { code: 'ADDRESS_IN_USE', message } })
 })
 

@@ -115,6 +115,8 @@ export const options = {
 
 /** Longer timers overflow in Node.js and fire at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1
+const ENTRY_TAKEN =
+  '; a "serve" without -n takes the entry of its host, so if one runs here, restart it with -n \'worker-*\''
 
 export type Settings = NodeOptions & { readonly peers?: LoadedPeers; readonly log: Logger }
 type ServeContext = Context<typeof nodeOptions>
@@ -127,7 +129,13 @@ export function run(context: ServeContext): Promise<number> {
 async function createOwnNode({ io }: ServeContext, settings: Settings): Promise<Node> {
   const { peers, log } = settings
   const name = settings.name === undefined && peers !== undefined ? await io.ownEntry(peers) : undefined
-  if (name === undefined) return await io.library.createNode(settings)
+  if (name === undefined)
+    return await io.library.createNode(settings).catch((error: unknown) => {
+      const isListed = peers?.peers.some((peer) => peer.name === settings.name) === true
+      if (isListed && error instanceof ZmqnetError && error.code === 'ADDRESS_IN_USE')
+        error.message += ENTRY_TAKEN
+      throw error
+    })
   try {
     return await io.library.createNode({ ...settings, name })
   } catch (error) {

@@ -60,6 +60,9 @@ export class Channels {
     host.on('peer:left', ({ peer }) => this.#end(peer))
     host.on('peer:restarted', ({ peer }) => this.#end(peer, 'gone'))
     host.on('member:forgotten', ({ member }) => this.#end(member, 'gone'))
+    host.onNameChange(() => {
+      for (const peer of [...this.#senders.keys()]) this.#end(peer, 'unreachable')
+    })
     host.onClose({
       deliver: (ms) => (this.#isDelivering() ? this.delivered(ms) : undefined),
       end: () => {
@@ -73,6 +76,7 @@ export class Channels {
   /** The item is not copied. It goes to the incarnation that the member has now. */
   write(peer: string, item: Uint8Array): void {
     if (this.#isClosed) this.#report({ peer, direction: 'out', reason: 'closed', count: 1 })
+    else if (this.#host.nameTaken) this.#report({ peer, direction: 'out', reason: 'unreachable', count: 1 })
     else this.#senderTo(peer)?.write(item)
   }
 

@@ -66,6 +66,7 @@ export class Directory {
     const host = this.#host
     const dueAt = host.now + timeoutMs
     while (!this.#isClosed) {
+      if (host.nameTaken) throw host.nameTaken('get ready')
       if (this.#missing().length === 0) return
       if (host.now >= dueAt) {
         const each = this.#missing().map((verb) => `"${verb}" is missing: ${this.#members.whyNone(verb)}`)

@@ -107,6 +107,8 @@ export class Dispatcher {
 
   /** Gives the jobs that wait to members that have room, the oldest first. */
   serve(): void {
+    const { nameTaken } = this.#host
+    if (nameTaken) for (const job of this.waiting.takeAll()) job.fail(() => nameTaken(`call "${job.verb}"`))
     if (this.waiting.size === 0 && !(this.#isAnyBusy && this.#copyable.size > 0)) return
     const { now } = this.#host
     if (this.#isAnyBusy && now - this.#copiedAt >= COPY_MS) this.#copy(now)

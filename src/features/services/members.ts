@@ -13,6 +13,7 @@ export class Members {
   constructor(host: Host) {
     this.#host = host
     for (const kind of MEMBER_CHANGES) host.on(kind, () => this.changed())
+    host.onNameChange(() => this.changed())
   }
 
   /** Calls `listener` after each change of a member that may concern its work. */

@@ -152,9 +152,18 @@ export class Tasks {
     }
     this.#host.on('member:changed', ({ member }) => follow(member))
     this.#host.on('peer:left', ({ peer }) => follow(peer))
+    this.#host.onNameChange(() => {
+      for (const task of this.#tasks.values()) {
+        task.standing?.abort()
+        this.#stop(task)
+        // As after a start, it learns first who runs the task.
+        Object.assign(task, { chosen: [], runners: [], able: undefined, changedAt: undefined })
+      }
+    })
   }
 
   #look(): void {
+    if (this.#host.nameTaken) return
     for (const task of this.#tasks.values()) if (task.isResting) this.#wakeIfNeeded(task)
     const members = this.#host.members()
     for (const task of this.#tasks.values()) {
@@ -211,7 +220,7 @@ export class Tasks {
 
   #stand(task: OwnTask): void {
     const { name, ttl, where } = task
-    if (task.standing !== undefined || this.#host.now < task.pausesUntil) return
+    if (task.standing !== undefined || this.#host.nameTaken || this.#host.now < task.pausesUntil) return
     if (this.#tasks.get(name) !== task || !hasLabels(this.#host.members()[0]?.labels ?? {}, where)) return
     task.standing = new AbortController()
     const start = (controller: AbortController, lock: Lock): Promise<unknown> => {

@@ -144,6 +144,7 @@ export class Topics {
     if (this.#isClosed) throw closedError(`read the value of "${topic}"`, this.#host.name)
     check('read the value of', topic, topicFault(topic))
     const entry = await this.values.read(topic)
+    if (this.#host.nameTaken) throw this.#host.nameTaken(`read the value of "${topic}"`)
     return entry && { body: copiedBody(entry), from: entry.from, seq: entry.seq }
   }
 
@@ -201,6 +202,7 @@ export class Topics {
     maxWaitMs?: number,
   ): Published | Promise<Published> {
     if (this.#isClosed) throw closedError(`publish on "${topic}"`, this.#host.name)
+    if (this.#host.nameTaken) throw this.#host.nameTaken(`publish on "${topic}"`)
     const order = this.#orderOf(topic, value, options, maxWaitMs)
     if (order.retain && this.wills.finalTopics.has(topic))
       throw closedError(`publish on "${topic}"`, this.#host.name)
@@ -278,7 +280,7 @@ export class Topics {
   /** Takes up to `ms`, until the subscribers have all that was published. */
   deliver(ms: number): Promise<void> | undefined {
     this.#isClosed = true
-    this.#publisher.close()
+    this.#publisher.fail((action) => closedError(action, this.#host.name))
     this.#pace.close()
     this.#publisher.outbox.flush()
     const values = this.values.deliver(ms)
@@ -376,6 +378,12 @@ export class Topics {
     host.on('link:up', ({ peer }) => {
       this.#greetings.forget(peer)
       this.#follow(peer)
+    })
+    host.onNameChange(() => {
+      if (!host.nameTaken) return
+      const names = [...this.#peers.keys()]
+      this.#peers.clear()
+      this.#refresh(names)
     })
     host.every(REFRESH_MS, () => {
       this.#origins.expire()

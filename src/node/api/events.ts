@@ -11,8 +11,8 @@ export type NodeEvent =
   /** The addresses, labels or announced values of a member changed. */
   | { readonly kind: 'member:changed'; readonly member: string }
   /**
-   * Another running process has the name of this node, at `holder`. Until that one ends, this node is out of
-   * the mesh, and its calls fail with NAME_TAKEN.
+   * Another running node has the name of this node, at `holder`. Until that one ends, this node is out of
+   * the mesh and runs no tasks. Its calls, publications and uses of the store fail with NAME_TAKEN.
    */
   | { readonly kind: 'name:taken'; readonly holder: string; readonly text: string }
   /** A member left, or it was dead for longer than `forget`. */

@@ -1,11 +1,12 @@
 /**
- * What a node does while another process has its name.
+ * What a node does while another node has its name, and while it does not know that yet.
  */
 
 import { addressOf } from '../../base/endpoint.ts'
-import { cannot } from '../../base/wording.ts'
+import { cannot, wordingOf } from '../../base/wording.ts'
 import type { Refuse } from '../../core/wire/messages.ts'
 import type { ZmqnetError } from '../../errors.ts'
+import { until } from '../async/waiting.ts'
 import type { Closing } from '../closing.ts'
 import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
@@ -15,6 +16,10 @@ import type { Readiness } from './readiness.ts'
 const NAME_AGAIN_MS = 1000
 /** Some of the former peers are enough to learn that the name is free. */
 const MAX_FORMER_PEERS = 16
+/** A member refuses a name within 1 s, also when the holder hangs. */
+const FIRST_ANSWER_MS = 2000
+/** The problems of an address at which the holder no longer runs. One that hangs has others. */
+const HAS_ENDED = /^(refused|unreachable|no such host|network)/
 
 interface Parts extends NodeParts {
   readonly card: OwnCard
@@ -22,6 +27,8 @@ interface Parts extends NodeParts {
   readonly closing: Closing
   /** Enters the mesh again. */
   readonly enter: () => void
+  /** Whether the node has searched the local network, or does not search there. */
+  readonly hasLooked: () => boolean
 }
 
 export class NameConflict {
@@ -29,12 +36,50 @@ export class NameConflict {
   error: ((action: string) => ZmqnetError) | undefined
   /** The members that were known when the name was lost. They say when it is free. */
   formerPeers: readonly string[] = []
+  /** Called when the name is lost, and when it is free again. */
+  readonly listeners: (() => void)[] = []
   readonly #parts: Parts
+  /** Aborts when the first answer no longer needs to be awaited. */
+  readonly #answered = new AbortController()
+  #firstAnswer: Promise<void> | undefined
   /** The name is taken, and this node waits before it asks again. */
   #isAsking = false
 
   constructor(parts: Parts) {
     this.#parts = parts
+    const { world, card, closing } = parts
+    world.nodes?.add(card)
+    closing.add({ stop: () => this.#answered.abort(), end: () => void world.nodes?.delete(card) })
+  }
+
+  /** Resolves when a new node has its first answer, or will get none soon. Undefined from then on. */
+  untilAnswered(): Promise<void> | undefined {
+    const { signal } = this.#answered
+    if (signal.aborted || this.#firstAnswer !== undefined) return this.#firstAnswer
+    const { driver, card, world } = this.#parts
+    const withinMs = card.startedAt + FIRST_ANSWER_MS - driver.now
+    if (world.nodes === undefined || withinMs <= 0 || !this.#awaitsAnswer())
+      return void this.#answered.abort()
+    this.#firstAnswer = until(driver, () => !this.#awaitsAnswer(), { withinMs, signal }).then(() => {
+      this.#answered.abort()
+      this.#firstAnswer = undefined
+    })
+    return this.#firstAnswer
+  }
+
+  #awaitsAnswer(): boolean {
+    const { mesh, peers } = this.#parts.driver.core
+    if (mesh?.membership.isMeeting === true || !this.#parts.hasLooked()) return true
+    return [...peers.values()].some(({ link }) => link.problem === undefined)
+  }
+
+  /** The core ends its requests as closed when the node leaves the mesh. */
+  explain(error: ZmqnetError): ZmqnetError {
+    if (error.code !== 'CLOSED' || this.error === undefined) return error
+    const { action = 'go on' } = wordingOf(error)
+    const { outcome, safeToRetry, peer } = error
+    const details = { code: 'NAME_TAKEN', outcome, safeToRetry, ...(peer && { peer }) } as const
+    return cannot(action, wordingOf(this.error(action)).reason, details)
   }
 
   /**
@@ -44,15 +89,17 @@ export class NameConflict {
   lose(by: string, { text, holder = '' }: Refuse): void {
     if (this.#parts.closing.hasBegun || this.#isAsking) return
     const where = holder === '' ? '' : ` at ${addressOf(holder)}`
-    const { name, address } = this.#parts.card
-    const message = `the name "${name}" of this node at ${address} belongs to another process${where}`
-    if (this.error === undefined)
-      this.#parts.reporter.report({
-        kind: 'name:taken',
-        holder: addressOf(holder),
-        text: `${message}, as ${by} says: ${text}`,
-      })
-    const help = 'end it, or give one of them another name'
+    const { card, world, reporter } = this.#parts
+    const { name, address } = card
+    const isHere = [...(world.nodes ?? [])].some(
+      (other) => other !== card && other.name === name && other.current.addresses.includes(holder),
+    )
+    const who = isHere ? 'another node of this same process' : 'another process'
+    const message = `the name "${name}" of this node at ${address} belongs to ${who}${where}`
+    const help = isHere
+      ? `create the node only once, or give each a name of its own, such as "${name}-*"`
+      : 'end it, or give one of them another name'
+    const isNews = this.error === undefined
     const makeError = (action: string): ZmqnetError =>
       cannot(action, `${message}; ${help}`, { code: 'NAME_TAKEN' })
     this.error = makeError
@@ -63,20 +110,42 @@ export class NameConflict {
     const known = [holder, ...[...members].flatMap(({ addresses }) => addresses)].filter(Boolean)
     if (known.length > 0) this.formerPeers = known.slice(0, MAX_FORMER_PEERS)
     this.#parts.driver.leave()
+    this.#answered.abort()
     this.#parts.driver.after(NAME_AGAIN_MS, () => {
       if (this.#parts.closing.hasBegun) return
       this.#isAsking = false
       this.#parts.card.renew()
       this.#parts.enter()
+      this.#watch(addressOf(holder), card.incarnation)
+    })
+    if (!isNews) return
+    for (const listener of this.listeners) listener()
+    const told = `${message}, as ${by} says: ${text}`
+    reporter.reportLoss({ kind: 'name:taken', holder: addressOf(holder), text: told }, help)
+  }
+
+  /** Without a third member, nobody accepts this node. Then the name is free when the holder has ended. */
+  #watch(holder: string, incarnation: number): void {
+    const { driver, card } = this.#parts
+    driver.after(NAME_AGAIN_MS, () => {
+      if (this.#isAsking || this.error === undefined || card.incarnation !== incarnation) return
+      const { seeds = [], isMeeting } = driver.core.mesh?.membership ?? {}
+      const hasEnded = seeds.some(
+        (seed) => addressOf(seed.address) === holder && HAS_ENDED.test(seed.problem),
+      )
+      if (hasEnded && !isMeeting) this.confirm()
+      else this.#watch(holder, incarnation)
     })
   }
 
-  /** A member accepts this node, so the name is free. */
+  /** The name is free: a member accepts this node, or the holder has ended. */
   confirm(): void {
-    if (this.error === undefined || this.#parts.closing.hasBegun) return
+    this.#answered.abort()
+    if (this.error === undefined || this.#isAsking || this.#parts.closing.hasBegun) return
     this.error = undefined
     this.#parts.operations.refuse(undefined)
     this.#parts.readiness.refuse(undefined)
     this.#parts.reporter.info(`the name ${this.#parts.card.name} is free again: this node has joined`)
+    for (const listener of this.listeners) listener()
   }
 }

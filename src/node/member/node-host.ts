@@ -6,7 +6,6 @@ import type { Random } from '../../base/random.ts'
 import { foldName } from '../../base/text.ts'
 import { RETURN_MS } from '../../core/rpc/caller.ts'
 import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
-import type { NodeEvent } from '../api/events.ts'
 import type { BodyValue, Handler, HandlerContext } from '../api/messages.ts'
 import { detached } from '../async/detached.ts'
 import { until } from '../async/waiting.ts'
@@ -16,11 +15,11 @@ import { milliseconds } from '../checks/options.ts'
 import type { Closing } from '../closing.ts'
 import { Refusal } from '../errors/refusal.ts'
 import type { Host, ReservedHandler } from '../host.ts'
-import { lineOf } from '../report/event-text.ts'
 import { FIGURES_VERB, Figures } from '../report/stats.ts'
 import { HANDLES, peerView, peerViews } from '../report/views.ts'
 import type { Context } from './context.ts'
 import type { Handlers } from './handlers.ts'
+import type { NameConflict } from './name-conflict.ts'
 import type { OwnCard } from './own-card.ts'
 import type { NodeParts } from './parts.ts'
 import type { Readiness } from './readiness.ts'
@@ -32,6 +31,7 @@ interface Parts extends NodeParts {
   readonly handlers: Handlers
   readonly readiness: Readiness
   readonly closing: Closing
+  readonly conflict: NameConflict
 }
 
 export class NodeHost implements Host {
@@ -69,6 +69,7 @@ export class NodeHost implements Host {
   readonly peer: Host['peer'] = (name) => peerView(this.#parts.driver.core, this.now, name)
   readonly on: Host['on'] = (kind, listener) => this.#parts.reporter.events.on(kind, listener)
   readonly report: Host['report'] = (event) => this.#parts.reporter.report(event)
+  readonly reportLoss: Host['reportLoss'] = (event, cure) => this.#parts.reporter.reportLoss(event, cure)
   readonly handlerFailed: Host['handlerFailed'] = (...args) => this.#parts.reporter.handlerFailed(...args)
   readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
   readonly pause: Host['pause'] = (...args) => this.#parts.driver.pause(...args)
@@ -76,6 +77,9 @@ export class NodeHost implements Host {
   readonly onStall: Host['onStall'] = (minMs, listener) => this.#parts.driver.onStall(minMs, listener)
   readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)
   readonly onClose: Host['onClose'] = (part) => this.#parts.closing.add(part)
+  readonly onNameChange: Host['onNameChange'] = (listener) =>
+    void this.#parts.conflict.listeners.push(listener)
+  readonly untilAnswered: Host['untilAnswered'] = () => this.#parts.conflict.untilAnswered()
 
   get incarnation(): number {
     return this.#parts.card.incarnation
@@ -83,6 +87,10 @@ export class NodeHost implements Host {
 
   get isClosing(): boolean {
     return this.#parts.closing.hasBegun
+  }
+
+  get nameTaken(): Host['nameTaken'] {
+    return this.#parts.conflict.error
   }
 
   get hasMetAll(): boolean {
@@ -98,13 +106,6 @@ export class NodeHost implements Host {
     return (
       peers.size === 0 && mesh?.membership.seeds.every(({ answeredBy }) => answeredBy === this.name) === true
     )
-  }
-
-  reportLoss(event: NodeEvent, cure: string): void {
-    const { reporter, settings } = this.#parts
-    reporter.report(event)
-    if (settings.log === undefined && !reporter.events.isHeard(event.kind))
-      reporter.lost(cure, `${lineOf(event)[1]}; ${cure}`)
   }
 
   lost(kind: string, text: string): void {

@@ -108,7 +108,7 @@ class MeshNode implements RunningNode {
     )
     this.#reporter = new Reporter({ log, driver: this.#driver, onChange: () => this.#onChange() })
     this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
-    this.#operations = new Operations(this.#driver, name)
+    this.#operations = new Operations(this.#driver, name, (error) => this.#conflict.explain(error))
     this.#parts = {
       settings,
       world,
@@ -116,7 +116,8 @@ class MeshNode implements RunningNode {
       reporter: this.#reporter,
       operations: this.#operations,
     }
-    this.#readiness = new Readiness({ ...this.#parts, hasLooked: () => this.#lan?.hasLooked !== false })
+    const hasLooked = (): boolean => this.#lan?.hasLooked !== false
+    this.#readiness = new Readiness({ ...this.#parts, hasLooked })
     this.#card = new OwnCard(this.#parts)
     this.#closing = new Closing({ ...this.#parts, name, refuse: (...how) => this.#operations.refuse(...how) })
     this.#closing.add({ stop: () => this.#card.withdraw() })
@@ -130,8 +131,8 @@ class MeshNode implements RunningNode {
     })
     this.#handlers = new Handlers({ ...this.#parts, clients: this.#clients }, builtIn)
     const parts = { ...this.#parts, card: this.#card, readiness: this.#readiness, closing: this.#closing }
-    this.#conflict = new NameConflict({ ...parts, enter: () => this.#enter() })
-    this.#host = new NodeHost({ ...parts, handlers: this.#handlers })
+    this.#conflict = new NameConflict({ ...parts, hasLooked, enter: () => this.#enter() })
+    this.#host = new NodeHost({ ...parts, handlers: this.#handlers, conflict: this.#conflict })
     this.#host.handleReserved(AWAITS_VERB, (body, { from }) => this.#draining.answer(body, from))
   }
 
@@ -153,6 +154,7 @@ class MeshNode implements RunningNode {
     } catch (error) {
       // An open socket would keep the process running.
       await this.#driver.close()
+      this.#parts.world.nodes?.delete(this.#card)
       throw error
     }
   }

@@ -71,6 +71,13 @@ export class Reporter {
     this.#losses.add(kind)
   }
 
+  /** Like `report`, for a loss. Without a listener and a log, the process gets one warning for each cure. */
+  reportLoss(event: NodeEvent, cure: string): void {
+    this.report(event)
+    if (this.#settings.log === undefined && !this.events.isHeard(event.kind))
+      this.lost(cure, `${lineOf(event)[1]}; ${cure}`)
+  }
+
   /** Code of the user threw an error, and only this report exists. */
   failed(what: string, error: unknown): void {
     this.#failures.warn(this.#settings.driver.now, `${printable(what)}: ${traceOf(error)}`)

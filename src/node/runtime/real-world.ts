@@ -12,10 +12,15 @@ import type { World } from './world.ts'
 
 /** Longer timers overflow in Node.js and fire at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1
+/** A registered symbol, because a bundler may load this module twice. */
+const NODES = Symbol.for('zmqnet.nodes')
 
 /** Each node needs one of its own, because the alarm belongs to one driver. */
 export async function realWorld(settings: SocketSettings = {}): Promise<World> {
+  const shared = globalThis as { [NODES]?: World['nodes'] }
+  shared[NODES] ??= new Set()
   return {
+    nodes: shared[NODES],
     clock: realClock(),
     random: realRandom(),
     ...(await loadSockets(settings)),

@@ -6,6 +6,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import type { SocketKind } from '../../config/api.ts'
+import type { Card } from '../../core/membership/card.ts'
 import type { Entropy } from '../../keys/invite.ts'
 import type { LanConnection, LanParts } from '../../lan/sockets.ts'
 import type { TransportFactory } from '../../transport/transport.ts'
@@ -26,6 +27,8 @@ export interface World {
     | undefined
   /** The IP addresses that the machine has now. Those of the simulator never change. */
   readonly machineAddresses?: (() => readonly string[] | undefined) | undefined
+  /** The open nodes of this process. The simulator needs none, because no two of its nodes have one name. */
+  readonly nodes?: Set<{ readonly name: string; readonly current: Pick<Card, 'addresses'> }> | undefined
   /** Searches the local network. The simulator has none. */
   readonly joinLan?: ((parts: LanParts) => Promise<LanConnection>) | undefined
   /**

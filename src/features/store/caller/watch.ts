@@ -4,6 +4,7 @@
  * was restored (P11), gets the state again.
  */
 
+import type { ZmqnetError } from '../../../errors.ts'
 import { abortable, cannot, listenTo } from '../../../node/host.ts'
 import type { StoreChanges, StoreOptions } from '../api.ts'
 import { NO_END } from '../protocol/messages.ts'
@@ -59,7 +60,7 @@ export class Watches {
       step: () => ({ ...first, dueAt: asker.party.now + ms, signal: stop.signal }),
     })
     try {
-      const { state, cursor } = await stateOf(reader(first.dueAt - asker.party.now), prefix)
+      const { state, cursor } = await firstStateOf(reader(first.dueAt - asker.party.now), prefix)
       yield state
       yield* follow(reader(DEADLINE_MS), prefix, cursor)
     } catch (error) {
@@ -95,8 +96,24 @@ async function* follow(reader: Reader, prefix: string, start: Cursor): AsyncGene
       }
       cursor = reply
     } catch (error) {
-      if (!mayPass(error)) throw error
+      if (!mayPass(error) && !isNameTaken(error)) throw error
       await asker.pause(AGAIN_MS, effort.signal)
+    }
+  }
+}
+
+/** A watch stays registered while the name of its node is taken. */
+function isNameTaken(error: unknown): boolean {
+  return (error as ZmqnetError).code === 'NAME_TAKEN'
+}
+
+async function firstStateOf(reader: Reader, prefix: string): ReturnType<typeof stateOf> {
+  for (;;) {
+    try {
+      return await stateOf(reader, prefix)
+    } catch (error) {
+      if (!isNameTaken(error)) throw error
+      await reader.operations.asker.pause(AGAIN_MS, reader.step().signal)
     }
   }
 }

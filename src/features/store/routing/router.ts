@@ -3,6 +3,7 @@
  * those of other members.
  */
 
+import { wordingOf } from '../../../base/wording.ts'
 import { ZmqnetError } from '../../../errors.ts'
 import { answer, type Host, listenTo, MEMBER_CHANGES } from '../../../node/host.ts'
 import type { StoreServer } from '../api.ts'
@@ -35,6 +36,7 @@ export class Router implements Carrier {
     this.#directory = new Directory(host, pinned)
     this.#metAt = host.now + MEETING_MS
     for (const kind of MEMBER_CHANGES) host.on(kind, () => this.changed())
+    host.onNameChange(() => this.changed())
     this.server = source && new Server(host, { source, pinned }, () => this.changed())
     if (this.server !== undefined) this.#serveOthers(this.server)
   }
@@ -60,6 +62,8 @@ export class Router implements Carrier {
   }
 
   async attempt<K extends Kind>(kind: K, request: Request<K>, limits: Try): Promise<Reply<K>> {
+    const taken = this.#host.nameTaken?.('use the store')
+    if (taken) throw new ZmqnetError({ code: taken.code, message: wordingOf(taken).reason })
     if (this.#host.now < this.#metAt && this.#host.isMeeting)
       throw unavailable('this node still meets the mesh')
     const lock = lineOf(request)
@@ -67,6 +71,7 @@ export class Router implements Carrier {
     if (!('waitMs' in request)) return this.#send(server, { kind, request }, limits)
     const stop = new AbortController()
     const look = (): void => {
+      if (this.#host.nameTaken) stop.abort()
       try {
         const better = this.#directory.choose(lock)
         if (better.name !== server.name && (lock !== undefined || this.#rankOf(server) !== 0)) stop.abort()

@@ -50,6 +50,15 @@ export class Origins {
     return this.#own
   }
 
+  /** Forgets the own messages, so that no subscriber gets them later. */
+  disown(): void {
+    const { logs } = this.own
+    for (const log of [...logs.values()]) {
+      this.store.delete(log)
+      logs.delete(log.topic)
+    }
+  }
+
   /** Keeps a message of another publisher. */
   keep(publisher: string, incarnation: number, message: Message, keep: number): void {
     const log = this.logOf(this.#origin(publisher, incarnation), message.topic, message.seq)

@@ -13,7 +13,7 @@ const JOINING_MS = 2000
 export class Forming {
   readonly #host: Host
   readonly #meet: (ms: number) => Promise<void>
-  readonly #startedAt: number
+  #startedAt: number
   #isOver = false
   #wait: Promise<void> | undefined
   #waitForLinks: Promise<void> | undefined
@@ -26,14 +26,26 @@ export class Forming {
     this.#host = host
     this.#meet = meet
     this.#startedAt = host.now
+    host.onNameChange(() => {
+      // What waits for the mesh fails now. When the name is free, the node meets it as after a start.
+      this.end()
+      if (host.nameTaken) return
+      this.#isOver = this.#hasMetAll = false
+      this.#wait = this.#waitForLinks = undefined
+      this.#startedAt = host.now
+    })
     host.on('link:up', () => {
       this.#linkedAt = host.now
     })
   }
 
+  get hasHadLink(): boolean {
+    return this.#linkedAt !== Number.NEGATIVE_INFINITY
+  }
+
   /** Whether it expects other members, and has never reached one. */
   get isAlone(): boolean {
-    return this.#linkedAt === Number.NEGATIVE_INFINITY && !this.#host.hasMetAll
+    return !this.hasHadLink && !this.#host.hasMetAll
   }
 
   /** Whether it has never known its mesh, and there may be subscribers among those that it has not met. */

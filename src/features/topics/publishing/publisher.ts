@@ -3,7 +3,9 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import { cannot, closedError, withTimeout } from '../../../node/host.ts'
+import { amended } from '../../../base/wording.ts'
+import type { ZmqnetError } from '../../../errors.ts'
+import { cannot, withTimeout } from '../../../node/host.ts'
 import type { Published, PublishOptions } from '../api.ts'
 import { MAX_KEPT_BYTES } from '../history/memory-budget.ts'
 import type { Content } from '../protocol/message.ts'
@@ -50,12 +52,27 @@ export class Publisher {
   readonly #queue = new Fifo<Queued>()
   readonly #queuedTopics = new Set<string>()
   #queuedBytes = 0
+  /** The messages that need no report when the name turns out to be taken: their callers get the error. */
+  #toldCount = 0
 
   constructor(parts: PublisherParts, forming: Forming) {
     this.#parts = parts
     this.#forming = forming
     this.outbox = new Outbox(parts)
     parts.pace.onRoom = () => this.#admit()
+    parts.host.onNameChange(() => this.#nameChanged())
+  }
+
+  #nameChanged(): void {
+    const { host, origins } = this.#parts
+    if (!host.nameTaken) return
+    this.fail(host.nameTaken)
+    if (this.#forming.hasHadLink) return
+    origins.disown()
+    const count = host.work.published - this.#toldCount
+    this.#toldCount += count
+    const text = `Messages that "${host.name}" published before it learned that its name is taken are lost`
+    if (count > 0) host.lost('published in a taken name', `${text}: ${count}; await ready() first`)
   }
 
   get hasQueue(): boolean {
@@ -67,7 +84,21 @@ export class Publisher {
     const isBehindOthers =
       this.hasQueue &&
       (forSlowest || (whenSlow !== 'skip' && (this.#queuedTopics.has(topic) || this.#isForming)))
-    return !isBehindOthers && this.#mayBegin(order) ? this.#begin(order) : this.#enqueue(order)
+    if (isBehindOthers || !this.#mayBegin(order)) return this.#enqueue(order)
+    const answer = this.#parts.host.untilAnswered()
+    return answer === undefined ? this.#begin(order) : this.#beginEarly(order, answer)
+  }
+
+  /** A message of the first moment is ok only when the name of the node is not refused. */
+  async #beginEarly(order: Publication, answer: Promise<void>): Promise<Published> {
+    const { host } = this.#parts
+    const published = Promise.resolve(this.#begin(order))
+    published.catch(() => {})
+    this.#toldCount += 1
+    await answer
+    if (host.nameTaken) throw host.nameTaken(`publish on "${order.topic}"`)
+    this.#toldCount -= 1
+    return published
   }
 
   /** Whether the queue waits to learn the subscribers. That is short, so all topics keep their order. */
@@ -88,9 +119,11 @@ export class Publisher {
   }
 
   /** Fails the messages that still wait. */
-  close(): void {
-    for (let each = this.#queue.shift(); each !== undefined; each = this.#queue.shift())
-      each.resolve(Promise.reject(closedError(`publish on "${each.order.topic}"`, this.#parts.host.name)))
+  fail(makeError: (action: string) => ZmqnetError): void {
+    for (const { order, resolve } of this.#queue.takeAll())
+      resolve(Promise.reject(makeError(`publish on "${order.topic}"`)))
+    this.#queuedBytes = 0
+    this.#queuedTopics.clear()
   }
 
   #mayBegin({ forSlowest, until }: Publication): boolean {
@@ -158,6 +191,9 @@ export class Publisher {
 
   #resultOf(seq: number, tracks: readonly Track[]): Published {
     const { origins, host } = this.#parts
+    // It has waited for subscribers, and some may have it.
+    if (host.nameTaken)
+      throw amended(host.nameTaken('publish'), '', { outcome: 'unknown', safeToRetry: false })
     const behind: string[] = []
     for (const { listener, backlog } of tracks) {
       const lacks =

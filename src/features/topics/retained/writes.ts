@@ -104,9 +104,9 @@ export class Writes {
   }
 
   async #work(): Promise<void> {
-    const { holders, disk, formed } = this.#parts
+    const { host, holders, disk, formed } = this.#parts
     this.isBusy = true
-    await formed()
+    await (host.untilAnswered()?.then(formed) ?? formed())
     await disk.loading
     while (this.#queue.size > 0) {
       const batch = Array.from(
@@ -133,6 +133,7 @@ export class Writes {
     const present = found?.entry !== undefined && isNewer(found.entry, own) ? found.entry : own
     try {
       if (this.#isClosed) throw closedError(`publish on "${order.topic}"`, host.name)
+      if (host.nameTaken) throw host.nameTaken(`publish on "${order.topic}"`)
       const known = { present, owners: found?.owners, yields: condition?.yields }
       resolve(condition?.unless(present) === true ? undefined : this.#release(order, known))
     } catch (error) {
