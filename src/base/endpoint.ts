@@ -167,7 +167,23 @@ function isIpv6(text: string): boolean {
 export function describeEndpoints(endpoints: readonly string[]): string {
   const addresses = endpoints.map((each) => addressOf(splitKey(each).endpoint))
   const [, host, port] = /^(.*):(\d+)$/.exec(addresses[0] ?? '') ?? []
-  const isRange =
-    addresses.length > 3 && addresses.every((each, index) => each === `${host}:${Number(port) + index}`)
-  return isRange ? `${addresses[0]}-${Number(port) + addresses.length - 1}` : addresses.join(', ')
+  const inRow = [...addresses, ''].findIndex((each, index) => each !== `${host}:${Number(port) + index}`)
+  if (inRow <= 3) return addresses.join(', ')
+  const more = addresses.length > inRow ? ` and ${addresses.length - inRow} more` : ''
+  return `${addresses[0]}-${Number(port) + inRow - 1}${more}`
+}
+
+/** A node without an address of its own takes a free port of this range. */
+export const PORT_RANGE = '3264-4287'
+
+/**
+ * The ports where the nodes of a network look for each other on one machine (D4): 16 that all networks share,
+ * then 16 that follow from its name. All releases must compute the same ones. They lie from 3700 to 3992,
+ * where few other servers listen; 293 is prime, so no port repeats.
+ */
+export function localPorts(network: string): readonly number[] {
+  const hash = [...network].reduce((sum, letter) => (sum * 131 + letter.charCodeAt(0)) % (293 * 292), 0)
+  const steps = Array.from({ length: 16 }, (_, index) => index)
+  const own = steps.map((step) => 3700 + ((hash + step * (1 + (hash % 292))) % 293))
+  return [...steps.map((step) => 3264 + step), ...own]
 }

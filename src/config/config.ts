@@ -16,6 +16,8 @@ import {
   bindEndpoint,
   describeEndpoints,
   isLocal,
+  localPorts,
+  PORT_RANGE,
   parseAddress,
   parseBindAddress,
 } from '../base/endpoint.ts'
@@ -52,12 +54,6 @@ export const DEFAULT_PEERS_PATH = './peers.json'
 export const DEFAULT_NETWORK = 'zmqnet'
 export const DEFAULT_TICK_MS = 500
 export const DEFAULT_STATUS_EVERY_MS = 180_000
-
-/** Nodes without an address of their own take the first free port of these. */
-const FIRST_PORT = 3264
-const LAST_PORT = FIRST_PORT + 1023
-/** Where nodes on one machine look for each other when they know nothing but their network (D4). */
-const LOCAL_SEEDS = Array.from({ length: 16 }, (_, index) => `tcp://127.0.0.1:${FIRST_PORT + index}`)
 
 /** The names of all options. */
 const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network sockets'
@@ -150,7 +146,7 @@ export function resolveNodeSettings(
     network: joined,
     discover: options.discover === true,
     peers: config.peers,
-    seeds: isOnOneMachine ? LOCAL_SEEDS : (given ?? []),
+    seeds: isOnOneMachine ? localSeeds(joined) : (given ?? []),
     isOnOneMachine,
     advertise,
     labels: options.labels,
@@ -229,7 +225,8 @@ export function resolveClientSettings(
   checkOptions('the client options', options, CLIENT_OPTIONS, CLIENT_EXAMPLE)
   const { invite, peers } = options
   const withInvite = invite === undefined ? env : { ...env, ZMQNET_INVITE: invite }
-  const addresses = knowsOnlyNetwork(name, options, withInvite) ? LOCAL_SEEDS : options.seeds
+  const isOnOneMachine = knowsOnlyNetwork(name, options, withInvite)
+  const addresses = isOnOneMachine ? localSeeds(String(foldName(options.network))) : options.seeds
   const config = addresses === undefined ? loadPeers(peers, withInvite) : loadPeersIfNamed(peers, env)
   const given = addresses ?? (config.peers.length === 0 ? config.seeds : undefined)
   const faults: Fault[] = []
@@ -266,6 +263,10 @@ export function resolveClientSettings(
     logLevel: config.logLevel,
     log: undefined,
   }
+}
+
+function localSeeds(network: string): readonly string[] {
+  return localPorts(network).map((port) => `tcp://127.0.0.1:${port}`)
 }
 
 /** Whether a client looks for its node on this machine (D4), because nothing tells it an address. */
@@ -392,7 +393,7 @@ function chooseBind(
 ): string {
   if (bind === undefined && address === undefined) {
     const host = isProtected || insecure === true ? '*' : '127.0.0.1'
-    return `tcp://${host}:${FIRST_PORT}-${LAST_PORT}`
+    return `tcp://${host}:${PORT_RANGE}`
   }
   const result = bind === undefined ? parseAddress(address) : parseBindAddress(bind)
   if (result.ok) return bindEndpoint(result.address)

@@ -110,7 +110,7 @@ export interface Transport {
   readonly acceptedCount?: number | undefined
   /**
    * Starts to accept connections. Returns the endpoint that was bound, with the real port in place of port 0.
-   * The endpoint may have a range of ports, such as "tcp://127.0.0.1:3264-3279": the first free one is bound.
+   * The endpoint may have several ports, as in "tcp://127.0.0.1:3711,3264-3279": the first free one is bound.
    * Rejects with an Error that has a `code`: EADDRINUSE when the address is still in use after a second.
    *
    * The first message is delivered at the earliest one turn of the event loop after this resolves; messages

@@ -64,6 +64,21 @@ for (const [text, cause] of REASONS) {
   })
 }
 
+test('a dead member whose address answers under another name is no finding, unless it runs', (t) => {
+  const text = 'wrong-node: This is "new", not "bravo"'
+  const alpha = alphaWithout(text, { lastSeenMs: 9000 })
+  const refused = [{ name: 'alpha', connection: 'alpha:2', text, agoMs: 100 }]
+  t.deepEqual(findingsOf(alpha, { ...nodeStatus('new', [peerView('alpha')]), refused }), [])
+  t.deepEqual(causesOf(findingsOf(alpha, nodeStatus('bravo', [peerView('alpha')]))), ['wrong-address bravo'])
+  t.deepEqual(causesOf(findingsOf(alphaWithout(text, { lastSeenMs: undefined }))), ['wrong-address bravo'])
+})
+
+test('a dead member whose port belongs to a live member with another key is no finding', (t) => {
+  const at = (letter: string): string => `${letter.repeat(42)}A@bravo:1`
+  const { peers } = alphaWithout('no handshake', { address: at('a'), lastSeenMs: 9000 })
+  t.deepEqual(findingsOf(nodeStatus('alpha', [...peers, peerView('new', { address: at('b') })])), [])
+})
+
 test('a node that runs and that nobody reaches gives a wrong address', (t) => {
   for (const text of ['refused', 'no route'])
     t.deepEqual(causesOf(findingsOf(alphaWithout(text, { state: 'alive' }))), ['wrong-address bravo'])

@@ -61,10 +61,10 @@ test('with --network, a command searches this machine when ./peers.json is of an
     library: {
       loadPeers: () => ({ ...CONFIG, path: './peers.json' }),
       connect: async (_name, { seeds, network }) => {
-        asked.push(network, seeds?.[0], seeds?.at(-1))
+        asked.push(network, seeds?.[0], seeds?.[15], seeds?.length)
         return createFakeClient('alpha', {})
       },
     },
   })
-  t.deepEqual(asked, ['farm', '127.0.0.1:3264', '127.0.0.1:3279'])
+  t.deepEqual(asked, ['farm', '127.0.0.1:3264', '127.0.0.1:3279', 32])
 })

@@ -4,6 +4,7 @@
  */
 
 import type { LanNode, NodeStatus, PeerView, ProblemReason, StoreStatus } from '../../index.ts'
+import { isReplaced } from '../../integrations/http/monitor/mesh-view.ts'
 import { type StoreCause, storeTroubles } from '../../integrations/http/monitor/store-troubles.ts'
 import type { Knock } from '../shared/knock.ts'
 
@@ -199,10 +200,18 @@ function isMisled({ seeds, peers }: NodeStatus): boolean {
   return problems.some((problem) => causeOf(problem) === 'other-network')
 }
 
+/** Leaves out members that dial a former owner of the address: their own links show it, if it matters. */
+export function refusalsOf({ refused, peers }: NodeStatus): NodeStatus['refused'] {
+  return refused.filter(
+    ({ name, text }) => !text.startsWith('wrong-node') || peers.every((peer) => peer.name !== name),
+  )
+}
+
 /** Who was refused by a node. */
-function refusals({ name, problem, refused }: NodeStatus, nodes: readonly NodeStatus[]): Finding[] {
+function refusals(status: NodeStatus, nodes: readonly NodeStatus[]): Finding[] {
+  const { name, problem } = status
   const own = problem === '' ? [] : [finding('name-taken', name, problem)]
-  const others = refused.flatMap(({ name: party, connection, text, agoMs }) => {
+  const others = refusalsOf(status).flatMap(({ name: party, connection, text, agoMs }) => {
     const cause = causeOf(text)
     const isRight = cause === 'other-network' && nodes.some((node) => node.name === party && !isMisled(node))
     if (agoMs > RECENT_MS || isRight) return []
@@ -213,12 +222,15 @@ function refusals({ name, problem, refused }: NodeStatus, nodes: readonly NodeSt
 }
 
 function complaintsOf(answers: readonly Answer[]): readonly Complaint[] {
+  const running = new Set(answers.map(({ status }) => status?.name))
   return answers.flatMap(({ name, address, status, problem }): Complaint[] => {
     const own = { by: THIS_MACHINE, subject: name ?? address, address, text: problem ?? '' }
     if (status === undefined) return [own]
     const by = status.name
+    const hasEnded = (peer: PeerView): boolean =>
+      peer.state === 'left' || (isReplaced(peer, status) && !running.has(peer.name))
     const peers = status.peers.flatMap((peer) =>
-      isReached(peer) || peer.state === 'left' || peer.problem === undefined
+      isReached(peer) || hasEnded(peer) || peer.problem === undefined
         ? []
         : [{ by, subject: peer.name, address: peer.address, text: peer.problem.text }],
     )

@@ -7,7 +7,7 @@
 import { styleText } from 'node:util'
 import { ZmqnetError } from '../../errors.ts'
 import type { LanNode } from '../../index.ts'
-import { findMesh, LOCAL_PORTS, type Target, targetAt, withClient } from '../shared/dial.ts'
+import { findMesh, type Target, targetAt, withClient } from '../shared/dial.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { codeAndMessageOf } from '../shared/faults.ts'
 import type { Io } from '../shared/io.ts'
@@ -41,7 +41,7 @@ export async function run(context: DoctorContext): Promise<number> {
   // Without a network, the other sources still count.
   const browsing = io.library.browse(BROWSE_MS).catch((): readonly LanNode[] => [])
   const given = candidatesOf(context)
-  const local = LOCAL_PORTS.map(localCandidate)
+  const local = findMesh(context).local.map(localCandidate)
   const first = await askAll(context, given.length > 0 ? given : local)
   const lan = shown(context, await browsing).filter(({ network }) => network === (values.network ?? network))
   // Who asks for a mesh does not want to know of others.

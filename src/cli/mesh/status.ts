@@ -8,14 +8,22 @@ import { styleText } from 'node:util'
 import { groupBy } from '../../base/group-by.ts'
 import { oneWaysOf } from '../../compat/one-way.ts'
 import { formatDuration, type NodeStatus, type PeerView, type StoreStatus } from '../../index.ts'
-import { type Before, countsOf, problemsOf, rateOf } from '../../integrations/http/monitor/mesh-view.ts'
+import {
+  type Before,
+  countsOf,
+  isReplaced,
+  problemsOf,
+  rateOf,
+} from '../../integrations/http/monitor/mesh-view.ts'
 import { mqttUrlsOf } from '../../integrations/http/monitor/work.ts'
+import { REPLACED } from '../../integrations/http/page/words.ts'
 import { findAll, findTarget, type Target, withClient } from '../shared/dial.ts'
 import { EXIT, exitCodeOfAnswers } from '../shared/exit-code.ts'
 import { codeAndMessageOf } from '../shared/faults.ts'
 import { type Context, callOf, DURATION, FLAG, invite, name, seed, timeout } from '../shared/options.ts'
 import { layOut, plural, shown } from '../shared/output.ts'
 import { askStore, linesOfStore, linesOfTroubles, worstOf } from '../store/status.ts'
+import { refusalsOf } from './diagnosis.ts'
 
 export const options = {
   name: {
@@ -109,10 +117,16 @@ function linesOfNode(status: NodeStatus): string[] {
     const what = source === 'lan' ? 'found in the local network at' : 'seed'
     return `${what} ${at}: ${answeredBy === '' ? styleText('yellow', reasonOf(problem)) : answer}`
   })
-  const refused = status.refused.map(
+  const refused = refusalsOf(status).map(
     ({ name: party, connection, text, agoMs }) =>
       `${styleText('yellow', `refused ${party ?? connection}`)}: ${text}, ${formatDuration(agoMs)} ago`,
   )
+  const unreached = peers.flatMap((peer) => {
+    if (isReplaced(peer, status)) return styleText('dim', `${peer.name} has ended: ${REPLACED}`)
+    if (peer.problem === undefined) return []
+    const { text, agoMs } = peer.problem
+    return `${styleText('yellow', peer.name)} cannot be reached: ${text}, ${formatDuration(agoMs)} ago`
+  })
   // "framesSent" as "frames sent".
   const counts = Object.entries({ pending, ...counters }).map(
     ([key, count]) => `${key.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)} ${count}`,
@@ -121,14 +135,7 @@ function linesOfNode(status: NodeStatus): string[] {
     `${styleText('bold', name)} at ${address}, ${facts}`,
     ...(status.problem === '' ? [] : [styleText('red', status.problem)]),
     ...layOut([PEER_TITLES, ...peers.map(rowOfPeer)]),
-    ...peers.flatMap(({ name: peer, problem }) =>
-      problem === undefined
-        ? []
-        : [
-            `${styleText('yellow', peer)} cannot be reached: ` +
-              `${problem.text}, ${formatDuration(problem.agoMs)} ago`,
-          ],
-    ),
+    ...unreached,
     ...introduced,
     ...seeds,
     ...refused,

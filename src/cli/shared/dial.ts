@@ -7,14 +7,14 @@
  * by asking one that is.
  */
 
+import { localPorts } from '../../base/endpoint.ts'
 import { isError } from '../../base/realm.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { CallOptions, Client, ConnectOptions, LoadedPeers, NodeStatus } from '../../index.ts'
+import { isReplaced } from '../../integrations/http/monitor/mesh-view.ts'
 import { UsageError } from './faults.ts'
 import { type Context, callOf, given, type invite, type seed, type timeout } from './options.ts'
 
-/** The ports where nodes on one machine look for each other (D4). */
-export const LOCAL_PORTS = Array.from({ length: 16 }, (_, index) => `127.0.0.1:${3264 + index}`)
 const THIS_MACHINE = '127.0.0.1:3264-3279'
 /** A node expects a member back for 5 s after its goodbye. */
 const RESTART_PAUSE_MS = 100
@@ -47,22 +47,23 @@ export function peersIfAny(context: Context<Record<never, never>>): LoadedPeers 
   }
 }
 
-/** The members in the peers file, and the addresses of others. */
+/** The members in the peers file, the addresses of others, and where to look on this machine (D4). */
 export function findMesh(context: DialContext) {
   const { seed: seeds, network, peers = context.io.env.PEERS_PATH } = context.values
   const found = seeds === undefined ? peersIfAny(context) : undefined
   // The file of another mesh may be in the working directory by chance.
   const isOther = !peers && found?.path && network !== undefined && network !== (found.network ?? 'zmqnet')
   const file = isOther ? undefined : found
-  return { file, members: file?.peers ?? [], seeds: seeds ?? file?.seeds ?? [] }
+  const local = localPorts(network ?? file?.network ?? 'zmqnet').map((port) => `127.0.0.1:${port}`)
+  return { file, members: file?.peers ?? [], seeds: seeds ?? file?.seeds ?? [], local }
 }
 
 /** Whoever answers first. */
-function anyOf({ file, members, seeds }: ReturnType<typeof findMesh>): Target {
+function anyOf({ file, members, seeds, local }: ReturnType<typeof findMesh>): Target {
   const addresses = [...members.map(({ address }) => address), ...seeds]
   return addresses.length > 0
     ? targetAt(addresses, file)
-    : { ...targetAt(LOCAL_PORTS, file), address: THIS_MACHINE }
+    : { ...targetAt(local, file), address: THIS_MACHINE }
 }
 
 /** The node at these addresses. */
@@ -148,7 +149,7 @@ export async function findAll(context: DialContext): Promise<readonly Target[]> 
   if (status === undefined) return listed
   // Whoever answered is asked there again: behind port forwarding, its own address may lead nowhere.
   const asked = { ...anyone, name: status.name, address: status.address }
-  const others = [asked, ...status.peers.map(targetOf)]
+  const others = [asked, ...status.peers.filter((peer) => !isReplaced(peer, status)).map(targetOf)]
   return [...listed, ...others.filter(({ name }) => listed.every((target) => target.name !== name))]
 }
 

@@ -222,6 +222,10 @@ export class Membership implements Known, Asker {
     return this.#liveCount === 0
   }
 
+  get liveCount(): number {
+    return this.#liveCount
+  }
+
   isLive(name: string): boolean {
     return this.#members.get(name)?.isLive === true
   }
@@ -249,8 +253,7 @@ export class Membership implements Known, Asker {
     this.#introductions.remove(card.name)
     this.#search.forget(card.name)
     if (this.#departures.has(now, card)) {
-      if (known === undefined)
-        this.#search.remember(now, card.name, card.addresses, card.pattern ?? card.name)
+      if (known === undefined) this.#search.remember(now, card, true)
       return
     }
     const member = known ?? new KnownMember(card.name)
@@ -454,7 +457,7 @@ export class Membership implements Known, Asker {
     this.#dead.remove(member)
     this.#exchanges.lost(now, member.heard)
     const { name, addresses, card } = member
-    if (isRemembered) this.#search.remember(now, name, addresses, card?.pattern ?? name)
+    if (isRemembered) this.#search.remember(now, { ...card, name, addresses }, member.state === 'left')
     this.#out.emit({ kind: 'member-forgotten', now, member })
   }
 

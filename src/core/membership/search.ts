@@ -5,7 +5,9 @@
  */
 
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { Random } from '../../base/random.ts'
+import type { Card } from './card.ts'
 
 /** An address to dial that is no member yet: a seed, a remembered address, or an introduced node. */
 export interface Contact {
@@ -50,6 +52,7 @@ interface SearchParts {
 export interface Known {
   /** Whether a live member other than this node is known. */
   readonly isAlone: boolean
+  readonly liveCount: number
   isLive(name: string): boolean
   /** Where live members say that they can be reached. */
   liveAddresses(): ReadonlySet<string>
@@ -73,6 +76,15 @@ const MAX_LEARNED = 64
 const LEARNED_MS = 120_000
 /** The least time between dials of new learned addresses. */
 const LEARNED_PAUSE_MS = { alone: 100, settled: 1000 }
+/**
+ * A member that said goodbye may return without seeds. Its link is dialed for 5 s; this search takes over.
+ * Only so many `members` take part in a round, on average, so its cost does not grow with the mesh.
+ */
+const RETURN = { afterMs: 4000, forMs: 300_000, everyMs: 1000, members: 4 }
+/** The dials of one such round, by the kind of member. So a crowd of workers does not delay a seed. */
+const RETURN_DIALS = { seed: 2, named: 4, generated: 1 }
+/** The problems of an address that is vacant. Another node there would log each dial. */
+const VACANT = /^(?:$|refused|clos|no answer|no route|no such host|slow lookup)/
 
 /** A seed, or the addresses of a node that was a member. */
 class Place implements Seed {
@@ -80,6 +92,8 @@ class Place implements Seed {
   problem = ''
   /** It is not dialed before this time. */
   restsUntil = Number.NEGATIVE_INFINITY
+  /** When its member said goodbye. */
+  leftAt = Number.NEGATIVE_INFINITY
   /** The dial that has no answer yet. */
   contact: Contact | undefined
   /** It was learned, and its first dial is due. */
@@ -110,6 +124,8 @@ export class Search implements Timed {
   dueAt: number
   dueIndex = -1
   readonly #deadlines: Deadlines<Search>
+  readonly #returns: Deadlines<Timed>
+  readonly #nextReturns: Timed = { dueAt: 0, dueIndex: -1 }
   readonly #known: Known
   readonly #random: Random
   readonly #out: Dialer
@@ -127,6 +143,7 @@ export class Search implements Timed {
     this.#seeds = [...new Set(seeds)].map((address) => new Place([address]))
     this.dueAt = now
     this.#deadlines = timers.add((at) => this.#due(at))
+    this.#returns = timers.add((at) => this.#dialReturning(at))
     if (this.#seeds.length > 0) this.#deadlines.set(this, now)
   }
 
@@ -177,13 +194,21 @@ export class Search implements Timed {
   }
 
   /** A member was forgotten: its addresses are dialed now and then. The oldest makes room. */
-  remember(now: number, name: string, addresses: readonly string[], expects: string): void {
+  remember(
+    now: number,
+    { name, addresses, pattern }: Pick<Card, 'name' | 'addresses' | 'pattern'>,
+    hasLeft: boolean,
+  ): void {
     this.forget(name)
     if (addresses.length === 0) return
-    this.#remembered.push(new Place(addresses, expects, name, now + REMEMBERED_MS))
+    const place = new Place(addresses, pattern ?? name, name, now + REMEMBERED_MS)
+    this.#remembered.push(place)
+    if (hasLeft) place.leftAt = now
+    if (hasLeft && !this.#returns.has(this.#nextReturns))
+      this.#returns.set(this.#nextReturns, now + RETURN.afterMs)
     if (!this.#deadlines.has(this)) this.#deadlines.set(this, now)
     if (this.#remembered.length <= MAX_REMEMBERED) return
-    const oldest = this.#remembered.reduce((old, place) => (place.forgetAt < old.forgetAt ? place : old))
+    const oldest = this.#remembered.reduce((old, each) => (each.forgetAt < old.forgetAt ? each : old))
     this.forget(oldest.name)
   }
 
@@ -236,15 +261,40 @@ export class Search implements Timed {
     if (first !== undefined) first.isNew = false
     const both = isSeedNext ? [this.#seeds, this.#remembered] : [this.#remembered, this.#seeds]
     for (const places of both) {
-      const index = places.findIndex((place) => this.#isOpen(now, place, live))
-      const [place] = index < 0 ? [] : places.splice(index, 1)
+      const place = places.find((each) => this.#isOpen(now, each, live))
       if (place === undefined) continue
-      places.push(place)
-      const addresses = place.addresses.filter((address) => !live.has(address))
-      this.#dial(now, place, addresses)
+      this.#dialInTurn(now, places, place, live)
       this.#isSeedNext = places !== this.#seeds
       return
     }
+  }
+
+  /** One round over the members that have left in the last minutes. */
+  #dialReturning(now: number): void {
+    const recent = this.#remembered.filter(({ leftAt }) => now < leftAt + RETURN.forMs)
+    if (recent.length > 0) this.#returns.set(this.#nextReturns, now + RETURN.everyMs)
+    if (this.#random.below(this.#known.liveCount + 1) >= RETURN.members) return
+    const live = this.#known.liveAddresses()
+    const due = recent.filter((place) => {
+      const isVacant = place.answeredBy === '' && VACANT.test(place.problem)
+      return isVacant && now >= place.leftAt + RETURN.afterMs && this.#isOpen(now, place, live)
+    })
+    for (const [kind, places] of groupBy(due, (place) => this.#kindOf(place)))
+      for (const place of places.slice(0, RETURN_DIALS[kind]))
+        this.#dialInTurn(now, this.#remembered, place, live)
+  }
+
+  #kindOf({ name, expects, addresses }: Place): keyof typeof RETURN_DIALS {
+    if (this.#seeds.some((seed) => seed.answeredBy === name || addresses.includes(seed.address)))
+      return 'seed'
+    return expects === name ? 'named' : 'generated'
+  }
+
+  /** Dials a place, and moves it to the end of its list. */
+  #dialInTurn(now: number, places: Place[], place: Place, live: ReadonlySet<string>): void {
+    places.push(...places.splice(places.indexOf(place), 1))
+    const addresses = place.addresses.filter((address) => !live.has(address))
+    this.#dial(now, place, addresses)
   }
 
   /** Whether a dial may find somebody whom this node does not know. */

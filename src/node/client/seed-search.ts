@@ -1,7 +1,7 @@
 /**
  * Looks for a seed that answers, while the link at the seeds leads nowhere (H8 in ../README.md). The link
  * alone is not enough: it stays at a node whose event loop is blocked, because the connection stands, and it
- * pauses after each address that fails, so a round over 16 ports outlasts the deadline of a call.
+ * pauses after each address that fails, so a round over 32 ports outlasts the deadline of a call.
  *
  * It asks on a second connection, which opens no session. So the link keeps its place at a blocked node when
  * there is no other one.

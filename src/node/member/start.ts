@@ -2,7 +2,7 @@
  * The start of a node: it listens, finds out where others reach it, and says so in the log.
  */
 
-import { addressOf, isLocal } from '../../base/endpoint.ts'
+import { addressOf, isLocal, localPorts, PORT_RANGE } from '../../base/endpoint.ts'
 import { splitKey } from '../../base/keys.ts'
 import { misspelt } from '../../base/spelling.ts'
 import { cannot } from '../../base/wording.ts'
@@ -19,7 +19,7 @@ export async function listen(parts: NodeParts, card: OwnCard): Promise<string> {
   const listed = listedAddress(settings)
   let bound: string
   try {
-    bound = await driver.transport.listen(settings.bind, listed && splitKey(listed).endpoint)
+    bound = await driver.transport.listen(withLocalPorts(settings), listed && splitKey(listed).endpoint)
   } catch (cause) {
     throw listenError(settings.name, settings.bind, cause)
   }
@@ -27,6 +27,12 @@ export async function listen(parts: NodeParts, card: OwnCard): Promise<string> {
   const warn = (error: unknown): void => parts.reporter.warn(`cannot find its new address: ${String(error)}`)
   if (!isLocal(bound)) watchAddresses(driver, parts.world, () => locate(parts, card, bound).catch(warn))
   return bound
+}
+
+/** A node that is sought on this machine prefers the ports at which its network looks (D4). */
+function withLocalPorts({ bind, network, isOnOneMachine }: NodeSettings): string {
+  if (isOnOneMachine !== true && !isLocal(bind)) return bind
+  return bind.replace(new RegExp(`(?<=^tcp:.*:)${PORT_RANGE}$`), [...localPorts(network), PORT_RANGE].join())
 }
 
 export function joinLan(parts: NodeParts, card: OwnCard, bound: string): Promise<LanConnection> | undefined {

@@ -51,12 +51,13 @@ export function onEachInterface(
   }
 }
 
-/** The endpoints of a range of ports, such as "tcp://127.0.0.1:3264-3279"; else the endpoint itself. */
+/** The endpoints of several ports, such as "tcp://127.0.0.1:3711,3264-3279"; else the endpoint itself. */
 export function endpointsInRange(endpoint: string): readonly string[] {
-  const [, rest = '', first, last] = /^(tcp:.*:)(\d+)-(\d+)$/.exec(endpoint) ?? []
+  const [, rest = '', ports = '', first, last] = /^(tcp:.*:)((?:\d+,)*)(\d+)-(\d+)$/.exec(endpoint) ?? []
   if (first === undefined) return [endpoint]
   const count = Number(last) - Number(first) + 1
-  return Array.from({ length: count }, (_, index) => `${rest}${Number(first) + index}`)
+  const range = Array.from({ length: count }, (_, index) => Number(first) + index)
+  return [...ports.split(',').slice(0, -1), ...range].map((port) => `${rest}${port}`)
 }
 
 /** Whether a socket that listens on this endpoint accepts connections on all interfaces. */

@@ -592,6 +592,48 @@ test('M7: the addresses of a forgotten member are dialed for a day, in turn with
   t.deepEqual(Object.keys(refusedDials(scene, MINUTE_MS)), ['10.0.0.1:1'])
 })
 
+/** "own" has `count` live members, and these have left. */
+function sceneAfterGoodbyes(count: number, ...left: Card[]): Scene {
+  const scene = new Scene({ seeds: ['hub:1'] })
+  scene.greet(...Array.from({ length: count }, (_, index) => `member-${index}`))
+  for (const card of left) scene.own.greeted(0, card)
+  for (const { name } of left) scene.own.stateChanged(0, name, 'left')
+  refusedDials(scene, 5000)
+  return scene
+}
+
+/** The addresses that are dialed in the next seconds. Each dial fails with `problem`. */
+function failedDials(scene: Scene, seconds: number, problem = 'refused'): string[] {
+  return Array.from({ length: seconds }).flatMap(() => {
+    scene.pass(1000)
+    for (const contact of scene.dials) scene.own.unreachable(scene.now, contact, problem)
+    return scene.dialed()
+  })
+}
+
+test('M7: members that left are dialed each second for 5 minutes, and workers share one dial', (t) => {
+  const workers = Array.from({ length: 200 }, (_, index) =>
+    cardOf(`worker-${index}`, { pattern: 'worker-*' }),
+  )
+  const scene = sceneAfterGoodbyes(2, ...workers, cardOf('hub'), cardOf('named'))
+  for (let second = 0; second < 290; second += 1) {
+    const dialed = failedDials(scene, 1)
+    t.true(dialed.includes('hub:1') && dialed.includes('named:1') && dialed.length <= 4, `${dialed}`)
+  }
+  failedDials(scene, 10)
+  t.true(failedDials(scene, 60).length <= 4)
+})
+
+test('M7: in a large mesh, each node takes only its share of the dials to a member that left', (t) => {
+  const { length } = failedDials(sceneAfterGoodbyes(99, cardOf('hub')), 280)
+  t.true(length > 15 && length < 50, `${length}`)
+})
+
+test('M7: the address of a member that left is rarely dialed while a stranger answers there', (t) => {
+  for (const problem of ['wrong-node: This is "other"', 'network: This is "other"', 'no handshake'])
+    t.true(failedDials(sceneAfterGoodbyes(2, cardOf('named')), 60, problem).length <= 5)
+})
+
 test('M7: 256 nodes are remembered, and not those that a user removed', (t) => {
   const scene = new Scene()
   for (let index = 0; index < 300; index += 1) {

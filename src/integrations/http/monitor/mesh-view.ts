@@ -4,10 +4,12 @@
  */
 
 import type { Node } from '../../../assembly.ts'
+import { splitKey } from '../../../base/keys.ts'
 import { saysHandlerFailed } from '../../../base/peer-texts.ts'
 import type { NodeStatus, PeerView } from '../../../node/api/views.ts'
 import { FIGURES_VERB, Figures, hostOf } from '../../../node/host.ts'
 import type { Member, Mesh, Point } from '../page/mesh.ts'
+import { REPLACED } from '../page/words.ts'
 import { EndpointLosses } from './endpoint-losses.ts'
 import { findingsOf } from './findings.ts'
 import { Health } from './health.ts'
@@ -153,7 +155,8 @@ export class MeshView {
   /** The status and the figures of each member that answers, and why the others do not. */
   async #ask(members: readonly PeerView[]) {
     const node = this.#node
-    const statuses = new Map<string, NodeStatus>([[node.name, node.status()]])
+    const own = node.status()
+    const statuses = new Map<string, NodeStatus>([[node.name, own]])
     const figures = new Map([[node.name, hostOf(node).meter.figures()]])
     const silent = new Map<string, string>()
     const ask = (verb: string, to: readonly string[]) =>
@@ -173,6 +176,7 @@ export class MeshView {
         if (told !== undefined) figures.set(peer, told)
       }
     }
+    for (const peer of own.peers) if (isReplaced(peer, own)) silent.set(peer.name, REPLACED)
     return { statuses, figures, silent }
   }
 
@@ -225,6 +229,17 @@ function isStatus(reply: unknown): reply is NodeStatus {
   const { peers, counters } = (reply ?? {}) as Partial<NodeStatus>
   const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null
   return isObject(counters) && Array.isArray(peers) && peers.every(isObject)
+}
+
+/**
+ * Whether a member that `status` has once heard is dead, and another node answers at its address: then its
+ * process has ended. A secure node with another key tells no name, so the addresses of live members count too.
+ */
+export function isReplaced({ state, lastSeenMs, problem, address }: PeerView, status: NodeStatus): boolean {
+  if (state !== 'dead' || lastSeenMs === undefined) return false
+  if (problem?.text.startsWith('wrong-node') === true) return true
+  const live = [status, ...status.peers.filter((peer) => peer.state === 'alive')]
+  return live.some((other) => splitKey(other.address).endpoint === splitKey(address).endpoint)
 }
 
 /** The members that one member does not see as alive, with an open link. */

@@ -55,7 +55,9 @@ export function groupedList(names: readonly string[]): string {
   return list(groups)
 }
 
-/** Nobody listens at the address of a process that was killed. That happens, and the others go on. */
+export const REPLACED = 'another node answers at its address'
+
+/** A killed process leaves its address to nobody, or to another node. That happens, and the others go on. */
 export function hasEnded({ state, silent }: Member): boolean {
-  return state === 'dead' && silent.startsWith('refused')
+  return state === 'dead' && (silent.startsWith('refused') || silent === REPLACED)
 }
