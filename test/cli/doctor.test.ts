@@ -120,7 +120,7 @@ test('without a file and a seed, it looks on this machine and in the local netwo
   t.regex(out, /^alpha +127\.0\.0\.1:3264 +this machine/m)
   t.regex(out, /^bravo +bravo:1 +members/m)
   // Bravo is a member that alpha knows, so it is asked once.
-  t.is(library.asked.length, 17)
+  t.is(library.asked.length, 33)
 })
 
 test('with a seed, other networks do not matter, and separate nodes of the same network do', async (t) => {

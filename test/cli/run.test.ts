@@ -4,6 +4,7 @@
  */
 
 import test from 'ava'
+import { localPorts } from '../../src/base/endpoint.ts'
 import { cannot } from '../../src/base/wording.ts'
 import { run } from '../../src/cli/run.ts'
 import type { ConnectOptions } from '../../src/config/api.ts'
@@ -302,7 +303,7 @@ test('without a peers file, a command asks any node of this machine', async (t) 
     },
   }
   t.is((await runFake(['send', 'x'], { library })).exitCode, 0)
-  t.deepEqual(seen, [Array.from({ length: 16 }, (_, index) => `127.0.0.1:${3264 + index}`)])
+  t.deepEqual(seen, [localPorts('zmqnet').map((port) => `127.0.0.1:${port}`)])
   const { err } = await runFake(['send', '-n', 'alpha', 'x'], { library })
   t.regex(
     err,

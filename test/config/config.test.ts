@@ -371,7 +371,7 @@ test('M5: a node without a name is the peer on this machine, else it is called a
 test('D4: without a list and seeds, a node looks on its own machine, and only when it has a network', (t) => {
   t.deepEqual(resolveNodeSettings({ name: 'a' }, {}).seeds, [])
   const alone = resolveNodeSettings({ name: 'a', network: 'x' }, {})
-  t.deepEqual([alone.seeds?.length, alone.seeds?.[0], alone.network], [16, 'tcp://127.0.0.1:3264', 'x'])
+  t.deepEqual([alone.seeds?.length, alone.seeds?.[0], alone.network], [32, 'tcp://127.0.0.1:3264', 'x'])
   t.is(alone.bind, 'tcp://127.0.0.1:3264-4287')
   t.deepEqual(resolveNodeSettings({ network: 'x', seeds: ['127.0.0.1:1'] }, {}).seeds, ['tcp://127.0.0.1:1'])
   t.is(resolveNodeSettings({ insecure: true }, {}).bind, 'tcp://*:3264-4287')

@@ -233,7 +233,7 @@ function isStatus(reply: unknown): reply is NodeStatus {
 
 /**
  * Whether a member that `status` has once heard is dead, and another node answers at its address: then its
- * process has ended. A secure node with another key tells no name, so the addresses of live members count too.
+ * process has ended. A secure node with another key tells no name, so addresses of live members count too.
  */
 export function isReplaced({ state, lastSeenMs, problem, address }: PeerView, status: NodeStatus): boolean {
   if (state !== 'dead' || lastSeenMs === undefined) return false
