@@ -68,7 +68,8 @@ test('a dead member whose address answers under another name is no finding, unle
   const text = 'wrong-node: This is "new", not "bravo"'
   const alpha = alphaWithout(text, { lastSeenMs: 9000 })
   const refused = [{ name: 'alpha', connection: 'alpha:2', text, agoMs: 100 }]
-  t.deepEqual(findingsOf(alpha, { ...nodeStatus('new', [peerView('alpha')]), refused }), [])
+  const introduced = [{ name: 'bravo', address: 'bravo:1', by: 'alpha', problem: text }]
+  t.deepEqual(findingsOf(alpha, { ...nodeStatus('new', [peerView('alpha')]), refused, introduced }), [])
   t.deepEqual(causesOf(findingsOf(alpha, nodeStatus('bravo', [peerView('alpha')]))), ['wrong-address bravo'])
   t.deepEqual(causesOf(findingsOf(alphaWithout(text, { lastSeenMs: undefined }))), ['wrong-address bravo'])
 })

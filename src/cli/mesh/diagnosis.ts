@@ -222,15 +222,18 @@ function refusals(status: NodeStatus, nodes: readonly NodeStatus[]): Finding[] {
 }
 
 function complaintsOf(answers: readonly Answer[]): readonly Complaint[] {
-  const running = new Set(answers.map(({ status }) => status?.name))
+  const nodes = answers.flatMap(({ status }) => status ?? [])
+  // One witness is enough: a successor knows the ended member only from an introduction.
+  const ended = new Set(
+    nodes.flatMap((node) => node.peers.flatMap((peer) => (isReplaced(peer, node) ? peer.name : []))),
+  )
+  for (const { name } of nodes) ended.delete(name)
   return answers.flatMap(({ name, address, status, problem }): Complaint[] => {
     const own = { by: THIS_MACHINE, subject: name ?? address, address, text: problem ?? '' }
     if (status === undefined) return [own]
     const by = status.name
-    const hasEnded = (peer: PeerView): boolean =>
-      peer.state === 'left' || (isReplaced(peer, status) && !running.has(peer.name))
     const peers = status.peers.flatMap((peer) =>
-      isReached(peer) || hasEnded(peer) || peer.problem === undefined
+      isReached(peer) || peer.state === 'left' || peer.problem === undefined
         ? []
         : [{ by, subject: peer.name, address: peer.address, text: peer.problem.text }],
     )
@@ -247,7 +250,9 @@ function complaintsOf(answers: readonly Answer[]): readonly Complaint[] {
         ? [{ by, subject: seed.address, address: seed.address, text: seed.problem }]
         : [],
     )
-    return [...peers, ...introduced, ...seeds].filter(({ text }) => text !== '')
+    return [...peers, ...introduced, ...seeds].filter(
+      ({ text, subject }) => text !== '' && !ended.has(subject),
+    )
   })
 }
 
