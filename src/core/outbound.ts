@@ -18,7 +18,9 @@ import {
   Caller,
   type CallerEvent,
   DEFAULT_PEER_BYTES,
+  NEVER_MET,
   type Operation,
+  PeerOperations,
   peerQuota,
   RECORD_BYTES,
   RETURN_MS,
@@ -49,6 +51,9 @@ export type OutboundEvent =
 
 /** Up to this number of peers, heartbeats have their shortest interval. */
 const TICK_MEMBERS = 64
+/** The most names that are no peers, and for which operations may wait. */
+const MAX_AWAITED = 1024
+const NO_CONNECTION = -2 as ConnectionId
 
 type ResetCause = 'lifeless' | 'half-open' | 'mute' | 'peer-is-back'
 
@@ -90,6 +95,8 @@ export class Outbound {
   readonly #settings: OutboundSettings
   readonly #out: Out<OutboundEvent>
   readonly #returns: Deadlines<Peer>
+  /** The operations that wait for a name that is no peer. The next peer with this name takes them over. */
+  readonly #awaited = new Map<string, PeerOperations>()
   /** When a peer is added again, its operations must not get numbers that it had before. */
   #firstSequence = 1
   #isDraining = false
@@ -134,9 +141,32 @@ export class Outbound {
   addPeer(now: number, name: string, link: Link): void {
     assert(!this.peers.has(name), 'a peer is added once')
     const life = this.#settings.detector.add(now, name)
-    const peer = new Peer({ name, link, life, quota: this.newQuota(), firstSequence: this.#firstSequence })
+    const awaited = this.#awaited.get(name)
+    this.#awaited.delete(name)
+    const operations = awaited?.pending.size ? awaited : this.#newOperations(name)
+    operations.connection = link.connection
+    operations.absence = undefined
+    const peer = new Peer({ name, link, life, operations })
     this.peers.set(name, peer)
     this.#byConnection.set(link.connection, peer)
+  }
+
+  /** Where operations wait for a name that is no peer; undefined when too many names are awaited. */
+  awaited(name: string): PeerOperations | undefined {
+    if (this.#awaited.has(name)) return this.#awaited.get(name)
+    this.#forgetUnawaited()
+    if (this.#awaited.size < MAX_AWAITED) this.#awaited.set(name, this.#newOperations(name))
+    return this.#awaited.get(name)
+  }
+
+  #forgetUnawaited(): void {
+    for (const [name, { pending }] of this.#awaited) if (pending.size === 0) this.#awaited.delete(name)
+  }
+
+  #newOperations(name: string): PeerOperations {
+    const operations = new PeerOperations(name, NO_CONNECTION, this.newQuota(), this.#firstSequence)
+    operations.absence = NEVER_MET
+    return operations
   }
 
   /** The limit for everything that waits for one member. */
@@ -146,13 +176,15 @@ export class Outbound {
     return peerQuota(maxPeerBytes, TRANSFER_BODY_BYTES, maxLargeBytes)
   }
 
-  /** Removes a peer. Everything that waits for it fails. */
+  /** Removes a peer. Everything that waits for it fails, unless its `waitMs` lasts longer. */
   removePeer(now: number, peer: Peer): void {
     const { link, life, operations } = peer
     this.peers.delete(peer.name)
     this.#firstSequence = Math.max(this.#firstSequence, operations.nextSequence)
     this.links.remove(now, link)
     this.caller.remove(now, operations)
+    this.#forgetUnawaited()
+    if (operations.pending.size > 0) this.#awaited.set(peer.name, operations)
     this.#returns.remove(peer)
     this.#settings.detector.remove(life)
     this.#byConnection.delete(peer.connection)
@@ -269,6 +301,7 @@ export class Outbound {
 
   close(now: number): void {
     for (const { operations } of this.peers.values()) this.caller.close(now, operations)
+    for (const operations of this.#awaited.values()) this.caller.close(now, operations)
   }
 
   #receive(now: number, peer: Peer, message: Message): void {

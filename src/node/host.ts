@@ -12,6 +12,7 @@ import type { BodyValue, CallOptions, Handler, HandlerContext } from './api/mess
 import type { Client, Node } from './api/node.ts'
 import type { PeerView } from './api/views.ts'
 import type { ClientRequest, Pinned, PinnedRequest } from './calls/client-request.ts'
+import type { InnerOptions } from './calls/inner-options.ts'
 import type { Observer, Operations, Router } from './calls/operations.ts'
 import type { InnerContext, Streaming } from './calls/streaming.ts'
 import type { FeatureKey } from './checks/card-keys.ts'
@@ -73,14 +74,18 @@ export {
   checkOptions,
   checkVerb,
   count,
+  extraWaitOf,
   invalid,
   MAX_MS,
   milliseconds,
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
   SEND_OPTIONS,
+  SEND_RETRY_POLICY,
   snapshotOf,
   timesOf,
+  waitOf,
+  workMsOf,
 } from './checks/options.ts'
 export { checkSchema, type StandardSchema, validate } from './checks/schema.ts'
 export type { ClientSession } from './client-sessions/client-sessions.ts'
@@ -130,7 +135,8 @@ export type ReservedHandler = (body: unknown, context: InnerContext) => BodyValu
 
 /** What a node gives to its features. Any number of them can take part in each `on...`. */
 export interface Host
-  extends Pick<Node, 'name' | 'incarnation' | 'send' | 'broadcast' | 'handle' | 'unhandle' | 'on' | 'every'> {
+  extends Pick<Node, 'name' | 'incarnation' | 'broadcast' | 'handle' | 'unhandle' | 'on' | 'every'> {
+  send(...args: [...Required<Parameters<Node['send']>>, inner?: InnerOptions]): ReturnType<Node['send']>
   /** The node's monotonic clock, in whole milliseconds. */
   readonly now: number
   /** The wall clock, in milliseconds since 1970. It may jump. */

@@ -4,6 +4,7 @@
  */
 
 import type { CallOptions, Client } from '../../index.ts'
+import { MAX_MS } from '../../node/host.ts'
 import { withNode } from '../shared/dial.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { UsageError } from '../shared/faults.ts'
@@ -34,8 +35,8 @@ export const options = {
   seed,
   timeout,
   retries,
-  wait: { ...DURATION, describe: 'How long to wait while no node handles the verb. Default: 1s' },
-  deadline: { ...DURATION, describe: 'How long the whole call may take. Default: all attempts' },
+  wait: { ...DURATION, describe: 'How long the node that does the work may take to appear. Default: 1s' },
+  deadline: { ...DURATION, describe: 'How long the whole call may take. Default: all attempts and --wait' },
   'route-key': { ...TEXT, describe: 'Calls with the same key go to the same node' },
   where: {
     ...TEXTS,
@@ -64,6 +65,10 @@ export async function run(context: Context<typeof options>): Promise<number> {
   if (verb === '') throw new UsageError('The verb is empty')
   checkInput(context)
   const { name: to, idempotent, wait, deadline, where, 'route-key': key, ordered } = values
+  // --timeout and --retries always have values, so the library cannot add the wait by itself.
+  const workMs = values.timeout * (values.retries + 1)
+  const answerMs = deadline ?? Math.min(MAX_MS, workMs + (wait ?? 0))
+  const mayCome = (wait ?? 0) > 0
   const optionsOf = ({ timeout: attemptMs, ...call }: CallOptions): Omit<CallOptions, 'id'> => ({
     ...call,
     // --timeout always has a value, which would end the call before its deadline.
@@ -71,30 +76,44 @@ export async function run(context: Context<typeof options>): Promise<number> {
       to,
       idempotent,
       wait,
-      deadline,
+      deadline: mayCome ? answerMs : deadline,
       where,
       key,
-      timeout: deadline === undefined ? attemptMs : undefined,
+      timeout: deadline === undefined && !mayCome ? attemptMs : undefined,
     }),
   })
   if (values.lines) {
     if (words.length > 1 && words[1] !== '-')
       throw new UsageError('--lines reads the bodies from standard input')
-    return await withNode(context, async (client, call) => {
-      // Otherwise, each line would wait for a node that is not there.
-      await client.ping(call)
-      return await callLines(context, (bodies) =>
-        client.map(verb, bodies, { ...optionsOf(call), ...given({ ordered }) }),
-      )
-    })
+    return await withNode(
+      context,
+      async (client, call) => {
+        // Otherwise, each line would wait for a node that is not there.
+        await client.ping({ ...call, ...given({ wait, deadline: mayCome ? answerMs : undefined }) })
+        return await callLines(context, (bodies) =>
+          client.map(verb, bodies, { ...optionsOf(call), ...given({ ordered }) }),
+        )
+      },
+      mayCome,
+    )
   }
   const body = await readBody(io, words[1])
   const source = values.input === undefined ? undefined : await io.openSource(values.input)
-  const answerMs = deadline ?? values.timeout * (values.retries + 1)
-  await withNode(context, (client, call) => {
-    const options = { ...optionsOf(call), ...given({ idle: values.idle }) }
-    return print(context, client, { verb, body, options, answerMs, source })
-  })
+  await withNode(
+    context,
+    (client, call) => {
+      const options = { ...optionsOf(call), ...given({ idle: values.idle }) }
+      return print(context, client, {
+        verb,
+        body,
+        options,
+        answerMs,
+        source,
+        hasDeadline: deadline !== undefined,
+      })
+    },
+    mayCome,
+  )
   return EXIT.done
 }
 

@@ -23,6 +23,8 @@ export interface Job {
   readonly options: CallOptions & { readonly to?: string }
   /** The time for the reply, or for the first item. */
   readonly answerMs: number
+  /** Without --deadline, the items after the first have no limit. */
+  readonly hasDeadline: boolean
 }
 
 export interface Result {
@@ -49,8 +51,8 @@ export async function* resultsOf(io: Io, client: Client, job: Job): AsyncGenerat
 
 /** A stream would only say that it did not start. A call says what is wrong with the connection. */
 async function reach(client: Client, { verb, options }: Job): Promise<void> {
-  const { signal, timeout, retries, deadline, to } = options
-  await client.ping(given({ signal, timeout, retries, deadline })).catch((error: unknown) => {
+  const { signal, timeout, retries, deadline, wait, to } = options
+  await client.ping(given({ signal, timeout, retries, deadline, wait })).catch((error: unknown) => {
     if (!(error instanceof ZmqnetError) || exitCodeOf(error.code) !== EXIT.unreachable) return
     const { peer } = builtInCallOf(error)
     const action = `call "${verb}" ${to === undefined ? 'through' : 'on'} "${peer}"`
@@ -59,8 +61,8 @@ async function reach(client: Client, { verb, options }: Job): Promise<void> {
 }
 
 async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerator<Result> {
-  const { verb, body, answerMs } = job
-  const { idempotent, retries, signal, ...options } = job.options
+  const { verb, body, answerMs, hasDeadline } = job
+  const { idempotent, retries, signal, deadline, ...options } = job.options
   const late = new AbortController()
   // An upload takes as long as it takes. Only silence ends it.
   const timer = options.input === undefined ? setTimeout(() => late.abort(), leftMs) : undefined
@@ -68,6 +70,7 @@ async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerat
   const all = {
     idle: Math.max(IDLE_MS, answerMs),
     ...options,
+    ...given({ deadline: hasDeadline ? deadline : undefined }),
     timeout: Math.ceil(leftMs - Math.min(WAY_BACK_MS, leftMs / 5)),
     signal: signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]),
   }
@@ -81,7 +84,9 @@ async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerat
     for await (const value of client.stream(...args)) yield { kind: kind ?? 'items', value }
   } catch (error) {
     if (!(error instanceof ZmqnetError) || kind !== undefined) throw error
-    const { action } = wordingOf(error)
+    const { action, reason } = wordingOf(error)
+    // The `timeout` of this stream is what is left of --deadline.
+    if (hasDeadline && action) reword(error, { reason: reason.replace(/with "timeout"$/, 'with "deadline"') })
     if (action?.startsWith('stream ')) reword(error, { action: `call ${action.slice('stream '.length)}` })
     if (error.code !== 'ABORTED' || !late.signal.aborted) throw error
     const { peer, outcome } = error

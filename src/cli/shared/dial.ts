@@ -71,8 +71,8 @@ export function targetAt(seeds: readonly string[], peers: ConnectOptions['peers'
   return { name, address: seeds.join(', '), options: { seeds, ...given({ peers }) } }
 }
 
-/** The node that -n selects; else the first member that answers. */
-export async function findTarget(context: DialContext): Promise<Target> {
+/** The node that -n selects; else the first member that answers, which can wait for one that `mayCome`. */
+export async function findTarget(context: DialContext, mayCome = false): Promise<Target> {
   const { name } = context.values
   const mesh = findMesh(context)
   const listed = mesh.members.find((member) => member.name === name)
@@ -83,6 +83,7 @@ export async function findTarget(context: DialContext): Promise<Target> {
   if (status.name === name) return { ...anyone, name }
   const found = status.peers.find((peer) => peer.name === name)
   if (found?.state === 'dead' || found?.state === 'left') {
+    if (mayCome) return anyone
     const message = `Cannot reach "${name}": ${status.name} reports it as ${found.state}`
     throw new ZmqnetError({ code: 'NOT_SENT', message })
   }
@@ -99,6 +100,7 @@ export async function findTarget(context: DialContext): Promise<Target> {
     )
       return local
   }
+  if (mayCome) return anyone
   const known = [status, ...status.peers].map((member) => member.name).join(', ')
   const hint =
     context.values.seed === undefined ? '; to ask another mesh, use --seed HOST:PORT or --network' : ''
@@ -128,8 +130,9 @@ async function statusAfterRestart(context: DialContext, client: Client, name: st
 export async function withNode<R>(
   context: DialContext,
   work: (client: Client, call: CallOptions) => Promise<R>,
+  mayCome = false,
 ): Promise<R> {
-  const target = await findTarget(context)
+  const target = await findTarget(context, mayCome)
   const moving = { ...target, options: { ...target.options, move: true } }
   return await withClient(context, moving, (client) => work(client, callOf(context)))
 }

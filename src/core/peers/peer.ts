@@ -5,8 +5,7 @@
 
 import type { Timed } from '../../base/deadlines.ts'
 import type { ConnectionId } from '../../base/ids.ts'
-import type { Quota } from '../../base/quota.ts'
-import { PeerOperations } from '../rpc/caller.ts'
+import type { PeerOperations } from '../rpc/caller.ts'
 import type { Life } from './detector.ts'
 import type { Link } from './links.ts'
 import { Outages } from './outages.ts'
@@ -17,9 +16,7 @@ export interface PeerParts {
   /** The link to it. */
   readonly link: Link
   readonly life: Life
-  /** The common limit of everything that is pending for it. */
-  readonly quota: Quota
-  readonly firstSequence: number
+  readonly operations: PeerOperations
 }
 
 export class Peer implements Timed {
@@ -34,12 +31,12 @@ export class Peer implements Timed {
   /** The requests and one-way messages to it. */
   readonly operations: PeerOperations
 
-  constructor({ name, link, life, quota, firstSequence }: PeerParts) {
+  constructor({ name, link, life, operations }: PeerParts) {
     this.name = name
     const { connection } = link
     this.connection = connection
     this.life = life
     this.link = link
-    this.operations = new PeerOperations(name, connection, quota, firstSequence)
+    this.operations = operations
   }
 }

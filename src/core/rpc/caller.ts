@@ -78,6 +78,9 @@ export interface Absence {
   readonly text: string
 }
 
+/** The absence of a name that no peer has had. */
+export const NEVER_MET: Absence = { state: 'left', since: Number.NEGATIVE_INFINITY, text: 'it is unknown' }
+
 /** One request or one-way message. Times are in milliseconds of the clock of `now`. */
 export interface OutgoingRequest {
   readonly kind: RequestKind | 'send'
@@ -90,6 +93,10 @@ export interface OutgoingRequest {
   readonly retries: number
   /** The operation settles at this time at the latest. */
   readonly deadlineAt: number
+  /** How long it may wait for its peer to appear, also beyond RETURN_MS. */
+  readonly waitMs?: number | undefined
+  /** Its time apart from that wait. Default: until `deadlineAt`. */
+  readonly workMs?: number | undefined
   readonly idempotent: boolean
   /** The last attempt lasts until the deadline (V10). */
   readonly isPatient?: boolean | undefined
@@ -182,11 +189,17 @@ export class Operation implements Timed {
   sizeBytes: number
   /** Whether the last chunk of its large body has arrived. */
   isTransferred = false
+  /** The end of its `workMs`. Each wait for the peer moves it. */
+  deadlineAt: number
+  waitLeftMs: number
+  waitingSince: number | undefined = undefined
 
   constructor(to: PeerOperations, startedAt: number, order: OutgoingRequest) {
     this.to = to
     this.startedAt = startedAt
     this.order = order
+    this.deadlineAt = Math.min(order.deadlineAt, startedAt + (order.workMs ?? Number.POSITIVE_INFINITY))
+    this.waitLeftMs = order.waitMs ?? 0
     this.quota = order.isQueued === true ? to.quotas.queued : to.quotas.of(order.verb)
     this.sizeBytes = order.body.bytes.length + (order.headers?.length ?? 0) + RECORD_BYTES
   }
@@ -195,7 +208,7 @@ export class Operation implements Timed {
 /** The requests and one-way messages to one peer. They have common numbers, and leave in their order. */
 export class PeerOperations {
   readonly peer: string
-  readonly connection: ConnectionId
+  connection: ConnectionId
   /** For the work of users. */
   readonly quota: Quota
   readonly quotas: VerbQuotas
@@ -264,8 +277,7 @@ export class Caller {
     const operation = new Operation(to, now, order)
     const { quota } = operation
     const { absence } = to
-    const isGone = absence?.state === 'left' && now >= absence.since + RETURN_MS
-    if (absence !== undefined && (isGone || order.whenDown === 'fail')) {
+    if (absence !== undefined && ((isGone(now, to) && !mayWait(operation)) || order.whenDown === 'fail')) {
       this.#fail(now, operation, { kind: 'down', sent: false, absence })
     } else if (!quota.hasRoom(operation.sizeBytes)) {
       this.#fail(now, operation, { kind: 'full', fullness: quota.fullnessFor(operation.sizeBytes) })
@@ -426,13 +438,15 @@ export class Caller {
     to.absence = undefined
   }
 
-  /** The peer said goodbye and is not expected back any more: nothing waits for its return. */
+  /** The peer said goodbye and is not expected back any more: only what has a `waitMs` waits on. */
   peerGone(now: number, to: PeerOperations): void {
     const { absence, session } = to
     if (absence === undefined) return
     for (const operation of to.pending.all()) {
       const sent = operation.sentCount > 0
-      if (!sent || session === undefined) this.#fail(now, operation, { kind: 'down', sent, absence })
+      if (sent && session !== undefined) continue
+      if (mayWait(operation)) this.#sendOrWait(now, operation)
+      else this.#fail(now, operation, { kind: 'down', sent, absence })
     }
   }
 
@@ -476,9 +490,9 @@ export class Caller {
 
   /** The member is no peer any more. */
   remove(now: number, to: PeerOperations): void {
-    const absence = { state: 'left', since: now, text: 'it was removed' } as const
-    for (const operation of to.pending.all())
-      this.#fail(now, operation, { kind: 'down', sent: operation.sentCount > 0, absence })
+    to.absence = { state: 'left', since: now - RETURN_MS, text: 'it was removed' }
+    to.session = undefined
+    this.peerGone(now, to)
   }
 
   /** Gives up everything that waits for this peer: the node closes. */
@@ -507,11 +521,15 @@ export class Caller {
     this.#out.withdraw(operation.to.connection, 'request', operation.sequence)
     operation.rejected = { by: undefined, reject }
     operation.phase = 'waiting'
+    operation.waitingSince = now
     this.#setTimer(operation, now + STARTING_MS)
   }
 
   #due(now: number, operation: Operation): void {
-    if (now >= operation.order.deadlineAt) {
+    const { to, phase, sentCount } = operation
+    if (phase === 'waiting' && to.absence && isGone(now, to) && now >= waitEndOf(operation)) {
+      this.#fail(now, operation, { kind: 'down', sent: sentCount > 0, absence: to.absence })
+    } else if (now >= limitOf(operation)) {
       this.#checkLink(now, operation)
       if (operation.phase !== 'settled') this.#expire(now, operation)
     } else if (operation.phase !== 'sent') {
@@ -532,7 +550,9 @@ export class Caller {
       return
     }
     operation.phase = 'waiting'
-    this.#setTimer(operation, operation.order.deadlineAt)
+    operation.waitingSince ??= now
+    const endsWithWait = mayWait(operation) && isGone(now, operation.to)
+    this.#setTimer(operation, endsWithWait ? waitEndOf(operation) : limitOf(operation))
   }
 
   /** An attempt got no answer in time. */
@@ -564,7 +584,9 @@ export class Caller {
 
   #transmit(now: number, operation: Operation): void {
     const { to, order, sequence, attempt } = operation
-    const { verb, headers, body, deadlineAt } = order
+    if (operation.waitingSince !== undefined) endWait(now, operation)
+    const { verb, headers, body } = order
+    const { deadlineAt } = operation
     if (body.bytes.length > to.maxBodyBytes) {
       const text = `The body has ${body.bytes.length} bytes, the limit of "${to.peer}" is ${to.maxBodyBytes}`
       this.#fail(now, operation, { kind: 'rejected', reject: rejectOf(operation, 'too-large', text) })
@@ -607,7 +629,7 @@ export class Caller {
   }
 
   #setTimer(operation: Operation, at: number): void {
-    this.#deadlines.set(operation, Math.min(at, operation.order.deadlineAt))
+    this.#deadlines.set(operation, Math.min(at, limitOf(operation)))
   }
 
   #expire(now: number, operation: Operation): void {
@@ -654,6 +676,30 @@ function closeGaps(to: PeerOperations): void {
   }
 }
 
+function isGone(now: number, { absence }: PeerOperations): boolean {
+  return absence?.state === 'left' && now >= absence.since + RETURN_MS
+}
+
+/** Whether its `waitMs` lets it wait for the next incarnation of its peer. */
+function mayWait({ to, order, sentCount, waitLeftMs }: Operation): boolean {
+  return waitLeftMs > 0 && to.mayRestart && (sentCount === 0 || order.idempotent)
+}
+
+function waitEndOf({ order, waitingSince, waitLeftMs }: Operation): number {
+  return waitingSince === undefined ? 0 : Math.min(order.deadlineAt, waitingSince + waitLeftMs)
+}
+
+function limitOf(operation: Operation): number {
+  return Math.max(operation.deadlineAt, waitEndOf(operation))
+}
+
+function endWait(now: number, operation: Operation): void {
+  const waitedMs = Math.min(operation.waitLeftMs, now - (operation.waitingSince ?? now))
+  operation.deadlineAt = Math.min(operation.order.deadlineAt, operation.deadlineAt + waitedMs)
+  operation.waitLeftMs -= waitedMs
+  operation.waitingSince = undefined
+}
+
 function isForOther({ to, order: { onlyAt, behind } }: Operation): boolean {
   return (
     (onlyAt !== undefined && onlyAt !== to.answeredAs) || (behind !== undefined && behind !== to.incarnation)
@@ -670,11 +716,11 @@ function awaitsRestart({ to, order }: Operation): boolean {
  * messages are not sent again, because later ones could overtake them.
  */
 function mayGetHandler(now: number, operation: Operation): boolean {
-  const { to, order } = operation
+  const { to, order, deadlineAt, waitLeftMs } = operation
   if (order.kind === 'send' || order.verb.startsWith(RESERVED_PREFIX)) return false
-  return (
-    now + 2 * STARTING_MS < Math.min(to.restartedAt + RETURN_MS, order.deadlineAt) && awaitsRestart(operation)
-  )
+  const waitEnd = waitLeftMs < (order.waitMs ?? 0) ? Math.min(now + waitLeftMs, order.deadlineAt) : 0
+  const lastAt = Math.max(waitEnd, Math.min(to.restartedAt + RETURN_MS, deadlineAt))
+  return now + 2 * STARTING_MS < lastAt && awaitsRestart(operation)
 }
 
 /** A rejection that the peer has not sent, but would. */

@@ -19,13 +19,16 @@ import {
   checkVerb,
   type Host,
   isName,
+  REQUEST_RETRY_POLICY,
   RESERVED_PREFIX,
   type RepeatedRequest,
   type ReservedHandler,
   type Router,
   SEND_OPTIONS,
+  SEND_RETRY_POLICY,
   SEND_VERB,
   timeForClient,
+  workMsOf,
 } from '../../node/host.ts'
 import type { Calls } from './calls.ts'
 import type { Farm } from './map.ts'
@@ -39,27 +42,29 @@ const MAP_HEADER = 'zmqnet.map'
 export function callForClients(host: Host, calls: Calls): void {
   const call: ReservedHandler = async (request, context) => {
     const { verb, body, options: given } = bodyAs(ClientCall, request)
-    const options = given as CallOptions & Recipient
+    const { workMs, ...options } = given as CallOptions & Recipient & typeof given
     const answered = await answer(async () => {
       checkAllowed(host.name, verb, context)
       const meeting = host.untilMet(options.to)
       if (meeting !== undefined) await meeting
       const headers: MessageHeaders = merged(context.headers, { [CLIENT_HEADER]: context.from })
       const made = merged(options, { headers, deadline: timeForClient(context), signal: context.signal })
-      return host.call(verb, body, made, { waitsForSlot: headers[MAP_HEADER] !== undefined })
+      return host.call(verb, body, made, { waitsForSlot: headers[MAP_HEADER] !== undefined, workMs })
     })
     if (context.headers[MAP_HEADER] === undefined || 'error' in answered) return answered
     return merged(answered, { room: Room.encode(calls.capacity(verb, options)) })
   }
   // It has no signal, so it goes on when its client is gone.
   const send: ReservedHandler = (request, context) => {
-    const { verb, body, options } = bodyAs(ClientSend, request)
+    const { verb, body, options: given } = bodyAs(ClientSend, request)
+    const { workMs, ...options } = given
     return answer(async () => {
       checkAllowed(host.name, verb, context)
       const meeting = host.untilMet(options.to)
       if (meeting !== undefined) await meeting
       const headers = merged(context.headers, { [CLIENT_HEADER]: context.from })
-      return host.send(verb, body, merged(options as Recipient, { headers, timeout: timeForClient(context) }))
+      const made = merged(options as Recipient, { headers, timeout: timeForClient(context) })
+      return host.send(verb, body, made, { workMs })
     })
   }
   host.handleReserved(CALL_VERB, call, { forClients: true })
@@ -102,17 +107,22 @@ export function callThrough(client: ClientHost): Router {
       return Promise.reject(error)
     }
     if (!isForNode) return client.ask(relayed(verb, body, options))
-    const to = { name: node, relay: (value: BodyValue) => ClientCall.encode({ verb, options, body: value }) }
+    const to = { name: node, relay: (value: BodyValue) => encodeCall(verb, value, options) }
     const direct = { kind: 'call', verb, to } as const
     return client.ask({ kind: 'repeated', verb: CALL_VERB, body, options, action: `call "${verb}"`, direct })
   }
+}
+
+function encodeCall(verb: string, body: BodyValue, options: CallOptions): BodyValue {
+  const workMs = workMsOf(options, REQUEST_RETRY_POLICY)
+  return ClientCall.encode({ verb, options: workMs ? merged(options, { workMs }) : options, body })
 }
 
 function relayed(verb: string, body: BodyValue, options: CallOptions): RepeatedRequest {
   return {
     kind: 'repeated',
     verb: CALL_VERB,
-    body: ClientCall.encode({ verb, options, body }),
+    body: encodeCall(verb, body, options),
     options,
     action: `call "${verb}"`,
     waitsForRoom: true,
@@ -132,10 +142,13 @@ export function sendThrough(client: ClientHost, sendToNode: Client['send']): Cli
       return Promise.reject(error)
     }
     SEND_OPTIONS.checkKeys(options)
-    const to = { name, relay: (value: BodyValue) => ClientSend.encode({ verb, options, body: value }) }
+    const relay = (value: BodyValue): BodyValue => {
+      const workMs = workMsOf(options, SEND_RETRY_POLICY)
+      return ClientSend.encode({ verb, options: workMs ? merged(options, { workMs }) : options, body: value })
+    }
     const needs = 'passing on messages of clients'
     const queue = `to ${String(name)}`
-    const direct = { kind: 'send', verb, to } as const
+    const direct = { kind: 'send', verb, to: { name, relay } } as const
     return client.ask({ kind: 'ordered', verb: SEND_VERB, body, options, action, needs, queue, direct })
   }
 }

@@ -82,10 +82,11 @@ export class Dispatcher {
   #passesBy(job: Job): boolean {
     if (job.to === undefined || this.pool.candidates(job).some(({ view }) => !view.hung)) return false
     const host = this.#host
-    const deadline = Math.max(1, (job.endsAt ?? job.deadlineAt) - host.now)
+    job.aloneSince = host.now
+    const { deadline, workMs } = job.limitsAt(host.now, true)
     const routed = { cancel: undefined, isPinned: true }
     const options = merged(job.options, { deadline })
-    host.attempt(job.to, job.verb, job.snapshot, options, merged(job.inner, { routed })).then(
+    host.attempt(job.to, job.verb, job.snapshot, options, merged(job.inner, { routed, workMs })).then(
       (reply) => job.succeed(host.now, reply),
       (error: ZmqnetError) => this.#afterPassing(job, error),
     )
@@ -95,6 +96,7 @@ export class Dispatcher {
   /** The member is back, and full. Its card comes in a moment, and then the job waits in line again. */
   #afterPassing(job: Job, error: ZmqnetError): void {
     const host = this.#host
+    job.endWait(host.now)
     const isFull = error.code === 'OVERLOADED' && error.outcome === 'rejected'
     if (!isFull || this.#isClosed || host.now + LOOK_MS >= job.deadlineAt) job.fail(() => error)
     else
@@ -145,6 +147,7 @@ export class Dispatcher {
 
   /** Refuses a job that would end too late, when a younger one can use its place (V8). */
   #sheds(now: number, job: Job, line: Line<Job>): boolean {
+    job.endWait(now)
     if (job.isAhead) job.restartClock(now)
     // A stream only has to start in time.
     const neededMs = job.endsAt === undefined ? this.pool.durationsOf(job).neededMs(job.wholeMs) : 0
@@ -201,12 +204,11 @@ export class Dispatcher {
       this.#copyable.add(routed)
     }
     provider.began(now, job.weightBytes)
-    job.aloneSince = undefined
-    const deadline = Math.max(1, (job.endsAt ?? job.deadlineAt) - now)
+    const { deadline, workMs } = job.limitsAt(now, routed.isPinned)
     const whenDown = routed.isPinned ? (job.options.whenDown ?? 'wait') : 'fail'
     const options = merged(job.options, { whenDown, deadline })
     this.#host
-      .attempt(provider.view.name, job.verb, job.snapshot, options, merged(job.inner, { routed }))
+      .attempt(provider.view.name, job.verb, job.snapshot, options, merged(job.inner, { routed, workMs }))
       .then(
         (reply) => {
           this.#end(routed)
@@ -240,6 +242,7 @@ export class Dispatcher {
     if (isAtFault) this.pool.failed(now, tried)
     const isFull = code === 'OVERLOADED' || code === 'QUEUE_FULL'
     if (isFull) provider.refusal = workLimitOf(error)
+    if (isFull && tried.isPinned) job.endWait(now, tried.startedAt)
     // It would have taken at least so long.
     if (code === 'TIMEOUT' || code === 'EXPIRED') this.pool.measure(now, tried)
     const isInterrupted = code === 'HANDLER_FAILED' && wasInterrupted(error.remote)

@@ -17,6 +17,7 @@ import {
   type Snapshot,
   snapshotOf,
   timesOf,
+  workMsOf,
 } from '../../node/host.ts'
 import type { InLine, Line } from './line.ts'
 import { checkWhere, type Labels } from './members.ts'
@@ -57,6 +58,10 @@ export class Job implements InLine<Job> {
   readonly where: Labels | undefined
   madeAt: number
   deadlineAt: number
+  /** How far the wait for a member may still move `deadlineAt`. */
+  extraMs: number
+  /** Its time apart from that wait. */
+  readonly wholeMs: number
   /** Set for a stream, whose `deadlineAt` limits only its start (F6). */
   readonly endsAt: number | undefined
   readonly isAhead: boolean
@@ -96,7 +101,10 @@ export class Job implements InLine<Job> {
     this.where = to === undefined ? where && { ...where } : undefined
     this.madeAt = now
     this.isAhead = inner.isAhead === true
-    this.deadlineAt = Math.min(deadlineAt, now + (inner.stream?.startMs ?? Number.POSITIVE_INFINITY))
+    const mostMs = Math.min(deadlineAt - now, inner.stream?.startMs ?? Number.POSITIVE_INFINITY)
+    this.wholeMs = Math.min(mostMs, inner.workMs ?? workMsOf(options, REQUEST_RETRY_POLICY) ?? mostMs)
+    this.extraMs = mostMs - this.wholeMs
+    this.deadlineAt = now + this.wholeMs
     this.endsAt = inner.stream && deadlineAt
     this.waitMs = wait
     this.maxRuns = maxRuns(retries)
@@ -109,8 +117,19 @@ export class Job implements InLine<Job> {
     this.madeAt = now
   }
 
-  get wholeMs(): number {
-    return this.deadlineAt - this.madeAt
+  /** It has waited for a member to appear since then, and waits no more. */
+  endWait(now: number, since = this.aloneSince ?? now): void {
+    const waitedMs = Math.min(this.extraMs, now - since)
+    this.deadlineAt += waitedMs
+    this.extraMs -= waitedMs
+    this.aloneSince = undefined
+  }
+
+  /** The limits of a try that begins now. Only one that is pinned waits for its member. */
+  limitsAt(now: number, isPinned: boolean): { readonly deadline: number; readonly workMs: number } {
+    const workMs = Math.max(1, this.deadlineAt - now)
+    const deadline = this.endsAt === undefined ? workMs + (isPinned ? this.extraMs : 0) : this.endsAt - now
+    return { deadline: Math.max(1, deadline), workMs }
   }
 
   /** What it takes of the room of a member. */

@@ -130,7 +130,7 @@ class MapJobs {
       ...(typeof key !== 'function' && key !== undefined && { key }),
     }
     this.#inner = { waitsForSlot: true, isAhead: farm.readsAhead && typeof key === 'function' }
-    this.#wholeMs = timesOf(0, call, REQUEST_RETRY_POLICY).deadlineAt
+    this.#wholeMs = timesOf(0, { ...call, wait: 0 }, REQUEST_RETRY_POLICY).deadlineAt
   }
 
   async take(inputs: Inputs): Promise<void> {

@@ -22,6 +22,7 @@ export const ClientCall = shape.tuple({
     key: shape.anything,
     where: shape.anything,
     whenDown: shape.anything,
+    workMs: shape.optional(shape.count),
   }),
   body: shape.anything,
 })
@@ -29,7 +30,12 @@ export const ClientCall = shape.tuple({
 /** A client asks its node to send a one-way message. */
 export const ClientSend = shape.tuple({
   verb: shape.text,
-  options: shape.record({ to: shape.anything, whenDown: shape.anything }),
+  options: shape.record({
+    to: shape.anything,
+    wait: shape.anything,
+    whenDown: shape.anything,
+    workMs: shape.optional(shape.count),
+  }),
   body: shape.anything,
 })
 

@@ -58,8 +58,10 @@ export class Waiting {
     line.add(job)
     this.#count(job, 1)
     const { now } = host
-    job.aloneSince = candidates.length > 0 ? undefined : (job.aloneSince ?? now)
-    const dueAt = Math.min(job.deadlineAt, (job.aloneSince ?? job.deadlineAt) + job.waitMs)
+    if (candidates.length > 0) job.endWait(now)
+    else job.aloneSince ??= now
+    const { aloneSince, deadlineAt, extraMs, waitMs } = job
+    const dueAt = aloneSince === undefined ? deadlineAt : Math.min(deadlineAt + extraMs, aloneSince + waitMs)
     job.stopWaiting = host.after(dueAt - now, () => this.#due(job))
     const signals = [job.options.signal, job.inner.handlerSignal].filter((each) => each !== undefined)
     if (signals.length > 0) this.#listen(job, signals)
@@ -98,16 +100,19 @@ export class Waiting {
     this.remove(job)
     const candidates = this.#pool.candidates(job)
     const { length } = candidates
+    const option = (job.endsAt ?? 0) > job.deadlineAt ? 'timeout' : 'deadline'
     if (length === 0) {
       const why =
         job.where === undefined
           ? this.#parts.members.whyNone(job.verb)
           : `no live member that handles it has the labels ${JSON.stringify(job.where)}`
-      job.refuse('NO_PROVIDER', `${why}; start one, or allow more time with "wait"`)
+      job.refuse(
+        'NO_PROVIDER',
+        `${why}; start one, or allow more time with "${isCutShort(job) ? option : 'wait'}"`,
+      )
       return
     }
     const who = length === 1 ? 'the member that handles it is' : `all ${length} members that handle it are`
-    const option = job.endsAt === undefined ? 'deadline' : 'timeout'
     const limited = candidates.find(({ refusal }) => refusal !== undefined)
     const why = limited === undefined ? '' : ` ("${limited.view.name}": ${limited.refusal})`
     const full = `${job.to === undefined ? who : `"${job.to}" is`} full${why}`
@@ -138,6 +143,12 @@ export class Waiting {
     total.jobs += change
     total.bytes += change * job.snapshot.body.bytes.length
   }
+}
+
+/** Whether a limit of the user has ended the wait for a member. A default one gives way to `wait`. */
+function isCutShort({ aloneSince = 0, waitMs, deadlineAt, extraMs, wholeMs, options }: Job): boolean {
+  const isOwnLimit = options.wait === undefined ? wholeMs < STARTING_MS - waitMs : extraMs === 0
+  return isOwnLimit && aloneSince + waitMs > deadlineAt
 }
 
 function adviceFor(stalled: readonly Provider[]): string {

@@ -43,10 +43,10 @@ export class ClientStreams implements Carrier {
   async open(order: StreamRequest, opened: Opened): Promise<BodyValue> {
     const client = this.clock
     const { id, end, signal } = opened
-    const { action, verb, body, wantsItems, input, startMs, route } = order
+    const { action, verb, body, wantsItems, input, startMs, workMs, route } = order
     const { incarnation } = client
-    const stream = { incarnation, id, wantsItems, hasInput: input !== undefined, startMs, route }
-    const { to, wait, key, where, ...passed } = route
+    const stream = { incarnation, id, wantsItems, hasInput: input !== undefined, startMs, workMs, route }
+    const { to, key, where, ...passed } = route
     let link: NodeLink | undefined
     const bodyFor = (node: Pinned): BodyValue => {
       link = this.#links.get(node) ?? new NodeLink(client, node)

@@ -42,6 +42,7 @@ export const ClientStream = shape.tuple({
     wantsItems: shape.flag,
     hasInput: shape.flag,
     startMs: shape.count,
+    workMs: shape.optional(shape.count),
     route: shape.record({
       to: shape.anything,
       wait: shape.anything,

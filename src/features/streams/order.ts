@@ -9,6 +9,7 @@ import {
   cannot,
   checkOptions,
   checkVerb,
+  extraWaitOf,
   type InnerOptions,
   isIterable,
   KnownNames,
@@ -16,6 +17,7 @@ import {
   milliseconds,
   type Snapshot,
   snapshotOf,
+  waitOf,
 } from '../../node/host.ts'
 import type { Source } from './outlet.ts'
 
@@ -43,7 +45,9 @@ export interface StreamRequest {
   readonly route: Route
   readonly signals: readonly AbortSignal[]
   readonly inner: InnerOptions
+  /** With all of a wait that comes on top. Then `workMs` is the time without it. */
   readonly startMs: number
+  readonly workMs: number | undefined
   readonly idleMs: number
   readonly pauseMs: number
   readonly deadlineMs: number
@@ -66,6 +70,8 @@ export function orderOf({ verb, body, options, inner, wantsItems }: Asked): Stre
   const { timeout = START_MS, idle = IDLE_MS, maxPause = PAUSE_MS, deadline = MAX_MS } = options
   const { to, headers, id, wait, key, where, whenDown } = options
   const route = Object.entries({ to, headers: headers && { ...headers }, id, wait, key, where, whenDown })
+  // The context of a handler sets a deadline, and says with `workMs` that the user has set none.
+  const extraMs = inner.workMs === undefined ? extraWaitOf(options) : waitOf(options)
   return {
     action,
     verb,
@@ -75,7 +81,8 @@ export function orderOf({ verb, body, options, inner, wantsItems }: Asked): Stre
     route: Object.fromEntries(route.filter(([, value]) => value !== undefined)),
     signals: [options.signal, inner.handlerSignal].filter((signal) => signal !== undefined),
     inner,
-    startMs: milliseconds('timeout', timeout),
+    startMs: Math.min(MAX_MS, milliseconds('timeout', timeout) + extraMs),
+    workMs: extraMs > 0 ? START_MS : undefined,
     idleMs: milliseconds('idle', idle),
     pauseMs: milliseconds('maxPause', maxPause),
     deadlineMs: milliseconds('deadline', deadline),

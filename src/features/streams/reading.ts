@@ -140,12 +140,16 @@ export class Reading implements AsyncIterableIterator<BodyValue>, ReaderEnd {
   /** One slow timer for all limits, so that an item costs no timer. */
   #watch(startBy: number): void {
     const { clock } = this.#carrier
-    const { startMs, idleMs, pauseMs } = this.#order
+    const { startMs, workMs, idleMs, pauseMs } = this.#order
+    const limit = workMs === undefined ? 'timeout' : 'wait'
     const { now } = clock
     if (this.#hasTaken || this.#iterator.isWaiting) this.#takenAt = now
     this.#hasTaken = false
     if (!this.#hasStarted && now >= startBy)
-      this.#fail({ code: 'TIMEOUT', why: `it did not start within ${startMs} ms; allow more with "timeout"` })
+      this.#fail({
+        code: 'TIMEOUT',
+        why: `it did not start within ${startMs} ms; allow more with "${limit}"`,
+      })
     else if (this.#hasStarted && this.#iterator.isWaiting && now - this.#heardAt >= idleMs)
       this.#fail({ code: 'TIMEOUT', why: `nothing came for ${idleMs} ms; allow more with "idle"` })
     else if (now - this.#takenAt >= pauseMs)

@@ -92,6 +92,7 @@ export class Relay {
         input: stream.hasInput || undefined,
         route: { ...(stream.route as Route), headers },
         startMs: stream.startMs,
+        workMs: stream.workMs,
         deadlineMs: Math.max(1, Math.min(context.remainingMs, MAX_MS)),
       }
       context.signal.addEventListener('abort', () => broken.abort(), { once: true })

@@ -29,7 +29,7 @@ const MEET_MS = 10
 /** What the call of a stream needs. */
 export type Call = Pick<
   StreamRequest,
-  'verb' | 'body' | 'wantsItems' | 'route' | 'startMs' | 'deadlineMs'
+  'verb' | 'body' | 'wantsItems' | 'route' | 'startMs' | 'workMs' | 'deadlineMs'
 > & {
   readonly input: unknown
   readonly inner?: InnerOptions
@@ -75,14 +75,18 @@ export class Streams implements Carrier {
 
   async open(call: Call, { id, end, signal }: Parameters<Carrier['open']>[1]): Promise<BodyValue> {
     const { name: reader, incarnation } = this.#host
-    const { verb, body, route, wantsItems, startMs, deadlineMs: deadline } = call
+    const { verb, body, route, wantsItems, startMs, workMs, deadlineMs: deadline } = call
     const opening = encodeOpening({ reader, incarnation, id, wantsItems, hasInput: call.input !== undefined })
     const headers = { ...route.headers, [STREAM_HEADER]: opening }
     const stream = { startMs, wantsItems, onItems: undefined, isInputBroken: false }
     const options = { ...route, headers, deadline, signal }
     this.#readers.set(id, { end, call: stream, provider: undefined, isFlowing: false })
     try {
-      return await this.#host.call(verb, body, options, { stream, servedCall: call.inner?.servedCall })
+      return await this.#host.call(verb, body, options, {
+        stream,
+        workMs,
+        servedCall: call.inner?.servedCall,
+      })
     } finally {
       this.#readers.delete(id)
     }

@@ -115,8 +115,10 @@ export interface CallOptions {
    */
   readonly id?: string
   /**
-   * Without `to`: milliseconds to wait while no live member handles the verb. Then the call fails with
-   * NO_PROVIDER. Default 1000; up to 10000 while a new node looks for its mesh.
+   * Milliseconds that the receiver may take to appear. Without `to`, the call then fails with NO_PROVIDER;
+   * default 1000, and up to 10000 while a new node looks for its mesh. With `to`, it can lengthen the 5 s
+   * after a goodbye, and the member may be unknown yet. The time that the call has waited comes on top of
+   * the default deadline, unless you give `deadline`, `timeout` or `retries`.
    */
   readonly wait?: number
   /**
@@ -128,8 +130,8 @@ export interface CallOptions {
   readonly where?: Readonly<Record<string, string>>
   /**
    * What to do while the peer is closing or known to be down. `wait` (default): wait until it returns or the
-   * deadline passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with REJECTED or
-   * NOT_SENT, or with PEER_DOWN when the message was already sent.
+   * deadline passes; after a peer said goodbye, wait 5 s, or for `wait`. `fail`: fail at once, with REJECTED
+   * or NOT_SENT, or with PEER_DOWN when the message was already sent.
    */
   readonly whenDown?: 'wait' | 'fail'
   /**
@@ -176,9 +178,14 @@ export interface SendOptions {
    */
   readonly timeout?: number
   /**
+   * Milliseconds that the member may take to appear, as for a call with `to`. The time that the message has
+   * waited comes on top of the default `timeout`.
+   */
+  readonly wait?: number
+  /**
    * What to do while the peer is closing or known to be down. `wait` (default): wait until it returns or the
-   * deadline passes; after a peer said goodbye, wait at most 5 s. `fail`: fail at once, with REJECTED or
-   * NOT_SENT, or with PEER_DOWN when the message was already sent.
+   * deadline passes; after a peer said goodbye, wait 5 s, or for `wait`. `fail`: fail at once, with REJECTED
+   * or NOT_SENT, or with PEER_DOWN when the message was already sent.
    */
   readonly whenDown?: 'wait' | 'fail'
   /**

@@ -15,6 +15,8 @@ export interface InnerOptions {
   readonly waitsForSlot?: boolean
   /** `map` has read it ahead. Its time starts anew as long as its member gets other jobs done. */
   readonly isAhead?: boolean
+  /** The limit in the options includes `wait`. This is the time for all else; of a stream, for its start. */
+  readonly workMs?: number | undefined
   /** The call of a stream or an upload. It may wait only `startMs` for a member. */
   readonly stream?: StreamCall
   /** A stream calls it once before the first item or the end, for a reader that shows a reply differently. */

@@ -16,6 +16,7 @@ import type {
   Operation,
   OperationOutcome,
   OutgoingRequest,
+  PeerOperations,
   WhenDown,
 } from '../../core/rpc/caller.ts'
 import type { Call } from '../../core/rpc/responder.ts'
@@ -23,6 +24,7 @@ import { decodeBody, encodeBody, encodeCopy } from '../../core/wire/body.ts'
 import { ECHO_VERB, isUsersVerb, RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
 import { NO_BODY } from '../../core/wire/frequent-messages.ts'
 import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../../core/wire/headers.ts'
+import { isName } from '../../core/wire/names.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type {
   BodyValue,
@@ -46,8 +48,11 @@ import {
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
   SEND_OPTIONS,
+  SEND_RETRY_POLICY,
   sendTimeoutOf,
   timesOf,
+  waitOf,
+  workMsOf,
 } from '../checks/options.ts'
 import { errorOf } from '../errors/failures.ts'
 import { rejection } from '../errors/rejection.ts'
@@ -245,8 +250,7 @@ export class Operations {
       this.#checkRefusal(ticket, inner)
       if (typeof peer !== 'string')
         throw cannot(ticket, 'name the peer with the option "to", such as { to: "bravo" }')
-      const { operations } =
-        core.peers.get(peer) || (foldName(peer) === this.#self && core.loopback) || this.#peer(ticket, peer)
+      const operations = core.peers.get(peer)?.operations ?? this.#operationsOf(ticket, peer, options)
       ticket.fill(now, value, options, Math.min(core.self.maxBodyBytes, operations.maxBodyBytes))
       ticket.setInner(inner)
       ticket.explain = this.#explain
@@ -336,6 +340,15 @@ export class Operations {
     if (!Array.isArray(to))
       throw cannot(`broadcast "${verb}"`, `"to" is an array of names, not ${String(to)}`)
     for (const name of to) this.#peer(`broadcast "${verb}" to "${name}"`, name)
+  }
+
+  /** With `wait`, the name may be that of a member that is yet to come. */
+  #operationsOf(action: Named, given: string, options: CallOptions): PeerOperations {
+    const { peers, loopback, outbound } = this.#driver.core
+    const name = foldName(given)
+    if (name === this.#self && loopback) return loopback.operations
+    const mayCome = !peers.has(name) && isName(name) && waitOf(options ?? NO_OPTIONS) > 0
+    return (mayCome && outbound.awaited(name)) || this.#peer(action, given).operations
   }
 
   #peer(action: Named, name: string): Peer {
@@ -435,6 +448,8 @@ class Ticket implements OutgoingRequest {
   timeoutMs = 0
   retries = 0
   deadlineAt = 0
+  waitMs = 0
+  workMs: number | undefined
   /** The user allows a second run. With `idempotent`, the core itself sees to it. */
   isRepeatable = false
   idempotent = false
@@ -492,13 +507,16 @@ class Ticket implements OutgoingRequest {
     this.timeoutMs = times.timeoutMs
     this.retries = times.retries
     this.deadlineAt = times.deadlineAt
+    if (options.wait !== undefined && options.whenDown !== 'fail') this.waitMs = waitOf(options)
+    this.workMs = workMsOf(options, this.kind === 'send' ? SEND_RETRY_POLICY : REQUEST_RETRY_POLICY)
     this.isRepeatable = options.idempotent === true
     this.isPatient = options.deadline !== undefined && options.timeout === undefined
     this.whenDown = options.whenDown
     this.onProgress = options.onProgress
   }
 
-  setInner({ routed, isQueued, onlyAt, behind, servedCall }: AttemptOptions): void {
+  setInner({ routed, isQueued, onlyAt, behind, servedCall, workMs, stream }: AttemptOptions): void {
+    if (stream === undefined) this.workMs ??= workMs
     this.idempotent = this.isRepeatable && routed?.isPinned !== false
     this.isQueued = routed !== undefined || isQueued === true
     this.onlyAt = onlyAt

@@ -18,7 +18,7 @@ export const CALL_OPTIONS = new KnownNames(
   'call()',
   'to headers timeout retries deadline signal idempotent id wait key where whenDown onProgress input idle',
 )
-export const SEND_OPTIONS = new KnownNames('send()', 'to headers timeout whenDown signal onProgress')
+export const SEND_OPTIONS = new KnownNames('send()', 'to headers timeout wait whenDown signal onProgress')
 export const BROADCAST_OPTIONS = new KnownNames(
   'broadcast()',
   'to headers timeout retries until deadline signal',
@@ -61,28 +61,45 @@ export interface RetryPolicy {
 export const REQUEST_RETRY_POLICY: RetryPolicy = { timeout: 2500, retries: 3 }
 export const BROADCAST_RETRY_POLICY: RetryPolicy = { timeout: 2000, retries: 0 }
 
-/** How long a one-way message may take. The value is not checked. */
-export function sendTimeoutOf(options: Partial<RetryPolicy>): number {
-  return options.timeout ?? 5000
+export const SEND_RETRY_POLICY: RetryPolicy = { timeout: 5000, retries: 0 }
+
+export type TimeOptions = Partial<RetryPolicy> & { readonly deadline?: number; readonly wait?: number }
+
+/** How long the receiver may take to appear; 0 without `wait`. Throws INVALID_ARGUMENT. */
+export function waitOf({ wait }: TimeOptions): number {
+  if (typeof wait === 'number') return wait > 0 ? Math.ceil(Math.min(wait, MAX_MS)) : 0
+  return wait === undefined || wait === null ? 0 : milliseconds('wait', wait)
+}
+
+/** How much of the wait comes on top of the default time: all, unless the user has set a limit. */
+export function extraWaitOf(options: TimeOptions): number {
+  return (options.deadline ?? options.timeout ?? options.retries) === undefined ? waitOf(options) : 0
+}
+
+/** How long a one-way message may take at most. The value is not checked. */
+export function sendTimeoutOf(options: TimeOptions): number {
+  return options.timeout ?? Math.min(MAX_MS, SEND_RETRY_POLICY.timeout + extraWaitOf(options))
+}
+
+/** The default time of an operation whose wait comes on top of it; undefined for any other. */
+export function workMsOf(options: TimeOptions, { timeout, retries }: RetryPolicy): number | undefined {
+  return extraWaitOf(options) > 0 ? timeout * (retries + 1) : undefined
 }
 
 /** The times of an operation that starts at `now`. */
 export interface Times {
   readonly timeoutMs: number
   readonly retries: number
+  /** With all of a wait that comes on top. */
   readonly deadlineAt: number
 }
 
 /** Combines the options of an operation with its default times. Throws INVALID_ARGUMENT. */
-export function timesOf(
-  now: number,
-  options: Partial<RetryPolicy> & { readonly deadline?: number },
-  defaults: RetryPolicy,
-): Times {
+export function timesOf(now: number, options: TimeOptions, defaults: RetryPolicy): Times {
   const timeoutMs = milliseconds('timeout', options.timeout ?? defaults.timeout)
   const retries = count('retries', options.retries ?? defaults.retries)
   const wholeMs = milliseconds('deadline', options.deadline ?? timeoutMs * (retries + 1))
-  return { timeoutMs, retries, deadlineAt: now + wholeMs }
+  return { timeoutMs, retries, deadlineAt: now + Math.min(MAX_MS, wholeMs + extraWaitOf(options)) }
 }
 
 /** The name of the checked call. The text is created only for an error. */

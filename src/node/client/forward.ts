@@ -20,11 +20,13 @@ import type { AttemptOptions } from '../calls/inner-options.ts'
 import { type Operations, signalsOf } from '../calls/operations.ts'
 import {
   checkOptions,
+  extraWaitOf,
   milliseconds,
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
   sendTimeoutOf,
   timesOf,
+  waitOf,
 } from '../checks/options.ts'
 import { encodeTurn } from '../client-sessions/reorder-buffer.ts'
 import type { Driver } from '../runtime/driver.ts'
@@ -223,6 +225,8 @@ export class Forwarder {
       return sent.then((receipt) => (isName(peer.name) ? receipt : { ...receipt, peer: peer.link.name }))
     }
     if (direct?.kind === 'send') options = asCall(options, task.wholeMs)
+    // The node tells the wait from the work, so the request must last for both.
+    else if (extraWaitOf(options) > 0) options = merged(options, { deadline: task.wholeMs })
     if (start !== undefined) options = withTurn(options, start)
     const body = direct?.to?.relay(valueIn(task.body)) ?? bodyFor?.(this.pin()) ?? task.body
     if (!breaksWithNode) return call(verb, body, options, inner)
@@ -328,7 +332,9 @@ export class Forwarder {
       leftMs: this.#dueAt(task) - now,
       hasOtherNode: current !== peer || current.link.name !== name,
       isBehind: task.start?.behind !== undefined,
-      mayReturn: absence?.state !== 'left' || now < absence.since + RETURN_MS,
+      mayReturn:
+        absence?.state !== 'left' ||
+        now < Math.max(absence.since + RETURN_MS, task.startedAt + waitOf(task.options)),
       isStarting: error.peer === peer.link.name && now < restartedAt + RETURN_MS,
     })
     if (pauseMs) task.pauses += 1

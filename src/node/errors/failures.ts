@@ -5,7 +5,7 @@
 import { unreachable } from '../../base/assert.ts'
 import type { Fullness } from '../../base/quota.ts'
 import { cannot } from '../../base/wording.ts'
-import { type Failure, RECORD_BYTES } from '../../core/rpc/caller.ts'
+import { type Failure, NEVER_MET, RECORD_BYTES } from '../../core/rpc/caller.ts'
 import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
 import type { Reject, RejectReason } from '../../core/wire/messages.ts'
 import type { ErrorCode, ErrorDetails, ZmqnetError } from '../../errors.ts'
@@ -56,6 +56,8 @@ function detailsOf(attempted: Attempted, failure: Failure): Details {
     case 'restarted':
       return { code: 'PEER_RESTARTED', ...unknown, why: `it restarted after ${ms} ms, before it answered` }
     case 'down': {
+      if (failure.absence === NEVER_MET)
+        return { code: 'NOT_SENT', why: `no member with this name appeared within ${ms} ms` }
       const { state, text } = failure.absence
       const hasLeft = state === 'left'
       if (failure.sent)

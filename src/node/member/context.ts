@@ -34,10 +34,13 @@ import type { Operations } from '../calls/operations.ts'
 import { type InnerContext, NO_INPUT } from '../calls/streaming.ts'
 import {
   BROADCAST_RETRY_POLICY,
+  extraWaitOf,
   MAX_MS,
   REQUEST_RETRY_POLICY,
   type RetryPolicy,
+  SEND_RETRY_POLICY,
   sendTimeoutOf,
+  workMsOf,
 } from '../checks/options.ts'
 import type { ClientSession, ClientSessions } from '../client-sessions/client-sessions.ts'
 import type { Reporter } from '../report/reporter.ts'
@@ -165,14 +168,15 @@ export class Context implements InnerContext {
   }
 
   call(verb: string, body: BodyValue, options: CallOptions & Partial<Recipient> = {}): Promise<BodyValue> {
-    const wholeMs = options.input === undefined ? wholeMsOf(options, REQUEST_RETRY_POLICY) : MAX_MS
-    return this.#settings.operations.call(verb, body, this.#bounded(options, wholeMs), this.#inner)
+    const wholeMs =
+      options.input === undefined ? wholeMsOf(options, REQUEST_RETRY_POLICY) + extraWaitOf(options) : MAX_MS
+    return this.#settings.operations.call(verb, body, this.#bounded(options, wholeMs), this.#inner(options))
   }
 
   stream(verb: string, body?: BodyValue, options: StreamOptions = {}): AsyncIterableIterator<BodyValue> {
     const { streaming } = this.#settings.operations
     assert(streaming !== undefined, 'a node has its features')
-    return streaming.stream(verb, body, this.#bounded(options, MAX_MS), this.#inner)
+    return streaming.stream(verb, body, this.#bounded(options, MAX_MS), this.#inner(options))
   }
 
   request(peer: string, verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue> {
@@ -181,23 +185,24 @@ export class Context implements InnerContext {
 
   send(verb: string, body: BodyValue, options: SendOptions & Partial<Recipient> = {}): Promise<Receipt> {
     const timeout = Math.max(1, Math.min(sendTimeoutOf(options), this.remainingMs))
-    return this.#settings.operations.send(options.to, verb, body, merged(options, { timeout }), this.#inner)
+    const inner = this.#inner(options, SEND_RETRY_POLICY)
+    return this.#settings.operations.send(options.to, verb, body, merged(options, { timeout }), inner)
   }
 
   broadcast(verb: string, body?: BodyValue, options: BroadcastOptions = {}): Promise<BroadcastResult> {
     const bounded = this.#bounded(options, wholeMsOf(options, BROADCAST_RETRY_POLICY))
-    return this.#settings.operations.broadcast(verb, body, bounded, this.#inner)
+    return this.#settings.operations.broadcast(verb, body, bounded, this.#inner({}))
   }
 
   /** An operation ends by the deadline of the handler. It checks the options itself, and then rejects. */
   #bounded<O extends { readonly deadline?: number }>(options: O, defaultMs: number) {
     return merged(options, {
-      deadline: Math.max(1, Math.min(options.deadline ?? defaultMs, this.remainingMs)),
+      deadline: Math.max(1, Math.min(options.deadline ?? Math.min(defaultMs, MAX_MS), this.remainingMs)),
     })
   }
 
-  get #inner(): InnerOptions {
-    return { handlerSignal: this.signal, servedCall: this.#call }
+  #inner(options: CallOptions, defaults = REQUEST_RETRY_POLICY): InnerOptions {
+    return { handlerSignal: this.signal, servedCall: this.#call, workMs: workMsOf(options, defaults) }
   }
 
   /** The same context with another verb and kind, for built-in handlers that call a handler of the user. */

@@ -58,8 +58,8 @@ export class NodeHost implements Host {
     this.#parts.operations.call(verb, body, options, inner)
   readonly attempt: Host['attempt'] = (peer, verb, body, options, inner) =>
     this.#parts.operations.attempt(peer, verb, body, options, inner)
-  readonly send: Host['send'] = (verb, body, options) =>
-    this.#parts.operations.send(options.to, verb, body, options)
+  readonly send: Host['send'] = (verb, body, options, inner) =>
+    this.#parts.operations.send(options.to, verb, body, options, inner)
   readonly broadcast: Host['broadcast'] = (...args) => this.#parts.operations.broadcast(...args)
   readonly confirmArrival: Host['confirmArrival'] = (peer) => this.#parts.operations.confirmArrival(peer)
   readonly observe: Host['observe'] = (observer) => this.#parts.operations.observe(observer)

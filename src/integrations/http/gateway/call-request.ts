@@ -5,7 +5,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import { ZmqnetError } from '../../../errors.ts'
-import { invalid, milliseconds } from '../../../node/host.ts'
+import { invalid, MAX_MS, milliseconds } from '../../../node/host.ts'
 import { type Bigints, parseJson } from '../json.ts'
 
 /** A caller over HTTP cancels by hanging up, so it can be given more time than one in the mesh. */
@@ -55,7 +55,7 @@ export function passedHeaders(
 export function readQuery(text: string, isStream: boolean): Query {
   const given = new URLSearchParams(text)
   const names = isStream ? STREAM_NAMES : CALL_NAMES
-  const query: Record<string, unknown> = { [isStream ? 'timeout' : 'deadline']: WAIT_MS }
+  const query: Record<string, unknown> = {}
   for (const name of new Set(given.keys())) {
     const values = given.getAll(name)
     if (!names.includes(name)) {
@@ -65,7 +65,8 @@ export function readQuery(text: string, isStream: boolean): Query {
     if (name !== 'where' && values.length > 1) throw invalid(`"${name}" is given more than once`)
     query[name] = name === 'where' ? Object.fromEntries(values.map(labelOf)) : readValue(name, `${values[0]}`)
   }
-  return { maxPause: MAX_PAUSE_MS, ...query }
+  const limitMs = Math.min(MAX_MS, WAIT_MS + Number(query.wait ?? 0))
+  return { maxPause: MAX_PAUSE_MS, [isStream ? 'timeout' : 'deadline']: limitMs, ...query }
 }
 
 function readValue(name: string, text: string): string | number | boolean {
