@@ -271,8 +271,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a peer that is added again gets numbers that it had before',
     clause: 'R1',
     file: 'src/core/outbound.ts',
-    find: 'firstSequence: this.#firstSequence })',
-    replace: 'firstSequence: 1 })',
+    find: 'this.newQuota(), this.#firstSequence)',
+    replace: 'this.newQuota(), 1)',
   },
   {
     name: 'the link and the session of a name belong to two incarnations',

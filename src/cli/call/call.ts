@@ -4,7 +4,6 @@
  */
 
 import type { CallOptions, Client } from '../../index.ts'
-import { MAX_MS } from '../../node/host.ts'
 import { withNode } from '../shared/dial.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { UsageError } from '../shared/faults.ts'
@@ -30,13 +29,17 @@ import { callLines } from './lines.ts'
 import { type Job, resultsOf } from './results.ts'
 import { Upload } from './upload.ts'
 
+const DEFAULT_TIMES = { timeout: 2500, retries: 3 }
+/** The longest time of any operation. */
+const WEEK_MS = 7 * 24 * 3600 * 1000
+
 export const options = {
   name: { ...name, describe: 'The node that does the work. Default: any that handles the verb' },
   seed,
   timeout,
   retries,
   wait: { ...DURATION, describe: 'How long the node that does the work may take to appear. Default: 1s' },
-  deadline: { ...DURATION, describe: 'How long the whole call may take. Default: all attempts and --wait' },
+  deadline: { ...DURATION, describe: 'How long the whole call may take. Default: all attempts' },
   'route-key': { ...TEXT, describe: 'Calls with the same key go to the same node' },
   where: {
     ...TEXTS,
@@ -65,55 +68,45 @@ export async function run(context: Context<typeof options>): Promise<number> {
   if (verb === '') throw new UsageError('The verb is empty')
   checkInput(context)
   const { name: to, idempotent, wait, deadline, where, 'route-key': key, ordered } = values
-  // --timeout and --retries always have values, so the library cannot add the wait by itself.
-  const workMs = values.timeout * (values.retries + 1)
-  const answerMs = deadline ?? Math.min(MAX_MS, workMs + (wait ?? 0))
   const mayCome = (wait ?? 0) > 0
-  const optionsOf = ({ timeout: attemptMs, ...call }: CallOptions): Omit<CallOptions, 'id'> => ({
+  // The library adds the wait only to its default times, so these are left out.
+  const addsWait =
+    mayCome && values.timeout === DEFAULT_TIMES.timeout && values.retries === DEFAULT_TIMES.retries
+  const optionsOf = ({ timeout: attemptMs, retries, ...call }: CallOptions): Omit<CallOptions, 'id'> => ({
     ...call,
     // --timeout always has a value, which would end the call before its deadline.
     ...given({
       to,
       idempotent,
       wait,
-      deadline: mayCome ? answerMs : deadline,
+      deadline,
       where,
       key,
-      timeout: deadline === undefined && !mayCome ? attemptMs : undefined,
+      timeout: deadline === undefined && !addsWait ? attemptMs : undefined,
+      retries: addsWait ? undefined : retries,
     }),
   })
   if (values.lines) {
     if (words.length > 1 && words[1] !== '-')
       throw new UsageError('--lines reads the bodies from standard input')
-    return await withNode(
-      context,
-      async (client, call) => {
-        // Otherwise, each line would wait for a node that is not there.
-        await client.ping({ ...call, ...given({ wait, deadline: mayCome ? answerMs : undefined }) })
-        return await callLines(context, (bodies) =>
-          client.map(verb, bodies, { ...optionsOf(call), ...given({ ordered }) }),
-        )
-      },
-      mayCome,
-    )
+    const work = async (client: Client, call: CallOptions): Promise<number> => {
+      // Otherwise, each line would wait for a node that is not there.
+      await client.ping(addsWait ? given({ signal: call.signal, wait }) : call)
+      return await callLines(context, (bodies) =>
+        client.map(verb, bodies, { ...optionsOf(call), ...given({ ordered }) }),
+      )
+    }
+    return await withNode(context, work, mayCome)
   }
   const body = await readBody(io, words[1])
   const source = values.input === undefined ? undefined : await io.openSource(values.input)
-  await withNode(
-    context,
-    (client, call) => {
-      const options = { ...optionsOf(call), ...given({ idle: values.idle }) }
-      return print(context, client, {
-        verb,
-        body,
-        options,
-        answerMs,
-        source,
-        hasDeadline: deadline !== undefined,
-      })
-    },
-    mayCome,
-  )
+  const waitMs = addsWait ? (wait ?? 0) : 0
+  const answerMs = deadline ?? Math.min(WEEK_MS, values.timeout * (values.retries + 1) + waitMs)
+  const work = (client: Client, call: CallOptions): Promise<void> => {
+    const options = { ...optionsOf(call), ...given({ idle: values.idle }) }
+    return print(context, client, { verb, body, options, answerMs, source })
+  }
+  await withNode(context, work, mayCome)
   return EXIT.done
 }
 

@@ -23,8 +23,6 @@ export interface Job {
   readonly options: CallOptions & { readonly to?: string }
   /** The time for the reply, or for the first item. */
   readonly answerMs: number
-  /** Without --deadline, the items after the first have no limit. */
-  readonly hasDeadline: boolean
 }
 
 export interface Result {
@@ -61,8 +59,8 @@ async function reach(client: Client, { verb, options }: Job): Promise<void> {
 }
 
 async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerator<Result> {
-  const { verb, body, answerMs, hasDeadline } = job
-  const { idempotent, retries, signal, deadline, ...options } = job.options
+  const { verb, body, answerMs } = job
+  const { idempotent, retries, signal, ...options } = job.options
   const late = new AbortController()
   // An upload takes as long as it takes. Only silence ends it.
   const timer = options.input === undefined ? setTimeout(() => late.abort(), leftMs) : undefined
@@ -70,7 +68,6 @@ async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerat
   const all = {
     idle: Math.max(IDLE_MS, answerMs),
     ...options,
-    ...given({ deadline: hasDeadline ? deadline : undefined }),
     timeout: Math.ceil(leftMs - Math.min(WAY_BACK_MS, leftMs / 5)),
     signal: signal === undefined ? late.signal : AbortSignal.any([signal, late.signal]),
   }
@@ -86,7 +83,8 @@ async function* streamed(client: Client, job: Job, leftMs: number): AsyncGenerat
     if (!(error instanceof ZmqnetError) || kind !== undefined) throw error
     const { action, reason } = wordingOf(error)
     // The `timeout` of this stream is what is left of --deadline.
-    if (hasDeadline && action) reword(error, { reason: reason.replace(/with "timeout"$/, 'with "deadline"') })
+    if (options.deadline !== undefined && action !== undefined)
+      reword(error, { reason: reason.replace(/with "timeout"$/, 'with "deadline"') })
     if (action?.startsWith('stream ')) reword(error, { action: `call ${action.slice('stream '.length)}` })
     if (error.code !== 'ABORTED' || !late.signal.aborted) throw error
     const { peer, outcome } = error
