@@ -8,6 +8,9 @@
  * reason why none of them arrived.
  *
  * What a closing peer rejects has not run, so it may wait for the next incarnation of that peer (E5).
+ *
+ * Small messages pass the chunks of a large body. So a large one-way message holds back the later ones of its
+ * verb until it has settled. They get their numbers only then, because the peer remembers few missing ones.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -92,7 +95,7 @@ export interface OutgoingRequest {
   /** Attempts after the first. */
   readonly retries: number
   /** The operation settles at this time at the latest. */
-  readonly deadlineAt: number
+  deadlineAt: number
   /** How long it may wait for its peer to appear, also beyond RETURN_MS. */
   readonly waitMs?: number | undefined
   /** Its time apart from that wait. Default: until `deadlineAt`. */
@@ -112,6 +115,8 @@ export interface OutgoingRequest {
   readonly onProgress?: unknown
   /** Asked when a closing peer rejects it: whether it waits for the next incarnation. Default: no. */
   awaitsRestart?(): boolean
+  /** For a one-way message: its time behind a large one does not count, so that moves `deadlineAt`. */
+  readonly hasDefaultTimeout?: boolean
   /** Called exactly once for each operation. It must not call the caller again. */
   settle(outcome: OperationOutcome): void
 }
@@ -161,8 +166,11 @@ export interface CallerOut extends Out<CallerEvent> {
   withdraw(connection: ConnectionId, kind: 'request' | 'send', sequence: number): number
 }
 
-/** `waiting`: for the link. `sent`: handed to the link. `pausing`: between two attempts. */
-type Phase = 'waiting' | 'sent' | 'pausing' | 'settled'
+/**
+ * `held`: behind a large message. `waiting`: for the link. `sent`: handed to the link. `pausing`: between two
+ * attempts.
+ */
+type Phase = 'held' | 'waiting' | 'sent' | 'pausing' | 'settled'
 
 /** One pending operation. */
 export class Operation implements Timed {
@@ -179,7 +187,7 @@ export class Operation implements Timed {
   earlierRuns = 0
   /** Set while it waits after a rejection. `by`: an incarnation that closes, and must not get it again. */
   rejected: { readonly by: Incarnation | undefined; readonly reject: Reject } | undefined = undefined
-  /** 0 when it was refused at the start. */
+  /** 0 when it was refused at the start, and while it is held. */
   sequence = 0
   readonly to: PeerOperations
   readonly startedAt: number
@@ -213,6 +221,8 @@ export class PeerOperations {
   readonly quota: Quota
   readonly quotas: VerbQuotas
   readonly pending = new SequenceMap<Operation>()
+  /** For each verb with a large one-way message on its way, the messages behind that one. */
+  readonly held = new Map<string, Set<Operation>>()
   readonly budget = new RetryBudget()
   nextSequence: number
   /** The largest body that the peer accepts; known when the link has opened. */
@@ -248,6 +258,11 @@ export class PeerOperations {
     this.quotas = new VerbQuotas(quota)
     this.nextSequence = firstSequence
   }
+
+  /** The held operations come first, so that a loop which ends them all releases none. */
+  all(): Operation[] {
+    return [...[...this.held.values()].flatMap((line) => [...line]), ...this.pending.all()]
+  }
 }
 
 /** All requests and one-way messages of one node or client. */
@@ -282,14 +297,48 @@ export class Caller {
     } else if (!quota.hasRoom(operation.sizeBytes)) {
       this.#fail(now, operation, { kind: 'full', fullness: quota.fullnessFor(operation.sizeBytes) })
     } else {
-      operation.sequence = to.nextSequence
-      to.nextSequence += 1
-      to.pending.set(operation.sequence, operation)
       quota.add(operation.sizeBytes)
       to.budget.offered()
-      this.#sendOrWait(now, operation)
+      const line = order.kind === 'send' && to.held.size > 0 ? to.held.get(order.verb) : undefined
+      if (line === undefined) this.#begin(now, operation)
+      else this.#hold(operation, line)
     }
     return operation
+  }
+
+  #begin(now: number, operation: Operation): void {
+    const { to, order } = operation
+    operation.sequence = to.nextSequence
+    to.nextSequence += 1
+    to.pending.set(operation.sequence, operation)
+    if (holdsOthers(operation) && !to.held.has(order.verb)) to.held.set(order.verb, new Set())
+    this.#sendOrWait(now, operation)
+  }
+
+  #hold(operation: Operation, line: Set<Operation>): void {
+    const { hasDefaultTimeout, deadlineAt } = operation.order
+    operation.phase = 'held'
+    line.add(operation)
+    this.#deadlines.set(operation, hasDefaultTimeout === true ? Number.MAX_SAFE_INTEGER : deadlineAt)
+  }
+
+  /** A large message has settled. Those behind it begin, up to the next large one. */
+  #release(now: number, { to, order: { verb } }: Operation): void {
+    const line = to.held.get(verb) ?? new Set()
+    for (const operation of line) {
+      // Without a link, all have waited for the same. Otherwise a burst would fail one timeout at a time.
+      if (to.session === undefined) operation.waitingSince = operation.startedAt
+      else if (operation.order.hasDefaultTimeout === true) postpone(operation, now - operation.startedAt)
+      if (now >= limitOf(operation)) {
+        this.#expire(now, operation)
+        continue
+      }
+      line.delete(operation)
+      operation.phase = 'waiting'
+      this.#begin(now, operation)
+      if (holdsOthers(operation)) return
+    }
+    to.held.delete(verb)
   }
 
   /** Cancels an operation. Does nothing when it is settled. */
@@ -424,7 +473,7 @@ export class Caller {
   /** The peer is dead, or said goodbye. */
   peerDown(now: number, to: PeerOperations, absence: Absence): void {
     to.absence = absence
-    for (const operation of to.pending.all()) {
+    for (const operation of to.all()) {
       const sent = operation.sentCount > 0
       // A peer that said goodbye still answers what it has accepted.
       const mayBeAnswered = sent && absence.state === 'left'
@@ -442,11 +491,11 @@ export class Caller {
   peerGone(now: number, to: PeerOperations): void {
     const { absence, session } = to
     if (absence === undefined) return
-    for (const operation of to.pending.all()) {
+    for (const operation of to.all()) {
       const sent = operation.sentCount > 0
       if (sent && session !== undefined) continue
-      if (mayWait(operation)) this.#sendOrWait(now, operation)
-      else this.#fail(now, operation, { kind: 'down', sent, absence })
+      if (!mayWait(operation)) this.#fail(now, operation, { kind: 'down', sent, absence })
+      else if (operation.phase !== 'held') this.#sendOrWait(now, operation)
     }
   }
 
@@ -497,7 +546,7 @@ export class Caller {
 
   /** Gives up everything that waits for this peer: the node closes. */
   close(now: number, to: PeerOperations): void {
-    for (const operation of to.pending.all())
+    for (const operation of to.all())
       this.#fail(now, operation, { kind: 'closed', sent: operation.sentCount > 0 })
   }
 
@@ -529,7 +578,7 @@ export class Caller {
     const { to, phase, sentCount } = operation
     if (phase === 'waiting' && to.absence && isGone(now, to) && now >= waitEndOf(operation)) {
       this.#fail(now, operation, { kind: 'down', sent: sentCount > 0, absence: to.absence })
-    } else if (now >= limitOf(operation)) {
+    } else if (phase === 'held' || now >= limitOf(operation)) {
       this.#checkLink(now, operation)
       if (operation.phase !== 'settled') this.#expire(now, operation)
     } else if (operation.phase !== 'sent') {
@@ -647,10 +696,12 @@ export class Caller {
   #settle(outcome: OperationOutcome): void {
     const { operation } = outcome
     assert(operation.phase !== 'settled', 'an operation settles once')
+    const { to, sequence, sentCount, order, phase } = operation
     operation.phase = 'settled'
     this.#deadlines.remove(operation)
-    const { to, sequence, sentCount, order } = operation
-    if (to.pending.take(sequence) !== undefined) operation.quota.remove(operation.sizeBytes)
+    const hasBegun = to.pending.take(sequence) !== undefined
+    if (phase === 'held') to.held.get(order.verb)?.delete(operation)
+    if (hasBegun || phase === 'held') operation.quota.remove(operation.sizeBytes)
     const unsentCount = this.#out.withdraw(
       to.connection,
       order.kind === 'send' ? 'send' : 'request',
@@ -658,7 +709,18 @@ export class Caller {
     )
     const isUnsent = outcome.kind === 'failed' && unsentCount > 0 && unsentCount >= sentCount
     order.settle(isUnsent ? { ...outcome, failure: asUnsent(outcome.failure) } : outcome)
+    if (hasBegun && holdsOthers(operation)) this.#release(outcome.now, operation)
   }
+}
+
+function postpone(operation: Operation, ms: number): void {
+  operation.deadlineAt += ms
+  operation.order.deadlineAt += ms
+}
+
+/** The features of zmqnet keep the order of their own messages. */
+function holdsOthers({ order, quota, sizeBytes }: Operation): boolean {
+  return order.kind === 'send' && quota.isLarge(sizeBytes) && !order.verb.startsWith(RESERVED_PREFIX)
 }
 
 /**

@@ -160,10 +160,10 @@ export interface ServicesOfNode<Contract = AnyContract> extends ServicesOfClient
   ): void
   /**
    * Sends a one-way message; resolves when the peer's node has it. Messages to one peer are sent in the order
-   * of the calls, but later ones may overtake a body of 512 KiB or more that you do not await. When too many
-   * are in flight, the promise waits. So a program that awaits each send, or limits how many are in flight,
-   * is as fast as the peer reads. Rejects with QUEUE_FULL when the messages that wait for the peer reach
-   * `maxPerPeer` (16 MiB) or 65,536 messages.
+   * of the calls, and those of one verb also arrive in it. Other verbs may pass a body of 512 KiB or more.
+   * When too many are in flight, the promise waits. So a program that awaits each send, or limits how many
+   * are in flight, is as fast as the peer reads. Rejects with QUEUE_FULL when the messages that wait for the
+   * peer reach `maxPerPeer` (16 MiB) or 65,536 messages.
    */
   send<Verb extends VerbOf<Contract>>(
     verb: Verb,

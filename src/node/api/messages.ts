@@ -174,7 +174,8 @@ export interface SendOptions {
   readonly headers?: MessageHeaders
   /**
    * Milliseconds to wait for the receipt, including the wait for the link and for free space in the queue.
-   * After that, the message counts as not sent, or its outcome is unknown. Default 5000.
+   * After that, the message counts as not sent, or its outcome is unknown. The time behind a large message of
+   * the same verb does not count toward the default. Default 5000.
    */
   readonly timeout?: number
   /**

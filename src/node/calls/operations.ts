@@ -448,6 +448,7 @@ class Ticket implements OutgoingRequest {
   timeoutMs = 0
   retries = 0
   deadlineAt = 0
+  hasDefaultTimeout = false
   waitMs = 0
   workMs: number | undefined
   /** The user allows a second run. With `idempotent`, the core itself sees to it. */
@@ -509,6 +510,7 @@ class Ticket implements OutgoingRequest {
     this.deadlineAt = times.deadlineAt
     if (options.wait !== undefined && options.whenDown !== 'fail') this.waitMs = waitOf(options)
     this.workMs = workMsOf(options, this.kind === 'send' ? SEND_RETRY_POLICY : REQUEST_RETRY_POLICY)
+    this.hasDefaultTimeout = options.timeout === undefined
     this.isRepeatable = options.idempotent === true
     this.isPatient = options.deadline !== undefined && options.timeout === undefined
     this.whenDown = options.whenDown

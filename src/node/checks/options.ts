@@ -65,10 +65,9 @@ export const SEND_RETRY_POLICY: RetryPolicy = { timeout: 5000, retries: 0 }
 
 export type TimeOptions = Partial<RetryPolicy> & { readonly deadline?: number; readonly wait?: number }
 
-/** How long the receiver may take to appear; 0 without `wait`. Throws INVALID_ARGUMENT. */
+/** How long the receiver may take to appear. Beside `to`, programs of 0.4 may pass anything as `wait`. */
 export function waitOf({ wait }: TimeOptions): number {
-  if (typeof wait === 'number') return wait > 0 ? Math.ceil(Math.min(wait, MAX_MS)) : 0
-  return wait === undefined || wait === null ? 0 : milliseconds('wait', wait)
+  return typeof wait === 'number' && wait > 0 ? Math.ceil(Math.min(wait, MAX_MS)) : 0
 }
 
 /** How much of the wait comes on top of the default time: all, unless the user has set a limit. */

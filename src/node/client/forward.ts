@@ -12,6 +12,7 @@ import { RECORD_BYTES, RETURN_MS } from '../../core/rpc/caller.ts'
 import { decodeBody, Snapshot } from '../../core/wire/body.ts'
 import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
 import { encodeHeaders, TURN_HEADER } from '../../core/wire/headers.ts'
+import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
 import { isName } from '../../core/wire/names.ts'
 import { type ErrorDetails, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../api/messages.ts'
@@ -21,6 +22,7 @@ import { type Operations, signalsOf } from '../calls/operations.ts'
 import {
   checkOptions,
   extraWaitOf,
+  MAX_MS,
   milliseconds,
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
@@ -31,7 +33,7 @@ import {
 import { encodeTurn } from '../client-sessions/reorder-buffer.ts'
 import type { Driver } from '../runtime/driver.ts'
 import { Backlog, type Waiting } from './backlog.ts'
-import { OrderedQueue, type Slot, type Start } from './ordered-queue.ts'
+import { MAX_OPEN_BYTES, OrderedQueue, type Slot, type Start } from './ordered-queue.ts'
 import { didNotRun, isLost, pauseBeforeNext } from './retry.ts'
 
 /** The limit for all that may wait here. A member has the same for its calls, and its publications. */
@@ -125,7 +127,7 @@ export class Forwarder {
     const task = this.#taskOf(request)
     const { waitsForRoom, afterTry, retryOn } = task.repeat
     const queue = request.kind === 'ordered' ? this.#queueOf(request.queue) : undefined
-    const slot = queue?.join(task.sizeBytes)
+    const slot = queue?.join(isLargeRelay(task) ? MAX_OPEN_BYTES : task.sizeBytes)
     this.#count(task, 1)
     let answer: BodyValue
     try {
@@ -135,7 +137,7 @@ export class Forwarder {
         try {
           if (queue && slot) answer = await this.#inTurn(task, queue, slot)
           else answer = await (waitsForRoom === true ? this.#whenRoom(task) : this.#try(task))
-          if (queue !== undefined) queue.movedAt = this.#parts.driver.now
+          if (queue !== undefined && !isLate(answer)) queue.movedAt = this.#parts.driver.now
           if (task.isDirect || request.isPlain === true) return answer
           if (answer?.error === undefined) return answer?.result
           error = errorIn(answer.error, task)
@@ -233,7 +235,7 @@ export class Forwarder {
     return operations.attempt(peer.name, verb, body, merged(options, { whenDown: 'fail' }), inner)
   }
 
-  /** Makes a try when its queue allows it. A publication has no deadline while those before it succeed. */
+  /** Makes a try when its queue allows it. A default time begins anew while those before it succeed. */
   #inTurn(task: Task, queue: OrderedQueue, slot: Slot): Promise<BodyValue> {
     let begin = (start: Start): void => {
       tried = new Promise((resolve) => resolve(this.#try(task, start)))
@@ -266,7 +268,7 @@ export class Forwarder {
   /** Makes a try when `enqueue` says so, with the time that is left. `enqueue` returns what withdraws it. */
   #later(task: Task, enqueue: (begin: (start?: Start) => void) => () => void): Promise<BodyValue> {
     const { driver } = this.#parts
-    const { action = '', options: given, kind } = task.request
+    const { action = '' } = task.request
     const { signal } = task.options
     const giveUp = (): never => {
       signalsOf(action, undefined, { signal })
@@ -276,18 +278,19 @@ export class Forwarder {
     const begin = async (start?: Start): Promise<BodyValue> => {
       const since = this.#dueAt(task) - task.wholeMs
       if (driver.now >= since + task.wholeMs) giveUp()
-      task.options = this.#withTimeLeft(task, since)
+      if (since < driver.now) task.options = this.#withTimeLeft(task, since)
       return await this.#try(task, start)
     }
     return new Promise((resolve, reject) => {
-      const timer = given === undefined && kind === 'ordered' ? undefined : new AbortController()
+      const isTimed = !isPatient(task.request)
+      const timer = isTimed || signal !== undefined ? new AbortController() : undefined
       const withdraw = enqueue((start) => {
         timer?.abort(null)
         resolve(begin(start))
       })
       if (timer === undefined) return
       driver
-        .pause(this.#dueAt(task) - driver.now, timer.signal, signal)
+        .pause(isTimed ? this.#dueAt(task) - driver.now : MAX_MS, timer.signal, signal)
         .then(() => {
           if (timer.signal.aborted) return
           withdraw()
@@ -344,8 +347,7 @@ export class Forwarder {
 
   #dueAt({ request, repeat, startedAt, wholeMs }: Task): number {
     if (repeat.retryOn !== undefined) return Number.POSITIVE_INFINITY
-    const isPatient = request.kind === 'ordered' && request.options === undefined
-    const queue = isPatient ? this.#queues.get(request.queue) : undefined
+    const queue = isPatient(request) ? this.#queues.get(request.queue) : undefined
     return Math.max(startedAt, queue?.movedAt ?? startedAt) + wholeMs
   }
 
@@ -356,6 +358,21 @@ export class Forwarder {
       task.request.direct?.kind === 'send' ? { timeout: leftMs } : { deadline: leftMs },
     )
   }
+}
+
+/** Whether it has a default time, toward which the wait behind others does not count. */
+function isPatient(request: ClientRequest): request is ClientRequest & { readonly kind: 'ordered' } {
+  return request.kind === 'ordered' && request.options?.timeout === undefined
+}
+
+/** Such a message goes alone, so that later ones wait here, where their time does not count. */
+function isLargeRelay({ request: { direct }, sizeBytes, name }: Task): boolean {
+  return direct?.kind === 'send' && direct.to?.name !== name && sizeBytes >= TRANSFER_BODY_BYTES
+}
+
+/** Whether the node answers that the time has run out. That is no progress for those behind it. */
+function isLate(answer: BodyValue): boolean {
+  return answer?.error?.code === 'TIMEOUT' || answer?.error?.code === 'NOT_SENT'
 }
 
 function mayQueue(request: ClientRequest): boolean {

@@ -10,7 +10,7 @@ import type { Incarnation } from '../../base/ids.ts'
 import type { Turn } from '../client-sessions/reorder-buffer.ts'
 
 /** Half of what a node takes from one caller. Each request counts with at least 1 KiB. */
-const MAX_OPEN_BYTES = 4 * 1024 * 1024
+export const MAX_OPEN_BYTES = 4 * 1024 * 1024
 
 /** A request that begins while others are open. Only the node that got those may get it. */
 export interface Start extends Turn {

@@ -184,9 +184,11 @@ export class Context implements InnerContext {
   }
 
   send(verb: string, body: BodyValue, options: SendOptions & Partial<Recipient> = {}): Promise<Receipt> {
-    const timeout = Math.max(1, Math.min(sendTimeoutOf(options), this.remainingMs))
+    const timeout = Math.max(1, this.remainingMs)
+    // A default timeout stays one, because it may begin later. The signal ends it with the handler.
+    const bounded = timeout < sendTimeoutOf(options) ? merged(options, { timeout }) : options
     const inner = this.#inner(options, SEND_RETRY_POLICY)
-    return this.#settings.operations.send(options.to, verb, body, merged(options, { timeout }), inner)
+    return this.#settings.operations.send(options.to, verb, body, bounded, inner)
   }
 
   broadcast(verb: string, body?: BodyValue, options: BroadcastOptions = {}): Promise<BroadcastResult> {
