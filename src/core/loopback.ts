@@ -1,6 +1,6 @@
 /**
  * Lets a node call itself, with the state machines that it has for its peers and nothing between them. So
- * such a call has the same limits, deadlines and outcomes as any other, and its handler gets a copy of the
+ * such a call has the same limits, deadlines and outcomes as any other, and each end gets a copy of the
  * body.
  */
 
@@ -9,7 +9,7 @@ import type { Quota } from '../base/quota.ts'
 import type { Identity } from './peers/identity.ts'
 import { type Caller, PeerOperations } from './rpc/caller.ts'
 import type { RemoteCaller, Responder } from './rpc/responder.ts'
-import type { Message } from './wire/messages.ts'
+import type { Body, Message } from './wire/messages.ts'
 
 /** No transport has a connection with this number. */
 export const LOOPBACK = -1 as ConnectionId
@@ -49,13 +49,15 @@ export class Loopback {
     switch (message.kind) {
       case 'request':
       case 'send':
-        responder.receive(now, remote, message)
+        responder.receive(now, remote, withCopy(message))
         responder.confirm(remote)
         return
       case 'cancel':
         responder.cancel(remote, message.sequence)
         return
       case 'reply':
+        caller.receive(now, this.operations, withCopy(message))
+        return
       case 'reject':
         caller.receive(now, this.operations, message)
         return
@@ -70,4 +72,10 @@ export class Loopback {
     this.#ends.responder.abortAll([this.#ends.remote])
     this.#ends.caller.close(now, this.operations)
   }
+}
+
+/** The sender keeps its body, for a retry or for other peers. The receiver may change or transfer its own. */
+function withCopy<M extends { readonly body: Body }>(message: M): M {
+  const { type, bytes } = message.body
+  return type === 'none' ? message : { ...message, body: { type, bytes: Buffer.from(bytes) } }
 }

@@ -24,7 +24,7 @@ export { followFiles } from '../config/file-watch.ts'
 export { KnownNames } from '../config/mistakes.ts'
 export { CLOSING } from '../core/membership/card.ts'
 export { maxRuns } from '../core/rpc/caller.ts'
-export { decodeBody, encodeBody, Snapshot } from '../core/wire/body.ts'
+export { encodeBody, Snapshot } from '../core/wire/body.ts'
 export { isWellFormed } from '../core/wire/body-check.ts'
 export {
   CALL_VERB,
@@ -62,6 +62,7 @@ export { type Answer, answer, bodyAs, checkAllowed, resultOf, timeForClient } fr
 export type { Pinned, RepeatedRequest } from './calls/client-request.ts'
 export type { InnerOptions, StreamCall } from './calls/inner-options.ts'
 export { closedError, type Observer, type Router, signalsOf } from './calls/operations.ts'
+export { decodeReceived as decodeBody } from './calls/received.ts'
 export {
   destroy,
   type InnerContext,

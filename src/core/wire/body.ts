@@ -17,7 +17,7 @@ import type { Body } from './messages.ts'
 import { scanMsgpack } from './msgpack.ts'
 import { PlainPacker } from './pack-plain.ts'
 import { asBuffer } from './reader.ts'
-import { unpack } from './unpack.ts'
+import { type HandOut, unpack } from './unpack.ts'
 
 /** The result of decoding a body. */
 export type DecodedBody =
@@ -109,23 +109,25 @@ export class Snapshot {
   }
 }
 
-/**
- * Decodes a body that came from a peer. Never throws. Binary values are views of the received bytes.
- */
-export function decodeBody(body: Body): DecodedBody {
+const AS_VIEW: HandOut = (view) => view
+
+/** Decodes a body that came from a peer. Never throws. Binary values are what `handOut` makes of them. */
+export function decodeBody(body: Body, handOut: HandOut = AS_VIEW): DecodedBody {
   switch (body.type) {
     case 'none':
       return { ok: true, value: undefined }
-    case 'raw':
-      return { ok: true, value: asBuffer(body.bytes) }
+    case 'raw': {
+      const bytes = asBuffer(body.bytes)
+      return { ok: true, value: handOut(bytes, bytes) }
+    }
     default:
-      return decodeMsgpack(asBuffer(body.bytes))
+      return decodeMsgpack(asBuffer(body.bytes), handOut)
   }
 }
 
-function decodeMsgpack(bytes: Buffer): DecodedBody {
+function decodeMsgpack(bytes: Buffer, handOut: HandOut): DecodedBody {
   try {
-    return { ok: true, value: unpack(bytes, unpackLeaf) }
+    return { ok: true, value: unpack(bytes, unpackLeaf, handOut) }
   } catch (error) {
     const { fault } = scanMsgpack(bytes)
     if (fault !== undefined) return { ok: false, error: fault }

@@ -59,6 +59,20 @@ export const textMakers: (TextMaker | undefined)[] = Array.from({ length: LONG_T
 const textCounts = new Uint16Array(LONG_TEXT_BYTES)
 let isForbidden = false
 
+/**
+ * Whether `key` is an array index far above the `count` of its map. V8 would allocate a list of 1.5 times the
+ * index for it, 6 kB for "503", where a hash table is much smaller.
+ */
+export function isSparseIndex(key: string, count: number): boolean {
+  let index = 0
+  for (let at = 0; at < key.length; at += 1) {
+    const digit = key.charCodeAt(at) - 0x30
+    if (digit > 9 || digit < 0) return false
+    index = 10 * index + digit
+  }
+  return index > 4 * count + 8 && index < 2 ** 32
+}
+
 /** Notes a map whose slot has no shape. */
 export function noteFields(slot: number, fields: Fields, count: number): void {
   if (count > MAX_SHAPE_KEYS || shapeCount === MAX_SHAPES || isForbidden) return
@@ -68,6 +82,7 @@ export function noteFields(slot: number, fields: Fields, count: number): void {
   if (mapCounts[slot] % SAMPLE_EVERY !== 0) return
   const names = Object.keys(fields)
   if (names.length !== count || names.some((name) => Buffer.byteLength(name) > MAX_KEY_BYTES)) return
+  if (names.some((name) => isSparseIndex(name, count))) return
   const sample = names.join()
   if (sample === samples[slot]) shapes[slot] = shapeOf(names)
   samples[slot] = sample

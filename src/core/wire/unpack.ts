@@ -10,6 +10,7 @@ import { isKey, scanMsgpack, TIMESTAMP } from './msgpack.ts'
 import {
   type FieldReader,
   type Fields,
+  isSparseIndex,
   LONG_TEXT_BYTES,
   noteFields,
   noteText,
@@ -21,6 +22,8 @@ import {
 
 /** Decodes the value between two positions. */
 type UnpackLeaf = (bytes: Buffer, start: number, end: number) => unknown
+/** Makes a binary value from a view of a body. */
+export type HandOut = (view: Buffer, body: Buffer) => Buffer
 
 /**
  * A body with more values or bytes is scanned before the rest is made. So a fault at the end of a large body
@@ -51,12 +54,15 @@ const GOLDEN = 0x9e3779b1
 const smallBody = new Uint8Array(4096)
 const smallView = new DataView(smallBody.buffer)
 
+/** An object that once had such an index keeps its indexes in a hash table. */
+const TABLE_INDEX = 2 ** 30
+
 /** It is made once, because a stack trace would cost more than a small body. */
 const FAULT = new Error('a value breaks the rules')
 
-/** Throws at a fault. Binary values are views of `bytes`. Texts are copies, and keep no body in memory. */
-export function unpack(bytes: Buffer, unpackLeaf: UnpackLeaf): unknown {
-  return new Unpacking(bytes, unpackLeaf).body()
+/** Throws at a fault. Texts are copies, and keep no body in memory. */
+export function unpack(bytes: Buffer, unpackLeaf: UnpackLeaf, handOut: HandOut): unknown {
+  return new Unpacking(bytes, unpackLeaf, handOut).body()
 }
 
 class Unpacking implements FieldReader {
@@ -64,11 +70,12 @@ class Unpacking implements FieldReader {
   readonly #view: DataView
   readonly #end: number
   readonly #unpackLeaf: UnpackLeaf
+  readonly #handOut: HandOut
   #position = 0
   #values = 0
   #isScanned = false
 
-  constructor(bytes: Buffer, unpackLeaf: UnpackLeaf) {
+  constructor(bytes: Buffer, unpackLeaf: UnpackLeaf, handOut: HandOut) {
     const { length } = bytes
     const isSmall = length <= smallBody.length
     if (isSmall) smallBody.set(bytes)
@@ -76,6 +83,7 @@ class Unpacking implements FieldReader {
     this.#view = isSmall ? smallView : new DataView(bytes.buffer, bytes.byteOffset, length)
     this.#end = length
     this.#unpackLeaf = unpackLeaf
+    this.#handOut = handOut
   }
 
   body(): unknown {
@@ -108,8 +116,10 @@ class Unpacking implements FieldReader {
       const unusedBits = 32 - (8 << (first - 0xd0))
       return (this.#unsigned(first - 0xd0) << unusedBits) >> unusedBits
     }
-    if (first >= 0xc4 && first <= 0xc6)
-      return this.#bytes.subarray(this.#skip(this.#unsigned(first - 0xc4)), this.#position)
+    if (first >= 0xc4 && first <= 0xc6) {
+      const view = this.#bytes.subarray(this.#skip(this.#unsigned(first - 0xc4)), this.#position)
+      return this.#handOut(view, this.#bytes)
+    }
     const start = this.#position - 1
     if (first === 0xca) this.#skip(4)
     else if (first === 0xcf || first === 0xd3) this.#skip(8)
@@ -146,7 +156,16 @@ class Unpacking implements FieldReader {
   }
 
   addFields(fields: Fields, count: number, depth: number): Fields {
-    for (let left = count; left > 0; left -= 1) fields[this.#key()] = this.value(depth)
+    let isTable = false
+    for (let left = count; left > 0; left -= 1) {
+      const key = this.#key()
+      if (!isTable && isSparseIndex(key, count)) {
+        isTable = true
+        fields[TABLE_INDEX] = 0
+        delete fields[TABLE_INDEX]
+      }
+      fields[key] = this.value(depth)
+    }
     return fields
   }
 

@@ -20,7 +20,7 @@ import type {
   WhenDown,
 } from '../../core/rpc/caller.ts'
 import type { Call } from '../../core/rpc/responder.ts'
-import { decodeBody, encodeBody, encodeCopy } from '../../core/wire/body.ts'
+import { encodeBody, encodeCopy } from '../../core/wire/body.ts'
 import { ECHO_VERB, isUsersVerb, RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
 import { NO_BODY } from '../../core/wire/frequent-messages.ts'
 import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../../core/wire/headers.ts'
@@ -59,6 +59,7 @@ import { rejection } from '../errors/rejection.ts'
 import { Meter } from '../report/meter.ts'
 import type { Driver } from '../runtime/driver.ts'
 import type { AttemptOptions, InnerOptions } from './inner-options.ts'
+import { decodeReceived } from './received.ts'
 import type { Streaming } from './streaming.ts'
 
 const NO_SIGNALS: readonly AbortSignal[] = []
@@ -404,7 +405,7 @@ export function awaitersOf({ order }: Operation): Promise<Awaiter[]> {
 /** The result of a broadcast as the API defines it. */
 function resultOf(result: Broadcast, ms: number): BroadcastResult {
   const acked = result.acked.map(({ peer, body, ms: ackMs }) => {
-    const decoded = decodeBody(body)
+    const decoded = decodeReceived(body)
     return { peer, reply: decoded.ok ? decoded.value : undefined, ms: ackMs }
   })
   return { ok: result.isMet, expected: result.expected, acked, missing: result.missing, ms }
@@ -540,7 +541,7 @@ class Ticket implements OutgoingRequest {
       this.meter?.succeeded(this.verb, undefined)
       this.resolve({ peer: this.peer, outcome: 'delivered', ms })
     } else {
-      const decoded = decodeBody(outcome.body)
+      const decoded = decodeReceived(outcome.body)
       if (decoded.ok) {
         this.meter?.succeeded(this.verb, ms)
         this.resolve(decoded.value)

@@ -3,11 +3,12 @@
  * `data`. Other fields stay here, because libraries put queries, requests and passwords into them.
  */
 
-import { decodeBody, encodeBody } from '../../core/wire/body.ts'
+import { encodeBody } from '../../core/wire/body.ts'
 import { truncate } from '../../core/wire/fields.ts'
 import { MAX_CODE_BYTES, MAX_DETAILS_BYTES, MAX_TEXT_BYTES } from '../../core/wire/limits.ts'
 import type { Reject } from '../../core/wire/messages.ts'
 import type { RemoteError } from '../../errors.ts'
+import { decodeReceived } from '../calls/received.ts'
 
 type Packed = Pick<Reject, 'code' | 'text' | 'details'>
 
@@ -52,7 +53,7 @@ export function packError(thrown: unknown): Packed {
 
 /** A node of 0.2 sends no details. */
 export function unpackError({ code, text, details }: Packed): RemoteError {
-  const decoded = details && decodeBody({ type: 'msgpack', bytes: details })
+  const decoded = details && decodeReceived({ type: 'msgpack', bytes: details })
   const fields = Object(decoded?.ok ? decoded.value : undefined) as Readonly<Record<string, unknown>>
   const status = scalarOf(fields.status)
   const remote = {

@@ -6,12 +6,13 @@
 import { assert } from '../../base/assert.ts'
 import { cannot } from '../../base/wording.ts'
 import type { AbortReason, Call, CallOutcome } from '../../core/rpc/responder.ts'
-import { decodeBody, encodeBody } from '../../core/wire/body.ts'
+import { encodeBody } from '../../core/wire/body.ts'
 import { RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
 import { MAX_TEXT_BYTES } from '../../core/wire/limits.ts'
 import type { Body } from '../../core/wire/messages.ts'
 import type { BodyValue, Handler } from '../api/messages.ts'
 import { detached } from '../async/detached.ts'
+import { decodeReceived, protectReply } from '../calls/received.ts'
 import { destroy, isStreamed, STREAMS } from '../calls/streaming.ts'
 import { checkVerb } from '../checks/options.ts'
 import { Refusal } from '../errors/refusal.ts'
@@ -146,7 +147,7 @@ export class Handlers {
       this.#refuse(call, context, 'unknown-verb', `No handler for "${verb}"`)
       return
     }
-    const decoded = decodeBody(body)
+    const decoded = decodeReceived(body)
     if (!decoded.ok) {
       this.#refuse(call, context, 'bad-body', decoded.error)
       return
@@ -200,6 +201,7 @@ export class Handlers {
         throw withoutStack(`"${context.verb}" ${STREAMS}`)
       }
       body = encodeBody(value)
+      protectReply(body, call.message.body)
       const limitBytes = Math.min(this.#settings.driver.core.self.maxBodyBytes, call.caller.maxBodyBytes)
       if (body.bytes.length > limitBytes)
         throw withoutStack(`Its reply has ${body.bytes.length} bytes, the limit is ${limitBytes}`)

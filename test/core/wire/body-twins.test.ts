@@ -193,7 +193,13 @@ test('B54: a damaged body gives the value or the fault of two passes, small or l
 test('B59: few values of a large body are made before its fault is found', (t) => {
   const madeOf = (hex: string): number => {
     let made = 0
-    t.throws(() => unpack(bytesOf(hex), () => (made += 1)))
+    t.throws(() =>
+      unpack(
+        bytesOf(hex),
+        () => (made += 1),
+        (view) => view,
+      ),
+    )
     return made
   }
   const floats = 'dc 03e8 ca*5000 '

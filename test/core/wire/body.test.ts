@@ -2,7 +2,8 @@
  * Bodies: what travels comes back as it was, what cannot is an error that names its place.
  */
 
-import { createContext, runInContext } from 'node:vm'
+import { setFlagsFromString } from 'node:v8'
+import { createContext, runInContext, runInNewContext } from 'node:vm'
 import test from 'ava'
 import fc from 'fast-check'
 import { decodeBody, encodeBody } from '../../../src/core/wire/body.ts'
@@ -218,4 +219,30 @@ test('confirmations between large bodies keep no buffers in memory', (t) => {
   const kept = Array.from({ length: 10 }, () => encodeBody([Buffer.alloc(100_000)]) && encodeBody(true))
   t.is(new Set(kept.map(({ bytes }) => bytes.buffer)).size, 1)
   t.deepEqual(decodeBody(kept[0]), { ok: true, value: true })
+})
+
+test('objects with numbers as keys take about the memory that they take after JSON.parse', (t) => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  const measure = (make: () => unknown): { value: unknown; bytes: number } => {
+    collect()
+    const before = process.memoryUsage().heapUsed
+    const value = make()
+    collect()
+    return { value, bytes: process.memoryUsage().heapUsed - before }
+  }
+  const dense = JSON.stringify({ ...Array.from({ length: 100 }, () => 1) })
+  for (const row of [
+    '{"200":95,"404":3,"503":2}',
+    '{"1":1,"999":2,"a":3}',
+    '{"1073741824":1,"99":2}',
+    dense,
+  ]) {
+    const text = `[${Array(5000).fill(row)}]`
+    const parsed = measure(() => JSON.parse(text))
+    const body = encodeBody(parsed.value)
+    const decoded = measure(() => decodeBody(body))
+    t.is(JSON.stringify(decoded.value), JSON.stringify({ ok: true, value: parsed.value }))
+    t.true(decoded.bytes < 2 * parsed.bytes + 1_000_000, `${row}: ${decoded.bytes} and ${parsed.bytes} bytes`)
+  }
 })

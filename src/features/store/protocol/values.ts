@@ -85,13 +85,13 @@ export function seal(key: string, { type, bytes }: Body): Uint8Array {
   return sealed
 }
 
-/** A body with bytes of its own, because a program may change a Buffer that it got. Throws. */
+/** A body with bytes of its own, because a program may change or transfer a Buffer that it got. Throws. */
 export function unseal(action: string, key: string, stored: Uint8Array): Body {
-  const sealed = Buffer.from(stored)
+  const sealed = Buffer.from(stored.buffer, stored.byteOffset, stored.length)
   if (sealed.length < HEADER_BYTES || sealed.readUInt32BE() !== crc32(sealed.subarray(4), crc32(key)))
     throw damaged(action, key)
   if (sealed[4] === RAW || sealed[4] === MSGPACK)
-    return { type: sealed[4] === RAW ? 'raw' : 'msgpack', bytes: sealed.subarray(HEADER_BYTES) }
+    return { type: sealed[4] === RAW ? 'raw' : 'msgpack', bytes: Buffer.from(sealed.subarray(HEADER_BYTES)) }
   const reason = `a newer zmqnet wrote the value of ${shown(key)}; upgrade this process`
   throw cannot(action, reason, { code: 'STORE_FAILED', outcome: 'rejected', safeToRetry: false })
 }

@@ -1,0 +1,32 @@
+/**
+ * Decodes the bodies that a program may get. Their Buffers are views of received memory, which often holds
+ * other messages too. A transfer to a thread would take that memory away from all of them.
+ *
+ * So shared memory is marked as untransferable, as Node.js marks its pool of small Buffers. A copy of each
+ * Buffer would cost more than the rest of a small message.
+ */
+
+import { markAsUntransferable } from 'node:worker_threads'
+import { type DecodedBody, decodeBody } from '../../core/wire/body.ts'
+import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
+import type { Body } from '../../core/wire/messages.ts'
+
+/** Like `decodeBody`. A body that fills its ArrayBuffer must be one that nobody else keeps. */
+export function decodeReceived(body: Body): DecodedBody {
+  return decodeBody(body, handOut)
+}
+
+/** A reply is kept until the caller has it. So a handler that returns received bytes shares them. */
+export function protectReply(reply: Body, request: Body): void {
+  if (reply.type !== 'raw' || reply.bytes.buffer !== request.bytes.buffer) return
+  markAsUntransferable(reply.bytes.buffer)
+}
+
+function handOut(view: Buffer, body: Buffer): Buffer {
+  const { buffer } = body
+  if (buffer.byteLength === body.length) return view
+  // A large body can be transferred, so an item or a topic message of that size can be too.
+  if (view.length >= TRANSFER_BODY_BYTES) return Buffer.from(view)
+  markAsUntransferable(buffer)
+  return view
+}
