@@ -58,11 +58,11 @@ export { detached } from './async/detached.ts'
 export { abortable, DONE, PullIterator } from './async/iterator.ts'
 export { listenTo } from './async/signals.ts'
 export { Backoff, REAL_TIME, until, withTimeout } from './async/waiting.ts'
+export { decodeReceived as decodeBody } from './bodies/received.ts'
 export { type Answer, answer, bodyAs, checkAllowed, resultOf, timeForClient } from './calls/answer.ts'
 export type { Pinned, RepeatedRequest } from './calls/client-request.ts'
 export type { InnerOptions, StreamCall } from './calls/inner-options.ts'
 export { closedError, type Observer, type Router, signalsOf } from './calls/operations.ts'
-export { decodeReceived as decodeBody } from './calls/received.ts'
 export {
   destroy,
   type InnerContext,

@@ -38,6 +38,7 @@ import type {
 } from '../api/messages.ts'
 import { type Awaiter, awaiters } from '../async/awaiters.ts'
 import { listenTo } from '../async/signals.ts'
+import { decodeReceived } from '../bodies/received.ts'
 import {
   BROADCAST_OPTIONS,
   BROADCAST_RETRY_POLICY,
@@ -59,7 +60,6 @@ import { rejection } from '../errors/rejection.ts'
 import { Meter } from '../report/meter.ts'
 import type { Driver } from '../runtime/driver.ts'
 import type { AttemptOptions, InnerOptions } from './inner-options.ts'
-import { decodeReceived } from './received.ts'
 import type { Streaming } from './streaming.ts'
 
 const NO_SIGNALS: readonly AbortSignal[] = []

@@ -8,7 +8,7 @@ import { truncate } from '../../core/wire/fields.ts'
 import { MAX_CODE_BYTES, MAX_DETAILS_BYTES, MAX_TEXT_BYTES } from '../../core/wire/limits.ts'
 import type { Reject } from '../../core/wire/messages.ts'
 import type { RemoteError } from '../../errors.ts'
-import { decodeReceived } from '../calls/received.ts'
+import { decodeReceived } from '../bodies/received.ts'
 
 type Packed = Pick<Reject, 'code' | 'text' | 'details'>
 

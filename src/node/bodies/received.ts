@@ -6,10 +6,13 @@
  * Buffer would cost more than the rest of a small message.
  */
 
-import { markAsUntransferable } from 'node:worker_threads'
+import threads from 'node:worker_threads'
 import { type DecodedBody, decodeBody } from '../../core/wire/body.ts'
 import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
 import type { Body } from '../../core/wire/messages.ts'
+
+/** Node.js 20 lacks it. */
+const isMarked = (threads as { isMarkedAsUntransferable?(value: object): boolean }).isMarkedAsUntransferable
 
 /** Like `decodeBody`. A body that fills its ArrayBuffer must be one that nobody else keeps. */
 export function decodeReceived(body: Body): DecodedBody {
@@ -19,7 +22,7 @@ export function decodeReceived(body: Body): DecodedBody {
 /** A reply is kept until the caller has it. So a handler that returns received bytes shares them. */
 export function protectReply(reply: Body, request: Body): void {
   if (reply.type !== 'raw' || reply.bytes.buffer !== request.bytes.buffer) return
-  markAsUntransferable(reply.bytes.buffer)
+  protect(reply.bytes.buffer)
 }
 
 function handOut(view: Buffer, body: Buffer): Buffer {
@@ -27,6 +30,11 @@ function handOut(view: Buffer, body: Buffer): Buffer {
   if (buffer.byteLength === body.length) return view
   // A large body can be transferred, so an item or a topic message of that size can be too.
   if (view.length >= TRANSFER_BODY_BYTES) return Buffer.from(view)
-  markAsUntransferable(buffer)
+  protect(buffer)
   return view
+}
+
+/** Node.js has marked the frames of libzmq itself. After a second mark, Node.js 24 aborts at exit. */
+function protect(buffer: ArrayBufferLike): void {
+  if (!isMarked?.(buffer)) threads.markAsUntransferable(buffer)
 }
