@@ -46,8 +46,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a number is given twice',
     clause: 'R1',
     file: 'src/core/rpc/caller.ts',
-    find: '      to.nextSequence += 1\n',
-    replace: '      if (to.nextSequence % 50 !== 0 || to.pending.size > 1) to.nextSequence += 1\n',
+    find: '    to.nextSequence += 1\n',
+    replace: '    if (to.nextSequence % 50 !== 0 || to.pending.size > 1) to.nextSequence += 1\n',
   },
   {
     name: 'a retry gets a new number',

@@ -3,6 +3,7 @@
 import test from 'ava'
 import { withFeatures } from '../../src/assembly.ts'
 import type { NodeSettings } from '../../src/config/settings.ts'
+import { hostOf } from '../../src/node/host.ts'
 import { startNode } from '../../src/node/member/node.ts'
 import type { World } from '../../src/node/runtime/world.ts'
 import { type Simulation, simulate } from '../../src/sim/index.ts'
@@ -121,4 +122,19 @@ test('of two nodes in one process without a third member, the second gets the na
   await sim.settle(sim.node('web-1').close())
   await sim.run(5000)
   t.is(await sim.settle(codeOf(second.publish('news', 1))), 'ok')
+})
+
+test('a node that loses its name later warns that its last publications may be lost', async (t) => {
+  await using sim = await mesh(['alpha', 'web-1'])
+  sim.partition(['alpha'], ['web-1'])
+  await sim.run(5000)
+  const second = await sim.add('web-2')
+  sim.partition(['web-1'], ['alpha', 'web-2'])
+  await sim.run(15_000)
+  const losses: string[] = []
+  hostOf(second).lost = (_, text) => void losses.push(text)
+  await sim.settle(second.publish('news', 1))
+  sim.heal()
+  await sim.runUntil(() => losses.length > 0)
+  t.regex(losses.join(), /^The last messages that "web" published .* may be lost/)
 })

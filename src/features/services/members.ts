@@ -34,6 +34,11 @@ export class Members {
     return `"${first.name}" handles it, but ${whyNot(first) ?? 'takes no work'}${more}`
   }
 
+  /** Whether a live member handles this verb, and only its link is not open yet. */
+  isLinking(verb: string): boolean {
+    return this.handling(verb).some(({ state, link }) => state === 'alive' && link !== 'open')
+  }
+
   /** A node that closes does its own calls only when nobody else can. */
   handling(verb: string, members = this.#host.members()): readonly PeerView[] {
     const all = members.filter(({ handles }) => handles.includes(verb))

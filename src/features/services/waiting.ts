@@ -82,12 +82,12 @@ export class Waiting {
 
   /** When many processes start at once, it may take longer than the default `wait` until they have met. */
   #due(job: Job): void {
-    const { host, startedAt } = this.#parts
+    const { host, members, startedAt } = this.#parts
     const mayWait =
       job.options.wait === undefined && host.now < Math.min(job.deadlineAt, startedAt + STARTING_MS)
     if (job.isAhead && this.#pool.candidates(job)[0]?.hasSucceededSince(job.madeAt))
       job.restartClock(host.now)
-    else if (!mayWait || host.hasMetAll) {
+    else if (!mayWait || (host.hasMetAll && !members.isLinking(job.verb))) {
       this.giveUp(job)
       return
     }

@@ -125,3 +125,14 @@ test('E5: a client of the restarting node, and the context of a handler, wait to
   await sim.restart('worker')
   t.deepEqual(await sim.settle(Promise.all(fates)), Array(8).fill('ok'))
 })
+
+test('without wait, a call of a new node waits for the slow link to a worker that has greeted it', async (t) => {
+  await using sim = await simulate({ nodes: ['web'], seeds: ['web'], seed: 1, setup })
+  sim.setFaults({ delayMs: [400, 400] })
+  await sim.add('worker')
+  const web = sim.node('web')
+  await sim.runUntil(() => web.members().some(({ handles }) => handles.includes('job')))
+  const startedAt = sim.now
+  t.is(await sim.settle(web.call('job')), 'done')
+  t.true(sim.now - startedAt > 1800, 'the link took longer than the default wait')
+})

@@ -35,8 +35,9 @@ test('K20, K21: a call has one chunk each way, unless it has onProgress', async 
 test('K20: a small message passes the single chunks that wait in the send queue', async (t) => {
   const { mesh, alpha, bravo } = await fast()
   const seen: number[] = []
-  bravo.handle('note', (body: Buffer) => void seen.push(body.length))
-  const sends = [BODY, BODY, Buffer.alloc(1)].map((body) => alpha.send('note', body, { to: 'bravo' }))
+  const bodies = { first: BODY, second: BODY, small: Buffer.alloc(1) }
+  for (const verb of Object.keys(bodies)) bravo.handle(verb, (body: Buffer) => void seen.push(body.length))
+  const sends = Object.entries(bodies).map(([verb, body]) => alpha.send(verb, body, { to: 'bravo' }))
   await mesh.settle()
   await Promise.all(sends)
   t.deepEqual(seen, [1, BODY.length, BODY.length])

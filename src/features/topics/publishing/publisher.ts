@@ -67,12 +67,15 @@ export class Publisher {
     const { host, origins } = this.#parts
     if (!host.nameTaken) return
     this.fail(host.nameTaken)
-    if (this.#forming.hasHadLink) return
-    origins.disown()
+    const { hasHadLink } = this.#forming
+    if (!hasHadLink) origins.disown()
     const count = host.work.published - this.#toldCount
     this.#toldCount += count
-    const text = `Messages that "${host.name}" published before it learned that its name is taken are lost`
-    if (count > 0) host.lost('published in a taken name', `${text}: ${count}; await ready() first`)
+    const before = `that "${host.name}" published before it learned that its name is taken`
+    const text = hasHadLink
+      ? `The last messages ${before} may be lost; their subscribers then get a gap`
+      : `Messages ${before} are lost: ${count}; await ready() first`
+    if (count > 0) host.lost('published in a taken name', text)
   }
 
   get hasQueue(): boolean {

@@ -37,7 +37,7 @@ export interface UrlWorkerOptions extends WorkerOptions {
    */
   readonly spool?: number
   /**
-   * Sends `Connection: keep-alive`, so that a server can answer first and read the body then. Give it only
+   * Sends "Connection: keep-alive", so that a server can answer first and read the body then. Give it only
    * for a server that always reads the body: another could take it for a request. Default false.
    */
   readonly keepAlive?: boolean
