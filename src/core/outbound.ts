@@ -463,13 +463,8 @@ export class Outbound {
       return
     }
     const peer = this.peers.get(event.peer)
-    if (peer === undefined) return
-    const { detector } = this.#settings
-    // With direct sockets, only a running event loop takes a new link. Without a link, it is dead (L25).
-    const mayReset = peer.link.hasDirectSockets
-      ? detector.isRunning(event.now, peer.life)
-      : detector.mayReset(event.now, peer.life)
-    if (mayReset) this.#out.emit({ kind: 'reset-link', link: peer.link, why: 'lifeless' })
+    if (peer?.health.unanswered(event.now) === 'replace')
+      this.#out.emit({ kind: 'reset-link', link: peer.link, why: 'lifeless' })
   }
 
   /**

@@ -246,23 +246,6 @@ export class Detector {
     return this.#graceMs(now, life) > 0
   }
 
-  /**
-   * Whether a silent link to this peer should be replaced by a new one. It should when the event loop of the
-   * peer runs, or when it has hung for so long that nothing can be lost. A peer that is only busy would not
-   * answer on a new link either.
-   */
-  mayReset(now: number, life: Life): boolean {
-    return life.isHung || (life.heardAt !== undefined && now - life.heardAt < life.times.suspectMs)
-  }
-
-  /**
-   * Whether the peer was heard long after the start of a request that found its link lifeless. A message from
-   * about that start may have been the last one before its event loop stopped.
-   */
-  isRunning(now: number, life: Life): boolean {
-    return life.heardAt !== undefined && now - life.heardAt < life.times.suspectMs / 2
-  }
-
   linkUp(now: number, life: Life): void {
     life.linkIsUp = true
     life.refusesUs = false

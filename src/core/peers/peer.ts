@@ -7,6 +7,7 @@ import type { Timed } from '../../base/deadlines.ts'
 import type { ConnectionId } from '../../base/ids.ts'
 import type { PeerOperations } from '../rpc/caller.ts'
 import type { Life } from './detector.ts'
+import { LinkHealth } from './link-health.ts'
 import type { Link } from './links.ts'
 import { Outages } from './outages.ts'
 
@@ -28,6 +29,7 @@ export class Peer implements Timed {
   readonly link: Link
   readonly life: Life
   readonly outages = new Outages()
+  readonly health: LinkHealth
   /** The requests and one-way messages to it. */
   readonly operations: PeerOperations
 
@@ -37,6 +39,7 @@ export class Peer implements Timed {
     this.connection = connection
     this.life = life
     this.link = link
+    this.health = new LinkHealth(link, life)
     this.operations = operations
   }
 }

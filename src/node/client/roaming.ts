@@ -113,14 +113,8 @@ export class Roaming {
     }
   }
 
-  /**
-   * Whether its node is silent. The detector waits seconds longer while this event loop is late, because a
-   * wrong verdict costs much. A needless standby costs little, and a lock does not have that time.
-   */
   get #isQuiet(): boolean {
-    const { link, life } = this.current
-    const { now } = this.#parts.driver
-    return life.isSilent || (link.state === 'open' && now - (life.heardAt ?? now) >= life.times.suspectMs)
+    return this.current.health.isQuiet(this.#parts.driver.now)
   }
 
   get #standby(): Peer | undefined {

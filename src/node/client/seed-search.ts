@@ -12,7 +12,7 @@ import { splitKey } from '../../base/keys.ts'
 import type { CoreEvent } from '../../core/core.ts'
 import type { Listed } from '../../core/membership/membership.ts'
 import type { Peer } from '../../core/peers/peer.ts'
-import type { Driver, SideConnection } from '../runtime/driver.ts'
+import type { Driver, Greeting } from '../runtime/driver.ts'
 
 /** The pause before each round. Usually the link opens by itself within the first one. */
 const PAUSE_MS = 1000
@@ -28,7 +28,7 @@ export class SeedSearch {
   /** The seeds that were not asked in this round. */
   #round: string[] = []
   #answerMs = ANSWER_MS.least
-  #side: SideConnection | undefined
+  #side: Greeting | undefined
   /** The seed that has just answered, while the link tries it. */
   #tried: { readonly seed: string; readonly name: string } | undefined
   /** By seed, the name of the node that has refused the link in this search. */
@@ -90,12 +90,9 @@ export class SeedSearch {
       return
     }
     this.#stepIn(this.#answerMs)
-    this.#side = this.#driver.dialSide(seed, {
-      up: () => this.#side?.send({ kind: 'say-hello' }),
+    this.#side = this.#driver.greet(seed, {
       failed: () => this.#stepIn(0),
-      receive: (message) => {
-        if (message.kind === 'challenge') this.#answered(peer, seed, message.name)
-      },
+      answered: (name) => this.#answered(peer, seed, name),
     })
   }
 

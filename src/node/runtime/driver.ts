@@ -65,7 +65,7 @@ export class Driver implements TransportListener {
   /** In secure mode, adds the key to an address. */
   #withKey = (address: string): string => address
   /** One for each peer in the half-open check, and one of the seed search. */
-  readonly #sides = new Map<ConnectionId, SideListener>()
+  readonly #sides = new Map<ConnectionId, GreetingListener>()
   #onIdle: (() => void) | undefined
   #isHandingOn = false
   #isTurnOpen = false
@@ -120,12 +120,12 @@ export class Driver implements TransportListener {
     }
   }
 
-  /** Dials an address past the core. */
-  dialSide(address: string, listener: SideListener): SideConnection {
+  /** Asks who is at an address, on a connection past the core, which opens no session. */
+  greet(address: string, listener: GreetingListener): Greeting {
     const connection = this.transport.dial([this.#withKey(address)])
     this.#sides.set(connection, listener)
     return {
-      send: (message) => void this.#sendQueues.push(connection, message),
+      askAgain: () => void this.#sendQueues.push(connection, { kind: 'say-hello' }),
       end: () => {
         this.#sides.delete(connection)
         this.transport.hangUp(connection)
@@ -274,7 +274,8 @@ export class Driver implements TransportListener {
   up(connection: ConnectionId, serverKey?: PublicKey): void {
     if (this.#isDeaf) return
     const side = this.#sides.get(connection)
-    if (side !== undefined) side.up()
+    side?.up?.()
+    if (side !== undefined) this.#sendQueues.push(connection, { kind: 'say-hello' })
     else this.core.linkUp(this.now, connection, serverKey)
     this.afterCommand()
   }
@@ -320,7 +321,9 @@ export class Driver implements TransportListener {
     this.#counts.framesReceived += 1
     this.#counts.received += decoded.messages.length
     if (this.#sides.has(connection))
-      for (const each of decoded.messages) this.#sides.get(connection)?.receive(each)
+      for (const each of decoded.messages) {
+        if (each.kind === 'challenge') this.#sides.get(connection)?.answered(each.name)
+      }
     else if (decoded.messages.length > 0) this.core.receive(now, connection, decoded.messages)
     if (decoded.malformed !== undefined) this.#violation(connection, withAdvice(decoded.malformed, frames))
     if (decoded.unknown > 0) this.#violation(connection, `${decoded.unknown} envelopes of an unknown kind`)
@@ -554,15 +557,16 @@ export class Driver implements TransportListener {
 
 export type DriverSettings = Omit<CoreSettings, 'credentials'>
 
-export interface SideListener {
-  up(): void
+export interface GreetingListener {
+  up?(): void
   /** No connection was made. The transport dials again, until the end. */
   failed?(): void
-  receive(message: Message): void
+  /** The event loop of the node with this name has answered. */
+  answered(name: string): void
 }
 
-export interface SideConnection {
-  send(message: Message): void
+export interface Greeting {
+  askAgain(): void
   end(): void
 }
 

@@ -30,24 +30,6 @@ test('L14: a peer that hangs is dead when its process is', (t) => {
   t.like(scene.life, { busy: false, isHung: false })
 })
 
-test('a link may be reset while its peer is heard otherwise, not while it is busy, and again when it hangs', (t) => {
-  const scene = alive()
-  const { detector } = scene
-  t.true(detector.mayReset(START + 2499, 'bravo'))
-  t.false(detector.mayReset(START + 2500, 'bravo'), 'busy, though nobody has looked yet')
-  run(scene, START + 19_999)
-  t.false(detector.mayReset(START + 19_999, 'bravo'))
-  run(scene, START + 20_000)
-  t.true(detector.mayReset(START + 20_000, 'bravo'))
-})
-
-test('L25: a message from about the start of an unanswered request does not show that a peer runs', (t) => {
-  const { detector } = alive()
-  detector.heard(START + 100, 'bravo')
-  t.true(detector.isRunning(START + 1100, 'bravo'))
-  t.false(detector.isRunning(START + 2500, 'bravo'))
-})
-
 test('L15: a peer whose address does not answer the dial after its link fell silent is dead', (t) => {
   const scene = alive()
   const { detector } = scene
