@@ -57,7 +57,8 @@ testPage('docs/guides/topics.md', {
   },
   'history: 10': async (t, code) => {
     const scene = await home(t)
-    for (let count = 1; count <= 12; count++) await scene.sensor.publish('site/count', count)
+    // At another node, a subscription may begin a round trip early, and then gets more than its history.
+    for (let count = 1; count <= 12; count++) await scene.panel.publish('site/count', count)
     const { printed } = await evaluate(t, code, scene)
     t.deepEqual(
       (await printed.first(10)).map((line) => Number.parseInt(line, 10)),
