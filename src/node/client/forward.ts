@@ -152,7 +152,7 @@ export class Forwarder {
           throw honest(error.code === 'NOT_SENT' ? (task.rejection ?? error) : error, task.runs)
         if (slot !== undefined) queue?.again(slot)
         if (pauseMs > 0) await this.#parts.driver.pause(pauseMs, this.#change.signal, task.options.signal)
-        if (retryOn === undefined) task.options = this.#withTimeLeft(task, task.startedAt)
+        if (retryOn === undefined) task.options = this.#withTimeLeft(task)
       }
     } finally {
       this.#count(task, -1)
@@ -276,9 +276,8 @@ export class Forwarder {
       throw cannot(action, reason, { code: 'NOT_SENT', peer: task.name })
     }
     const begin = async (start?: Start): Promise<BodyValue> => {
-      const since = this.#dueAt(task) - task.wholeMs
-      if (driver.now >= since + task.wholeMs) giveUp()
-      if (since < driver.now) task.options = this.#withTimeLeft(task, since)
+      if (driver.now >= this.#dueAt(task)) giveUp()
+      task.options = this.#withTimeLeft(task)
       return await this.#try(task, start)
     }
     return new Promise((resolve, reject) => {
@@ -351,8 +350,10 @@ export class Forwarder {
     return Math.max(startedAt, queue?.movedAt ?? startedAt) + wholeMs
   }
 
-  #withTimeLeft(task: Task, since: number): CallOptions {
-    const leftMs = Math.max(1, since + task.wholeMs - this.#parts.driver.now)
+  /** The options of the next try. With all of its time left, a default timeout stays a default one. */
+  #withTimeLeft(task: Task): CallOptions {
+    const leftMs = Math.max(1, this.#dueAt(task) - this.#parts.driver.now)
+    if (isPatient(task.request) && leftMs >= task.wholeMs) return task.request.options ?? NO_OPTIONS
     return merged(
       task.options,
       task.request.direct?.kind === 'send' ? { timeout: leftMs } : { deadline: leftMs },
@@ -360,12 +361,12 @@ export class Forwarder {
   }
 }
 
-/** Whether it has a default time, toward which the wait behind others does not count. */
+/** Whether a request has a default timeout. Its wait in the queue does not count toward that. */
 function isPatient(request: ClientRequest): request is ClientRequest & { readonly kind: 'ordered' } {
   return request.kind === 'ordered' && request.options?.timeout === undefined
 }
 
-/** Such a message goes alone, so that later ones wait here, where their time does not count. */
+/** A large message for another member goes alone. Later ones then wait here, and lose no time. */
 function isLargeRelay({ request: { direct }, sizeBytes, name }: Task): boolean {
   return direct?.kind === 'send' && direct.to?.name !== name && sizeBytes >= TRANSFER_BODY_BYTES
 }

@@ -1,5 +1,7 @@
 /** One-way messages of one verb to one member keep their order at each size. */
 
+import test from 'ava'
+import { simulate } from '../../../src/sim/index.ts'
 import { FAR, KIB, numbers, scene } from './scene.ts'
 
 const PLAIN = { modes: [false] }
@@ -98,3 +100,17 @@ scene(
   },
   PLAIN,
 )
+
+test('a burst of a client that outlasts the default timeout goes on when its node shuts down', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['hub', 'far'] })
+  const client = await sim.client({ seeds: ['hub'] })
+  await sim.run(2000)
+  sim.setFaults({ delayMs: [100, 100] })
+  const body = Buffer.alloc(400 * KIB)
+  const errors = []
+  const burst = numbers(900).map(() => client.publish('t', body).catch(({ message }) => errors.push(message)))
+  await sim.run(12_000)
+  await sim.stop('hub')
+  await sim.settle(Promise.all(burst), 300_000)
+  t.deepEqual(errors, [])
+})
