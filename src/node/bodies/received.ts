@@ -2,8 +2,8 @@
  * Decodes the bodies that a program may get. Their Buffers are views of received memory, which often holds
  * other messages too. A transfer to a thread would take that memory away from all of them.
  *
- * So shared memory is marked as untransferable, as Node.js marks its pool of small Buffers. A copy of each
- * Buffer would cost more than the rest of a small message.
+ * Node.js 20 copies memory that is marked as untransferable when a program transfers it, so a mark is enough
+ * there. Later versions throw at such a transfer, so there each Buffer gets memory of its own.
  */
 
 import threads from 'node:worker_threads'
@@ -29,9 +29,16 @@ function handOut(view: Buffer, body: Buffer): Buffer {
   const { buffer } = body
   if (buffer.byteLength === body.length) return view
   // A large body can be transferred, so an item or a topic message of that size can be too.
-  if (view.length >= TRANSFER_BODY_BYTES) return Buffer.from(view)
+  if (view.length >= TRANSFER_BODY_BYTES || isMarked?.(buffer) === false) return ownCopy(view)
   protect(buffer)
   return view
+}
+
+/** Unlike `Buffer.from`, it never uses the pool of Node.js, which cannot be transferred. */
+function ownCopy(view: Buffer): Buffer {
+  const copy = Buffer.allocUnsafeSlow(view.length)
+  copy.set(view)
+  return copy
 }
 
 /** Node.js has marked the frames of libzmq itself. After a second mark, Node.js 24 aborts at exit. */

@@ -58,6 +58,16 @@ for (const sockets of ['direct', 'libzmq'] as const)
     },
   )
 
+test.serial('with direct sockets, the transfer of a received Buffer throws at no size', async (t) => {
+  const peers = await peersOf(['alpha', 'beta'])
+  const alpha = await startNode(t, { name: 'alpha', peers, sockets: 'direct' })
+  const beta = await startNode(t, { name: 'beta', peers, sockets: 'direct' })
+  beta.handle('take', ({ image }) => structuredClone(image, { transfer: [image.buffer] }).length)
+  await alpha.ready(HANGS_MS)
+  for (const size of [64, ...SIZES])
+    t.is(await alpha.call('take', { id: Buffer.alloc(8), image: Buffer.alloc(size) }, { to: 'beta' }), size)
+})
+
 test.serial(
   'in a call to oneself, the encoder and the Buffer of the handler survive a transfer',
   async (t) => {
