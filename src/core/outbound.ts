@@ -29,7 +29,15 @@ import type { Credentials } from './security/credentials.ts'
 import type { TransferEvent, Transfers } from './transfer/transfers.ts'
 import { SUBSCRIBE_VERB } from './wire/built-in-verbs.ts'
 import { LARGE_BODIES_PER_PEER, TRANSFER_BODY_BYTES } from './wire/limits.ts'
-import type { BodyMessage, Heartbeat, Hello, Message, Refuse, TransferMessage } from './wire/messages.ts'
+import type {
+  BodyMessage,
+  Heartbeat,
+  Hello,
+  Message,
+  Push,
+  Refuse,
+  TransferMessage,
+} from './wire/messages.ts'
 import type { Out, UnsentCause } from './wire/out.ts'
 
 /** What the outbound side reports. */
@@ -45,6 +53,7 @@ export type OutboundEvent =
       readonly totalBytes: number
     }
   | ProbePeer
+  | { readonly kind: 'pushed'; readonly link: Link; readonly push: Push }
   /** The link must be closed and dialed again. */
   | { readonly kind: 'reset-link'; readonly link: Link; readonly why: ResetCause }
   | { readonly kind: 'violation'; readonly connection: ConnectionId; readonly text: string }
@@ -315,6 +324,10 @@ export class Outbound {
         return
       case 'ack':
         this.caller.acknowledged(now, operations, message)
+        return
+      case 'push':
+        if (this.#settings.self.role !== 'client') this.#violation(link, 'a push to a member')
+        else if (link.session !== undefined) this.#out.emit({ kind: 'pushed', link, push: message })
         return
       case 'heartbeat-reply':
         this.heartbeats.replied(now, link.connection, message)

@@ -6,6 +6,7 @@
 
 import type { Random } from '../base/random.ts'
 import type { NodeOptions, StoreEngine } from '../config/api.ts'
+import type { Push } from '../core/wire/messages.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { NodeEvent } from './api/events.ts'
 import type { BodyValue, CallOptions, Handler, HandlerContext } from './api/messages.ts'
@@ -48,8 +49,8 @@ export {
   NO_HEADERS,
   STREAM_HEADER,
 } from '../core/wire/headers.ts'
-export { HEADER_BLOCK_BYTES, MAX_BODY_DEPTH, MAX_BODY_VALUES } from '../core/wire/limits.ts'
-export type { Body } from '../core/wire/messages.ts'
+export { HEADER_BLOCK_BYTES, MAX_BODY_DEPTH, MAX_BODY_VALUES, MAX_PUSH_BYTES } from '../core/wire/limits.ts'
+export type { Body, Push } from '../core/wire/messages.ts'
 export { isName } from '../core/wire/names.ts'
 export { NO_BYTES, Reader } from '../core/wire/reader.ts'
 export { Writer } from '../core/wire/writer.ts'
@@ -259,6 +260,8 @@ export interface ClientHost
   lost(kind: string, text: string): void
   /** Adds a function that runs just before the client moves to another node. */
   onLeave(leave: () => void): void
+  /** Sets who gets the pushes of the present node. */
+  routePushes(receive: (push: Push) => void): void
   /** The present node. */
   pin(): Pinned
   /**

@@ -47,7 +47,7 @@ export class Flow {
       if (kind === 'chunk') this.#wait(now, this.#incoming.repairMs(now, message.transfer, message.offset))
       else if (kind === 'credit' && message.receivedBytes > 0) this.#credit(now, message)
       else if (kind === 'reply' || kind === 'ack') this.#answerAt = now
-      else if (kind !== 'request' && kind !== 'send') continue
+      else if (kind !== 'request' && kind !== 'send' && kind !== 'push') continue
       this.#dataAt = now
       return
     }

@@ -1,7 +1,7 @@
 /**
- * The codecs of REQUEST, REPLY, SEND and ACK, and of the bodies in them. These messages are sent hundreds of
- * thousands of times a second. So their codecs are written by hand: with a list of fields, they take twice as
- * long.
+ * The codecs of REQUEST, REPLY, SEND, ACK and PUSH, and of the bodies in them. These messages are sent
+ * hundreds of thousands of times a second. So their codecs are written by hand: with a list of fields, they
+ * take twice as long.
  *
  * The body is the rest of the envelope. A large body is the second frame of the ZeroMQ message, and nothing
  * copies it. Decoded bodies and headers are views of the frames.
@@ -13,11 +13,12 @@ import {
   EXTERNAL_BODY_BYTES,
   FOREVER_MS,
   HEADER_BLOCK_BYTES,
+  MAX_PUSH_BYTES,
   MAX_VERB_BYTES,
   SINGLE_CHUNK_BYTES,
   WHOLE_BODY_BYTES,
 } from './limits.ts'
-import type { Ack, Body, BodyMessage, Reply, Request, RequestKind, Send } from './messages.ts'
+import type { Ack, Body, BodyMessage, Push, Reply, Request, RequestKind, Send } from './messages.ts'
 import { NO_BYTES, type Reader } from './reader.ts'
 import type { Writer } from './writer.ts'
 
@@ -95,6 +96,21 @@ export const ack: Codec<Ack> = {
   sizeOf: (message) => 4 + message.ranges.length * 16,
   write: (writer, message) => ranges.write(writer, message.ranges),
   read: (reader) => ({ kind: 'ack', ranges: ranges.read(reader) }),
+}
+
+export const push: Codec<Push> = {
+  sizeOf: (message) => 21 + message.item.length,
+  write(writer, message) {
+    writer.number(message.key)
+    writer.number(message.number)
+    writer.bytes(message.item, MAX_PUSH_BYTES)
+  },
+  read: (reader) => ({
+    kind: 'push',
+    key: reader.number(),
+    number: reader.number(),
+    item: reader.bytes(MAX_PUSH_BYTES),
+  }),
 }
 
 /** At most: a character of the verb has up to three bytes in UTF-8. */

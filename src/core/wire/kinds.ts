@@ -21,7 +21,7 @@ import {
   text,
   trailing,
 } from './fields.ts'
-import { ack, head, part, reply, request, send } from './frequent-messages.ts'
+import { ack, head, part, push, reply, request, send } from './frequent-messages.ts'
 import {
   MAX_CARD_BYTES,
   MAX_CODE_BYTES,
@@ -123,6 +123,7 @@ export const KINDS: { readonly [M in Message as M['kind']]: Kind<M> } = {
   cancel: { number: 0x13, fields: { sequence: number } },
   send: { number: 0x14, codec: send },
   ack: { number: 0x15, codec: ack },
+  push: { number: 0x16, codec: push },
   offer: { number: 0x20, fields: { transfer: number, totalBytes: integer(1), isRepeat: flag, head } },
   chunk: { number: 0x21, fields: { transfer: number, offset: number, body: part } },
   credit: {

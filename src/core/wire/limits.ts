@@ -126,6 +126,9 @@ export const CAPABILITY_DIRECT_SOCKETS = 4
 /** Bit 1: it also accepts a body as a single chunk, and sends Watch (K20, K21). */
 export const CAPABILITY_SINGLE_CHUNKS = 2
 
+/** The largest item in a Push. A Push is never cut into pieces, so it must be small for a slow link. */
+export const MAX_PUSH_BYTES = 4096
+
 /** The size of a nonce. */
 export const NONCE_BYTES = 32
 

@@ -253,6 +253,15 @@ export interface Ack {
   readonly ranges: Ranges
 }
 
+/** One item for a client that has asked for pushes (U13). It may be lost, and gets no answer. */
+export interface Push {
+  readonly kind: 'push'
+  /** The client has chosen it for one of its subscriptions. */
+  readonly key: number
+  readonly number: number
+  readonly item: Uint8Array
+}
+
 /** A message whose body may be too large to be sent whole. */
 export type BodyMessage = Request | Reply | Send
 
@@ -347,6 +356,7 @@ export type Message =
   | Cancel
   | Send
   | Ack
+  | Push
   | Card
   | AskList
   | List

@@ -119,6 +119,8 @@ function laneOf(message: Message): 0 | 1 | 2 {
     case 'reply':
     case 'reject':
     case 'send':
+    // A reply counts the pushes before it.
+    case 'push':
     // A Cancel must not overtake its request.
     case 'cancel':
     // Neither may overtake the Offer or the Reject that it belongs to.

@@ -251,6 +251,7 @@ export class Topics {
   stop(): void {
     this.#publisher.outbox.flush()
     this.subscriber.stop()
+    this.#clients.stop()
   }
 
   hasWork(closers: ReadonlySet<Awaiter>): boolean {

@@ -7,6 +7,7 @@
 import { Task } from '../../base/deadlines.ts'
 import type { Presence } from '../../core/inbound.ts'
 import type { RemoteCaller } from '../../core/rpc/responder.ts'
+import type { Push } from '../../core/wire/messages.ts'
 import type { Driver } from '../runtime/driver.ts'
 import { Turns } from './reorder-buffer.ts'
 
@@ -21,6 +22,12 @@ export class ClientSession {
   /** Runs the requests that the client has numbered in their order. */
   readonly turns = new Turns()
   readonly listeners = new Set<(state: ClientState) => void>()
+  /** Returns whether the push was queued. It is lost when the connection ends before it has arrived. */
+  readonly push: (message: Push) => boolean
+
+  constructor(push: (message: Push) => boolean) {
+    this.push = push
+  }
 
   /** Whether nobody should wait for it. A client that is gone may still come back. */
   get isGone(): boolean {
@@ -47,7 +54,7 @@ export class ClientSessions {
 
   /** The session of a member never changes its state. */
   of(caller: RemoteCaller): ClientSession {
-    const session = this.#sessions.get(caller) ?? new ClientSession()
+    const session = this.#sessions.get(caller) ?? new ClientSession((push) => this.#push(caller, push))
     this.#sessions.set(caller, session)
     return session
   }
@@ -66,6 +73,10 @@ export class ClientSessions {
     if (!session.isGone || state === 'silent') return
     driver.core.inbound.responder.orphan(caller)
     driver.afterCommand()
+  }
+
+  #push({ isClient, connection }: RemoteCaller, push: Push): boolean {
+    return isClient && connection !== undefined && this.#driver.core.transfers.send(connection, push)
   }
 
   #checkAll(): void {

@@ -1,9 +1,10 @@
 /**
- * How a node pushes to a client, which it cannot call: the client asks again and again, and the node answers
+ * How a node reaches a client, which it cannot call: the client asks again and again, and the node answers
  * when it has something (H2). It ends when the client has stopped asking, has left, or is revoked.
  */
 
-import { type Timers, withTimeout } from '../async/waiting.ts'
+import { SESSION_IDLE_MS } from '../../core/peers/sessions.ts'
+import type { Timers } from '../async/waiting.ts'
 import type { ClientSession } from './client-sessions.ts'
 
 type Clock = Timers & { readonly now: number }
@@ -11,9 +12,11 @@ type Clock = Timers & { readonly now: number }
 export interface LongPollSettings {
   /** A request is answered after this time, even when there is nothing. */
   readonly answerMs: number
-  /** It ends when no request has come for so long. */
+  /** It ends when no request has come for so long, and the client has been away for as long. */
   readonly keepMs: number
   onEnd(): void
+  /** The client has another connection, and may lack what was pushed on the last one. */
+  onReconnect?(): void
 }
 
 export class LongPoll {
@@ -22,6 +25,8 @@ export class LongPoll {
   readonly #settings: LongPollSettings
   readonly #unlisten: () => void
   #askedAt: number
+  /** When the client went away, if its last request could still be open then. */
+  #awayAt = Number.NEGATIVE_INFINITY
   #answer: (() => void) | undefined
   #stopExpiry = (): void => {}
   #isOver = false
@@ -33,6 +38,11 @@ export class LongPoll {
     this.#askedAt = host.now
     this.#unlisten = session.onChange((state) => {
       if (state === 'left' || state === 'revoked') this.end()
+      if (state === 'disconnected' || state === 'silent') {
+        const heardAt = host.now - (state === 'silent' ? SESSION_IDLE_MS : 0)
+        this.#awayAt = Math.min(heardAt, this.#askedAt + settings.answerMs)
+      }
+      if (state === 'there') settings.onReconnect?.()
     })
     this.#expire()
   }
@@ -40,6 +50,11 @@ export class LongPoll {
   /** Whether the client will probably ask again soon. */
   get isAsked(): boolean {
     return !this.#session.isGone && this.#host.now - this.#askedAt <= this.#settings.answerMs
+  }
+
+  /** Whether a request waits. */
+  get isOpen(): boolean {
+    return this.#answer !== undefined
   }
 
   /** The client has shown that it still wants this. */
@@ -51,10 +66,13 @@ export class LongPoll {
   wait(ms = this.#settings.answerMs): Promise<void> {
     this.wake()
     if (this.#isOver) return Promise.resolve()
-    const woken = new Promise<void>((resolve) => {
-      this.#answer = resolve
+    return new Promise((resolve) => {
+      const cancel = this.#host.after(ms, () => this.wake())
+      this.#answer = () => {
+        cancel()
+        resolve()
+      }
     })
-    return withTimeout(this.#host, woken, ms)
   }
 
   /** Answers the request that waits. */
@@ -73,7 +91,7 @@ export class LongPoll {
   }
 
   #expire(): void {
-    const leftMs = this.#askedAt + this.#settings.keepMs - this.#host.now
+    const leftMs = Math.max(this.#askedAt, this.#awayAt) + this.#settings.keepMs - this.#host.now
     if (leftMs <= 0) this.end()
     else this.#stopExpiry = this.#host.after(leftMs, () => this.#expire())
   }

@@ -13,7 +13,7 @@ import type { CoreEvent } from '../../core/core.ts'
 import type { Link } from '../../core/peers/links.ts'
 import type { Peer } from '../../core/peers/peer.ts'
 import { ECHO_VERB, RELAY_VERB, STATUS_VERB } from '../../core/wire/built-in-verbs.ts'
-import type { Refuse } from '../../core/wire/messages.ts'
+import type { Push, Refuse } from '../../core/wire/messages.ts'
 import { isName } from '../../core/wire/names.ts'
 import type { ErrorDetails, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } from '../api/messages.ts'
@@ -72,6 +72,7 @@ class MeshClient implements RunningClient {
   readonly #halfOpen: HalfOpenCheck
   readonly #search: SeedSearch
   readonly #closing: Closing
+  #onPush: ((push: Push) => void) | undefined
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
   #refused = new AbortController()
@@ -174,6 +175,10 @@ class MeshClient implements RunningClient {
   }
 
   #onEvent(event: CoreEvent): void {
+    if (event.kind === 'pushed') {
+      if (event.link === this.#link) this.#onPush?.(event.push)
+      return
+    }
     if (event.kind === 'progress') reportProgress(event)
     this.#roaming?.onEvent(event)
     this.#halfOpen.onEvent(event, this.#peer)
@@ -298,6 +303,9 @@ class MeshClient implements RunningClient {
       },
       routeStreams: (streaming) => {
         this.#operations.streaming = streaming
+      },
+      routePushes: (receive) => {
+        this.#onPush = receive
       },
       observe: (observer) => this.#operations.observe(observer),
       every: (ms, run) => this.#driver.every(ms, run),

@@ -144,7 +144,7 @@ export class SendQueues {
     const queue = this.#queues.get(connection) ?? this.#add(connection)
     if (!queue.waiting.push(message)) {
       if (message.kind === 'reply' || message.kind === 'reject') queue.hasRefused = true
-      else this.messagesDropped += 1
+      else if (message.kind !== 'push') this.messagesDropped += 1
       return false
     }
     this.#mark(queue)

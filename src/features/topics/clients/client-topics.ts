@@ -32,7 +32,8 @@ const MAX_SUBSCRIPTIONS = 8192
 
 export class ClientTopics implements TopicsBackend, ClosingPart {
   readonly #client: ClientHost
-  readonly #subscriptions = new Set<RemoteSubscription>()
+  /** By the key of their pushes. */
+  readonly #subscriptions = new Map<number, RemoteSubscription>()
   readonly #loops = new Loops()
   /** Marks its publications, while it has subscriptions with `self: false`. */
   readonly #author: string
@@ -46,13 +47,14 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
     this.#author = `${client.name} ${client.incarnation}`
     const all = this.#subscriptions
     client.every(KEEP_MS / 3, () => {
-      for (const subscription of all) if (subscription.isHandling) void subscription.tell('busy')
+      for (const subscription of all.values()) if (subscription.isHandling) void subscription.tell('busy')
     })
+    client.routePushes((push) => all.get(push.key)?.receive(push))
     client.onLeave(() => {
-      for (const subscription of all) subscription.leave()
+      for (const subscription of all.values()) subscription.leave()
     })
     client.revoked.addEventListener('abort', () => {
-      for (const subscription of all) subscription.fail(client.revoked.reason)
+      for (const subscription of all.values()) subscription.fail(client.revoked.reason)
     })
   }
 
@@ -92,18 +94,18 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
     if (this.#subscriptions.size >= MAX_SUBSCRIPTIONS)
       throw cannot(action, `this client has ${MAX_SUBSCRIPTIONS} subscriptions; use wildcards`)
     const unlisten = listenTo(signalsOf(action, undefined, options), () => subscription.messages.close())
+    this.#lastId += 1
+    const key = this.#lastId
     const onEnd = (): void => {
       unlisten()
-      this.#subscriptions.delete(subscription)
+      this.#subscriptions.delete(key)
       this.#withoutSelf -= Number(!self)
     }
-    this.#lastId += 1
-    const id = `${client.incarnation} ${this.#lastId}`
     const author = self ? undefined : this.#author
-    const subscription = new RemoteSubscription(client, { ...options, id, filter, onMessage, author, onEnd })
+    const subscription = new RemoteSubscription(client, { ...options, key, filter, onMessage, author, onEnd })
     const { messages, consumer } = subscription
     messages.onLoop = (loop) => this.#loops.note(consumer, loop)
-    this.#subscriptions.add(subscription)
+    this.#subscriptions.set(key, subscription)
     this.#withoutSelf += Number(!self)
     try {
       await subscription.open()
@@ -118,7 +120,7 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
   /** The node takes no more messages for them. What it has is still handled. */
   stop(): void {
     this.#stoppedAt = this.#client.now
-    const all = [...this.#subscriptions]
+    const all = [...this.#subscriptions.values()]
     for (const subscription of all) subscription.isClosing = true
     const isHeard = all[0]?.tell('busy')
     if (isHeard !== undefined) for (const subscription of all) void subscription.drain(isHeard)
@@ -126,11 +128,11 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
 
   hasWork(closers: ReadonlySet<Awaiter>): boolean {
     const closingMs = this.#client.now - this.#stoppedAt
-    return [...this.#subscriptions].filter((each) => each.hasWork(closers, closingMs)).length > 0
+    return [...this.#subscriptions.values()].filter((each) => each.hasWork(closers, closingMs)).length > 0
   }
 
   deliver(): undefined {
-    for (const subscription of this.#subscriptions) {
+    for (const subscription of this.#subscriptions.values()) {
       const { count, mayLackMore } = subscription.cutOff()
       this.#cutOff.messages += count
       this.#cutOff.subscriptions += Number(mayLackMore)

@@ -1,14 +1,16 @@
 /**
- * One subscription as its client sees it: it fetches the items from its node, and gives them to the handler.
- * At each node it is another subscription, so a move is a gap.
+ * One subscription as its client sees it: it takes the items of its node, pushed or fetched, and gives them
+ * to the handler. At each node it is another subscription, so a move is a gap.
  */
 
+import { Fifo } from '../../../base/fifo.ts'
 import type { ErrorCode, ZmqnetError } from '../../../errors.ts'
 import type { BodyValue, CallOptions } from '../../../node/api/messages.ts'
 import {
   type Awaiter,
   type ClientHost,
   detached,
+  type Push,
   type RepeatedRequest,
   SUBSCRIBE_VERB,
 } from '../../../node/host.ts'
@@ -18,9 +20,13 @@ import { ClientSubscribe } from '../protocol/verbs.ts'
 import { AUTHOR_HEADER, readValue, withoutAuthor } from '../reading.ts'
 import { Consumer } from '../subscribing/consumer.ts'
 import { ReceivedMessages } from '../subscribing/received-messages.ts'
-import { ANSWER_MS, type Item, type Items } from './items.ts'
+import { ANSWER_MS, decodePush, type Item, type Items, PUSH_ANSWER_MS } from './items.ts'
+import { SeenNumbers } from './seen-numbers.ts'
 
-const ASK: CallOptions = { timeout: 2 * ANSWER_MS, deadline: 2 * ANSWER_MS, idempotent: true }
+const ASK_MS = PUSH_ANSWER_MS + ANSWER_MS
+const ASK: CallOptions = { timeout: ASK_MS, deadline: ASK_MS, idempotent: true }
+/** A node pushes half as many without a receipt. */
+const MAX_PUSHED = 1024
 /** How often a client says that its handler gets on. It is well below STUCK_MS. */
 const MOVED_MS = 2000
 /** A node of 0.3 does not say that it has nothing more. A client that closes waits so long for that. */
@@ -29,7 +35,8 @@ const OLD_NODE_MS = 100
 const FINAL: readonly ErrorCode[] = ['REFUSED', 'HANDLER_FAILED', 'INVALID_ARGUMENT', 'NOT_ALLOWED']
 
 export interface RemoteSettings extends SubscribeOptions {
-  readonly id: string
+  /** Unique in its client. */
+  readonly key: number
   readonly filter: string
   readonly onMessage: OnMessage | undefined
   /** Messages with this author are left out. */
@@ -50,14 +57,21 @@ export class RemoteSubscription {
   #drains = false
   #hasToldRest = false
   #isOver = false
-  /** The items that the handler has yet to get, the last first; undefined while it has none. */
-  #items: Item[] | undefined
-  #toldAt: number
+  /** The items that the handler has yet to get. */
+  readonly #items = new Fifo<Item>()
+  /** Resolves when it has had them all; undefined while it has none. */
+  #handing: Promise<void> | undefined
+  /** The number of the first item that has not arrived; 0 until the node has answered. */
+  #next = 0
+  /** The last number whose push was missed. */
+  #missed = 0
+  readonly #seen: SeenNumbers
+  #toldAt = 0
 
   constructor(client: ClientHost, settings: RemoteSettings) {
     this.#client = client
     this.#settings = settings
-    this.#toldAt = client.now
+    this.#seen = new SeenNumbers(settings)
     this.messages.onBegin = () => void this.tell('busy', true)
   }
 
@@ -67,7 +81,7 @@ export class RemoteSubscription {
 
   /** While its handler runs, it does not ask for more. */
   get isHandling(): boolean {
-    return this.#items !== undefined
+    return this.#handing !== undefined
   }
 
   async open(): Promise<void> {
@@ -75,10 +89,24 @@ export class RemoteSubscription {
     const options = { ...ASK, ...(signal && { signal }) }
     const first = await this.#request(0, { options, action: `subscribe to "${filter}"` })
     this.#drains = first.drains === true
-    detached(() => this.#read(first.next)).then(
+    this.#next = first.next
+    detached(() => this.#read()).then(
       () => this.messages.close(),
       (error: unknown) => this.fail(error),
     )
+  }
+
+  /** Takes a push that has its turn. When one is missing or malformed, it asks for that item at once. */
+  receive({ number, item: bytes }: Push): void {
+    if (number < this.#next || this.#isOver || this.#items.size >= MAX_PUSHED) return
+    const item = number === this.#next ? decodePush(bytes) : undefined
+    if (item !== undefined) {
+      this.#next += 1
+      this.#queue(item)
+    } else if (this.#missed !== this.#next) {
+      this.#missed = this.#next
+      this.#abortRequest()
+    }
   }
 
   /** Ends the loop with an error. A handler cannot get that, so it is reported. */
@@ -100,9 +128,13 @@ export class RemoteSubscription {
 
   /** The client moves on. A node that closes need not wait until it has taken its messages. */
   leave(): void {
-    this.#asking.abort()
+    this.#abortRequest()
     void this.tell('end')
     this.#moves += 1
+  }
+
+  #abortRequest(): void {
+    this.#asking.abort()
     this.#asking = new AbortController()
   }
 
@@ -125,7 +157,7 @@ export class RemoteSubscription {
   cutOff(): { readonly count: number; readonly mayLackMore: boolean } {
     const { isAbandoned } = this.consumer
     const cure = isAbandoned ? ABANDONED_CURE : undefined
-    const gaps = gapsFor((this.#items ?? []).splice(0).reverse())
+    const gaps = gapsFor(this.#items.takeAll())
     for (const gap of gaps) void this.#report(gap, cure)
     // Its node may have more, but cannot say so any more.
     const mayLackMore = this.isClosing && !isAbandoned && !this.#hasToldRest
@@ -143,27 +175,55 @@ export class RemoteSubscription {
     if (!hasEndedAtNode) void this.tell('end')
   }
 
-  async #read(first: number): Promise<void> {
+  /** A request confirms all items before it, so it waits until the handler has had them. */
+  async #read(): Promise<void> {
     let from = this.#client.node
-    for (let next = first; !this.#isOver; ) {
-      const reply = await this.#ask(next)
-      if (reply === undefined) continue
-      const lost = from
-      from = this.#client.node
-      this.#drains ||= reply.drains === true
-      const items = [...reply.items].reverse()
-      // The node did not have the subscription for a while, and does not know what was published meanwhile.
-      if (reply.next !== next) items.push({ gap: { from: lost, reason: 'interrupted' } })
-      next = reply.next + reply.items.length
-      this.#items = items
-      for (let item = items.pop(); item !== undefined && !this.#isOver; item = items.pop())
-        await this.#hand(item)
-      this.#items = undefined
-      this.#isOver ||= reply.isLast === true
+    while (!this.#isOver) {
+      const asked = this.#next
+      const reply = await this.#ask(asked)
+      if (reply !== undefined) {
+        this.#drains ||= reply.drains === true
+        // The node did not have the subscription for a while, and does not know what was published meanwhile.
+        if (reply.next !== asked) {
+          this.#next = reply.next
+          this.#queue({ gap: { from, reason: 'interrupted' } })
+        }
+        from = this.#client.node
+        this.#take(reply)
+      }
+      while (this.#handing !== undefined) await this.#handing
+      this.#isOver ||= reply?.isLast === true
     }
   }
 
-  /** Undefined when the client has moved on, or the subscription has ended. */
+  /** After a lost push, the next request fetches all. A repeated one may bring what was pushed before. */
+  #take({ next, pushed = 0, items }: Items): void {
+    const known = this.#next - next - pushed
+    for (const item of known < 0 ? [] : items.slice(known)) {
+      this.#next += 1
+      this.#queue(item)
+    }
+  }
+
+  #queue(item: Item): void {
+    const unseen = this.#seen.admit(item)
+    if (unseen === undefined) return
+    this.#items.push(unseen)
+    this.#handing ??= detached(() => this.#handAll()).catch((error: unknown) => this.fail(error))
+  }
+
+  async #handAll(): Promise<void> {
+    // No handler runs inside of the driver, and the items of one frame are queued first.
+    await undefined
+    this.#toldAt = this.#client.now
+    try {
+      while (this.#items.size > 0 && !this.#isOver) await this.#hand(this.#items.shift() as Item)
+    } finally {
+      this.#handing = undefined
+    }
+  }
+
+  /** Undefined when the client has moved on or missed a push, or the subscription has ended. */
   async #ask(next: number): Promise<Items | undefined> {
     const isLimited = this.isClosing && !this.#drains
     const cancel = isLimited ? this.#client.after(OLD_NODE_MS, () => this.messages.close()) : undefined
@@ -221,10 +281,10 @@ export class RemoteSubscription {
 
   /** With another id after each move, a client that returns never gets messages that it had elsewhere. */
   #body(next: ClientSubscribe['next'], hasMoved = false): BodyValue {
-    const { id, filter, history = 0, retained = false } = this.#settings
+    const { key, filter, history = 0, retained = false } = this.#settings
     const { isUnread, isClosing } = this
-    const state = { next, hasMoved, isUnread, isClosing }
-    return ClientSubscribe.encode({ id: `${id} ${this.#moves}`, filter, history, retained, ...state })
+    const id = `${this.#client.incarnation} ${key} ${this.#moves}`
+    return ClientSubscribe.encode({ id, filter, history, retained, next, hasMoved, isUnread, isClosing, key })
   }
 }
 

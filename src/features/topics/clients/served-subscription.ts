@@ -4,7 +4,7 @@
 
 import { type ClientSession, type Host, LongPoll } from '../../../node/host.ts'
 import type { Opened } from '../subscribing/open.ts'
-import { ANSWER_MS, type Item, type Items, KEEP_MS } from './items.ts'
+import { ANSWER_MS, encodePush, type Item, type Items, KEEP_MS, PUSH_ANSWER_MS } from './items.ts'
 
 /** When the items have this size, the next message waits for the client. */
 const MAX_BYTES = 512 * 1024
@@ -15,30 +15,50 @@ const MAX_REPLY_BYTES = 1024 * 1024
 /** A client that closes gets an answer after this time, while its last messages are still fetched. */
 const CLOSING_ANSWER_MS = 20
 
+export interface ServedSettings {
+  readonly session: ClientSession
+  /** Undefined for a client that takes no pushes. */
+  readonly key: number | undefined
+  /** The subscriptions of the node that have unconfirmed items. Each adds and removes itself. */
+  readonly unconfirmed: Set<ServedSubscription>
+  onEnd(): void
+}
+
 export class ServedSubscription {
   readonly poll: LongPoll
   /** Whether it is an iterator that the client has not begun to read. */
   isUnread = false
   /** Its client closes, so it gets no further messages. */
   isClosing = false
+  readonly #host: Host
+  readonly #settings: ServedSettings
   #opened: Opened | undefined
   #isOver = false
   readonly #items: Item[] = []
   #bytes = 0
   /** The number of the first item here. */
   #next: number
+  /** How many of the items were pushed since the last request. */
+  #pushed = 0
   #release = (): void => {}
 
-  constructor(host: Host, session: ClientSession, onEnd: () => void) {
+  constructor(host: Host, settings: ServedSettings) {
+    this.#host = host
+    this.#settings = settings
     // Each one begins with another number, so that it notices a client that comes from an earlier one.
     this.#next = 1 + host.random.below(2 ** 32)
-    const end = (): void => {
+    const onEnd = (): void => {
       this.#isOver = true
-      onEnd()
+      settings.unconfirmed.delete(this)
+      settings.onEnd()
       this.#opened?.messages.close()
       this.#release()
     }
-    this.poll = new LongPoll(host, session, { answerMs: ANSWER_MS, keepMs: KEEP_MS, onEnd: end })
+    const onReconnect = (): void => {
+      if (this.#pushed > 0) this.poll.wake()
+    }
+    const answerMs = settings.key === undefined ? ANSWER_MS : PUSH_ANSWER_MS
+    this.poll = new LongPoll(host, settings.session, { answerMs, keepMs: KEEP_MS, onEnd, onReconnect })
   }
 
   get subscription(): Opened['subscription'] | undefined {
@@ -57,25 +77,45 @@ export class ServedSubscription {
 
   /** While there are too many items, the result is a promise for room. Only one message at a time waits. */
   add(item: Item): Promise<void> | undefined {
-    this.#items.push(item)
+    const pushed = this.#push(item)
+    if (this.#items.push(pushed ?? item) === 1 && !this.#isOver) this.#settings.unconfirmed.add(this)
     this.#bytes += sizeOf(item)
-    this.poll.wake()
+    // The receipt is asked for while half of the room is still free.
+    if (pushed === undefined || this.#bytes >= MAX_BYTES / 2) this.poll.wake()
     if (this.#bytes < MAX_BYTES || 'gap' in item || this.#isOver) return undefined
     return new Promise((resolve) => {
       this.#release = resolve
     })
   }
 
-  /** Gives the items from `next` on, as soon as there is one. The client has all that came before. */
+  /** Gives what to keep of an item that was pushed. The first one that is not pushed ends the request. */
+  #push(item: Item): Item | undefined {
+    const { key, session } = this.#settings
+    if (key === undefined || 'gap' in item || !this.poll.isOpen) return undefined
+    // A side that closes waits for each receipt.
+    const shared = this.isClosing || this.#host.isClosing ? undefined : encodePush(item)
+    const number = this.#next + this.#pushed
+    if (!shared || !session.push({ kind: 'push', key, number, item: shared.encoded })) return undefined
+    this.#pushed += 1
+    return shared
+  }
+
+  /** Gives the items from `next` on, as soon as one is not pushed. The client has all that came before. */
   async read(next: number): Promise<Items> {
     const taken = next - this.#next
     if (taken < 0 || taken > this.#items.length) return { next: this.#next, items: [] }
+    this.poll.wake()
     for (const item of this.#items.splice(0, taken)) this.#bytes -= sizeOf(item)
     this.#next = next
+    this.#pushed = 0
     if (this.#bytes < MAX_BYTES) this.#release()
-    if (this.#items.length === 0 && !this.#isDrained)
-      await this.poll.wait(this.isClosing ? CLOSING_ANSWER_MS : ANSWER_MS)
-    if (!this.#isDrained) return { next: this.#next, items: fitting(this.#items) }
+    if (this.#items.length === 0) {
+      this.#settings.unconfirmed.delete(this)
+      if (!this.#isDrained) await this.poll.wait(this.isClosing ? CLOSING_ANSWER_MS : undefined)
+    }
+    const pushed = this.#pushed
+    if (!this.#isDrained)
+      return { next: this.#next, ...(pushed > 0 && { pushed }), items: fitting(this.#items.slice(pushed)) }
     this.poll.end()
     return { next: this.#next, items: [], isLast: true }
   }
@@ -99,5 +139,7 @@ function fitting(items: readonly Item[]): Item[] {
     bytes += sizeOf(item) + 3 * texts.length
     return bytes > MAX_REPLY_BYTES
   })
-  return items.slice(0, end === -1 ? items.length : Math.max(1, end))
+  const fit = items.slice(0, end === -1 ? items.length : Math.max(1, end))
+  // One that was pushed and lost also has its encoding.
+  return fit.map((item) => ('gap' in item ? item : { body: item.body, about: item.about }))
 }

@@ -32,6 +32,7 @@ export class ServedClients {
   readonly #topics: NodeTopics
   /** By client and id. Each is a subscription of this node, so the limit of those bounds them. */
   readonly #subscriptions = new Map<ClientSession, Map<string, ServedSubscription>>()
+  readonly #unconfirmed = new Set<ServedSubscription>()
 
   constructor(host: Host, topics: NodeTopics) {
     this.#host = host
@@ -50,15 +51,17 @@ export class ServedClients {
   }
 
   get isBusy(): boolean {
-    return this.#all().some(({ isBusy }) => isBusy)
+    for (const { isBusy } of this.#unconfirmed) if (isBusy) return true
+    return false
+  }
+
+  /** The node closes, and asks for the receipts of its pushes. */
+  stop(): void {
+    for (const { poll } of this.#unconfirmed) poll.wake()
   }
 
   close(): void {
-    for (const { poll } of this.#all()) poll.end()
-  }
-
-  #all(): ServedSubscription[] {
-    return [...this.#subscriptions.values()].flatMap((byId) => [...byId.values()])
+    for (const byId of this.#subscriptions.values()) for (const { poll } of byId.values()) poll.end()
   }
 
   /** Opens the subscription of a client, gives what has arrived since its last request, or ends it. */
@@ -78,13 +81,14 @@ export class ServedClients {
   }
 
   async #open(session: ClientSession, request: ClientSubscribe): Promise<ServedSubscription> {
-    const { filter, history, retained = false, isUnread = false } = request
+    const { filter, history, retained = false, isUnread = false, key } = request
     const id = String(request.id)
     const byId = this.#subscriptions.get(session) ?? new Map<string, ServedSubscription>()
-    const served = new ServedSubscription(this.#host, session, () => {
+    const onEnd = (): void => {
       byId.delete(id)
       if (byId.size === 0) this.#subscriptions.delete(session)
-    })
+    }
+    const served = new ServedSubscription(this.#host, { session, key, unconfirmed: this.#unconfirmed, onEnd })
     served.isUnread = isUnread
     this.#subscriptions.set(session, byId.set(id, served))
     const client = { isUnread: () => served.isUnread, isGone: () => session.isGone }

@@ -141,6 +141,8 @@ export const ClientSubscribe = tuple({
   isUnread: optional(flag),
   /** The client closes. A client of 0.3 does not say. */
   isClosing: optional(flag),
+  /** The client takes pushes with this key. Those before 0.5 give none. */
+  key: orElse(count, undefined),
 })
 export type ClientSubscribe = shape.TypeOf<typeof ClientSubscribe>
 

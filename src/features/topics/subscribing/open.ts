@@ -73,6 +73,7 @@ export function openSubscription(
     outlastsStop: endpoint?.outlastsStop === true,
     isUnread: onMessage === undefined ? () => !messages.hasBegun : client?.isUnread,
     isGone: client?.isGone,
+    sharesBodies: client !== undefined,
     replays: view,
     onMessage: (message, feed, now) => {
       const headers = message.headers === undefined ? NO_HEADERS : headersOf(message.headers)

@@ -80,7 +80,7 @@ function blockerOf(
 ): { readonly feed: Feed | undefined; readonly last: number } | undefined {
   for (let index = heads.length - 1; index >= 0; index -= 1) {
     const { topic, last } = heads[index] as Head
-    const feed = source.streams.get(topic)?.feeds.find((each) => each.subscription === subscription)
+    const feed = source.streams.get(topic)?.feeds.get(subscription)
     if (feed === undefined || lastTaken(feed) < last) return { feed, last }
   }
   return undefined

@@ -4,16 +4,18 @@
 
 import type { GapReason } from '../gap.ts'
 import { TopicMap } from '../protocol/topic-map.ts'
-import type { Feed } from './subscription.ts'
+import type { Feed, Subscription } from './subscription.ts'
 
 /** A gap is reported after this time, even if somebody who may have the messages has not answered. */
 export const PATIENCE_MS = 10_000
 
 /** What the subscriptions of this node get of one stream. */
-interface Stream {
-  /** The subscriptions for which `feeds` is right. */
-  readonly revision: number
-  feeds: readonly Feed[]
+export interface Stream {
+  /** The serial number of the last subscription that `feeds` considers. */
+  serial: number
+  /** Each feed knows that the message with this number exists. */
+  last: number
+  readonly feeds: Map<Subscription, Feed>
 }
 
 export class Source {
@@ -39,7 +41,7 @@ export class Source {
   }
 
   get feeds(): Feed[] {
-    return [...this.streams.values()].flatMap(({ feeds }) => feeds)
+    return [...this.streams.values()].flatMap(({ feeds }) => [...feeds.values()])
   }
 
   /** Whether the publisher has been gone for so long that it will not come back. */
@@ -63,12 +65,16 @@ export class Source {
       subscription.gap({ from: this.publisher, incarnation: this.incarnation, reason })
   }
 
+  /** The feed gets no further messages, but may still fetch what it lacks. */
+  detach({ reader, subscription }: Feed): void {
+    const feeds = this.streams.get(reader.topic)?.feeds
+    if (feeds?.delete(subscription) === true && feeds.size === 0) this.streams.delete(reader.topic)
+  }
+
   close(feeds: readonly Feed[] = this.feeds): void {
     for (const feed of feeds) {
       const { reader, subscription } = feed
-      const stream = this.streams.get(reader.topic)
-      if (stream !== undefined) stream.feeds = stream.feeds.filter((each) => each !== feed)
-      if (stream?.feeds.length === 0) this.streams.delete(reader.topic)
+      this.detach(feed)
       reader.close()
       subscription.feeds.delete(feed)
       this.lacking.delete(feed)

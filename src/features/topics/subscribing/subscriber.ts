@@ -14,7 +14,7 @@ import type { AskProgress, Head, Heads, Progress } from '../protocol/verbs.ts'
 import { answerProgress } from './progress.ts'
 import { Reader, Room } from './reader.ts'
 import { Repair, type RepairParts } from './repair.ts'
-import { Source } from './source.ts'
+import { Source, type Stream } from './source.ts'
 import { type Feed, Subscription, type SubscriptionParts, type SubscriptionSettings } from './subscription.ts'
 
 const MAX_SUBSCRIPTIONS = 65_536
@@ -28,6 +28,8 @@ const MAX_WAITING_BYTES = 64 * 1024 * 1024
 const MAX_STREAMS = 2 * MAX_TOPICS
 /** The incarnations of publishers that are remembered. Beyond, those that are gone are forgotten. */
 const MAX_SOURCES = 1024
+/** So many subscriptions of a topic are found faster again than the new ones among them. */
+const FEW_FEEDS = 16
 /** The subscriptions that the dashboard learns of. */
 const MAX_SHOWN = 64
 
@@ -39,8 +41,9 @@ export class Subscriber {
   readonly #subscriptions = new Set<Subscription>()
   readonly #filters = new Filters<Subscription>()
   readonly #sources = new Map<string, Source>()
-  /** Grows with each change of the subscriptions. */
-  #revision = 0
+  /** The subscriptions that take new messages, by their name, which is their serial number. */
+  readonly #bySerial = new Map<string, Subscription>()
+  #serial = 0
   #arrivals = 0
   #filterCharacters = 0
   #withdrawnAt = Number.POSITIVE_INFINITY
@@ -71,8 +74,9 @@ export class Subscriber {
     if (this.#filterCharacters + filter.length > MAX_FILTER_CHARACTERS)
       throw cannot('subscribe', `the filters of this node have ${MAX_FILTER_CHARACTERS} characters`)
     this.#filterCharacters += filter.length
-    this.#revision += 1
-    const subscription = new Subscription(this.#parts, String(this.#revision), settings)
+    this.#serial += 1
+    const subscription = new Subscription(this.#parts, String(this.#serial), settings)
+    this.#bySerial.set(subscription.name, subscription)
     this.#subscriptions.add(subscription)
     this.#filters.add(filter, subscription)
     greetings.add(subscription)
@@ -98,7 +102,7 @@ export class Subscriber {
     const { filter } = subscription.settings
     this.#filterCharacters -= filter.length
     this.#filters.delete(filter, subscription)
-    this.#revision += 1
+    this.#bySerial.delete(subscription.name)
     for (const feed of subscription.feeds) this.#source(feed.from, feed.incarnation).close([feed])
     subscription.close()
     greetings.delete(subscription)
@@ -109,8 +113,11 @@ export class Subscriber {
 
   /** These subscriptions get only what this node already knows of. */
   seal(subscriptions: readonly Subscription[]): void {
-    for (const subscription of subscriptions) this.#filters.delete(subscription.settings.filter, subscription)
-    this.#revision += 1
+    for (const subscription of subscriptions) {
+      this.#filters.delete(subscription.settings.filter, subscription)
+      this.#bySerial.delete(subscription.name)
+      for (const feed of subscription.feeds) this.#source(feed.from, feed.incarnation).detach(feed)
+    }
     this.withdraw(subscriptions)
   }
 
@@ -129,12 +136,11 @@ export class Subscriber {
     const matcher = matcherOf(filters)
     return [...this.#sources.values()]
       .flatMap(({ streams }) => [...matcher(streams)])
-      .flatMap(({ feeds }) => feeds.filter((feed) => feed.subscription === subscription))
+      .flatMap(({ feeds }) => feeds.get(subscription) ?? [])
   }
 
   feedOf(subscription: Subscription, { from, incarnation, topic }: Position): Feed | undefined {
-    const feeds = this.#sources.get(`${from} ${incarnation}`)?.streams.get(topic)?.feeds
-    return feeds?.find((feed) => feed.subscription === subscription)
+    return this.#sources.get(`${from} ${incarnation}`)?.streams.get(topic)?.feeds.get(subscription)
   }
 
   /** Whether messages are being fetched, or handled by somebody who can finish before `close()` does. */
@@ -158,20 +164,22 @@ export class Subscriber {
     const source = this.#source(publisher, incarnation)
     const isOwn = publisher === this.#host.name
     const touched = new Set<Subscription>()
-    let before: readonly Feed[] | undefined
+    let before: Stream | undefined
     for (const message of messages) {
       this.#arrivals += 1
-      const feeds = this.#feeds(source, message.topic, 0)
-      for (const feed of feeds) {
-        feed.subscription.receive(
-          feed,
-          isOwn || feeds.length > 1 ? ownCopy(message) : message,
-          this.#arrivals,
-        )
+      const stream = this.#stream(source, message.topic, 0)
+      if (stream === undefined) continue
+      let shared = isOwn ? undefined : message
+      for (const feed of stream.feeds.values()) {
+        const { subscription } = feed
+        const needsCopy = stream.feeds.size > 1 && subscription.settings.sharesBodies !== true
+        if (!needsCopy) shared ??= ownCopy(message)
+        subscription.receive(feed, needsCopy ? ownCopy(message) : (shared as Message), this.#arrivals)
         if (feed.reader.lacks) noteLack(source, feed)
-        if (feeds !== before) touched.add(feed.subscription)
+        if (stream !== before) touched.add(subscription)
       }
-      before = feeds
+      stream.last = message.seq
+      before = stream
     }
     for (const subscription of touched) subscription.run()
     void this.#repair.catchUp(source)
@@ -230,7 +238,12 @@ export class Subscriber {
   #know(source: Source, { topic, last, ageMs }: Head, next: number): void {
     // The time on the network makes the last message look newer, never older.
     const lastAt = ageMs === undefined ? Number.POSITIVE_INFINITY : this.#host.now - ageMs
-    for (const feed of this.#feeds(source, topic, next)) {
+    const added: Feed[] = []
+    const stream = this.#stream(source, topic, next, added)
+    if (stream === undefined) return
+    const uninformed = last > stream.last ? stream.feeds.values() : added
+    stream.last = last
+    for (const feed of uninformed) {
       const { since, settings } = feed.subscription
       if (feed.reader.last === 0 && settings.history === 0 && lastAt + 1 < since) feed.reader.begin(last + 1)
       const isNew = feed.reader.last === 0
@@ -249,6 +262,8 @@ export class Subscriber {
       ? incarnation !== this.#host.incarnation
       : (peer?.incarnation ?? 0) > incarnation
     if (!hasSuccessor && (isOwn || peer?.state === 'alive' || peer?.state === 'suspect')) {
+      // While it was gone, earlier subscriptions got no feeds.
+      if (source.goneSince !== undefined) for (const stream of streams.values()) stream.serial = 0
       source.goneSince = undefined
       source.isGoneReported = false
       return
@@ -268,30 +283,42 @@ export class Subscriber {
     return (since > endedAt || goneSince === undefined) && (settings.self || publisher !== this.#host.name)
   }
 
-  /** The feeds of a stream, one for each subscription that wants it. */
-  #feeds(source: Source, topic: string, next: number): readonly Feed[] {
+  /** A stream with a feed for each subscription that wants it, if any does. `added` gets the new feeds. */
+  #stream(source: Source, topic: string, next: number, added?: Feed[]): Stream | undefined {
     const { streams } = source
     const known = streams.get(topic)
-    if (known?.revision === this.#revision && streams.size < MAX_TOPICS) return known.feeds
-    if (known === undefined && topicFault(topic) !== undefined) return []
-    const old = new Map(known?.feeds.map((feed) => [feed.subscription, feed]))
-    const feeds = this.#filters
-      .match(topic)
-      .filter((subscription) => old.has(subscription) || this.#wants(subscription, source))
-      .map(
-        (subscription) =>
-          old.get(subscription) ?? newFeed(source, subscription, new Reader(topic, next, subscription.room)),
-      )
+    if (known?.serial === this.#serial && streams.size < MAX_TOPICS) return known
+    if (known === undefined && topicFault(topic) !== undefined) return undefined
+    const stream = known ?? { serial: 0, last: 0, feeds: new Map() }
+    for (const subscription of this.#filtersFor(stream).match(topic)) {
+      if (stream.feeds.has(subscription) || !this.#wants(subscription, source)) continue
+      const feed = newFeed(source, subscription, new Reader(topic, next, subscription.room))
+      stream.feeds.set(subscription, feed)
+      added?.push(feed)
+    }
+    if (stream.feeds.size === 0) return undefined
+    stream.serial = this.#serial
     // The stream that was used the longest ago is the first in the map.
     streams.delete(topic)
-    if (feeds.length > 0) streams.set(topic, { revision: this.#revision, feeds })
-    trim(streams, MAX_STREAMS, (stream) => {
-      for (const feed of stream.feeds)
+    streams.set(topic, stream)
+    trim(streams, MAX_STREAMS, ({ feeds }) => {
+      for (const feed of feeds.values())
         if (feed.reader.lacks)
           feed.subscription.gap({ from: source.publisher, topic: feed.reader.topic, reason: 'slow' })
-      source.close(stream.feeds)
+      source.close([...feeds.values()])
     })
-    return feeds
+    return stream
+  }
+
+  /** Only the filters of the newer subscriptions, when those are fewer than the feeds of the stream. */
+  #filtersFor({ serial, feeds }: Stream): Filters<Subscription> {
+    if (feeds.size <= Math.max(FEW_FEEDS, this.#serial - serial)) return this.#filters
+    const filters = new Filters<Subscription>()
+    for (let newer = serial + 1; newer <= this.#serial; newer += 1) {
+      const subscription = this.#bySerial.get(String(newer))
+      if (subscription !== undefined) filters.add(subscription.settings.filter, subscription)
+    }
+    return filters
   }
 
   #source(publisher: string, incarnation: number): Source {

@@ -65,6 +65,8 @@ export interface SubscriptionSettings {
   readonly isUnread?: (() => boolean) | undefined
   /** Whether it belongs to a client that is gone. */
   readonly isGone?: (() => boolean) | undefined
+  /** Whether its handler never changes a body, so that it can share one with others. */
+  readonly sharesBodies?: boolean
   readonly replays?: Replays | undefined
   /** Called at each gap, in which retained values may have changed. */
   readonly onLack?: () => void

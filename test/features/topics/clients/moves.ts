@@ -1,0 +1,90 @@
+/**
+ * Clients subscribe while members freeze and partitions come and go. A checker outside of the nodes reads what
+ * the handlers got.
+ */
+
+import type { Gap } from '../../../../src/index.ts'
+import type { SeedRun, Simulation } from '../../../../src/sim/index.ts'
+
+const NODES = ['alpha', 'bravo', 'charlie']
+const PUBLISHERS = ['alpha', 'bravo']
+
+type Entry = { readonly from: string; readonly seq: number } | { readonly gap: Gap }
+
+/** Gives the faults of one run, and how often a subscription was interrupted. */
+export async function playMoves(run: SeedRun): Promise<{ faults: string[]; moves: number }> {
+  const sim = await run.simulate({ nodes: NODES })
+  await sim.run(2000)
+  const logs: Entry[][] = []
+  for (const [index, node] of NODES.entries()) {
+    const client = await sim.client(node, { move: true })
+    const log: Entry[] = []
+    const onGap = (gap: Gap): void => void log.push({ gap })
+    const handle = (_: unknown, about: Entry): unknown => log.push(about) && index === 0 && sim.sleep(20)
+    await sim.settle(client.subscribe('x', handle, { onGap }))
+    logs.push(log)
+  }
+  const last = new Map<string, number>()
+  const frozen = new Set<string>()
+  const publish = async (ms: number): Promise<void> => {
+    for (let passed = 0; passed < ms; passed += 200) {
+      for (const name of PUBLISHERS.filter((each) => !frozen.has(each)))
+        void sim
+          .node(name)
+          .publish('x', passed, { keep: 1000 })
+          .then(({ seq }) => last.set(name, seq))
+      await sim.run(200)
+    }
+  }
+  await publish(1000)
+  for (let step = 0; step < 8; step += 1) {
+    disturb(sim, run, frozen)
+    await publish(200 + run.random.below(4000))
+  }
+  sim.heal()
+  for (const name of frozen) sim.resume(name)
+  frozen.clear()
+  await publish(15_000)
+  await sim.run(30_000)
+  const moves = logs.flat().filter((entry) => 'gap' in entry && entry.gap.reason === 'interrupted').length
+  const faults = logs.flatMap((log, index) =>
+    PUBLISHERS.flatMap((from) => faultsIn(log, from, last.get(from))).map(
+      (text) => `client-${index + 1} ${text}`,
+    ),
+  )
+  return { faults, moves }
+}
+
+function disturb(sim: Simulation, { random }: SeedRun, frozen: Set<string>): void {
+  const node = NODES[random.below(3)] as string
+  const kind = random.below(5)
+  if (kind === 0) sim.heal()
+  else if (kind === 1) sim.partition([node], [`client-${1 + random.below(3)}`])
+  else if (kind === 2)
+    sim.partition([node], [NODES.filter((each) => each !== node)[random.below(2)] as string])
+  else if (frozen.size > 0) {
+    for (const name of frozen) sim.resume(name)
+    frozen.clear()
+  } else {
+    frozen.add(node)
+    sim.pause(node)
+  }
+}
+
+/** Numbers rise, they skip only after a gap, and the last one arrives. */
+function faultsIn(log: readonly Entry[], from: string, last: number | undefined): string[] {
+  const faults: string[] = []
+  let highest = 0
+  let maySkip = false
+  for (const entry of log) {
+    if ('gap' in entry) maySkip ||= entry.gap.reason === 'interrupted' || entry.gap.from === from
+    else if (entry.from === from) {
+      if (entry.seq <= highest) faults.push(`got ${entry.seq} of ${from} after ${highest}`)
+      else if (entry.seq > highest + 1 && !maySkip)
+        faults.push(`lacks ${highest + 1} of ${from} without a gap`)
+      highest = Math.max(highest, entry.seq)
+      maySkip = false
+    }
+  }
+  return highest === last ? faults : [...faults, `ended at ${highest} of ${from}, not at ${last}`]
+}
