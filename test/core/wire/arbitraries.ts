@@ -192,6 +192,7 @@ export const messageAt = (now: number): fc.Arbitrary<Message> =>
     }),
     fc.record({ kind: fc.constant('cancel' as const), sequence: whole }),
     fc.record({ kind: fc.constant('ack' as const), ranges }),
+    fc.record({ kind: fc.constant('push' as const), key: whole, number: whole, item: fc.uint8Array() }),
     fc.record({
       kind: fc.constant('heartbeat' as const),
       number: whole,

@@ -45,7 +45,7 @@ interface JsonFile {
 }
 
 /** These fields are bytes. In the file, they are hexadecimal texts. */
-const BYTES = new Set(['nonce', 'hello', 'certificate', 'signature', 'statements', 'card', 'cards'])
+const BYTES = new Set(['nonce', 'hello', 'certificate', 'signature', 'statements', 'card', 'cards', 'item'])
 
 const file = JSON.parse(
   readFileSync(new URL('../../../../docs/reference/vectors.json', import.meta.url), 'utf8'),

@@ -17,7 +17,7 @@ export async function playMoves(run: SeedRun): Promise<{ faults: string[]; moves
   await sim.run(2000)
   const logs: Entry[][] = []
   for (const [index, node] of NODES.entries()) {
-    const client = await sim.client(node, { move: true })
+    const client = await sim.client({ seeds: [node] })
     const log: Entry[] = []
     const onGap = (gap: Gap): void => void log.push({ gap })
     const handle = (_: unknown, about: Entry): unknown => log.push(about) && index === 0 && sim.sleep(20)
