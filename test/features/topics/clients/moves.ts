@@ -1,15 +1,15 @@
 /**
- * Clients subscribe while members freeze and partitions come and go. A checker outside of the nodes reads what
- * the handlers got.
+ * Clients subscribe while members freeze and partitions come and go. A checker outside of the nodes reads
+ * what the handlers got.
  */
 
-import type { Gap } from '../../../../src/index.ts'
+import type { About, Gap } from '../../../../src/index.ts'
 import type { SeedRun, Simulation } from '../../../../src/sim/index.ts'
 
 const NODES = ['alpha', 'bravo', 'charlie']
 const PUBLISHERS = ['alpha', 'bravo']
 
-type Entry = { readonly from: string; readonly seq: number } | { readonly gap: Gap }
+type Entry = Pick<About, 'from' | 'topic' | 'seq'> | { readonly gap: Gap }
 
 /** Gives the faults of one run, and how often a subscription was interrupted. */
 export async function playMoves(run: SeedRun): Promise<{ faults: string[]; moves: number }> {
@@ -21,18 +21,19 @@ export async function playMoves(run: SeedRun): Promise<{ faults: string[]; moves
     const log: Entry[] = []
     const onGap = (gap: Gap): void => void log.push({ gap })
     const handle = (_: unknown, about: Entry): unknown => log.push(about) && index === 0 && sim.sleep(20)
-    await sim.settle(client.subscribe('x', handle, { onGap }))
+    await sim.settle(client.subscribe('#', handle, { onGap }))
     logs.push(log)
   }
   const last = new Map<string, number>()
   const frozen = new Set<string>()
   const publish = async (ms: number): Promise<void> => {
     for (let passed = 0; passed < ms; passed += 200) {
-      for (const name of PUBLISHERS.filter((each) => !frozen.has(each)))
-        void sim
-          .node(name)
-          .publish('x', passed, { keep: 1000 })
-          .then(({ seq }) => last.set(name, seq))
+      for (const name of PUBLISHERS.filter((each) => !frozen.has(each))) {
+        const node = sim.node(name)
+        void node.publish('x', passed, { keep: 1000 }).then(({ seq }) => last.set(name, seq))
+        // A node takes the first message of a stream without asking when it was published.
+        void node.publish(`new/${Math.floor(sim.now / 1000)}`, passed, { keep: 1000 })
+      }
       await sim.run(200)
     }
   }
@@ -48,9 +49,7 @@ export async function playMoves(run: SeedRun): Promise<{ faults: string[]; moves
   await sim.run(30_000)
   const moves = logs.flat().filter((entry) => 'gap' in entry && entry.gap.reason === 'interrupted').length
   const faults = logs.flatMap((log, index) =>
-    PUBLISHERS.flatMap((from) => faultsIn(log, from, last.get(from))).map(
-      (text) => `client-${index + 1} ${text}`,
-    ),
+    faultsIn(log, last).map((text) => `client-${index + 1} ${text}`),
   )
   return { faults, moves }
 }
@@ -71,20 +70,23 @@ function disturb(sim: Simulation, { random }: SeedRun, frozen: Set<string>): voi
   }
 }
 
-/** Numbers rise, they skip only after a gap, and the last one arrives. */
-function faultsIn(log: readonly Entry[], from: string, last: number | undefined): string[] {
+/** The numbers of a stream rise, they skip only after a gap, and the last ones on "x" arrive. */
+function faultsIn(log: readonly Entry[], last: ReadonlyMap<string, number>): string[] {
   const faults: string[] = []
-  let highest = 0
-  let maySkip = false
+  const streams = new Map<string, { readonly seq: number; readonly gaps: number }>()
+  let gaps = 0
   for (const entry of log) {
-    if ('gap' in entry) maySkip ||= entry.gap.reason === 'interrupted' || entry.gap.from === from
-    else if (entry.from === from) {
-      if (entry.seq <= highest) faults.push(`got ${entry.seq} of ${from} after ${highest}`)
-      else if (entry.seq > highest + 1 && !maySkip)
-        faults.push(`lacks ${highest + 1} of ${from} without a gap`)
-      highest = Math.max(highest, entry.seq)
-      maySkip = false
+    if ('gap' in entry) {
+      gaps += 1
+      continue
     }
+    const name = `${entry.topic} of ${entry.from}`
+    const known = streams.get(name) ?? { seq: 0, gaps: 0 }
+    const isSkip = entry.seq > known.seq + 1 && gaps === known.gaps
+    if (entry.seq <= known.seq || isSkip) faults.push(`got ${entry.seq} after ${known.seq} on ${name}`)
+    streams.set(name, { seq: entry.seq, gaps })
   }
-  return highest === last ? faults : [...faults, `ended at ${highest} of ${from}, not at ${last}`]
+  for (const [from, seq] of last)
+    if (streams.get(`x of ${from}`)?.seq !== seq) faults.push(`lacks ${seq} on x of ${from}`)
+  return faults
 }

@@ -1,6 +1,5 @@
 /** U13: a node pushes small messages to its clients, and the long poll confirms and repairs. */
 
-import threads from 'node:worker_threads'
 import test from 'ava'
 import { encodeBody } from '../../../../src/core/wire/body.ts'
 import { decodePush, encodePush } from '../../../../src/features/topics/clients/items.ts'
@@ -97,7 +96,10 @@ test('U13: no subscriber sees what another changes in its bytes, or can transfer
   for (const name of ['alpha', 'bravo']) await sim.settle(sim.node(name).publish('x', Buffer.from('bytes')))
   await sim.run(1000)
   t.deepEqual([...got, ...values.map(String)], Array(8).fill('bytes'))
-  t.not(threads.isMarkedAsUntransferable?.((values[0] as Buffer).buffer), false)
+  const buffer = (values[0] as Buffer).buffer as ArrayBuffer
+  // Node.js 20 copies what is untransferable, and later versions throw.
+  await (async () => structuredClone(buffer, { transfer: [buffer] }))().catch(() => {})
+  t.is(String(values[0]), 'bytes')
 })
 
 test('U13: a message is encoded once, and a malformed push is no item', (t) => {
