@@ -13,7 +13,7 @@ import type { PublicKey } from '../base/keys.ts'
 import type { Random } from '../base/random.ts'
 import { Inbound, type InboundEvent, type InboundSettings } from './inbound.ts'
 import { LOOPBACK, Loopback } from './loopback.ts'
-import { CLOSING } from './membership/card.ts'
+import { CLOSING, hashOfText, replaceInHash } from './membership/card.ts'
 import type { Listed, MembershipEvent, MembershipSettings } from './membership/membership.ts'
 import { Mesh, type Net, type SeedFailed } from './mesh.ts'
 import { Outbound, type OutboundEvent, type OutboundSettings } from './outbound.ts'
@@ -100,7 +100,8 @@ export class Core {
       emit: (event) => this.#onInbound(event),
     })
     const loopDelayMs = (at: number): number => this.#health.delayMs(at)
-    this.#resting = new RestingClients(this.#timers, { tickMs: settings.tickMs, loopDelayMs }, { send })
+    const resting = { tickMs: settings.tickMs, loopDelayMs, hash: () => this.hashForClients }
+    this.#resting = new RestingClients(this.#timers, resting, { send })
     if (target !== undefined) {
       const { name, addresses } = target
       this.outbound.addPeer(now, name, new Link(name, out.net.dial(addresses, name)))
@@ -126,7 +127,7 @@ export class Core {
       loopDelayMs: (now) => this.#health.delayMs(now),
       answerHeartbeat: (now, connection, heartbeat) => this.#onHeartbeat(now, connection, heartbeat),
       ownsName: (now, name, incarnation) => this.#ownsName(now, name, incarnation),
-      hash: () => this.mesh?.membership.hash ?? 0,
+      hash: () => this.mesh?.membership.hash ?? this.#settings.knownHash?.() ?? 0,
       returnIsOver: (now, peer) => this.mesh?.returnIsOver(now, peer),
       skip: (connection) => this.#out.net.skip(connection),
       learn: (now, statements) => this.learn(now, statements),
@@ -191,6 +192,17 @@ export class Core {
   /** Whether a member says that it is closing. */
   isClosing(name: string): boolean {
     return this.mesh?.membership.members.get(name)?.card?.announced[CLOSING] === true
+  }
+
+  /** Changes with the members to which a client could move, and when this node closes. It is never 0. */
+  get hashForClients(): number {
+    const { self, members } = (this.mesh as Mesh).membership
+    let hash = self.announced[CLOSING] === true ? 1 : 2
+    for (const { name, life } of this.peers.values()) {
+      if (life.state !== 'alive' || life.isHung || this.isClosing(name)) continue
+      hash = replaceInHash(hash, 0, hashOfText(`${name} ${members.get(name)?.addresses}`))
+    }
+    return hash || 1
   }
 
   /** Whether this node dialed the connection. */
@@ -384,7 +396,7 @@ export class Core {
       this.detector.load(now, member, heartbeat.loopDelayMs)
       this.mesh?.membership.heardHash(now, member.name, heartbeat.hash)
     } else if (this.inbound.sessions.get(connection)?.role === 'client')
-      this.#resting.heard(now, connection, heartbeat.tickMs)
+      this.#resting.heard(now, connection, heartbeat)
     const life = member ?? (heartbeat.hearsNothing ? this.outbound.peerAt(connection)?.life : undefined)
     if (life !== undefined) this.detector.hears(now, life, !heartbeat.hearsNothing)
     if (heartbeat.wantsReply)
@@ -437,6 +449,9 @@ export interface CoreSettings {
   readonly maxPeerBytes?: number | undefined
   /** The memory for the unfinished work of users, in bytes. Default: DEFAULT_WORK_BYTES. */
   readonly maxWorkBytes?: number | undefined
+  /** For a client: the `hashForClients` that it has from its node, and whether it must not sleep. */
+  readonly knownHash?: (() => number) | undefined
+  readonly staysAwake?: (() => boolean) | undefined
   readonly hasVerb: (verb: string) => boolean
   /** Proves who this party is, and judges the others, in secure mode. */
   readonly credentials?: Credentials | undefined

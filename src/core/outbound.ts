@@ -9,7 +9,7 @@ import type { ConnectionId, Incarnation } from '../base/ids.ts'
 import type { Quota } from '../base/quota.ts'
 import type { Random } from '../base/random.ts'
 import type { Detector, LifeState, ProbePeer } from './peers/detector.ts'
-import { Heartbeats } from './peers/heartbeats.ts'
+import { Heartbeats, SLEEPING_TICK_MS, type Sleep } from './peers/heartbeats.ts'
 import type { Identity } from './peers/identity.ts'
 import { type Link, type LinkEvent, Links } from './peers/links.ts'
 import { Peer } from './peers/peer.ts'
@@ -42,7 +42,7 @@ import type { Out, UnsentCause } from './wire/out.ts'
 
 /** What the outbound side reports. */
 export type OutboundEvent =
-  | Exclude<CallerEvent, { kind: 'link-lifeless' }>
+  | Exclude<CallerEvent, { kind: 'link-lifeless' | 'link-needed' }>
   | Exclude<LinkEvent, { kind: 'link-mute' }>
   /** A part of a large body has been sent or received. */
   | {
@@ -54,6 +54,10 @@ export type OutboundEvent =
     }
   | ProbePeer
   | { readonly kind: 'pushed'; readonly link: Link; readonly push: Push }
+  /** A client sleeps no more. */
+  | { readonly kind: 'woke' }
+  /** The node of a client says that it has other members now. */
+  | { readonly kind: 'members-changed'; readonly peer: string; readonly hash: number }
   /** The link must be closed and dialed again. */
   | { readonly kind: 'reset-link'; readonly link: Link; readonly why: ResetCause }
   | { readonly kind: 'violation'; readonly connection: ConnectionId; readonly text: string }
@@ -62,6 +66,8 @@ export type OutboundEvent =
 const TICK_MEMBERS = 64
 /** The most names that are no peers, and for which operations may wait. */
 const MAX_AWAITED = 1024
+/** A client sleeps after this time without an operation. So one that calls steadily never has to wake. */
+const SLEEP_AFTER_MS = 5000
 const NO_CONNECTION = -2 as ConnectionId
 
 type ResetCause = 'lifeless' | 'half-open' | 'mute' | 'peer-is-back'
@@ -83,6 +89,8 @@ export interface OutboundSettings {
   readonly ownsName: (now: number, name: string, incarnation: Incarnation) => boolean
   /** The hash of the members that this node knows, for its heartbeats. */
   readonly hash: () => number
+  /** Whether a client has something open that needs its node, although no operation is pending. */
+  readonly staysAwake?: (() => boolean) | undefined
   /** A peer that said goodbye has not come back in time. */
   readonly returnIsOver: (now: number, peer: Peer) => void
   /** Another party answers at this address: tries the next one. */
@@ -334,10 +342,7 @@ export class Outbound {
         detector.load(now, life, message.loopDelayMs)
         return
       case 'heartbeat':
-        if (this.#settings.self.role === 'client' && !message.wantsReply) {
-          this.heartbeats.relieved(now, link.connection, message)
-          detector.load(now, life, message.loopDelayMs)
-        }
+        if (this.#settings.self.role === 'client' && !message.wantsReply) this.#relieved(now, peer, message)
         this.#settings.answerHeartbeat(now, link.connection, message)
         return
       case 'welcome':
@@ -376,6 +381,14 @@ export class Outbound {
       default:
         this.#violation(link, `a ${message.kind} on a link that this node dialled`)
     }
+  }
+
+  /** The node of this client has sent a heartbeat by itself (L24, L27). */
+  #relieved(now: number, { name, connection, life }: Peer, heartbeat: Heartbeat): void {
+    const { hash, loopDelayMs } = heartbeat
+    this.heartbeats.relieved(now, connection, heartbeat)
+    this.#settings.detector.load(now, life, loopDelayMs)
+    if (hash !== 0) this.#out.emit({ kind: 'members-changed', peer: name, hash })
   }
 
   /**
@@ -418,8 +431,9 @@ export class Outbound {
         break
       case 'link-closed':
         outages.closed(event.now)
-        this.heartbeats.stop(link.connection)
         this.caller.linkClosed(event.now, operations)
+        this.heartbeats.endSleep(event.now, link.connection)
+        this.heartbeats.stop(link.connection)
         this.#settings.transfers.drop(event.now, link.connection)
         break
       case 'link-refused':
@@ -458,6 +472,8 @@ export class Outbound {
       this.heartbeats.start(now, connection, {
         wantsReply: (at, nextAt) => this.#wantsReply(at, peer, nextAt),
         mayRest: () => this.#settings.self.role === 'client' && onlyListens(peer),
+        maySleep: (at) => this.#maySleep(at, peer),
+        sleepChanged: (at, sleep) => this.#sleepChanged(at, peer, sleep),
         hearsNothing: (at) => detector.hearsNothing(at, life),
         missesReply: (at) => {
           // The reply may wait behind data for any peer. Silence still starts a probe.
@@ -470,7 +486,22 @@ export class Outbound {
     this.caller.linkOpened(now, peer.operations, session)
   }
 
+  #maySleep(now: number, { operations, link, life }: Peer): boolean {
+    if (operations.pending.size > 0 || life.isSilent || this.#settings.staysAwake?.() !== false) return false
+    return now - Math.max(operations.settledAt, link.openedAt) >= SLEEP_AFTER_MS
+  }
+
+  #sleepChanged(now: number, { life, operations }: Peer, sleep: Sleep): void {
+    this.#settings.detector.expect(now, life, sleep === 'asleep' ? SLEEPING_TICK_MS : this.tickMs)
+    this.caller.setDoubt(now, operations, sleep !== 'awake')
+    if (sleep !== 'asleep') this.#out.emit({ kind: 'woke' })
+  }
+
   #onCaller(event: CallerEvent): void {
+    if (event.kind === 'link-needed') {
+      this.heartbeats.wake(event.now)
+      return
+    }
     if (event.kind !== 'link-lifeless') {
       this.#out.emit(event)
       return

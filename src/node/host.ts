@@ -144,6 +144,8 @@ export interface Host
   /** The wall clock, in milliseconds since 1970. It may jump. */
   readonly wallNow: number
   readonly network: string
+  /** Changes with the members to which a client could move. The node tells its clients of that. */
+  hashForClients(): number
   /** For how long the event loop of this node was blocked in all, up to `now`. */
   stalledMs(now: number): number
   /**
@@ -258,6 +260,8 @@ export interface ClientHost
   failed(what: string, error: unknown): void
   /** Logs a loss. Without a log, the process gets one warning for each kind. */
   lost(kind: string, text: string): void
+  /** The client does not sleep while this is true. An open request keeps it awake anyway. */
+  stayAwakeWhile(isNeeded: () => boolean): void
   /** Adds a function that runs just before the client moves to another node. */
   onLeave(leave: () => void): void
   /** Sets who gets the pushes of the present node. */

@@ -223,6 +223,14 @@ export class Detector {
     life.times = suspicionTimes(Math.min(tickMs, MAX_TICK_MS))
   }
 
+  /** A client falls asleep, and expects its node only at this tick; or it wakes. No silence so far counts. */
+  expect(now: number, life: Life, tickMs: number): void {
+    if (life.tickMs === tickMs) return
+    this.beatsEvery(life, tickMs)
+    life.quietSince = now
+    this.#review(now, life)
+  }
+
   /** The peer reported its loop delay. */
   load(now: number, life: Life, loopDelayMs: number): void {
     life.strain.note(now, loopDelayMs)

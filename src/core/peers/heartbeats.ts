@@ -2,7 +2,8 @@
  * Sends heartbeats on every open link. All links of a node send at the same time, and the interval is random
  * within limits, so that nodes do not synchronize. A heartbeat asks for a reply when the link waits for
  * something, when the peer might seem silent, and regularly to measure the round trip. A client that waits
- * for nothing rests, and lets its node send the heartbeats (resting-clients.ts).
+ * only for messages on topics rests, and lets its node send the heartbeats (resting-clients.ts). One that
+ * waits for nothing sleeps: its tick is long, and it sends no operation until its node has replied (L26).
  */
 
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
@@ -18,13 +19,21 @@ const SHORTEST_TICKS = 1.7
 export const LONGEST_TICKS = 1.9
 /** The tick that a client states while it rests. Its session outlasts three of them. */
 export const RESTING_TICK_MS = 10_000
+/** The tick of a client that sleeps. Its session outlasts the time between two heartbeats twice. */
+export const SLEEPING_TICK_MS = 7500
+
+export type Sleep = 'awake' | 'asleep' | 'waking'
 
 /** What the heartbeats need from the owner of a link. */
 export interface HeartbeatLink {
   /** Whether a heartbeat must ask for a reply. Called before each one, with the time of the next one. */
   wantsReply(now: number, nextAt: number): boolean
-  /** Whether this is the link of a client that waits for nothing. */
+  /** Whether this is the link of a client that waits for nothing but messages on topics. */
   mayRest?(): boolean
+  /** Whether it has waited for nothing at all for some time. */
+  maySleep?(now: number): boolean
+  /** The client has fallen asleep, has begun to wake, or has the reply that it needed. */
+  sleepChanged?(now: number, sleep: Sleep): void
   /** Whether a heartbeat must report that the peer has been silent for long. Called before each one. */
   hearsNothing(now: number): boolean
   /** The next heartbeat is due, and the last requested reply is missing. */
@@ -55,6 +64,9 @@ class OpenLink {
   isResting = false
   /** Until when the last such heartbeat of the node replaces ours. */
   relievedUntil = Number.NEGATIVE_INFINITY
+  sleep: Sleep = 'awake'
+  /** The last heartbeat of its sleep. Only the reply to a later one shows that the node is still there. */
+  sleptUntil = 0
   rttMs: number | undefined
   readonly connection: ConnectionId
   readonly owner: HeartbeatLink
@@ -76,6 +88,8 @@ export class Heartbeats {
    */
   readonly #next: Timed = { dueAt: 0, dueIndex: -1 }
   readonly #deadlines: Deadlines<Timed>
+  /** The link that is asleep. It is the only one. */
+  #sleeper: OpenLink | undefined
 
   constructor(timers: Timers, settings: HeartbeatSettings, out: Pick<Out<never>, 'send'>) {
     this.#deadlines = timers.add((now) => this.#sendAll(now))
@@ -85,10 +99,30 @@ export class Heartbeats {
 
   /** The link is open: it sends a heartbeat immediately, and then together with the other links. */
   start(now: number, connection: ConnectionId, owner: HeartbeatLink): void {
+    this.wake(now)
     const link = new OpenLink(connection, owner)
     this.#links.set(connection, link)
     if (!this.#deadlines.has(this.#next)) this.#schedule(now)
     this.#heartbeat(now, link)
+  }
+
+  get isAsleep(): boolean {
+    return this.#sleeper !== undefined
+  }
+
+  /** A client that sleeps needs its node, and asks it for a reply. */
+  wake(now: number): void {
+    const link = this.#sleeper
+    if (link === undefined) return
+    this.#setSleep(now, link, 'waking')
+    this.#schedule(now)
+    this.#beat(now, link, false)
+  }
+
+  /** The link has closed, or the client closes. So no reply is awaited. */
+  endSleep(now: number, connection: ConnectionId): void {
+    const link = this.#links.get(connection)
+    if (link !== undefined) this.#setSleep(now, link, 'awake')
   }
 
   stop(connection: ConnectionId): void {
@@ -107,16 +141,23 @@ export class Heartbeats {
     const link = this.#links.get(connection)
     // Until the report is taken back, one failed probe makes this node dead for the peer.
     if (link?.hearsNothing === true) this.#send(now, link, 0, { wantsReply: false, hearsNothing: false })
+    if (link?.sleep === 'waking' && reply.number > link.sleptUntil) this.#setSleep(now, link, 'awake')
     if (link === undefined || link.askedNumber !== reply.number) return
     link.rttMs = now - link.askedAt
     link.isAnswered = true
+    if (link === this.#sleeper) this.#schedule(link.askedAt, SLEEPING_TICK_MS)
   }
 
   /** The node has sent a heartbeat to this resting client. With a longer tick, they are too rare. */
   relieved(now: number, connection: ConnectionId, { tickMs }: Heartbeat): void {
     const link = this.#links.get(connection)
     const ownTickMs = this.#settings.tickMs()
-    if (link !== undefined && tickMs <= ownTickMs) link.relievedUntil = now + 2 * ownTickMs
+    if (link === undefined || tickMs > ownTickMs) return
+    link.relievedUntil = now + 2 * ownTickMs
+    if (!link.isResting || !link.isAnswered || this.#links.size > 1) return
+    // The client runs now anyway, so it needs no timer while these arrive.
+    this.#deadlines.set(this.#next, link.relievedUntil)
+    this.#heartbeat(now, link)
   }
 
   rttMs(connection: ConnectionId): number | undefined {
@@ -128,23 +169,37 @@ export class Heartbeats {
     for (const link of this.#links.values()) this.#heartbeat(now, link)
   }
 
-  #schedule(now: number): void {
-    const tickMs = this.#settings.tickMs()
+  #schedule(now: number, tickMs = this.#settings.tickMs()): void {
     const chanceMs = this.#settings.random.below(Math.round((LONGEST_TICKS - SHORTEST_TICKS) * tickMs) + 1)
     this.#deadlines.set(this.#next, now + Math.round(SHORTEST_TICKS * tickMs) + chanceMs)
   }
 
+  #setSleep(now: number, link: OpenLink, sleep: Sleep): void {
+    if (link.sleep === sleep) return
+    link.sleep = sleep
+    link.sleptUntil = link.number
+    this.#sleeper = sleep === 'asleep' ? link : undefined
+    link.owner.sleepChanged?.(now, sleep)
+  }
+
   #heartbeat(now: number, link: OpenLink): void {
+    if (link.isAnswered && this.#links.size === 1 && link.owner.maySleep?.(now) === true)
+      this.#setSleep(now, link, 'asleep')
+    else if (link === this.#sleeper) this.#setSleep(now, link, 'waking')
     // The reply of a distant peer may take longer than the interval of heartbeats.
     const isLate = now - link.askedAt >= 2 * (link.rttMs ?? 0)
     if (!link.isAnswered && isLate) link.owner.missesReply(now)
     // The first heartbeat does not rest, because most clients have only just come to make a call.
-    const mayRest = link.number > 0 && link.owner.mayRest?.() === true
+    const mayRest = link.number > 0 && link.sleep === 'awake' && link.owner.mayRest?.() === true
     const isRelieved = link.isResting && now < link.relievedUntil
     if (mayRest && isRelieved && link.isAnswered && now - link.askedAt < RESTING_TICK_MS) return
-    link.isResting = mayRest
-    const wantsReply =
-      mayRest || link.number % REPLY_EVERY === 0 || link.owner.wantsReply(now, this.#next.dueAt)
+    this.#beat(now, link, mayRest)
+  }
+
+  #beat(now: number, link: OpenLink, isResting: boolean): void {
+    link.isResting = isResting
+    const isDue = isResting || link.sleep !== 'awake' || link.number % REPLY_EVERY === 0
+    const wantsReply = isDue || link.owner.wantsReply(now, this.#next.dueAt)
     link.number += 1
     if (wantsReply) {
       link.askedNumber = link.number
@@ -163,7 +218,7 @@ export class Heartbeats {
       wantsReply,
       hearsNothing,
       loopDelayMs: loopDelayMs(now),
-      tickMs: link.isResting ? RESTING_TICK_MS : tickMs(),
+      tickMs: link === this.#sleeper ? SLEEPING_TICK_MS : link.isResting ? RESTING_TICK_MS : tickMs(),
       hash: hash(),
     })
   }

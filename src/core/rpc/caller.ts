@@ -157,6 +157,8 @@ export type CallerEvent =
    * dialed again.
    */
   | { readonly kind: 'link-lifeless'; readonly peer: string; readonly now: number }
+  /** An operation waits because the link is in doubt. */
+  | { readonly kind: 'link-needed'; readonly now: number }
   | { readonly kind: 'request-retried'; readonly peer: string }
   /** The peer has rejected an operation because it closes. */
   | { readonly kind: 'peer-closing'; readonly peer: string; readonly operation: Operation }
@@ -240,6 +242,10 @@ export class PeerOperations {
   absence: Absence | undefined
   /** False for this node itself, and for a node that a client has left: nothing waits for their restart. */
   mayRestart = true
+  /** A client has slept, so the machine of its node may be gone. Nothing is sent meanwhile (L26). */
+  isInDoubt = false
+  /** When an operation last settled. */
+  settledAt = 0
   heardAt = 0
   /** When `link-lifeless` was last reported. */
   lifelessAt = 0
@@ -443,6 +449,14 @@ export class Caller {
     }
   }
 
+  /** The link is in doubt, or not any more. Then what has waited is sent, in its order. */
+  setDoubt(now: number, to: PeerOperations, isInDoubt: boolean): void {
+    to.isInDoubt = isInDoubt
+    if (isInDoubt) return
+    for (const operation of to.pending.all())
+      if (operation.phase === 'waiting') this.#sendOrWait(now, operation)
+  }
+
   linkClosed(now: number, to: PeerOperations): void {
     to.session = undefined
     const { absence } = to
@@ -594,7 +608,8 @@ export class Caller {
     const { session, absence } = operation.to
     // A peer that said goodbye accepts nothing new.
     const isAccepted = absence?.state !== 'left' || operation.sentCount > 0
-    if (session !== undefined && isAccepted && session.incarnation !== operation.rejected?.by) {
+    if (operation.to.isInDoubt) this.#out.emit({ kind: 'link-needed', now })
+    else if (session !== undefined && isAccepted && session.incarnation !== operation.rejected?.by) {
       this.#transmit(now, operation)
       return
     }
@@ -698,6 +713,7 @@ export class Caller {
     assert(operation.phase !== 'settled', 'an operation settles once')
     const { to, sequence, sentCount, order, phase } = operation
     operation.phase = 'settled'
+    to.settledAt = outcome.now
     this.#deadlines.remove(operation)
     const hasBegun = to.pending.take(sequence) !== undefined
     if (phase === 'held') to.held.get(order.verb)?.delete(operation)

@@ -38,6 +38,7 @@ export const store: Feature = {
   forClient(client) {
     const own = new PartyStore(client, carrierOf(client))
     client.onClose(closingOf(own))
+    client.stayAwakeWhile(() => own.isInUse)
     client.revoked.addEventListener('abort', () => own.revoke(client.revoked.reason))
     return {
       store: Object.freeze({

@@ -22,6 +22,7 @@ export class PartyStore {
   readonly api: Omit<Store, 'status'>
   readonly #operations: Operations
   readonly #locks: Locks
+  readonly #watches: Watches
   readonly #refused = new AbortController()
   readonly #ended = new AbortController()
   /** The locks that were held when the close began. */
@@ -41,6 +42,7 @@ export class PartyStore {
     const watches = new Watches(operations, refused)
     this.#operations = operations
     this.#locks = locks
+    this.#watches = watches
     this.api = {
       get: operations.get.bind(operations),
       put: operations.put.bind(operations),
@@ -58,6 +60,11 @@ export class PartyStore {
 
   get isIdle(): boolean {
     return this.#operations.isIdle && this.#locks.isIdle
+  }
+
+  /** Whether an operation, a lock or a watch is open. */
+  get isInUse(): boolean {
+    return !this.isIdle || this.#watches.count > 0
   }
 
   /** Later locks belong to handlers, which count themselves, or to a loop that would never end. */

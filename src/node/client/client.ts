@@ -73,6 +73,8 @@ class MeshClient implements RunningClient {
   readonly #search: SeedSearch
   readonly #closing: Closing
   #onPush: ((push: Push) => void) | undefined
+  /** One for each feature that may need the node between its requests. */
+  readonly #needs: (() => boolean)[] = []
   #refusal: string | undefined
   /** Aborts when the address of the node has refused connections for a while. */
   #refused = new AbortController()
@@ -115,6 +117,8 @@ class MeshClient implements RunningClient {
       pace,
       maxPeerBytes,
       hasVerb: () => false,
+      knownHash: () => this.#roaming?.knownHash ?? 0,
+      staysAwake: () => this.#forwarder.hasOperations || this.#needs.some((isNeeded) => isNeeded()),
     })
     this.#first = this.#driver.core.peers.get(target.name) as Peer
     this.#roaming = isName(target.name) || settings.move === false ? undefined : this.#roam(settings)
@@ -190,7 +194,7 @@ class MeshClient implements RunningClient {
     if (event.kind === 'link-refused' && event.refuse.reason !== 'closing') this.#onRefusal(event.refuse)
     if (event.kind === 'link-opened') this.#reached()
     this.#reporter.reportCore(event)
-    // A client that may move also asks for the members, and those calls check the link.
+    // A client that may move asks a node before 0.5 for the members, and those calls check the link.
     if (event.kind === 'peer-hung' && this.#roaming === undefined)
       this.#driver.core.outbound.checkSubscriptions(this.#driver.now, this.#peer)
   }
@@ -317,6 +321,7 @@ class MeshClient implements RunningClient {
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (part) => this.#closing.add(part),
+      stayAwakeWhile: (isNeeded) => void this.#needs.push(isNeeded),
       onLeave: (leave) => this.#roaming?.beforeMove.add(leave),
     }
   }

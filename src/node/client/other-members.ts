@@ -1,6 +1,7 @@
 /**
  * How a client without the name of a node learns where else it could go: the answer of a node, and the
- * client that asks for it again and again. The node sets the pace, so many clients cost it no more than few.
+ * client that asks for it. It asks again when the node tells it of a change. Where one of them is older than
+ * 0.5, it asks again and again. The node sets the pace of both, so many clients cost it no more than few.
  */
 
 import { Task } from '../../base/deadlines.ts'
@@ -31,7 +32,7 @@ const STATUS_MS_PER_MEMBER = 1000
 export function tellMembers(host: Host): void {
   let turnAt = 0
   let usable: readonly Listed[] = []
-  let listedAt = Number.NEGATIVE_INFINITY
+  let hash = 0
   /** When members said goodbye. The command line waits for one that restarts. */
   const leftAt = new Map<string, number>()
   const returning = (): string[] => {
@@ -45,14 +46,13 @@ export function tellMembers(host: Host): void {
   const answer = (): BodyValue => {
     const { now, isClosing } = host
     // The views of a large mesh take too long for each answer.
-    if (usable.length <= MAX_KNOWN || now - listedAt >= AGAIN_MS.least) {
-      usable = host.peers().filter(isUsable)
-      listedAt = now
-    }
+    const before = hash
+    hash = host.hashForClients()
+    if (hash !== before) usable = host.peers().filter(isUsable)
     turnAt = Math.min(Math.max(turnAt + TURN_MS, now + AGAIN_MS.least), now + AGAIN_MS.most)
     const members = someOf(usable, host.random).map(({ name, addresses }) => ({ name, addresses }))
     const left = leftAt.size === 0 ? undefined : { returning: returning() }
-    return { members, count: usable.length, isClosing, againMs: turnAt - now, ...left }
+    return { members, count: usable.length, isClosing, againMs: turnAt - now, hash, ...left }
   }
   host.handleReserved(MEMBERS_VERB, answer, { forClients: true })
 }
@@ -73,6 +73,10 @@ export interface Asking {
 export class OtherMembers {
   /** Those of the last answer come first. The others may be back when these have gone. */
   all: readonly Listed[] = []
+  /** The hash in the last answer. It is 0 during a question, and at a node that tells of no changes. */
+  hash = 0
+  /** The hash that the node has told of since the last question. */
+  #told: number | undefined
   readonly #client: Asking
   readonly #next = new Task(() => void this.#ask())
   #asking: AbortController | undefined
@@ -89,7 +93,14 @@ export class OtherMembers {
     void this.#ask()
   }
 
+  /** The node says that its members have this hash now. */
+  changed(hash: number): void {
+    this.#told = hash
+    if (this.hash !== 0 && this.hash !== hash) void this.#ask()
+  }
+
   stop(): void {
+    this.hash = 0
     this.#asking?.abort()
     this.#client.driver.schedule(this.#next, Number.POSITIVE_INFINITY)
   }
@@ -103,6 +114,8 @@ export class OtherMembers {
     this.#asking = new AbortController()
     const { signal } = this.#asking
     let againMs = AGAIN_MS.least
+    this.hash = 0
+    this.#told = undefined
     try {
       const reply = await this.#client.call(this.#verb, signal)
       if (!signal.aborted) againMs = this.#learn(Object(reply))
@@ -120,14 +133,17 @@ export class OtherMembers {
   }
 
   /** Takes an answer or a status, which may have any shape. Returns the time until the next question. */
-  #learn({ members, count, peers, isClosing, againMs }: Readonly<Record<string, unknown>>): number {
+  #learn({ members, count, peers, isClosing, againMs, hash }: Readonly<Record<string, unknown>>): number {
     const views = Array.isArray(peers) ? peers : []
     const named = Array.isArray(members) ? members : views.filter((view) => isUsable(Object(view)))
     const isNear = this.#client.isNear()
     const fresh = someOf(named, this.#client.random).flatMap((each) => memberOf(Object(each), isNear) ?? [])
     const older = this.all.filter(({ name }) => !fresh.some((member) => member.name === name))
     this.all = [...fresh, ...older].slice(0, MAX_KNOWN)
+    // News during the question may be later than its answer.
+    if (isHash(hash) && hash === (this.#told ?? hash)) this.hash = hash
     this.#client.heard(isClosing === true, isCount(count) ? count : named.length)
+    if (this.hash !== 0) return Number.POSITIVE_INFINITY
     const wishMs = Number.isInteger(againMs) ? Number(againMs) : (views.length + 1) * STATUS_MS_PER_MEMBER
     return Math.min(Math.max(wishMs, AGAIN_MS.least), AGAIN_MS.most)
   }
@@ -135,6 +151,10 @@ export class OtherMembers {
 
 function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 2 ** 31
+}
+
+function isHash(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value > 0 && value < 2 ** 48
 }
 
 function isUsable({ state, hung, announced }: Partial<PeerView>): boolean {

@@ -84,6 +84,11 @@ export class Roaming {
     if (isSpreading) await this.#parts.driver.pause(SPREAD_MS, this.#settled.signal)
   }
 
+  /** The hash of the members that the client has from its node; 0 when it has none. */
+  get knownHash(): number {
+    return this.#members.hash
+  }
+
   /** The name of the node behind a peer. The peer at the seeds is called by their addresses. */
   nameOf(peer: string): string {
     return peer === this.#seedLink.peer ? this.#seedLink.name : peer
@@ -143,6 +148,8 @@ export class Roaming {
   onEvent(event: CoreEvent): void {
     if (this.#isStopped) return
     if (event.kind === 'peer-closing' && event.peer === this.current.name) this.closes(this.current)
+    if (event.kind === 'members-changed' && event.peer === this.current.name)
+      this.#members.changed(event.hash)
     // A member that answers is alive before its link has opened.
     if (event.kind === 'peer-state' && [...this.#dialed].some(({ name }) => name === event.peer)) return
     if (event.kind === 'link-opened' && event.link === this.current.link) this.#arrive()

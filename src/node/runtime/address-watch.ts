@@ -20,7 +20,7 @@ export function watchAddresses(driver: Driver, world: World, locate?: () => Prom
   let known = machineAddresses() ?? []
   let locatesLeft = 0
   const look = async (): Promise<void> => {
-    const present = machineAddresses() ?? known
+    const present = driver.core.outbound.heartbeats.isAsleep ? known : (machineAddresses() ?? known)
     const isLost = known.some((address) => !present.includes(address))
     const isChanged = isLost || present.length !== known.length
     known = present

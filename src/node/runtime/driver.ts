@@ -36,6 +36,8 @@ const ASK_AGAIN_MS = 50
 
 /** How often the certificates of connected parties and the send queues are checked. */
 const CHECK_MS = 500
+/** A client that sleeps sends nothing, and checks again when it wakes. */
+const SLEEPING_CHECK_MS = 15_000
 
 /** Runs one core. */
 export class Driver implements TransportListener {
@@ -52,7 +54,10 @@ export class Driver implements TransportListener {
   /** Proves who this party is, in secure mode. */
   readonly credentials: Credentials | undefined
   readonly #check = new Task(() => {
-    this.schedule(this.#check, this.now + CHECK_MS)
+    this.schedule(
+      this.#check,
+      this.now + (this.core.outbound.heartbeats.isAsleep ? SLEEPING_CHECK_MS : CHECK_MS),
+    )
     for (const watch of this.#stallWatches) watch.sumMs = 0
     this.core.recheck(this.now)
     this.#slowPeers.check(this.now, this.#sendQueues.waiting())
@@ -366,6 +371,8 @@ export class Driver implements TransportListener {
    * and closes. Returns how many handlers were still running.
    */
   async shutDown(dueAt: number, lastAt: number): Promise<number> {
+    for (const { connection } of this.core.peers.values())
+      this.core.outbound.heartbeats.endSleep(this.now, connection)
     this.core.drain()
     this.afterCommand()
     await this.#whenIdle(dueAt)
@@ -476,6 +483,9 @@ export class Driver implements TransportListener {
       case 'impostor':
       case 'link-distrusted':
         this.#counts.impostors += 1
+        break
+      case 'woke':
+        this.schedule(this.#check, this.now)
         break
       case 'request-retried':
         this.#counts.retries += 1

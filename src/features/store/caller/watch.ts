@@ -25,7 +25,8 @@ const MAX_TRIES = 3
 export class Watches {
   readonly #operations: Operations
   readonly #refused: AbortSignal
-  #count = 0
+  /** How many are open. */
+  count = 0
 
   /** `refused` aborts when the party closes. */
   constructor(operations: Operations, refused: AbortSignal) {
@@ -49,12 +50,12 @@ export class Watches {
     const { action, signal: given } = first
     checkPrefix(action, prefix)
     asker.check(first)
-    if (this.#count >= MAX_WATCHES) {
+    if (this.count >= MAX_WATCHES) {
       const reason = `${MAX_WATCHES} watches are open; let one watch cover many keys`
       throw cannot(action, reason, { code: 'QUEUE_FULL' })
     }
     const unlisten = listenTo([this.#refused, given], (why) => stop.abort(why))
-    this.#count += 1
+    this.count += 1
     const reader = (ms: number): Reader => ({
       operations: this.#operations,
       step: () => ({ ...first, dueAt: asker.party.now + ms, signal: stop.signal }),
@@ -66,7 +67,7 @@ export class Watches {
     } catch (error) {
       if (given?.aborted === true || !stop.signal.aborted) throw error
     } finally {
-      this.#count -= 1
+      this.count -= 1
       unlisten()
     }
   }

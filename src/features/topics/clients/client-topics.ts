@@ -50,6 +50,7 @@ export class ClientTopics implements TopicsBackend, ClosingPart {
       for (const subscription of all.values()) if (subscription.isHandling) void subscription.tell('busy')
     })
     client.routePushes((push) => all.get(push.key)?.receive(push))
+    client.stayAwakeWhile(() => all.size > 0)
     client.onLeave(() => {
       for (const subscription of all.values()) subscription.leave()
     })
