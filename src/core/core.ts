@@ -453,6 +453,8 @@ export interface CoreSettings {
   readonly knownHash?: (() => number) | undefined
   readonly staysAwake?: (() => boolean) | undefined
   readonly hasVerb: (verb: string) => boolean
+  /** How many file descriptors the process may have. Each client takes one. */
+  readonly descriptorLimit?: (() => number) | undefined
   /** Proves who this party is, and judges the others, in secure mode. */
   readonly credentials?: Credentials | undefined
 }

@@ -57,7 +57,7 @@ interface ServedSession {
   readonly session: Session
   readonly caller: CallerMemory<RemoteCaller>
   /** Whether the other end has confirmed that all replies have arrived (X7). */
-  receipt: 'not asked' | 'asked' | 'confirmed'
+  isConfirmed: boolean
 }
 
 /** The parts that an inbound side needs. */
@@ -94,6 +94,8 @@ export class Inbound {
   readonly #out: Out<InboundEvent>
   readonly #callers: Callers<RemoteCaller>
   readonly #served = new Map<ConnectionId, ServedSession>()
+  /** The sessions that were asked for that confirmation, and owe it. */
+  readonly #unconfirmed = new Set<ConnectionId>()
 
   constructor(timers: Timers, settings: InboundSettings, out: Out<InboundEvent>) {
     const { send, emit } = out
@@ -191,15 +193,15 @@ export class Inbound {
    */
   askForReceipts(now: number): void {
     for (const served of this.#served.values()) {
-      if (served.receipt === 'confirmed' || !served.caller.memory.replies.isAwaited(now)) continue
-      served.receipt = 'asked'
+      if (served.isConfirmed || !served.caller.memory.replies.isAwaited(now)) continue
+      this.#unconfirmed.add(served.session.connection)
       this.sessions.ask(served.session.connection, LAST_HEARTBEAT)
     }
   }
 
   /** Whether all replies have arrived, as far as `askForReceipts` has asked. */
   get isConfirmed(): boolean {
-    return [...this.#served.values()].every(({ receipt }) => receipt !== 'asked')
+    return this.#unconfirmed.size === 0
   }
 
   /** All processes of this member have ended, except the one with the incarnation `running`. */
@@ -234,8 +236,10 @@ export class Inbound {
         if (session.role === 'node') this.#settings.heardOfMembers(now, session.name, message)
         return
       case 'heartbeat-reply':
-        if (message.number === LAST_HEARTBEAT) served.receipt = 'confirmed'
-        else this.sessions.replied(session, message.number)
+        if (message.number === LAST_HEARTBEAT) {
+          served.isConfirmed = true
+          this.#unconfirmed.delete(session.connection)
+        } else this.sessions.replied(session, message.number)
         return
       case 'goodbye':
         this.sessions.leaving(now, session)
@@ -278,6 +282,7 @@ export class Inbound {
         const served = this.#served.get(connection)
         if (served === undefined) break
         this.#served.delete(connection)
+        this.#unconfirmed.delete(connection)
         const { memory } = served.caller
         if (memory.connection === connection) memory.connection = undefined
         this.#callers.leave(event.now, served.caller)
@@ -317,7 +322,8 @@ export class Inbound {
     const { connection, hello } = session
     const known = this.#served.get(connection)
     const caller = known?.caller ?? this.#callers.enter(hello)
-    this.#served.set(connection, { session, caller, receipt: 'not asked' })
+    this.#served.set(connection, { session, caller, isConfirmed: false })
+    this.#unconfirmed.delete(connection)
     // They come first, because a node that does not know this one yet reads nothing behind the Welcome.
     this.#sendRevocations(connection)
     this.#out.send(connection, welcomeOf(this.#settings.self, hello, caller.window))

@@ -29,8 +29,8 @@ export const TRANSPORT_SETTINGS = {
   lingerMs: 150,
   /** How long `listen` waits for an address that is still in use. */
   rebindMs: 1000,
-  /** How many inbound connections are remembered: about 5 MiB. */
-  maxInbound: 16_384,
+  /** How many inbound connections are remembered: twice the clients of a node, and about 10 MiB. */
+  maxInbound: 32_768,
 }
 
 export type TransportSettings = Readonly<typeof TRANSPORT_SETTINGS>
@@ -51,7 +51,8 @@ export const TURN_MESSAGES = 256
 export const TURN_MS = 8
 
 /**
- * The dials of its peers pile up while a process is stopped. When this queue is full, the system drops
- * further ones as a firewall does, and `zmqnet doctor` cannot tell the two apart.
+ * The dials of its peers pile up while a process is stopped, and all clients of another member may come at
+ * once. When this queue is full, the system drops further ones as a firewall does, and `zmqnet doctor` cannot
+ * tell the two apart. The system may allow less (`somaxconn`).
  */
-export const BACKLOG = 4096
+export const BACKLOG = 16_384

@@ -89,6 +89,8 @@ export interface TransportListener {
    * shows that the peer receives ours.
    */
   hasFlowed?(connection: ConnectionId, withinMs: number, isDeaf: boolean): boolean
+  /** The last round trip of a message on this dialed connection, if one was measured. */
+  roundTripMs?(connection: ConnectionId): number | undefined
 }
 
 /**
@@ -108,6 +110,10 @@ export interface Transport {
    * grows, more may wait. Absent where a thread accepts them.
    */
   readonly acceptedCount?: number | undefined
+  /** How many file descriptors the process may have. Absent where connections take none. */
+  readonly descriptorLimit?: () => number
+  /** Closes a dialed connection that is up, without `down`, and dials the next address after `ms`. */
+  pause?(connection: ConnectionId, ms: number): void
   /**
    * Starts to accept connections. Returns the endpoint that was bound, with the real port in place of port 0.
    * The endpoint may have several ports, as in "tcp://127.0.0.1:3711,3264-3279": the first free one is bound.

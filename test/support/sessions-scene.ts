@@ -18,13 +18,14 @@ export const OLD = connection(1)
 export const NEW = connection(2)
 export const THIRD = connection(3)
 
-export function scene(): Scene {
+export function scene(changes: { descriptorLimit?: () => number } = {}): Scene {
   const out = new Recorder<SessionEvent>()
   const linked = new Map<string, Incarnation>()
   const settings = {
     tickMs: () => 500,
     isMember: (name: string) => name === 'bravo',
     linkedIncarnation: (name: string) => linked.get(name),
+    ...changes,
   }
   return { sessions: timed((timers) => new Sessions(timers, ALPHA, settings, out)), out, linked }
 }

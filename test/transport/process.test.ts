@@ -144,8 +144,7 @@ onLinux('links that are reset and transports that are closed leave no file descr
     await client.recorder.until(() => client.recorder.count('up') === 10)
     await Promise.all([server.transport.close(), client.transport.close()])
     if (round === 0) {
-      // What the first round leaves (two contexts, kept for the next transports) is the measure for the
-      // others.
+      // What the first round leaves (the shared context) is the measure for the others.
       await settled(count)
       expected = count()
     }
@@ -166,3 +165,11 @@ async function settled(count: () => number): Promise<void> {
     last = count()
   }
 }
+
+onLinux('plain transports share the threads of one context', async (t) => {
+  const threads = (): number => readdirSync('/proc/self/task').length
+  await open(t).transport.listen('tcp://127.0.0.1:0')
+  const before = threads()
+  for (let count = 0; count < 20; count += 1) await open(t).transport.listen('tcp://127.0.0.1:0')
+  t.true(threads() < before + 10)
+})

@@ -15,7 +15,7 @@ import type { Hello, Role } from '../wire/messages.ts'
  * The maximum number of memories of a node. Most are almost empty, and the replies in all of them have a
  * common limit (MAX_REPLY_BYTES). Beyond it, those that left first are forgotten, clients before nodes.
  */
-export const MAX_CALLERS = 4096
+export const MAX_CALLERS = 20_480
 /**
  * How long a memory is kept after the last session of its caller: longer than any sensible deadline of a
  * request.

@@ -256,6 +256,8 @@ export class Detector {
 
   linkUp(now: number, life: Life): void {
     life.linkIsUp = true
+    // A peer that refuses this node owes it no message.
+    if (life.refusesUs) life.quietSince = now
     life.refusesUs = false
     life.downReason = ''
     life.isRefused = false
@@ -369,11 +371,14 @@ export class Detector {
   /** Requests a probe of a silent peer when it is due. Returns when the next one is due. */
   #ask(now: number, life: Life): number {
     if (!life.linkIsUp) return Number.POSITIVE_INFINITY
-    if (askAt(life.quietSince, life.askedAt, life.times) <= now) {
+    // Silence that does not count needs no probe (L21).
+    const graceMs = this.#graceMs(now, life)
+    if (askAt(life.quietSince, life.askedAt, life.times) + graceMs <= now) {
       life.askedAt = now
       this.#emit({ kind: 'probe-peer', now, peer: life.name, why: 'quiet' })
     }
-    return askAt(life.quietSince, life.askedAt, life.times)
+    const dueAt = askAt(life.quietSince, life.askedAt, life.times)
+    return dueAt > now ? dueAt : dueAt + graceMs
   }
 
   /**

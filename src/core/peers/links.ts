@@ -93,6 +93,8 @@ export class Link implements Timed {
   problem: { readonly text: string; readonly at: number } | undefined
   hellos = 0
   refusals = 0
+  /** The last refusal was for lack of room. A client hangs up then, and its pauses grow across connections. */
+  isPeerFull = false
   openedAt = 0
   /** The key that the other end of the present connection has proved, in secure mode. */
   serverKey: PublicKey | undefined
@@ -145,7 +147,7 @@ export class Links {
   /** The transport has made a connection. `serverKey` is the key of its other end, in secure mode. */
   up(now: number, link: Link, serverKey?: PublicKey): void {
     this.#leave(now, link, 'closed')
-    link.refusals = 0
+    if (!link.isPeerFull) link.refusals = 0
     link.serverKey = serverKey
     link.certificate = undefined
     this.#hello(now, link, 1)
@@ -248,6 +250,7 @@ export class Links {
 
   /** The peer refused this node. */
   #pause(now: number, link: Link, message: Refuse): void {
+    link.isPeerFull = message.reason === 'too-many-sessions'
     this.#wait(now, link, textOf(message))
     this.#out.emit({ kind: 'link-refused', link, now, refuse: message })
   }

@@ -29,10 +29,15 @@ import type { Out } from '../wire/out.ts'
 import { type Identity, judgeHello, type Refusal } from './identity.ts'
 
 /**
- * The maximum number of clients of one node: three quarters of MAX_CALLERS. Members need no limit, because
+ * The maximum number of clients of one node: four fifths of MAX_CALLERS. Members need no limit, because
  * each name in the peers list has one session. So clients cannot take the places of members.
  */
-export const MAX_CLIENTS = 3072
+export const MAX_CLIENTS = 16_384
+/**
+ * The file descriptors that clients leave free, up to half of all: for the program, and for the link, session
+ * and probes of each member. Without a free one, no member could return, and libzmq would spin on `accept`.
+ */
+const RESERVED_DESCRIPTORS = { own: 128, perMember: 8 }
 /** The maximum number of Hellos that wait because their name is in use. Further ones are refused. */
 const MAX_CLAIMS = 256
 /** The maximum number of these from clients: the rest is reserved for members. */
@@ -161,6 +166,8 @@ export interface SessionsSettings {
   readonly addressOf?: ((name: string) => string | undefined) | undefined
   /** Whether this incarnation has already said goodbye. */
   readonly hasLeft?: ((hello: Hello) => boolean) | undefined
+  /** How many file descriptors the process may have. */
+  readonly descriptorLimit?: (() => number) | undefined
   /** Only in secure mode. */
   readonly credentials?: Credentials | undefined
 }
@@ -176,6 +183,8 @@ export class Sessions {
   readonly #wrongProofs = new Map<ConnectionId, Verdict>()
   #wrongProofsEndAt = 0
   #clientCount = 0
+  /** No session has a void certificate before this time of the wall clock, with these revocations. */
+  #valid = { until: Number.POSITIVE_INFINITY, revision: 0 }
   readonly #claimDeadlines: Deadlines<Claim>
   readonly #idle: Deadlines<Session>
   readonly #out: Out<SessionEvent>
@@ -305,10 +314,18 @@ export class Sessions {
 
   /** Ends the sessions whose certificate has expired or was revoked. */
   recheck(now: number, credentials: Credentials): void {
+    const { revision } = credentials.revocations
+    if (revision === this.#valid.revision && credentials.now < this.#valid.until) return
+    this.#valid = { until: Number.POSITIVE_INFINITY, revision }
     for (const session of [...this.#byConnection.values()]) {
       if (session.certificate !== undefined && credentials.whyVoid(session.certificate) !== undefined)
         this.#end(now, session)
+      else this.#noteExpiry(session)
     }
+  }
+
+  #noteExpiry({ certificate }: Session): void {
+    this.#valid.until = Math.min(this.#valid.until, certificate?.until ?? Number.POSITIVE_INFINITY)
   }
 
   /** The parties whose name belongs to `pattern`, and the invitation of each. */
@@ -383,8 +400,8 @@ export class Sessions {
   #open(now: number, session: Session): void {
     const { connection, hello } = session
     if (session.role === 'client') {
-      if (this.#clientCount >= MAX_CLIENTS) {
-        const text = `This node already serves ${MAX_CLIENTS} clients`
+      const text = this.#whyFull()
+      if (text !== undefined) {
         this.#refuse(connection, hello, { reason: 'too-many-sessions', text })
         return
       }
@@ -393,7 +410,22 @@ export class Sessions {
     this.#byConnection.set(connection, session)
     this.#byParty.set(session.party, session)
     this.#idle.set(session, now + SESSION_IDLE_MS)
+    this.#noteExpiry(session)
+    // A claim may have waited while a revocation arrived.
+    if (session.certificate && this.#credentials?.whyVoid(session.certificate)) this.#valid.until = 0
     this.#out.emit({ kind: 'session-opened', session, now })
+  }
+
+  /** Why there is no room for another client; undefined when there is. */
+  #whyFull(): string | undefined {
+    const count = this.#clientCount
+    const serves = `This node already serves ${count} clients`
+    if (count >= MAX_CLIENTS) return `${serves}; start another member`
+    const limit = this.#settings.descriptorLimit?.() ?? Number.POSITIVE_INFINITY
+    const reserved = RESERVED_DESCRIPTORS.own + RESERVED_DESCRIPTORS.perMember * (this.size - count)
+    if (count < Math.max(limit - reserved, limit / 2)) return undefined
+    const cure = 'raise that limit (ulimit -n, or LimitNOFILE for systemd)'
+    return `${serves}, and its process may open only ${limit} files; ${cure}`
   }
 
   /** The same incarnation has returned on another connection. */

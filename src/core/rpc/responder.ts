@@ -89,6 +89,8 @@ export class RemoteCaller {
   /** The latest connection of this caller; undefined while it has none. */
   connection: ConnectionId | undefined
   isClient = false
+  /** Whether it is among the callers that wait for a turn. */
+  awaitsTurn = false
   /** This node itself. Work that it has accepted may need its own verbs while it closes. */
   isSelf = false
   /** While this node closes, it runs the messages up to this number, which may be callbacks (E5). */
@@ -241,8 +243,9 @@ export class Responder {
   #takeTurn(now: number): RemoteCaller | undefined {
     const own = this.#ownTurn
     const place = own !== undefined && now < own.endsAt ? this.#turns.indexOf(own.caller) : -1
-    if (place >= 0) return this.#turns.splice(place, 1)[0]
-    const caller = this.#turns.shift()
+    const caller = place >= 0 ? this.#turns.splice(place, 1)[0] : this.#turns.shift()
+    if (caller !== undefined) caller.awaitsTurn = false
+    if (place >= 0) return caller
     // The step that ended its own turn gives it no time.
     const isDue = caller?.isSelf === true && own === undefined && this.#lastStepMs > 0
     this.#ownTurn = isDue ? { caller, endsAt: now + Math.min(this.#lastStepMs, MAX_OWN_TURN_MS) } : undefined
@@ -426,7 +429,8 @@ export class Responder {
   }
 
   #giveTurn(caller: RemoteCaller): void {
-    if (caller.line.length === 0 || caller.replies.isFull || this.#turns.includes(caller)) return
+    if (caller.line.length === 0 || caller.replies.isFull || caller.awaitsTurn) return
+    caller.awaitsTurn = true
     this.#turns.push(caller)
   }
 

@@ -71,6 +71,11 @@ export class Credentials {
     this.#identity = identity
   }
 
+  /** The wall clock, by which certificates expire. */
+  get now(): number {
+    return this.#identity.now()
+  }
+
   /** The answer to a party that connects: what it must sign, and who we are. */
   challenge(connection: ConnectionId): { readonly nonce: Uint8Array; readonly certificate: Statement } {
     return { nonce: this.#identity.nonceFor(connection), certificate: this.#identity.statement }

@@ -17,6 +17,8 @@ interface Known extends Revocation {
 export class Revocations {
   readonly #issuer: Issuer
   #known: readonly Known[] = []
+  /** Grows with each revocation that is learned. */
+  revision = 0
 
   constructor(issuer: Issuer) {
     this.#issuer = issuer
@@ -45,6 +47,7 @@ export class Revocations {
     const others = this.#known.filter((known) => !includes(revocation, known))
     if (others.length >= MAX_REVOCATIONS) return false
     this.#known = [...others, { ...revocation, statement }].sort((a, b) => (a.name < b.name ? -1 : 1))
+    this.revision += 1
     return true
   }
 

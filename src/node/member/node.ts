@@ -378,6 +378,7 @@ class MeshNode implements RunningNode {
   }
 
   #logStatus(): void {
+    if (this.#settings.log === undefined) return
     this.#reporter.info(statusLine(this.status()))
     this.#driver.schedule(this.#statusTask, this.#driver.now + this.#settings.statusEveryMs)
   }

@@ -57,7 +57,7 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
     reason === 'network' || reason === 'closing' || reason === 'wrong-node' ? 'debug' : 'warn',
     `${connection}: "${name}" was refused (${reason}: ${text})`,
     // Who wants a name that is taken asks again on new connections. Other parties may use many names.
-    reason === 'name-taken' ? name : connection,
+    reason === 'name-taken' ? name : reason === 'too-many-sessions' ? reason : connection,
   ],
   violation: ({ connection, text }) => ['warn', `${connection} broke the protocol: ${text}`, connection],
   'security:refused': ({ party, connection, text }) => {

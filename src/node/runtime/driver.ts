@@ -103,7 +103,8 @@ export class Driver implements TransportListener {
 
   /** Creates the core and dials the peers. A node must listen before this, so that its peers can dial it. */
   begin(settings: DriverSettings): void {
-    this.#core = new Core(this.now, { ...settings, credentials: this.credentials }, this.#world.random, {
+    const own = { credentials: this.credentials, descriptorLimit: this.transport.descriptorLimit }
+    this.#core = new Core(this.now, { ...settings, ...own }, this.#world.random, {
       net: this.#net(),
       send: (connection, message) => this.#sendQueues.push(connection, message),
       emit: (event) => this.#events.push(event),
@@ -352,6 +353,10 @@ export class Driver implements TransportListener {
     return this.#core?.outbound.peerAt(connection)?.life.flow.isWithin(this.now, withinMs, isDeaf) === true
   }
 
+  roundTripMs(connection: ConnectionId): number | undefined {
+    return this.#core?.outbound.heartbeats.rttMs(connection)
+  }
+
   isMember(connection: ConnectionId): boolean {
     return this.#core?.inbound.sessions.get(connection)?.role === 'node'
   }
@@ -495,6 +500,9 @@ export class Driver implements TransportListener {
         if (event.why !== 'peer-is-back') this.#counts.resets += 1
         this.#reset(event.link.connection)
         break
+      case 'link-refused':
+        if (event.link.isPeerFull && this.core.mesh === undefined) this.#makeRoom(event.link)
+        break
       case 'probe-peer': {
         const peer = this.core.peers.get(event.peer)
         const sign = peer?.link.hasDirectSockets === true ? 'connection' : 'greeting'
@@ -516,6 +524,15 @@ export class Driver implements TransportListener {
       }
       default:
     }
+  }
+
+  /**
+   * A client that found no room frees the file descriptor at its node, where libzmq cannot close a single
+   * connection. It dials again before its next Hello is due, at a random time.
+   */
+  #makeRoom({ connection, dueAt }: Link): void {
+    const halfMs = Math.max(1, Math.floor((dueAt - this.now) / 2))
+    this.transport.pause?.(connection, halfMs + this.#world.random.below(halfMs))
   }
 
   /** Schedules the end of this turn, once. */
@@ -565,7 +582,7 @@ export class Driver implements TransportListener {
   }
 }
 
-export type DriverSettings = Omit<CoreSettings, 'credentials'>
+export type DriverSettings = Omit<CoreSettings, 'credentials' | 'descriptorLimit'>
 
 export interface GreetingListener {
   up?(): void

@@ -30,9 +30,9 @@ const FULL_PAUSE_MAX_MS = 16
 
 /**
  * The most connections whose queues are kept while they are idle. Unknown peers that were asked for a Hello
- * may disconnect, and no event reports it. The limit is twice the number of sessions.
+ * may disconnect, and no event reports it. The limit is twice the number of clients.
  */
-const MAX_QUEUES = 8192
+const MAX_QUEUES = 32_768
 
 /**
  * After this many messages, a portion is sent before the end of the turn, so that the other side starts to
@@ -65,6 +65,8 @@ interface Queue {
   readonly waiting: SendQueue
   readonly done: (result: SendResult) => void
   isDirty: boolean
+  /** Whether it is in `#used`. */
+  isUsed: boolean
   isSending: boolean
   /** `#send` runs for this queue, and goes on by itself when a send ends at once. */
   isLooping: boolean
@@ -86,6 +88,10 @@ interface Queue {
   hasRefused: boolean
 }
 
+function isBusy({ isSending, waiting }: Queue): boolean {
+  return isSending || waiting.size > 0
+}
+
 /** All queues of one node. */
 export class SendQueues {
   readonly #transport: Transport
@@ -93,6 +99,8 @@ export class SendQueues {
   readonly #owner: SendQueuesOwner
   readonly #queues = new Map<ConnectionId, Queue>()
   #dirty: Queue[] = []
+  /** The queues that are not idle, and those that were used since the last alarm. Only these are visited. */
+  #used: Queue[] = []
   #stuckCount = 0
   /** When true, the end of each send starts a turn, because somebody waits for the end of all sends. */
   isWatched = false
@@ -115,13 +123,13 @@ export class SendQueues {
 
   /** Whether anything waits to be sent. */
   get isIdle(): boolean {
-    for (const queue of this.#queues.values()) if (queue.isSending || queue.waiting.size > 0) return false
-    return true
+    this.#dropUnused()
+    return !this.#used.some(isBusy)
   }
 
   /** The queues whose next frame waits for the peer. */
   *waiting(): Iterable<Waiting> {
-    for (const { connection, isSending, since, waiting } of this.#queues.values()) {
+    for (const { connection, isSending, since, waiting } of this.#used) {
       if (isSending) yield { connection, since, queuedBytes: waiting.bytes }
     }
   }
@@ -130,7 +138,7 @@ export class SendQueues {
   get deadline(): number {
     let deadline = Number.POSITIVE_INFINITY
     if (this.#stuckCount === 0) return deadline
-    for (const { retryAt } of this.#queues.values()) {
+    for (const { retryAt } of this.#used) {
       if (retryAt !== Number.NEGATIVE_INFINITY) deadline = Math.min(deadline, retryAt)
     }
     return deadline
@@ -170,7 +178,8 @@ export class SendQueues {
 
   /** Gives back the expired messages of blocked queues, and tries again what is due. */
   wake(now: number): void {
-    for (const queue of this.#queues.values()) {
+    this.#dropUnused()
+    for (const queue of this.#used) {
       if (queue.waiting.expiresAt <= now)
         this.#giveBack(queue.connection, queue.waiting.expire(now), 'expired')
       if (queue.retryAt <= now) this.#retry(queue)
@@ -203,6 +212,7 @@ export class SendQueues {
       waiting: new SendQueue(),
       done: (result) => this.#done(queue, result),
       isDirty: false,
+      isUsed: false,
       isSending: false,
       isLooping: false,
       pieces: undefined,
@@ -219,11 +229,18 @@ export class SendQueues {
 
   #forgetIdle(): void {
     for (const [connection, queue] of this.#queues) {
-      if (!queue.isSending && queue.waiting.size === 0) this.#queues.delete(connection)
+      if (!isBusy(queue)) this.#queues.delete(connection)
     }
   }
 
+  #dropUnused(): void {
+    for (const queue of this.#used) queue.isUsed = queue.isDirty || isBusy(queue)
+    this.#used = this.#used.filter(({ isUsed }) => isUsed)
+  }
+
   #mark(queue: Queue): void {
+    if (!queue.isUsed) this.#used.push(queue)
+    queue.isUsed = true
     if (queue.isDirty) return
     queue.isDirty = true
     this.#dirty.push(queue)

@@ -78,7 +78,7 @@ export class Link {
   #connectedAt: number | undefined
   /** An upper bound of the round trip to the peer, measured when the connection was made. */
   #roundTripMs = 0
-  /** The round trip is only guessed from the handshake, and the next answer to a probe corrects it. */
+  /** The round trip is only guessed from the handshake, and heartbeats or an answered probe correct it. */
   #isRoundTripGuessed = false
   /**
    * The peer does not receive our messages. Then messages that arrive during a probe do not save an
@@ -156,6 +156,12 @@ export class Link {
     this.#dial()
   }
 
+  pause(ms: number): void {
+    if (this.#state !== 'up') return
+    this.#dropSocket(0)
+    this.#dialIn(ms)
+  }
+
   /** Checks whether the process at the other end still runs; see Transport. */
   probe(isDeaf: boolean, sign: SignOfLife = 'greeting'): void {
     if (isDeaf) this.#isDeaf = true
@@ -166,8 +172,10 @@ export class Link {
     this.#probeSign = sign
     const heard = this.#heard
     this.#isDeaf = isDeaf
-    const timeoutMs = Math.max(MIN_PROBE_MS, this.#roundTripMs * ROUND_TRIPS_PER_PROBE)
     const { listener, connection } = this.#options
+    if (this.#isRoundTripGuessed)
+      this.#roundTripMs = Math.min(this.#roundTripMs, listener.roundTripMs?.(connection) ?? this.#roundTripMs)
+    const timeoutMs = Math.max(MIN_PROBE_MS, this.#roundTripMs * ROUND_TRIPS_PER_PROBE)
     const startedAt = performance.now()
     const over = (result: ProbeResult): void => {
       this.#probe = undefined
@@ -293,13 +301,10 @@ export class Link {
     // shorter.
     this.#roundTripMs = Math.min(connectedAt - this.#connectingAt, handshakeMs)
     // A proxy or a tunnel accepts at once, and only the handshake shows the distance. But a late event loop
-    // makes a handshake long too, so a probe, which needs no event loop at the peer, finds out which it was.
+    // makes a handshake long too. No probe finds out which it was, because it would add to the load.
     const guessMs = handshakeMs / 2
     this.#isRoundTripGuessed = handshakeMs > MIN_PROBE_MS && guessMs > 2 * this.#roundTripMs
-    if (!this.#isRoundTripGuessed) return
-    this.#roundTripMs = guessMs
-    // The peer may have direct sockets, and be blocked again. It has not said yet which kind it has.
-    this.probe(false, 'connection')
+    if (this.#isRoundTripGuessed) this.#roundTripMs = guessMs
   }
 
   /** `reason` is for a connection that never came up. */

@@ -9,6 +9,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { ConnectionId } from '../../base/ids.ts'
+import { descriptorLimit } from '../os/descriptors.ts'
 import { nextTurn } from '../os/real-timers.ts'
 import { canProbe, dialTimeMs } from '../os/systems.ts'
 import { TRANSPORT_SETTINGS, type TransportSettings } from '../settings.ts'
@@ -39,6 +40,7 @@ export function realTransport(open: OpenSockets, changes: Partial<TransportSetti
 }
 
 class RealTransport implements Transport {
+  readonly descriptorLimit = descriptorLimit
   readonly #settings: TransportSettings
   readonly #listener: TransportListener
   readonly #keys: TransportKeys | undefined
@@ -102,6 +104,10 @@ class RealTransport implements Transport {
 
   reset(connection: ConnectionId): void {
     this.#links.get(connection)?.reset()
+  }
+
+  pause(connection: ConnectionId, ms: number): void {
+    this.#links.get(connection)?.pause(ms)
   }
 
   probe(connection: ConnectionId, isDeaf: boolean, sign?: SignOfLife): void {

@@ -32,7 +32,7 @@ export class ZmqRouter implements ListeningSocket {
   /** In a secure transport, the ZAP handler is opened before the ROUTER. */
   async open(endpoint: string): Promise<void> {
     if (this.#keys !== undefined) {
-      this.#zapHandler ??= await ZapHandler.open(this.#sockets.context, {
+      this.#zapHandler ??= await ZapHandler.open(this.#sockets.ownContext(), {
         gateKey: keyBytes(this.#keys.gate.publicKey),
         refused: this.#events.stranger,
         fault: this.#events.fault,

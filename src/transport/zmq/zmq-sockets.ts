@@ -4,7 +4,8 @@
  *
  * In a secure transport every socket uses CURVE. The ROUTER is the CURVE server, and its ZAP domain forces
  * libzmq to ask about each unknown peer (zmq-zap.ts). Each DEALER knows the key of its peer. A secure
- * transport has its own context, because libzmq has one ZAP handler for each context.
+ * transport that listens has its own context, because libzmq has one ZAP handler for each context. All others
+ * of a thread share one, and with it two threads and five file descriptors.
  */
 
 import { Context, Dealer, Router } from 'zeromq'
@@ -17,9 +18,9 @@ import { ZAP_DOMAIN } from './zmq-zap.ts'
 
 /**
  * A link needs three sockets (its own and the two ends of its monitor), and closed sockets are released with
- * a delay. Beyond this number, a dial fails.
+ * a delay. Beyond this number in one context, a dial fails. It is the most that libzmq allows.
  */
-const MAX_SOCKETS = 16_384
+const MAX_SOCKETS = 65_535
 
 /**
  * TCP keepalive releases the inbound connections of machines that disappeared: after 5 s without traffic, 3
@@ -45,26 +46,37 @@ const SEND_AGAIN_MS = 50
 const NEVER_RECONNECT_MS = 3_600_000
 
 /**
- * The contexts of closed transports, for reuse. zeromq.js ends a context only with the process, so each
- * unused one would keep two threads and five file descriptors. There are never more contexts than transports
- * that were open at the same time.
+ * The own contexts of closed transports, for reuse, because zeromq.js ends a context only with the process.
+ * There are never more of them than were in use at the same time.
  */
 const idleContexts: Context[] = []
+let sharedContext: Context | undefined
+
+function newContext(): Context {
+  const context = new Context({ blocky: false, ioThreads: 1 })
+  context.maxSockets = Math.min(MAX_SOCKETS, context.maxSocketsLimit)
+  return context
+}
 
 export class ZmqSockets {
-  readonly context: Context
+  #ownContext: Context | undefined
   readonly #settings: TransportSettings
   readonly #keys: TransportKeys | undefined
 
   constructor(settings: TransportSettings, keys: TransportKeys | undefined) {
     this.#settings = settings
     this.#keys = keys
-    this.context = idleContexts.pop() ?? new Context({ blocky: false, ioThreads: 1, maxSockets: MAX_SOCKETS })
   }
 
-  /** Makes the context available to the next transport. All sockets must be closed. */
+  /** The context for a ZAP handler. All later sockets of this transport belong to it. */
+  ownContext(): Context {
+    this.#ownContext ??= idleContexts.pop() ?? newContext()
+    return this.#ownContext
+  }
+
+  /** Makes its own context available to the next transport. All sockets must be closed. */
   release(): void {
-    idleContexts.push(this.context)
+    if (this.#ownContext !== undefined) idleContexts.push(this.#ownContext)
   }
 
   /** The socket that listens. */
@@ -127,8 +139,9 @@ export class ZmqSockets {
    */
   #common(isIpv6: boolean) {
     const { lingerMs, maxFrameBytes } = this.#settings
+    sharedContext ??= newContext()
     return {
-      context: this.context,
+      context: this.#ownContext ?? sharedContext,
       ipv6: isIpv6,
       linger: lingerMs,
       maxMessageSize: maxFrameBytes + (this.#keys === undefined ? 0 : CURVE_FRAME_BYTES),

@@ -20,10 +20,11 @@ interface Closable {
 }
 
 /**
- * The open sockets and monitors of this worker, and closed ones until the next socket is made. Empty in the
- * main thread.
+ * The open sockets and monitors of this worker, and closed ones until the set has doubled. Empty in the main
+ * thread.
  */
 const open = new Set<Closable>()
+let sweepAtSize = 0
 
 if (!isMainThread) {
   process.once('exit', () => {
@@ -39,7 +40,10 @@ if (!isMainThread) {
  */
 export function closeWithWorker<T extends Closable>(socket: T, monitor?: Closable): T {
   if (isMainThread) return socket
-  for (const each of open) if (each.closed) open.delete(each)
+  if (open.size >= sweepAtSize) {
+    for (const each of open) if (each.closed) open.delete(each)
+    sweepAtSize = 2 * open.size
+  }
   open.add(socket)
   if (monitor !== undefined) open.add(monitor)
   return socket

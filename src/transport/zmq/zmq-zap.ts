@@ -3,7 +3,7 @@
  * those with the gate key. libzmq asks it after a peer has proved that it owns its public key.
  *
  * Without a handler, libzmq accepts every peer. So the handler starts before the first socket listens. Each
- * context has one handler, therefore each secure transport has its own context. Only libzmq itself sends
+ * context has one handler, therefore each secure listener has its own context. Only libzmq itself sends
  * requests there.
  *
  * libzmq bounds the number of waiting requests: one for each open handshake, which ends after `handshakeMs`.

@@ -127,3 +127,12 @@ test('L17: a missing reply is a reason for a probe, but not while an event loop 
   detector.missesReply(START + 300, 'bravo')
   t.deepEqual(out.toldOf('probe-peer'), [])
 })
+
+test('L17, L21: silence that does not count causes no probe, and the probe comes before the peer is busy', (t) => {
+  const scene = alive()
+  scene.own.delayMs = 400
+  run(scene, START + 2899)
+  t.deepEqual(scene.out.toldOf('probe-peer'), [])
+  run(scene, START + 3299)
+  t.is(scene.out.toldOf('probe-peer').length, 1)
+})

@@ -1,5 +1,6 @@
 /** How a link and the sessions at its other end greet in secure mode, message by message. */
 
+import { mock } from 'node:test'
 import test from 'ava'
 import { Link, type LinkEvent, Links } from '../../../src/core/peers/links.ts'
 import { type SessionEvent, Sessions } from '../../../src/core/peers/sessions.ts'
@@ -140,4 +141,25 @@ test('J5: a connection that sends wrong greetings all the time costs one check o
   t.deepEqual([answers.sentOf('refuse').length, checks], [300, 3])
   sessions.hello(3000, LINE, contentOf(said), said)
   t.is(sessions.get(LINE)?.name, 'alpha')
+})
+
+test('J6: the periodic check visits the sessions only when a certificate has expired', (t) => {
+  const until = Date.now() + 60_000
+  let now = until - 1
+  const callee = invited(plant, 'bravo', {}, () => now)
+  const { sessions } = served('bravo', callee)
+  for (const number of [1, 2]) {
+    const [name, line] = [`guest-${number}`, connection(number)]
+    const guest = invited(plant, name, { until: until + number - 1 })
+    const proof = guest.greet(callee.own.curveKey, callee.challenge(line).nonce, Buffer.from('a hello'))
+    sessions.hello(0, line, hello({ name, expects: 'bravo' }), proof)
+  }
+  const visits = mock.method(callee, 'whyVoid')
+  sessions.recheck(1, callee)
+  t.is(visits.mock.callCount(), 0)
+  for (const size of [1, 0]) {
+    now += 1
+    sessions.recheck(2, callee)
+    t.is(sessions.size, size)
+  }
 })

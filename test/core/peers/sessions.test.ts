@@ -70,7 +70,7 @@ test('S8: a client does not take the name of a member, whether that is here or n
   t.is(sessions.size, 1)
 })
 
-test('above 3,072 clients a Hello of a client is refused, a member is taken, and a place that is left is given away', (t) => {
+test('above 16,384 clients a Hello of a client is refused, a member is taken, and a place that is left is given away', (t) => {
   const { sessions, out } = scene()
   const client = (number: number): Hello => hello({ role: 'client', name: `client-${number}` })
   for (let number = 1; number <= MAX_CLIENTS; number += 1)
@@ -86,7 +86,23 @@ test('above 3,072 clients a Hello of a client is refused, a member is taken, and
   t.is(sessions.get(connection(MAX_CLIENTS + 2))?.name, 'bravo')
   sessions.gone(1, OLD)
   sessions.hello(2, late, client(MAX_CLIENTS + 1))
-  t.is(sessions.size, MAX_CLIENTS + 1)
+  t.is(sessions.size, 16_385)
+})
+
+test('clients leave file descriptors for the program and for each member, and the refusal names the cure', (t) => {
+  let limit = 1024
+  const { sessions, out } = scene({ descriptorLimit: () => limit })
+  const greet = (number: number): void =>
+    sessions.hello(0, connection(number), hello({ role: 'client', name: `client-${number}` }))
+  sessions.hello(0, OLD, run(1))
+  for (let number = 101; number <= 989; number += 1) greet(number)
+  const [refusal, ...others] = out.sentOf('refuse')
+  t.deepEqual(others, [])
+  t.is(refusal?.reason, 'too-many-sessions')
+  t.regex(refusal?.text ?? '', /serves 888 clients, and its process may open only 1024 files; .*ulimit -n/)
+  limit = 2048
+  greet(989)
+  t.is(sessions.size, 890)
 })
 
 test('Hellos of clients that wait leave room for those of members', (t) => {

@@ -3,11 +3,13 @@
  * and why.
  */
 
+import { mock } from 'node:test'
 import test from 'ava'
 import type { Clock } from '../../../src/base/clock.ts'
 import type { ConnectionId } from '../../../src/base/ids.ts'
 import { decodeFrames } from '../../../src/core/wire/batch.ts'
 import type { Message } from '../../../src/core/wire/messages.ts'
+import { SendQueue } from '../../../src/core/wire/send-queue.ts'
 import { SendQueues } from '../../../src/node/runtime/send-queues.ts'
 import type { SendResult, Transport } from '../../../src/transport/transport.ts'
 import { bodyOf, connection, reply, request, send } from '../../support/samples.ts'
@@ -262,12 +264,12 @@ test('what is being sent when its connection is cleared is told by its own resul
 
 test('a flood of strangers does not leave a queue behind for each', (t) => {
   const wire = new Wire()
-  for (let number = 1; number <= 20_000; number += 1) {
+  for (let number = 1; number <= 40_000; number += 1) {
     wire.push(1, 0, 1000, connection(number))
     wire.sendQueues.flush()
     wire.end('sent')
   }
-  t.true(wire.sendQueues.queueCount <= 8192, `${wire.sendQueues.queueCount}`)
+  t.true(wire.sendQueues.queueCount <= 32_768, `${wire.sendQueues.queueCount}`)
   wire.push(2, 0, 1000, connection(5))
   wire.sendQueues.flush()
   t.deepEqual(wire.takeSent().at(-1), [2])
@@ -319,4 +321,20 @@ test('L19: what waits for its peer is told with its time and the bytes behind it
   t.is([...wire.sendQueues.waiting()][0]?.since, 100, 'to be tried again is to wait on')
   wire.sendQueues.clear(LINE)
   t.deepEqual([...wire.sendQueues.waiting()], [])
+})
+
+test.serial('an alarm visits the queues that have messages, and no idle one', (t) => {
+  const wire = new Wire()
+  const pushes = mock.method(SendQueue.prototype, 'push')
+  t.teardown(() => mock.reset())
+  for (let number = 2; number <= 100; number += 1) {
+    wire.push(1, 0, 1000, connection(number))
+    wire.sendQueues.flush()
+    wire.end('sent')
+  }
+  for (const call of pushes.mock.calls)
+    Object.defineProperty(call.this, 'expiresAt', { get: () => t.fail('an idle queue was visited') })
+  wire.push(2)
+  wire.sendQueues.wake(1000)
+  t.deepEqual(wire.news, ['expired 2'])
 })

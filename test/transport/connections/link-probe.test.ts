@@ -125,10 +125,10 @@ test('L25: a silent link is kept while its peer only accepts probes, and replace
   t.deepEqual(recorder.downs, ['closed'])
 })
 
-test('L25: the probe after a slow handshake does not end the link to a busy peer with direct sockets', async (t) => {
-  const answers: (() => void)[] = []
+test('L18: a slow handshake causes no probe, and lengthens the next ones until a heartbeat was quicker', async (t) => {
+  const timeouts: number[] = []
   const dials: DialEvents[] = []
-  const { recorder } = linked(t, { dialTimeoutMs: 30_000 }, undefined, {
+  const { link, recorder } = linked(t, { dialTimeoutMs: 30_000 }, undefined, {
     sockets: {
       hasThread: true,
       dial: (_endpoint, _key, events) => {
@@ -137,17 +137,20 @@ test('L25: the probe after a slow handshake does not end the link to a busy peer
         return { send: () => {}, close: () => {} }
       },
     },
-    openProbe: (_endpoint, _timeoutMs, over, sign) => {
-      answers.push(() => over(sign === 'connection' ? 'accepts' : 'silent'))
+    openProbe: (_endpoint, timeoutMs) => {
+      timeouts.push(timeoutMs)
       return { end: () => {} }
     },
   })
   // The dial is reported as silent after a second.
   await recorder.first(({ kind }) => kind === 'down')
   dials[0]?.ready()
-  t.is(answers.length, 1)
-  answers[0]?.()
-  t.is(recorder.seen.at(-1)?.kind, 'up')
+  t.deepEqual(timeouts, [])
+  link.probe(false, 'connection')
+  Object.assign(recorder, { roundTripMs: () => 1 })
+  link.probe(false, 'greeting')
+  t.true((timeouts[0] ?? 0) > 400)
+  t.is(timeouts[1], 400)
 })
 
 test('L25: a probe for a greeting takes the place of one that a connection would satisfy', async (t) => {

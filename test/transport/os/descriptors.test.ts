@@ -21,7 +21,7 @@ test.serial('that file descriptors run out is reported once, and again when ther
   hasRoom = false
   mock.timers.tick(5000)
   t.deepEqual(texts, [
-    'No file descriptor is left: new peers cannot connect',
+    'No file descriptor is left: new peers cannot connect; raise the limit (ulimit -n)',
     'File descriptors are available again',
   ])
 })
