@@ -9,25 +9,28 @@ import { devNull } from 'node:os'
 const CHECK_EVERY_MS = 1000
 const NONE_LEFT = 'No file descriptor is left: new peers cannot connect; raise the limit (ulimit -n)'
 
-/** Infinity where the system does not tell. It is read each time, because `prlimit` can raise it. */
+let limit = Number.POSITIVE_INFINITY
+
+/** A watch reads it each second, because `prlimit` can raise it. Infinity where the system does not tell. */
 export function descriptorLimit(): number {
+  return limit
+}
+
+function readLimit(): void {
   try {
     const [, soft] = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8')) ?? []
-    lastLimit = Number(soft ?? Number.POSITIVE_INFINITY)
+    limit = Number(soft ?? Number.POSITIVE_INFINITY)
   } catch {
     // This is not Linux, or no descriptor is free.
   }
-  return lastLimit
 }
-
-let lastLimit = Number.POSITIVE_INFINITY
 
 /** Reports each change until the returned function is called. Does not keep the process alive. */
 export function watchDescriptors(report: (text: string) => void, hasRoom = hasDescriptors): () => void {
-  // A burst of connections may leave no descriptor for the first reading.
-  descriptorLimit()
+  readLimit()
   let hadRoom = true
   const timer = setInterval(() => {
+    readLimit()
     const now = hasRoom()
     if (now === hadRoom) return
     hadRoom = now
