@@ -93,7 +93,7 @@ export class Link implements Timed {
   problem: { readonly text: string; readonly at: number } | undefined
   hellos = 0
   refusals = 0
-  /** The last refusal was for lack of room. A client hangs up then, and its pauses grow across connections. */
+  /** The last refusal was for lack of room. A client hangs up then, and its pauses still grow. */
   isPeerFull = false
   openedAt = 0
   /** The key that the other end of the present connection has proved, in secure mode. */

@@ -132,7 +132,7 @@ test('L17, L21: silence that does not count causes no probe, and the probe comes
   const scene = alive()
   scene.own.delayMs = 400
   run(scene, START + 2899)
-  t.deepEqual(scene.out.toldOf('probe-peer'), [])
+  t.true(scene.life.askedAt <= START)
   run(scene, START + 3299)
-  t.is(scene.out.toldOf('probe-peer').length, 1)
+  t.is(scene.life.askedAt, START + 2900)
 })
