@@ -115,6 +115,7 @@ export type {
 } from './config/api.ts'
 export { loadPeers } from './config/config.ts'
 export { formatDuration, parseDuration } from './config/duration.ts'
+export type { Scopes } from './core/wire/built-in-verbs.ts'
 export { type ErrorCode, type ErrorDetails, type Outcome, type RemoteError, ZmqnetError } from './errors.ts'
 export type {
   AnyContract,

@@ -51,6 +51,11 @@ export function unquoted(text: string): string {
   return text.trim().replace(/^(["'])(.*)\1$/s, '$2')
 }
 
+/** A printable argument for a POSIX shell. */
+export function shellWord(text: string): string {
+  return `'${printable(text).replaceAll("'", "'\\''")}'`
+}
+
 /** A name as the mesh spells it. Only ASCII is folded, so that no other letter turns into one of a name. */
 export function foldName<T>(name: T): T {
   return typeof name === 'string' ? (name.replace(/[A-Z]/g, (letter) => letter.toLowerCase()) as T) : name

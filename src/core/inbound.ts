@@ -328,6 +328,7 @@ export class Inbound {
     this.#sendRevocations(connection)
     this.#out.send(connection, welcomeOf(this.#settings.self, hello, caller.window))
     caller.memory.allows = rulesOf(session.certificate?.allow)
+    caller.memory.scopes = session.certificate?.scopes
     if (known !== undefined) return
     this.#settings.transfers.open(connection, bodyLimitOf(hello), takesSingleChunks(hello))
     this.responder.reconnected(now, caller.memory, connection)

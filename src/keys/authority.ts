@@ -9,19 +9,21 @@ import { foldName } from '../base/text.ts'
 import { type Certificate, covers, type Sign, state } from '../core/security/certificate.ts'
 import { writeInvitation } from '../core/security/invitation.ts'
 import { Revocations } from '../core/security/revocations.ts'
-import { MAX_REVOCATIONS } from '../core/wire/limits.ts'
+import { scopesFault, scopesIn } from '../core/security/scopes.ts'
+import type { Scopes } from '../core/wire/built-in-verbs.ts'
+import { MAX_REVOCATIONS, MAX_STATEMENT_BYTES } from '../core/wire/limits.ts'
 import { isName, NAME_RULE } from '../core/wire/names.ts'
 import { curvePairOf, derive, newSecret, signerOf, verifySignature } from './keys.ts'
 
 /** Whom to invite, and what for. */
-export interface Invitee {
+export interface Invitee extends Scopes {
   /** "host:port", where the others reach the node. All later invitations contain it as a seed. */
   readonly address?: string | undefined
   /** Invites a client instead of a node. Default false. */
   readonly client?: boolean | undefined
   /**
    * What a client may use: verbs, beginnings such as "jobs.*", and the words in docs/reference/security.md.
-   * Default: "message", "status" and "services". Every client may ping.
+   * Default: "message", "status" and "services"; with a scope, nothing. Every client may ping.
    */
   readonly allow?: readonly string[] | undefined
   /** The end of the invitation, in milliseconds since 1970. Default: none. */
@@ -46,6 +48,8 @@ export interface Invited {
   readonly address?: string | undefined
   /** The verbs of a client. */
   readonly allow?: readonly string[] | undefined
+  /** The topics and keys of a client. Missing when it was invited without scopes. */
+  readonly scopes?: Scopes | undefined
 }
 
 /** Who is invited and revoked, as far as an authority knows. */
@@ -162,12 +166,16 @@ export class Authority {
 
   /**
    * Invites a node or client. Its name may end in `*`: then several nodes can share the invitation, and each
-   * needs a name that begins so. Returns the line, and when it was issued.
+   * needs a name that begins so. Returns the line, and when it was issued. Throws a ZmqnetError of code
+   * CONFIG for a scope that is not valid, or that `allow` makes void, and for a certificate above 4 KiB.
    */
   invite(invited: string, options: Invitee = {}): { readonly line: string; readonly issued: number } {
     const name = patternOf(invited)
     const { client = false, until } = options
-    const allow = client ? (options.allow ?? DEFAULT_CLIENT_ALLOW) : undefined
+    const scopes = scopesIn(options)
+    const allow = client ? (options.allow ?? (scopes ? [] : DEFAULT_CLIENT_ALLOW)) : undefined
+    const fault = scopes && scopesFault(scopes, allow)
+    if (fault !== undefined) throw configError(`"${name}" cannot be invited: ${fault}`)
     const secret = this.#source.secret(name)
     const curveKey = curvePairOf(derive(secret, 'curve')).publicKey
     // After the last revocation, even if the clock was set back.
@@ -182,14 +190,21 @@ export class Authority {
       issued,
       until,
       allow,
+      scopes,
     }
     const { sign, publicKey } = this.#signing
+    const signed = state('zmqnet certificate 1', certificate, sign)
+    if (signed.length > MAX_STATEMENT_BYTES)
+      throw configError(
+        `"${name}" cannot be invited: its certificate would have ${signed.length} bytes, and the limit is ` +
+          `${MAX_STATEMENT_BYTES}; use fewer or shorter verbs and scopes`,
+      )
     const line = writeInvitation(
       {
         authority: publicKey,
         gate: derive(this.#secret, 'gate'),
         secret,
-        certificate: state('zmqnet certificate 1', certificate, sign),
+        certificate: signed,
         seeds: this.seeds,
         revocations: this.#revocations.statements,
       },
@@ -197,7 +212,7 @@ export class Authority {
     )
     const address = this.#seeds.find((seed) => seed.key === curveKey)?.address
     const record: Invited = { name, role: certificate.role, issued, until, address, allow }
-    this.#invited = [...this.#invited, record].slice(-MAX_INVITED)
+    this.#invited = [...this.#invited, scopes ? { ...record, scopes } : record].slice(-MAX_INVITED)
     return { line, issued }
   }
 

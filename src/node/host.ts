@@ -7,6 +7,7 @@
 import type { Random } from '../base/random.ts'
 import type { NodeOptions, StoreEngine } from '../config/api.ts'
 import type { Push } from '../core/wire/messages.ts'
+import type { Need } from '../core/security/scopes.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { NodeEvent } from './api/events.ts'
 import type { BodyValue, CallOptions, Handler, HandlerContext } from './api/messages.ts'
@@ -25,6 +26,7 @@ export { followFiles } from '../config/file-watch.ts'
 export { KnownNames } from '../config/mistakes.ts'
 export { CLOSING } from '../core/membership/card.ts'
 export { maxRuns } from '../core/rpc/caller.ts'
+export type { Need } from '../core/security/scopes.ts'
 export { encodeBody, Snapshot } from '../core/wire/body.ts'
 export { isWellFormed } from '../core/wire/body-check.ts'
 export {
@@ -41,6 +43,7 @@ export {
   STREAM_VERB,
   SUBSCRIBE_VERB,
 } from '../core/wire/built-in-verbs.ts'
+export { covers, filterFault, MAX_TOPIC_LENGTH, topicFault } from '../core/wire/filters.ts'
 export { bodyType } from '../core/wire/frequent-messages.ts'
 export {
   CLIENT_HEADER,
@@ -135,6 +138,12 @@ export interface Feature {
 /** The handler of a reserved verb. Another process wrote its body, so that may be anything. */
 export type ReservedHandler = (body: unknown, context: InnerContext) => BodyValue
 
+export interface ReservedOptions {
+  readonly forClients: boolean
+  /** What a request touches. Without it, or with an empty list, no scope of a client permits the request. */
+  readonly needs?: (body: unknown) => readonly Need[]
+}
+
 /** What a node gives to its features. Any number of them can take part in each `on...`. */
 export interface Host
   extends Pick<Node, 'name' | 'incarnation' | 'broadcast' | 'handle' | 'unhandle' | 'on' | 'every'> {
@@ -172,7 +181,7 @@ export interface Host
    * Sets the handler of a verb that begins with "zmqnet.", by default for members only. Its calls do not wait
    * behind the users' handlers, so it must be quick.
    */
-  handleReserved(verb: string, handler: ReservedHandler, options?: { readonly forClients: boolean }): void
+  handleReserved(verb: string, handler: ReservedHandler, options?: ReservedOptions): void
   /** Puts a value on the card of this node. Throws like `announce` of a node. */
   announce(key: FeatureKey, value: BodyValue): void
   /** All members, this node first. In these views, no key of a user hides that of a feature. */

@@ -17,7 +17,7 @@ import { targetAt, withClient } from '../shared/dial.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { configFault, UsageError } from '../shared/faults.ts'
 import type { Io } from '../shared/io.ts'
-import { type Context, callOf, FLAG, seed, TEXT, timeout } from '../shared/options.ts'
+import { type Context, callOf, FLAG, seed, TEXT, TEXTS, timeout } from '../shared/options.ts'
 
 export const AUTHORITY = {
   ...TEXT,
@@ -34,6 +34,10 @@ export const inviteOptions = {
   address: { ...TEXT, describe: 'Where the others reach the node; later invitations lead to it' },
   client: { ...FLAG, describe: 'Invite a client, which is not a member' },
   allow: { ...TEXT, describe: 'The verbs that the client may use, such as "message,store.read,jobs.*"' },
+  publish: { ...TEXTS, describe: 'A filter of topics on which the client may publish; may be repeated' },
+  subscribe: { ...TEXTS, describe: 'A filter of topics to which it may subscribe; may be repeated' },
+  read: { ...TEXTS, describe: 'A prefix of keys that it may read; may be repeated' },
+  write: { ...TEXTS, describe: 'A prefix of keys and locks that it may read and write; may be repeated' },
   until: { ...TEXT, coerce: readTime, describe: 'The end of the invitation, such as 2030-12-31' },
   authority: AUTHORITY,
 } as const
@@ -74,7 +78,7 @@ export async function makeAuthority({ io, out, values }: Context<typeof authorit
 /** Prints an invitation: one line, and nothing else on stdout. */
 export async function invite(context: Context<typeof inviteOptions>): Promise<number> {
   const { io, out, values, words } = context
-  const { address, client, allow, until, authority: path } = values
+  const { address, client, allow, publish, subscribe, read, write, until, authority: path } = values
   const name = foldName(words[0] ?? '')
   if (allow !== undefined && !client) throw new UsageError('--allow is for clients: members trust each other')
   if (until !== undefined && until <= io.wallNowMs())
@@ -83,6 +87,7 @@ export async function invite(context: Context<typeof inviteOptions>): Promise<nu
     address,
     client: client === true,
     allow: allow?.split(',').map((verb) => verb.trim()),
+    ...{ publish, subscribe, read, write },
     until,
   }
   const { line, issued, isAgain } = await withAuthority(io, path, (authority) => {

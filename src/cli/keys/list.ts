@@ -3,6 +3,7 @@
  * member.
  */
 
+import { shellWord } from '../../base/text.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { readText } from '../shared/files.ts'
 import type { Context } from '../shared/options.ts'
@@ -25,8 +26,12 @@ export async function run({ io, out, values }: Context<typeof options>): Promise
     out.json({ network, invited, revoked })
     return EXIT.done
   }
-  const rows = invited.map(({ name, role, state, issued, until = '-', address = '-', allow }) => {
-    return [name, role, state, issued, until, allow?.join(',') ?? address]
+  const rows = invited.map(({ name, role, state, issued, until = '-', address = '-', allow, scopes }) => {
+    const flags = Object.entries(scopes ?? {}).flatMap(([kind, all]: [string, readonly string[]]) =>
+      all.map((scope) => `--${kind} ${shellWord(scope)}`),
+    )
+    const rights = [allow?.join(',') ?? address, ...flags].join(' ').trim()
+    return [name, role, state, issued, until, rights]
   })
   if (rows.length === 0) out.lines(`${values.authority} knows of no invitation to ${network}`)
   else out.lines(...layOut([['NAME', 'ROLE', 'STATE', 'ISSUED', 'UNTIL', 'ADDRESS OR VERBS'], ...rows]))

@@ -21,6 +21,8 @@ import {
   RELAY_VERB,
   RESERVED_PREFIX,
   RETAINED_VERB,
+  SCOPED_VERBS,
+  type Scopes,
   SUBSCRIBE_VERB,
   VERB_OF_WORD,
 } from '../wire/built-in-verbs.ts'
@@ -99,6 +101,8 @@ export class RemoteCaller {
   maxBodyBytes = Number.POSITIVE_INFINITY
   /** Whether this caller may use a verb. By default, every verb. */
   allows: (verb: string) => boolean = () => true
+  /** Those of its certificate. */
+  scopes: Scopes | undefined
 
   /** `nodeReplies` counts the replies for all callers. */
   constructor(name: string, limits: QuotaLimits, nodeReplies: Quota) {
@@ -347,7 +351,7 @@ export class Responder {
 
   #refusal(
     now: number,
-    { name, quotas, allows, isSelf, admittedUpTo }: RemoteCaller,
+    { name, quotas, allows, scopes, isSelf, admittedUpTo }: RemoteCaller,
     message: Request | Send,
     bodyBytes: number,
   ): Pick<Reject, 'reason' | 'text'> | undefined {
@@ -356,7 +360,7 @@ export class Responder {
       return { reason: 'closing', text: 'The node is closing' }
     if (message.kind === 'request' && message.deadlineAt <= now)
       return { reason: 'expired', text: 'The deadline had passed on arrival' }
-    if (!allows(verb)) {
+    if (!allows(verb) && (scopes === undefined || !SCOPED_VERBS.has(verb))) {
       const needed = verb === RETAINED_VERB ? SUBSCRIBE_VERB : verb
       const word = Object.keys(VERB_OF_WORD).find((each) => VERB_OF_WORD[each] === needed) ?? verb
       const text = `"${name}" may not use "${word}"; to permit it, invite it again with "${word}" in --allow`

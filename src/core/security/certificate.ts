@@ -6,6 +6,7 @@
  */
 
 import type { PublicKey } from '../../base/keys.ts'
+import type { Scopes } from '../wire/built-in-verbs.ts'
 import { SIGNATURE_BYTES } from '../wire/limits.ts'
 import type { Role } from '../wire/messages.ts'
 
@@ -33,6 +34,8 @@ export interface Certificate {
   readonly until?: number | undefined
   /** The verbs that a client may use; all if missing. Members may use all verbs. */
   readonly allow?: readonly string[] | undefined
+  /** Nodes up to 0.4 ignore it, so it only ever adds to `allow`, which is then never missing. */
+  readonly scopes?: Scopes | undefined
 }
 
 /** Makes the certificates for `name` void that were issued up to the time `before`. */

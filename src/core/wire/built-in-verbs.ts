@@ -54,6 +54,27 @@ export const VERB_OF_WORD: Readonly<Record<string, string>> = {
   'store.write': STORE_WRITE_VERB,
 }
 
+/** The topics and keys that a client may use beyond what `allow` of its invitation permits. */
+export interface Scopes {
+  /** Filters of the topics on which it may publish, such as "shop/7/#". */
+  readonly publish?: readonly string[] | undefined
+  /** Filters of the topics to which it may subscribe, and whose retained values it may read. */
+  readonly subscribe?: readonly string[] | undefined
+  /** Prefixes of the keys that it may get, list and watch, such as "flags/". */
+  readonly read?: readonly string[] | undefined
+  /** Prefixes of the keys that it may read and write, and of the names of the locks that it may use. */
+  readonly write?: readonly string[] | undefined
+}
+
+/** For a client with scopes, these verbs are decided for each request (core/security/scopes.ts). */
+export const SCOPED_VERBS: ReadonlySet<string> = new Set([
+  PUBLISH_VERB,
+  SUBSCRIBE_VERB,
+  RETAINED_VERB,
+  STORE_READ_VERB,
+  STORE_WRITE_VERB,
+])
+
 const CLIENT_WORK: ReadonlySet<string> = new Set([RELAY_VERB, CALL_VERB, SEND_VERB, STREAM_VERB])
 
 /** Whether a message is work of a user, also one that a client gives to its node. */

@@ -3,21 +3,7 @@
  * filter without wildcards.
  */
 
-export { Filters, filterFault, topicFault } from '../../features/topics/protocol/filters.ts'
-
-/** Whether `wide` matches every topic that `narrow` matches. */
-export function covers(wide: string, narrow: string): boolean {
-  if (wide === '#') return true
-  const allowed = wide.split('/')
-  // No topic has zero levels, so these two are the same.
-  const wanted = (narrow === '#' ? '+/#' : narrow).split('/')
-  for (const [index, level] of allowed.entries()) {
-    if (level === '#') return true
-    const other = wanted[index]
-    if (other === undefined || other === '#' || (level !== '+' && level !== other)) return false
-  }
-  return allowed.length === wanted.length
-}
+export { covers, Filters, filterFault, topicFault } from '../../features/topics/protocol/filters.ts'
 
 /** Whether some topic matches both. */
 export function overlaps(one: string, other: string): boolean {

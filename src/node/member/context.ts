@@ -7,6 +7,7 @@ import { merged } from '../../base/merged.ts'
 import { isError } from '../../base/realm.ts'
 import type { Core } from '../../core/core.ts'
 import type { AbortReason, Call } from '../../core/rpc/responder.ts'
+import type { Scopes } from '../../core/wire/built-in-verbs.ts'
 import {
   CLIENT_HEADER,
   decodeHeaders,
@@ -148,6 +149,10 @@ export class Context implements InnerContext {
   /** Whether the caller may use a verb at this node. */
   allows(verb: string): boolean {
     return this.#call.caller.allows(verb)
+  }
+
+  get scopes(): Scopes | undefined {
+    return this.#call.caller.scopes
   }
 
   get attempt(): number {

@@ -5,6 +5,7 @@
 import type { Random } from '../../base/random.ts'
 import { foldName } from '../../base/text.ts'
 import { RETURN_MS } from '../../core/rpc/caller.ts'
+import { scopeRefusal } from '../../core/security/scopes.ts'
 import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { BodyValue, Handler, HandlerContext } from '../api/messages.ts'
 import { detached } from '../async/detached.ts'
@@ -14,7 +15,7 @@ import { STREAMS, type Streaming } from '../calls/streaming.ts'
 import { milliseconds } from '../checks/options.ts'
 import type { Closing } from '../closing.ts'
 import { Refusal } from '../errors/refusal.ts'
-import type { Host, ReservedHandler } from '../host.ts'
+import type { Host, ReservedHandler, ReservedOptions } from '../host.ts'
 import { FIGURES_VERB, Figures } from '../report/stats.ts'
 import { HANDLES, peerView, peerViews } from '../report/views.ts'
 import type { Context } from './context.ts'
@@ -151,7 +152,14 @@ export class NodeHost implements Host {
     return wasThere
   }
 
-  handleReserved(verb: string, handler: ReservedHandler, { forClients } = { forClients: false }): void {
+  handleReserved(verb: string, unchecked: ReservedHandler, options?: ReservedOptions): void {
+    const { forClients = false, needs } = options ?? {}
+    const handler = (body: unknown, context: Context): BodyValue => {
+      if (context.scopes === undefined || context.allows(verb)) return unchecked(body, context)
+      const text = scopeRefusal(context, needs?.(body) ?? [])
+      if (text !== undefined) throw new Refusal('not-allowed', text)
+      return unchecked(body, context)
+    }
     this.#parts.handlers.setReserved(verb, (body, given) => {
       const context = given as Context
       if (context.isFromClient && !forClients) throw new Refusal('not-allowed', `Only members use "${verb}"`)

@@ -52,10 +52,17 @@ test('the commands of docs/operate/security.md invite, limit, revoke and replace
   await reader.sees(refused)
   t.not((await refused.ended()).code, 0)
 
+  // Limit a client to some topics and keys
+  await reader.run(OWN)
+  const outside = reader.start(OWN)
+  await reader.sees(outside)
+  t.not((await outside.ended()).code, 0)
+
   // Revoke an invitation
   const revoked = await reader.run(OWN)
   await reader.sees(revoked)
   t.regex(revoked.out, /^ops +client +revoked/m)
+  t.regex(revoked.out, /^till +client +valid .* --publish 'shop\/7\/#' .* --write 'tills\/7\/'$/m)
 
   // Replace a key. The old worker is left running, to show that its invitation ends.
   const [, before = ''] = /--before (\S+)/.exec((await reader.run(OWN)).err) ?? []

@@ -19,6 +19,7 @@ import type { Carrier } from '../caller/retry.ts'
 import { reasonOf, unavailable } from '../protocol/failures.ts'
 import { type Kind, onlyReads, type Request } from '../protocol/messages.ts'
 import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from '../protocol/wire.ts'
+import { needs } from './needs.ts'
 import { NO_STORE, STATUS_MS } from './status.ts'
 
 const WITHDRAW_MS = 5000
@@ -51,8 +52,8 @@ export function serveClients(host: Host, router: Carrier, status: Store['status'
       if (kind === 'acquire' && context.session.state === 'revoked') withdraw(request as Request<'acquire'>)
     }
   }
-  host.handleReserved(STORE_READ_VERB, pass, { forClients: true })
-  host.handleReserved(STORE_WRITE_VERB, pass, { forClients: true })
+  host.handleReserved(STORE_READ_VERB, pass, { forClients: true, needs })
+  host.handleReserved(STORE_WRITE_VERB, pass, { forClients: true, needs })
   host.handleReserved(STORE_STATUS_VERB, (_body, context) => status({ deadline: timeFor(context) }), {
     forClients: true,
   })

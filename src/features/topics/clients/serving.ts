@@ -18,6 +18,7 @@ import { ClientPublish, ClientSubscribe } from '../protocol/verbs.ts'
 import type { Interest, Opened } from '../subscribing/open.ts'
 import type { Subscription } from '../subscribing/subscription.ts'
 import type { Items } from './items.ts'
+import { toPublish, toReadRetained, toSubscribe } from './needs.ts'
 import { ServedSubscription } from './served-subscription.ts'
 
 /** The topics of the node. */
@@ -45,9 +46,9 @@ export class ServedClients {
       answer(() => this.#serve(session, bodyAs(ClientSubscribe, body)))
     const read: ReservedHandler = (topic) =>
       answer(async () => (topic === undefined ? null : ((await topics.retained(topic as string)) ?? null)))
-    host.handleReserved(PUBLISH_VERB, publish, { forClients: true })
-    host.handleReserved(SUBSCRIBE_VERB, subscribe, { forClients: true })
-    host.handleReserved(RETAINED_VERB, read, { forClients: true })
+    host.handleReserved(PUBLISH_VERB, publish, { forClients: true, needs: toPublish })
+    host.handleReserved(SUBSCRIBE_VERB, subscribe, { forClients: true, needs: toSubscribe })
+    host.handleReserved(RETAINED_VERB, read, { forClients: true, needs: toReadRetained })
   }
 
   get isBusy(): boolean {

@@ -6,35 +6,14 @@
  * depend on the number of filters, and a filter adds at most two branches, however many levels it has.
  */
 
-import { isWellFormed } from '../../../node/host.ts'
 import type { TopicMap } from './topic-map.ts'
 
-/** Longer topics and filters are refused. */
-export const MAX_TOPIC_LENGTH = 1024
+export { covers, filterFault, MAX_TOPIC_LENGTH, topicFault } from '../../../node/host.ts'
+
 /** The answers for this many topics are remembered. They are found again when the filters change. */
 const MAX_CACHED = 10_000
 /** The most owners in all remembered answers together. */
 const MAX_CACHED_OWNERS = 1_000_000
-
-/** Why this is not a topic to publish on; undefined when it is one. */
-export function topicFault(topic: unknown): string | undefined {
-  if (typeof topic === 'string' && /[+#]/.test(topic)) return '+ and # are only for filters'
-  return filterFault(topic)
-}
-
-/** Why this is not a filter; undefined when it is one. */
-export function filterFault(filter: unknown): string | undefined {
-  if (typeof filter !== 'string') return `it is ${typeof filter}, not a text`
-  if (filter.length > MAX_TOPIC_LENGTH) return `it has more than ${MAX_TOPIC_LENGTH} characters`
-  if (!isWellFormed(filter)) return 'it has a lone surrogate (half a character)'
-  if (filter.startsWith('$')) return 'names that begin with $ are reserved'
-  if (filter === '') return 'it is empty'
-  if (!/[+#]/.test(filter)) return undefined
-  const levels = filter.split('/')
-  if (levels.slice(0, -1).includes('#')) return '# is only allowed as the last level'
-  const mixed = levels.find((level) => level.length > 1 && /[+#]/.test(level))
-  return mixed === undefined ? undefined : `+ and # stand for whole levels, unlike in "${mixed}"`
-}
 
 /** A warning for a filter that is written as in NATS, Moleculer or cote. It is valid, but seldom meant. */
 export function foreignWildcardIn(filter: string): string | undefined {

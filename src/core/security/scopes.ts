@@ -1,0 +1,108 @@
+/**
+ * The scopes of a client (J2): filters of topics and prefixes of keys that it may use. A feature says what a
+ * request needs, and this file decides. A request that names no need is refused, and a kind of scope that is
+ * not in KINDS is never read, so it permits nothing.
+ */
+
+import { printable, shellWord } from '../../base/text.ts'
+import { isWellFormed } from '../wire/body-check.ts'
+import { type Scopes, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
+import { covers, filterFault } from '../wire/filters.ts'
+import { rulesOf } from './allow.ts'
+
+/** What a request touches. */
+export type Need =
+  /** A topic, filter, key, prefix or name of a lock, as the client has sent it. */
+  | { readonly kind: keyof Scopes; readonly name: unknown }
+  /** `some`: any scope of this kind is enough. `all`: only the word in `allow` is. */
+  | { readonly kind: keyof Scopes; readonly extent: 'some' | 'all' }
+
+interface Kind {
+  /** The word in `allow` that permits all of this kind. */
+  readonly word: string
+  /** The kinds of scopes that meet a need of this kind. */
+  readonly metBy: readonly (keyof Scopes)[]
+  fault(name: unknown): string | undefined
+  covers(scope: string, name: string): boolean
+}
+
+const PREFIXES = { fault: prefixFault, covers: (scope: string, name: string) => name.startsWith(scope) }
+const KINDS: Readonly<Record<keyof Scopes, Kind>> = {
+  publish: { word: 'publish', metBy: ['publish'], fault: filterFault, covers },
+  subscribe: { word: 'subscribe', metBy: ['subscribe'], fault: filterFault, covers },
+  read: { word: 'store.read', metBy: ['read', 'write'], ...PREFIXES },
+  write: { word: 'store.write', metBy: ['write'], ...PREFIXES },
+}
+const NAMES = Object.keys(KINDS) as (keyof Scopes)[]
+/** Each request of the client is compared with them. */
+const MAX_SCOPES = 32
+/** The text of a refusal has at most 1 KiB. */
+const SHOWN_LENGTH = 120
+
+interface Client {
+  readonly from: string
+  readonly scopes: Scopes | undefined
+  allows(verb: string): boolean
+}
+
+/** Why the client may not make a request with these needs; undefined when it may. */
+export function scopeRefusal(client: Client, needs: readonly Need[]): string | undefined {
+  const missing = needs.find((need) => !isMet(client, need))
+  if (missing === undefined && needs.length > 0) return undefined
+  return `"${client.from}" has no scope for it; ${missing ? cureOf(missing) : 'no scope permits this request'}`
+}
+
+function isMet(client: Client, need: Need): boolean {
+  const { word, metBy, fault, covers } = KINDS[need.kind]
+  if (client.allows(VERB_OF_WORD[word] as string)) return true
+  if ('name' in need ? fault(need.name) !== undefined : need.extent === 'all') return false
+  const fits = (scope: string): boolean => !('name' in need) || covers(scope, need.name as string)
+  return metBy.some((kind) => client.scopes?.[kind]?.some(fits))
+}
+
+function cureOf(need: Need): string {
+  const { word, fault } = KINDS[need.kind]
+  const [again, flag] = ['to permit it, invite it again with', `--${need.kind}`]
+  if (!('name' in need))
+    return need.extent === 'some' ? `${again} ${flag}` : `${again} "${word}" in --allow, in place of ${flag}`
+  const why = fault(need.name)
+  if (why !== undefined) return `the name is not valid: ${printable(why.slice(0, SHOWN_LENGTH))}`
+  const name = need.name as string
+  return `${again} ${flag} ${shellWord(name.length > SHOWN_LENGTH ? `${name.slice(0, SHOWN_LENGTH)}...` : name)}`
+}
+
+/** A copy of the scopes among these options; undefined without any. An empty list counts as a scope. */
+export function scopesIn(options: Scopes): Scopes | undefined {
+  const given = NAMES.filter((kind) => options[kind] !== undefined)
+  if (given.length === 0) return undefined
+  const copy = (list: unknown): unknown => (Array.isArray(list) ? [...list] : list)
+  return Object.fromEntries(given.map((kind) => [kind, copy(options[kind])]))
+}
+
+/** Why a certificate cannot have these scopes. Only that of a member has no `allow`. */
+export function scopesFault(scopes: Scopes, allow: readonly string[] | undefined): string | undefined {
+  if (allow === undefined) return 'scopes are for clients (--client): members trust each other'
+  for (const kind of NAMES) {
+    const { word, fault } = KINDS[kind]
+    const { [kind]: list = [] } = scopes
+    if (!Array.isArray(list)) return `"${kind}" is a list of texts`
+    for (const scope of list) {
+      const why = fault(scope)
+      if (why !== undefined) return `--${kind} ${shellWord(String(scope))} is not valid: ${why}`
+    }
+    const wide = allow.find((each) => rulesOf([each])(VERB_OF_WORD[word] as string))
+    if (wide !== undefined && list.length > 0)
+      return `"${wide}" in --allow permits all that --${kind} would limit; leave out one of them`
+  }
+  const count = Object.values(scopes).flat().length
+  return count > MAX_SCOPES
+    ? `it has ${count} scopes, and the limit is ${MAX_SCOPES}; use wider ones`
+    : undefined
+}
+
+/** An empty prefix is refused, because a shell makes one of a variable that is not set. */
+function prefixFault(prefix: unknown): string | undefined {
+  if (typeof prefix !== 'string') return `it is ${typeof prefix}, not a text`
+  if (prefix === '') return 'it is empty; for all keys, use "store.read" or "store.write" in --allow'
+  return isWellFormed(prefix) ? undefined : 'it has a lone surrogate (half a character)'
+}

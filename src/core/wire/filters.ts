@@ -1,0 +1,43 @@
+/**
+ * The syntax of topics and filters, and their comparison. It is in the core because certificates name
+ * filters. features/topics/protocol/filters.ts explains the wildcards, and matches messages.
+ */
+
+import { isWellFormed } from './body-check.ts'
+
+/** Longer topics and filters are refused. */
+export const MAX_TOPIC_LENGTH = 1024
+
+/** Why this is not a topic to publish on; undefined when it is one. */
+export function topicFault(topic: unknown): string | undefined {
+  if (typeof topic === 'string' && /[+#]/.test(topic)) return '+ and # are only for filters'
+  return filterFault(topic)
+}
+
+/** Why this is not a filter; undefined when it is one. */
+export function filterFault(filter: unknown): string | undefined {
+  if (typeof filter !== 'string') return `it is ${typeof filter}, not a text`
+  if (filter.length > MAX_TOPIC_LENGTH) return `it has more than ${MAX_TOPIC_LENGTH} characters`
+  if (!isWellFormed(filter)) return 'it has a lone surrogate (half a character)'
+  if (filter.startsWith('$')) return 'names that begin with $ are reserved'
+  if (filter === '') return 'it is empty'
+  if (!/[+#]/.test(filter)) return undefined
+  const levels = filter.split('/')
+  if (levels.slice(0, -1).includes('#')) return '# is only allowed as the last level'
+  const mixed = levels.find((level) => level.length > 1 && /[+#]/.test(level))
+  return mixed === undefined ? undefined : `+ and # stand for whole levels, unlike in "${mixed}"`
+}
+
+/** Whether `wide` matches every topic that `narrow` matches. */
+export function covers(wide: string, narrow: string): boolean {
+  if (wide === '#') return true
+  const allowed = wide.split('/')
+  // No topic has zero levels, so these two are the same.
+  const wanted = (narrow === '#' ? '+/#' : narrow).split('/')
+  for (const [index, level] of allowed.entries()) {
+    if (level === '#') return true
+    const other = wanted[index]
+    if (other === undefined || other === '#' || (level !== '+' && level !== other)) return false
+  }
+  return allowed.length === wanted.length
+}

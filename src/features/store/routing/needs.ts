@@ -1,0 +1,37 @@
+/**
+ * Which scopes each request of a client needs (P7). A new kind of request does not compile without a row.
+ */
+
+import type { Need } from '../../../node/host.ts'
+import type { Kind, Request } from '../protocol/messages.ts'
+import { unpackRequest } from '../protocol/wire.ts'
+
+const read = (name: string): Need => (name === '' ? { kind: 'read', extent: 'all' } : { kind: 'read', name })
+const write = (name: string): Need => ({ kind: 'write', name })
+/** The turn of an update makes other writers wait, so a reader gets none. */
+const access = ({ key, turn }: { key: string; turn?: unknown }): Need =>
+  turn === undefined ? read(key) : write(key)
+
+const NEEDS: { readonly [K in Kind]: (request: Request<K>) => Need[] } = {
+  get: (request) => [access(request)],
+  // The cursor of a list never leads out of its prefix.
+  list: ({ prefix }) => [read(prefix)],
+  changes: ({ prefix }) => [read(prefix)],
+  commit: ({ conditions, writes, fence }) => [
+    ...writes.map(({ key }) => write(key)),
+    ...conditions.map(access),
+    fence === undefined ? { kind: 'write', extent: 'some' } : write(fence.name),
+  ],
+  acquire: ({ name }) => [write(name)],
+  renew: ({ fence, others = [] }) => [fence, ...others].map(({ name }) => write(name)),
+  release: ({ name, fence }) => [write(name), write(fence.name)],
+  withdraw: ({ name }) => [write(name)],
+  unlock: ({ name }) => [write(name)],
+  describe: () => [{ kind: 'read', extent: 'all' }],
+  raise: () => [{ kind: 'write', extent: 'all' }],
+}
+
+export function needs(body: unknown): Need[] {
+  const { kind, request } = unpackRequest(body)
+  return (NEEDS[kind] as (request: Request<Kind>) => Need[])(request)
+}
