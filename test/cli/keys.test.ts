@@ -213,3 +213,34 @@ test('list shows who is invited, expired and revoked, also from a file of 0.2', 
   t.notRegex(out + json, /[\w-]{43}/)
   t.regex((await runFake(['keys', 'list', '--authority', `${path}.not`])).err, /^There is no /)
 })
+
+test('invite takes each scope several times, and list shows them', async (t) => {
+  const flags = '--publish a/# --publish b --subscribe c/+ --read 007 --write d,e/ --allow status'.split(' ')
+  const files = { [PATH]: authority().toFile() }
+  const invited = await runFake(['keys', 'invite', '--client', ...flags, 'till'], { files })
+  const scopes = { publish: ['a/#', 'b'], subscribe: ['c/+'], read: ['007'], write: ['d,e/'] }
+  t.deepEqual(readInvite('client', { invite: invited.out }, {})?.certificate.scopes, scopes)
+  const plant = authority()
+  plant.invite('till', { client: true, allow: ['status'], publish: ['a/#', 'b'], read: ["it's\n"] })
+  const path = join(folderFor(t), PATH)
+  writeFileSync(path, plant.toFile())
+  const list = async (...more: string[]) =>
+    (await runFake(['keys', 'list', '--authority', path, ...more])).out
+  t.true((await list()).endsWith(" status --publish 'a/#' --publish 'b' --read 'it'\\''s\\n'\n"))
+  t.deepEqual(
+    JSON.parse(await list('--json')).invited.map((each) => each.scopes),
+    [undefined, undefined, { publish: ['a/#', 'b'], read: ["it's\n"] }],
+  )
+})
+
+test('invite prints nothing for an empty prefix, or for a scope of a node', async (t) => {
+  const invite = (...flags: string[]) =>
+    runFake(['keys', 'invite', 'till', ...flags], { files: { [PATH]: authority().toFile() } })
+  for (const flags of [
+    ['--client', '--write', ''],
+    ['--client', '--write='],
+    ['--client', '--write'],
+    ['--read', 'a/'],
+  ])
+    t.like(await invite(...flags), { exitCode: 2, out: '' }, flags.join(' '))
+})
