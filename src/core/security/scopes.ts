@@ -49,7 +49,8 @@ interface Client {
 export function scopeRefusal(client: Client, needs: readonly Need[]): string | undefined {
   const missing = needs.find((need) => !isMet(client, need))
   if (missing === undefined && needs.length > 0) return undefined
-  return `"${client.from}" has no scope for it; ${missing ? cureOf(missing) : 'no scope permits this request'}`
+  const cure = missing ? cureOf(missing) : 'no scope permits this request'
+  return `"${client.from}" has no scope for it; ${cure}`
 }
 
 function isMet(client: Client, need: Need): boolean {
@@ -68,7 +69,8 @@ function cureOf(need: Need): string {
   const why = fault(need.name)
   if (why !== undefined) return `the name is not valid: ${printable(why.slice(0, SHOWN_LENGTH))}`
   const name = need.name as string
-  return `${again} ${flag} ${shellWord(name.length > SHOWN_LENGTH ? `${name.slice(0, SHOWN_LENGTH)}...` : name)}`
+  const shown = name.length > SHOWN_LENGTH ? `${name.slice(0, SHOWN_LENGTH)}...` : name
+  return `${again} ${flag} ${shellWord(shown)}`
 }
 
 /** A copy of the scopes among these options; undefined without any. An empty list counts as a scope. */

@@ -36,7 +36,7 @@ test('J2: a scope permits a filter exactly when it matches each topic that the f
       .map(({ filter }) => `${scope.filter} ${filter}`),
   )
   // The empty topic is not valid, so these two match the same. The scope is then too strict.
-  t.deepEqual(wrong, ['+/+/# /#', '/+/# /#'])
+  t.deepEqual(wrong, ['/+/# /#', '+/+/# /#'])
 })
 
 test('no scope permits a name that is not valid', (t) => {
