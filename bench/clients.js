@@ -3,20 +3,15 @@
  *
  * `node bench/clients.js [MEMBERS CLIENTS]`: the clients spread, call and subscribe. Then one member is
  * killed, and handlers note when each of its clients has called and received again. Default: 8 and 2000.
- *
- * `node bench/clients.js idle [CLIENTS [CHECKOUT]]`: the CPU time of one node with idle clients, 1000 by
- * default. CHECKOUT is another checkout that is built.
+ * client-cost.js measures what each client costs its member.
  */
 
-import { fork } from 'node:child_process'
-import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { ask, askAll, inLanes, obey, start, startClients } from './hosts.js'
+import { libraryOf } from './library.js'
+import { wholeNumber } from './options.js'
+import { buildsOf } from './sides.js'
 
-/** A client has about ten descriptors and two threads. */
-const CLIENTS_PER_PROCESS = 250
-/** How many clients of one process connect at the same time. */
-const STARTING = 10
 /** Two cores carry this load. The clients of the killed member also call at the moment of its end. */
 const CALL_EVERY_MS = 20_000
 /** Each client subscribes to the topic of its first member. Those of the killed one get a message this often. */
@@ -26,9 +21,6 @@ const SETTLE_MS = 10_000
 /** The time in which all processes learn when the member will be killed. */
 const NOTICE_MS = 1000
 const AIM_MS = 5000
-const REST_MS = 3000
-const IDLE_MS = 10_000
-const MAX_WAIT_MS = 120_000
 
 /** What a child process can be told to do. */
 function orders({ connect, createNode }) {
@@ -56,13 +48,7 @@ function orders({ connect, createNode }) {
       setInterval(publish, PUBLISH_EVERY_MS, names[0])
       setTimeout(() => names.slice(1).map(publish), markedAt + AIM_MS - PUBLISH_EVERY_MS - Date.now())
     },
-    async connect({ count, options }) {
-      let left = count
-      const inTurn = async () => {
-        while (left-- > 0) clients.push(await connect(options))
-      }
-      await Promise.all(Array.from({ length: STARTING }, inTurn))
-    },
+    connect: ({ count, options }) => inLanes(count, async () => clients.push(await connect(options))),
     async work() {
       for (const client of clients) {
         const heard = ({ sentAt }) => note(client.name, sentAt)
@@ -78,59 +64,7 @@ function orders({ connect, createNode }) {
     },
     seen: () => seen,
     places: () => clients.map(({ name, node }) => ({ name, node })),
-    cpuMs: () => (process.cpuUsage().user + process.cpuUsage().system) / 1000,
   }
-}
-
-async function child(checkout) {
-  const known = orders(await import(pathToFileURL(resolve(checkout, 'dist/library/index.js'))))
-  process.on('message', async ({ kind, given }) => process.send({ result: await known[kind](given) }))
-  process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
-  process.send({})
-}
-
-const children = []
-
-function answerOf(one, what) {
-  return new Promise((done, fail) => {
-    const timer = setTimeout(() => fail(new Error(`No answer to "${what}" in time`)), MAX_WAIT_MS)
-    one.once('message', ({ result }) => {
-      clearTimeout(timer)
-      done(result)
-    })
-  })
-}
-
-function ask(one, kind, given) {
-  one.send({ kind, given })
-  return answerOf(one, kind)
-}
-
-const askAll = (some, kind, given) => Promise.all(some.map((one) => ask(one, kind, given)))
-
-async function start(count, checkout = fileURLToPath(new URL('..', import.meta.url))) {
-  const some = Array.from({ length: count }, () => fork(fileURLToPath(import.meta.url), ['child', checkout]))
-  children.push(...some)
-  await Promise.all(some.map((one) => answerOf(one, 'start')))
-  return some
-}
-
-async function startClients(total, options, checkout) {
-  const some = await start(Math.ceil(total / CLIENTS_PER_PROCESS), checkout)
-  const share = (index) => Math.min(CLIENTS_PER_PROCESS, total - index * CLIENTS_PER_PROCESS)
-  const waiting = { ...options, timeout: MAX_WAIT_MS }
-  await Promise.all(some.map((one, index) => ask(one, 'connect', { count: share(index), options: waiting })))
-  return some
-}
-
-async function idle(total, checkout) {
-  const [member] = await start(1, checkout)
-  await startClients(total, { seeds: [await ask(member, 'serve', { name: 'member', seeds: [] })] }, checkout)
-  await pause(REST_MS)
-  const before = await ask(member, 'cpuMs')
-  await pause(IDLE_MS)
-  const percent = (((await ask(member, 'cpuMs')) - before) / IDLE_MS) * 100
-  console.log(`A node with ${total} idle clients uses ${percent.toFixed(2)} % of a core`)
 }
 
 function describe(places) {
@@ -154,13 +88,13 @@ function report(what, places, lists, since) {
 }
 
 async function failover(memberCount, total) {
-  const members = await start(memberCount)
+  const members = await start(memberCount, import.meta.url)
   const [first, ...others] = members
   const seeds = [await ask(first, 'serve', { name: 'member-1', seeds: [] })]
   await Promise.all(others.map((one, index) => ask(one, 'serve', { name: `member-${index + 2}`, seeds })))
   await askAll(members, 'meet', memberCount - 1)
   const startedAt = Date.now()
-  const hosts = await startClients(total, { seeds, spread: true })
+  const hosts = await startClients(total, import.meta.url, { options: { seeds, spread: true } })
   console.log(`${total} clients in ${hosts.length} processes connected in ${Date.now() - startedAt} ms`)
   await askAll(hosts, 'work')
   await pause(SETTLE_MS)
@@ -191,13 +125,9 @@ async function failover(memberCount, total) {
   if (results.includes(false)) process.exitCode = 1
 }
 
-const [mode, second, third] = process.argv.slice(2)
-if (mode === 'child') await child(second)
+if (process.send) obey(orders(await libraryOf(buildsOf()[0])))
 else {
-  try {
-    if (mode === 'idle') await idle(Number(second ?? 1000), third)
-    else await failover(Number(mode ?? 8), Number(second ?? 2000))
-  } finally {
-    for (const one of children) one.kill('SIGKILL')
-  }
+  const [members = '8', clients = '2000'] = process.argv.slice(2)
+  await failover(wholeNumber('MEMBERS', members), wholeNumber('CLIENTS', clients))
+  process.exit()
 }

@@ -25,7 +25,8 @@ export async function libraryOf({ build, sockets }) {
   }
   return {
     createNode: (options) => checked(library.createNode({ ...options, sockets })),
-    connect: (name, options) => checked(library.connect(name, { ...options, sockets })),
+    // The options come last, after a name or alone.
+    connect: (...args) => checked(library.connect(...args.with(-1, { ...args.at(-1), sockets }))),
   }
 }
 

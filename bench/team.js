@@ -75,7 +75,7 @@ class Worker {
 const usedPorts = new Set()
 
 /** A free port that no other process of this benchmark was given. */
-async function freeAddress() {
+export async function freeAddress() {
   for (;;) {
     const port = await freePort()
     if (usedPorts.has(port)) continue

@@ -17,7 +17,7 @@ const TIMEOUT_MS = 10_000
 const JOB_MS = 2500
 
 /** Ends with this process. */
-function startBroker({ client: address, secrets }) {
+export function startBroker({ client: address, secrets }) {
   const folder = mkdtempSync(join(tmpdir(), 'zmqnet-bench-'))
   const config = join(folder, 'nats.conf')
   const tls = secrets ? `tls { cert_file: '${secrets.certFile}', key_file: '${secrets.keyFile}' }` : ''
@@ -30,10 +30,11 @@ function startBroker({ client: address, secrets }) {
     broker.kill('SIGKILL')
     rmSync(folder, { recursive: true, force: true })
   })
+  return broker
 }
 
 /** Waits for the broker, which may still be starting. `noAsyncTraces` saves the cost of stack traces. */
-function open({ client: address, secrets }) {
+export function open({ client: address, secrets }) {
   const patience = { waitOnFirstConnect: true, maxReconnectAttempts: 200, reconnectTimeWait: 100 }
   const tls = secrets && { tls: { caFile: secrets.certFile } }
   return connect({ servers: address, ...tls, noAsyncTraces: true, ...patience })

@@ -26,6 +26,14 @@ test.serial('the benchmark of a late node ends when it has all values', async (t
   t.regex(out, /\| 20 values, CPU time of both +\| this build \| +[\d,.]+ ms \|/)
 })
 
+test.serial('the benchmark of clients gives each cost as a ratio to another build', async (t) => {
+  if (process.platform !== 'linux') return t.pass('only Linux shows the CPU time of another process')
+  const short = '--clients 3 --idle-ms 40 --laps 1 --without NATS'.split(' ')
+  const { out } = await run('client-cost.js', '--against', process.cwd(), ...short)
+  t.regex(out, /\| an idle client with a subscription +\| this build \| +[\d,.]+ µs\/s \|/)
+  t.regex(out, /\| a delivery, one at a time +\| this build \| +[\d,.]+ µs \| +\d+\.\d\d \(/)
+})
+
 test.serial('a build that ignores the wish for direct sockets is not measured as direct', async (t) => {
   if (process.platform !== 'linux') return t.pass('only Linux shows the threads of libzmq')
   const build = mkdtempSync(join(tmpdir(), 'zmqnet-bench-'))

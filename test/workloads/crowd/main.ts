@@ -1,0 +1,207 @@
+/**
+ * `npm run crowd [-- --subscribers N --clients N --processes N --sockets KIND]`: thousands of clients with
+ * direct sockets, in real processes. ../README.md describes the two parts. The exit code is 1 after a fault,
+ * and 2 when the run cannot begin.
+ */
+
+import { randomUUID } from 'node:crypto'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import type { ConnectOptions, NodeOptions, SocketKind } from '../../../src/index.ts'
+import { probe, type Running, startScript } from '../../support/child.ts'
+import { names } from '../workload.ts'
+import type { Orders } from './process.ts'
+
+const PUBLICATIONS = 10
+const MEMBERS = names('member', 3)
+/** The load of the rolling restart, from all clients together. Few clients get the shortest interval. */
+const CALLS_PER_SECOND = 300
+const DELIVERIES_PER_SECOND = 3000
+const MIN_INTERVAL_MS = 100
+/** Before the first restart, and after each. */
+const PUBLICATIONS_BETWEEN = 3
+/** A member needs one descriptor for each client, and these for itself and its peers. */
+const OWN_DESCRIPTORS = 200
+/** For a connection, and for a message to reach all clients. */
+const PATIENCE_MS = 60_000
+const ORDER_MS = 300_000
+
+function refuse(text: string): never {
+  process.stderr.write(`${text}\n`)
+  process.exit(2)
+}
+
+function readArguments() {
+  const text = (value: string) => ({ type: 'string', default: value }) as const
+  const sizes = { subscribers: text('10000'), clients: text('3000'), processes: text('4') }
+  const { values } = parseArgs({ options: { ...sizes, sockets: { type: 'string' } } })
+  const whole = (name: keyof typeof sizes, least: number): number => {
+    if (/^\d{1,6}$/.test(values[name]) && Number(values[name]) >= least) return Number(values[name])
+    throw new Error(`--${name} is a whole number of at least ${least}, not "${values[name]}"`)
+  }
+  if (![undefined, 'libzmq', 'direct'].includes(values.sockets))
+    throw new Error(`--sockets is libzmq or direct, not "${values.sockets}"`)
+  const [subscribers, clients] = [whole('subscribers', 0), whole('clients', 0)]
+  // Node.js has raised its soft limit to the hard one, and the shell inherits that.
+  const limit = Number.parseInt(probe('sh', ['-c', 'ulimit -n']).out, 10)
+  const needed = Math.max(subscribers, clients) + OWN_DESCRIPTORS
+  if (limit < needed)
+    throw new Error(`ulimit -n is ${limit}, but a member needs ${needed}: raise it, or take fewer clients`)
+  const sockets = values.sockets as SocketKind | undefined
+  return { subscribers, clients, processes: whole('processes', 1), sockets }
+}
+
+function settingsOrRefusal(): ReturnType<typeof readArguments> {
+  try {
+    return readArguments()
+  } catch (error) {
+    return refuse((error as Error).message)
+  }
+}
+
+const settings = settingsOrRefusal()
+const network = `crowd-${randomUUID().slice(0, 8)}`
+const folder = mkdtempSync(join(tmpdir(), 'zmqnet-crowd-'))
+const children: Running[] = []
+
+function say(text: string): void {
+  process.stdout.write(`${text}\n`)
+}
+
+function start(): Running {
+  const options = { env: { ZMQNET_STATE_DIR: folder }, deadlineMs: ORDER_MS }
+  const child = startScript(undefined, new URL('./process.js', import.meta.url), [], options)
+  children.push(child)
+  return child
+}
+
+/** A process takes one order at a time. Rejects when it ends. */
+async function ask<K extends keyof Orders>(child: Running, order: K, ...args: Parameters<Orders[K]>) {
+  child.process.send([order, ...args])
+  const [result] = await child.message<[Awaited<ReturnType<Orders[K]>>]>().catch((error) => {
+    throw new Error(`The order "${order}" failed. ${error.message}`)
+  })
+  return result
+}
+
+function askAll<K extends keyof Orders>(some: readonly Running[], order: K, ...args: Parameters<Orders[K]>) {
+  return Promise.all(some.map((child) => ask(child, order, ...args)))
+}
+
+async function timed(what: string, work: () => Promise<unknown>): Promise<void> {
+  const startedAt = performance.now()
+  await work()
+  say(`  ${what}: ${((performance.now() - startedAt) / 1000).toFixed(1)} s`)
+}
+
+function sayUsage(who: string, { cpuMs, peakKib }: ReturnType<Orders['usage']>): void {
+  say(`  ${who}: ${(cpuMs / 1000).toFixed(1)} s of CPU time, at most ${Math.round(peakKib / 1024)} MiB`)
+}
+
+/** Such as "3 (twice: 2, out of order: 1)". */
+function tally(texts: readonly string[]): string {
+  const counts = new Map<string, number>()
+  for (const text of texts.toSorted()) counts.set(text, (counts.get(text) ?? 0) + 1)
+  const detail = [...counts].map(([text, count]) => `${text}: ${count}`).join(', ')
+  return texts.length === 0 ? '0' : `${texts.length} (${detail})`
+}
+
+async function startMember(name: string, options: NodeOptions) {
+  const { sockets } = settings
+  const child = start()
+  const all = { name, network, bind: '127.0.0.1:0', seeds: [], ...(sockets && { sockets }), ...options }
+  return { name, child, address: await ask(child, 'serve', all) }
+}
+
+function clientOptions(seeds: readonly string[]): ConnectOptions {
+  return { network, seeds, sockets: 'direct', timeout: PATIENCE_MS }
+}
+
+async function startSubscribers(total: number, options: ConnectOptions): Promise<Running[]> {
+  const hosts = Array.from({ length: Math.min(settings.processes, total) }, start)
+  const connect = (host: Running, index: number) =>
+    ask(host, 'connect', Math.floor((total + index) / hosts.length), options)
+  await timed('connected', () => Promise.all(hosts.map(connect)))
+  await timed('subscribed', () => askAll(hosts, 'subscribe'))
+  return hosts
+}
+
+/** Prints what the processes have noted, and returns whether that is without a fault. */
+async function judge(hosts: readonly Running[], total: number, mayHaveGaps: boolean): Promise<boolean> {
+  const reports = await askAll(hosts, 'report', total)
+  const sum = (key: 'calls' | 'messages'): number => reports.reduce((all, each) => all + each[key], 0)
+  const list = (key: 'gaps' | 'faults' | 'places'): string[] => reports.flatMap((each) => each[key])
+  const faults = [...list('faults'), ...(mayHaveGaps ? [] : list('gaps').map(() => 'a gap'))]
+  say(`  clients: ${tally(list('places'))}`)
+  say(`  publications: ${total}, deliveries: ${sum('messages')}, calls: ${sum('calls')}`)
+  say(`  gaps: ${tally(list('gaps'))}`)
+  say(`  faults: ${tally(faults)}`)
+  return faults.length === 0
+}
+
+async function fanOut(total: number): Promise<boolean> {
+  say(`${total} subscribers at one member`)
+  const { child, address } = await startMember('member', {})
+  sayUsage('the member without clients', await ask(child, 'usage'))
+  const hosts = await startSubscribers(total, clientOptions([address]))
+  sayUsage('the member with its subscribers', await ask(child, 'usage'))
+  await timed('published and delivered', async () => {
+    await ask(child, 'publish', PUBLICATIONS)
+    await askAll(hosts, 'receive', PUBLICATIONS, PATIENCE_MS)
+  })
+  sayUsage('the member at the end', await ask(child, 'usage'))
+  return await judge(hosts, PUBLICATIONS, false)
+}
+
+async function rollingRestart(total: number): Promise<boolean> {
+  say(`${total} clients around ${MEMBERS.length} members, through a rolling restart`)
+  const members: Awaited<ReturnType<typeof startMember>>[] = []
+  const addresses = (): string[] => members.map(({ address }) => address)
+  const meet = () => Promise.all(members.map(({ child }) => ask(child, 'meet', MEMBERS.length - 1)))
+  for (const name of MEMBERS) members.push(await startMember(name, { seeds: addresses() }))
+  await meet()
+  const seeds = addresses()
+  const hosts = await startSubscribers(total, { ...clientOptions(seeds), spread: true })
+  const intervalMs = (perSecond: number): number => Math.max(MIN_INTERVAL_MS, (1000 * total) / perSecond)
+  const publisher = start()
+  await ask(publisher, 'keepPublishing', intervalMs(DELIVERIES_PER_SECOND), clientOptions(seeds))
+  await askAll(hosts, 'keepCalling', intervalMs(CALLS_PER_SECOND))
+  let newest = await ask(publisher, 'publishMore', PUBLICATIONS_BETWEEN)
+  for (const [index, { name, child, address }] of members.entries()) {
+    await timed(`${name} restarted`, async () => {
+      sayUsage(`${name} until its restart`, await ask(child, 'close'))
+      await child.end()
+      members[index] = await startMember(name, { bind: address, seeds: seeds.toSpliced(index, 1) })
+      await meet()
+    })
+    newest = await ask(publisher, 'publishMore', PUBLICATIONS_BETWEEN)
+  }
+  await timed('all had a new message', () => askAll(hosts, 'receive', newest, PATIENCE_MS))
+  // The last message begins when every client is back, so each must get it.
+  await ask(publisher, 'publishMore', 1)
+  const [published = 0] = await askAll([publisher, ...hosts], 'stop')
+  await askAll(hosts, 'receive', published, PATIENCE_MS)
+  for (const { name, child } of members) sayUsage(`${name} since its restart`, await ask(child, 'usage'))
+  return await judge([publisher, ...hosts], published, true)
+}
+
+/** A part with the size 0 is left out. */
+async function play(part: (total: number) => Promise<boolean>, total: number): Promise<boolean> {
+  try {
+    return total === 0 || (await part(total))
+  } catch (error) {
+    say(`  ${(error as Error).message}`)
+    return false
+  } finally {
+    await Promise.all(children.splice(0).map((child) => child.end()))
+  }
+}
+
+// At the exit, child.ts kills the processes that still run.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
+process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }))
+const passed = [await play(fanOut, settings.subscribers), await play(rollingRestart, settings.clients)]
+say(`${passed.includes(false) ? 'FAILED' : 'Passed'} in ${Math.round(process.uptime())} s`)
+process.exitCode = passed.includes(false) ? 1 : 0
