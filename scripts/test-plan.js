@@ -55,6 +55,8 @@ export const LONG = [
   ...filesOf('integrations/mqtt', 'cluster/handover cluster/presence codec/packets guide'),
   'integrations/yjs/promise.',
   ...filesOf('node/calls', 'large-bodies many-answers received'),
+  ...filesOf('node', 'client/sleep scopes'),
+  ...filesOf('processes', 'crowd descriptor-limit'),
   ...filesOf('processes', 'cluster crash deploy doctor ending install joining launch new-address one-way'),
   ...filesOf('processes', 'overload process-io recipes settings slow store-commands tokens tutorial'),
   ...filesOf('releases/0.2', 'command programs'),

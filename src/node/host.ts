@@ -6,8 +6,8 @@
 
 import type { Random } from '../base/random.ts'
 import type { NodeOptions, StoreEngine } from '../config/api.ts'
-import type { Push } from '../core/wire/messages.ts'
 import type { Need } from '../core/security/scopes.ts'
+import type { Push } from '../core/wire/messages.ts'
 import { ZmqnetError } from '../errors.ts'
 import type { NodeEvent } from './api/events.ts'
 import type { BodyValue, CallOptions, Handler, HandlerContext } from './api/messages.ts'
