@@ -18,12 +18,11 @@ import { SequenceMap } from '../../base/sequence-map.ts'
 import { SequenceSet } from '../../base/sequence-set.ts'
 import {
   isUsersVerb,
+  PERMITTED_WITH,
   RELAY_VERB,
   RESERVED_PREFIX,
-  RETAINED_VERB,
   SCOPED_VERBS,
   type Scopes,
-  SUBSCRIBE_VERB,
   VERB_OF_WORD,
 } from '../wire/built-in-verbs.ts'
 import { MAX_ACK_RANGES } from '../wire/limits.ts'
@@ -361,7 +360,7 @@ export class Responder {
     if (message.kind === 'request' && message.deadlineAt <= now)
       return { reason: 'expired', text: 'The deadline had passed on arrival' }
     if (!allows(verb) && (scopes === undefined || !SCOPED_VERBS.has(verb))) {
-      const needed = verb === RETAINED_VERB ? SUBSCRIBE_VERB : verb
+      const needed = PERMITTED_WITH[verb] ?? verb
       const word = Object.keys(VERB_OF_WORD).find((each) => VERB_OF_WORD[each] === needed) ?? verb
       const text = `"${name}" may not use "${word}"; to permit it, invite it again with "${word}" in --allow`
       return { reason: 'not-allowed', text }

@@ -89,7 +89,7 @@ export function scopesFault(scopes: Scopes, allow: readonly string[] | undefined
     const { [kind]: list = [] } = scopes
     if (!Array.isArray(list)) return `"${kind}" is a list of texts`
     for (const scope of list) {
-      const why = fault(scope)
+      const why = fault(scope) ?? wildcardFault(kind, scope)
       if (why !== undefined) return `--${kind} ${shellWord(String(scope))} is not valid: ${why}`
     }
     const wide = allow.find((each) => rulesOf([each])(VERB_OF_WORD[word] as string))
@@ -100,6 +100,13 @@ export function scopesFault(scopes: Scopes, allow: readonly string[] | undefined
   return count > MAX_SCOPES
     ? `it has ${count} scopes, and the limit is ${MAX_SCOPES}; use wider ones`
     : undefined
+}
+
+/** Such a scope would permit nothing of what was meant. */
+function wildcardFault(kind: keyof Scopes, scope: string): string | undefined {
+  if (kind === 'read' || kind === 'write')
+    return /[*#]$/.test(scope) ? 'a prefix has no wildcard; leave out its last character' : undefined
+  return /(^|[./])[*>]$/.test(scope) ? 'levels end with "/", and the wildcards are "+" and "#"' : undefined
 }
 
 /** An empty prefix is refused, because a shell makes one of a variable that is not set. */

@@ -54,6 +54,12 @@ export const VERB_OF_WORD: Readonly<Record<string, string>> = {
   'store.write': STORE_WRITE_VERB,
 }
 
+/** Verbs without a word of their own, and the verb whose word permits each. */
+export const PERMITTED_WITH: Readonly<Record<string, string>> = Object.assign(Object.create(null), {
+  [RETAINED_VERB]: SUBSCRIBE_VERB,
+  [STORE_STATUS_VERB]: STATUS_VERB,
+})
+
 /** The topics and keys that a client may use beyond what `allow` of its invitation permits. */
 export interface Scopes {
   /** Filters of the topics on which it may publish, such as "shop/7/#". */

@@ -90,6 +90,8 @@ test('an authority refuses scopes that are not valid, void or too large, and rec
   for (const [options, message] of [
     [{ client: false, read: ['a'] }, /scopes are for clients/],
     [{ read: 'a/' }, /"read" is a list of texts/],
+    [{ read: ['flags/*'] }, /a prefix has no wildcard/],
+    [{ publish: ['shop.*'] }, /the wildcards are/],
     [{ read: [7] }, /it is number/],
     [{ write: [''] }, /--write '' is not valid: it is empty/],
     [{ read: ['\ud83d'] }, /lone surrogate/],
