@@ -334,8 +334,7 @@ export class Outbound {
         this.caller.acknowledged(now, operations, message)
         return
       case 'push':
-        if (this.#settings.self.role !== 'client') this.#violation(link, 'a push to a member')
-        else if (link.session !== undefined) this.#out.emit({ kind: 'pushed', link, push: message })
+        this.#pushed(link, message)
         return
       case 'heartbeat-reply':
         this.heartbeats.replied(now, link.connection, message)
@@ -381,6 +380,11 @@ export class Outbound {
       default:
         this.#violation(link, `a ${message.kind} on a link that this node dialled`)
     }
+  }
+
+  #pushed(link: Link, push: Push): void {
+    if (this.#settings.self.role !== 'client') this.#violation(link, 'a push to a member')
+    else if (link.session !== undefined) this.#out.emit({ kind: 'pushed', link, push })
   }
 
   /** The node of this client has sent a heartbeat by itself (L24, L27). */

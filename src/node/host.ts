@@ -155,6 +155,7 @@ export interface Host
   readonly network: string
   /** Changes with the members to which a client could move. The node tells its clients of that. */
   hashForClients(): number
+  clientCount(): number
   /** For how long the event loop of this node was blocked in all, up to `now`. */
   stalledMs(now: number): number
   /**

@@ -112,7 +112,7 @@ export interface Transport {
   readonly acceptedCount?: number | undefined
   /** How many file descriptors the process may have. Absent where connections take none. */
   readonly descriptorLimit?: () => number
-  /** Closes a dialed connection that is up, without `down`, and dials the next address after `ms`. */
+  /** Closes a dialed connection or its attempt, without `down`, and dials the next address after `ms`. */
   pause?(connection: ConnectionId, ms: number): void
   /**
    * Starts to accept connections. Returns the endpoint that was bound, with the real port in place of port 0.

@@ -251,7 +251,7 @@ export class Detector {
 
   /** Whether an event loop is late, here or at the peer. */
   isLate(now: number, life: Life): boolean {
-    return this.#graceMs(now, life) > 0
+    return this.graceMs(now, life) > 0
   }
 
   linkUp(now: number, life: Life): void {
@@ -294,7 +294,7 @@ export class Detector {
     // A proxy that hangs up fails a dial at once, before that reply can be here.
     const isEarly = reason === 'no handshake' && now - life.brokeAt < life.times.askAgainMs
     const isSecond = isSilent && isQuiet && !isBreak && !life.wasHeardSince && !isEarly
-    if (isSecond && this.#graceMs(now, life) === 0) life.isCutOff = true
+    if (isSecond && this.graceMs(now, life) === 0) life.isCutOff = true
     life.unreachableAt = cause === 'unreachable' ? now : Number.NEGATIVE_INFINITY
     this.#judgeCut(now, life)
     this.#review(now, life)
@@ -340,7 +340,7 @@ export class Detector {
       return
     }
     const { linkIsUp, isRefused, isCutOff } = life
-    const quietSince = Math.min(now, life.quietSince + this.#graceMs(now, life))
+    const quietSince = Math.min(now, life.quietSince + this.graceMs(now, life))
     const evidence: Evidence = { quietMs: now - quietSince, linkIsUp, isRefused, isCutOff }
     const at = Math.min(
       reviewAt(quietSince, evidence, life.times),
@@ -364,7 +364,7 @@ export class Detector {
   }
 
   /** The part of a peer's silence that does not count, because an event loop is late, here or at the peer. */
-  #graceMs(now: number, life: Life): number {
+  graceMs(now: number, life: Life): number {
     return graceOf(Math.max(this.#health.strainMs(now), life.strain.at(now)), life.times)
   }
 
@@ -372,7 +372,7 @@ export class Detector {
   #ask(now: number, life: Life): number {
     if (!life.linkIsUp) return Number.POSITIVE_INFINITY
     // Silence that does not count needs no probe (L21).
-    const graceMs = this.#graceMs(now, life)
+    const graceMs = this.graceMs(now, life)
     if (askAt(life.quietSince, life.askedAt, life.times) + graceMs <= now) {
       life.askedAt = now
       this.#emit({ kind: 'probe-peer', now, peer: life.name, why: 'quiet' })

@@ -182,7 +182,7 @@ export class Sessions {
   /** Each entry took the check of a signature, so there are a few thousand at most. */
   readonly #wrongProofs = new Map<ConnectionId, Verdict>()
   #wrongProofsEndAt = 0
-  #clientCount = 0
+  clientCount = 0
   /** No session has a void certificate before this time of the wall clock, with these revocations. */
   #valid = { until: Number.POSITIVE_INFINITY, revision: 0 }
   readonly #claimDeadlines: Deadlines<Claim>
@@ -405,7 +405,7 @@ export class Sessions {
         this.#refuse(connection, hello, { reason: 'too-many-sessions', text })
         return
       }
-      this.#clientCount += 1
+      this.clientCount += 1
     }
     this.#byConnection.set(connection, session)
     this.#byParty.set(session.party, session)
@@ -418,7 +418,7 @@ export class Sessions {
 
   /** Why there is no room for another client; undefined when there is. */
   #whyFull(): string | undefined {
-    const count = this.#clientCount
+    const count = this.clientCount
     const serves = `This node already serves ${count} clients`
     if (count >= MAX_CLIENTS) return `${serves}; start another member`
     const limit = this.#settings.descriptorLimit?.() ?? Number.POSITIVE_INFINITY
@@ -519,7 +519,7 @@ export class Sessions {
   #close(now: number, session: Session): void {
     if (this.#byConnection.get(session.connection) !== session) return
     this.#byConnection.delete(session.connection)
-    if (session.role === 'client') this.#clientCount -= 1
+    if (session.role === 'client') this.clientCount -= 1
     if (this.#byParty.get(session.party) === session) this.#byParty.delete(session.party)
     this.#idle.remove(session)
     this.#out.emit({ kind: 'session-closed', session, now })

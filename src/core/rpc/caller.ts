@@ -517,7 +517,11 @@ export class Caller {
   movedOn(now: number, to: PeerOperations): void {
     to.mayRestart = false
     this.peerGone(now, to)
-    for (const operation of to.pending.all()) this.giveUp(now, operation)
+    for (const operation of to.pending.all()) {
+      const isUnsent = operation.phase === 'waiting' && operation.sentCount === 0
+      if (isUnsent) this.#fail(now, operation, { kind: 'not-sent' })
+      else this.giveUp(now, operation)
+    }
   }
 
   /** An operation that waits after a rejection fails with it. */

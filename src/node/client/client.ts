@@ -105,7 +105,7 @@ class MeshClient implements RunningClient {
     this.#reporter = new Reporter({ log, driver: this.#driver })
     this.#forwarder = this.#forward()
     this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
-    this.#search = new SeedSearch(this.#driver, target)
+    this.#search = new SeedSearch(this.#driver, target, () => this.#roaming?.isResting === true)
     this.#closing = this.#planClosing()
     this.incarnation = newIncarnation(world.clock.wallNow(), world.random.below(2048))
     const { name, incarnation } = this
@@ -133,6 +133,8 @@ class MeshClient implements RunningClient {
       operations: this.#operations,
       peer: () => this.#peer,
       call: (verb, body, options, inner) => this.#callOnce(verb, body, options, inner),
+      isMoving: () => this.#roaming?.isMoving === true,
+      needsNode: () => this.#roaming?.hurry(),
       closes: (peer) => this.#roaming?.closes(peer),
     })
   }
@@ -175,7 +177,8 @@ class MeshClient implements RunningClient {
       this.#forwarder.moved()
     }
     const parts = { driver: this.#driver, operations: this.#operations, random: this.#world.random }
-    return new Roaming({ ...parts, settings, moved }, this.#first)
+    const needsNode = (): boolean => this.#forwarder.needsNode
+    return new Roaming({ ...parts, settings, moved, needsNode }, this.#first)
   }
 
   #onEvent(event: CoreEvent): void {

@@ -10,7 +10,7 @@ import { amended, builtInCallOf, cannot, reword, textOfThrown, wordingOf } from 
 import type { Peer } from '../../core/peers/peer.ts'
 import { RECORD_BYTES, RETURN_MS } from '../../core/rpc/caller.ts'
 import { decodeBody, Snapshot } from '../../core/wire/body.ts'
-import { SKIP_VERB } from '../../core/wire/built-in-verbs.ts'
+import { SKIP_VERB, SUBSCRIBE_VERB } from '../../core/wire/built-in-verbs.ts'
 import { encodeHeaders, TURN_HEADER } from '../../core/wire/headers.ts'
 import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
 import { isName } from '../../core/wire/names.ts'
@@ -49,6 +49,10 @@ export interface ForwardParts {
   peer(): Peer
   /** One call to it, which may fail early when its address refuses connections. */
   call(verb: string, body: BodyValue, options: CallOptions, inner: AttemptOptions): Promise<BodyValue>
+  /** Whether another member may be about to become the node. */
+  isMoving(): boolean
+  /** A request has come that should not wait for a node. */
+  needsNode(): void
   /** This node has answered that it closes. */
   closes(peer: Peer): void
 }
@@ -84,6 +88,7 @@ export class Forwarder {
   readonly #counter = { next: 1 }
   #queuedBytes = 0
   #openCount = 0
+  #urgentCount = 0
   #refusal: ((action: string) => ZmqnetError) | undefined
   #isOver = false
   /** Aborts when the client moves or ends. */
@@ -97,6 +102,11 @@ export class Forwarder {
   /** Whether requests of the user wait for their outcome. */
   get hasOperations(): boolean {
     return this.#openCount > 0
+  }
+
+  /** Whether anything is open but the polls of subscriptions. */
+  get needsNode(): boolean {
+    return this.#urgentCount > 0
   }
 
   /** From now on, new requests fail with this error: those of the user, or all, and then none is repeated. */
@@ -129,6 +139,7 @@ export class Forwarder {
     const queue = request.kind === 'ordered' ? this.#queueOf(request.queue) : undefined
     const slot = queue?.join(isLargeRelay(task) ? MAX_OPEN_BYTES : task.sizeBytes)
     this.#count(task, 1)
+    if (this.needsNode) this.#parts.needsNode()
     let answer: BodyValue
     try {
       for (;;) {
@@ -198,6 +209,7 @@ export class Forwarder {
 
   #count({ request, sizeBytes }: Task, change: 1 | -1): void {
     if (request.isInner !== true) this.#openCount += change
+    if (request.isInner !== true || request.verb !== SUBSCRIBE_VERB) this.#urgentCount += change
     if (mayQueue(request)) this.#queuedBytes += change * sizeBytes
   }
 
@@ -333,6 +345,7 @@ export class Forwarder {
       pauses: task.pauses,
       leftMs: this.#dueAt(task) - now,
       hasOtherNode: current !== peer || current.link.name !== name,
+      isMoving: this.#parts.isMoving(),
       isBehind: task.start?.behind !== undefined,
       mayReturn:
         absence?.state !== 'left' ||

@@ -52,7 +52,8 @@ export function tellMembers(host: Host): void {
     turnAt = Math.min(Math.max(turnAt + TURN_MS, now + AGAIN_MS.least), now + AGAIN_MS.most)
     const members = someOf(usable, host.random).map(({ name, addresses }) => ({ name, addresses }))
     const left = leftAt.size === 0 ? undefined : { returning: returning() }
-    return { members, count: usable.length, isClosing, againMs: turnAt - now, hash, ...left }
+    const clients = host.clientCount()
+    return { members, count: usable.length, isClosing, againMs: turnAt - now, hash, clients, ...left }
   }
   host.handleReserved(MEMBERS_VERB, answer, { forClients: true })
 }
@@ -75,6 +76,8 @@ export class OtherMembers {
   all: readonly Listed[] = []
   /** The hash in the last answer. It is 0 during a question, and at a node that tells of no changes. */
   hash = 0
+  /** How many clients the node had at its last answer. One before 0.5 does not say. */
+  clients = 0
   /** The hash that the node has told of since the last question. */
   #told: number | undefined
   readonly #client: Asking
@@ -133,7 +136,9 @@ export class OtherMembers {
   }
 
   /** Takes an answer or a status, which may have any shape. Returns the time until the next question. */
-  #learn({ members, count, peers, isClosing, againMs, hash }: Readonly<Record<string, unknown>>): number {
+  #learn(answer: Readonly<Record<string, unknown>>): number {
+    const { members, count, peers, isClosing, againMs, hash, clients } = answer
+    this.clients = isCount(clients) ? clients : 0
     const views = Array.isArray(peers) ? peers : []
     const named = Array.isArray(members) ? members : views.filter((view) => isUsable(Object(view)))
     const isNear = this.#client.isNear()

@@ -25,6 +25,8 @@ export interface FailedTry {
   readonly pauses: number
   readonly leftMs: number
   readonly hasOtherNode: boolean
+  /** The client leaves its node, and another member may still answer. */
+  readonly isMoving: boolean
   /** Only the incarnation that has the requests before it could take it. */
   readonly isBehind: boolean
   /** The node has not left, or so recently that it may come back. */
@@ -53,7 +55,7 @@ function reasonToRepeat(request: ClientRequest, failed: FailedTry): 'lost' | 'bu
   const { waitsForRoom, retryOn, breaksWithNode } = request.kind === 'repeated' ? request : {}
   // The node holds too much for its clients, so the call waits here, as in a member.
   const isFull = waitsForRoom === true && !isAnswer && error.code === 'OVERLOADED' && didNotRun(error)
-  if (isFull || retryOn?.(error) === true) return 'busy'
+  if (isFull || retryOn?.(error) === true || (mayRepeat && failed.isMoving && !failsWhenDown)) return 'busy'
   // The core waits for a restart itself, unless the node has answered or the try must fail while it is down.
   const awaitsRestart = mayRepeat
     ? (isAnswer || breaksWithNode === true) && failed.mayReturn

@@ -18,6 +18,10 @@ import { OtherMembers } from './other-members.ts'
 
 /** The next member is dialed when the others have not answered in this time, as in RFC 8305. */
 const STEP_MS = 250
+/** A member that has taken the connection gets this time. Another dial would add to a crowd that moves. */
+const GREETING_MS = 1000
+/** When a node with many clients leaves, they take this time for each one beyond the first few (N7). */
+const CROWD = { few: 250, eachMs: 4, mostMs: 30_000 }
 /** A client that spreads stays with its seed when no other member has answered in this time. */
 const SPREAD_MS = 3000
 
@@ -28,6 +32,8 @@ export interface RoamingParts {
   readonly driver: Driver
   readonly operations: Operations
   readonly random: Random
+  /** Whether anything is open but the polls of subscriptions. */
+  needsNode(): boolean
   /** The client has another node. */
   moved(from: string): void
 }
@@ -47,6 +53,9 @@ export class Roaming {
   /** The last link that was dialed at the seeds and led to a node of this client. */
   #seedLink: Link
   #dialedAt = Number.NEGATIVE_INFINITY
+  /** Set when the node has left: until then, the client lets those go first that need a node. */
+  #yieldsUntil: number | undefined
+  #restsUntil = Number.NEGATIVE_INFINITY
   /** With `spread`: whether the choice is still to be made, and until when it tries to reach its choice. */
   #mustChoose: boolean
   #spreadsUntil: number | undefined
@@ -130,10 +139,26 @@ export class Roaming {
 
   /** A link that only broke is no reason: the same node can still answer what it has got. */
   get #mustMove(): boolean {
-    const { state, isHung } = this.current.life
-    return (
-      this.#isClosing || isHung || state === 'dead' || state === 'left' || this.#spreadsUntil !== undefined
-    )
+    const { life, operations } = this.current
+    // After a sleep, the node has nothing of this client, so nothing is gained by waiting for it.
+    const isLost = life.isHung || (operations.isInDoubt && life.isSilent)
+    const isGone = life.state === 'dead' || life.state === 'left'
+    return this.#isClosing || isLost || isGone || this.#spreadsUntil !== undefined
+  }
+
+  /** Whether it leaves its node, and knows a member whose address has not refused it. */
+  get isMoving(): boolean {
+    const mayOpen = ({ link }: Peer): boolean => link.state === 'greeting' || link.problem?.text !== 'refused'
+    return this.#mustMove && ([...this.#dialed].some(mayOpen) || this.#nextMember() !== undefined)
+  }
+
+  get isResting(): boolean {
+    return this.#parts.driver.now < this.#restsUntil
+  }
+
+  /** The client has begun to need a node. */
+  hurry(): void {
+    if (this.#parts.driver.now < (this.#yieldsUntil ?? 0)) this.#advance()
   }
 
   /** This node has refused work because it closes. */
@@ -153,11 +178,12 @@ export class Roaming {
     // A member that answers is alive before its link has opened.
     if (event.kind === 'peer-state' && [...this.#dialed].some(({ name }) => name === event.peer)) return
     if (event.kind === 'link-opened' && event.link === this.current.link) this.#arrive()
-    if (CHANGES.has(event.kind) || (event.kind === 'peer-busy' && this.#wantsStandby)) this.#advance()
+    if (CHANGES.has(event.kind) || event.kind === 'peer-busy') this.#advance()
   }
 
   #arrive(): void {
     this.#isClosing = false
+    this.#yieldsUntil = undefined
     this.#members.begin()
   }
 
@@ -185,6 +211,7 @@ export class Roaming {
   #advance(): void {
     if (this.#isStopped) return
     const { driver } = this.#parts
+    if (this.#yields()) return
     const next = this.#mustMove ? this.#standby : undefined
     if (next !== undefined) this.#moveTo(next)
     for (const peer of this.#former)
@@ -192,12 +219,47 @@ export class Roaming {
     if (this.#spreadsUntil !== undefined && driver.now >= this.#spreadsUntil) this.#settle()
     const needsOther = this.#mustMove || (this.#wantsStandby && this.#isQuiet)
     if (!needsOther) for (const peer of this.#dialed) this.#remove(peer)
-    else if (this.#standby === undefined && driver.now >= this.#dialedAt + STEP_MS) this.#dialNext()
+    else if (this.#standby === undefined) this.#search()
     if (this.#isQuiet && this.#standby !== undefined) for (const abort of this.#urgent) abort()
     const isBusy =
       (needsOther && this.#nextMember() !== undefined) ||
       this.#dialed.size + this.#former.size + this.#urgent.size > 0
     driver.schedule(this.#step, isBusy ? driver.now + STEP_MS : Number.POSITIVE_INFINITY)
+  }
+
+  /** After a goodbye, a client of a crowd that needs no node dials nobody for a random time (N7). */
+  #yields(): boolean {
+    const { driver, random, needsNode } = this.#parts
+    const { now } = driver
+    if (this.current.life.state !== 'left') return false
+    const mostMs = Math.min((this.#members.clients - CROWD.few) * CROWD.eachMs, CROWD.mostMs)
+    this.#yieldsUntil ??= now + (mostMs > 0 && this.#dialed.size === 0 ? random.below(mostMs) : 0)
+    if (now >= this.#yieldsUntil) return false
+    if (needsNode() || this.#wantsStandby) this.#yieldsUntil = now
+    this.#rest(this.#yieldsUntil - now + (this.#nextMember() === undefined ? 0 : STEP_MS))
+    driver.schedule(this.#step, this.#yieldsUntil)
+    return now < this.#yieldsUntil
+  }
+
+  /** Dials the next member when the last one has had its time. While that may answer, the old link rests. */
+  #search(): void {
+    const { now, core } = this.#parts.driver
+    const last = (): Link | undefined => [...this.#dialed].at(-1)?.link
+    // A late event loop has not read the answer yet (L21).
+    const graceMs = last()?.problem === undefined ? core.detector.graceMs(now, this.current.life) : 0
+    const waitMs = (last()?.state === 'greeting' ? GREETING_MS : STEP_MS) + graceMs
+    if (now >= this.#dialedAt + waitMs) this.#dialNext()
+    const mayAnswer = this.#dialed.size > 0 && last()?.problem === undefined && now < this.#dialedAt + waitMs
+    if (mayAnswer) this.#rest(2 * STEP_MS + graceMs)
+  }
+
+  /** A link that is down dials nobody for this time. At the seeds, it would compete with the last dial. */
+  #rest(ms: number): void {
+    const { now, transport } = this.#parts.driver
+    const { state, connection } = this.current.link
+    if (state !== 'down') return
+    this.#restsUntil = now + ms
+    transport.pause?.(connection, ms)
   }
 
   #nextMember(): Listed | undefined {

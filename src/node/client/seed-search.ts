@@ -22,6 +22,7 @@ const ANSWER_MS = { least: 1000, most: 4000 }
 export class SeedSearch {
   readonly #driver: Driver
   readonly #target: Listed
+  readonly #isResting: () => boolean
   readonly #next = new Task(() => this.#step())
   /** The peer at the seeds, while the search runs. */
   #peer: Peer | undefined
@@ -34,7 +35,8 @@ export class SeedSearch {
   /** By seed, the name of the node that has refused the link in this search. */
   readonly #refusers = new Map<string, string>()
 
-  constructor(driver: Driver, target: Listed) {
+  constructor(driver: Driver, target: Listed, isResting: () => boolean) {
+    this.#isResting = isResting
     this.#driver = driver
     this.#target = target
   }
@@ -77,6 +79,7 @@ export class SeedSearch {
     const peer = this.#peer
     // A roaming client removes the peer without an event.
     if (peer === undefined || !this.#driver.core.peerAt(peer.connection)) this.check()
+    else if (this.#isResting()) this.#beginRound()
     // A node of its own mesh that refuses the client speaks for all.
     else if (this.#round.length === 0 || peer.life.refusesUs) {
       this.#answerMs = Math.min(this.#answerMs * 2, ANSWER_MS.most)

@@ -75,6 +75,7 @@ export class NodeHost implements Host {
   readonly inNextTurn: Host['inNextTurn'] = (task) => this.#parts.driver.inNextTurn(() => detached(task))
   readonly pause: Host['pause'] = (...args) => this.#parts.driver.pause(...args)
   readonly hashForClients = (): number => this.#parts.driver.core.hashForClients
+  readonly clientCount = (): number => this.#parts.driver.core.inbound.sessions.clientCount
   readonly stalledMs: Host['stalledMs'] = (now) => this.#parts.driver.stalledMs(now)
   readonly onStall: Host['onStall'] = (minMs, listener) => this.#parts.driver.onStall(minMs, listener)
   readonly onReady: Host['onReady'] = (wait) => this.#parts.readiness.add(wait)

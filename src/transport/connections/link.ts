@@ -157,7 +157,7 @@ export class Link {
   }
 
   pause(ms: number): void {
-    if (this.#state !== 'up') return
+    if (this.#state === 'ended') return
     this.#dropSocket(0)
     this.#dialIn(ms)
   }

@@ -11,6 +11,7 @@ const FIRST = {
   pauses: 0,
   leftMs: 5000,
   hasOtherNode: false,
+  isMoving: false,
   isBehind: false,
   mayReturn: true,
   isStarting: false,
@@ -29,6 +30,7 @@ for (const [title, request, failed, pauseMs] of [
   ['a request ends at its deadline', {}, { ...MOVED, leftMs: 0 }, undefined],
   ['a pinned request has one try', { kind: 'pinned' }, MOVED, undefined],
   ['a request for which the core has waited is not repeated at the same node', {}, NOT_SENT, undefined],
+  ['an unsent request waits for a slow move', {}, { ...NOT_SENT, isMoving: true }, 100],
   ['a request that breaks with its node waits for the restart', { breaksWithNode: true }, NOT_SENT, 100],
   [
     'an ordered request goes to the next incarnation',

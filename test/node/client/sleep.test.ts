@@ -84,6 +84,30 @@ for (const secure of [false, true]) {
   })
 }
 
+test('N2: the first call after a sleep does not wait for a blocked node', async (t) => {
+  const { sim, client, got } = await scene(t)
+  await sim.run(10_000)
+  sim.stall('seed', 60_000)
+  await sim.settle(client.call('job', 'call'), 3000)
+  t.deepEqual(got, ['call'])
+})
+
+test('N7: when a node with a crowd leaves, its clients move in turns, and one with a call at once', async (t) => {
+  const { sim } = await scene(t)
+  const crowd: Client[] = []
+  for (let count = 0; count < 500; count += 1) crowd.push(await sim.client({ seeds: ['seed'] }))
+  await sim.add('late')
+  await sim.run(20_000)
+  await sim.stop('seed')
+  await sim.run(100)
+  const waiting = () => crowd.filter(({ node }) => node === 'seed')
+  t.true(waiting().length > 300)
+  const callers = waiting().slice(0, 20)
+  await sim.settle(Promise.all(callers.map((client) => client.call('job'))), 100)
+  await sim.run(1100)
+  t.is(waiting().length, 0)
+})
+
 const NEEDS: Record<string, (client: Client) => unknown> = {
   'a subscription': (client) => client.subscribe('news', () => {}, { onGap: () => {} }),
   'a lock': (client) => client.store.lock('door', () => new Promise(() => {}), { ttl: 600_000 }),

@@ -1,7 +1,7 @@
 /**
- * `npm run crowd [-- --subscribers N --clients N --processes N --sockets KIND]`: thousands of clients with
- * direct sockets, in real processes. ../README.md describes the two parts. The exit code is 1 after a fault,
- * and 2 when the run cannot begin.
+ * `npm run crowd [-- --subscribers N --clients N --calls N --processes N --sockets KIND]`: thousands of
+ * clients with direct sockets, in real processes. ../README.md describes the two parts. The exit code is 1
+ * after a fault, and 2 when the run cannot begin.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -16,9 +16,8 @@ import type { Orders } from './process.ts'
 
 const PUBLICATIONS = 10
 const MEMBERS = names('member', 3)
-/** The load of the rolling restart, from all clients together. Few clients get the shortest interval. */
-const CALLS_PER_SECOND = 300
-const DELIVERIES_PER_SECOND = 3000
+/** In the rolling restart. Few clients get the shortest interval. */
+const DELIVERIES_PER_CALL = 10
 const MIN_INTERVAL_MS = 100
 /** Before the first restart, and after each. */
 const PUBLICATIONS_BETWEEN = 3
@@ -35,7 +34,12 @@ function refuse(text: string): never {
 
 function readArguments() {
   const text = (value: string) => ({ type: 'string', default: value }) as const
-  const sizes = { subscribers: text('10000'), clients: text('3000'), processes: text('4') }
+  const sizes = {
+    subscribers: text('10000'),
+    clients: text('3000'),
+    processes: text('4'),
+    calls: text('100'),
+  }
   const { values } = parseArgs({ options: { ...sizes, sockets: { type: 'string' } } })
   const whole = (name: keyof typeof sizes, least: number): number => {
     if (/^\d{1,6}$/.test(values[name]) && Number(values[name]) >= least) return Number(values[name])
@@ -50,7 +54,7 @@ function readArguments() {
   if (limit < needed)
     throw new Error(`ulimit -n is ${limit}, but a member needs ${needed}: raise it, or take fewer clients`)
   const sockets = values.sockets as SocketKind | undefined
-  return { subscribers, clients, processes: whole('processes', 1), sockets }
+  return { subscribers, clients, calls: whole('calls', 1), processes: whole('processes', 1), sockets }
 }
 
 function settingsOrRefusal(): ReturnType<typeof readArguments> {
@@ -166,8 +170,13 @@ async function rollingRestart(total: number): Promise<boolean> {
   const hosts = await startSubscribers(total, { ...clientOptions(seeds), spread: true })
   const intervalMs = (perSecond: number): number => Math.max(MIN_INTERVAL_MS, (1000 * total) / perSecond)
   const publisher = start()
-  await ask(publisher, 'keepPublishing', intervalMs(DELIVERIES_PER_SECOND), clientOptions(seeds))
-  await askAll(hosts, 'keepCalling', intervalMs(CALLS_PER_SECOND))
+  await ask(
+    publisher,
+    'keepPublishing',
+    intervalMs(settings.calls * DELIVERIES_PER_CALL),
+    clientOptions(seeds),
+  )
+  await askAll(hosts, 'keepCalling', intervalMs(settings.calls))
   let newest = await ask(publisher, 'publishMore', PUBLICATIONS_BETWEEN)
   for (const [index, { name, child, address }] of members.entries()) {
     await timed(`${name} restarted`, async () => {

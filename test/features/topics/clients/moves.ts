@@ -6,6 +6,7 @@
 import type { About, Gap } from '../../../../src/index.ts'
 import type { SeedRun, Simulation } from '../../../../src/sim/index.ts'
 
+const HANDLER_MS = 20
 const NODES = ['alpha', 'bravo', 'charlie']
 const PUBLISHERS = ['alpha', 'bravo']
 
@@ -20,7 +21,7 @@ export async function playMoves(run: SeedRun): Promise<{ faults: string[]; moves
     const client = await sim.client({ seeds: [node] })
     const log: Entry[] = []
     const onGap = (gap: Gap): void => void log.push({ gap })
-    const handle = (_: unknown, about: Entry): unknown => log.push(about) && index === 0 && sim.sleep(20)
+    const handle = (_: unknown, about: Entry): unknown => log.push(about) && index === 0 && sim.sleep(HANDLER_MS)
     await sim.settle(client.subscribe('#', handle, { onGap }))
     logs.push(log)
   }
