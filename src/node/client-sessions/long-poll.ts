@@ -9,6 +9,9 @@ import type { ClientSession } from './client-sessions.ts'
 
 type Clock = Timers & { readonly now: number }
 
+/** The polls of this time end in one turn: to wake for each would cost more than its answer. */
+const TOGETHER_MS = 500
+
 export interface LongPollSettings {
   /** A request is answered after this time, even when there is nothing. */
   readonly answerMs: number
@@ -63,7 +66,7 @@ export class LongPoll {
   }
 
   /** Resolves with `wake`, or after `ms`. It takes the place of the request before it. */
-  wait(ms = this.#settings.answerMs): Promise<void> {
+  wait(ms = this.#settings.answerMs - (this.#host.now % TOGETHER_MS)): Promise<void> {
     this.wake()
     if (this.#isOver) return Promise.resolve()
     return new Promise((resolve) => {
