@@ -55,8 +55,8 @@ test('S11: two processes with one name never split the mesh, also when the membe
   for (const node of Object.values(members)) node.handle('hello', () => 'served')
   first.handle('which', () => 'first')
   second.handle('which', () => 'second')
-  const events = new EventLog(second)
-  for (const name of Object.keys(members)) await events.first(`link:refused ${name}`)
+  // It leaves the mesh at the first refusal, so the slower member may never refuse it.
+  await new EventLog(second).first('name:taken')
   const once = { timeout: 1000, retries: 0 }
   // Charlie reaches the first one too, though its list has the address of the second.
   for (const member of Object.values(members))

@@ -14,6 +14,9 @@ import type { Body } from '../../core/wire/messages.ts'
 /** Node.js 20 lacks it. */
 const isMarked = (threads as { isMarkedAsUntransferable?(value: object): boolean }).isMarkedAsUntransferable
 
+/** Most messages share their frame with the one before, and a mark is a native call. */
+let lastProtected: ArrayBufferLike | undefined
+
 /** Like `decodeBody`. A body that fills its ArrayBuffer must be one that nobody else keeps. */
 export function decodeReceived(body: Body): DecodedBody {
   return decodeBody(body, handOut)
@@ -43,5 +46,7 @@ function ownCopy(view: Buffer): Buffer {
 
 /** Node.js has marked the frames of libzmq itself. After a second mark, Node.js 24 aborts at exit. */
 function protect(buffer: ArrayBufferLike): void {
+  if (buffer === lastProtected) return
+  lastProtected = buffer
   if (!isMarked?.(buffer)) threads.markAsUntransferable(buffer)
 }

@@ -21,7 +21,8 @@ export async function playMoves(run: SeedRun): Promise<{ faults: string[]; moves
     const client = await sim.client({ seeds: [node] })
     const log: Entry[] = []
     const onGap = (gap: Gap): void => void log.push({ gap })
-    const handle = (_: unknown, about: Entry): unknown => log.push(about) && index === 0 && sim.sleep(HANDLER_MS)
+    const handle = (_: unknown, about: Entry): unknown =>
+      log.push(about) && index === 0 && sim.sleep(HANDLER_MS)
     await sim.settle(client.subscribe('#', handle, { onGap }))
     logs.push(log)
   }
