@@ -239,8 +239,10 @@ async function moveDuringFreeze(t, afterContinue = () => {}) {
   t.true(lamp.client.connected)
 }
 
-test('Q4: what a device left at a frozen node counts for nothing when it has moved', (t) =>
-  moveDuringFreeze(t))
+// Alone, because the other tests can stall bravo for longer than alpha waits for it.
+test.serial('Q4: what a device left at a frozen node counts for nothing when it has moved', (t) =>
+  moveDuringFreeze(t),
+)
 
 // Alone, because it blocks this process, and with it bravo.
 test.serial('Q4: after a freeze, a node waits for a slow endpoint to say who has moved', (t) =>
