@@ -3,8 +3,8 @@
  * whether it keeps failing. It is pure.
  */
 
+import { Breaker, LONGEST_PAUSE_MS } from '../../base/breaker.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import { Backoff } from '../../node/host.ts'
 
 /** After this time without a call, the speed of a member is unknown again. */
 const MEAN_KEPT_MS = 10_000
@@ -19,10 +19,6 @@ const REFUSED_MS = 1000
 const WINDOW_BYTES = 7 * 1024 * 1024
 /** Below the number of calls that a member accepts of one caller. */
 const MAX_CALLS = 14_336
-const FAILURES_IN_A_ROW = 5
-/** The pause between two calls to a member that is avoided. It doubles with each failure. */
-const FIRST_PAUSE_MS = 1000
-const LONGEST_PAUSE_MS = 8000
 /** A member that has not succeeded for so long may have broken meanwhile. */
 const PROVEN_MS = 1000
 /** So it gets this part of a burst, and the rest after a success. Most failures come within TRIAL_MS. */
@@ -60,9 +56,7 @@ export class Provider {
   /** How many calls it gets on trial, and since when. */
   #trialCalls = TRIAL_CALLS
   #grownAt = 0
-  #failures = 0
-  readonly #backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
-  #pausesUntil = 0
+  readonly #breaker = new Breaker()
   #triedAt = Number.NEGATIVE_INFINITY
   /** Set from an interruption to the next success. */
   #restsUntil: number | undefined
@@ -72,7 +66,7 @@ export class Provider {
   }
 
   get isFailing(): boolean {
-    return this.#failures >= FAILURES_IN_A_ROW
+    return this.#breaker.isOpen
   }
 
   /** Whether it is passed over after an interruption. When these go on, the pauses of V7 hold. */
@@ -143,8 +137,8 @@ export class Provider {
   /** Whether a member that is avoided gets another chance now. Its open work may last for hours. */
   isDue(now: number): boolean {
     const isTried =
-      this.calls > 0 && this.#triedAt >= this.#pausesUntil && now - this.#triedAt < LONGEST_PAUSE_MS
-    return !isTried && now >= this.#pausesUntil && this.hasRoom(now)
+      this.calls > 0 && this.#triedAt >= this.#breaker.pausesUntil && now - this.#triedAt < LONGEST_PAUSE_MS
+    return !isTried && now >= this.#breaker.pausesUntil && this.hasRoom(now)
   }
 
   /** How long a new call would take there. `usualMs` counts while that is not known. */
@@ -183,14 +177,11 @@ export class Provider {
   }
 
   failed(now: number): void {
-    this.#failures += 1
-    if (!this.isFailing || now < this.#pausesUntil) return
-    this.#pausesUntil = now + this.#backoff.next()
+    this.#breaker.failed(now)
   }
 
   forgive(): void {
-    this.#failures = 0
-    this.#backoff.reset()
+    this.#breaker.forgive()
   }
 
   /** It gets calls again, and may have started anew. */

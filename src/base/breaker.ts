@@ -1,0 +1,31 @@
+/**
+ * The circuit breaker for one worker: it opens after several failures in a row, and then allows one try after
+ * each pause. It is pure.
+ */
+
+const FAILURES_IN_A_ROW = 5
+/** The pause doubles with each failure. */
+const FIRST_PAUSE_MS = 1000
+export const LONGEST_PAUSE_MS = 8000
+
+export class Breaker {
+  pausesUntil = 0
+  #failures = 0
+  #pauseMs = FIRST_PAUSE_MS
+
+  get isOpen(): boolean {
+    return this.#failures >= FAILURES_IN_A_ROW
+  }
+
+  failed(now: number): void {
+    this.#failures += 1
+    if (!this.isOpen || now < this.pausesUntil) return
+    this.pausesUntil = now + this.#pauseMs
+    this.#pauseMs = Math.min(2 * this.#pauseMs, LONGEST_PAUSE_MS)
+  }
+
+  forgive(): void {
+    this.#failures = 0
+    this.#pauseMs = FIRST_PAUSE_MS
+  }
+}
