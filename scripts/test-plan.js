@@ -24,6 +24,7 @@ export const SIMULATED = [
   'features/store/simulated/',
   'features/streams/',
   'features/topics/closing.',
+  'features/topics/groups/',
   'features/topics/protocol/filters.',
   'features/topics/history/keeping.',
   'features/topics/pace.',

@@ -154,6 +154,8 @@ export type {
   AnyTopics,
   Gap,
   GapReason,
+  GroupGap,
+  GroupOptions,
   KeepOptions,
   Published,
   PublishOptions,

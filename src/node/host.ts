@@ -32,6 +32,7 @@ export { isWellFormed } from '../core/wire/body-check.ts'
 export {
   CALL_VERB,
   FRAMES_VERB,
+  GROUP_VERB,
   PUBLISH_VERB,
   RESERVED_PREFIX,
   RETAINED_VERB,
@@ -43,7 +44,7 @@ export {
   STREAM_VERB,
   SUBSCRIBE_VERB,
 } from '../core/wire/built-in-verbs.ts'
-export { covers, filterFault, MAX_TOPIC_LENGTH, topicFault } from '../core/wire/filters.ts'
+export { covers, filterFault, groupFault, MAX_TOPIC_LENGTH, topicFault } from '../core/wire/filters.ts'
 export { bodyType } from '../core/wire/frequent-messages.ts'
 export {
   CLIENT_HEADER,

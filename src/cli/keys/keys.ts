@@ -38,6 +38,7 @@ export const inviteOptions = {
   subscribe: { ...TEXTS, describe: 'A filter of topics to which it may subscribe; may be repeated' },
   read: { ...TEXTS, describe: 'A prefix of keys that it may read; may be repeated' },
   write: { ...TEXTS, describe: 'A prefix of keys and locks that it may read and write; may be repeated' },
+  group: { ...TEXTS, describe: 'A group that it may join, beside --subscribe; may be repeated' },
   until: { ...TEXT, coerce: readTime, describe: 'The end of the invitation, such as 2030-12-31' },
   authority: AUTHORITY,
 } as const
@@ -78,7 +79,7 @@ export async function makeAuthority({ io, out, values }: Context<typeof authorit
 /** Prints an invitation: one line, and nothing else on stdout. */
 export async function invite(context: Context<typeof inviteOptions>): Promise<number> {
   const { io, out, values, words } = context
-  const { address, client, allow, publish, subscribe, read, write, until, authority: path } = values
+  const { address, client, allow, publish, subscribe, read, write, group, until, authority: path } = values
   const name = foldName(words[0] ?? '')
   if (allow !== undefined && !client) throw new UsageError('--allow is for clients: members trust each other')
   if (until !== undefined && until <= io.wallNowMs())
@@ -87,7 +88,7 @@ export async function invite(context: Context<typeof inviteOptions>): Promise<nu
     address,
     client: client === true,
     allow: allow?.split(',').map((verb) => verb.trim()),
-    ...{ publish, subscribe, read, write },
+    ...{ publish, subscribe, read, write, group },
     until,
   }
   const { line, issued, isAgain } = await withAuthority(io, path, (authority) => {

@@ -17,6 +17,7 @@ import { Quota, type QuotaLimits } from '../../base/quota.ts'
 import { SequenceMap } from '../../base/sequence-map.ts'
 import { SequenceSet } from '../../base/sequence-set.ts'
 import {
+  GROUP_VERB,
   isUsersVerb,
   PERMITTED_WITH,
   RELAY_VERB,
@@ -359,7 +360,7 @@ export class Responder {
       return { reason: 'closing', text: 'The node is closing' }
     if (message.kind === 'request' && message.deadlineAt <= now)
       return { reason: 'expired', text: 'The deadline had passed on arrival' }
-    if (!allows(verb) && (scopes === undefined || !SCOPED_VERBS.has(verb))) {
+    if (!allows(verb) && !(scopes === undefined ? verb === GROUP_VERB : SCOPED_VERBS.has(verb))) {
       const needed = PERMITTED_WITH[verb] ?? verb
       const word = Object.keys(VERB_OF_WORD).find((each) => VERB_OF_WORD[each] === needed) ?? verb
       const text = `"${name}" may not use "${word}"; to permit it, invite it again with "${word}" in --allow`

@@ -6,8 +6,8 @@
 
 import { printable, shellWord } from '../../base/text.ts'
 import { isWellFormed } from '../wire/body-check.ts'
-import { type Scopes, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
-import { covers, filterFault } from '../wire/filters.ts'
+import { GROUP_VERB, type Scopes, VERB_OF_WORD } from '../wire/built-in-verbs.ts'
+import { covers, filterFault, groupFault } from '../wire/filters.ts'
 import { rulesOf } from './allow.ts'
 
 /** What a request touches. */
@@ -32,6 +32,8 @@ const KINDS: Readonly<Record<keyof Scopes, Kind>> = {
   subscribe: { word: 'subscribe', metBy: ['subscribe'], fault: filterFault, covers },
   read: { word: 'store.read', metBy: ['read', 'write'], ...PREFIXES },
   write: { word: 'store.write', metBy: ['write'], ...PREFIXES },
+  // It has no word: old invitations may have a verb "group".
+  group: { word: GROUP_VERB, metBy: ['group'], fault: groupFault, covers: (scope, name) => scope === name },
 }
 const NAMES = Object.keys(KINDS) as (keyof Scopes)[]
 /** Each request of the client is compared with them. */
@@ -55,7 +57,7 @@ export function scopeRefusal(client: Client, needs: readonly Need[]): string | u
 
 function isMet(client: Client, need: Need): boolean {
   const { word, metBy, fault, covers } = KINDS[need.kind]
-  if (client.allows(VERB_OF_WORD[word] as string)) return true
+  if (client.allows(VERB_OF_WORD[word] ?? word)) return true
   if ('name' in need ? fault(need.name) !== undefined : need.extent === 'all') return false
   const fits = (scope: string): boolean => !('name' in need) || covers(scope, need.name as string)
   return metBy.some((kind) => client.scopes?.[kind]?.some(fits))
@@ -92,7 +94,7 @@ export function scopesFault(scopes: Scopes, allow: readonly string[] | undefined
       const why = fault(scope) ?? wildcardFault(kind, scope)
       if (why !== undefined) return `--${kind} ${shellWord(String(scope))} is not valid: ${why}`
     }
-    const wide = allow.find((each) => rulesOf([each])(VERB_OF_WORD[word] as string))
+    const wide = allow.find((each) => rulesOf([each])(VERB_OF_WORD[word] ?? word))
     if (wide !== undefined && list.length > 0)
       return `"${wide}" in --allow permits all that --${kind} would limit; leave out one of them`
   }

@@ -39,6 +39,8 @@ export const SUBSCRIBE_VERB = 'zmqnet.subscribe'
 export const RETAINED_VERB = 'zmqnet.retained'
 /** What a client asks its node about the store: who serves it and holds locks, values, and changes. */
 export const STORE_STATUS_VERB = 'zmqnet.store.status'
+/** A client works in a group. The verb is new in 0.5, so that an older node refuses it. */
+export const GROUP_VERB = 'zmqnet.group'
 export const STORE_READ_VERB = 'zmqnet.store.read'
 export const STORE_WRITE_VERB = 'zmqnet.store.write'
 
@@ -70,6 +72,8 @@ export interface Scopes {
   readonly read?: readonly string[] | undefined
   /** Prefixes of the keys that it may read and write, and of the names of the locks that it may use. */
   readonly write?: readonly string[] | undefined
+  /** Names of the groups that it may join, with a filter to which it may subscribe. */
+  readonly group?: readonly string[] | undefined
 }
 
 /** For a client with scopes, these verbs are decided for each request (core/security/scopes.ts). */
@@ -79,6 +83,7 @@ export const SCOPED_VERBS: ReadonlySet<string> = new Set([
   RETAINED_VERB,
   STORE_READ_VERB,
   STORE_WRITE_VERB,
+  GROUP_VERB,
 ])
 
 const CLIENT_WORK: ReadonlySet<string> = new Set([RELAY_VERB, CALL_VERB, SEND_VERB, STREAM_VERB])

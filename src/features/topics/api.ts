@@ -4,9 +4,9 @@
 
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import type { Body, StandardSchema } from '../../node/host.ts'
-import type { Gap } from './gap.ts'
+import type { Gap, GroupGap } from './gap.ts'
 
-export type { Gap, GapReason } from './gap.ts'
+export type { Gap, GapReason, GroupGap } from './gap.ts'
 
 /**
  * The types of the values, by topic. A key may be a pattern: `` [topic: `site/${string}/temperature`]: number
@@ -72,6 +72,23 @@ export interface SubscribeOptions extends ReadOptions {
   /** Called when messages are missing. */
   readonly onGap?: (gap: Gap) => void
   /** Ends the subscription. */
+  readonly signal?: AbortSignal
+}
+
+/** The options of a subscription in a group. */
+export interface GroupOptions<Value = BodyValue> extends ReadOptions {
+  /** Each message goes to one of the subscriptions that have this name and the same filter. */
+  readonly group: string
+  /** How many messages its handler runs at the same time, up to 1,024. Default 1. */
+  readonly concurrency?: number
+  /**
+   * Messages with the same topic, or the same value of this header, run one after the other in the whole
+   * group. The oldest member decides. Default: no order.
+   */
+  readonly orderBy?: 'topic' | { readonly header: string }
+  /** Called when messages are missing or have failed. They count as done when its promise has settled. */
+  readonly onGap?: (gap: GroupGap<Value>) => unknown
+  /** Leaves the group. */
   readonly signal?: AbortSignal
 }
 
@@ -141,6 +158,8 @@ export interface KeepOptions {
    * false.
    */
   readonly persist?: boolean
+  /** Holds the backlog of this group instead, also while it has no member. It takes no other option. */
+  readonly group?: string
 }
 
 /** The options of a will. */
@@ -148,6 +167,19 @@ export type WillOptions = Pick<PublishOptions, 'retain' | 'headers'>
 
 /** What clients and nodes can do with topics. */
 export interface TopicsOfClient<Topics = AnyTopics> {
+  /**
+   * Joins a group: each message on a matching topic goes to one member that has a free slot. Without
+   * `onMessage`, use `for await`.
+   */
+  subscribe<Filter extends string>(
+    filter: Filter,
+    onMessage: (value: ValueOf<Topics, Filter>, about: About) => unknown,
+    options: GroupOptions<ValueOf<Topics, Filter>>,
+  ): Promise<TopicSubscription<ValueOf<Topics, Filter>>>
+  subscribe<Filter extends string>(
+    filter: Filter,
+    options: GroupOptions<ValueOf<Topics, Filter>>,
+  ): Promise<TopicSubscription<ValueOf<Topics, Filter>>>
   /**
    * Calls `onMessage` for each message on a topic that matches the filter, from now on. While it returns a
    * promise that is not settled, the next message waits. Without `onMessage`, use `for await`.
@@ -239,10 +271,22 @@ export interface Attachment {
   end(): void
 }
 
+/** A member of a group whose handler is another program. */
+export interface GroupMember {
+  /** It has slots only while this is true. */
+  setOffered(isOffered: boolean): void
+  close(): void
+}
+
 /**
  * What an MQTT endpoint needs beyond the public methods. A node has it under `Symbol.for('zmqnet.topics')`.
  */
 export interface TopicsForEndpoints {
+  /**
+   * Joins a group. `onMessage` throws `refusal()` of the host for a message that certainly did not run, which
+   * then returns to the group. It begins without slots.
+   */
+  join(filter: string, onMessage: OnMessage, options: GroupOptions): Promise<GroupMember>
   /**
    * Subscribes, and keeps the retained values of the filter for others. It sets the pace of publishers only
    * when nobody else reads. `onMessage` gets each message, also those of this node and superseded ones, and

@@ -14,15 +14,21 @@ import {
 } from '../../node/host.ts'
 import type { EngineSource } from '../store/engine.ts'
 import type {
+  GroupOptions,
   KeepOptions,
   OnMessage,
   PublishOptions,
   ReadOptions,
   SubscribeOptions,
   TopicsBackend,
+  TopicsForEndpoints,
 } from './api.ts'
 import { ClientTopics } from './clients/client-topics.ts'
 import { forEndpoints, makeWill } from './endpoints.ts'
+import { ClientGroups } from './groups/client-groups.ts'
+import { Groups } from './groups/groups.ts'
+import { checkGroup, checkWorker } from './groups/options.ts'
+import type { Worker } from './groups/worker.ts'
 import { foreignWildcardIn } from './protocol/filters.ts'
 import { checkAs, readValue } from './reading.ts'
 import { Topics } from './topics.ts'
@@ -35,33 +41,63 @@ export const topics: Feature = {
       throw cannot('persist retained values', reason)
     })
     host.onReady((ms) => own.ready(ms))
+    const groups = new Groups(host, own)
     host.onClose(own)
-    const keepFor = (filter: string, options: KeepOptions | number = {}): void => {
-      const isObject = typeof options === 'object' && options !== null
-      if (isObject) KEEP_OPTIONS.checkKeys(options)
-      own.keepFor(filter, isObject ? options : { keep: options })
+    host.onClose(groups)
+    const keepFor = (filter: string, given: KeepOptions | number = {}): void => {
+      const options = typeof given === 'object' && given !== null ? given : { keep: given }
+      KEEP_OPTIONS.checkKeys(options)
+      if (options.group === undefined) own.keepFor(filter, options)
+      else groups.keep(filter, options)
+    }
+    const join: TopicsForEndpoints['join'] = async (filter, onMessage, options) => {
+      const worker = await joinGroup(groups, { filter, onMessage, isPaused: true }, options)
+      return { setOffered: (is) => worker.setPaused('offer', !is), close: () => worker.messages.close() }
     }
     return {
-      ...methodsOf(own, host),
+      ...methodsOf(own, groups, host),
       keepFor,
       will: makeWill.bind(undefined, own),
       defineTopic: own.defineTopic.bind(own),
-      [Symbol.for('zmqnet.topics')]: forEndpoints(host, own),
+      [Symbol.for('zmqnet.topics')]: { ...forEndpoints(host, own), join },
     }
   },
   forClient(host) {
     const own = new ClientTopics(host)
+    const groups = new ClientGroups(host)
     host.onClose(own)
-    return methodsOf(own, host)
+    host.onClose(groups)
+    return methodsOf(own, groups, host)
   },
 }
 
-const SUBSCRIBE_OPTIONS = new KnownNames('subscribe()', 'history retained as self onGap signal')
+const SUBSCRIBE_OPTIONS = new KnownNames(
+  'subscribe()',
+  'history retained as self onGap signal group concurrency orderBy',
+)
 const PUBLISH_OPTIONS = new KnownNames('publish()', 'headers retain keep expiry until whenSlow')
-const KEEP_OPTIONS = new KnownNames('keepFor()', 'keep persist')
+const KEEP_OPTIONS = new KnownNames('keepFor()', 'keep persist group')
 const READ_OPTIONS = new KnownNames('retained()', 'as')
 
-function methodsOf(backend: TopicsBackend, host: Pick<Host, 'lost'>): object {
+type AnyGroups = Groups | ClientGroups
+
+function joinGroup(
+  groups: AnyGroups,
+  subscriber: { filter: string; onMessage: OnMessage | undefined; isPaused?: boolean },
+  options: GroupOptions,
+): Promise<Worker> {
+  const action = `subscribe to "${String(subscriber.filter)}"`
+  const { group, concurrency, as, onGap, signal } = options
+  checkGroup(action, subscriber.filter, group)
+  const order = checkWorker(action, options, subscriber.onMessage !== undefined)
+  return groups.subscribe({
+    ...subscriber,
+    ...({ group, concurrency, as, onGap, signal } as GroupOptions),
+    order,
+  })
+}
+
+function methodsOf(backend: TopicsBackend, groups: AnyGroups, host: Pick<Host, 'lost'>): object {
   return {
     subscribe: async (
       filter: string,
@@ -77,6 +113,11 @@ function methodsOf(backend: TopicsBackend, host: Pick<Host, 'lost'>): object {
       checkAs(options.as)
       const warning = foreignWildcardIn(String(filter))
       if (warning !== undefined) host.lost('foreign wildcard', warning)
+      const { group, concurrency, orderBy } = options as Partial<GroupOptions>
+      if (group !== undefined)
+        return (await joinGroup(groups, { filter, onMessage }, options as never)).messages
+      if (concurrency !== undefined || orderBy !== undefined)
+        host.lost('no group', 'subscribe() ignores "concurrency" and "orderBy" without "group"')
       const { history, retained, as, self, onGap, signal } = options
       return backend.subscribe(filter, onMessage, {
         history,

@@ -96,7 +96,7 @@ export class Topics {
       this.subscriber.receive(host.name, host.incarnation, messages)
     this.#publisher = new Publisher({ ...parts, deliver }, this.#forming)
     this.subscriber = new Subscriber({ ...parts, greetings: this.#greetings }, this.#peers)
-    const formed = (): Promise<void> | undefined => this.#forming.waitForLinks()
+    const formed = this.formed.bind(this)
     const publish = (order: Publication): Published | Promise<Published> => {
       this.#begin()
       return this.#publisher.publish(order)
@@ -120,7 +120,7 @@ export class Topics {
     const parts = {
       host: this.#host,
       retained: this.values,
-      subscribe: this.#subscribe.bind(this),
+      subscribe: this.addSubscription.bind(this),
       unsubscribe: (subscription: Subscription) => this.subscriber.unsubscribe(subscription),
       announce: () => this.#greetings.announce(),
       onEnd: (messages: ReceivedMessages) => this.#open.delete(messages),
@@ -132,6 +132,20 @@ export class Topics {
     if (subscription.settings.history > 0) void this.#awaitHistory(subscription)
     await this.#greetings.announce()
     return opened
+  }
+
+  /**
+   * Has the publishers say how far their streams are, as for a new subscription. Resolves with whether all
+   * that can be reached have done so.
+   */
+  async greetAgain(subscription: Subscription): Promise<boolean> {
+    this.#publisher.outbox.flush()
+    return await this.#greetings.repeat(subscription)
+  }
+
+  /** Resolves when a new node has met its mesh, or will not soon. Undefined from then on. */
+  formed(): Promise<void> | undefined {
+    return this.#forming.waitForLinks()
   }
 
   seal(subscriptions: readonly Subscription[]): void {
@@ -165,7 +179,7 @@ export class Topics {
     checkFlag('persist', persist)
     if (this.#isClosed) throw closedError(`subscribe to "${filter}"`, this.#host.name)
     const held = this.values.hold({ filter, isKeeper: true, persists: persist })
-    this.#subscribe({
+    this.addSubscription({
       filter,
       history: MAX_KEEP,
       self: false,
@@ -318,7 +332,7 @@ export class Topics {
     })
   }
 
-  #subscribe(settings: SubscriptionSettings): Subscription {
+  addSubscription(settings: SubscriptionSettings): Subscription {
     const { filter } = settings
     if (this.#isClosed) throw closedError(`subscribe to "${filter}"`, this.#host.name)
     check('subscribe to', filter, filterFault(filter))

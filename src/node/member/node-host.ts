@@ -156,7 +156,7 @@ export class NodeHost implements Host {
   handleReserved(verb: string, unchecked: ReservedHandler, options?: ReservedOptions): void {
     const { forClients = false, needs } = options ?? {}
     const handler = (body: unknown, context: Context): BodyValue => {
-      if (context.scopes === undefined || context.allows(verb)) return unchecked(body, context)
+      if (context.allows(verb)) return unchecked(body, context)
       const text = scopeRefusal(context, needs?.(body) ?? [])
       if (text !== undefined) throw new Refusal('not-allowed', text)
       return unchecked(body, context)

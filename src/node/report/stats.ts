@@ -44,6 +44,19 @@ const Subscription = record({
   lastError,
 })
 
+/** A group that this member leads. The counts are those since it began to lead. */
+const Group = record({
+  name: text,
+  filter: text,
+  workers: listOf(record({ name: text, slots: count, running: count, isAvoided: flag })),
+  keepers: listOf(text),
+  waiting: count,
+  running: count,
+  oldestMs: count,
+  handled: count,
+  failed: count,
+})
+
 const Task = record({ name: text, copies: count, lastError })
 
 /**
@@ -66,6 +79,7 @@ export const Figures = record({
   subscriptions: listOf(Subscription),
   tasks: listOf(Task),
   mqtt: optional(Mqtt),
+  groups: optional(listOf(Group)),
 })
 
 export type Figures = TypeOf<typeof Figures>

@@ -109,6 +109,17 @@ export class Greetings {
     await Promise.all(awake.map(({ name }) => this.#greet(name)))
   }
 
+  /** Tells the filter of a subscription again, unless it has ended. Resolves with true if all answer. */
+  async repeat(subscription: Subscription): Promise<boolean> {
+    const { filter } = subscription.settings
+    if (this.#wanted.get(filter)?.has(subscription) !== true) return false
+    this.#changed(filter)
+    const revision = this.#revision
+    await this.announce()
+    const awake = [...this.#peers.values()].filter(isAwake)
+    return awake.every(({ name }) => (this.#greetings.get(name)?.revision ?? 0) >= revision)
+  }
+
   #changed(filter: string): void {
     this.#revision += 1
     for (const greeting of this.#greetings.values()) {

@@ -1,0 +1,101 @@
+/**
+ * The workers of a client, which report through whichever node it has, and their part in its `close()`.
+ */
+
+import type { ErrorCode, ZmqnetError } from '../../../errors.ts'
+import { type Awaiter, type ClientHost, type ClosingPart, cannot, GROUP_VERB } from '../../../node/host.ts'
+import { Loops } from '../subscribing/consumer.ts'
+import { POLL_MS } from './leader.ts'
+import { Reply, Report } from './messages.ts'
+import { Worker, type WorkerSettings } from './worker.ts'
+
+const ASK_MS = 3 * POLL_MS
+/** Each has an open request. */
+const MAX_WORKERS = 1024
+/** Another try cannot mend these. */
+const FINAL: readonly ErrorCode[] = [
+  'REFUSED',
+  'HANDLER_FAILED',
+  'INVALID_ARGUMENT',
+  'NOT_ALLOWED',
+  'UNKNOWN_VERB',
+]
+
+export class ClientGroups implements ClosingPart {
+  readonly #client: ClientHost
+  readonly #workers = new Set<Worker>()
+  readonly #loops = new Loops()
+  /** Aborts when the client moves. */
+  #stay = new AbortController()
+  #lastWorker = 0
+  #stoppedAt = 0
+
+  constructor(client: ClientHost) {
+    this.#client = client
+    client.stayAwakeWhile(() => this.#workers.size > 0)
+    client.onLeave(() => {
+      this.#stay.abort()
+      this.#stay = new AbortController()
+    })
+  }
+
+  async subscribe(settings: WorkerSettings): Promise<Worker> {
+    const client = this.#client
+    const { filter, group } = settings
+    const action = `subscribe to "${filter}" in the group "${group}"`
+    if (this.#workers.size >= MAX_WORKERS)
+      throw cannot(action, `this client is ${MAX_WORKERS} times in groups; use wildcards and "concurrency"`)
+    this.#lastWorker += 1
+    const worker: Worker = new Worker(
+      {
+        host: client,
+        id: `${client.incarnation} ${this.#lastWorker}`,
+        isClient: true,
+        maxBytes: () => Math.min(client.pin().maxBodyBytes(), Number.MAX_SAFE_INTEGER),
+        ask: (report) => this.#ask(action, report),
+        failed: (from, error) =>
+          client.failed(`the handler of "${filter}" failed on a message from ${from}`, error),
+        onEnd: () => this.#workers.delete(worker),
+      },
+      settings,
+    )
+    worker.messages.onLoop = (loop) => this.#loops.note(worker.loop, loop)
+    this.#workers.add(worker)
+    await worker.joined
+    return worker
+  }
+
+  stop(): void {
+    this.#stoppedAt = this.#client.now
+    for (const worker of this.#workers) worker.leave()
+  }
+
+  hasWork(closers: ReadonlySet<Awaiter>): boolean {
+    for (const worker of this.#workers) worker.excuse(closers, this.#client.now - this.#stoppedAt)
+    return this.#workers.size > 0
+  }
+
+  end(cutOff: (what: string, count: number) => void): void {
+    cutOff(
+      'Handlers of groups that still ran',
+      [...this.#workers].reduce((sum, worker) => sum + worker.end(), 0),
+    )
+  }
+
+  /** Until it has joined, a worker fails like any request. Then it outlasts its node. */
+  async #ask(action: string, report: Report): Promise<Reply | undefined> {
+    const { signal } = this.#stay
+    const isJoining = report.epoch === 0 && report.kind === 'poll'
+    const ms = isJoining ? POLL_MS : ASK_MS
+    if (isJoining && report.ageMs > ASK_MS)
+      throw cannot(action, 'the group has no leader that answers', { code: 'TIMEOUT' })
+    const options = { timeout: ms, deadline: ms, idempotent: true, signal }
+    const request = { verb: GROUP_VERB, body: Report.encode(report), action, needs: 'groups', options }
+    try {
+      return Reply.decode(await this.#client.ask({ ...request, kind: 'repeated', isInner: !isJoining }))
+    } catch (error) {
+      if (FINAL.includes((error as ZmqnetError).code) || (isJoining && !signal.aborted)) throw error
+      return undefined
+    }
+  }
+}

@@ -1,0 +1,363 @@
+/**
+ * The part of one node in one group: it passes on the reports of its workers and clients, holds messages
+ * when it is among the oldest, leads when it is the oldest, and hands over before it leaves (G1 to G3, G11).
+ */
+
+import { CLOSING, type Host } from '../../../node/host.ts'
+import type { GroupGap } from '../gap.ts'
+import type { Topics } from '../topics.ts'
+import { Holder } from './holder.ts'
+import { Leader, POLL_MS, REFUSED } from './leader.ts'
+import { idOf } from './ledger.ts'
+import {
+  callOptions,
+  FLAGS,
+  type Notice,
+  type Page,
+  Reply,
+  Report,
+  type Role,
+  type Surveyed,
+  WORK,
+} from './messages.ts'
+import { HOLDERS, type Party } from './parties.ts'
+import { gapOf, type Worker } from './worker.ts'
+
+/** After its last client has gone, a node holds the messages for this time, unless another party does. */
+const LINGER_MS = 60_000
+/** A node that closes learns within this time that the others close at the same moment. */
+const TOGETHER_MS = 50
+/** A holder gives the leader what that lacks, when it has had it for this time. */
+const ORPHAN_MS = 1500
+
+export interface GroupParts {
+  readonly host: Host
+  readonly topics: Topics
+  readonly name: string
+  readonly filter: string
+  isSettled(): boolean
+  /** Its role has changed, or it has ended. */
+  onChange(): void
+}
+
+/** A worker of this node or of a client. */
+export interface Attached {
+  readonly isClient: boolean
+  /** Its last poll, with all that it may run since. */
+  state: Report | undefined
+  /** Undefined for that of a client. */
+  readonly own?: Pick<Worker, 'setPaused' | 'leave'>
+}
+
+export class Group {
+  readonly name: string
+  readonly filter: string
+  readonly workers = new Map<string, Attached>()
+  keeps = false
+  /** Gets the messages that are left when the group ends here. */
+  onLoss: (gap: GroupGap) => void
+  parties: readonly Party[] = []
+  holder: Holder | undefined
+  leader: Leader | undefined
+  isOver = false
+  /** The drain is over, so it leaves as soon as another party has what can be had. */
+  isHurried = false
+  readonly #parts: GroupParts
+  readonly #rank: number
+  /** The party that leads, and what ends the calls to it. */
+  #head: { readonly party: Party | undefined; readonly change: AbortController } | undefined
+  /** The leader that has surveyed this holder, and may send it notices. */
+  #followed: Party | undefined
+  #epoch = 0
+  #lingersUntil = 0
+  #closingSince: number | undefined
+  #isReleasing = false
+  #isSendingOrphans = false
+  #withdrawal: Promise<void> | undefined
+  #isWithdrawn = false
+
+  constructor(parts: GroupParts, others: readonly Party[]) {
+    const { host, name, filter } = parts
+    this.#parts = parts
+    this.name = name
+    this.filter = filter
+    this.#rank = Math.max(Math.floor(host.wallNow), ...others.map(({ rank }) => rank + 1))
+    this.onLoss = ({ from }) =>
+      host.lost('group ended', `messages of ${from} for the group "${name}" are missing: no member is left`)
+  }
+
+  get role(): Role {
+    const { name, filter, keeps } = this
+    const works = this.workers.size > 0
+    const has = { keeps, works, holds: this.holder?.isOpen === true, leaves: this.#leaves }
+    const flags = Object.entries(FLAGS).map(([flag, bit]) => (has[flag as keyof typeof FLAGS] ? bit : 0))
+    return { name, filter, rank: this.#rank, flags: flags.reduce((sum: number, bit) => sum + bit, 0) }
+  }
+
+  get #leaves(): boolean {
+    return this.#parts.host.isClosing || (!this.keeps && this.workers.size === 0)
+  }
+
+  /** The other parties that stay. */
+  get #heirs(): Party[] {
+    return this.parties.filter(({ member, leaves }) => !leaves && member !== this.#parts.host.name)
+  }
+
+  detach(worker: string): void {
+    if (this.workers.get(worker)?.isClient === true) this.#lingersUntil = this.#parts.host.now + LINGER_MS
+    if (this.workers.delete(worker)) this.#parts.onChange()
+  }
+
+  /** Takes a report to the leader. Undefined when there is none that is ready. */
+  async relay(given: Report): Promise<Reply | undefined> {
+    const { host } = this.#parts
+    const { party, change } = this.#head ?? {}
+    const isOwn = party?.member === host.name
+    const maxBytes = Math.min(given.maxBytes, host.maxBodyBytes(host.name))
+    const report = {
+      ...given,
+      maxBytes: party ? Math.min(maxBytes, host.maxBodyBytes(party.member)) : maxBytes,
+    }
+    const attached = report.kind === 'poll' ? this.workers.get(report.worker) : undefined
+    if (attached !== undefined) attached.state = report
+    if (party === undefined || change === undefined) return undefined
+    const reply = isOwn
+      ? await this.leader?.serve(host.name, report)
+      : await host
+          .call(WORK, Report.encode(report), callOptions(party.member, 2 * POLL_MS, change.signal))
+          .then(Reply.decode, (error) => (error.code === 'NOT_ALLOWED' ? Promise.reject(error) : undefined))
+    // The next leader may have asked for the state already.
+    if (reply === undefined || change.signal.aborted) return undefined
+    if (report.kind === 'poll') this.#epoch = reply.epoch
+    if (attached?.state === report && reply.items.length > 0) {
+      const added = reply.items.map((item) => ({ id: idOf(item), key: item.key }))
+      attached.state = { ...report, running: [...report.running, ...added] } as Report
+    }
+    return reply
+  }
+
+  /** Does what the present parties ask of this node. */
+  look(parties: readonly Party[]): void {
+    const { host } = this.#parts
+    const [head] = parties
+    this.parties = parties
+    if (!isSame(head, this.#head?.party)) {
+      this.#head?.change.abort()
+      this.#head = { party: head, change: new AbortController() }
+      this.#followed = undefined
+      this.leader?.stop()
+      this.leader = undefined
+    }
+    const heirs = this.#heirs
+    if (host.isClosing) this.#stopWorkers(heirs.length > 0)
+    const isHead = head?.member === host.name
+    const place = parties.filter(({ leaves }) => !leaves).findIndex(({ member }) => member === host.name)
+    const mustHold = place >= 0 && (place < HOLDERS || this.keeps)
+    if (!this.#isReleasing && (mustHold || isHead)) this.#hold(isHead)
+    this.leader?.look()
+    if (this.#isReleasing || mustHold) return
+    if (this.#leaves) this.#leave(isHead, heirs)
+    else if (this.holder !== undefined && !isHead) void this.#release()
+  }
+
+  async survey(from: string, epochs: readonly number[]): Promise<Surveyed> {
+    const { party } = this.#head ?? {}
+    const { holder } = this
+    if (party?.member !== from) return REFUSED
+    if (holder !== undefined && !(await this.#handTo(holder, from, { epochs, isFarewell: false })))
+      return REFUSED
+    if (this.#head?.party !== party) return REFUSED
+    this.#followed = party
+    return this.#state()
+  }
+
+  takePage(from: string, page: Page): boolean {
+    const { holder, leader } = this
+    if (holder === undefined || this.#isReleasing || !holder.takePage(from, page)) return false
+    if (page.end === undefined) return true
+    if (from === this.#followed?.member) holder.ledger.epoch = page.end.epoch
+    for (const follower of leader?.followers.values() ?? [])
+      if (follower.member === from && page.end.isFarewell) follower.stop()
+    leader?.dispatcher.reset()
+    leader?.dealSoon()
+    return true
+  }
+
+  /** Undefined when this node holds no more. */
+  takeNotice(from: string, { done, legacy, size }: Notice): boolean | undefined {
+    const { holder } = this
+    if (holder === undefined) return undefined
+    if (from !== this.#followed?.member) return false
+    const { ledger } = holder
+    for (const id of done) ledger.finish(id)
+    ledger.legacy = { ...legacy, clients: legacy.clients ?? ledger.legacy?.clients ?? [] }
+    holder.readOn()
+    if (size !== undefined && ledger.open.size > size) void this.#sendOrphans(holder, from, size)
+    return true
+  }
+
+  /** Ends at once. What no other holder has is reported. Returns how many messages that are. */
+  end(): number {
+    const { holder, leader } = this
+    const isLast = this.#head?.party?.member === this.#parts.host.name && !this.#isCovered(true)
+    this.isOver = true
+    this.#head?.change.abort()
+    leader?.stop()
+    if (isLast) holder?.subscription.cutOff()
+    holder?.close()
+    this.holder = this.leader = this.#head = undefined
+    const items = isLast ? Array.from(holder?.ledger.open.values() ?? [], ({ item }) => item) : []
+    for (const gap of joined(items.map((item) => gapOf(item, this.name, 'closed')))) this.onLoss(gap)
+    this.#parts.onChange()
+    return items.length
+  }
+
+  #state(): Surveyed {
+    const workers = [...this.workers.values()].flatMap(({ state }) => state ?? [])
+    const { epoch = 0, legacy } = this.holder?.ledger ?? {}
+    return { isRefused: false, epoch: epoch || this.#epoch, workers, ...(legacy && { legacy }) }
+  }
+
+  #hold(isHead: boolean): void {
+    const { host, onChange } = this.#parts
+    // The leader before it has closed as well, and has finished or reported its backlog.
+    if (this.holder === undefined && host.isClosing && this.#heirs.length === 0) return
+    if (this.holder === undefined) {
+      this.holder = new Holder({
+        ...this.#parts,
+        hasWorkers: () => this.parties.some(({ works }) => works),
+        onEntry: (entry) => {
+          this.leader?.dispatcher.add(entry)
+          this.leader?.dealSoon()
+        },
+      })
+      void this.holder.opened.then(onChange)
+    }
+    const parts = {
+      ...this.#parts,
+      holder: this.holder,
+      parties: () => this.parties,
+      ownState: () => this.#state(),
+    }
+    if (isHead) this.leader ??= new Leader(parts)
+  }
+
+  /** When the heirs close too, the workers go on, and finish the backlog together. */
+  #stopWorkers(hasHeirs: boolean): void {
+    const { now } = this.#parts.host
+    this.#closingSince ??= now
+    for (const { own } of this.workers.values()) {
+      own?.setPaused(this, hasHeirs)
+      if (hasHeirs && now - this.#closingSince >= TOGETHER_MS) own?.leave()
+    }
+  }
+
+  #isCovered(isPartEnough: boolean): boolean {
+    const heirs = this.#heirs
+    return [...(this.leader?.followers.values() ?? [])].some(
+      ({ member, has, isStopped }) =>
+        !isStopped &&
+        heirs.some((heir) => heir.member === member) &&
+        (has === 'all' || (isPartEnough && has === 'part')),
+    )
+  }
+
+  /** The last party finishes the backlog with the workers that are left. */
+  #leave(isHead: boolean, heirs: readonly Party[]): void {
+    const { host } = this.#parts
+    const { holder } = this
+    const own = [...this.workers.values()].filter(({ isClient }) => !isClient)
+    if (heirs.length > 0) {
+      const mayGo = !isHead || this.#isCovered(this.isHurried)
+      if (mayGo && (own.length === 0 || this.isHurried)) void this.#release()
+      return
+    }
+    if (this.#awaitsClients) return
+    if (holder !== undefined && host.isClosing) this.#withdrawal ??= this.#withdraw(holder)
+    const hasWorkers = host.isClosing && this.parties.some(({ works }) => works) && !this.isHurried
+    const isDrained =
+      holder === undefined ||
+      (this.#isWithdrawn && holder.ledger.open.size === 0 && holder.subscription.isComplete)
+    if (isHead && (!hasWorkers || isDrained)) void this.#release()
+    else if (!isHead && (!host.isClosing || this.isHurried)) void this.#release()
+  }
+
+  /** It still gets what is on its way. */
+  async #withdraw(holder: Holder): Promise<void> {
+    await holder.catchUp()
+    this.#parts.topics.subscriber.withdraw([holder.subscription])
+    this.#isWithdrawn = true
+  }
+
+  /** Whether a client may come back, here or through another member. */
+  get #awaitsClients(): boolean {
+    const { host } = this.#parts
+    if (!host.isClosing) return host.now < this.#lingersUntil
+    const hasClients = [...this.workers.values()].some(({ isClient }) => isClient)
+    const isOpen = ({ state, announced }: ReturnType<Host['peers']>[number]): boolean =>
+      state === 'alive' && announced[CLOSING] !== true
+    return hasClients && host.peers().some(isOpen)
+  }
+
+  /** It holds no more, and ends when it leaves. */
+  async #release(): Promise<void> {
+    const { holder, leader } = this
+    const head = this.#head?.party
+    if (leader === undefined && holder !== undefined && head?.holds === false) return
+    this.#isReleasing = true
+    const isCovered = this.#isCovered(true)
+    await leader?.stepDown()
+    const hasNoHeir = holder === undefined || leader !== undefined || head === undefined
+    const isTaken = hasNoHeir || (await this.#handTo(holder, head.member, { epochs: [], isFarewell: true }))
+    this.#isReleasing = false
+    if (this.isOver || !isTaken) return
+    if (leader === undefined || isCovered) {
+      holder?.close()
+      this.holder = this.#followed = undefined
+    }
+    // A worker that has come meanwhile joins anew.
+    if (this.#leaves || leader !== undefined) this.end()
+    else this.#parts.onChange()
+  }
+
+  /** A holder that has never had a copy has nothing that the leader will not read itself. */
+  async #handTo(holder: Holder, to: string, known: { epochs: readonly number[]; isFarewell: boolean }) {
+    const { epoch, epochs } = holder.ledger
+    if (epoch === 0) return true
+    const isWhole = [...epochs].every((each) => known.epochs.includes(each)) || (await holder.catchUp())
+    return await holder.copyTo(to, { epochs: isWhole ? [...epochs] : [], isFarewell: known.isFarewell })
+  }
+
+  /** The leader may be cut off from a publisher, or have had a gap. */
+  async #sendOrphans(holder: Holder, leader: string, size: number): Promise<void> {
+    const { host } = this.#parts
+    const [first] = holder.ledger.open.values()
+    if (this.#isSendingOrphans || host.now - (first?.heldAt ?? host.now) < ORPHAN_MS) return
+    this.#isSendingOrphans = true
+    holder.ledger.prune()
+    const old = [...holder.ledger.open.values()].filter(({ heldAt }) => host.now - heldAt >= ORPHAN_MS)
+    if (old.length > size) await holder.copyTo(leader, undefined, old)
+    holder.readOn()
+    await host.pause(ORPHAN_MS / 2)
+    this.#isSendingOrphans = false
+  }
+}
+
+function isSame(one: Party | undefined, other: Party | undefined): boolean {
+  return one?.member === other?.member && one?.incarnation === other?.incarnation && one?.rank === other?.rank
+}
+
+/** One gap for each run of numbers. */
+function joined(gaps: readonly GroupGap[]): GroupGap[] {
+  const all: GroupGap[] = []
+  const places = new Map<string, number>()
+  for (const gap of gaps) {
+    const stream = `${gap.reason} ${gap.from} ${gap.incarnation} ${gap.topic}`
+    const place = places.get(stream) ?? -1
+    const before = all[place]
+    if (before?.last !== undefined && before.last + 1 === gap.first)
+      all[place] = { ...before, last: gap.last as number }
+    else places.set(stream, all.push(gap) - 1)
+  }
+  return all
+}

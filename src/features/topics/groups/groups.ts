@@ -1,0 +1,288 @@
+/**
+ * The groups of one node: its workers and keepers, its card, the verbs between parties, and its part in
+ * `close()`. serving.ts adds the workers of clients.
+ */
+
+import {
+  type Awaiter,
+  bodyAs,
+  type ClosingPart,
+  cannot,
+  closedError,
+  type Figures,
+  type Host,
+  MEMBER_CHANGES,
+  until,
+  withTimeout,
+} from '../../../node/host.ts'
+import type { KeepOptions } from '../api.ts'
+import { Loops } from '../subscribing/consumer.ts'
+import type { Topics } from '../topics.ts'
+import { type Attached, Group } from './group.ts'
+import { POLL_MS } from './leader.ts'
+import { itemOf } from './ledger.ts'
+import {
+  COPY,
+  GROUPS,
+  NOTICE,
+  Notice,
+  Page,
+  Reply,
+  Report,
+  Role,
+  SURVEY,
+  Survey,
+  Surveyed,
+  WORK,
+} from './messages.ts'
+import { checkGroup } from './options.ts'
+import { keyOf, type Party, partiesOf } from './parties.ts'
+import { ServedWorkers } from './serving.ts'
+import { Worker, type WorkerSettings } from './worker.ts'
+
+/** The names and filters of all groups of a node take at most half of its card. */
+const MAX_CARD_BYTES = 8192
+/** What a group takes there beside its name and filter. */
+const ROLE_BYTES = 16
+const LOOK_MS = 250
+/** What is done is remembered for once to twice this time after the last message of its stream. */
+const DONE_MS = 300_000
+/** So long after its start, a node that has got a link waits for the members behind that one. */
+const YOUNG = { ms: 10_000, quietMs: 250 }
+/** How long a handover may outlast the drain: when there is an heir, and until a client brings one. */
+const HANDOVER_MS = { heir: 15_000, client: 3000 }
+
+export class Groups implements ClosingPart {
+  readonly #host: Host
+  readonly #topics: Topics
+  readonly #groups = new Map<string, Group>()
+  readonly #workers = new Set<Worker>()
+  readonly #clients: ServedWorkers
+  readonly #loops = new Loops()
+  readonly #startedAt: number
+  #linkedAt = Number.NEGATIVE_INFINITY
+  #parties = new Map<string, Party[]>()
+  #card = '[]'
+  #lastWorker = 0
+  #stoppedAt = 0
+  #hasBegun = false
+  #isLooking = false
+
+  constructor(host: Host, topics: Topics) {
+    this.#host = host
+    this.#topics = topics
+    this.#startedAt = host.now
+    host.on('link:up', () => {
+      this.#linkedAt = host.now
+    })
+    this.#answer()
+    this.#clients = new ServedWorkers(host, this)
+  }
+
+  /** Resolves when a leader knows the worker, or when none has answered in the time of a poll. */
+  async subscribe(settings: WorkerSettings): Promise<Worker> {
+    const host = this.#host
+    const { group: name, filter } = settings
+    this.#lastWorker += 1
+    const id = `${host.name} ${host.incarnation} ${this.#lastWorker}`
+    const join = (): Group => {
+      const group = this.join(`subscribe to "${filter}"`, { name, filter })
+      const own: Attached['own'] = {
+        setPaused: (...how) => worker.setPaused(...how),
+        leave: () => worker.leave(),
+      }
+      if (!group.workers.has(id)) group.workers.set(id, { isClient: false, state: undefined, own })
+      group.onLoss = (gap) => void worker.report(gap)
+      return group
+    }
+    let group = join()
+    const worker: Worker = new Worker(
+      {
+        ...{ host, id, isClient: false, maxBytes: () => Number.MAX_SAFE_INTEGER },
+        ask: async (report) => {
+          if (group.isOver && host.isClosing) worker.end()
+          else if (group.isOver) group = join()
+          return await group.relay(report)
+        },
+        failed: (from, error) => host.handlerFailed({ verb: filter, from, kind: 'message' }, error),
+        onEnd: () => {
+          this.#workers.delete(worker)
+          group.detach(id)
+        },
+      },
+      settings,
+    )
+    worker.messages.onLoop = (loop) => this.#loops.note(worker.loop, loop)
+    this.#workers.add(worker)
+    await withTimeout(host, worker.joined, POLL_MS)
+    return worker
+  }
+
+  keep(filter: string, { group: name = '', keep, persist }: KeepOptions): void {
+    const action = `keep messages for "${String(filter)}"`
+    checkGroup(action, filter, name)
+    if (keep !== undefined || persist === true)
+      throw cannot(action, 'a group has no "keep" or "persist"; call keepFor() once more for those')
+    this.join(action, { name, filter }).keeps = true
+  }
+
+  get(id: Pick<Role, 'name' | 'filter'>): Group | undefined {
+    return this.#groups.get(keyOf(id))
+  }
+
+  /** The caller gives the group a worker, or makes it a keeper. Throws CLOSED or INVALID_ARGUMENT. */
+  join(action: string, { name, filter }: Pick<Role, 'name' | 'filter'>): Group {
+    const host = this.#host
+    if (host.isClosing) throw closedError(action, host.name)
+    this.#begin()
+    this.#lookSoon()
+    const key = keyOf({ name, filter })
+    const known = this.#groups.get(key)
+    if (known !== undefined && !known.isOver) return known
+    const bytes = [...this.#groups.keys(), key].reduce(
+      (sum, each) => sum + Buffer.byteLength(each) + ROLE_BYTES,
+      0,
+    )
+    if (bytes > MAX_CARD_BYTES) {
+      const reason = `the names and filters of the groups of "${host.name}" would have more than 8 KiB`
+      throw cannot(action, `${reason}; use fewer, with wildcards`)
+    }
+    const parts = { host, topics: this.#topics, name, filter, onChange: () => this.#lookSoon() }
+    const group = new Group({ ...parts, isSettled: () => this.#isSettled() }, this.#parties.get(key) ?? [])
+    group.keeps = known?.keeps === true
+    this.#announce([...this.#groups.values(), group])
+    this.#groups.set(key, group)
+    return group
+  }
+
+  stop(): void {
+    this.#stoppedAt = this.#host.now
+    this.#clients.stop()
+    if (this.#hasBegun) this.#look()
+  }
+
+  hasWork(closers: ReadonlySet<Awaiter>): boolean {
+    for (const worker of this.#workers) worker.excuse(closers, this.#host.now - this.#stoppedAt)
+    if (this.#hasBegun) this.#look()
+    return this.#groups.size > 0
+  }
+
+  handOver(): Promise<void> | undefined {
+    if (this.#groups.size === 0) return undefined
+    const host = this.#host
+    const startedAt = host.now
+    for (const group of this.#groups.values()) group.isHurried = true
+    for (const worker of this.#workers) worker.leave()
+    const isAwaited = ({ parties }: Group): boolean =>
+      host.now - startedAt < HANDOVER_MS.client || parties.some(({ leaves }) => !leaves)
+    const isOver = (): boolean => {
+      this.#look()
+      return ![...this.#groups.values()].some(isAwaited)
+    }
+    return until(host, isOver, { withinMs: HANDOVER_MS.heir }).then(() => {})
+  }
+
+  deliver(): undefined {
+    for (const group of this.#groups.values()) if (!group.isOver) group.end()
+  }
+
+  end(cutOff: (what: string, count: number) => void): void {
+    cutOff(
+      'Handlers of groups that still ran',
+      [...this.#workers].reduce((sum, worker) => sum + worker.end(), 0),
+    )
+  }
+
+  #isSettled(): boolean {
+    const { now, isMeeting } = this.#host
+    if (now - this.#startedAt >= YOUNG.ms) return true
+    return this.#topics.formed() === undefined && !isMeeting && now - this.#linkedAt >= YOUNG.quietMs
+  }
+
+  /** A node without groups does nothing for them. */
+  #begin(): void {
+    if (this.#hasBegun) return
+    this.#hasBegun = true
+    const host = this.#host
+    for (const kind of MEMBER_CHANGES) host.on(kind, () => this.#lookSoon())
+    host.onNameChange(() => this.#lookSoon())
+    host.every(LOOK_MS, () => {
+      for (const [key, group] of this.#groups) if (!group.isOver) group.look(this.#parties.get(key) ?? [])
+    })
+    host.every(DONE_MS, () => {
+      for (const { holder } of this.#groups.values()) holder?.ledger.done.age()
+    })
+    host.meter.add(() => ({
+      groups: [...this.#groups.values()].flatMap((group) => figuresOf(group, host.now)),
+    }))
+    this.#parties = partiesOf(host)
+  }
+
+  #lookSoon(): void {
+    if (this.#isLooking) return
+    this.#isLooking = true
+    queueMicrotask(() => {
+      this.#isLooking = false
+      this.#look()
+    })
+  }
+
+  #look(): void {
+    for (const [key, { isOver }] of this.#groups) if (isOver) this.#groups.delete(key)
+    this.#announce([...this.#groups.values()])
+    this.#parties = partiesOf(this.#host)
+    for (const [key, group] of this.#groups) group.look(this.#parties.get(key) ?? [])
+    if (!this.#host.isClosing) for (const worker of this.#workers) worker.retryNow()
+  }
+
+  #announce(groups: readonly Group[]): void {
+    const roles = groups.filter(({ isOver }) => !isOver).map(({ role }) => Role.encode(role))
+    const card = JSON.stringify(roles)
+    if (card !== this.#card) this.#host.announce(GROUPS, roles.length === 0 ? undefined : roles)
+    this.#card = card
+  }
+
+  #answer(): void {
+    const host = this.#host
+    host.handleReserved(WORK, async (body, { from }) => {
+      const report = bodyAs(Report, body)
+      const reply = await this.get(report)?.leader?.serve(from, report)
+      return reply && Reply.encode(reply)
+    })
+    host.handleReserved(SURVEY, async (body, { from }) => {
+      const survey = bodyAs(Survey, body)
+      const group = this.get(survey)
+      return group === undefined || group.isOver
+        ? undefined
+        : Surveyed.encode(await group.survey(from, survey.epochs))
+    })
+    host.handleReserved(COPY, (body, { from }) => {
+      const page = bodyAs(Page, body)
+      return this.get(page)?.takePage(from, page)
+    })
+    host.handleReserved(NOTICE, (body, { from }) => {
+      const notice = bodyAs(Notice, body)
+      return this.get(notice)?.takeNotice(from, notice)
+    })
+  }
+}
+
+/** Only the leader tells about a group. */
+function figuresOf(
+  { name, filter, leader, holder, parties }: Group,
+  now: number,
+): NonNullable<Figures['groups']> {
+  if (leader?.state !== 'leading' || holder === undefined) return []
+  const { seats, running, counts } = leader.dispatcher
+  const [oldest] = holder.ledger.open.values()
+  const workers = Array.from(seats.values(), ({ report, running, breaker }) => ({
+    name: report.worker.slice(0, report.worker.indexOf(' ')),
+    slots: report.slots,
+    running: running.size,
+    isAvoided: breaker.isOpen,
+  }))
+  const waiting = Math.max(0, holder.ledger.open.size - running) + holder.subscription.figures(now).waiting
+  const keepers = parties.filter(({ keeps }) => keeps).map(({ member }) => member)
+  const oldestMs = oldest === undefined ? 0 : itemOf(oldest, now).ageMs
+  return [{ name, filter, workers, keepers, waiting, running, oldestMs, ...counts }]
+}

@@ -1,0 +1,201 @@
+/**
+ * A node that holds the messages of a group: it subscribes, reads ahead into its ledger, and copies that to
+ * other holders (G2, G5).
+ */
+
+import { trim } from '../../../base/trim.ts'
+import { type Host, until, withTimeout } from '../../../node/host.ts'
+import type { Gap } from '../gap.ts'
+import type { Message } from '../protocol/message.ts'
+import type { Feed, Subscription } from '../subscribing/subscription.ts'
+import type { Topics } from '../topics.ts'
+import { type Entry, gapItem, itemOf, Ledger, sizeOf } from './ledger.ts'
+import { COPY, callOptions, type Item, Page } from './messages.ts'
+
+/** With so much in the ledger, the subscription waits, and so does a fast publisher. */
+const WINDOW_BYTES = 4 * 1024 * 1024
+/** For a copy, a holder reads on up to this size. */
+const MAX_BYTES = 64 * 1024 * 1024
+const PAGE_BYTES = 512 * 1024
+const PAGE_MS = 10_000
+/** How long a holder waits for the publishers, and then for its own subscription, before it copies. */
+const CATCH_UP_MS = { publishers: 1000, reading: 5000 }
+/** Holders that have the same gap without numbers within this time report it once. */
+const SAME_GAP_MS = 5000
+const MAX_COPIES = 16
+/** A publisher that was cut off for longer is on the other side of a partition. */
+const DOUBT_MS = 60_000
+
+export interface HolderParts {
+  readonly host: Host
+  readonly topics: Topics
+  readonly name: string
+  readonly filter: string
+  /** Without workers, the group holds no publisher back. */
+  hasWorkers(): boolean
+  onEntry(entry: Entry): void
+}
+
+/** Only a process that has ended refuses connections, or has a successor. A partition does neither. */
+export function hasCrashed(host: Host, name: string, incarnation: number | undefined): boolean {
+  const peer = host.peer(name)
+  if (peer === undefined || peer.state === 'left') return false
+  return peer.incarnation !== incarnation || (peer.state === 'dead' && peer.problem?.text === 'refused')
+}
+
+export class Holder {
+  readonly ledger = new Ledger()
+  readonly subscription: Subscription
+  /** Whether the publishers that can be reached know its filter. */
+  isOpen = false
+  readonly opened: Promise<void>
+  readonly #parts: HolderParts
+  /** The pages that have come of each copy. */
+  readonly #copies = new Map<string, Page[]>()
+  #lastCopy = 0
+  /** How many wait until the subscription has read on. */
+  #readers = 0
+  #release: (() => void) | undefined
+
+  constructor(parts: HolderParts) {
+    const { topics, filter, hasWorkers } = parts
+    this.#parts = parts
+    this.subscription = topics.addSubscription({
+      filter,
+      history: 0,
+      self: true,
+      isKeeper: false,
+      outlastsStop: true,
+      isGone: () => !hasWorkers(),
+      onMessage: (message, feed, now) => this.#read(message, feed, now),
+      onGap: (gap) => this.#readGap(gap),
+    })
+    this.opened = topics.greetAgain(this.subscription).then(() => {
+      this.isOpen = true
+    })
+  }
+
+  get isFull(): boolean {
+    return this.ledger.bytes >= (this.#readers > 0 ? MAX_BYTES : WINDOW_BYTES)
+  }
+
+  /** Whether a publisher is cut off, which may have messages that only this subscription would get. */
+  get hasDoubt(): boolean {
+    const { host } = this.#parts
+    return host.peers().some(({ name, incarnation, state, hung, lastSeenMs = DOUBT_MS }) => {
+      if (state === 'alive') return hung
+      return state !== 'left' && lastSeenMs < DOUBT_MS && !hasCrashed(host, name, incarnation)
+    })
+  }
+
+  add(item: Item, now: number): void {
+    const entry = this.ledger.add(item, now)
+    if (entry !== undefined) this.#parts.onEntry(entry)
+  }
+
+  /** Call this when entries have left the ledger. */
+  readOn(): void {
+    if (this.isFull) return
+    this.#release?.()
+    this.#release = undefined
+  }
+
+  /** Reads all that was published up to now. Resolves with false when something may be missing. */
+  async catchUp(): Promise<boolean> {
+    const { host, topics } = this.#parts
+    const { subscription } = this
+    const isTold = await withTimeout(host, topics.greetAgain(subscription), CATCH_UP_MS.publishers)
+    const lacking = [...subscription.feeds].flatMap(({ reader }) =>
+      reader.lacks ? [[reader, reader.last] as const] : [],
+    )
+    let mark: number | undefined
+    const hasRead = (): boolean => {
+      if (lacking.every(([reader, last]) => reader.next > last)) mark ??= subscription.queued
+      return subscription.handed >= (mark ?? Number.POSITIVE_INFINITY)
+    }
+    if (hasRead()) return isTold === true && !this.hasDoubt
+    this.#readers += 1
+    this.readOn()
+    const isComplete = await until(host, hasRead, { withinMs: CATCH_UP_MS.reading })
+    this.#readers -= 1
+    return isComplete && isTold === true && !this.hasDoubt
+  }
+
+  /** Sends entries to another holder; with `end`, also what is done. Resolves with whether it took them. */
+  async copyTo(to: string, end?: Omit<NonNullable<Page['end']>, 'epoch'>, entries?: readonly Entry[]) {
+    const { host, name, filter } = this.#parts
+    const { done, open, epoch } = this.ledger
+    const maxBytes = Math.min(PAGE_BYTES, host.maxBodyBytes(to) / 2)
+    const streams = end === undefined ? [] : done.list()
+    const pages = [
+      ...pagesOf(streams, ({ stream, ranges }) => 3 * stream.length + 9 * ranges.length + 8, maxBytes),
+      ...pagesOf(entries ?? [...open.values()], ({ item }) => sizeOf(item), maxBytes),
+    ]
+    this.#lastCopy += 1
+    const copy = this.#lastCopy
+    for (const [number, page] of pages.entries()) {
+      const items = page.flatMap((each) => ('item' in each ? [itemOf(each, host.now)] : []))
+      const done = page.flatMap((each) => ('ranges' in each ? [each] : []))
+      const last = number === pages.length - 1 && { end: { epoch, epochs: [], isFarewell: false, ...end } }
+      const body = Page.encode({ name, filter, copy, number, items, done, ...last })
+      if ((await host.call(COPY, body, callOptions(to, PAGE_MS)).catch(() => false)) !== true) return false
+    }
+    return true
+  }
+
+  /** Returns false when a page is missing. The last one merges them all. */
+  takePage(from: string, page: Page): boolean {
+    const key = `${from} ${page.copy}`
+    const pages = page.number === 0 ? [] : this.#copies.get(key)
+    this.#copies.delete(key)
+    if (pages?.length !== page.number) return false
+    pages.push(page)
+    if (page.end === undefined) trim(this.#copies.set(key, pages), MAX_COPIES)
+    else {
+      this.ledger.merge(pages, this.#parts.host.now)
+      this.ledger.epoch ||= page.end.epoch
+      for (const epoch of page.end.epochs) this.ledger.addEpoch(epoch)
+      this.readOn()
+    }
+    return true
+  }
+
+  close(): void {
+    this.#parts.topics.subscriber.unsubscribe(this.subscription)
+    this.#release?.()
+  }
+
+  #read({ topic, seq, at, expiresAt, body, headers }: Message, feed: Feed, now: number): unknown {
+    const { from, incarnation } = feed
+    const expiresInMs = Number.isFinite(expiresAt) ? expiresAt - now : undefined
+    const ageMs = Math.max(0, now - at)
+    const { type, bytes } = body
+    this.add({ from, incarnation, topic, seq, ageMs, type, bytes, headers, expiresInMs } as Item, now)
+    if (!this.isFull) return undefined
+    return new Promise<void>((resolve) => {
+      this.#release = resolve
+    })
+  }
+
+  #readGap({ from, incarnation = 0, topic = '', first, last = first ?? 0, reason }: Gap): void {
+    const { now, wallNow } = this.#parts.host
+    const seq = first ?? Math.floor(wallNow / SAME_GAP_MS)
+    const isNeedless = first === undefined && this.ledger.bytes >= MAX_BYTES
+    if (!isNeedless) this.add(gapItem({ from, incarnation, topic, seq, last, reason }), now)
+  }
+}
+
+/** There is always a page, and each has at least one item unless there is none. */
+function pagesOf<T>(items: readonly T[], bytesOf: (item: T) => number, maxBytes: number): T[][] {
+  const pages: T[][] = [[]]
+  let bytes = 0
+  for (const item of items) {
+    if (bytes > 0 && bytes + bytesOf(item) > maxBytes) {
+      pages.push([])
+      bytes = 0
+    }
+    pages.at(-1)?.push(item)
+    bytes += bytesOf(item)
+  }
+  return pages
+}

@@ -1,0 +1,138 @@
+/**
+ * What the parties of a group say to each other. README.md has the rules.
+ */
+
+import * as shape from '../../../base/shapes.ts'
+import type { Body } from '../../../node/host.ts'
+import { filter } from '../protocol/verbs.ts'
+import { groupFault, MAX_SLOTS } from './options.ts'
+
+const { bytes, count, flag, listOf, orElse, text, tuple, where, wholeListOf } = shape
+/** A list cannot have undefined before another field, so it travels as null. */
+const optional = <T>(given: shape.Shape<T>): shape.Shape<T | undefined> => ({
+  encode: (value) => (value === undefined ? null : given.encode(value)),
+  check: orElse(given, undefined).check,
+})
+const name = where<string>((body) => groupFault(body) === undefined)
+const ids = wholeListOf(
+  where<string>((body) => typeof body === 'string' && body.length <= 2048),
+  4 * MAX_SLOTS,
+)
+
+/** The key on the card, with a list of `Role`. */
+export const GROUPS = 'zmqnet.groups'
+export const FLAGS = { keeps: 1, holds: 2, leaves: 4, works: 8 } as const
+export const Role = tuple({ name, filter, rank: count, flags: count })
+export type Role = shape.TypeOf<typeof Role>
+
+/** A message, or a gap in its place. Times are ages, because the clocks of two machines differ. */
+export const Item = tuple({
+  from: text,
+  incarnation: count,
+  topic: text,
+  seq: count,
+  ageMs: count,
+  type: where<Body['type']>((type) => type === 'none' || type === 'msgpack' || type === 'raw'),
+  bytes,
+  headers: optional(bytes),
+  /** For a worker: the key of its order. */
+  key: optional(text),
+  expiresInMs: optional(count),
+  /** For a gap: its reason, and its last number. That is 0 when the numbers are not known. */
+  reason: optional(text),
+  last: optional(count),
+  /** For a worker: why the message must not run. */
+  fault: optional(text),
+})
+export type Item = shape.TypeOf<typeof Item>
+
+/** A worker reports to the leader, through its node. A client uses GROUP_VERB for that. */
+export const WORK = 'zmqnet.groups.work'
+export const Report = tuple({
+  name,
+  filter,
+  /** Unique in the mesh, and the same after a client has moved. */
+  worker: where<string>((body) => typeof body === 'string' && body.length <= 512),
+  /**
+   * `poll` has the whole state, and waits for messages. `news` has only outcomes, and `wake` also ends the
+   * poll. The others end the worker: it leaves, or its node has lost it, or has seen it crash.
+   */
+  kind: where<'poll' | 'news' | 'wake' | 'leave' | 'lost' | 'crash'>((kind) =>
+    ['poll', 'news', 'wake', 'leave', 'lost', 'crash'].includes(kind as string),
+  ),
+  /** That of the last poll. */
+  number: count,
+  slots: where<number>(
+    (slots) => Number.isInteger(slots) && Number(slots) >= 0 && Number(slots) <= MAX_SLOTS,
+  ),
+  maxBytes: count,
+  order: where<string>((body) => typeof body === 'string' && body.length <= 4200),
+  ageMs: count,
+  /** The last one that a leader has told it; 0 before the first reply. */
+  epoch: count,
+  isClient: flag,
+  running: wholeListOf(tuple({ id: text, key: optional(text) }), 4 * MAX_SLOTS),
+  done: ids,
+  failed: ids,
+})
+export type Report = shape.TypeOf<typeof Report>
+
+/** Without it, the node knows no leader that is ready, and the worker tries again. */
+export const Reply = tuple({ epoch: count, order: text, items: wholeListOf(Item) })
+export type Reply = shape.TypeOf<typeof Reply>
+
+/** What the next leader needs of the present one, beside the messages. */
+export const Legacy = tuple({
+  leader: text,
+  incarnation: count,
+  /** The messages that run in the process of the leader. */
+  running: listOf(text),
+  crashes: listOf(tuple({ id: text, count })),
+  /** The workers that are clients. A notice leaves them out while they are the same. */
+  clients: optional(listOf(text)),
+})
+export type Legacy = shape.TypeOf<typeof Legacy>
+
+/** A leader asks a member for its state. A holder first sends what it has, with COPY. */
+export const SURVEY = 'zmqnet.groups.survey'
+export const Survey = tuple({ name, filter, epochs: listOf(count) })
+/** A member that is not in the group answers nothing. */
+export const Surveyed = tuple({
+  isRefused: flag,
+  epoch: count,
+  workers: listOf(Report),
+  legacy: optional(Legacy),
+})
+export type Surveyed = shape.TypeOf<typeof Surveyed>
+
+/** One page of the ledger of a holder, for another one. The reply is true when that takes it. */
+export const COPY = 'zmqnet.groups.copy'
+export const Page = tuple({
+  name,
+  filter,
+  /** Tells the copies of one sender apart. */
+  copy: count,
+  number: count,
+  items: wholeListOf(Item),
+  done: listOf(tuple({ stream: text, ranges: wholeListOf(count) })),
+  /** Only in the last page. `epochs` are those for which the receiver now has all that is open. */
+  end: optional(tuple({ epoch: count, epochs: listOf(count), isFarewell: flag })),
+})
+export type Page = shape.TypeOf<typeof Page>
+
+/** The leader tells a holder what is done. The reply is true when that follows this leader. */
+export const NOTICE = 'zmqnet.groups.notice'
+export const Notice = tuple({
+  name,
+  filter,
+  done: listOf(text),
+  legacy: Legacy,
+  /** How many entries the leader has, unless its window is full. */
+  size: optional(count),
+})
+export type Notice = shape.TypeOf<typeof Notice>
+
+/** Only for the first try: a repeated poll would be refused, and a repeated notice is out of date. */
+export function callOptions(to: string, ms: number, signal?: AbortSignal) {
+  return { to, timeout: ms, deadline: ms, whenDown: 'fail', ...(signal && { signal }) } as const
+}

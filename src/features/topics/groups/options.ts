@@ -1,0 +1,49 @@
+/**
+ * Checks the options of a group, at a node and at a client.
+ */
+
+import { printable } from '../../../base/text.ts'
+import { cannot, filterFault, groupFault } from '../../../node/host.ts'
+import type { GroupOptions, SubscribeOptions } from '../api.ts'
+
+export { groupFault }
+
+export const MAX_SLOTS = 1024
+const HEADER = 'header '
+
+/** The header by which an order goes; undefined for the others, which are '' and 'topic'. */
+export function headerOf(order: string): string | undefined {
+  return order.startsWith(HEADER) ? order.slice(HEADER.length) : undefined
+}
+
+/** An order as users write it. */
+export function describeOrder(order: string): string {
+  const header = headerOf(order)
+  if (header !== undefined) return `orderBy: { header: '${printable(header)}' }`
+  return order === '' ? 'no orderBy' : "orderBy: 'topic'"
+}
+
+export function checkGroup(action: string, filter: string, group: unknown): void {
+  const fault = filterFault(filter) ?? groupFault(group)
+  if (fault !== undefined) throw cannot(action, fault)
+}
+
+/** Throws INVALID_ARGUMENT. Returns the order as it travels. */
+export function checkWorker(
+  action: string,
+  options: GroupOptions & Omit<SubscribeOptions, 'onGap'>,
+  hasHandler: boolean,
+): string {
+  const { concurrency = 1, orderBy, history = 0, retained = false, self = true } = options
+  if (history !== 0 || retained !== false)
+    throw cannot(action, 'a group has no "history" or "retained"; keepFor() with "group" holds its backlog')
+  if (self !== true) throw cannot(action, 'a group cannot leave out the messages of one node; remove "self"')
+  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > MAX_SLOTS)
+    throw cannot(action, `"concurrency" is a whole number from 1 to ${MAX_SLOTS}, not ${String(concurrency)}`)
+  if (concurrency > 1 && !hasHandler)
+    throw cannot(action, 'a loop takes one message at a time; give a handler, or leave out "concurrency"')
+  if (orderBy === undefined || orderBy === 'topic') return orderBy ?? ''
+  const header: unknown = orderBy?.header
+  if (typeof header === 'string' && header !== '' && header.length <= 256) return HEADER + header
+  throw cannot(action, `"orderBy" is 'topic', or names a header as in { header: 'customer' }`)
+}

@@ -1,0 +1,111 @@
+/**
+ * What a node does for a client in a group: it joins for it, and passes its reports on to the leader (G10).
+ */
+
+import {
+  answer,
+  bodyAs,
+  type ClientSession,
+  closedError,
+  GROUP_VERB,
+  type Host,
+  type Need,
+} from '../../../node/host.ts'
+import type { Group } from './group.ts'
+import { Reply, Report } from './messages.ts'
+
+/** The groups of the node. */
+export interface NodeGroups {
+  get(report: Report): Group | undefined
+  join(action: string, report: Report): Group
+}
+
+interface Served {
+  readonly group: Group
+  readonly session: ClientSession
+  last: Report
+  unlisten(): void
+}
+
+export class ServedWorkers {
+  readonly #host: Host
+  readonly #groups: NodeGroups
+  /** By worker. The limits of the groups and of their seats bound them. */
+  readonly #served = new Map<string, Served>()
+
+  constructor(host: Host, groups: NodeGroups) {
+    this.#host = host
+    this.#groups = groups
+    host.handleReserved(
+      GROUP_VERB,
+      (body, { from, session }) => {
+        const report = bodyAs(Report, body)
+        const own = { ...report, worker: `${from} ${report.worker.slice(0, 64)}`, isClient: true }
+        return answer(() => this.#serve(own, session))
+      },
+      { forClients: true, needs },
+    )
+  }
+
+  /** The node closes. It refuses the next poll of each client, which then moves. */
+  stop(): void {
+    for (const worker of this.#served.keys()) this.#tell(worker, 'wake')
+  }
+
+  async #serve(report: Report, session: ClientSession): Promise<unknown> {
+    const { kind, worker, filter } = report
+    const { isClosing, name } = this.#host
+    const action = `subscribe to "${filter}"`
+    const group = isClosing ? this.#groups.get(report) : this.#attach(action, report, session)
+    if (group === undefined || (isClosing && kind === 'poll')) {
+      await group?.relay({ ...report, kind: 'news' })
+      throw closedError(action, name)
+    }
+    const reply = await group.relay(report).catch((error: unknown) => {
+      this.#detach(worker)
+      throw error
+    })
+    if (kind === 'leave' && reply !== undefined) this.#detach(worker)
+    return reply === undefined ? null : Reply.encode(reply)
+  }
+
+  #attach(action: string, report: Report, session: ClientSession): Group {
+    const { worker } = report
+    const known = this.#served.get(worker)
+    if (known?.session === session && known.group === this.#groups.get(report) && !known.group.isOver) {
+      known.last = report
+      return known.group
+    }
+    this.#detach(worker)
+    const group = this.#groups.join(action, report)
+    const unlisten = session.onChange((state) => {
+      if (!session.isGone) return
+      // Without a goodbye, only the end of its process closes its connection for good.
+      this.#tell(worker, state === 'gone' ? 'crash' : 'lost')
+      this.#detach(worker)
+    })
+    group.workers.set(worker, { isClient: true, state: undefined })
+    this.#served.set(worker, { group, session, last: report, unlisten })
+    return group
+  }
+
+  #detach(worker: string): void {
+    const served = this.#served.get(worker)
+    this.#served.delete(worker)
+    served?.unlisten()
+    served?.group.detach(worker)
+  }
+
+  #tell(worker: string, kind: Report['kind']): void {
+    const { group, last } = this.#served.get(worker) ?? {}
+    if (last) void group?.relay({ ...last, kind, running: [], done: [], failed: [] }).catch(() => {})
+  }
+}
+
+function needs(body: unknown): Need[] {
+  const { name, filter } = bodyAs(Report, body)
+  return [
+    { kind: 'group', name },
+    { kind: 'subscribe', name: filter },
+  ]
+}

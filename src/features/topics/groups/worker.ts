@@ -1,0 +1,307 @@
+/**
+ * One member of a group, in a node or a client: it polls for messages, runs its handler, and reports the
+ * outcomes until a leader has confirmed them (G7).
+ */
+
+import {
+  type Awaiter,
+  Backoff,
+  decodeHeaders,
+  detached,
+  type Host,
+  listenTo,
+  NO_HEADERS,
+  Refusal,
+} from '../../../node/host.ts'
+import type { About, GroupOptions, OnMessage } from '../api.ts'
+import { GROUP_CURES, type GroupGap } from '../gap.ts'
+import { aboutOf, readValue, withoutAuthor } from '../reading.ts'
+import { Consumer } from '../subscribing/consumer.ts'
+import { ReceivedMessages } from '../subscribing/received-messages.ts'
+import { idOf } from './ledger.ts'
+import type { Item, Reply, Report } from './messages.ts'
+import { describeOrder } from './options.ts'
+
+/** A handler that has given a message back gets the next one after this time. */
+const REST_MS = 100
+
+export interface WorkerParts {
+  readonly host: Pick<Host, 'now' | 'pause' | 'after' | 'inNextTurn' | 'lost'>
+  readonly id: string
+  readonly isClient: boolean
+  maxBytes(): number
+  /** Undefined when no leader has taken it. An error ends the worker. */
+  ask(report: Report): Promise<Reply | undefined>
+  failed(from: string, error: unknown): void
+  onEnd(): void
+}
+
+export interface WorkerSettings extends GroupOptions {
+  readonly filter: string
+  readonly order: string
+  readonly onMessage: OnMessage | undefined
+  /** It begins with the pause 'offer'. */
+  readonly isPaused?: boolean
+}
+
+/** The gap that an item is, or that stands for its message. */
+export function gapOf(item: Item, group: string, reason: GroupGap['reason']): GroupGap {
+  const { from, incarnation, topic, seq, last = seq } = item
+  const known = { ...(incarnation > 0 && { incarnation }), ...(topic !== '' && { topic }) }
+  const numbers = last > 0 && { first: seq, last }
+  return { group, from, ...known, ...numbers, reason: (item.reason ?? reason) as GroupGap['reason'] }
+}
+
+export class Worker {
+  readonly messages = new ReceivedMessages(() => this.leave())
+  /** The code of the user that reads `messages`. */
+  readonly loop = new Consumer()
+  /** Resolves at the first reply of a leader. Rejects when it is refused. */
+  readonly joined: Promise<void>
+  readonly #parts: WorkerParts
+  readonly #settings: WorkerSettings
+  readonly #since: number
+  readonly #running = new Map<string, { readonly key: string | undefined; consumer?: Consumer }>()
+  /** The outcomes that no leader has confirmed: whether each has failed. `#untold` were not sent yet. */
+  readonly #outcomes = new Map<string, boolean>()
+  #untold: string[] = []
+  /** Why it offers no slots. */
+  readonly #pauses = new Set<unknown>()
+  readonly #ended = new AbortController()
+  #retry = new AbortController()
+  #number = 0
+  #epoch = 0
+  #isPolling = false
+  #isTelling = false
+  #wantsWake = false
+  #isLeaving = false
+
+  constructor(parts: WorkerParts, settings: WorkerSettings) {
+    const { onMessage, signal } = settings
+    this.#parts = parts
+    this.#settings = settings
+    this.#since = parts.host.now
+    if (onMessage === undefined) this.#pauses.add(this.loop)
+    if (settings.isPaused === true) this.#pauses.add('offer')
+    this.messages.onBegin = () => this.setPaused(this.loop, false)
+    const unlisten = listenTo([signal], () => this.messages.close())
+    this.joined = new Promise((resolve, reject) => {
+      detached(() => this.#poll(resolve))
+        .catch((error: unknown) => {
+          if (this.#epoch === 0) reject(error)
+          else if (onMessage !== undefined) parts.failed('its node', error)
+          this.messages.fail(error)
+        })
+        .finally(() => {
+          this.end()
+          unlisten()
+          resolve()
+          parts.onEnd()
+        })
+    })
+  }
+
+  /** While there is a reason, it gets no messages. */
+  setPaused(reason: unknown, isPaused: boolean): void {
+    if (this.#pauses.has(reason) === isPaused) return
+    if (isPaused) this.#pauses.add(reason)
+    else this.#pauses.delete(reason)
+    this.#wake()
+  }
+
+  /** It takes nothing more, and ends when its handlers have. */
+  leave(): void {
+    this.#isLeaving = true
+    this.#wake()
+  }
+
+  /** The leader may be another one now. */
+  retryNow(): void {
+    this.#retry.abort()
+  }
+
+  /** A handler that awaits `close()` of its node or client has done its work. */
+  excuse(closers: ReadonlySet<Awaiter>, closingMs: number): void {
+    const isUnread = this.#settings.onMessage === undefined && !this.messages.hasBegun
+    if (isUnread && this.loop.isInVain(closers, closingMs, true)) this.leave()
+    for (const [id, { consumer }] of this.#running) {
+      if (consumer?.isInVain(closers, closingMs, false) !== true) continue
+      this.#settle(id, false)
+      if (consumer === this.loop) this.leave()
+    }
+  }
+
+  /** Ends without a further report. Returns how many handlers still ran. */
+  end(): number {
+    this.#ended.abort()
+    this.messages.close()
+    return this.#running.size
+  }
+
+  /** Never rejects. */
+  async report(gap: GroupGap): Promise<void> {
+    const { filter, group, onGap } = this.#settings
+    const cure = GROUP_CURES[gap.reason]
+    const text = `messages of ${gap.from} on "${filter}" are missing in the group "${group}": ${gap.reason}`
+    if (onGap === undefined && cure !== undefined)
+      this.#parts.host.lost(`group ${gap.reason}`, `${text}; ${cure}`)
+    try {
+      await onGap?.(gap)
+    } catch (error) {
+      this.#parts.failed(gap.from, error)
+    }
+  }
+
+  async #poll(onJoined: () => void): Promise<void> {
+    const { host } = this.#parts
+    const backoff = new Backoff(5, 500)
+    // Its owner has to know it before it asks.
+    await undefined
+    while (!this.#ended.signal.aborted) {
+      const isLast = this.#isLeaving && this.#running.size === 0
+      if (isLast && this.#number === 0) return
+      this.#number += 1
+      this.#isPolling = !isLast
+      this.#wantsWake = false
+      this.#untold = []
+      const reply = await this.#send(isLast ? 'leave' : 'poll', [...this.#outcomes.keys()])
+      this.#isPolling = false
+      if (isLast && (reply !== undefined || this.#epoch === 0)) return
+      if (reply === undefined) {
+        this.#retry = new AbortController()
+        await host.pause(backoff.next(), this.#retry.signal, this.#ended.signal)
+        continue
+      }
+      backoff.reset()
+      this.#take(reply)
+      onJoined()
+      // The outcomes of quick handlers travel with the next poll.
+      if (reply.items.length > 0) await new Promise<void>((resolve) => host.inNextTurn(resolve))
+    }
+  }
+
+  async #send(kind: Report['kind'], ids: readonly string[]): Promise<Reply | undefined> {
+    const { host, id: worker, isClient, maxBytes, ask } = this.#parts
+    const { group: name, filter, order, concurrency = 1 } = this.#settings
+    const running = kind === 'poll' ? Array.from(this.#running, ([id, { key }]) => ({ id, key })) : []
+    const reply = await ask({
+      ...{ name, filter, worker, kind, number: this.#number, slots: this.#takesWork ? concurrency : 0 },
+      ...{ maxBytes: maxBytes(), order, ageMs: host.now - this.#since, epoch: this.#epoch, isClient },
+      running: running as Report['running'],
+      done: ids.filter((id) => this.#outcomes.get(id) === false),
+      failed: ids.filter((id) => this.#outcomes.get(id) === true),
+    })
+    if (reply !== undefined) for (const id of ids) this.#outcomes.delete(id)
+    return reply
+  }
+
+  get #takesWork(): boolean {
+    return this.#pauses.size === 0 && !this.#isLeaving
+  }
+
+  /** What it does not start is not in its next poll, and so returns to the group. */
+  #take({ epoch, order, items }: Reply): void {
+    const { group, order: own } = this.#settings
+    this.#epoch = epoch
+    if (order !== own) {
+      const text = `the group "${group}" has ${describeOrder(order)}, as its oldest member has`
+      this.#parts.host.lost(`order of ${group}`, `${text}, and not ${describeOrder(own)}; give all the same`)
+    }
+    for (const item of items) if (this.#takesWork) this.#start(item)
+  }
+
+  #start(item: Item): void {
+    const id = idOf(item)
+    if (this.#running.has(id) || this.#outcomes.has(id)) return
+    const { group, as, onMessage } = this.#settings
+    const { from, topic, seq, ageMs, type, bytes, fault } = item
+    const run: { key: string | undefined; consumer?: Consumer } = { key: item.key }
+    this.#running.set(id, run)
+    if (item.reason !== undefined || item.expiresInMs === 0) {
+      void this.report(gapOf(item, group, 'expired')).then(() => this.#settle(id, false))
+      return
+    }
+    const headers = item.headers === undefined ? NO_HEADERS : decodeHeaders(item.headers)
+    const about = withoutAuthor(aboutOf({ topic, seq, at: 0 }, item, headers, ageMs))
+    try {
+      if (fault !== undefined)
+        throw new Error(`Message ${seq} of "${from}" on "${topic}" cannot run: ${fault}`)
+      // The ledger of this node may have the same bytes, and a handler may change them.
+      const value = readValue({ type, bytes: this.#parts.isClient ? bytes : Buffer.from(bytes) }, as, about)
+      const result = (onMessage ?? this.messages.handle)(value, about)
+      if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') {
+        this.#settle(id, false)
+        return
+      }
+      run.consumer = onMessage === undefined ? this.loop : new Consumer()
+      run.consumer.handling = Promise.resolve(result).then(
+        () => this.#settle(id, false),
+        (error: unknown) => this.#fail(item, about, error),
+      )
+    } catch (error) {
+      this.#fail(item, about, error)
+    }
+  }
+
+  /** The message is done when `onGap` has had it. A refusal says that it did not run. */
+  #fail(item: Item, about: About, error: unknown): void {
+    const { host, failed } = this.#parts
+    const id = idOf(item)
+    if (error instanceof Refusal) {
+      this.#running.delete(id)
+      this.setPaused(error, true)
+      host.after(REST_MS, () => this.setPaused(error, false))
+      return
+    }
+    failed(item.from, error)
+    const gap = { ...gapOf(item, this.#settings.group, 'failed'), headers: about.headers, error }
+    void this.report({ ...gap, value: this.#valueOf(item) }).then(() => this.#settle(id, true))
+  }
+
+  /** The value as it was published, which the handler may have changed. Bytes that `as` cannot read stay. */
+  #valueOf({ type, bytes, ...item }: Item): unknown {
+    for (const as of [this.#settings.as, undefined]) {
+      try {
+        return readValue({ type, bytes: Buffer.from(bytes) }, as, item)
+      } catch {
+        // The gap has the error.
+      }
+    }
+    return undefined
+  }
+
+  #settle(id: string, hasFailed: boolean): void {
+    if (!this.#running.delete(id)) return
+    this.#outcomes.set(id, hasFailed)
+    this.#untold.push(id)
+    if (this.#isLeaving && this.#running.size === 0) this.#wake()
+    else this.#tellSoon()
+  }
+
+  #wake(): void {
+    this.#wantsWake = true
+    this.retryNow()
+    this.#tellSoon()
+  }
+
+  /** While its poll waits at the leader, outcomes need a request of their own. */
+  #tellSoon(): void {
+    if (this.#isTelling || !this.#isPolling) return
+    this.#isTelling = true
+    this.#parts.host.inNextTurn(() => void detached(() => this.#tell()))
+  }
+
+  async #tell(): Promise<void> {
+    while (this.#isPolling && !this.#ended.signal.aborted && (this.#wantsWake || this.#untold.length > 0)) {
+      const [ids, wakes] = [this.#untold.splice(0), this.#wantsWake]
+      this.#wantsWake = false
+      const number = this.#number
+      if ((await this.#send(wakes ? 'wake' : 'news', ids).catch(() => undefined)) !== undefined) continue
+      if (number !== this.#number) continue
+      this.#untold.push(...ids)
+      this.#wantsWake ||= wakes
+      await this.#parts.host.pause(REST_MS, this.#ended.signal)
+    }
+    this.#isTelling = false
+  }
+}

@@ -1,0 +1,196 @@
+/**
+ * What becomes of the backlog of a group when its members, keepers and clients come and go. In the simulator.
+ */
+
+import test from 'ava'
+import { scene } from './scene.ts'
+
+const ORDERED = { ms: 10, concurrency: 20, orderBy: 'topic' } as const
+const reasons = (gaps) => [...new Set(gaps.map(({ reason }) => reason))]
+
+test('G11: a rolling restart with 20,000 waiting messages loses, repeats and reorders none', async (t) => {
+  const names = ['a', 'b', 'c']
+  const { sim, join, publish, runs, faults } = await scene(t, names)
+  for (const name of names) await join(name, { ...ORDERED, ms: 100 })
+  await publish(20_000, 50)
+  for (const name of names) {
+    await sim.stop(name)
+    await sim.restart(name)
+    await join(name, ORDERED)
+  }
+  t.true(runs.length < 15_000)
+  t.deepEqual(await faults(true), {})
+})
+
+test('G11: the only member hands its backlog to a successor that has just joined', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
+  await join('a', { ...ORDERED, ms: 500 })
+  await publish(12_000, 50)
+  await join('b', ORDERED)
+  await sim.stop('a')
+  t.deepEqual(await faults(true), {})
+})
+
+test('G11: a subscription that closes leaves its backlog to the others', async (t) => {
+  const { join, publish, faults } = await scene(t, ['a', 'b'])
+  const first = await join('a', ORDERED)
+  await publish(2000, 10)
+  await join('b', ORDERED)
+  first.close()
+  t.deepEqual(await faults(true), {})
+})
+
+test('G11: the last member finishes the backlog within its drain, and the rest is a gap', async (t) => {
+  const { sim, join, publish, runs, gaps } = await scene(t, ['a'])
+  await join('a', { ms: 100 })
+  await publish(30)
+  await sim.stop('a')
+  t.true(runs.length >= 9)
+  t.is(gaps.length, 1)
+  t.like(gaps[0], { reason: 'closed', last: 30 })
+  t.true(gaps[0].first <= runs.length + 1)
+})
+
+test('G11: members that all close at once finish the backlog together', async (t) => {
+  const names = ['a', 'b', 'c', 'd', 'e']
+  const { sim, join, publish, faults } = await scene(t, names)
+  for (const name of names) await join(name, { ms: 20 })
+  await publish(100)
+  await sim.settle(Promise.all(names.map((name) => sim.node(name).close())))
+  t.deepEqual(await faults(), {})
+})
+
+test('G11: close() does not wait for the handler that awaits it', async (t) => {
+  const { sim, join, publish } = await scene(t, ['a'])
+  let isClosed = false
+  const handle = async () => {
+    await sim.node('a').close({ drain: 5000 })
+    isClosed = true
+  }
+  await join('a', { handle })
+  await publish(1)
+  await sim.run(1000)
+  t.true(isClosed)
+})
+
+test('G2: a keeper holds the backlog without members, and holds no publisher back', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['k', 'a'])
+  sim.node('k').keepFor('orders/+', { group: 'mail' })
+  await sim.run(500)
+  const before = sim.now
+  await publish(30_000, 50)
+  t.true(sim.now - before < 5000)
+  await join('a', { ...ORDERED, ms: 0, concurrency: 100 })
+  t.deepEqual(await faults(true), {})
+})
+
+test('G2: beyond the buffers of a keeper, messages are a gap', async (t) => {
+  const { sim, join, runs, gaps } = await scene(t, ['k', 'a'])
+  sim.node('k').keepFor('orders/+', { group: 'mail' })
+  await sim.run(500)
+  const large = Buffer.alloc(1024 * 1024)
+  for (let count = 0; count < 50; count += 1) {
+    await sim.settle(sim.node('shop').publish('orders/1', large))
+    await sim.run(20)
+  }
+  await join('a')
+  await sim.run(20_000)
+  t.deepEqual(reasons(gaps), ['slow'])
+  t.is(runs.length + gaps.reduce((sum, { first, last }) => sum + last - first + 1, 0), 50)
+})
+
+test('G5: the backlog outlasts the crashes of all members that were there at its start', async (t) => {
+  const names = ['a', 'b', 'c']
+  const { sim, join, publish, gaps, faults } = await scene(t, names)
+  for (const name of names) await join(name, { ms: 20 })
+  await publish(1500)
+  await sim.run(500)
+  for (const name of names) {
+    sim.crash(name)
+    await sim.restart(name)
+    await join(name, { ms: 20 })
+    await sim.run(1000)
+  }
+  const { twice = 0, ...others } = await faults()
+  t.deepEqual([others, gaps], [{}, []])
+  t.true(twice <= 12)
+})
+
+test('G6: when all holders crash at once, a member reports that the group has lost messages', async (t) => {
+  const names = ['a', 'b', 'c', 'd']
+  const { sim, join, publish, gaps } = await scene(t, names)
+  for (const name of names) await join(name, { ms: 20 })
+  await publish(500)
+  for (const name of names.slice(0, 3)) sim.crash(name)
+  await sim.run(3000)
+  t.deepEqual(reasons(gaps), ['group-lost'])
+})
+
+test('G3: a cut between the two oldest members does not make two leaders', async (t) => {
+  const names = ['a', 'b', 'c']
+  const { sim, join, publish, faults } = await scene(t, names)
+  for (const name of names) await join(name, { ms: 20 })
+  await publish(600)
+  sim.partition(['a'], ['b'])
+  await sim.run(5000)
+  sim.heal()
+  await sim.run(5000)
+  const { twice = 0, ...others } = await faults()
+  t.deepEqual(others, {})
+  t.true(twice <= 2)
+})
+
+test('G5: a holder brings what a leader lacks that is cut off from the publisher', async (t) => {
+  const { sim, join, publish, runs } = await scene(t, ['a', 'b'])
+  for (const name of ['a', 'b']) await join(name)
+  await sim.run(1000)
+  sim.partition(['a'], ['shop'])
+  await publish(100)
+  await sim.run(5000)
+  t.is(runs.length, 100)
+})
+
+for (const secure of [false, true]) {
+  test(`G10: clients work through a rolling restart of their nodes${secure ? ', securely' : ''}`, async (t) => {
+    const names = ['a', 'b']
+    const { sim, join, publish, faults } = await scene(t, names, { secure })
+    for (const name of names) await join(await sim.client({ seeds: [name] }), { ...ORDERED, ms: 200 })
+    await publish(1500, 30)
+    for (const name of [...names, ...names]) {
+      await sim.stop(name)
+      await sim.restart(name)
+      await publish(100, 30)
+      await sim.run(1000)
+    }
+    t.deepEqual(await faults(true), {})
+  })
+}
+
+test('G10: the only client takes the backlog along when its node closes', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a'])
+  await join(await sim.client({ seeds: ['a'] }), ORDERED)
+  await publish(1000, 3)
+  await sim.stop('a')
+  t.deepEqual(await faults(true), {})
+})
+
+test('G10: a node holds the messages between two clients', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
+  const first = await sim.client({ seeds: ['a'] })
+  await join(first, ORDERED)
+  await publish(300, 3)
+  await sim.settle(first.close())
+  await publish(100, 3)
+  await sim.run(30_000)
+  await join(await sim.client({ seeds: ['b'] }), ORDERED)
+  t.deepEqual(await faults(true), {})
+})
+
+test('G6: a client whose node has crashed with the backlog reports that', async (t) => {
+  const { sim, join, publish, gaps } = await scene(t, ['a'])
+  await join(await sim.client({ seeds: ['a'] }), { ms: 100 })
+  await publish(100)
+  sim.crash('a')
+  await sim.run(5000)
+  t.deepEqual(reasons(gaps), ['group-lost'])
+})
