@@ -185,8 +185,17 @@ export class Worker {
     const { group: name, filter, order, concurrency = 1 } = this.#settings
     const running = kind === 'poll' ? Array.from(this.#running, ([id, { key }]) => ({ id, key })) : []
     const reply = await ask({
-      ...{ name, filter, worker, kind, number: this.#number, slots: this.#takesWork ? concurrency : 0 },
-      ...{ maxBytes: maxBytes(), order, ageMs: host.now - this.#since, epoch: this.#epoch, isClient },
+      name,
+      filter,
+      worker,
+      kind,
+      order,
+      isClient,
+      number: this.#number,
+      slots: this.#takesWork ? concurrency : 0,
+      maxBytes: maxBytes(),
+      ageMs: host.now - this.#since,
+      epoch: this.#epoch,
       running: running as Report['running'],
       done: ids.filter((id) => this.#outcomes.get(id) === false),
       failed: ids.filter((id) => this.#outcomes.get(id) === true),

@@ -1,0 +1,79 @@
+/**
+ * Some seeds of the promise of groups, and planted faults that the judge has to notice. `npm run groups` plays
+ * 2,000 seeds. The faults change classes, so each test is alone.
+ */
+
+import test from 'ava'
+import { Dispatcher } from '../../../../src/features/topics/groups/dispatcher.ts'
+import { Done } from '../../../../src/features/topics/groups/done.ts'
+import { Follower } from '../../../../src/features/topics/groups/follower.ts'
+import { Ledger } from '../../../../src/features/topics/groups/ledger.ts'
+import { forEachSeed } from '../../../../src/sim/index.ts'
+import { play } from './play.ts'
+
+test.serial(
+  'a group loses nothing without a gap, and only a fault repeats or overlaps messages',
+  async (t) => {
+    await forEachSeed({ count: 12, report: t.log }, async (run) => t.deepEqual((await play(run)).faults, []))
+  },
+)
+
+const { take, remove } = Dispatcher.prototype
+const { merge } = Ledger.prototype
+const PLANTED = [
+  ['a leader that tells no holder what is done', /ran twice/, Follower, { tell() {} }],
+  [
+    'a leader that takes the messages of a crashed worker for done',
+    /lost without a gap/,
+    Dispatcher,
+    {
+      remove(seat, hasCrashed) {
+        take.call(this, 0, seat.via, { ...seat.report, kind: 'news', done: [...seat.running.keys()] })
+        remove.call(this, seat, hasCrashed)
+      },
+    },
+  ],
+  [
+    'a copy without its entries',
+    /lost without a gap/,
+    Ledger,
+    {
+      merge(pages, now) {
+        merge.call(
+          this,
+          pages.map((page) => ({ ...page, items: [] })),
+          now,
+        )
+      },
+    },
+  ],
+  [
+    'a leader that ignores the order',
+    /ran beside/,
+    Dispatcher,
+    {
+      take(now, via, report) {
+        return take.call(this, now, via, { ...report, order: '' })
+      },
+    },
+  ],
+  [
+    'a ledger that takes each early number for done',
+    /lost without a gap/,
+    Done,
+    { has: (_, first) => first === 7 },
+  ],
+] as const
+
+for (const [title, expected, { prototype }, methods] of PLANTED) {
+  test.serial(`the judge notices ${title}`, async (t) => {
+    const before = Object.fromEntries(Object.keys(methods).map((name) => [name, prototype[name]]))
+    t.teardown(() => void Object.assign(prototype, before))
+    Object.assign(prototype, methods)
+    const scenario = async (run) => {
+      const found = (await play(run)).faults.find((fault) => expected.test(fault))
+      if (found !== undefined) throw new Error(found)
+    }
+    await t.throwsAsync(forEachSeed({ count: 40 }, scenario), { message: expected })
+  })
+}
