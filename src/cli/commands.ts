@@ -74,11 +74,12 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
   },
   handle: {
     ...handle,
-    does: 'Run a node whose verb a web server or a command handles',
-    words: 'VERB [-- COMMAND...]',
+    does: 'Run a node whose verb or group a web server or a command handles',
+    words: '[VERB] [-- COMMAND...]',
     examples: {
       '$0 handle embed --url http://127.0.0.1:8000/embed -c 2': 'Each call is a POST, two at a time',
       '$0 handle thumbnail -- convert - -resize 64x64 -': 'The body is stdin, and the reply is stdout',
+      "$0 handle --topic 'orders/+' --group mail -- ./mail.py": 'Each message goes to one member of mail',
     },
     notes:
       'JSON is a value, and anything else is bytes. ' +
@@ -130,6 +131,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       "$0 subscribe 'site/+/temperature'": 'The temperatures of all rooms',
       "$0 subscribe 'site/#' --history 1": 'First the last message of each publisher and topic',
       "$0 subscribe 'tele/#' --retained --as json --json": 'First the retained values; devices send JSON',
+      "$0 subscribe 'orders/+' --group mail -c 1": 'Take one message out of the group mail',
     },
     notes: '+ stands for one level, # for all that follow. Reports on stderr what is missing.',
   },

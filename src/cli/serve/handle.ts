@@ -1,11 +1,13 @@
 /**
- * `zmqnet handle`: a node whose one verb is handled by a web server or a command. It is `zmqnet serve` in all
- * else, so it has the same options, log and graceful shutdown.
+ * `zmqnet handle`: a node whose one verb or group a web server or a command handles. It is `zmqnet serve` in
+ * all else, so it has the same options, log and graceful shutdown.
  */
 
 import type { Logger, Node } from '../../index.ts'
+import type { GroupSource } from '../../integrations/http/workers/group.ts'
 import { UsageError } from '../shared/faults.ts'
 import { COUNT, type Context, DURATION, FLAG, given, TEXT, TEXTS } from '../shared/options.ts'
+import { orderBy } from '../topics/group.ts'
 import * as serve from './serve.ts'
 
 export const options = {
@@ -13,7 +15,8 @@ export const options = {
   concurrency: {
     ...COUNT,
     alias: 'c',
-    describe: 'How many calls run at a time. Default: no limit with --url, else the number of processors',
+    describe:
+      'How many run at a time. Default: 1 with --topic, no limit with --url, else the number of processors',
   },
   'max-reply': { ...COUNT, describe: 'The most bytes of one reply, event or line. Default: 67108864' },
   lines: { ...FLAG, describe: 'Make each line of the output an item of a stream, as for NDJSON' },
@@ -27,7 +30,10 @@ export const options = {
   },
   spool: { ...COUNT, describe: 'Send uploads of up to so many bytes with Content-Length, not in chunks' },
   'keep-alive': { ...FLAG, describe: 'Let a server that always reads the body do that after its answer' },
+  topic: { ...TEXT, describe: 'In place of VERB: handle messages on these topics, as a member of --group' },
+  'order-by': orderBy,
   ...serve.nodeOptions,
+  group: { ...TEXTS, describe: 'The group of --topic, and of each --keep-for' },
   // Such work often takes seconds. Kubernetes kills a process 30 s after SIGTERM.
   drain: { ...DURATION, default: '25s', describe: 'How long running calls and streams may take at a stop' },
 } as const
@@ -37,7 +43,7 @@ type Offer = (node: Node, log: Logger | undefined) => Promise<unknown>
 
 /** Runs the node like `serve`, with the verb as its first handler. */
 export async function run(context: HandleContext): Promise<number> {
-  const { io } = context
+  const { io, values } = context
   const offer = await offerOf(context)
   const createNode = async (settings: serve.Settings): Promise<Node> => {
     const node = await io.library.createNode(settings)
@@ -49,20 +55,43 @@ export async function run(context: HandleContext): Promise<number> {
       throw error
     }
   }
-  return serve.runNode(context, createNode)
+  const isOnlyMember = values.topic !== undefined && values['keep-for'] === undefined
+  return serve.runNode(
+    isOnlyMember ? { ...context, values: { ...values, group: undefined } } : context,
+    createNode,
+  )
+}
+
+/** The verb or the group, and the words of the command. */
+function sourceOf({ values, words }: HandleContext): [string | GroupSource, readonly string[]] {
+  const { topic, group: [group, second] = [], 'order-by': orderBy } = values
+  if (topic !== undefined) {
+    if (group !== undefined && second === undefined) return [{ topic, group, ...given({ orderBy }) }, words]
+    throw new UsageError('--topic needs one --group, such as --group mail')
+  }
+  if (orderBy !== undefined || (group !== undefined && values['keep-for'] === undefined))
+    throw new UsageError("--group and --order-by need a filter in place of VERB, such as --topic 'orders/+'")
+  if (words[0] === undefined) throw new UsageError('Missing argument: VERB')
+  return [words[0], words.slice(1)]
 }
 
 /** Checks the arguments before a node joins the mesh. Other commands do not load the workers. */
-async function offerOf({ io, values, words: [verb = '', ...command] }: HandleContext): Promise<Offer> {
+async function offerOf(context: HandleContext): Promise<Offer> {
+  const { io, values } = context
+  const [verb, command] = sourceOf(context)
   const { url, concurrency, 'max-reply': maxReply, lines, 'pass-header': passHeaders, spool } = values
   const limits = given({ concurrency, maxReply, lines, bigints: values.bigints })
   const ofServer = given({ passHeaders, spool, keepAlive: values['keep-alive'] })
   const dashes = io.argv.indexOf('--')
   // Without the dashes, options of the command would be taken for ours.
   if (command.length !== (dashes < 0 ? 0 : io.argv.length - dashes - 1))
-    throw new UsageError('The verb goes before --, and the command after it: zmqnet handle count -- wc -c')
+    throw new UsageError(
+      values.topic === undefined
+        ? 'The verb goes before --, and the command after it: zmqnet handle count -- wc -c'
+        : '--topic takes the place of the verb, and the command goes after --',
+    )
   if ((url === undefined) === (command.length === 0))
-    throw new UsageError(`Say who handles "${verb}": either --url URL, or -- COMMAND`)
+    throw new UsageError(`Say who handles "${values.topic ?? verb}": either --url URL, or -- COMMAND`)
   const { checkWorker } = await import('../../integrations/http/workers/worker.ts')
   checkWorker(verb, limits)
   if (url === undefined) {

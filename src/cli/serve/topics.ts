@@ -15,6 +15,11 @@ export const topicOptions = {
       'Keep the messages and retained values of these topics for other nodes, ' +
       'also when their publisher is gone: site/#; may be repeated',
   },
+  group: {
+    ...TEXTS,
+    describe:
+      'Each --keep-for holds the backlog of this group instead, while no member runs; may be repeated',
+  },
   persist: {
     ...FLAG,
     describe:
@@ -39,7 +44,11 @@ interface TopicPlan {
 
 /** Checks the flags before a node joins the mesh. An MQTT endpoint persists its own topics. */
 export function planTopics(context: TopicContext, { hasEndpoint }: { hasEndpoint: boolean }): TopicPlan {
-  const { 'keep-for': named, persist = false, 'will-retain': retain = false } = context.values
+  const { 'keep-for': named, group: groups, persist = false, 'will-retain': retain = false } = context.values
+  if (groups !== undefined && named === undefined)
+    throw new UsageError("--group needs the filter of its members, such as --keep-for 'orders/+'")
+  if (groups !== undefined && persist)
+    throw new UsageError('The backlog of a --group is only in memory; give --persist to another node')
   // The node would only warn and run on, because a disk may recover. A missing package does not.
   const missing = persist ? context.io.missingPackage('lmdb') : undefined
   if (missing !== undefined) throw configFault(`--persist needs the package lmdb; run npm install ${missing}`)
@@ -47,7 +56,8 @@ export function planTopics(context: TopicContext, { hasEndpoint }: { hasEndpoint
   const wills = willsOf(context)
   return {
     keep(node) {
-      for (const filter of filters) node.keepFor(filter, { persist })
+      const kinds = groups?.map((group) => ({ group })) ?? [{ persist }]
+      for (const filter of filters) for (const kind of kinds) node.keepFor(filter, kind)
     },
     async makeWills(node) {
       const made = await Promise.allSettled(

@@ -11,7 +11,7 @@ import type { Knock } from './knock.ts'
 
 /** An output stream for text. */
 export interface Sink {
-  write(text: string | Uint8Array): unknown
+  write(text: string | Uint8Array, done?: (error?: Error | null) => void): unknown
   readonly isTTY?: boolean
 }
 

@@ -12,6 +12,7 @@ import {
   type BodyValue,
   formatDuration,
   type Gap,
+  type GroupGap,
   type Published,
   type PublishOptions,
   type Received,
@@ -34,6 +35,7 @@ import {
   timeout,
 } from '../shared/options.ts'
 import { plural } from '../shared/output.ts'
+import { orderBy, printShare } from './group.ts'
 
 const as = {
   ...TEXT,
@@ -46,6 +48,8 @@ export const subscribeOptions = {
   seed,
   history: { ...COUNT, default: '0', describe: 'First print this many older messages of each topic' },
   retained: { ...FLAG, describe: 'First print the retained value of each topic' },
+  group: { ...TEXT, describe: 'Join this group: each message goes to only one of its members' },
+  'order-by': orderBy,
   as,
   count: { ...COUNT, alias: 'c', describe: 'Stop after this many messages. Default: only at Ctrl-C' },
   timeout,
@@ -81,14 +85,23 @@ function readUntil(text: string): NonNullable<PublishOptions['until']> {
 export async function subscribe(context: Context<typeof subscribeOptions>): Promise<number> {
   const { io, out, values, words } = context
   const [filter = ''] = words
-  const onGap = (gap: Gap): void => {
+  const { history, retained, group, 'order-by': orderBy } = values
+  if (group === undefined && orderBy !== undefined) throw new UsageError('--order-by needs --group NAME')
+  if (group !== undefined && (history > 0 || retained))
+    throw new UsageError('A group has no --history or --retained; serve --keep-for --group holds its backlog')
+  const onGap = (gap: Gap | GroupGap): void => {
     if (values.json) out.json({ event: 'gap', ...gap })
     else io.stderr.write(`${printable(describeGap(gap))}\n`)
   }
   return await withNode(context, async (client, call) => {
     // A node that is not there would keep the command waiting forever.
     await client.ping(call)
-    const { history, retained } = values
+    if (group !== undefined) {
+      const options = { group, onGap, ...given({ orderBy }) }
+      return await printShare(context, client, options, (out, each) =>
+        printMessage({ ...context, out }, each),
+      )
+    }
     const options = { history, onGap, signal: io.interrupt, ...given({ retained }) }
     let left = values.count ?? Number.POSITIVE_INFINITY
     for await (const message of await client.subscribe(filter, options)) {
@@ -134,7 +147,7 @@ function decoded(
   return text
 }
 
-function describeGap({ from, topic, first, last, reason }: Gap): string {
+function describeGap({ from, topic, first, last, reason }: Gap | GroupGap): string {
   const where = topic === undefined ? '' : ` on ${topic}`
   if (first === undefined || last === undefined)
     return `Messages of ${from}${where} may be missing: ${reason}`

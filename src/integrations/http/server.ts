@@ -17,6 +17,7 @@ import { PATHS, Routes } from './monitor/routes.ts'
 
 export type { HttpOptions, PageOptions } from './listen.ts'
 export { type CommandWorkerOptions, handleCommand } from './workers/command/command-worker.ts'
+export type { GroupSource } from './workers/group.ts'
 export { handleUrl, type UrlWorkerOptions } from './workers/url/url-worker.ts'
 export type { Worker, WorkerOptions } from './workers/worker.ts'
 

@@ -5,9 +5,19 @@
 
 import type { Writable } from 'node:stream'
 import { isBytes } from '../../../base/realm.ts'
-import type { BodyValue, HandlerContext } from '../../../node/api/messages.ts'
-import { checkOptions, checkVerb, count, invalid, RESERVED_PREFIX } from '../../../node/host.ts'
+import type { BodyValue } from '../../../node/api/messages.ts'
+import {
+  cannot,
+  checkOptions,
+  checkVerb,
+  count,
+  filterFault,
+  groupFault,
+  invalid,
+  RESERVED_PREFIX,
+} from '../../../node/host.ts'
 import { type Bigints, checkBigints, endOfString, parseJson, printJson } from '../json.ts'
+import { type GroupSource, type Job, nameOf } from './group.ts'
 
 /** The default `maxBody` of a node. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024
@@ -21,7 +31,7 @@ const UTF8 = new TextDecoder()
 export interface WorkerOptions {
   /**
    * How many calls and streams run at the same time. Further ones go to another member, or wait. Default: no
-   * limit for a URL, and the number of processors for a command.
+   * limit for a URL, and the number of processors for a command. In a group, it counts messages: default 1.
    */
   readonly concurrency?: number
   /**
@@ -41,18 +51,23 @@ export interface WorkerOptions {
   readonly bigints?: boolean
 }
 
-/** A verb that another program handles. */
+/** A verb or a group that another program handles. */
 export interface Worker {
-  /** Stops offering the verb, as the end of the node does. Running calls go on. */
+  /** Stops offering the verb, or leaves the group, as the end of the node does. Running work goes on. */
   close(): void
 }
 
 /** Checks what `handle` checks, because a worker may call that much later. Returns the limit of a reply. */
-export function checkWorker(verb: string, options: WorkerOptions): number {
-  checkVerb(`handle ${JSON.stringify(verb)}`, verb)
-  if (verb.startsWith(RESERVED_PREFIX))
-    throw invalid(`Cannot handle "${verb}": verbs that begin with "${RESERVED_PREFIX}" are reserved`)
-  checkOptions(`handle "${verb}"`, options)
+export function checkWorker(source: string | GroupSource, options: WorkerOptions): number {
+  if (typeof source === 'object' && source !== null) {
+    const fault = filterFault(source.topic) ?? groupFault(source.group)
+    if (fault !== undefined) throw cannot(`handle the topic ${JSON.stringify(source.topic)}`, fault)
+  } else {
+    checkVerb(`handle ${JSON.stringify(source)}`, source)
+    if (source.startsWith(RESERVED_PREFIX))
+      throw invalid(`Cannot handle "${source}": verbs that begin with "${RESERVED_PREFIX}" are reserved`)
+  }
+  checkOptions(`handle "${nameOf(source)}"`, options)
   const { concurrency = 1, maxReply = MAX_REPLY_BYTES, lines = false } = options
   if (typeof lines !== 'boolean') throw invalid(`"lines" is true or false, not ${typeof lines}`)
   checkBigints(options.bigints)
@@ -117,8 +132,8 @@ export function besideUpload(body: BodyValue, bigints: Bigints): string {
  * The upload; undefined without one. Only an upload is an iterator. To look for a first item instead would
  * take an empty file for no upload, and the program would get the body of the call as its content.
  */
-export function uploadOf({ input }: HandlerContext): AsyncIterable<BodyValue> | undefined {
-  return 'next' in input ? input : undefined
+export function uploadOf({ input }: Job): AsyncIterable<BodyValue> | undefined {
+  return input !== undefined && 'next' in input ? input : undefined
 }
 
 /** What a program reads for one item of an upload. */

@@ -1,6 +1,6 @@
 /**
- * `handleCommand`: a command handles a verb. Each call starts it anew, without a shell, so nothing that a
- * caller sends becomes an argument. The body is its stdin, and the reply is its stdout.
+ * `handleCommand`: a command handles a verb or a group. Each call or message starts it anew, without a shell,
+ * so nothing that a caller sends becomes an argument. The body is its stdin, and the reply is its stdout.
  */
 
 import { accessSync, constants, statSync } from 'node:fs'
@@ -8,9 +8,17 @@ import { availableParallelism } from 'node:os'
 import { delimiter, resolve } from 'node:path'
 import type { Node } from '../../../../assembly.ts'
 import { isBytes } from '../../../../base/realm.ts'
-import type { BodyValue, HandlerContext } from '../../../../node/api/messages.ts'
-import { hostOf, type InnerContext, invalid, KnownNames, milliseconds } from '../../../../node/host.ts'
+import type { BodyValue } from '../../../../node/api/messages.ts'
+import {
+  type Host,
+  hostOf,
+  type InnerContext,
+  invalid,
+  KnownNames,
+  milliseconds,
+} from '../../../../node/host.ts'
 import { type Bigints, bigintsOf, printJson } from '../../json.ts'
+import { type GroupSource, type Job, joinGroup, nameOf, notRun } from '../group.ts'
 import { itemsOfLines } from '../lines.ts'
 import {
   besideUpload,
@@ -38,6 +46,7 @@ export interface CommandWorkerOptions extends WorkerOptions {
 }
 
 interface Settings {
+  readonly host: Host
   readonly launch: Launch
   readonly own: Set<CommandProcess>
   readonly bigints: Bigints
@@ -51,12 +60,12 @@ function killAll(): void {
 }
 
 /**
- * Runs a command for each call of a verb. `command` is the program and its arguments. Rejects with
- * INVALID_ARGUMENT, also when there is no such program.
+ * Runs a command for each call of a verb, or with `{ topic, group }` for messages of that group. `command` is
+ * the program and its arguments. Rejects with INVALID_ARGUMENT, also when there is no such program.
  */
 export async function handleCommand(
   node: Node<BodyValue>,
-  verb: string,
+  verb: string | GroupSource,
   command: readonly string[],
   options: CommandWorkerOptions = {},
 ): Promise<Worker> {
@@ -66,34 +75,49 @@ export async function handleCommand(
   const launch = launchOf(command, options)
   const own = new Set<CommandProcess>()
   const who = `"${launch.program}"`
-  const bigints = bigintsOf(options.bigints, host, `the worker of "${verb}"`, 'bigints')
+  const bigints = bigintsOf(options.bigints, host, `the worker of "${nameOf(verb)}"`, 'bigints')
   const reply = async (output: AsyncIterable<Buffer>): Promise<BodyValue> => {
     const bytes = await collect(output, maxReplyBytes, who)
     const value = guessValue(bytes, who, bigints)
     return value === undefined ? bytes : value
   }
-  const handler = (body: BodyValue, context: HandlerContext): BodyValue => {
-    const output = run(body, context as InnerContext, { launch, own, bigints })
+  const handler = (body: BodyValue, context: Job): BodyValue => {
+    const output = run(body, context, { host, launch, own, bigints })
     if (!context.isStream) return reply(output)
     return options.lines ? itemsOfLines(output, { who, maxReplyBytes, bigints, hasClearEnd: true }) : output
   }
-  node.handle(verb, handler, { concurrency: options.concurrency ?? availableParallelism() })
+  let close: () => void
+  if (typeof verb === 'string') {
+    const concurrency = options.concurrency ?? availableParallelism()
+    node.handle(verb, (body, context) => handler(body, context as InnerContext), { concurrency })
+    close = () => void node.unhandle(verb)
+  } else {
+    const member = await joinGroup(node, verb, handler, options.concurrency)
+    member.setOffered(true)
+    close = () => member.close()
+  }
   host.onClose({ end: async () => void (await Promise.all([...own].map((each) => each.stop()))) })
-  return { close: () => void node.unhandle(verb) }
+  return { close }
 }
 
 /** The stdout of one run. It ends after the processes, so that they count in `concurrency` to their end. */
 async function* run(
   body: BodyValue,
-  context: InnerContext,
-  { launch, own, bigints }: Settings,
+  context: Job,
+  { host, launch, own, bigints }: Settings,
 ): AsyncGenerator<Buffer> {
-  const { signal, id } = context
+  const { signal, id, topic } = context
   const upload = uploadOf(context)
   const beside = upload === undefined || body === undefined ? undefined : besideUpload(body, bigints)
   signal.throwIfAborted()
-  const env = { ...launch.env, ZMQNET_BODY: beside, ZMQNET_ID: id }
-  const command = await CommandProcess.start({ ...launch, env }, () => context.keepAlive())
+  const env = { ...launch.env, ZMQNET_BODY: beside, ZMQNET_ID: id, ...(topic && { ZMQNET_TOPIC: topic }) }
+  const command = await CommandProcess.start({ ...launch, env }, () => context.keepAlive()).catch(
+    (error: Error) => {
+      if (topic === undefined) throw error
+      host.lost('command start', `${error.message}; its messages stay in the group`)
+      throw notRun(error.message)
+    },
+  )
   const cancel = (): void => void command.stop(signal.reason)
   if (running.size === 0) process.on('exit', killAll)
   running.add(command)

@@ -5,9 +5,10 @@
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import type { Socket } from 'node:net'
 import { isBytes } from '../../../../base/realm.ts'
-import type { BodyValue, HandlerContext } from '../../../../node/api/messages.ts'
+import type { BodyValue } from '../../../../node/api/messages.ts'
 import { interrupted, invalid } from '../../../../node/host.ts'
 import { type Bigints, printJson } from '../../json.ts'
+import type { Job } from '../group.ts'
 import { besideUpload, failure, uploadOf, writeUpload } from '../worker.ts'
 import { Connection } from './url-connection.ts'
 
@@ -64,7 +65,7 @@ export function checkHeaders(names: readonly string[]): void {
 /** The headers of the request. Those of the call are among them only if `passHeaders` names them. */
 export function headersOf(
   body: BodyValue,
-  context: HandlerContext,
+  context: Job,
   {
     passHeaders: passed,
     keepAlive,
@@ -85,10 +86,11 @@ export function headersOf(
     ...given,
     ...(hasUpload && body !== undefined && { 'zmqnet-body': besideUpload(body, bigints) }),
     ...(context.id !== undefined && { 'zmqnet-id': encodeURIComponent(context.id) }),
+    ...(context.topic !== undefined && { 'zmqnet-topic': context.topic }),
   }
 }
 
-function passedHeaders({ headers }: HandlerContext, names: readonly string[]): Record<string, string> {
+function passedHeaders({ headers }: Job, names: readonly string[]): Record<string, string> {
   const wanted = ['content-type', ...names.map((name) => name.toLowerCase())]
   const entries = Object.entries(headers)
     .map(([name, value]) => [name.toLowerCase(), value] as const)

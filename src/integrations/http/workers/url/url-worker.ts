@@ -1,5 +1,5 @@
 /**
- * `handleUrl`: a web server in any language handles a verb. Each call is one POST.
+ * `handleUrl`: a web server in any language handles a verb or a group. Each call or message is one POST.
  *
  * Each call has a connection of its own. A server may close a kept connection just when it is used again, and
  * then nobody knows whether the call ran. With a new one, a failure to connect proves that nothing ran, so
@@ -8,9 +8,11 @@
 
 import type { Socket } from 'node:net'
 import type { Node } from '../../../../assembly.ts'
+import type { GroupMember } from '../../../../features/topics/api.ts'
 import type { BodyValue } from '../../../../node/api/messages.ts'
 import { type Host, hostOf, type InnerContext, invalid, KnownNames } from '../../../../node/host.ts'
 import { type Bigints, bigintsOf } from '../../json.ts'
+import { type GroupSource, type Job, joinGroup, nameOf } from '../group.ts'
 import { checkWorker, failure, uploadOf, type Worker, type WorkerOptions } from '../worker.ts'
 import { type Spooled, spool } from './spool.ts'
 import { Dialer, type NoConnection } from './url-dialer.ts'
@@ -47,19 +49,20 @@ export interface UrlWorkerOptions extends WorkerOptions {
 
 /**
  * Posts each call of a verb to a web server, and offers the verb only while the server accepts connections.
+ * With `{ topic, group }` for the verb, it posts messages of that group, and has slots only as long.
  * Resolves after the first try to connect, also when that has failed. Rejects with INVALID_ARGUMENT.
  */
 export async function handleUrl(
   node: Node<BodyValue>,
-  verb: string,
+  verb: string | GroupSource,
   url: string | URL,
   options: UrlWorkerOptions = {},
 ): Promise<Worker> {
   const maxReplyBytes = checkWorker(verb, options)
   OPTIONS.checkKeys(options)
   checkUrlOptions(options)
-  const worker = new UrlWorker(node, { ...options, verb, url: checkUrl(url), maxReplyBytes })
-  await worker.start()
+  const worker = new UrlWorker(node, { ...options, verb: nameOf(verb), url: checkUrl(url), maxReplyBytes })
+  await worker.start(verb)
   return { close: () => worker.close() }
 }
 
@@ -81,6 +84,7 @@ export function checkUrlOptions({ passHeaders = [], spool = 1, keepAlive = false
 }
 
 interface Settings extends UrlWorkerOptions {
+  /** For a group, its filter. */
   readonly verb: string
   readonly url: URL
   readonly maxReplyBytes: number
@@ -95,6 +99,7 @@ class UrlWorker {
   readonly #dialer: Dialer
   readonly #bigints: Bigints
   readonly #closed = new AbortController()
+  #member: GroupMember | undefined
   #isOffered: boolean | undefined
   #stopTimer: (() => void) | undefined
 
@@ -107,14 +112,17 @@ class UrlWorker {
     this.#server = `${settings.url.origin}${settings.url.pathname}`
   }
 
-  async start(): Promise<void> {
+  async start(source: string | GroupSource): Promise<void> {
+    if (typeof source !== 'string')
+      this.#member = await joinGroup(this.#node, source, this.#handle.bind(this), this.#settings.concurrency)
     this.#host.onClose({ stop: () => this.#stopProbes() })
     await this.#probe()
     this.#probeLater()
   }
 
   close(): void {
-    if (this.#isOffered && !this.#closed.signal.aborted) this.#node.unhandle(this.#settings.verb)
+    if (this.#member !== undefined) this.#member.close()
+    else if (this.#isOffered && !this.#closed.signal.aborted) this.#node.unhandle(this.#settings.verb)
     this.#stopProbes()
   }
 
@@ -145,14 +153,15 @@ class UrlWorker {
     if (isOffered === this.#isOffered || this.#closed.signal.aborted || this.#host.isClosing) return
     const { verb, concurrency, onChange } = this.#settings
     const limit = concurrency === undefined ? {} : { concurrency }
-    if (isOffered)
+    if (this.#member !== undefined) this.#member.setOffered(isOffered)
+    else if (isOffered)
       this.#node.handle(verb, (body, context) => this.#handle(body, context as InnerContext), limit)
     else if (this.#isOffered) this.#node.unhandle(verb)
     this.#isOffered = isOffered
     onChange?.(isOffered, `${isOffered ? 'Offering' : 'Not offering'} "${verb}": ${this.#server} ${why}`)
   }
 
-  async #handle(body: BodyValue, context: InnerContext): Promise<BodyValue> {
+  async #handle(body: BodyValue, context: Job): Promise<BodyValue> {
     const { signal } = context
     const { spool: maxBytes } = this.#settings
     const headers = headersOf(body, context, this.#settings, this.#bigints)
@@ -169,7 +178,7 @@ class UrlWorker {
   }
 
   /** No other member can get the upload any more, so it waits for a full server, within its `idle`. */
-  async #sendSpooled(spooled: Spooled, context: InnerContext, content: Content): Promise<BodyValue> {
+  async #sendSpooled(spooled: Spooled, context: Job, content: Content): Promise<BodyValue> {
     try {
       let socket = await this.#dial(context.signal)
       while ('why' in socket && socket.isFull) socket = await this.#dial(context.signal)
@@ -191,7 +200,7 @@ class UrlWorker {
     return socket
   }
 
-  async #exchange(socket: Socket, context: InnerContext, content: Content): Promise<BodyValue> {
+  async #exchange(socket: Socket, context: Job, content: Content): Promise<BodyValue> {
     const { signal, isStream } = context
     const { url, maxReplyBytes, lines: wantsLines = false } = this.#settings
     const server = this.#server

@@ -1,0 +1,49 @@
+/**
+ * `zmqnet subscribe --group`. A message that a member takes is gone for the others, so it counts as done only
+ * when stdout has taken it.
+ */
+
+import type { Client, GroupOptions, Received } from '../../index.ts'
+import { EXIT } from '../shared/exit-code.ts'
+import { type COUNT, type Context, TEXT, type timeout } from '../shared/options.ts'
+import { createOutput, type Output } from '../shared/output.ts'
+
+export const orderBy = {
+  ...TEXT,
+  describe: 'In the group, run messages with the same topic or header in order: topic, or header:NAME',
+  coerce(text: string): NonNullable<GroupOptions['orderBy']> {
+    if (text === 'topic') return text
+    if (/^header:./.test(text)) return { header: text.slice('header:'.length) }
+    throw new RangeError(`"${text}" is not topic or header:NAME, such as header:customer`)
+  },
+} as const
+
+/** Prints what the group gives this client, until the interrupt or --count. */
+export async function printShare(
+  { io, values, words: [filter = ''] }: Context<{ count: typeof COUNT; timeout: typeof timeout }>,
+  client: Client,
+  options: GroupOptions,
+  print: (out: Output, message: Received) => void,
+): Promise<number> {
+  const { notRun } = await import('../../integrations/http/workers/group.ts')
+  const enough = new AbortController()
+  let left = values.count ?? Number.POSITIVE_INFINITY
+  let written: Promise<Error | null | undefined> | undefined
+  const write = (text: string | Uint8Array): void => {
+    written = new Promise((resolve) => io.stdout.write(text, resolve))
+  }
+  const out = createOutput({ ...io, stdout: { write, isTTY: io.stdout.isTTY === true } })
+  const onMessage = async (value: Received['value'], about: Omit<Received, 'value'>): Promise<void> => {
+    print(out, { value, ...about })
+    if (await written) throw notRun('The output is closed')
+    left -= 1
+    if (left <= 0) enough.abort()
+  }
+  const signal = AbortSignal.any([io.interrupt, enough.signal])
+  // With a handler, the iterator only tells of the end.
+  await (await client.subscribe(filter, onMessage, { ...options, signal })).next()
+  await written
+  // The group has yet to learn what was printed.
+  await client.close({ drain: values.timeout })
+  return EXIT.done
+}

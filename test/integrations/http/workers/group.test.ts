@@ -1,0 +1,88 @@
+/** A web server or a command is a member of a subscription group, with real nodes and servers. */
+
+import { once } from 'node:events'
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { createServer, type RequestListener } from 'node:http'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import test, { type ExecutionContext } from 'ava'
+import { handleCommand, handleUrl } from '../../../../src/integrations/http/server.ts'
+import {
+  freePorts,
+  LogLines,
+  peersOf,
+  signal,
+  startMesh,
+  startNode,
+  temporaryFolder,
+  until,
+} from '../../../support/mesh.ts'
+
+const SOURCE = { topic: 'orders/+', group: 'mail', orderBy: 'topic' } as const
+
+async function listen(t: ExecutionContext, port: number, listener: RequestListener) {
+  const server = createServer(listener).listen(port, '127.0.0.1')
+  t.teardown(() => void server.close().closeAllConnections())
+  await once(server, 'listening')
+  return server
+}
+
+test('messages wait for a web server that is down, and a failed one is logged once', async (t) => {
+  const [{ alpha }, [port]] = await Promise.all([startMesh(t, ['alpha']), freePorts(1)])
+  const [offers, got, failed] = [[] as boolean[], [] as string[], [] as string[]]
+  alpha.on('handler:failed', ({ error }) => failed.push(String(error)))
+  const listener: RequestListener = async (request, response) => {
+    const body = await text(request)
+    response
+      .writeHead(body === '3' ? 500 : 204)
+      .end(() => got.push(`${request.headers['zmqnet-topic']} ${body}`))
+  }
+  await handleUrl(alpha, SOURCE, `http://127.0.0.1:${port}`, { onChange: (is) => offers.push(is) })
+  await alpha.publish('orders/é\r\n%', 1)
+  const server = await listen(t, port, listener)
+  await until(() => got.length === 1, 'the first message')
+  await once(server.close(), 'close')
+  // The worker still offers its slot, so the connection for the next message is refused.
+  for (const value of [2, 3, 4]) await alpha.publish('orders/a', value)
+  await until(() => offers.length === 3, 'the end of the offer')
+  await listen(t, port, listener)
+  await until(() => got.length === 4, 'all messages')
+  t.deepEqual(got, ['orders/%C3%A9%0D%0A%25 1', 'orders/a 2', 'orders/a 3', 'orders/a 4'])
+  t.deepEqual(offers, [false, true, false, true])
+  t.regex(failed.join('\n'), /^.*answered 500$/)
+})
+
+test('a message that the drain cancels runs at another member with the same id', async (t) => {
+  const [{ alpha, bravo }, [port]] = await Promise.all([startMesh(t, ['alpha', 'bravo']), freePorts(1)])
+  const ids: unknown[] = []
+  const hungUp = signal()
+  await listen(t, port, (request, response) => {
+    if (ids.push(request.headers['zmqnet-id']) > 1) response.end()
+    else response.on('close', () => hungUp.resolve())
+  })
+  alpha.keepFor(SOURCE.topic, { group: SOURCE.group })
+  await handleUrl(bravo, SOURCE, `http://127.0.0.1:${port}`)
+  for (const value of [1, 1]) await alpha.publish('orders/a', value)
+  await until(() => ids.length === 1, 'the first run')
+  await bravo.close({ drain: 0 })
+  await hungUp.promise
+  await handleUrl(alpha, SOURCE, `http://127.0.0.1:${port}`)
+  await until(() => ids.length === 3, 'both messages')
+  t.is(ids[1], ids[0])
+  t.not(ids[2], ids[0])
+})
+
+test('a message returns to the group while its command cannot start', async (t) => {
+  const log = new LogLines()
+  const alpha = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha']), log })
+  const cwd = temporaryFolder(t)
+  const [program, away, output] = [join(cwd, 'work'), join(cwd, 'away'), join(cwd, 'output')]
+  writeFileSync(output, '')
+  writeFileSync(program, '#!/bin/sh\necho "$ZMQNET_TOPIC $(cat)" >> output\n', { mode: 0o755 })
+  await handleCommand(alpha, SOURCE, [program], { cwd })
+  renameSync(program, away)
+  await alpha.publish('orders/\0', { n: 1 })
+  await until(() => /Cannot start.*stay in the group/.test(log.lines.join()), 'the warning')
+  renameSync(away, program)
+  t.is(await until(() => readFileSync(output, 'utf8') || false, 'the run'), 'orders/%00 {"n":1}\n')
+})
