@@ -8,7 +8,7 @@ import { hasEvent, Mesh, start } from '../cli/processes.ts'
 import { probe } from '../support/child.ts'
 import { startNode, until } from '../support/mesh.ts'
 
-const SUBSCRIBE = ['subscribe', 'orders/+', '--group', 'mail', '--json', '-n', 'alpha']
+const SUBSCRIBE = ['subscribe', 'orders/+', '--group', 'mail', '--order-by', 'topic', '--json', '-n', 'alpha']
 const PYTHON = `
 import json, os, sys, urllib.parse
 value = json.load(sys.stdin)
