@@ -17,6 +17,7 @@ export const SUBJECTS = {
     MessageResult`,
   'Jobs, streams and tasks': 'MapOptions Mapped StreamOptions Task ExclusiveTask RunOptions ServiceView',
   Topics: `PublishOptions Published ReadOptions SubscribeOptions TopicSubscription About Received Gap
+    GroupOptions GroupGap
     GapReason KeepOptions WillOptions`,
   'The store': `Store StoreOptions WriteOptions StoredValue StoreEntry ListOptions StorePage StoreTransaction
     StoreChanges Lock LockOptions ImportOptions StoreStatus StoreServer HeldLock StoreEngine`,

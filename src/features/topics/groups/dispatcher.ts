@@ -123,7 +123,7 @@ export class Dispatcher {
   deal(now: number): Seat[] {
     if (this.#isStale) this.#rebuild()
     if (this.#next() === undefined) return []
-    const avoids = [...this.seats.values()].some(({ breaker, report }) => report.slots > 0 && !breaker.isOpen)
+    const avoids = this.#hasWorking()
     const dealt = new Set<Seat>()
     for (let hasGiven = true; hasGiven; ) {
       hasGiven = false
@@ -138,6 +138,13 @@ export class Dispatcher {
     }
     for (const seat of dealt) this.#waiting.delete(seat)
     return [...dealt]
+  }
+
+  /** When all workers fail, none is set aside. */
+  #hasWorking(): boolean {
+    for (const { breaker, report } of this.seats.values())
+      if (report.slots > 0 && !breaker.isOpen) return true
+    return false
   }
 
   #fits({ running, report, isAlone, batchBytes }: Seat, { id, item }: Entry): boolean {

@@ -49,10 +49,6 @@ export class Follower {
     void this.#run()
   }
 
-  get isStopped(): boolean {
-    return this.#stop.signal.aborted
-  }
-
   tell(ids: readonly string[]): void {
     const news = this.#news
     if (news === undefined) return

@@ -176,8 +176,7 @@ export class Group {
     if (holder === undefined || this.#isReleasing || !holder.takePage(from, page)) return false
     if (page.end === undefined) return true
     if (from === this.#followed?.member) holder.ledger.epoch = page.end.epoch
-    for (const follower of leader?.followers.values() ?? [])
-      if (follower.member === from && page.end.isFarewell) follower.stop()
+    if (page.end.isFarewell) leader?.unfollow(({ member }) => member === from)
     leader?.dispatcher.reset()
     leader?.dealSoon()
     return true
@@ -255,10 +254,8 @@ export class Group {
   #isCovered(isPartEnough: boolean): boolean {
     const heirs = this.#heirs
     return [...(this.leader?.followers.values() ?? [])].some(
-      ({ member, has, isStopped }) =>
-        !isStopped &&
-        heirs.some((heir) => heir.member === member) &&
-        (has === 'all' || (isPartEnough && has === 'part')),
+      ({ member, has }) =>
+        heirs.some((heir) => heir.member === member) && (has === 'all' || (isPartEnough && has === 'part')),
     )
   }
 

@@ -124,6 +124,8 @@ export class Groups implements ClosingPart {
     if (keep !== undefined || persist === true)
       throw cannot(action, 'a group has no "keep" or "persist"; call keepFor() once more for those')
     this.join(action, { name, filter }).keeps = true
+    // It subscribes before the program can publish.
+    this.#look()
   }
 
   get(id: Pick<Role, 'name' | 'filter'>): Group | undefined {
@@ -139,7 +141,7 @@ export class Groups implements ClosingPart {
     const key = keyOf({ name, filter })
     const known = this.#groups.get(key)
     if (known !== undefined && !known.isOver) return known
-    const bytes = [...this.#groups.keys(), key].reduce(
+    const bytes = [...new Set(this.#groups.keys()).add(key)].reduce(
       (sum, each) => sum + Buffer.byteLength(each) + ROLE_BYTES,
       0,
     )
@@ -228,7 +230,12 @@ export class Groups implements ClosingPart {
   }
 
   #look(): void {
-    for (const [key, { isOver }] of this.#groups) if (isOver) this.#groups.delete(key)
+    for (const [key, group] of this.#groups) {
+      if (!group.isOver) continue
+      // It has become a keeper while it left.
+      if (group.keeps && !this.#host.isClosing) this.join('keep messages', group)
+      else this.#groups.delete(key)
+    }
     this.#announce([...this.#groups.values()])
     this.#parties = partiesOf(this.#host)
     for (const [key, group] of this.#groups) group.look(this.#parties.get(key) ?? [])

@@ -105,6 +105,11 @@ export class Leader {
     this.dealSoon()
   }
 
+  unfollow(fits: (follower: Follower, key: string) => boolean): void {
+    for (const [key, follower] of this.followers)
+      if (fits(follower, key) && this.followers.delete(key)) follower.stop()
+  }
+
   dealSoon(): void {
     if (this.#isDealing) return
     this.#isDealing = true
@@ -220,8 +225,7 @@ export class Leader {
     const wanted = new Map(
       holders.map(({ member, incarnation, rank }) => [`${member} ${incarnation} ${rank}`, member]),
     )
-    for (const [key, follower] of this.followers)
-      if (!wanted.has(key) && this.followers.delete(key)) follower.stop()
+    this.unfollow((_, key) => !wanted.has(key))
     const parts = {
       ...this.#parts,
       survey: async (member: string) => (await this.#survey(member))?.isRefused === false,
@@ -236,8 +240,7 @@ export class Leader {
   #surveyAgain(): void {
     if (this.state !== 'leading') return
     this.state = 'surveying'
-    for (const follower of this.followers.values()) follower.stop()
-    this.followers.clear()
+    this.unfollow(() => true)
     void this.#takeOver()
   }
 

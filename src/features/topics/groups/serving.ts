@@ -6,6 +6,7 @@ import {
   answer,
   bodyAs,
   type ClientSession,
+  cannot,
   closedError,
   GROUP_VERB,
   type Host,
@@ -13,6 +14,8 @@ import {
 } from '../../../node/host.ts'
 import type { Group } from './group.ts'
 import { Reply, Report } from './messages.ts'
+
+const MAX_WORKERS = 16_384
 
 /** The groups of the node. */
 export interface NodeGroups {
@@ -30,7 +33,7 @@ interface Served {
 export class ServedWorkers {
   readonly #host: Host
   readonly #groups: NodeGroups
-  /** By worker. The limits of the groups and of their seats bound them. */
+  /** By worker. */
   readonly #served = new Map<string, Served>()
 
   constructor(host: Host, groups: NodeGroups) {
@@ -77,6 +80,8 @@ export class ServedWorkers {
       return known.group
     }
     this.#detach(worker)
+    if (this.#served.size >= MAX_WORKERS)
+      throw cannot(action, `"${this.#host.name}" serves ${MAX_WORKERS} members of groups; use another node`)
     const group = this.#groups.join(action, report)
     const unlisten = session.onChange((state) => {
       if (!session.isGone) return

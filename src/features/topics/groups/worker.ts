@@ -53,7 +53,7 @@ export function gapOf(item: Item, group: string, reason: GroupGap['reason']): Gr
 }
 
 export class Worker {
-  readonly messages = new ReceivedMessages(() => this.leave())
+  readonly messages = new ReceivedMessages(() => this.leave(), true)
   /** The code of the user that reads `messages`. */
   readonly loop = new Consumer()
   /** Resolves at the first reply of a leader. Rejects when it is refused. */

@@ -16,14 +16,18 @@ export class ReceivedMessages implements TopicSubscription {
   /** Called with the function that begins a `for await`. */
   onLoop: ((loop: Awaiter | undefined) => void) | undefined
   readonly #onClose: () => void
-  readonly #iterator = new PullIterator<Received>({ take: () => this.#take(), end: () => this.close() })
+  readonly #iterator = new PullIterator<Received>({ take: () => this.#take(), end: () => this.#end() })
   #item: Received | undefined
   /** Ends the handler of the last message. */
   #release = (): void => {}
+  readonly #awaitsLoop: boolean
+  #hasLoop = false
   #isClosed = false
   #failure: { readonly error: unknown } | undefined
 
-  constructor(onClose: () => void) {
+  /** With `awaitsLoop`, the handler of a message that a `for await` has goes on after `close()`. */
+  constructor(onClose: () => void, awaitsLoop = false) {
+    this.#awaitsLoop = awaitsLoop
     this.#onClose = onClose
   }
 
@@ -55,13 +59,19 @@ export class ReceivedMessages implements TopicSubscription {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#iterator.wake()
-    this.#release()
+    if (!this.#awaitsLoop || !this.#hasLoop) this.#release()
     this.#onClose()
   }
 
   [Symbol.asyncIterator](): this {
+    this.#hasLoop = true
     this.onLoop?.(callerOf(this[Symbol.asyncIterator]))
     return this
+  }
+
+  #end(): void {
+    this.close()
+    this.#release()
   }
 
   #take(): Result | undefined {

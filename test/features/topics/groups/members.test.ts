@@ -6,6 +6,8 @@ import test from 'ava'
 import { hostOf } from '../../../../src/node/host.ts'
 import { scene } from './scene.ts'
 
+const WORK_MS = 2000
+
 test('G7: each message runs once, and other groups and plain subscribers get all', async (t) => {
   const { sim, join, publish, countOf, faults } = await scene(t, ['a', 'b', 'c'])
   for (const name of ['a', 'b', 'c']) await join(name, { ms: 5 })
@@ -76,6 +78,33 @@ test('G7: a loop gets a message when it asks, and one that has not begun gets no
   }
   await sim.settle(loop())
   t.deepEqual(got, [1, 2, 3, 4, 5])
+})
+
+test('G8: a loop keeps its key until its body ends, also when its subscription closes', async (t) => {
+  const { sim, join, publish, values } = await scene(t, ['a', 'b'])
+  const options = { group: 'mail', orderBy: 'topic' } as const
+  const messages = await sim.settle(sim.node('a').subscribe('orders/+', options))
+  const loop = async () => {
+    for await (const _ of messages) await sim.sleep(WORK_MS)
+  }
+  void loop()
+  await publish(2)
+  await sim.run(100)
+  await join('b', options)
+  messages.close()
+  await sim.run(WORK_MS / 2)
+  t.deepEqual(values(), [])
+  await sim.run(WORK_MS)
+  t.deepEqual(values(), [2])
+})
+
+test('G2: a keeper has what its own node publishes right after keepFor()', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a'])
+  await sim.settle(sim.node('shop').publish('other', 0))
+  sim.node('shop').keepFor('orders/+', { group: 'mail' })
+  await publish(3)
+  await join('a')
+  t.deepEqual(await faults(), {})
 })
 
 test('G9: onGap gets a failed message with its value and its error, and the group goes on', async (t) => {
