@@ -17,13 +17,14 @@ import {
 } from '../../integrations/http/monitor/mesh-view.ts'
 import { mqttUrlsOf } from '../../integrations/http/monitor/work.ts'
 import { REPLACED } from '../../integrations/http/page/words.ts'
-import { findAll, findTarget, type Target, withClient } from '../shared/dial.ts'
+import { findAll, findTarget, type Target, targetAt, withClient } from '../shared/dial.ts'
 import { EXIT, exitCodeOfAnswers } from '../shared/exit-code.ts'
 import { codeAndMessageOf } from '../shared/faults.ts'
 import { type Context, callOf, DURATION, FLAG, invite, name, seed, timeout } from '../shared/options.ts'
 import { layOut, plural, shown } from '../shared/output.ts'
 import { askStore, linesOfStore, linesOfTroubles, worstOf } from '../store/status.ts'
 import { refusalsOf } from './diagnosis.ts'
+import { askGroups, type GroupsAnswer, jsonOfGroups, linesOfGroups } from './group-status.ts'
 
 export const options = {
   name: {
@@ -54,6 +55,7 @@ interface Answer {
   readonly address: string
   readonly status?: NodeStatus
   readonly store?: StoreStatus | undefined
+  readonly led?: GroupsAnswer | undefined
   readonly error?: ReturnType<typeof codeAndMessageOf>
 }
 
@@ -84,15 +86,35 @@ export async function run(context: StatusContext): Promise<number> {
   }
 }
 
-function ask(context: StatusContext, target: Target): Promise<[NodeStatus, StoreStatus | undefined]> {
+function ask(
+  context: StatusContext,
+  target: Target,
+  which: 'groups' | 'own groups',
+): Promise<[NodeStatus, StoreStatus | undefined, GroupsAnswer | undefined]> {
   const call = callOf(context)
-  return withClient(context, target, (client) => Promise.all([client.status(call), askStore(client, call)]))
+  return withClient(context, target, (client) =>
+    Promise.all([client.status(call), askStore(client, call), askGroups(client, which, call)]),
+  )
+}
+
+/** A node before 0.5 knows no groups, but the cards of its peers show who can be asked instead. */
+async function askParty(context: StatusContext, { options }: Target, { peers }: NodeStatus) {
+  const parties = peers.filter(({ state, announced }) => state === 'alive' && announced?.['zmqnet.groups'])
+  const party = parties.find(({ busy, hung }) => !busy && !hung)
+  const answer =
+    party &&
+    (await withClient(context, targetAt([party.address], options.peers, party.name), (client) =>
+      askGroups(client, 'groups', callOf(context)),
+    ).catch(() => undefined))
+  return answer ?? { groups: [], silent: parties.map(({ name }) => name) }
 }
 
 async function viewOne(context: StatusContext, target: Target): Promise<View> {
-  const [status, store] = await ask(context, target)
-  const lines = [...linesOfNode(shown(context, status)), ...blockOf(shown(context, store))]
-  return { exitCode: EXIT.done, lines, json: { ...status, ...(store && { store }) } }
+  const [status, store, told] = await ask(context, target, 'groups')
+  const groups = shown(context, told ?? (await askParty(context, target, status)))
+  const blocks = [...blockOf(shown(context, store)), ...linesOfGroups(groups)]
+  const json = { ...status, ...(store && { store }), ...jsonOfGroups(groups) }
+  return { exitCode: EXIT.done, lines: [...linesOfNode(shown(context, status)), ...blocks], json }
 }
 
 function blockOf(store: StoreStatus | undefined): string[] {
@@ -182,8 +204,8 @@ async function viewAll(context: StatusContext, before: Map<string, Before>): Pro
   const answers = await Promise.all(
     nodes.map(async (target): Promise<Answer> => {
       const { name = '', address } = target
-      return await ask(context, target).then(
-        ([status, store]) => shown(context, { name, address, status, store }),
+      return await ask(context, target, 'own groups').then(
+        ([status, store, led]) => shown(context, { name, address, status, store, led }),
         (error: unknown) => ({ name, address, error: codeAndMessageOf(error, context.io) }),
       )
     }),
@@ -195,6 +217,7 @@ async function viewAll(context: StatusContext, before: Map<string, Before>): Pro
   const work = context.values.watch ? [...workOf(statuses, before), ''] : []
   for (const status of statuses) before.set(status.name, countsOf(status))
   const store = worstOf(answers.map((answer) => answer.store))
+  const groups = { groups: answers.flatMap(({ led }) => led?.groups ?? []), silent: [] }
   const reached = `${statuses.length} of ${plural(answers.length, 'node')} answered`
   const isWhole = statuses.length === answers.length && problems.length === 0
   return {
@@ -209,15 +232,17 @@ async function viewAll(context: StatusContext, before: Map<string, Before>): Pro
       ...(context.values.watch ? linesOfEvents(statuses) : []),
       styleText('dim', isWhole ? `${reached}, and all see each other` : reached),
       ...blockOf(store),
+      ...linesOfGroups(groups),
     ],
     json: {
       ok: isWhole,
-      nodes: answers.map(({ store: _, ...answer }) => ({
+      nodes: answers.map(({ store: _, led: __, ...answer }) => ({
         ...answer,
         reachable: answer.status !== undefined,
       })),
       oneWay: oneWaysOf(statuses),
       ...(store && { store }),
+      ...jsonOfGroups(groups),
     },
   }
 }

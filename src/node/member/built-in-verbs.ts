@@ -20,6 +20,7 @@ import {
 import { CLIENT_HEADER } from '../../core/wire/headers.ts'
 import type { BodyValue, BroadcastResult, Handler } from '../api/messages.ts'
 import type { NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
+import { OwnGroups } from '../report/stats.ts'
 import { trySavingRevocations } from './certificates.ts'
 import type { Context } from './context.ts'
 import { forget, forgetHere } from './forgetting.ts'
@@ -50,7 +51,7 @@ export function builtInVerbs(parts: Parts): Map<string, Handler> {
     [ECHO_VERB, (body) => body],
     [SINK_VERB, () => undefined],
     [CAST_VERB, (body, context) => fanOut(context as Context, ECHO_VERB, body)],
-    [STATUS_VERB, () => statusFor(parts.status())],
+    [STATUS_VERB, (body, context) => statusFor(parts, body, context as Context)],
     [FORGET_VERB, (name, { kind }) => forgetMember(parts, String(name), kind === 'broadcast')],
     [REVOKE_VERB, (body, context) => revoke(parts, body, context as Context)],
     [REVOKED_VERB, (body) => learn(parts, body)],
@@ -58,8 +59,23 @@ export function builtInVerbs(parts: Parts): Map<string, Handler> {
 }
 
 /** Leaves out the question for the status itself, so that an idle node has no open work. */
-function statusFor(status: NodeStatus): NodeStatus {
+function statusFor(parts: Parts, body: BodyValue, context: Context): BodyValue {
+  if (body === 'groups' || body === 'own groups') return groupsFor(parts, body === 'groups', context)
+  const status = parts.status()
   return { ...status, pending: status.pending - 1 }
+}
+
+/** The groups that this node leads, or those of the whole mesh. Only members in a group are asked. */
+async function groupsFor(parts: Parts, asksOthers: boolean, context: Context): Promise<BodyValue> {
+  const to = (asksOthers ? parts.status().peers : [])
+    .filter(({ state, announced }) => state !== 'dead' && state !== 'left' && announced['zmqnet.groups'])
+    .map(({ name }) => name)
+  const result = to.length === 0 ? undefined : await fanOut(context, STATUS_VERB, 'own groups', to)
+  const own = { peer: parts.settings.name, reply: parts.operations.meter.figures() }
+  const groups = [own, ...(result?.acked ?? [])].flatMap(
+    ({ peer, reply }) => OwnGroups.decode(reply)?.groups.map((group) => ({ ...group, leader: peer })) ?? [],
+  )
+  return { groups, silent: result?.missing.map(({ peer }) => peer) ?? [] }
 }
 
 /** Forgets a member in the whole mesh, or only here. Returns whether it was known, or why it stays. */

@@ -82,6 +82,9 @@ export const Figures = record({
   groups: optional(listOf(Group)),
 })
 
+/** The reply to `zmqnet.status` with the body "own groups". */
+export const OwnGroups = record({ groups: listOf(Group) })
+
 export type Figures = TypeOf<typeof Figures>
 export type VerbCounts = TypeOf<typeof VerbCounts>
 

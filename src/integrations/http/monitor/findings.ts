@@ -5,9 +5,10 @@
 
 import { groupBy } from '../../../base/group-by.ts'
 import type { StoreStatus } from '../../../features/store/api.ts'
-import type { Finding, Member, Mesh, Subscription, Task, Verb } from '../page/mesh.ts'
+import type { Finding, Group, Member, Mesh, Subscription, Task, Verb } from '../page/mesh.ts'
 import { byName, duration, groupedList, hasEnded, list, percent } from '../page/words.ts'
 import type { Loss } from './endpoint-losses.ts'
+import { groupTroubles, LONG_WAIT_MS } from './group-troubles.ts'
 import { storeTroubles } from './store-troubles.ts'
 
 /** The kinds of findings, the worst first. Those before `task` are red, the others yellow. */
@@ -17,10 +18,12 @@ const ORDER = [
   'most calls fail',
   'cut off',
   'missing',
+  'no members',
   'broken worker',
   'calls fail',
   'not seen',
   'hangs',
+  'two leaders',
   'stuck',
   'gaps',
   'task fails',
@@ -35,8 +38,6 @@ const ORDER = [
 ] as const
 /** From this part of the calls on, errors are red. */
 const MANY_ERRORS = 0.05
-/** A call or message that waits for so long is a finding. */
-const LONG_WAIT_MS = 2000
 /** For so long, a gap or the error of a task or subscription is a finding. */
 const RECENT_MS = 60_000
 /** From so many members with the same problem on, they share one finding. */
@@ -48,6 +49,7 @@ type Judged = Omit<Finding, 'level' | 'label'> & {
 }
 type View = Pick<Mesh, 'members' | 'problems' | 'missing' | 'verbs' | 'subscriptions' | 'tasks'> & {
   readonly losses: readonly Loss[]
+  readonly groups?: readonly Group[]
 }
 
 /** `outside` says why the node that looks, the first of the members, is not part of its mesh. */
@@ -61,6 +63,7 @@ export function findingsOf(view: View, outside: readonly string[] = [], store?: 
     ...(store === undefined ? [] : ofStore(store)),
     ...view.verbs.flatMap((verb) => [...ofCalls(verb), ...ofWorkers(verb)]),
     ...view.subscriptions.flatMap(ofSubscription),
+    ...(view.groups ?? []).flatMap(ofGroup),
     ...view.tasks.flatMap(ofTask),
     ...view.losses.filter(({ agoMs }) => agoMs < RECENT_MS).map(ofLoss),
   ]
@@ -173,6 +176,13 @@ function ofSubscription(subscription: Subscription): Judged[] {
   if (lastError !== undefined && lastError.agoMs < RECENT_MS)
     add('some errors', `The handler of ${member} fails on "${filter}"`, lastError.text)
   return found
+}
+
+function ofGroup(group: Group, _: number, all: readonly Group[]): Judged[] {
+  const about = { group: group.name, filter: group.filter, size: group.oldestMs }
+  return groupTroubles(group, all).map(({ cause, text, fix }) => {
+    return { ...about, kind: cause, text, detail: `To fix it: ${fix}` }
+  })
 }
 
 function ofLoss({ member, kind, count }: Loss): Judged {

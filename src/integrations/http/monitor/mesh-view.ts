@@ -14,7 +14,7 @@ import { EndpointLosses } from './endpoint-losses.ts'
 import { findingsOf } from './findings.ts'
 import { Health } from './health.ts'
 import { storeStatusOf } from './store-view.ts'
-import { endpointsOf, subscriptionsOf, sum, tasksOf, verbsOf } from './work.ts'
+import { endpointsOf, groupsOf, subscriptionsOf, sum, tasksOf, verbsOf } from './work.ts'
 
 /**
  * The shortest time between two views. It grows with the members, whose answers grow with their number, too.
@@ -33,7 +33,7 @@ const ANSWER_MS = 1000
 const GROUP = 16
 const MAX_PROBLEMS = 500
 const MAX_FINDINGS = 200
-/** Of verbs, subscriptions and tasks each. Those with a finding are kept first. */
+/** Of verbs, subscriptions, groups and tasks each. Those with a finding are kept first. */
 const MAX_ROWS = 500
 const MAX_POINTS = 120
 /** After such a pause, the charts begin again. */
@@ -111,16 +111,10 @@ export class MeshView {
     const subscriptions = subscriptionsOf(figures)
     const tasks = tasksOf(views, figures)
     const endpoints = endpointsOf(views, figures)
+    const groups = groupsOf(figures)
+    const losses = this.#losses.update(endpoints, views, now)
     const allFindings = findingsOf(
-      {
-        members,
-        problems,
-        missing,
-        verbs,
-        subscriptions,
-        tasks,
-        losses: this.#losses.update(endpoints, views, now),
-      },
+      { members, problems, missing, verbs, subscriptions, groups, tasks, losses },
       this.#health.whyOutside(),
       store,
     )
@@ -147,6 +141,9 @@ export class MeshView {
         ),
         tasks: limited(tasks, ({ name }) => findings.some(({ task }) => task === name)),
         endpoints,
+        ...(groups.length > 0 && {
+          groups: limited(groups, ({ name }) => findings.some(({ group }) => group === name)),
+        }),
         store,
       } satisfies Mesh),
     )

@@ -1,6 +1,6 @@
 /**
- * The metrics of the subscriptions and the MQTT endpoint of a node. They come from its figures, so they agree
- * with the dashboard.
+ * The metrics of the subscriptions, the groups and the MQTT endpoint of a node. They come from its figures,
+ * so they agree with the dashboard.
  */
 
 import * as client from 'prom-client'
@@ -20,6 +20,18 @@ const MQTT_COUNTERS = {
   dropped: ['dropped', 'Messages that a limit of the endpoint has dropped'],
   gaps: ['gaps', 'Gaps in the messages from the mesh, of which devices cannot be told'],
 } as const
+
+type Group = NonNullable<Figures['groups']>[number]
+
+const GROUP_METRICS: readonly (readonly [name: string, help: string, of: (group: Group) => number])[] = [
+  ['members', 'Members of a group that this node leads', ({ workers }) => workers.length],
+  ['keepers', 'Keepers of the group', ({ keepers }) => keepers.length],
+  ['waiting_messages', 'Messages that wait for a member', ({ waiting }) => waiting],
+  ['running_messages', 'Messages that members have now', ({ running }) => running],
+  ['oldest_seconds', 'The age of the oldest message that waits or runs', ({ oldestMs }) => oldestMs / 1000],
+  ['handled_messages_total', 'Messages that members have handled', ({ handled }) => handled],
+  ['failed_messages_total', 'Messages whose handler has failed', ({ failed }) => failed],
+]
 
 /**
  * Counts from the events, because the figures forget a subscription that ends, and a counter must not fall.
@@ -46,8 +58,9 @@ export function countGaps(node: Node, registry: client.Registry): void {
 /** The present values. A node without an endpoint has no series for one. */
 export function measureTopics(node: Node): client.Registry {
   const registry = new client.Registry()
-  const { subscriptions, mqtt } = hostOf(node).meter.figures()
+  const { subscriptions, groups = [], mqtt } = hostOf(node).meter.figures()
   measureSubscriptions(subscriptions, registry)
+  if (groups.length > 0) measureGroups(groups, registry)
   if (mqtt === undefined) return registry
   const registers = [registry]
   new client.Gauge({ name: 'zmqnet_mqtt_devices', help: 'Connected MQTT devices', registers }).set(
@@ -58,6 +71,16 @@ export function measureTopics(node: Node): client.Registry {
     counter.inc(mqtt[key as keyof typeof MQTT_COUNTERS])
   }
   return registry
+}
+
+/** Only the leader of a group has its series, so a sum over all nodes counts it once. */
+function measureGroups(groups: readonly Group[], registry: client.Registry): void {
+  const common = { labelNames: ['group', 'filter'], registers: [registry] }
+  for (const [name, help, of] of GROUP_METRICS) {
+    const options = { name: `zmqnet_group_${name}`, help, ...common }
+    const metric = name.endsWith('_total') ? new client.Counter(options) : new client.Gauge(options)
+    for (const group of groups) metric.inc({ group: group.name, filter: group.filter }, of(group))
+  }
 }
 
 function measureSubscriptions(subscriptions: Figures['subscriptions'], registry: client.Registry): void {

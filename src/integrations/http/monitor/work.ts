@@ -6,7 +6,7 @@
 import { groupBy } from '../../../base/group-by.ts'
 import type { PeerView } from '../../../node/api/views.ts'
 import { type Figures, OTHER_VERBS, type VerbCounts } from '../../../node/host.ts'
-import type { Endpoint, Subscription, Task, Verb, Worker } from '../page/mesh.ts'
+import type { Endpoint, Group, Subscription, Task, Verb, Worker } from '../page/mesh.ts'
 
 /** With these errors, no handler has counted the call. */
 const NOT_RUN = new Set(['NO_PROVIDER', 'OVERLOADED', 'UNKNOWN_VERB', 'NOT_SENT', 'QUEUE_FULL', 'TOO_LARGE'])
@@ -150,6 +150,10 @@ function latest(all: readonly Of<Pick<VerbCounts, 'lastError'>>[]): Verb['lastEr
 
 export function subscriptionsOf(figures: AllFigures): Subscription[] {
   return collect(figures, ({ subscriptions }) => subscriptions)
+}
+
+export function groupsOf(figures: AllFigures): Group[] {
+  return [...figures].flatMap(([leader, { groups = [] }]) => groups.map((group) => ({ ...group, leader })))
 }
 
 export function endpointsOf(members: readonly Card[], figures: AllFigures): Endpoint[] {

@@ -25,6 +25,8 @@ export interface Mesh {
   readonly subscriptions: readonly Subscription[]
   readonly tasks: readonly Task[]
   readonly endpoints: readonly Endpoint[]
+  /** Only in a mesh with subscription groups. */
+  readonly groups?: readonly Group[] | undefined
   /** Only in a mesh with a store. */
   readonly store?: Store | undefined
 }
@@ -71,6 +73,8 @@ export interface Finding {
   readonly verb?: string
   readonly filter?: string
   readonly task?: string
+  /** The name of a group. `filter` is its filter. */
+  readonly group?: string
 }
 
 interface Happened {
@@ -124,6 +128,21 @@ export interface Subscription {
   readonly failures: number
   readonly lastGap?: Happened | undefined
   readonly lastError?: Happened | undefined
+}
+
+/** A subscription group, as its leader tells. The counts are those since that began to lead. */
+export interface Group {
+  readonly name: string
+  readonly filter: string
+  readonly leader: string
+  readonly workers: readonly { name: string; slots: number; running: number; isAvoided: boolean }[]
+  readonly keepers: readonly string[]
+  readonly waiting: number
+  readonly running: number
+  /** The age of the oldest message that waits or runs. */
+  readonly oldestMs: number
+  readonly handled: number
+  readonly failed: number
 }
 
 /** The MQTT endpoint of a member. All counts but `devices` are those since it began. */

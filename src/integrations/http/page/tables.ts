@@ -1,15 +1,26 @@
 /**
- * The tables of the dashboard: verbs, subscriptions, tasks, store, MQTT and members. Rows with a finding come
- * first, those that are alike form a group, and a long table shows only its beginning.
+ * The tables of the dashboard: verbs, subscriptions, groups, tasks, store, MQTT and members. Rows with a
+ * finding come first, those that are alike form a group, and a long table shows only its beginning.
  */
 
 import { type Child, fill, find, make, opened, opener } from './elements.ts'
-import type { Endpoint, Finding, Lock, Member, Mesh, StoreServer, Subscription, Task, Verb } from './mesh.ts'
-import { byName, duration, groupedList, groupOf, list, percent, rate } from './words.ts'
+import type {
+  Endpoint,
+  Finding,
+  Group,
+  Lock,
+  Member,
+  Mesh,
+  StoreServer,
+  Subscription,
+  Task,
+  Verb,
+} from './mesh.ts'
+import { byGroup, byName, duration, groupedList, groupOf, list, percent, rate } from './words.ts'
 
 const OFFERS = 4
 /** Beside the first one, these columns have words. All others have numbers. */
-const WORDS = ['Workers', 'Runs on', 'Others', 'State', 'Holder', 'Offers']
+const WORDS = ['Workers', 'Runs on', 'Others', 'State', 'Holder', 'Offers', 'Members', 'Keepers']
 
 type Level = Finding['level'] | ''
 
@@ -93,6 +104,7 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
     concerns: ({ task }, { name }) => task === name,
     cells: ([task], level) => taskCells(task, level),
   })
+  showGroups(mesh, show)
   showStore(mesh, show)
   showEndpoints(mesh, show)
   show<Member>({
@@ -104,6 +116,27 @@ export function showTables(mesh: Mesh, matches: (words: readonly string[]) => bo
     concerns: ({ members }, { name }) => members?.includes(name) === true,
     groupOf: ({ name, state }) => groupOf(name) + (state === 'alive' ? '' : `, ${state}`),
     cells: (members, level, button) => memberCells(members, level, button ?? members[0].name, mesh),
+  })
+}
+
+function showGroups({ groups = [] }: Mesh, show: <T>(table: Table<T>) => void): void {
+  const namesOf = ({ workers }: Group): string[] => workers.map(({ name }) => name)
+  show<Group>({
+    id: 'groups',
+    columns: ['Groups', 'Waiting', 'Running', 'Oldest', 'Failed', 'Members', 'Keepers'],
+    items: [...groups].sort(byGroup),
+    mostRows: 4,
+    words: (group) => [group.name, group.filter, ...group.keepers, ...namesOf(group)],
+    concerns: ({ group, filter }, one) => group === one.name && filter === one.filter,
+    cells: ([group], level) => [
+      head(group.name, small(`${group.filter} · led by ${group.leader}`)),
+      number('Waiting', rate(group.waiting)),
+      number('Running', rate(group.running)),
+      number('Oldest', duration(group.oldestMs || undefined), group.oldestMs >= 1000 ? level : ''),
+      number('Failed', rate(group.failed)),
+      cell(groupedList(namesOf(group)) || tag('no member', level)),
+      cell(group.keepers.length === 0 ? '' : small(`kept by ${groupedList(group.keepers)}`)),
+    ],
   })
 }
 

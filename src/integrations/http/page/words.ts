@@ -2,7 +2,7 @@
  * How the dashboard puts numbers and names into words. The server uses it, too, for the findings.
  */
 
-import type { Member } from './mesh.ts'
+import type { Group, Member } from './mesh.ts'
 
 const UNITS = [
   [86_400_000, 'd'],
@@ -39,6 +39,10 @@ export function byName(one: string, other: string): number {
   // Not at the start, where each command would pay for it.
   collator ??= new Intl.Collator('en', { numeric: true })
   return collator.compare(one, other)
+}
+
+export function byGroup(one: Group, other: Group): number {
+  return byName(one.name, other.name) || byName(one.filter, other.filter)
 }
 
 export function list(names: readonly string[], most = 3): string {

@@ -1,0 +1,79 @@
+/** Subscription groups in the view of the mesh and in the metrics, in the simulator. */
+
+import test from 'ava'
+import { groupTroubles } from '../../../../src/integrations/http/monitor/group-troubles.ts'
+import { MeshView } from '../../../../src/integrations/http/monitor/mesh-view.ts'
+import { createMetrics } from '../../../../src/integrations/http/monitor/metrics.ts'
+import type { Group, Mesh } from '../../../../src/integrations/http/page/mesh.ts'
+import { scene } from '../../../features/topics/groups/scene.ts'
+
+async function look(sim): Promise<Mesh> {
+  return JSON.parse(String(await sim.settle(new MeshView(sim.node('shop')).json())))
+}
+
+async function measure(sim, name: string): Promise<string> {
+  const text = createMetrics(sim.node(name))()
+  await sim.run(200)
+  return (await text).match(/(?<=^zmqnet_)(group|subscriptions_stuck).*/gm)?.join('\n') ?? ''
+}
+
+const labelsOf = ({ findings }: Mesh): string[] => findings.map(({ label }) => label)
+
+test('a group with only keepers is a problem until a member has handled its backlog', async (t) => {
+  const { sim, join, publish } = await scene(t, ['keeper', 'a'])
+  t.false('groups' in (await look(sim)))
+  sim.node('keeper').keepFor('orders/+', { group: 'mail' })
+  await sim.run(1000)
+  t.deepEqual(labelsOf(await look(sim)), ['no members'])
+  await publish(5)
+  await sim.run(4000)
+  const mesh = await look(sim)
+  t.like(mesh.groups, [{ name: 'mail', leader: 'keeper', workers: [], keepers: ['keeper'], waiting: 5 }])
+  t.like(mesh.findings, [{ level: 'bad', group: 'mail', filter: 'orders/+' }])
+  t.regex(String(mesh.findings[0]?.text), /has only keepers \(keeper\): 5 waiting, the oldest for 4/)
+  t.regex(String(mesh.findings[0]?.detail), /start a member/)
+  t.regex(
+    await measure(sim, 'keeper'),
+    /members{group="mail",filter="orders\/\+"} 0$.*keepers\S+ 1$.*waiting\S+ 5$.*oldest\S+ 4\b/ms,
+  )
+  await join('a', { handle: (value) => (value === 2 ? Promise.reject(new Error('no')) : undefined) })
+  await sim.run(1000)
+  t.like(await look(sim), { findingCount: 0, groups: [{ workers: [{ name: 'a' }], waiting: 0, failed: 1 }] })
+  t.regex(await measure(sim, 'keeper'), /members\S+ 1$.*oldest\S+ 0$.*handled\S+ 4$.*failed\S+ 1$/ms)
+  t.notRegex(await measure(sim, 'a'), /^group/m, 'only the leader has the series')
+})
+
+test('the view names a member that fails, and a group that is behind', async (t) => {
+  const { sim, join, publish } = await scene(t, ['a', 'b'])
+  await join('a', { ms: 1000 })
+  await join('b', { handle: () => Promise.reject(new Error('no')) })
+  await publish(30)
+  await sim.run(3000)
+  const mesh = await look(sim)
+  t.deepEqual(labelsOf(mesh), ['broken worker', 'slow'])
+  t.is(mesh.findings[0]?.text, 'The group "mail" on "orders/+" fails at b')
+})
+
+test('the view has a row for each leader of a group that is split', async (t) => {
+  const { sim, join } = await scene(t, ['a', 'b'])
+  await join('a')
+  await join('b')
+  sim.partition(['a'], ['b'])
+  await sim.run(60_000)
+  const mesh = await look(sim)
+  t.deepEqual(mesh.groups?.map(({ leader }) => leader).sort(), ['a', 'b'])
+  t.is(labelsOf(mesh).filter((label) => label === 'two leaders').length, 1)
+})
+
+test('a long handler is no problem, but a backlog without slots or members is', (t) => {
+  const worker = { name: 'a', slots: 1, running: 0, isAvoided: false }
+  const causesOf = (parts: Partial<Group>): string[] => {
+    const counts = { waiting: 0, running: 0, oldestMs: 9000, handled: 0, failed: 0 }
+    const group = { name: 'g', filter: 'f', leader: 'a', workers: [], keepers: [], ...counts, ...parts }
+    return groupTroubles(group, [group]).map(({ cause }) => cause)
+  }
+  t.deepEqual(causesOf({ workers: [worker], running: 1 }), [])
+  t.deepEqual(causesOf({ workers: [{ ...worker, slots: 0 }], waiting: 1 }), ['stuck'])
+  t.deepEqual(causesOf({ waiting: 1 }), ['no members'])
+  t.deepEqual(causesOf({}), [])
+})
