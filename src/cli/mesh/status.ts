@@ -92,9 +92,11 @@ function ask(
   which: 'groups' | 'own groups',
 ): Promise<[NodeStatus, StoreStatus | undefined, GroupsAnswer | undefined]> {
   const call = callOf(context)
-  return withClient(context, target, (client) =>
-    Promise.all([client.status(call), askStore(client, call), askGroups(client, which, call)]),
-  )
+  return withClient(context, target, (client) => {
+    const status = client.status(call)
+    // After the status, which would count this question as open work.
+    return Promise.all([status, askStore(client, call), status.then(() => askGroups(client, which, call))])
+  })
 }
 
 /** A node before 0.5 knows no groups, but the cards of its peers show who can be asked instead. */
