@@ -17,8 +17,7 @@ export const SUBJECTS = {
     MessageResult`,
   'Jobs, streams and tasks': 'MapOptions Mapped StreamOptions Task ExclusiveTask RunOptions ServiceView',
   Topics: `PublishOptions Published ReadOptions SubscribeOptions TopicSubscription About Received Gap
-    GroupOptions GroupGap
-    GapReason KeepOptions WillOptions`,
+    GroupOptions GroupGap GapReason KeepOptions WillOptions`,
   'The store': `Store StoreOptions WriteOptions StoredValue StoreEntry ListOptions StorePage StoreTransaction
     StoreChanges Lock LockOptions ImportOptions StoreStatus StoreServer HeldLock StoreEngine`,
   Errors: 'ZmqnetError Outcome ErrorCode RemoteError ErrorDetails',
@@ -35,7 +34,7 @@ export const ENTRIES = {
   'zmqnet/mqtt': `serveMqtt MqttOptions MqttTls MqttEndpoint addMqttUser removeMqttUser MqttUser MqttUsers
     MqttRights bridgeMqtt MqttBridgeOptions MqttBridge`,
   'zmqnet/http': `serveHttp PageOptions HttpOptions HttpServer handleUrl handleCommand WorkerOptions
-    UrlWorkerOptions CommandWorkerOptions Worker`,
+    UrlWorkerOptions CommandWorkerOptions GroupSource Worker`,
   'zmqnet/etcd': 'etcdStore EtcdOptions EtcdTls',
   'zmqnet/yjs': 'ZmqnetProvider ProviderEvents',
   'zmqnet/socket.io': 'createAdapter',

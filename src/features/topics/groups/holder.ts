@@ -65,6 +65,7 @@ export class Holder {
       history: 0,
       self: true,
       isKeeper: false,
+      isHolder: true,
       outlastsStop: true,
       isGone: () => !hasWorkers(),
       onMessage: (message, feed, now) => this.#read(message, feed, now),

@@ -61,7 +61,11 @@ export class Subscriber {
     const calmMs = ({ lastGap, lastError }: Figures['subscriptions'][number]): number =>
       Math.min(lastGap?.agoMs ?? Number.MAX_VALUE, lastError?.agoMs ?? Number.MAX_VALUE)
     return [...this.#subscriptions]
-      .map((subscription) => subscription.figures(now))
+      .flatMap((subscription) => {
+        const figures = subscription.figures(now)
+        if (subscription.settings.isHolder !== true) return [figures]
+        return figures.gaps === 0 ? [] : [{ ...figures, waiting: 0, behindMs: 0, isStuck: false }]
+      })
       .sort((one, other) => other.behindMs - one.behindMs || calmMs(one) - calmMs(other))
       .slice(0, MAX_SHOWN)
   }

@@ -57,6 +57,8 @@ export interface SubscriptionSettings {
   readonly self: boolean
   /** Whether it keeps the messages for other nodes. */
   readonly isKeeper: boolean
+  /** Whether it reads for a group, whose figures have its backlog. */
+  readonly isHolder?: boolean
   /** Like a keeper, it sets the pace only when nobody else reads. */
   readonly isPassive?: boolean
   /** Whether the others go on sending to it while this node closes. */

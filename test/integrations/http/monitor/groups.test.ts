@@ -77,3 +77,23 @@ test('a long handler is no problem, but a backlog without slots or members is', 
   t.deepEqual(causesOf({ waiting: 1 }), ['no members'])
   t.deepEqual(causesOf({}), [])
 })
+
+test('a holder whose window is full is not stuck, but a plain subscriber beside it is', async (t) => {
+  const { sim } = await scene(t, ['keeper'])
+  const keeper = sim.node('keeper')
+  keeper.keepFor('orders/+', { group: 'mail' })
+  await sim.run(1000)
+  const fill = async (count: number): Promise<void> => {
+    for (let left = count; left > 0; left -= 1)
+      void sim.node('shop').publish('orders/1', new Uint8Array(2 ** 19))
+    await sim.run(12_000)
+  }
+  await fill(12)
+  const mesh = await look(sim)
+  t.deepEqual([labelsOf(mesh), mesh.subscriptions, mesh.groups?.[0]?.waiting], [['no members'], [], 12])
+  t.notRegex(await measure(sim, 'keeper'), /stuck\S+ 1/)
+  void keeper.subscribe('orders/+', () => new Promise(() => {}))
+  await sim.run(500)
+  await fill(2)
+  t.deepEqual(labelsOf(await look(sim)), ['no members', 'stuck'])
+})
