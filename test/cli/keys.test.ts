@@ -233,6 +233,24 @@ test('invite takes each scope several times, and list shows them', async (t) => 
   )
 })
 
+test('invite takes --group several times, and list shows the groups', async (t) => {
+  const invite = (flags: string) =>
+    runFake(['keys', 'invite', 'mailer', ...flags.split(' ')], { files: { [PATH]: authority().toFile() } })
+  const { out } = await invite('--client --subscribe orders/+ --group mail --group 007')
+  const scopes = { subscribe: ['orders/+'], group: ['mail', '007'] }
+  t.deepEqual(readInvite('client', { invite: out }, {})?.certificate.scopes, scopes)
+  for (const flags of ['--client --group=', '--client --group mail/#', '--client --group *', '--group mail'])
+    t.like(await invite(flags), { exitCode: 2, out: '' }, flags)
+  const plant = authority()
+  plant.invite('mailer', { client: true, ...scopes })
+  const path = join(folderFor(t), PATH)
+  writeFileSync(path, plant.toFile())
+  const list = async (...more: string[]) =>
+    (await runFake(['keys', 'list', '--authority', path, ...more])).out
+  t.regex(await list(), / --subscribe 'orders\/\+' --group 'mail' --group '007'\n$/)
+  t.deepEqual(JSON.parse(await list('--json')).invited.at(-1).scopes, scopes)
+})
+
 test('invite prints nothing for an empty prefix, or for a scope of a node', async (t) => {
   const invite = (...flags: string[]) =>
     runFake(['keys', 'invite', 'till', ...flags], { files: { [PATH]: authority().toFile() } })

@@ -1,0 +1,71 @@
+/** The types of groups, and that they change no type of plain subscriptions. What is wrong must not compile. */
+
+import test from 'ava'
+import type { Client, Gap, GapReason, GroupGap, Node, SubscribeOptions } from '../../../../src/index.ts'
+
+interface Order {
+  readonly id: number
+}
+
+interface Contract {
+  [topic: `orders/${string}`]: Order
+}
+
+/** Compiles only with `true`, and only when both types are the same. `any` is the same as no other type. */
+type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
+declare function typeOf<Actual>(value: Actual): { is<Expected>(proof: Same<Actual, Expected>): void }
+
+// Never called: the compiler checks them.
+async function inGroup(node: Node<Contract>, client: Client<Contract>): Promise<void> {
+  const group = 'mail'
+  await node.subscribe('orders/+', (order) => typeOf(order).is<Order>(true), {
+    group,
+    concurrency: 4,
+    orderBy: { header: 'customer' },
+    onGap: (gap) => typeOf(gap).is<GroupGap<Order>>(true),
+  })
+  await client.subscribe('orders/+', (order) => typeOf(order).is<Order>(true), { group, orderBy: 'topic' })
+  const orders = await client.subscribe('orders/+', {
+    group,
+    onGap: async ({ value }) => typeOf(value).is<Order | undefined>(true),
+  })
+  for await (const { value } of orders) typeOf(value).is<Order>(true)
+  await node.subscribe('#', (value) => value.anything, { group, onGap: ({ value }) => value.anything })
+  node.keepFor('orders/+', { group })
+  // @ts-expect-error: an order has no text
+  await node.subscribe('orders/+', ({ text }) => text, { group })
+  // @ts-expect-error: a group has no history
+  await node.subscribe('orders/+', { group, history: 1 })
+  // @ts-expect-error: only a group has slots
+  await node.subscribe('orders/+', () => {}, { concurrency: 4 })
+  // @ts-expect-error: the order is by the topic or by a header
+  await node.subscribe('orders/+', { group, orderBy: 'customer' })
+  // @ts-expect-error: a group has more reasons for a gap
+  await node.subscribe('orders/+', { group, onGap: (_gap: Gap) => {} })
+}
+
+async function plain(node: Node<Contract>, options: SubscribeOptions): Promise<void> {
+  await node.subscribe('orders/+', (order) => typeOf(order).is<Order>(true))
+  await node.subscribe('orders/+', (order) => typeOf(order).is<Order>(true), options)
+  await node.subscribe('orders/+', () => {}, { onGap: (gap) => typeOf(gap).is<Gap>(true) })
+  await node.subscribe('orders/+', { onGap: (gap) => typeOf(gap).is<Gap>(true) })
+  await node.subscribe('orders/+', { history: 1, onGap: ({ reason }) => typeOf(reason).is<GapReason>(true) })
+  await node.subscribe('orders/+', { onGap: ({ reason }) => REASONS[reason] })
+  for await (const { value } of await node.subscribe('orders/+', options)) typeOf(value).is<Order>(true)
+  // `Parameters` reads the last overload.
+  typeOf(options as Parameters<Node['subscribe']>[1]).is<SubscribeOptions | undefined>(true)
+}
+
+/** The reasons of release 0.4. */
+const REASONS: Record<GapReason, number> = {
+  expired: 0,
+  evicted: 0,
+  slow: 0,
+  'publisher-gone': 0,
+  interrupted: 0,
+  closed: 0,
+}
+
+test('a contract types a group, and plain subscriptions keep their types', (t) => {
+  t.deepEqual([typeof inGroup, typeof plain], ['function', 'function'])
+})

@@ -1,0 +1,68 @@
+/** What a client of a secure mesh needs to join a group: its name as a scope, and the right to subscribe. */
+
+import test from 'ava'
+import { errorOf, HANGS_MS, startClient, startNode } from '../support/mesh.ts'
+import { secureFiles } from '../support/secure-mesh.ts'
+
+async function shop(t) {
+  const { peers, invite, authority, folder } = await secureFiles(t, ['alpha'])
+  const alpha = await startNode(t, { name: 'alpha', peers, invite: invite('alpha'), stateDir: folder })
+  await alpha.ready(HANGS_MS)
+  const clientWith = (rights) =>
+    startClient(t, 'alpha', { peers, invite: authority.invite('mailer', { client: true, ...rights }).line })
+  return { alpha, clientWith }
+}
+
+async function refuses(t, client, { filter = 'orders/+', group = 'mail', cure }) {
+  const { code, message } = await errorOf(t, client.subscribe(filter, t.fail, { group }))
+  t.is(code, 'NOT_ALLOWED', message)
+  t.true(message.includes(cure), message)
+}
+
+test.serial('a client joins with the scope of the group and the right to subscribe', async (t) => {
+  const { alpha, clientWith } = await shop(t)
+  for (const [group, right] of [
+    ['mail', { subscribe: ['orders/#'] }],
+    ['bills', { allow: ['subscribe'] }],
+  ]) {
+    const client = await clientWith({ group: ['other', group], ...right })
+    const orders = await client.subscribe('orders/+', { group })
+    await alpha.publish('orders/1', group)
+    for await (const { value } of orders) if (t.is(value, group)) break
+    await client.close()
+  }
+})
+
+test.serial('a refusal names the part of the invitation that is missing', async (t) => {
+  const { clientWith } = await shop(t)
+  await refuses(t, await clientWith({ subscribe: ['orders/#'] }), { cure: "--group 'mail'" })
+  await refuses(t, await clientWith({ group: ['mail'] }), { cure: "--subscribe 'orders/+'" })
+  const mailer = await clientWith({ group: ['mail'], subscribe: ['orders/+'] })
+  for (const group of ['bills', 'mai', 'mail2', 'Mail'])
+    await refuses(t, mailer, { group, cure: `--group '${group}'` })
+  for (const filter of ['#', 'orders/#', 'secret'])
+    await refuses(t, mailer, { filter, cure: `--subscribe '${filter}'` })
+})
+
+test.serial('a client that may do everything may join each group', async (t) => {
+  const { clientWith } = await shop(t)
+  const client = await clientWith({ allow: ['*'] })
+  await t.notThrowsAsync(client.subscribe('orders/+', t.fail, { group: 'mail' }))
+  await client.close()
+})
+
+test.serial('the scope of a group permits no plain subscription', async (t) => {
+  const { clientWith } = await shop(t)
+  const mailer = await clientWith({ group: ['mail'] })
+  t.is((await errorOf(t, mailer.subscribe('orders/+'))).code, 'NOT_ALLOWED')
+})
+
+test.serial('an invitation from before groups does not let its client join', async (t) => {
+  const { alpha, clientWith } = await shop(t)
+  alpha.handle('group', () => 'a verb')
+  for (const allow of [undefined, ['subscribe'], ['subscribe', 'group'], ['subscribe', 'z*'], ['group']]) {
+    const client = await clientWith({ allow })
+    await refuses(t, client, { cure: "--group 'mail'" })
+    if (allow?.includes('group')) t.is(await client.call('group'), 'a verb')
+  }
+})
