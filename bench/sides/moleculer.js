@@ -9,11 +9,11 @@ import { ServiceBroker } from 'moleculer'
 import { bodyOf, check } from '../bodies.js'
 import { numbered, oneWay, work } from '../load.js'
 
-const CLIENT = 'bench'
+export const CLIENT = 'bench'
 /** The default of zmqnet. */
 const JOB_MS = 2500
 
-async function start({ client, servers }, nodeID, services = []) {
+export async function start({ client, servers }, nodeID, services = []) {
   const urls = [`${client}/${CLIENT}`, ...servers.map(({ name, address }) => `${address}/${name}`)]
   const options = {
     udpDiscovery: false,

@@ -1,0 +1,274 @@
+/**
+ * Subscription groups beside a queue group of NATS and balanced events of Moleculer. Each worker and each
+ * publisher is a process. README.md has the method.
+ *
+ *     node bench/groups.js [--only uneven] [--only empty] [--only killed] [--without NATS] [--laps 5]
+ *                          [--jobs 300] [--messages 20000] [--kills 5]
+ */
+
+import { once } from 'node:events'
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { cpuUsOf } from './cpu.js'
+import { ask, askAll, obey, start } from './hosts.js'
+import { shuffled } from './laps.js'
+import { choose, wholeNumber } from './options.js'
+import { chooseOthers, OWN_SIDES } from './sides.js'
+import { median, Results, round } from './table.js'
+import { freeAddress } from './team.js'
+
+const TEXT = 'x'.repeat(32)
+const UNEVEN_MS = [20, 20, 20, 20, 300]
+/** zmqnet gets so many times the jobs, because the last one of the slow worker would decide a short lap. */
+const OWN_FACTOR = 5
+const EMPTY = { workers: 4, slots: 25 }
+/** A publisher that never waits lets its sockets write after so many messages. */
+const BATCH = 1000
+const WARM_UP_LAPS = 2
+/** The workers can do 250 jobs a second, and 200 while one is missing. */
+const KILLED = { workers: 5, ms: 20, perSecond: 150 }
+/** After the last kill, a message is lost when the ledger has not grown for so long. */
+const SILENCE_MS = 6000
+/** No lap but the first begins later in its row, so that a whole run stays within two minutes. */
+const LAST_LAP_MS = 20_000
+const RUN_MS = 120_000
+
+/** In a child: the orders of a worker and of a publisher. */
+function orders(system) {
+  let publish
+  let published = 0
+  let handled = 0
+  let lastAt = 0
+  return {
+    async work({ places, index, slots, ms, ledger }) {
+      const file = ledger && openSync(ledger, 'a')
+      const note = (entry) => writeSync(file, `${JSON.stringify(entry)}\n`)
+      const finish = ({ number }) => {
+        handled += 1
+        lastAt = Date.now()
+        if (file) note({ done: number })
+      }
+      const handle = ms === 0 ? finish : (job) => pause(ms).then(() => finish(job))
+      const onGap = ({ reason, first, last }) => {
+        if (file) return note({ reason, first, last })
+        console.error(`A gap without a fault: ${reason}`)
+        process.exit(1)
+      }
+      await system.startWorker(places, index, { handle, slots, onGap, waits: ms > 0 })
+    },
+    async open(places) {
+      publish = await system.startPublisher(places)
+    },
+    async publish({ count, everyMs = 0 }) {
+      const startedAt = Date.now()
+      for (let index = 0; index < count; index += 1) {
+        if (everyMs > 0) await pause(Math.max(0, startedAt + index * everyMs - Date.now()))
+        published += 1
+        // An await for each message would make the client of NATS write each one by itself.
+        const sent = publish({ number: published, text: TEXT })
+        if (sent !== undefined) await sent
+        else if (published % BATCH === 0) await nextTurn()
+      }
+      return { startedAt, published }
+    },
+    progress: () => ({ handled, lastAt }),
+  }
+}
+
+/** The processes of one side. */
+class Crew {
+  static async start(side, plans) {
+    const crew = new Crew()
+    const places = { broker: await freeAddress(), publisher: await freeAddress(), workers: [] }
+    for (const _ of plans) places.workers.push(await freeAddress())
+    Object.assign(crew, { side, places, plans, workers: [] })
+    if (side.file === 'nats')
+      crew.broker = (await import('./sides/nats.js')).startBroker({ client: places.broker })
+    const [publisher, ...fresh] = await start(plans.length + 1, import.meta.url, side)
+    crew.publisher = publisher
+    await Promise.all([ask(publisher, 'open', places), ...fresh.map((one, index) => crew.employ(one, index))])
+    return crew
+  }
+
+  async employ(worker, index) {
+    await ask(worker, 'work', { places: this.places, index, ...this.plans[index] })
+    this.workers[index] = worker
+  }
+
+  get #all() {
+    return [this.publisher, ...this.workers, this.broker].filter(Boolean)
+  }
+
+  /** Publishes at once. The time ends with the last handler, by the clock of its worker. */
+  async lap(count) {
+    const cpuUs = () => this.#all.reduce((sum, { pid }) => sum + cpuUsOf(pid), 0)
+    const beforeUs = cpuUs()
+    const { startedAt, published } = await ask(this.publisher, 'publish', { count })
+    for (;;) {
+      const all = await askAll(this.workers, 'progress')
+      const handled = all.reduce((sum, one) => sum + one.handled, 0)
+      if (handled > published) throw new Error(`${this.side.name} has repeated a message without a fault`)
+      const ms = Math.max(1, ...all.map(({ lastAt }) => lastAt - startedAt))
+      if (handled === published) return { perSecond: (1000 * count) / ms, us: (cpuUs() - beforeUs) / count }
+      if (Date.now() - startedAt - ms > SILENCE_MS)
+        throw new Error(`${this.side.name} has lost ${published - handled} messages without a fault`)
+      await pause(50)
+    }
+  }
+
+  /** Single messages, until each worker has had one. So the publisher knows all of them. */
+  async meet() {
+    while ((await askAll(this.workers, 'progress')).some(({ handled }) => handled === 0))
+      await this.lap(this.workers.length)
+  }
+
+  end() {
+    return Promise.all(this.#all.map(kill))
+  }
+}
+
+async function kill(child) {
+  if (child.kill('SIGKILL')) await once(child, 'exit')
+}
+
+async function withCrews(sides, plansOf, work) {
+  const crews = await Promise.all(sides.map((side) => Crew.start(side, plansOf(side))))
+  await Promise.all(crews.map((crew) => crew.meet()))
+  await work(crews)
+  await Promise.all(crews.map((crew) => crew.end()))
+}
+
+/** The handlers only wait, so all sides run at the same time. */
+async function uneven(sides, { jobs }) {
+  const results = new Results(sides)
+  const ideal = UNEVEN_MS.reduce((sum, ms) => sum + 1000 / ms, 0)
+  const rates = []
+  const measure = async (crew) => {
+    const { perSecond } = await crew.lap(crew.side.isOwn ? OWN_FACTOR * jobs : jobs)
+    results.add('uneven workers', crew.side, perSecond)
+    rates.push(`${crew.side.name} ${round((100 * perSecond) / ideal)} %`)
+  }
+  const plansOf = () => UNEVEN_MS.map((ms) => ({ ms, slots: 1 }))
+  await withCrews(sides, plansOf, (crews) => Promise.all(crews.map(measure)))
+  console.log(`${results}\n\nOf the ideal rate of ${round(ideal)} /s: ${rates.join(', ')}\n`)
+}
+
+async function empty(sides, { messages, laps }) {
+  const results = new Results(sides)
+  const plansOf = () => Array.from({ length: EMPTY.workers }, () => ({ ms: 0, slots: EMPTY.slots }))
+  await withCrews(sides, plansOf, async (crews) => {
+    const lastLapAt = performance.now() + LAST_LAP_MS
+    for (let lap = -WARM_UP_LAPS; lap < laps && (lap <= 0 || performance.now() < lastLapAt); lap += 1) {
+      for (const crew of shuffled(crews)) {
+        const { perSecond, us } = await crew.lap(messages)
+        if (lap < 0) continue
+        results.add('empty handlers', crew.side, perSecond)
+        results.add('empty handlers, CPU time', crew.side, us, { unit: 'µs', lessIsBetter: true })
+      }
+    }
+  })
+  console.log(`${results}\n`)
+  for (const { title, unit, laps: bySide } of results.toJSON().figures) {
+    const medians = Object.entries(bySide).map(([name, all]) => `${name} ${round(median(all))} ${unit}`)
+    console.log(`${title}: ${medians.join(', ')}`)
+  }
+  console.log()
+}
+
+/** What the ledger says of the messages 1 to `published`. A gap without numbers excuses no loss. */
+function tally(entries, published) {
+  const runs = new Array(published + 1).fill(0)
+  for (const { done } of entries) if (done !== undefined) runs[done] += 1
+  const gaps = entries.filter(({ reason }) => reason !== undefined)
+  const missing = [...runs.keys()].filter((number) => number > 0 && runs[number] === 0)
+  const isReported = (number) => gaps.some(({ first, last }) => first <= number && number <= last)
+  const inGaps = missing.filter(isReported).length
+  const repeated = runs.filter((count) => count > 1).length
+  return { published, lost: missing.length - inGaps, repeated, inGaps, gaps: gaps.map((gap) => gap.reason) }
+}
+
+/** The replacements are loaded before, so that the start of Node.js does not delay the next kill. */
+async function killEachSecond(crew, spares, ledger) {
+  const { perSecond, workers } = KILLED
+  const count = (spares.length + 1) * perSecond
+  const publishing = ask(crew.publisher, 'publish', { count, everyMs: 1000 / perSecond })
+  const replaced = []
+  for (const [turn, spare] of spares.entries()) {
+    await pause(1000)
+    await replaced[turn - workers]
+    await kill(crew.workers[turn % workers])
+    replaced.push(crew.employ(spare, turn % workers))
+  }
+  const [{ published }] = await Promise.all([publishing, ...replaced])
+  for (let known = 0, grownAt = performance.now(); ; await pause(200)) {
+    const lines = readFileSync(ledger, 'utf8').split('\n').slice(0, -1)
+    if (lines.length > known) [known, grownAt] = [lines.length, performance.now()]
+    const counts = tally(lines.map(JSON.parse), published)
+    // Repeats may follow the last message.
+    if (performance.now() - grownAt > (counts.lost === 0 ? 1000 : SILENCE_MS)) return counts
+  }
+}
+
+async function killed(sides, { kills }) {
+  const folder = mkdtempSync(join(tmpdir(), 'zmqnet-bench-'))
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
+  const ledgerOf = ({ name }) => join(folder, name)
+  for (const side of sides) writeFileSync(ledgerOf(side), '')
+  const plansOf = (side) =>
+    new Array(KILLED.workers).fill({ ms: KILLED.ms, slots: 1, ledger: ledgerOf(side) })
+  await withCrews(sides, plansOf, async (crews) => {
+    const spares = await Promise.all(sides.map((side) => start(kills, import.meta.url, side)))
+    const all = await Promise.all(
+      crews.map((crew, at) => killEachSecond(crew, spares[at], ledgerOf(crew.side))),
+    )
+    console.log(`| ${kills} killed workers | published | lost without a gap | repeated | in gaps | gaps |`)
+    console.log('|---|---:|---:|---:|---:|---|')
+    for (const [at, { published, lost, repeated, inGaps, gaps }] of all.entries()) {
+      const { name, isOwn } = sides[at]
+      const reasons = gaps.length === 0 ? 'none' : `${gaps.length}: ${[...new Set(gaps)].join(', ')}`
+      console.log(`| ${name} | ${published} | ${lost} | ${repeated} | ${inGaps} | ${reasons} |`)
+      if (!isOwn || lost === 0) continue
+      console.error(`zmqnet (${name}) has lost ${lost} messages that no gap names`)
+      process.exitCode = 1
+    }
+    console.log()
+  })
+}
+
+async function main() {
+  const rows = { 'uneven workers': uneven, 'empty handlers': empty, 'killed workers': killed }
+  const defaults = { jobs: '300', messages: '20000', laps: '5', kills: '5' }
+  const texts = { type: 'string', multiple: true }
+  const numbers = Object.keys(defaults).map((name) => [name, { type: 'string' }])
+  const { values } = parseArgs({ options: { only: texts, without: texts, ...Object.fromEntries(numbers) } })
+  const sizeOf = ([name, text]) => [name, wholeNumber(`--${name}`, values[name] ?? text)]
+  const sizes = Object.fromEntries(Object.entries(defaults).map(sizeOf))
+  const titles = new Set(choose(Object.keys(rows), values.only ?? ['']))
+  const without = choose(['libzmq', 'direct', 'NATS', 'Moleculer'], values.without ?? [])
+  const peers = ['NATS', 'Moleculer'].filter((name) => !without.includes(name))
+  const others =
+    peers.length === 0 ? [] : chooseOthers(console.error).filter(({ name }) => peers.includes(name))
+  const sides = [...OWN_SIDES.filter(({ name }) => !without.includes(name)), ...others]
+  setTimeout(() => {
+    console.error(`The run has not ended within ${RUN_MS / 1000} s; use --only, or smaller sizes`)
+    process.exit(1)
+  }, RUN_MS)
+  for (const title of titles) {
+    console.error(title)
+    await rows[title](sides, sizes)
+  }
+  console.log(`The run took ${Math.round(process.uptime())} s.`)
+}
+
+if (process.send) {
+  const side = JSON.parse(process.argv[2])
+  obey(orders(await (await import('./sides/groups.js'))[side.file](side)))
+} else {
+  // The exit ends the server of NATS. The children end when they lose their parent.
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
+  await main()
+  process.exit()
+}
