@@ -1,4 +1,4 @@
-/** Groups beside release 0.4, which has none. ZMQNET_EVENTS=100000 gives the rolling restart its full size. */
+/** Groups beside release 0.4, which has none. ZMQNET_EVENTS=100000 is the full size of the restart. */
 
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { freePorts, HANGS_MS, local, quiet, temporaryFolder, until } from '../..
 import { today } from '../../support/release.ts'
 import { withRelease } from './release.ts'
 
-const EVENTS = Number(process.env.ZMQNET_EVENTS ?? 10_000)
+const EVENTS = Number(process.env.ZMQNET_EVENTS ?? 20_000)
 const WORKER = new URL('./group-worker.js', import.meta.url)
 const sum = (numbers) => numbers.reduce((all, each) => all + each, 0)
 

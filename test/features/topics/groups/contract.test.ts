@@ -1,4 +1,4 @@
-/** The types of groups, and that they change no type of plain subscriptions. What is wrong must not compile. */
+/** The types of groups, and those of plain subscriptions beside them. What is wrong must not compile. */
 
 import test from 'ava'
 import type { Client, Gap, GapReason, GroupGap, Node, SubscribeOptions } from '../../../../src/index.ts'
