@@ -57,7 +57,7 @@ export const LONG = [
   ...filesOf('integrations/mqtt', 'cluster/handover cluster/presence codec/packets guide'),
   'integrations/yjs/promise.',
   ...filesOf('node/calls', 'large-bodies many-answers received'),
-  ...filesOf('node', 'client/sleep scopes'),
+  ...filesOf('node', 'client/sleep group-scopes scopes'),
   ...filesOf('processes', 'crowd descriptor-limit group-commands'),
   ...filesOf('processes', 'cluster crash deploy doctor ending install joining launch new-address one-way'),
   ...filesOf('processes', 'overload process-io recipes settings slow store-commands tokens tutorial'),

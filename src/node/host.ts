@@ -273,6 +273,8 @@ export interface ClientHost
   lost(kind: string, text: string): void
   /** The client does not sleep while this is true. An open request keeps it awake anyway. */
   stayAwakeWhile(isNeeded: () => boolean): void
+  /** From now on, it prefers members of 0.5 when it moves. With `isAtOne`, it leaves its present node. */
+  avoidOldNodes(isAtOne: boolean): void
   /** Adds a function that runs just before the client moves to another node. */
   onLeave(leave: () => void): void
   /** Sets who gets the pushes of the present node. */

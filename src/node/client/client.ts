@@ -324,6 +324,10 @@ class MeshClient implements RunningClient {
       failed: (what, error) => this.#reporter.failed(what, error),
       lost: (kind, text) => this.#reporter.lost(kind, text),
       onClose: (part) => this.#closing.add(part),
+      avoidOldNodes: (isAtOne) => {
+        if (this.#roaming !== undefined) this.#roaming.avoidsOld = true
+        if (isAtOne) this.#roaming?.closes(this.#peer)
+      },
       stayAwakeWhile: (isNeeded) => void this.#needs.push(isNeeded),
       onLeave: (leave) => this.#roaming?.beforeMove.add(leave),
     }

@@ -28,10 +28,16 @@ const TURN_MS = 25
 /** A node of 0.2 has only its status, which is larger: this time for each of its peers, and for itself. */
 const STATUS_MS_PER_MEMBER = 1000
 
+/** These have neither groups nor scopes. */
+const OLD_VERSION = /^0\.[0-4]\./
+
+/** A member, and whether a node of 0.5 has said that it is older. */
+type Known = Listed & { readonly isOld: boolean }
+
 /** Lets a node answer. */
 export function tellMembers(host: Host): void {
   let turnAt = 0
-  let usable: readonly Listed[] = []
+  let usable: readonly PeerView[] = []
   let hash = 0
   /** When members said goodbye. The command line waits for one that restarts. */
   const leftAt = new Map<string, number>()
@@ -50,7 +56,11 @@ export function tellMembers(host: Host): void {
     hash = host.hashForClients()
     if (hash !== before) usable = host.peers().filter(isUsable)
     turnAt = Math.min(Math.max(turnAt + TURN_MS, now + AGAIN_MS.least), now + AGAIN_MS.most)
-    const members = someOf(usable, host.random).map(({ name, addresses }) => ({ name, addresses }))
+    const members = someOf(usable, host.random).map(({ name, addresses, version = '' }) => ({
+      name,
+      addresses,
+      isOld: OLD_VERSION.test(version),
+    }))
     const left = leftAt.size === 0 ? undefined : { returning: returning() }
     const clients = host.clientCount()
     return { members, count: usable.length, isClosing, againMs: turnAt - now, hash, clients, ...left }
@@ -73,7 +83,7 @@ export interface Asking {
 /** The members that a client knows. */
 export class OtherMembers {
   /** Those of the last answer come first. The others may be back when these have gone. */
-  all: readonly Listed[] = []
+  all: readonly Known[] = []
   /** The hash in the last answer. It is 0 during a question, and at a node that tells of no changes. */
   hash = 0
   /** How many clients the node had at its last answer. One before 0.5 does not say. */
@@ -167,7 +177,7 @@ function isUsable({ state, hung, announced }: Partial<PeerView>): boolean {
 }
 
 /** A member with the endpoints that this client can dial; undefined when it has none. */
-function memberOf({ name, addresses }: Record<string, unknown>, isNear: boolean): Listed | undefined {
+function memberOf({ name, addresses, isOld }: Record<string, unknown>, isNear: boolean): Known | undefined {
   if (typeof name !== 'string' || !isName(name) || !Array.isArray(addresses)) return undefined
   const endpoints = addresses
     .slice(0, MAX_ADDRESSES)
@@ -175,7 +185,7 @@ function memberOf({ name, addresses }: Record<string, unknown>, isNear: boolean)
     .flatMap((parsed) => (parsed.ok ? [dialEndpoint(parsed.address)] : []))
     // The loopback of another machine is not ours.
     .filter((endpoint) => isNear || !isLocal(splitKey(endpoint).endpoint))
-  return endpoints.length === 0 ? undefined : { name, addresses: endpoints }
+  return endpoints.length === 0 ? undefined : { name, addresses: endpoints, isOld: isOld === true }
 }
 
 /** At most MAX_KNOWN of the items, in random order. */

@@ -43,6 +43,8 @@ export class Roaming {
   current: Peer
   /** What the features do before each move. */
   readonly beforeMove = new Set<() => void>()
+  /** Whether it uses what members before 0.5 lack, and so dials those last. */
+  avoidsOld: boolean
   readonly #parts: RoamingParts
   readonly #members: OtherMembers
   /** The members that are dialed. The first one that answers is the next node, or the standby. */
@@ -72,6 +74,7 @@ export class Roaming {
     const { driver, operations, random } = parts
     this.#parts = parts
     this.current = first
+    this.avoidsOld = parts.settings.security?.certificate.scopes !== undefined
     this.#mustChoose = parts.settings.spread === true
     this.#seedLink = first.link
     this.#members = new OtherMembers({
@@ -161,7 +164,7 @@ export class Roaming {
     if (this.#parts.driver.now < (this.#yieldsUntil ?? 0)) this.#advance()
   }
 
-  /** This node has refused work because it closes. */
+  /** This node has refused work because it closes, or is too old for it. */
   closes(peer: Peer): void {
     if (peer !== this.current || this.#isClosing || this.#isStopped) return
     this.#isClosing = true
@@ -268,7 +271,10 @@ export class Roaming {
     // Two connections of one client to one node would replace each other, and a seed may be any node.
     const isOpen = link.state === 'open'
     const seeds = isOpen ? [] : [this.#parts.settings.target]
-    return [...this.#members.all, ...seeds].find(({ name }) => !peers.has(name) && name !== link.name)
+    const members = this.#members.all.toSorted((one, other) =>
+      this.avoidsOld ? +one.isOld - +other.isOld : 0,
+    )
+    return [...members, ...seeds].find(({ name }) => !peers.has(name) && name !== link.name)
   }
 
   #dialNext(): void {

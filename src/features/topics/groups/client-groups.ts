@@ -13,13 +13,9 @@ const ASK_MS = 3 * POLL_MS
 /** Each has an open request. */
 const MAX_WORKERS = 1024
 /** Another try cannot mend these. */
-const FINAL: readonly ErrorCode[] = [
-  'REFUSED',
-  'HANDLER_FAILED',
-  'INVALID_ARGUMENT',
-  'NOT_ALLOWED',
-  'UNKNOWN_VERB',
-]
+const FINAL: readonly ErrorCode[] = ['REFUSED', 'HANDLER_FAILED', 'INVALID_ARGUMENT']
+/** For so long, a client that has moved to a node without groups looks for another one. */
+const OLD_NODES_MS = 60_000
 
 export class ClientGroups implements ClosingPart {
   readonly #client: ClientHost
@@ -29,6 +25,8 @@ export class ClientGroups implements ClosingPart {
   #stay = new AbortController()
   #lastWorker = 0
   #stoppedAt = 0
+  /** Since when it has reached only nodes without groups. */
+  #oldSince: number | undefined
 
   constructor(client: ClientHost) {
     this.#client = client
@@ -62,6 +60,7 @@ export class ClientGroups implements ClosingPart {
     worker.messages.onLoop = (loop) => this.#loops.note(worker.loop, loop)
     this.#workers.add(worker)
     await worker.joined
+    client.avoidOldNodes(false)
     return worker
   }
 
@@ -92,10 +91,24 @@ export class ClientGroups implements ClosingPart {
     const options = { timeout: ms, deadline: ms, idempotent: true, signal }
     const request = { verb: GROUP_VERB, body: Report.encode(report), action, needs: 'groups', options }
     try {
-      return Reply.decode(await this.#client.ask({ ...request, kind: 'repeated', isInner: !isJoining }))
+      const reply = await this.#client.ask({ ...request, kind: 'repeated', isInner: !isJoining })
+      this.#oldSince = undefined
+      return Reply.decode(reply)
     } catch (error) {
-      if (FINAL.includes((error as ZmqnetError).code) || (isJoining && !signal.aborted)) throw error
+      if (signal.aborted) return undefined
+      const { code } = error as ZmqnetError
+      // A worker that has joined has the right, but an older node of a secure mesh does not know that.
+      const isOld = code === 'UNKNOWN_VERB' || code === 'NOT_ALLOWED'
+      if (isJoining || (isOld ? !this.#moveOn() : FINAL.includes(code))) throw error
       return undefined
     }
+  }
+
+  /** Returns false when it has looked for long enough. */
+  #moveOn(): boolean {
+    const { now } = this.#client
+    this.#oldSince ??= now
+    this.#client.avoidOldNodes(true)
+    return now - this.#oldSince < OLD_NODES_MS
   }
 }
