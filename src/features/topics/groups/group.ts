@@ -302,6 +302,7 @@ export class Group {
     const head = this.#head?.party
     if (leader === undefined && holder !== undefined && head?.holds === false) return
     this.#isReleasing = true
+    const wasLeaving = this.#leaves
     const isCovered = this.#isCovered(true)
     await leader?.stepDown()
     const hasNoHeir = holder === undefined || leader !== undefined || head === undefined
@@ -313,7 +314,7 @@ export class Group {
       this.holder = this.#followed = undefined
     }
     // A worker that has come meanwhile joins anew.
-    if (this.#leaves || leader !== undefined) this.end()
+    if ((wasLeaving && this.#leaves) || leader !== undefined) this.end()
     else this.#parts.onChange()
   }
 

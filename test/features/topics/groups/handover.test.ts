@@ -40,6 +40,23 @@ test('G11: a subscription that closes leaves its backlog to the others', async (
   t.deepEqual(await faults(true), {})
 })
 
+test('G11: a holder that gives way to an older one, and closes meanwhile, finishes its handler', async (t) => {
+  for (let afterMs = 0; afterMs < 12; afterMs += 1) {
+    const clocks = { d: { wallAheadMs: -60_000 } }
+    const { sim, join, publish, faults } = await scene(t, ['a', 'b', 'c', 'd'], { clocks, seeds: ['shop'] })
+    for (const name of ['a', 'b', 'c']) await join(name, { ms: 800 })
+    await sim.stop('d')
+    await publish(3)
+    await sim.run(300)
+    await sim.restart('d')
+    sim.node('d').keepFor('orders/+', { group: 'mail' })
+    await sim.runUntil(() => sim.node('c').peers().some(({ name, state }) => name === 'd' && state === 'alive'))
+    await sim.run(afterMs)
+    await sim.stop('c')
+    t.deepEqual(await faults(), {})
+  }
+})
+
 test('G11: the last member finishes the backlog within its drain, and the rest is a gap', async (t) => {
   const { sim, join, publish, runs, gaps } = await scene(t, ['a'])
   await join('a', { ms: 100 })
