@@ -61,6 +61,9 @@ export class Dispatcher {
   #ready = new Fifo<Turn>()
   /** The keys that are taken, and who waits for each. Only after a fault do several have one key. */
   readonly #keys = new Map<string, { takers: number; readonly line: Fifo<Entry> }>()
+  /** While `sparesProcess`, the entries that have been in a crash wait here with their keys. */
+  #deferred: Turn[] = []
+  #sparesProcess = false
   #isStale = true
 
   constructor(ledger: Ledger) {
@@ -120,8 +123,10 @@ export class Dispatcher {
   }
 
   /** Gives one entry to each waiting worker in turn, until none is left. Returns those with a `batch`. */
-  deal(now: number): Seat[] {
+  deal(now: number, sparesProcess: boolean): Seat[] {
     if (this.#isStale) this.#rebuild()
+    this.#sparesProcess = sparesProcess
+    if (!sparesProcess) for (const turn of this.#deferred.splice(0)) this.#ready.push(turn)
     if (this.#next() === undefined) return []
     const avoids = this.#hasWorking()
     const dealt = new Set<Seat>()
@@ -213,9 +218,12 @@ export class Dispatcher {
     for (;;) {
       const turn = this.#ready.first
       if (turn !== undefined) {
-        if (this.#ledger.open.has(turn.entry.id)) return turn
+        const { open, crashes } = this.#ledger
+        const isOpen = open.has(turn.entry.id)
+        if (isOpen && !(this.#sparesProcess && crashes.has(turn.entry.id))) return turn
         this.#ready.shift()
-        this.#freeKey(turn.key)
+        if (isOpen) this.#deferred.push(turn)
+        else this.#freeKey(turn.key)
         continue
       }
       const entry = this.#fresh.shift()
@@ -258,6 +266,7 @@ export class Dispatcher {
   #rebuild(): void {
     const { open } = this.#ledger
     this.#isStale = false
+    this.#deferred = []
     this.#ready = new Fifo()
     this.#fresh = new Fifo()
     this.#keys.clear()

@@ -25,6 +25,8 @@ import { gapOf, type Worker } from './worker.ts'
 
 /** After its last client has gone, a node holds the messages for this time, unless another party does. */
 const LINGER_MS = 60_000
+/** After its drain, a leader tries for so long to give a whole copy. A part means the gap `group-lost`. */
+const WHOLE_MS = 10_000
 /** A node that closes learns within this time that the others close at the same moment. */
 const TOGETHER_MS = 50
 /** A holder gives the leader what that lacks, when it has had it for this time. */
@@ -60,8 +62,8 @@ export class Group {
   holder: Holder | undefined
   leader: Leader | undefined
   isOver = false
-  /** The drain is over, so it leaves as soon as another party has what can be had. */
-  isHurried = false
+  /** When the drain was over. It then leaves as soon as another party has what can be had. */
+  hurriedAt: number | undefined
   readonly #parts: GroupParts
   readonly #rank: number
   /** The party that leads, and what ends the calls to it. */
@@ -74,6 +76,7 @@ export class Group {
   #isReleasing = false
   #isSendingOrphans = false
   #withdrawal: Promise<void> | undefined
+  #hasCaughtUp = false
   #isWithdrawn = false
 
   constructor(parts: GroupParts, others: readonly Party[]) {
@@ -261,29 +264,31 @@ export class Group {
 
   /** The last party finishes the backlog with the workers that are left. */
   #leave(isHead: boolean, heirs: readonly Party[]): void {
-    const { host } = this.#parts
+    const { host, topics } = this.#parts
     const { holder } = this
     const own = [...this.workers.values()].filter(({ isClient }) => !isClient)
+    const isHurried = this.hurriedAt !== undefined
     if (heirs.length > 0) {
-      const mayGo = !isHead || this.#isCovered(this.isHurried)
-      if (mayGo && (own.length === 0 || this.isHurried)) void this.#release()
+      if (holder !== undefined && this.#isWithdrawn) topics.subscriber.renew(holder.subscription)
+      this.#isWithdrawn = false
+      const isLate = isHurried && (holder?.hasDoubt === true || host.now - Number(this.hurriedAt) >= WHOLE_MS)
+      if ((!isHead || this.#isCovered(isLate)) && (own.length === 0 || isHurried)) void this.#release()
       return
     }
     if (this.#awaitsClients) return
-    if (holder !== undefined && host.isClosing) this.#withdrawal ??= this.#withdraw(holder)
-    const hasWorkers = host.isClosing && this.parties.some(({ works }) => works) && !this.isHurried
-    const isDrained =
-      holder === undefined ||
-      (this.#isWithdrawn && holder.ledger.open.size === 0 && holder.subscription.isComplete)
-    if (isHead && (!hasWorkers || isDrained)) void this.#release()
-    else if (!isHead && (!host.isClosing || this.isHurried)) void this.#release()
+    const hasWorkers = this.parties.some(({ works }) => works)
+    if (holder !== undefined && host.isClosing) this.#withdrawal ??= this.#withdraw(holder, hasWorkers)
+    const isDrained = this.#hasCaughtUp && holder?.ledger.open.size === 0 && holder.subscription.isComplete
+    // Until the end of the drain, its successor may still appear.
+    if (!host.isClosing || isHurried || (isHead && (holder === undefined || isDrained))) void this.#release()
   }
 
-  /** It still gets what is on its way. */
-  async #withdraw(holder: Holder): Promise<void> {
+  /** It still gets what is on its way. Workers would never finish if it got more. */
+  async #withdraw(holder: Holder, hasWorkers: boolean): Promise<void> {
     await holder.catchUp()
-    this.#parts.topics.subscriber.withdraw([holder.subscription])
-    this.#isWithdrawn = true
+    this.#hasCaughtUp = true
+    this.#isWithdrawn = hasWorkers && this.#heirs.length === 0
+    if (this.#isWithdrawn) this.#parts.topics.subscriber.withdraw([holder.subscription])
   }
 
   /** Whether a client may come back, here or through another member. */

@@ -173,7 +173,7 @@ export class Groups implements ClosingPart {
     if (this.#groups.size === 0) return undefined
     const host = this.#host
     const startedAt = host.now
-    for (const group of this.#groups.values()) group.isHurried = true
+    for (const group of this.#groups.values()) group.hurriedAt = startedAt
     for (const worker of this.#workers) worker.leave()
     const isAwaited = ({ parties }: Group): boolean =>
       host.now - startedAt < HANDOVER_MS.client || parties.some(({ leaves }) => !leaves)

@@ -20,6 +20,7 @@ const PAGE_BYTES = 512 * 1024
 const PAGE_MS = 10_000
 /** How long a holder waits for the publishers, and then for its own subscription, before it copies. */
 const CATCH_UP_MS = { publishers: 1000, reading: 5000 }
+const CATCH_UP_TRIES = 3
 /** Holders that have the same gap without numbers within this time report it once. */
 const SAME_GAP_MS = 5000
 const MAX_COPIES = 16
@@ -103,6 +104,13 @@ export class Holder {
 
   /** Reads all that was published up to now. Resolves with false when something may be missing. */
   async catchUp(): Promise<boolean> {
+    // A publisher may be busy, or have just come or gone.
+    for (let tries = 1; !(await this.#catchUpOnce()); tries += 1)
+      if (tries === CATCH_UP_TRIES || this.hasDoubt) return false
+    return true
+  }
+
+  async #catchUpOnce(): Promise<boolean> {
     const { host, topics } = this.#parts
     const { subscription } = this
     const isTold = await withTimeout(host, topics.greetAgain(subscription), CATCH_UP_MS.publishers)

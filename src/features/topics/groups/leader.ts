@@ -23,6 +23,8 @@ const SURVEY_MS = { party: 30_000, other: 1000 }
 const WRITE_AHEAD_MS = 500
 /** After a crash, the group waits so long for the copy of a new holder. The next crash may follow at once. */
 const RECOVER_MS = 1000
+/** The last holder waits so long for another one before it runs a message that may have caused a crash. */
+const LAST_HOLDER_MS = 10_000
 const MAX_WORKERS = 4096
 
 export interface LeaderParts {
@@ -289,6 +291,14 @@ export class Leader {
     })
   }
 
+  /** Whether a crash of its own worker would take the backlog along, and the crashed one may yet be back. */
+  get #isLastHolder(): boolean {
+    const { now, isClosing } = this.#parts.host
+    if (now - this.#crashedAt >= LAST_HOLDER_MS || isClosing) return false
+    const isCopied = [...this.followers.values()].some(({ has }) => has !== 'nothing')
+    return !isCopied && [...this.#contacts.keys()].some((seat) => this.#isOwn(seat))
+  }
+
   get #isCopied(): boolean {
     const wanted = this.#others().filter(({ leaves }) => !leaves)
     const copies = [...this.followers.values()].filter(({ has }) => has === 'all')
@@ -314,13 +324,12 @@ export class Leader {
 
   /** A message that crashes this process counts only when another holder knows that it ran here (G9). */
   async #writeAhead(): Promise<void> {
-    const told = [...this.followers.values()].filter(({ has }) => has !== 'nothing')
-    if (told.length === 0) return
-    await withTimeout(
-      this.#parts.host,
-      Promise.race(told.map((follower) => follower.flush())),
-      WRITE_AHEAD_MS,
-    )
+    const { host } = this.#parts
+    for (const follower of this.followers.values()) {
+      const peer = host.peer(follower.member)
+      if (follower.has === 'nothing' || peer?.state !== 'alive' || peer.busy) continue
+      return await withTimeout(host, follower.flush(), WRITE_AHEAD_MS)
+    }
   }
 
   #remove(seat: Seat, isCrash: boolean): void {
@@ -345,7 +354,7 @@ export class Leader {
     if (host.now >= this.#moving.dueAt) this.#moving.clients.clear()
     if (this.state !== 'leading' || this.#moving.clients.size > 0 || !isSettled()) return
     if (host.now - this.#crashedAt < RECOVER_MS && !this.#isCopied) return
-    for (const seat of this.dispatcher.deal(host.now)) this.#answer(seat)
+    for (const seat of this.dispatcher.deal(host.now, this.#isLastHolder)) this.#answer(seat)
   }
 }
 

@@ -21,9 +21,14 @@ export interface Entry {
   readonly heldAt: number
 }
 
+/** Most messages have the stream of the one before, and each new text would be hashed again. */
+let before = { from: '', incarnation: 0, topic: '', stream: ' 0 ' }
+
 /** A gap without numbers is a stream of its own. */
 function streamOf({ from, incarnation, topic, reason, last }: Item): string {
-  return `${last === 0 ? `!${reason} ` : ''}${from} ${incarnation} ${topic}`
+  if (topic !== before.topic || from !== before.from || incarnation !== before.incarnation)
+    before = { from, incarnation, topic, stream: `${from} ${incarnation} ${topic}` }
+  return last === 0 ? `!${reason} ${before.stream}` : before.stream
 }
 
 /** The same at each holder. It has the numbers and the stream, so it can be done before it is read. */

@@ -136,6 +136,11 @@ export class Subscriber {
     void this.#parts.greetings.announce()
   }
 
+  /** Undoes `withdraw`. It fetches what it has missed meanwhile. */
+  renew(subscription: Subscription): void {
+    if (this.#subscriptions.has(subscription)) this.#parts.greetings.add(subscription)
+  }
+
   feedsOf(subscription: Subscription, filters: readonly string[]): Feed[] {
     const matcher = matcherOf(filters)
     return [...this.#sources.values()]

@@ -50,7 +50,12 @@ test('G11: a holder that gives way to an older one, and closes meanwhile, finish
     await sim.run(300)
     await sim.restart('d')
     sim.node('d').keepFor('orders/+', { group: 'mail' })
-    await sim.runUntil(() => sim.node('c').peers().some(({ name, state }) => name === 'd' && state === 'alive'))
+    await sim.runUntil(() =>
+      sim
+        .node('c')
+        .peers()
+        .some(({ name, state }) => name === 'd' && state === 'alive'),
+    )
     await sim.run(afterMs)
     await sim.stop('c')
     t.deepEqual(await faults(), {})
@@ -99,6 +104,33 @@ test('G2: a keeper holds the backlog without members, and holds no publisher bac
   t.true(sim.now - before < 5000)
   await join('a', { ...ORDERED, ms: 0, concurrency: 100 })
   t.deepEqual(await faults(true), {})
+})
+
+for (const role of ['keeper', 'member']) {
+  test(`G11: a successor that appears during the drain of the last ${role} gets all`, async (t) => {
+    const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
+    if (role === 'keeper') sim.node('a').keepFor('orders/+', { group: 'mail' })
+    else await join('a', { ms: 50 })
+    await sim.run(500)
+    await publish(100)
+    const closed = sim.node('a').close()
+    await sim.run(200)
+    await publish(10)
+    await join('b')
+    await sim.settle(closed)
+    t.deepEqual(await faults(), {})
+  })
+}
+
+test('G11: a leader whose publisher is busy for longer than the drain still gives a whole copy', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
+  await join('a', { ms: 50 })
+  await publish(100)
+  await sim.run(100)
+  sim.stall('shop', 3500)
+  await join('b')
+  await sim.stop('a')
+  t.deepEqual(await faults(), {})
 })
 
 test('G2: beyond the buffers of a keeper, messages are a gap', async (t) => {

@@ -176,6 +176,27 @@ for (const first of ['leader', 'keeper']) {
   })
 }
 
+test('G9: a fatal message does not take the backlog of two members that restart', async (t) => {
+  const { sim, publish, gaps } = await scene(t, ['a', 'b'])
+  const handled = new Set<number>()
+  const down = new Set<string>()
+  const join = (name) => {
+    const crash = () => down.add(name) && sim.crash(name)
+    const handle = (value) => (value === 5 ? new Promise(() => sim.after(1, crash)) : handled.add(value))
+    return sim.settle(
+      sim.node(name).subscribe('orders/+', handle, { group: 'mail', onGap: (gap) => gaps.push(gap) }),
+    )
+  }
+  for (const name of ['a', 'b']) await join(name)
+  await sim.run(500)
+  await publish(50)
+  for (let round = 0; round < 5; round += 1) {
+    await sim.run(3000)
+    for (const name of [...down]) if (down.delete(name)) await sim.restart(name).then(() => join(name))
+  }
+  t.deepEqual([handled.size, gaps.map(({ reason, value }) => [reason, value])], [49, [['failed', 5]]])
+})
+
 test('G9: a partition is no crash of a message', async (t) => {
   const names = ['a', 'b', 'c', 'd']
   const { sim, join, publish, runs, gaps } = await scene(t, ['k', ...names])
