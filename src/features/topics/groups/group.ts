@@ -328,7 +328,13 @@ export class Group {
     const { epoch, epochs } = holder.ledger
     if (epoch === 0) return true
     const isWhole = [...epochs].every((each) => known.epochs.includes(each)) || (await holder.catchUp())
-    return await holder.copyTo(to, { epochs: isWhole ? [...epochs] : [], isFarewell: known.isFarewell })
+    const { legacy } = holder.ledger
+    const end = {
+      epochs: isWhole ? [...epochs] : [],
+      isFarewell: known.isFarewell,
+      ...(legacy && { legacy }),
+    }
+    return await holder.copyTo(to, end)
   }
 
   /** The leader may be cut off from a publisher, or have had a gap. */

@@ -163,6 +163,7 @@ export class Holder {
     else {
       this.ledger.merge(pages, this.#parts.host.now)
       this.ledger.epoch ||= page.end.epoch
+      this.ledger.inherit(page.end.legacy)
       for (const epoch of page.end.epochs) this.ledger.addEpoch(epoch)
       this.readOn()
     }

@@ -179,7 +179,7 @@ export class Leader {
   }
 
   #inherit(answers: ReadonlyMap<string, Surveyed | undefined>): void {
-    const { host, holder, parties } = this.#parts
+    const { host, holder } = this.#parts
     const { ledger } = holder
     const legacies = [...answers.values()].flatMap((answer) => answer?.legacy ?? [])
     const moving = new Set(this.#hasLed ? [] : legacies.flatMap(({ clients = [] }) => clients))
@@ -188,24 +188,34 @@ export class Leader {
     const crashed = legacies.filter(({ leader, incarnation }) => hasCrashed(host, leader, incarnation))
     if (crashed.length > 0) this.#crashedAt = host.now
     if (!this.#hasLed) this.dispatcher.blame(new Set(crashed.flatMap(({ running }) => running)))
-    for (const [member, answer] of answers) {
-      this.#checkEpoch(answer?.epoch ?? 0)
-      const party = parties().find((each) => each.member === member)
-      for (const report of answer?.workers ?? []) {
-        moving.delete(report.worker)
-        // Its present poll has another number, or comes again through another node.
-        const isNew = party !== undefined && !this.dispatcher.seats.has(report.worker)
-        const seat = isNew ? this.dispatcher.take(host.now, member, report) : undefined
-        if (seat !== undefined && party !== undefined) this.#contact(seat, party).epoch = 0
-        if (seat !== undefined) seat.polled = 0
-      }
-    }
+    for (const answer of answers.values()) this.#checkEpoch(answer?.epoch ?? 0)
+    for (const worker of this.#adopt(answers)) moving.delete(worker)
     if (ledger.epochs.size === 0) ledger.addEpoch(1 + host.random.below(2 ** 32))
     if (!ledger.epochs.has(ledger.epoch)) [ledger.epoch = 0] = ledger.epochs
     this.#moving = { clients: moving, dueAt: host.now + MOVE_MS }
     this.#hasLed = true
     ledger.legacy = undefined
     this.dispatcher.reset()
+  }
+
+  /**
+   * Gives seats to the workers that the parties know. Returns those whose state is certainly the present one:
+   * the client of a node that leaves may have got more through another node.
+   */
+  #adopt(answers: ReadonlyMap<string, Surveyed | undefined>): string[] {
+    const { host, parties } = this.#parts
+    const known = parties().flatMap((party) =>
+      (answers.get(party.member)?.workers ?? []).map((report) => ({ party, report })),
+    )
+    for (const { party, report } of known.sort((one, other) => other.report.number - one.report.number)) {
+      if (this.dispatcher.seats.has(report.worker)) continue
+      const seat = this.dispatcher.take(host.now, party.member, report)
+      if (seat === undefined) continue
+      this.#contact(seat, party)
+      // The same poll may come again.
+      seat.polled = 0
+    }
+    return known.flatMap(({ party, report }) => (party.leaves ? [] : [report.worker]))
   }
 
   /** When no holder has all of an epoch that a party was in, the group has lost messages (G6). */

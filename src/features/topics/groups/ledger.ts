@@ -111,6 +111,13 @@ export class Ledger {
     for (const entry of this.open.values()) if (this.#isDone(entry)) this.#remove(entry)
   }
 
+  /** A holder that leaves before the next leader has asked may know of more clients. */
+  inherit(other: Legacy | undefined): void {
+    if (other === undefined) return
+    const clients = [...new Set([...(this.legacy?.clients ?? []), ...(other.clients ?? [])])]
+    this.legacy = { ...(this.legacy ?? other), clients }
+  }
+
   addEpoch(epoch: number): void {
     this.epochs.add(epoch)
     for (const oldest of this.epochs) if (this.epochs.size > MAX_EPOCHS) this.epochs.delete(oldest)

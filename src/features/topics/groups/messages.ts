@@ -116,7 +116,7 @@ export const Page = tuple({
   items: wholeListOf(Item),
   done: listOf(tuple({ stream: text, ranges: wholeListOf(count) })),
   /** Only in the last page. `epochs` are those for which the receiver now has all that is open. */
-  end: optional(tuple({ epoch: count, epochs: listOf(count), isFarewell: flag })),
+  end: optional(tuple({ epoch: count, epochs: listOf(count), isFarewell: flag, legacy: optional(Legacy) })),
 })
 export type Page = shape.TypeOf<typeof Page>
 

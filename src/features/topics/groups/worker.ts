@@ -24,6 +24,8 @@ import { describeOrder } from './options.ts'
 
 /** A handler that has given a message back gets the next one after this time. */
 const REST_MS = 100
+/** A worker without a free slot polls when a handler has ended, or after this time. */
+const FULL_MS = 250
 
 export interface WorkerParts {
   readonly host: Pick<Host, 'now' | 'pause' | 'after' | 'inNextTurn' | 'lost'>
@@ -68,7 +70,8 @@ export class Worker {
   /** Why it offers no slots. */
   readonly #pauses = new Set<unknown>()
   readonly #ended = new AbortController()
-  #retry = new AbortController()
+  /** Ends the pause before the next poll. */
+  #resume: (() => void) | undefined
   #number = 0
   #epoch = 0
   #isPolling = false
@@ -117,7 +120,7 @@ export class Worker {
 
   /** The leader may be another one now. */
   retryNow(): void {
-    this.#retry.abort()
+    this.#resume?.()
   }
 
   /** A handler that awaits `close()` of its node or client has done its work. */
@@ -134,6 +137,7 @@ export class Worker {
   /** Ends without a further report. Returns how many handlers still ran. */
   end(): number {
     this.#ended.abort()
+    this.retryNow()
     this.messages.close()
     return this.#running.size
   }
@@ -168,16 +172,27 @@ export class Worker {
       this.#isPolling = false
       if (isLast && (reply !== undefined || this.#epoch === 0)) return
       if (reply === undefined) {
-        this.#retry = new AbortController()
-        await host.pause(backoff.next(), this.#retry.signal, this.#ended.signal)
+        await this.#pause(backoff.next())
         continue
       }
       backoff.reset()
       this.#take(reply)
       onJoined()
       // The outcomes of quick handlers travel with the next poll.
+      if (this.#running.size >= (this.#settings.concurrency ?? 1)) await this.#pause(FULL_MS)
       if (reply.items.length > 0) await new Promise<void>((resolve) => host.inNextTurn(resolve))
     }
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#parts.host.after(ms, () => this.retryNow())
+      this.#resume = () => {
+        this.#resume = undefined
+        cancel()
+        resolve()
+      }
+    })
   }
 
   async #send(kind: Report['kind'], ids: readonly string[]): Promise<Reply | undefined> {
@@ -284,7 +299,8 @@ export class Worker {
     this.#outcomes.set(id, hasFailed)
     this.#untold.push(id)
     if (this.#isLeaving && this.#running.size === 0) this.#wake()
-    else this.#tellSoon()
+    else if (this.#isPolling) this.#tellSoon()
+    else this.retryNow()
   }
 
   #wake(): void {

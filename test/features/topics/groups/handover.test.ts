@@ -215,6 +215,24 @@ for (const secure of [false, true]) {
   })
 }
 
+test('G10: a new leader takes the newest state of a client that two nodes have known', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a', 'b', 'c'])
+  sim.node('a').keepFor('orders/+', { group: 'mail' })
+  await sim.run(500)
+  await join('b', { ms: 2000 })
+  await publish(1)
+  sim.node('c').keepFor('orders/+', { group: 'mail' })
+  await join(await sim.client({ seeds: ['b'] }), { ms: 1500, concurrency: 2 })
+  const closed = sim.node('b').close({ drain: 5000 })
+  await sim.run(500)
+  await publish(1)
+  await sim.run(100)
+  await join('c')
+  await sim.stop('a')
+  await sim.settle(closed)
+  t.deepEqual(await faults(), {})
+})
+
 test('G10: the only client takes the backlog along when its node closes', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a'])
   await join(await sim.client({ seeds: ['a'] }), ORDERED)
