@@ -8,7 +8,7 @@ import type { GroupGap } from '../gap.ts'
 import type { Topics } from '../topics.ts'
 import { Holder } from './holder.ts'
 import { Leader, POLL_MS, REFUSED } from './leader.ts'
-import { idOf } from './ledger.ts'
+import { type Entry, idOf } from './ledger.ts'
 import {
   callOptions,
   FLAGS,
@@ -327,14 +327,20 @@ export class Group {
   async #handTo(holder: Holder, to: string, known: { epochs: readonly number[]; isFarewell: boolean }) {
     const { epoch, epochs } = holder.ledger
     if (epoch === 0) return true
-    const isWhole = [...epochs].every((each) => known.epochs.includes(each)) || (await holder.catchUp())
+    const { isFarewell } = known
+    const isKnown = isFarewell
+      ? this.#followed?.member === to
+      : [epoch, ...epochs].every((each) => known.epochs.includes(each))
+    const isWhole = isKnown || (await holder.catchUp())
     const { legacy } = holder.ledger
-    const end = {
-      epochs: isWhole ? [...epochs] : [],
-      isFarewell: known.isFarewell,
-      ...(legacy && { legacy }),
-    }
-    return await holder.copyTo(to, end)
+    const end = { epochs: isWhole ? [...epochs] : [], isFarewell, ...(legacy && { legacy }) }
+    // A leader of the same epoch reads the new entries itself, perhaps behind earlier ones of their keys.
+    return await holder.copyTo(to, end, isKnown ? this.#oldEntries(holder) : undefined)
+  }
+
+  #oldEntries({ ledger }: Holder): Entry[] {
+    const { now } = this.#parts.host
+    return [...ledger.open.values()].filter(({ heldAt }) => now - heldAt >= ORPHAN_MS)
   }
 
   /** The leader may be cut off from a publisher, or have had a gap. */
@@ -344,7 +350,7 @@ export class Group {
     if (this.#isSendingOrphans || host.now - (first?.heldAt ?? host.now) < ORPHAN_MS) return
     this.#isSendingOrphans = true
     holder.ledger.prune()
-    const old = [...holder.ledger.open.values()].filter(({ heldAt }) => host.now - heldAt >= ORPHAN_MS)
+    const old = this.#oldEntries(holder)
     if (old.length > size) await holder.copyTo(leader, undefined, old)
     holder.readOn()
     await host.pause(ORPHAN_MS / 2)

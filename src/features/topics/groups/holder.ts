@@ -84,8 +84,8 @@ export class Holder {
   /** Whether a publisher is cut off, which may have messages that only this subscription would get. */
   get hasDoubt(): boolean {
     const { host } = this.#parts
-    return host.peers().some(({ name, incarnation, state, hung, lastSeenMs = DOUBT_MS }) => {
-      if (state === 'alive') return hung
+    return host.peers().some(({ name, incarnation, state, hung, link, lastSeenMs = DOUBT_MS }) => {
+      if (state === 'alive') return hung || link !== 'open'
       return state !== 'left' && lastSeenMs < DOUBT_MS && !hasCrashed(host, name, incarnation)
     })
   }

@@ -78,7 +78,7 @@ export class Leader {
     if (kind === 'poll' && seats.size >= MAX_WORKERS && !seats.has(worker))
       throw new Refusal('not-allowed', `The group has ${MAX_WORKERS} members; give each a higher concurrency`)
     const seat = this.dispatcher.take(host.now, via, report)
-    this.#moving.clients.delete(worker)
+    if (kind === 'poll' || kind === 'leave') this.#moving.clients.delete(worker)
     this.dealSoon()
     if (kind === 'poll') return seat && this.#park(seat, party)
     if (seat !== undefined && kind === 'wake') {

@@ -9,6 +9,7 @@ import { type Chronicle, isSettled, judge } from './judge.ts'
 
 const PUBLISHERS = ['p1', 'p2']
 const PUBLISH_MS = 160
+const MEET_MS = 1000
 const STEPS = 6
 const HANDLER_MS = [0, 20, 150, 400]
 
@@ -16,6 +17,7 @@ const HANDLER_MS = [0, 20, 150, 400]
 interface Member {
   readonly client?: Client
   subscription?: TopicSubscription
+  readonly since: number
 }
 
 export async function play(run: SeedRun): Promise<{ faults: string[]; chronicle: Chronicle }> {
@@ -74,7 +76,7 @@ class Game {
   join(name: string, client?: Client): void {
     const sim = this.#sim
     const { runs, gaps, isOrdered } = this.chronicle
-    const member: Member = { client }
+    const member: Member = { client, since: sim.now }
     const longestMs = this.#pick(HANDLER_MS)
     const handle = async (value: number) => {
       const run = { value, startedAt: sim.now, endedAt: Number.POSITIVE_INFINITY }
@@ -183,9 +185,20 @@ class Game {
     if (name.length === 1 && name !== 'k') this.join(name)
   }
 
-  /** The processes that may end, in random order. One member that has joined is not among them. */
+  /**
+   * The processes that may end, in random order. One member that has joined is not among them. One that came
+   * just before or during a fault may have founded a group of its own, so it counts only after a calm time.
+   */
   #victims(): string[] {
-    const spared = this.#pick(this.joined)
+    const { now } = this.#sim
+    const hasMet = (name: string): boolean => {
+      const { since } = this.members.get(name)
+      return this.chronicle.faults.every(
+        ({ from, to }) => from > since + MEET_MS / 4 || to < since - MEET_MS || now > to + MEET_MS,
+      )
+    }
+    const spared = this.#pick(this.joined.filter(hasMet))
+    if (spared === undefined) return []
     const all = [...new Set([...this.#nodes, ...this.joined])]
     // Both seeds are never down at once.
     return this.#shuffled(all.filter((name) => name !== spared && name !== PUBLISHERS[0]))
