@@ -9,7 +9,8 @@ import { type Chronicle, isSettled, judge } from './judge.ts'
 
 const PUBLISHERS = ['p1', 'p2']
 const PUBLISH_MS = 160
-const MEET_MS = 1000
+/** After a fault, links are dialed again within this time. */
+const MEET_MS = 3000
 const STEPS = 6
 const HANDLER_MS = [0, 20, 150, 400]
 
@@ -181,6 +182,8 @@ class Game {
 
   async #return(name: string): Promise<void> {
     await this.#sim.restart(name)
+    // A publisher that closes before it has met any holder reaches no subscriber, in a group or not.
+    if (PUBLISHERS.includes(name)) await this.#sim.run(100)
     this.#out.delete(name)
     if (name.length === 1 && name !== 'k') this.join(name)
   }
@@ -194,7 +197,7 @@ class Game {
     const hasMet = (name: string): boolean => {
       const { since } = this.members.get(name)
       return this.chronicle.faults.every(
-        ({ from, to }) => from > since + MEET_MS / 4 || to < since - MEET_MS || now > to + MEET_MS,
+        ({ from, to }) => from > since + MEET_MS / 10 || to < since - MEET_MS || now > to + MEET_MS,
       )
     }
     const spared = this.#pick(this.joined.filter(hasMet))
