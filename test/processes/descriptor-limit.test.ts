@@ -7,6 +7,7 @@ import { HANGS_MS, peersOf, startNode, until } from '../support/mesh.ts'
 import { limited, NodeProcess } from '../support/node-processes.ts'
 
 const LIMIT = 120
+const RESERVED = 48
 
 test('surplus clients are refused with the cure and hang up, so a member can join, and they get free places', async (t) => {
   if (!existsSync('/proc/self/limits')) return t.pass('Only Linux tells the limit')
@@ -17,7 +18,7 @@ test('surplus clients are refused with the cure and hang up, so a member can joi
   const closeAll = () => Promise.all(clients.splice(0).map((client) => client.close({ drain: 0 })))
   t.teardown(async () => void (await closeAll()))
   const arrivals = Array.from({ length: LIMIT }, async () => clients.push(await connect('bravo', options)))
-  await until(() => clients.length === LIMIT / 2, 'half of the descriptors serve clients')
+  await until(() => clients.length === LIMIT - RESERVED, 'the free descriptors serve clients')
   await until(() => bravo.logs.some((line) => /only 120 files.*ulimit -n/.test(line)), 'it names the cure')
   await until(() => readdirSync(`/proc/${bravo.pid}/fd`).length < LIMIT - 10, 'the others have hung up')
   const alpha = await startNode(t, { name: 'alpha', peers })

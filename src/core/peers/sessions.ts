@@ -37,7 +37,7 @@ export const MAX_CLIENTS = 16_384
  * The file descriptors that clients leave free, up to half of all: for the program, and for the link, session
  * and probes of each member. Without a free one, no member could return, and libzmq would spin on `accept`.
  */
-const RESERVED_DESCRIPTORS = { own: 128, perMember: 8 }
+const RESERVED_DESCRIPTORS = { own: 48, perMember: 8 }
 /** The maximum number of Hellos that wait because their name is in use. Further ones are refused. */
 const MAX_CLAIMS = 256
 /** The maximum number of these from clients: the rest is reserved for members. */

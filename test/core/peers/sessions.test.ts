@@ -95,14 +95,14 @@ test('clients leave file descriptors for the program and for each member, and th
   const greet = (number: number): void =>
     sessions.hello(0, connection(number), hello({ role: 'client', name: `client-${number}` }))
   sessions.hello(0, OLD, run(1))
-  for (let number = 101; number <= 989; number += 1) greet(number)
+  for (let number = 101; number <= 1069; number += 1) greet(number)
   const [refusal, ...others] = out.sentOf('refuse')
   t.deepEqual(others, [])
   t.is(refusal?.reason, 'too-many-sessions')
-  t.regex(refusal?.text ?? '', /serves 888 clients, and its process may open only 1024 files; .*ulimit -n/)
+  t.regex(refusal?.text ?? '', /serves 968 clients, and its process may open only 1024 files; .*ulimit -n/)
   limit = 2048
-  greet(989)
-  t.is(sessions.size, 890)
+  greet(1069)
+  t.is(sessions.size, 970)
 })
 
 test('Hellos of clients that wait leave room for those of members', (t) => {
