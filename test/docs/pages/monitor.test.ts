@@ -40,6 +40,7 @@ test('each alert names a metric that a node has', async (t) => {
   t.teardown(() => rmSync(dir, { recursive: true }))
   const node = await libraryFor(t).createNode({ network: 'farm', store: { dir } })
   await node.store.get('key')
+  await node.subscribe('orders/+', () => {}, { group: 'mail' })
   const { url } = await serveHttp(node)
   const metrics = await (await fetch(`${url}/metrics`)).text()
   const names = [...blockWith(PAGE, 'min(zmqnet_peers').matchAll(/(zmqnet_\w+?)(?:_count)?\b/g)]
