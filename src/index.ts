@@ -134,9 +134,11 @@ export type {
 export type {
   HeldLock,
   ImportOptions,
+  KeyTtl,
   ListOptions,
   Lock,
   LockOptions,
+  PutOptions,
   Store,
   StoreChanges,
   StoredValue,
@@ -146,6 +148,7 @@ export type {
   StoreServer,
   StoreStatus,
   StoreTransaction,
+  TransactionOptions,
   WriteOptions,
 } from './features/store/api.ts'
 export type { ItemOf } from './features/streams/api.ts'

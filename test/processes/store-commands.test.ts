@@ -45,6 +45,15 @@ async function serve(t, options = {}) {
   return { node, dir, seed, store, lock }
 }
 
+test('put --ttl gives a key a lifetime, which --ttl keep leaves', async (t) => {
+  const { store } = await serve(t)
+  await store('put a 1 --ttl 3650d --if-revision 0')
+  await store('put a 2 --ttl keep')
+  const { value, expiresIn } = jsonOf((await store('get a --json')).out)
+  t.deepEqual([value, Math.round(expiresIn / 86_400_000)], [2, 3650])
+  t.regex((await store('put a 3 --ttl 30')).err, /a number needs its unit/)
+})
+
 test('put, get and delete work through a mesh, with conditions and their exit codes', async (t) => {
   const { node, store } = await serve(t)
   t.like(await store('get a'), { exitCode: 5, out: '', err: 'The store has no key "a"\n' })

@@ -4,10 +4,10 @@
 
 import { styleText } from 'node:util'
 import { printable } from '../../base/text.ts'
-import type { StoreChanges, StoreOptions, StoreTransaction } from '../../index.ts'
+import type { KeyTtl, StoreChanges, StoreOptions, StoreTransaction } from '../../index.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { Refusal } from '../shared/faults.ts'
-import { COUNT, type Context, DURATION, FLAG, raw, TEXT } from '../shared/options.ts'
+import { COUNT, type Context, DURATION, FLAG, given, raw, TEXT } from '../shared/options.ts'
 import { accessOptions, withStore } from './access.ts'
 import { readValue, textOf } from './values.ts'
 
@@ -28,6 +28,11 @@ export const deleteOptions = {
 
 export const putOptions = {
   raw: { ...FLAG, describe: 'Take the argument as text and standard input as bytes, also if it is JSON' },
+  ttl: {
+    ...TEXT,
+    coerce: (text: string): KeyTtl => (text === 'keep' ? text : DURATION.coerce(text)),
+    describe: 'Delete the key after this time, such as 30m; keep: leave its lifetime. Default: never',
+  },
   ...deleteOptions,
 } as const
 
@@ -60,8 +65,8 @@ export async function get(context: Context<typeof getOptions>): Promise<number> 
   const [key = ''] = words
   const found = await withStore(context, 'refuse', (store) => store.get(key, stepOf(context)))
   if (found === undefined) throw new Refusal('NOT_FOUND', `The store has no key "${key}"`, EXIT.missing)
-  const { value, revision } = found
-  if (values.json) out.json({ ok: true, key, value, revision })
+  const { value, revision, expiresIn } = found
+  if (values.json) out.json({ ok: true, key, value, revision, ...given({ expiresIn }) })
   else if (values.raw) out.value(value, { raw: true, indent: 2 })
   else io.stdout.write(`${textOf(value, io, 2)}\n`)
   return EXIT.done
@@ -70,7 +75,7 @@ export async function get(context: Context<typeof getOptions>): Promise<number> 
 export async function put(context: Context<typeof putOptions>): Promise<number> {
   const [key = '', written] = context.words
   const value = await readValue(context.io, written, context.values.raw)
-  return await write(context, 'written', { put: { [key]: value } })
+  return await write(context, 'written', { put: { [key]: value }, ttl: context.values.ttl })
 }
 
 /** As in the library, a key that does not exist is no error. */
@@ -81,7 +86,7 @@ export async function remove(context: Context<typeof deleteOptions>): Promise<nu
 async function write(
   context: Context<typeof deleteOptions>,
   done: 'written' | 'deleted',
-  change: StoreTransaction,
+  change: StoreTransaction & { readonly ttl?: KeyTtl | undefined },
 ): Promise<number> {
   const { out, values, words } = context
   const [key = ''] = words
@@ -90,7 +95,10 @@ async function write(
   const revision = await withStore(context, absent, async (store) => {
     const step = stepOf(context)
     if (expected === undefined) {
-      const plain = done === 'written' ? store.put(key, change.put?.[key], step) : store.delete(key, step)
+      const plain =
+        done === 'written'
+          ? store.put(key, change.put?.[key], { ...step, ttl: change.ttl })
+          : store.delete(key, step)
       return (await plain).revision
     }
     const result = await store.transaction({ ...change, if: { [key]: expected || null } }, step)
@@ -110,8 +118,8 @@ export async function list(context: Context<typeof options>): Promise<number> {
     let after: string | undefined
     do {
       const { entries, more } = await store.list(words[0] ?? '', { ...stepOf(context), after })
-      for (const { key, value, revision } of entries) {
-        if (values.json) out.json({ key, value, revision })
+      for (const { key, value, revision, expiresIn } of entries) {
+        if (values.json) out.json({ key, value, revision, ...given({ expiresIn }) })
         else io.stdout.write(`${printable(key)} ${textOf(value, io)}\n`)
       }
       await io.drained()
@@ -144,8 +152,9 @@ export async function watch(context: Context<typeof watchOptions>): Promise<numb
 function printChanges({ io }: Context<typeof options>, item: StoreChanges, isFirst: boolean): void {
   if (item.reset && !isFirst)
     io.stderr.write(`Some changes are missing; the whole state at revision ${item.revision} follows\n`)
-  for (const { key, value, revision, deleted } of item.changes) {
-    const about = styleText('dim', `(${deleted ? 'deleted, ' : ''}revision ${revision})`)
+  for (const { key, value, revision, deleted, expired } of item.changes) {
+    const gone = expired ? 'expired, ' : 'deleted, '
+    const about = styleText('dim', `(${deleted ? gone : ''}revision ${revision})`)
     io.stdout.write(`${printable(key)}${deleted ? '' : ` ${textOf(value, io)}`}  ${about}\n`)
   }
 }

@@ -24,6 +24,21 @@ export interface WriteOptions extends StoreOptions {
   readonly lock?: Lock
 }
 
+/** The lifetime of a key in milliseconds, up to a hundred years. "keep" leaves it as it is. */
+export type KeyTtl = number | 'keep'
+
+/** The options of `put` and `update`. */
+export interface PutOptions extends WriteOptions {
+  /** The store deletes the key after this time. Default: the key is permanent, whatever it was before. */
+  readonly ttl?: KeyTtl | undefined
+}
+
+/** The options of `transaction`. */
+export interface TransactionOptions extends WriteOptions {
+  /** The lifetime of all keys in `put`, or of those that it names. Each counts twice toward the 100 keys. */
+  readonly ttl?: KeyTtl | Readonly<Record<string, KeyTtl | undefined>> | undefined
+}
+
 /** The options of `list`. */
 export interface ListOptions extends StoreOptions {
   /** The list begins after this key: the last one of the page before. */
@@ -37,6 +52,8 @@ export interface StoredValue<Value = BodyValue> {
   readonly value: Value
   /** The revision that last wrote it. Revisions rise with each write to the store, not always by one. */
   readonly revision: number
+  /** The milliseconds that a key with a `ttl` has left. Only `get` and `list` give it. */
+  readonly expiresIn?: number
 }
 
 /** A key with its value. */
@@ -59,14 +76,16 @@ export interface StoreTransaction {
   readonly if?: Readonly<Record<string, number | null>>
   readonly put?: Readonly<Record<string, BodyValue>>
   readonly delete?: readonly string[]
+  /** Another place for the option `ttl`. */
+  readonly ttl?: TransactionOptions['ttl']
 }
 
 /** What a watch gives: one revision, or the whole state. */
 export interface StoreChanges<Value = BodyValue> {
-  /** Sorted by key. The value of a deleted key is undefined. */
+  /** Sorted by key. The value of a deleted key is undefined. `expired` says that its `ttl` was over. */
   readonly changes: readonly (
-    | (StoreEntry<Value> & { readonly deleted: false })
-    | (StoreEntry<undefined> & { readonly deleted: true })
+    | (StoreEntry<Value> & { readonly deleted: false; readonly expired?: undefined })
+    | (StoreEntry<undefined> & { readonly deleted: true; readonly expired?: true })
   )[]
   readonly revision: number
   /**
@@ -163,7 +182,7 @@ export interface Store {
   /** Undefined when the key does not exist. It sees each write that was confirmed before. */
   get<Value = BodyValue>(key: string, options?: StoreOptions): Promise<StoredValue<Value> | undefined>
   /** Resolves when the value is on disk. */
-  put(key: string, value: BodyValue, options?: WriteOptions): Promise<{ readonly revision: number }>
+  put(key: string, value: BodyValue, options?: PutOptions): Promise<{ readonly revision: number }>
   /** A key that does not exist is no error. */
   delete(key: string, options?: WriteOptions): Promise<{ readonly revision: number }>
   /** The keys that begin with `prefix`, page by page. */
@@ -176,18 +195,18 @@ export interface Store {
   update<Value = BodyValue>(
     key: string,
     change: (value: Value | undefined) => NonNullable<Value> | Promise<NonNullable<Value>>,
-    options?: WriteOptions,
+    options?: PutOptions,
   ): Promise<StoredValue<Value>>
   /** When `change` returns undefined, nothing is written. Then a key that does not exist gives undefined. */
   update<Value = BodyValue>(
     key: string,
     change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
-    options?: WriteOptions,
+    options?: PutOptions,
   ): Promise<StoredValue<Value> | undefined>
   /** `ok` is false when a condition does not hold. Then nothing is written. */
   transaction(
     transaction: StoreTransaction,
-    options?: WriteOptions,
+    options?: TransactionOptions,
   ): Promise<{ readonly ok: boolean; readonly revision: number }>
   /**
    * Gives the present state of the keys that begin with `prefix`, and then each revision that changes them,

@@ -120,6 +120,15 @@ test('a damaged value is an error that names its key, until it is written again'
   t.is((await store.get('bad')).value, 2)
 })
 
+test('P14: a damaged lifetime is an error, and does not make its key permanent', async (t) => {
+  const { store, write } = await alone(t)
+  await store.put('k', 1)
+  await write({ key: 'k/k', value: sealValue('', 'k', 1) }, { key: 'x/k', value: Buffer.of(1) })
+  t.is((await errorOf(t, store.get('k'))).code, 'STORE_DAMAGED')
+  await store.put('k', 2)
+  t.is((await store.get('k')).value, 2)
+})
+
 test('a store of a newer format, or an empty one with storeId, is not touched', async (t) => {
   const newer = await alone(t, { before: [writeOf('m', Meta, { format: 2, id: 'x', offset: 0 })] })
   t.like(await errorOf(t, newer.store.put('k', 1)), {

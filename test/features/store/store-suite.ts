@@ -38,6 +38,19 @@ export function storeSuite(kind, fresh) {
 }
 
 function checkBursts(check) {
+  check('P14: a burst of keys with a ttl expires, for a client too', async (t, { member, client }) => {
+    const watch = client.watch('seen/')
+    await watch.next()
+    await client.put('login', 1, { ttl: 3_600_000 })
+    const put = (page) => Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`seen/${page}/${n}`, n]))
+    await Promise.all([1, 2, 3, 4].map((page) => client.transaction({ put: put(page) }, { ttl: 50 })))
+    for (let left = 200; left > 0; )
+      left -= (await watch.next()).value.changes.filter(({ expired }) => expired).length
+    await watch.return()
+    t.like((await member.list()).entries, { 0: { key: 'login' }, length: 1 })
+    t.true((await client.get('login')).expiresIn < 3_600_000)
+  })
+
   check(
     'P8: a burst of free locks is done beside a leader, and none stays held',
     async (t, { member, nodes }) => {

@@ -8,8 +8,16 @@ import { isBytes } from '../../../base/realm.ts'
 import { encodingOfSettings } from '../../../base/text.ts'
 import type { ZmqnetError } from '../../../errors.ts'
 import { cannot, decodeBody, encodeBody } from '../../../node/host.ts'
-import type { Change, Mark } from '../protocol/messages.ts'
-import { checkKey, MAX_VALUE_BYTES, openValue, seal, sealValue, unseal } from '../protocol/values.ts'
+import type { Change, KeyWrite, Mark } from '../protocol/messages.ts'
+import {
+  checkKey,
+  isKeyTtl,
+  MAX_VALUE_BYTES,
+  openValue,
+  seal,
+  sealValue,
+  unseal,
+} from '../protocol/values.ts'
 
 const FORMAT = 1
 /** JSON may take six times the bytes of a value. */
@@ -19,6 +27,9 @@ const MAX_TOKEN = 2 ** 52
 
 export type Source = Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>
 
+/** A key of an export. It expires at this time of the wall clock, but after `ttl` at the latest. */
+export type Line = KeyWrite & { readonly ttl?: number; readonly expiresAt?: number }
+
 export class ExportWriter {
   #checksum = 0
 
@@ -27,13 +38,12 @@ export class ExportWriter {
     return this.#line({ zmqnet: 'store', format: FORMAT, id, token })
   }
 
-  /** A value is shown as JSON when that gives the same bytes again. */
-  entry(action: string, { key, value: sealed }: Change): string {
+  /** `expiresIn` counts from `readAt`. 0.4 refuses such a line, because its value is one level deeper. */
+  entry(action: string, { key, value: sealed, expiresIn: ttl }: Change, readAt: number): string {
     if (sealed === undefined) return this.#line({ key, deleted: true })
-    const { type, bytes } = unseal(action, key, sealed)
-    const value = openValue(action, key, sealed)
-    if (type === 'msgpack' && isJson(value, bytes)) return this.#line({ key, value })
-    return this.#line({ key, [type === 'raw' ? 'bytes' : 'msgpack']: Buffer.from(bytes).toString('base64') })
+    const fields = fieldsOfValue(action, key, sealed)
+    if (ttl === undefined) return this.#line({ key, ...fields })
+    return this.#line({ key, expiring: { at: new Date(readAt + ttl), ttl, ...fields } })
   }
 
   end(revision: number): string {
@@ -47,6 +57,14 @@ export class ExportWriter {
   }
 }
 
+/** A value is shown as JSON when that gives the same bytes again. */
+function fieldsOfValue(action: string, key: string, sealed: Uint8Array): Fields {
+  const { type, bytes } = unseal(action, key, sealed)
+  const value = openValue(action, key, sealed)
+  if (type === 'msgpack' && isJson(value, bytes)) return { value }
+  return { [type === 'raw' ? 'bytes' : 'msgpack']: Buffer.from(bytes).toString('base64') }
+}
+
 function isJson(value: unknown, bytes: Uint8Array): boolean {
   try {
     return Buffer.compare(encodeBody(JSON.parse(JSON.stringify(value))).bytes, bytes) === 0
@@ -57,7 +75,7 @@ function isJson(value: unknown, bytes: Uint8Array): boolean {
 }
 
 /** Gives the head, and then the changes. Throws INVALID_ARGUMENT or TOO_LARGE, with the line. */
-export async function* readExport(source: Source): AsyncGenerator<Mark | Change> {
+export async function* readExport(source: Source): AsyncGenerator<Mark | Line> {
   let [number, checksum] = [0, 0]
   let part: 'head' | 'keys' | 'nothing' = 'head'
   for await (const whole of linesOf(source)) {
@@ -69,7 +87,7 @@ export async function* readExport(source: Source): AsyncGenerator<Mark | Change>
     const fields = fieldsOf(action, line, part === 'head')
     if (part === 'nothing') throw cannot(action, 'the export has ended before it')
     if (part === 'head') yield { source: sourceOf(fields), token: tokenOf(action, fields) }
-    else if (fields.end !== true) yield changeOf(action, fields)
+    else if (fields.end !== true) yield lineOf(action, fields)
     else if (fields.crc32 !== undefined && fields.crc32 !== checksum)
       throw cannot(
         'import',
@@ -111,6 +129,15 @@ function tokenOf(action: string, { zmqnet, format, token }: Fields): number {
 /** It becomes part of a key, and an export that was written by hand may have anything there. */
 function sourceOf({ id }: Fields): string {
   return typeof id === 'string' ? id.replace(/[^\w.-]/g, '_').slice(0, 64) : ''
+}
+
+function lineOf(action: string, fields: Fields): Line {
+  if (fields.expiring === undefined) return changeOf(action, fields)
+  const { at, ttl, value, bytes, msgpack }: Fields = Object(fields.expiring)
+  const expiresAt = typeof at === 'string' && /T.*(Z|[+-][\d:]+)$/.test(at) ? Date.parse(at) : Number.NaN
+  if (Number.isNaN(expiresAt) || typeof ttl !== 'number' || !isKeyTtl(ttl))
+    throw cannot(action, '"expiring" needs "at", such as "2030-01-31T12:00:00Z", and "ttl" in milliseconds')
+  return { ...changeOf(action, { key: fields.key, value, bytes, msgpack }), ttl, expiresAt }
 }
 
 function changeOf(action: string, fields: Fields): Change {

@@ -8,14 +8,18 @@ import { ZmqnetError } from '../../../errors.ts'
 import { abortable, KnownNames, listenTo } from '../../../node/host.ts'
 import type { ImportOptions, StoreOptions } from '../api.ts'
 import { type Operations, READ_OPTIONS } from '../caller/operations.ts'
+import type { Party } from '../caller/retry.ts'
 import { type Reader, snapshot } from '../caller/snapshot.ts'
-import type { Change, Mark } from '../protocol/messages.ts'
-import { clockToken, MAX_KEYS, MAX_TRANSACTION_BYTES } from '../protocol/values.ts'
-import { ExportWriter, readExport, type Source } from './backup-format.ts'
+import type { KeyWrite, Mark } from '../protocol/messages.ts'
+import { byKey, clockToken, MAX_KEYS, MAX_TRANSACTION_BYTES, recordsOf } from '../protocol/values.ts'
+import { ExportWriter, type Line, readExport, type Source } from './backup-format.ts'
 import { ImportTrail } from './import-trail.ts'
 
 /** The old store may give further tokens after the export. Only a clock that is behind needs this. */
 const TOKEN_MARGIN = 2 ** 32
+const WITHOUT_TTL =
+  'An export went through a member before 0.5, so a key with a "ttl" would be permanent in it; ' +
+  'if the store has such keys, upgrade that member and export again'
 const IMPORT_OPTIONS = new KnownNames('an import', 'merge dryRun deadline timeout signal')
 
 export function exportStore(
@@ -39,12 +43,16 @@ async function* runExport(reader: Reader, stop: AbortController): AsyncGenerator
 
 async function* exportLines(action: string, reader: Reader): AsyncGenerator<string, void> {
   const { store, token } = await reader.operations.ask('describe', {}, reader.step())
+  const { party } = reader.operations.asker
   const writer = new ExportWriter()
   yield writer.head(store, token)
   const parts = snapshot(reader, '')
   let part = await parts.next()
-  for (; part.done !== true; part = await parts.next())
-    for (const change of part.value) yield writer.entry(action, change)
+  for (; part.done !== true; part = await parts.next()) {
+    const readAt = party.wallNow
+    for (const change of part.value) yield writer.entry(action, change, readAt)
+  }
+  if (part.value !== undefined && part.value.knowsTtl !== true) party.lost('store:export', WITHOUT_TTL)
   if (part.value?.store === store) return yield writer.end(part.value.revision)
   const why = 'it was restored meanwhile, or changed faster than it was read'
   throw cannot(action, `${why}; try again when it is less busy`, { code: 'STORE_UNAVAILABLE' })
@@ -58,14 +66,11 @@ export async function importStore(
   const action = 'import'
   const step: Reader['step'] = () => operations.begin(action, IMPORT_OPTIONS, options)
   const reader = { operations, step }
+  const { party } = operations.asker
   step()
-  const { merge = false, dryRun = false } = options
-  if (typeof merge !== 'boolean' || typeof dryRun !== 'boolean')
-    throw cannot(action, '"merge" and "dryRun" are true or false')
-  if (!(Symbol.iterator in Object(source) || Symbol.asyncIterator in Object(source)))
-    throw cannot(action, 'the source is an iterable, such as createReadStream("backup.jsonl")')
-  const batch = new Map<string, Change>()
-  let [keys, bytes] = [0, 0]
+  const { merge, dryRun } = checked(source, options)
+  const batch = new Map<string, Line>()
+  let [keys, bytes, records] = [0, 0, 0]
   /** The keys that are confirmed. Undefined while certainly nothing is written. */
   let written: number | undefined
   let mark: Mark | undefined
@@ -75,16 +80,16 @@ export async function importStore(
     if (!dryRun && batch.size > 0) {
       if (written === undefined) await setMark(false)
       await trail.write(async () => {
-        await operations.ask('commit', { conditions: [], writes: [...batch.values()] }, step())
+        await operations.ask('commit', { conditions: [], writes: writesOf(batch.values(), party) }, step())
         written ??= 0
       })
       written = keys
     }
     batch.clear()
-    bytes = 0
+    ;[bytes, records] = [0, 0]
   }
   try {
-    for await (const item of readExport(source)) {
+    for await (const item of withoutOverdue(readExport(source), party)) {
       if ('source' in item) {
         mark = item
         await prepare(reader, item, { merge, dryRun })
@@ -92,9 +97,10 @@ export async function importStore(
         continue
       }
       const size = item.value?.length ?? 0
-      if (batch.size === MAX_KEYS || bytes + size > MAX_TRANSACTION_BYTES) await flush()
+      if (records + recordsOf([item]) > MAX_KEYS || bytes + size > MAX_TRANSACTION_BYTES) await flush()
       batch.set(item.key, item)
       bytes += size
+      records += recordsOf([item])
       if (item.value !== undefined) keys += 1
     }
     await flush()
@@ -109,6 +115,33 @@ export async function importStore(
     if (error instanceof ZmqnetError && error.outcome === 'unknown' && !dryRun) written ??= 0
     throw written === undefined ? error : partly(error, written)
   }
+}
+
+function checked(source: Source, options: ImportOptions): { merge: boolean; dryRun: boolean } {
+  const { merge = false, dryRun = false } = options
+  if (typeof merge !== 'boolean' || typeof dryRun !== 'boolean')
+    throw cannot('import', '"merge" and "dryRun" are true or false')
+  if (!(Symbol.iterator in Object(source) || Symbol.asyncIterator in Object(source)))
+    throw cannot('import', 'the source is an iterable, such as createReadStream("backup.jsonl")')
+  return { merge, dryRun }
+}
+
+/** An overdue line is skipped. One out of order may replace an earlier line, so it deletes its key. */
+async function* withoutOverdue(items: AsyncIterable<Mark | Line>, party: Party): AsyncGenerator<Mark | Line> {
+  let highest = { key: '' }
+  for await (const item of items) {
+    if ('key' in item && byKey(item, highest) > 0) highest = item
+    if ('source' in item || item.expiresAt === undefined || item.expiresAt > party.wallNow) yield item
+    else if (item !== highest) yield { key: item.key }
+  }
+}
+
+function writesOf(lines: Iterable<Line>, { wallNow }: Party): KeyWrite[] {
+  return Array.from(lines, ({ key, value, ttl, expiresAt = 0 }) => ({
+    key,
+    value,
+    ttl: ttl && Math.max(1, Math.min(ttl, Math.ceil(expiresAt - wallNow))),
+  }))
 }
 
 async function prepare(reader: Reader, mark: Mark, { merge, dryRun }: ImportOptions): Promise<void> {

@@ -8,14 +8,16 @@ import type { BodyValue } from '../../../node/api/messages.ts'
 import { cannot, KnownNames, MAX_MS, NO_OPTIONS } from '../../../node/host.ts'
 import type {
   ListOptions,
+  PutOptions,
   StoredValue,
   StoreOptions,
   StorePage,
   StoreTransaction,
+  TransactionOptions,
   WriteOptions,
 } from '../api.ts'
 import type { Kind, Reply, Request } from '../protocol/messages.ts'
-import { checkKey, checkPrefix, MAX_LIST, openValue, sealValue, shown } from '../protocol/values.ts'
+import { checkKey, checkPrefix, keyTtlOf, MAX_LIST, openValue, sealValue, shown } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
 import { fenceOf } from './lease.ts'
 import { Lines, type Room } from './limiter.ts'
@@ -33,7 +35,8 @@ const AFTER_OTHER = 'while another update of this key runs in this process'
 export const READ_OPTIONS = new KnownNames('a read of the store', 'deadline timeout signal')
 const UNLOCK_OPTIONS = new KnownNames('unlock()', 'deadline timeout signal')
 const LIST_OPTIONS = new KnownNames('list()', 'after limit deadline timeout signal')
-const WRITE_NAMES = ['lock', 'deadline', 'timeout', 'signal']
+const DELETE_NAMES = ['lock', 'deadline', 'timeout', 'signal']
+const WRITE_NAMES = [...DELETE_NAMES, 'ttl']
 const WRITE_OPTIONS = new KnownNames('a write to the store', WRITE_NAMES.join(' '))
 
 export class Operations {
@@ -60,8 +63,8 @@ export class Operations {
   async get(key: string, options: StoreOptions = NO_OPTIONS): Promise<StoredValue | undefined> {
     const effort = this.begin(`get ${shown(key)}`, READ_OPTIONS, options)
     checkKey(effort.action, key)
-    const { value, revision } = await this.ask('get', { key }, effort)
-    return value && { value: openValue(effort.action, key, value), revision }
+    const { value, revision, expiresIn } = await this.ask('get', { key }, effort)
+    return value && { value: openValue(effort.action, key, value), revision, ...(expiresIn && { expiresIn }) }
   }
 
   async list(prefix = '', options: ListOptions = NO_OPTIONS): Promise<StorePage> {
@@ -74,46 +77,45 @@ export class Operations {
       throw cannot(action, `"limit" is a whole number from 1 to ${MAX_LIST}, not ${String(limit)}`)
     const { entries, revision, more } = await this.ask('list', { prefix, after, limit }, effort)
     const opened = entries.map((entry) => ({ ...entry, value: openValue(action, entry.key, entry.value) }))
-    return { entries: opened, revision, more }
+    return { entries: opened as StorePage['entries'], revision, more }
   }
 
-  async put(
-    key: string,
-    value: BodyValue,
-    options: WriteOptions = NO_OPTIONS,
-  ): Promise<{ revision: number }> {
+  async put(key: string, value: BodyValue, options: PutOptions = NO_OPTIONS): Promise<{ revision: number }> {
     const effort = this.#beginWrite(`put ${shown(key)}`, options)
     checkKey(effort.action, key)
-    const writes = [{ key, value: sealValue(effort.action, key, value) }]
+    const ttl = keyTtlOf(effort.action, options.ttl)
+    const writes = [{ key, value: sealValue(effort.action, key, value), ttl }]
     return { revision: (await this.#commit({ conditions: [], writes }, effort, options)).revision }
   }
 
   async delete(key: string, options: WriteOptions = NO_OPTIONS): Promise<{ revision: number }> {
-    const effort = this.#beginWrite(`delete ${shown(key)}`, options)
+    const effort = this.#beginWrite(`delete ${shown(key)}`, options, DELETE_NAMES)
     checkKey(effort.action, key)
     return { revision: (await this.#commit({ conditions: [], writes: [{ key }] }, effort, options)).revision }
   }
 
   async transaction(
     transaction: StoreTransaction,
-    options: WriteOptions = NO_OPTIONS,
+    options: TransactionOptions = NO_OPTIONS,
   ): Promise<Reply<'commit'>> {
     const effort = this.#beginWrite('commit a transaction', options)
-    const { ok, revision } = await this.#commit(commitOf(effort.action, transaction), effort, options)
+    const request = commitOf(effort.action, transaction, options.ttl)
+    const { ok, revision } = await this.#commit(request, effort, options)
     return { ok, revision }
   }
 
   async update(
     key: string,
     change: (value: BodyValue) => BodyValue,
-    options: WriteOptions = NO_OPTIONS,
+    options: PutOptions = NO_OPTIONS,
   ): Promise<StoredValue | undefined> {
     const effort = this.#beginWrite(`update ${shown(key)}`, options)
     const { action } = effort
     checkKey(action, key)
     if (typeof change !== 'function') throw cannot(action, `the change is a function, not ${typeof change}`)
     fenceOf(action, options.lock)
-    const parts = { asker: this.asker, pace: this.#pace, effort, key, lock: options.lock }
+    const ttl = keyTtlOf(action, options.ttl)
+    const parts = { asker: this.asker, pace: this.#pace, effort, key, ttl, lock: options.lock }
     const late = (): ZmqnetError => timedOut(action, AFTER_OTHER)
     // Each update before it ends in time, so the default deadline need not count them.
     const inLine = effort.isPatient === true ? { ...effort, dueAt: this.asker.party.now + MAX_MS } : effort
@@ -165,13 +167,11 @@ export class Operations {
   }
 
   /** An unknown option may be meant as a condition or an expiry, so the write must not happen without it. */
-  #beginWrite(action: string, options: WriteOptions): OperationLimits {
+  #beginWrite(action: string, options: WriteOptions, names = WRITE_NAMES): OperationLimits {
     const other =
-      options === NO_OPTIONS
-        ? undefined
-        : Object.keys(Object(options)).find((name) => !WRITE_NAMES.includes(name))
+      options === NO_OPTIONS ? undefined : Object.keys(Object(options)).find((name) => !names.includes(name))
     if (other === undefined || typeof options !== 'object') return this.begin(action, WRITE_OPTIONS, options)
-    const known = `only ${WRITE_NAMES.join(', ')}; conditions need transaction(), and keys do not expire`
+    const known = `only ${names.join(', ')}; conditions need transaction()`
     throw cannot(action, `it has no option ${shown(other)}, ${known}`)
   }
 

@@ -31,7 +31,7 @@ export interface Carrier {
 }
 
 /** What the store needs of its node or client. */
-export type Party = Pick<Host, 'name' | 'now' | 'wallNow' | 'after' | 'pause' | 'random'>
+export type Party = Pick<Host, 'name' | 'now' | 'wallNow' | 'after' | 'pause' | 'random' | 'lost'>
 
 /** One operation of the user. */
 export interface OperationLimits {

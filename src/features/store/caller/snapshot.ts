@@ -22,6 +22,8 @@ export interface Cursor {
   readonly revision: number
   /** Undefined when a node of 0.3 was on the way. */
   readonly generation?: string | undefined
+  /** Whether no node before 0.5 was on the way, which would have left the lifetimes out. */
+  readonly knowsTtl?: boolean | undefined
 }
 
 /** Whether an answer does not continue what was read up to the cursor, or cannot vouch for that. */
@@ -41,7 +43,7 @@ export async function* snapshot(reader: Reader, prefix: string): AsyncGenerator<
   const { asker } = operations
   let page = await operations.ask('list', { prefix, limit: PAGE }, reader.step())
   const { store } = page
-  let { revision, generation } = page
+  let { revision, generation, knowsTtl } = page
   yield page.entries
   while (page.more) {
     page = await operations.ask(
@@ -50,6 +52,7 @@ export async function* snapshot(reader: Reader, prefix: string): AsyncGenerator<
       reader.step(),
     )
     if (page.store !== store || page.revision < revision) return undefined
+    knowsTtl &&= page.knowsTtl
     yield page.entries
   }
   // Pages of two generations belong together only if the later one descends from the earlier.
@@ -59,11 +62,13 @@ export async function* snapshot(reader: Reader, prefix: string): AsyncGenerator<
     const reply = await asker.ask('changes', request, effort)
     if (reply.isGone || reply.store !== store) return undefined
     if (reply.revision === revision && asker.party.now >= effort.dueAt) return undefined
-    for (const each of reply.revisions)
-      yield each.writes.map((write) => ({ ...write, revision: each.revision }))
+    knowsTtl &&= reply.knowsTtl
+    yield reply.revisions.flatMap((each) =>
+      each.writes.map((write) => ({ ...write, revision: each.revision })),
+    )
     if (reply.revision > revision) effort = reader.step()
     revision = reply.revision
     generation = reply.generation
   }
-  return { store, revision, generation }
+  return { store, revision, generation, knowsTtl }
 }

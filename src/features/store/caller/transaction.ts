@@ -5,13 +5,15 @@
 
 import type { ZmqnetError } from '../../../errors.ts'
 import { cannot } from '../../../node/host.ts'
-import type { StoreTransaction } from '../api.ts'
-import type { Change, Request } from '../protocol/messages.ts'
+import type { KeyTtl, StoreTransaction } from '../api.ts'
+import type { Change, KeyWrite, Request } from '../protocol/messages.ts'
 import {
   checkKey,
   HEADER_BYTES,
+  keyTtlOf,
   MAX_KEYS,
   MAX_TRANSACTION_BYTES,
+  recordsOf,
   sealValue,
   shown,
 } from '../protocol/values.ts'
@@ -19,14 +21,16 @@ import {
 const EXAMPLE = '{ if: { a: revision, b: null }, put: { b: 1 }, delete: ["a"] }'
 
 /** Throws INVALID_ARGUMENT or TOO_LARGE. */
-export function commitOf(action: string, transaction: StoreTransaction): Request<'commit'> {
+export function commitOf(action: string, transaction: StoreTransaction, option?: unknown): Request<'commit'> {
   const wrong = (what: string): ZmqnetError => cannot(action, `${what}, as in ${EXAMPLE}`)
   if (!isPlain(transaction)) throw wrong('it is an object')
-  const { if: wanted = {}, put = {}, delete: deleted = [], ...others } = transaction
+  const { if: wanted = {}, put = {}, delete: deleted = [], ttl = option, ...others } = transaction
   const [other] = Object.keys(others)
   if (other !== undefined) throw wrong(`it has no part ${shown(other)}, only "if", "put" and "delete"`)
   if (!isPlain(wanted) || !isPlain(put)) throw wrong('"if" and "put" are plain objects')
   if (!Array.isArray(deleted)) throw wrong('"delete" is an array')
+  if (option !== undefined && ttl !== option) throw cannot(action, 'it has "ttl" twice; leave out one')
+  const ttlOf = lifetimesOf(action, put, ttl)
   const keys = new Set([...Object.keys(wanted), ...Object.keys(put), ...deleted])
   if (keys.size > MAX_KEYS) throw tooLarge(action, `${keys.size} keys, and the limit is ${MAX_KEYS}`)
   for (const key of keys) checkKey(action, key)
@@ -37,14 +41,31 @@ export function commitOf(action: string, transaction: StoreTransaction): Request
   })
   const twice = deleted.find((key) => Object.hasOwn(put, key))
   if (twice !== undefined) throw cannot(action, `it puts and deletes ${shown(twice)}`)
-  const writes = [
-    ...Object.entries(put).map(([key, value]) => ({ key, value: sealValue(action, key, value) })),
+  const writes: KeyWrite[] = [
+    ...Object.entries(put).map(([key, value]) => ({
+      key,
+      value: sealValue(action, key, value),
+      ttl: ttlOf(key),
+    })),
     ...[...new Set<string>(deleted)].map((key) => ({ key })),
   ]
+  if (recordsOf(writes) > MAX_KEYS)
+    throw tooLarge(action, `over ${MAX_KEYS} keys, because each one with a "ttl" counts twice`)
   const bytes = sizeOf(writes)
   if (bytes > MAX_TRANSACTION_BYTES)
     throw tooLarge(action, `${bytes} bytes, and the limit is ${MAX_TRANSACTION_BYTES}`)
   return { conditions, writes }
+}
+
+function lifetimesOf(action: string, put: object, ttl: unknown): (key: string) => KeyTtl | undefined {
+  if (Object.prototype.toString.call(ttl) !== '[object Object]') {
+    const common = keyTtlOf(action, ttl)
+    return () => common
+  }
+  const own = new Map(Object.entries(ttl as object))
+  for (const key of own.keys())
+    if (!Object.hasOwn(put, key)) throw cannot(action, `"ttl" names ${shown(key)}, which is not in "put"`)
+  return (key) => keyTtlOf(action, own.get(key))
 }
 
 /** The bytes of the values. */

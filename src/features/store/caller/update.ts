@@ -6,7 +6,7 @@
 import type { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
 import { cannot } from '../../../node/host.ts'
-import type { Lock, StoredValue } from '../api.ts'
+import type { KeyTtl, Lock, StoredValue } from '../api.ts'
 import { LONGEST_TURN_MS, type Reply, type Request, TURN_WAIT_MS } from '../protocol/messages.ts'
 import { openValue, sealValue } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
@@ -23,6 +23,7 @@ export interface UpdateParts {
   readonly pace: Pace
   readonly effort: OperationLimits
   readonly key: string
+  readonly ttl: KeyTtl | undefined
   readonly lock: Lock | undefined
 }
 
@@ -83,9 +84,9 @@ export class Update {
     read: Pick<Reply<'get'>, 'revision' | 'generation'>,
     value: Uint8Array,
   ): Promise<Reply<'commit'>> {
-    const { asker, effort, key, lock } = this.#parts
+    const { asker, effort, key, ttl, lock } = this.#parts
     const fence = fenceOf(effort.action, lock)
-    const request = { conditions: [{ key, ...read, turn: this.#id }], writes: [{ key, value }], fence }
+    const request = { conditions: [{ key, ...read, turn: this.#id }], writes: [{ key, value, ttl }], fence }
     const done = await this.#paced(value.length, () => {
       const dueAt = effort.isPatient === true ? asker.party.now + DEADLINE_MS : effort.dueAt
       return asker.ask('commit', request, { ...effort, dueAt })

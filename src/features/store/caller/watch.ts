@@ -87,13 +87,15 @@ async function* follow(reader: Reader, prefix: string, start: Cursor): AsyncGene
         yield again.state
         continue
       }
-      for (const { revision, writes } of reply.revisions) {
+      for (const { revision, writes, isExpiry } of reply.revisions) {
         asker.check(effort)
-        yield itemOf(
+        const item = itemOf(
           effort.action,
           writes.map((write) => ({ ...write, revision })),
           { revision, reset: false },
         )
+        if (isExpiry === true) for (const change of item.changes) Object.assign(change, { expired: true })
+        yield item
       }
       cursor = reply
     } catch (error) {

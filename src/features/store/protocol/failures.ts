@@ -15,6 +15,11 @@ export function unavailable(message: string, outcome: Outcome = 'not-sent'): Zmq
   return new ZmqnetError({ code: 'STORE_UNAVAILABLE', outcome, message })
 }
 
+export function withoutTtl(name: string | undefined): ZmqnetError {
+  const message = `"${name}" runs a release whose keys cannot expire; upgrade it to 0.5, or leave out "ttl"`
+  return new ZmqnetError({ code: 'STORE_FAILED', outcome: 'rejected', safeToRetry: false, message })
+}
+
 /** An engine may throw anything by mistake. Then nobody knows what it did. */
 export function asFailure(error: unknown): ZmqnetError {
   if (error instanceof ZmqnetError) return error

@@ -19,7 +19,8 @@ import {
   wholeListOf,
 } from '../../../base/shapes.ts'
 import { MAX_MS } from '../../../node/host.ts'
-import { isKey, MAX_KEYS, MAX_LIST, MAX_SEALED_BYTES, MIN_TTL_MS } from './values.ts'
+import type { KeyTtl } from '../api.ts'
+import { isKey, isKeyTtl, MAX_KEYS, MAX_LIST, MAX_SEALED_BYTES, MIN_TTL_MS } from './values.ts'
 
 /** Between members. */
 export const SERVE_VERB = 'zmqnet.store'
@@ -40,6 +41,8 @@ export const Card = record({
   warnings: optional(wholeListOf(record({ kind: text, text }), 16)),
   /** The engine of this member has had another store a moment ago. */
   hasSwitched: optional(flag),
+  /** Members before 0.5 leave it out, also of the replies that they give or pass on. */
+  knowsTtl: optional(flag),
 })
 
 /** `id` is the store that the sender means. A client leaves it to its node. */
@@ -62,8 +65,11 @@ export type Fence = TypeOf<typeof Fence>
 const Mark = tuple({ source: ownerId, token: count })
 export type Mark = TypeOf<typeof Mark>
 
-const Change = tuple({ key: text, value: optional(bytes) })
+const Change = tuple({ key: text, value: optional(bytes), expiresIn: optional(count) })
 export type Change = TypeOf<typeof Change>
+
+const KeyWrite = tuple({ key, value: optional(sealed), ttl: optional(where<KeyTtl>(isKeyTtl)) })
+export type KeyWrite = TypeOf<typeof KeyWrite>
 
 /** The longest turn of an update, and the longest time for which one request waits for it. */
 export const LONGEST_TURN_MS = 5000
@@ -90,7 +96,7 @@ const REQUESTS = {
       tuple({ key, revision: count, turn: optional(ownerId), generation: optional(text) }),
       MAX_KEYS,
     ),
-    writes: wholeListOf(tuple({ key, value: optional(sealed) }), MAX_KEYS),
+    writes: wholeListOf(KeyWrite, MAX_KEYS),
     fence: optional(Fence),
   }),
   /** It waits for a change of these keys, but not beyond the revision `until`. */
@@ -118,22 +124,26 @@ const REPLIES = {
     value: optional(bytes),
     generation: optional(text),
     hasTurn: optional(flag),
+    /** Not for an update. The two fields before it then only fill their places. */
+    expiresIn: optional(count),
   }),
   list: tuple({
-    entries: wholeListOf(tuple({ key: text, value: bytes, revision: count })),
+    entries: wholeListOf(tuple({ key: text, value: bytes, revision: count, expiresIn: optional(count) })),
     revision: count,
     more: flag,
     store: text,
     generation: optional(text),
+    knowsTtl: optional(flag),
   }),
   commit: tuple({ ok: flag, revision: count }),
   /** All changes up to `revision`, unless the history is gone. */
   changes: tuple({
-    revisions: wholeListOf(tuple({ revision: count, writes: wholeListOf(Change) })),
+    revisions: wholeListOf(tuple({ revision: count, writes: wholeListOf(Change), isExpiry: optional(flag) })),
     revision: count,
     isGone: flag,
     store: text,
     generation: optional(text),
+    knowsTtl: optional(flag),
   }),
   /**
    * `waitedMs` passed between the arrival of the request and the commit. Without it, that time is unknown.
@@ -178,6 +188,10 @@ export function replyShape<K extends Kind>(kind: K): MessageShape<Reply<K>> {
 
 export function onlyReads(kind: Kind): boolean {
   return kind === 'get' || kind === 'list' || kind === 'changes' || kind === 'describe'
+}
+
+export function hasTtl(request: Request<Kind>): boolean {
+  return 'writes' in request && request.writes.some(({ ttl }) => ttl !== undefined)
 }
 
 /** The name of the lock or key in whose line a request stands. All nodes send it to the same member. */

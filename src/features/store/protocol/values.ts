@@ -8,6 +8,7 @@ import { crc32 } from 'node:zlib'
 import type { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
 import { type Body, cannot, decodeBody, encodeBody, isWellFormed, milliseconds } from '../../../node/host.ts'
+import type { KeyTtl } from '../api.ts'
 
 export const MAX_KEY_BYTES = 1024
 export const MAX_VALUE_BYTES = 256 * 1024
@@ -17,6 +18,8 @@ export const MAX_TRANSACTION_BYTES = 2 ** 20
 export const MAX_LIST = 10_000
 export const MIN_TTL_MS = 500
 export const DEFAULT_TTL_MS = 10_000
+/** Of a key: a hundred years. */
+const MAX_KEY_TTL_MS = 36_525 * 86_400_000
 const MAX_CLOCK_TOKEN = 2 ** 52
 
 export const HEADER_BYTES = 5
@@ -49,6 +52,23 @@ export function checkPrefix(action: string, prefix: string, what = 'a prefix'): 
 export function ttlOf(action: string, ttl: number = DEFAULT_TTL_MS): number {
   if (milliseconds('ttl', ttl) >= MIN_TTL_MS) return Math.ceil(ttl)
   throw cannot(action, `"ttl" is milliseconds from ${MIN_TTL_MS} on, not ${ttl}`)
+}
+
+export function isKeyTtl(ttl: unknown): ttl is KeyTtl {
+  return ttl === 'keep' || (Number.isInteger(ttl) && (ttl as number) > 0 && (ttl as number) <= MAX_KEY_TTL_MS)
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function keyTtlOf(action: string, given: unknown): KeyTtl | undefined {
+  const ttl = typeof given === 'number' ? Math.ceil(given) : given
+  if (ttl === undefined || isKeyTtl(ttl)) return ttl
+  const rule = '"ttl" is milliseconds from 1 to a hundred years, or "keep"'
+  throw cannot(action, `${rule}, not ${given === null ? null : shown(given)}; a permanent key has none`)
+}
+
+/** The records that these writes take in the engine. A lifetime has one of its own. */
+export function recordsOf(writes: readonly { readonly ttl?: KeyTtl | undefined }[]): number {
+  return writes.reduce((sum, { ttl }) => sum + (ttl === undefined ? 1 : 2), 0)
 }
 
 /** The order of the engines. `<` compares UTF-16 units, which differs for some characters. */

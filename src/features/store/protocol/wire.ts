@@ -8,6 +8,7 @@ import { type Answer, bodyAs, Refusal, resultOf } from '../../../node/host.ts'
 import { unavailable } from './failures.ts'
 import {
   Envelope,
+  hasTtl,
   isKind,
   type Kind,
   type Reply,
@@ -18,14 +19,21 @@ import {
 
 /** The time that is left for an answer on its way back: a tenth of the call, but at most this. */
 const WAY_BACK_MS = 150
+/** The kind of a commit with a `ttl`. A node of 0.4 would drop the field, but it refuses this kind. */
+const EXPIRING = 'commit-expiring'
 
 export function packRequest<K extends Kind>(kind: K, request: Request<K>, id?: string): BodyValue {
-  return Envelope.encode({ kind, request: requestShape(kind).encode(request), id })
+  return Envelope.encode({
+    kind: hasTtl(request) ? EXPIRING : kind,
+    request: requestShape(kind).encode(request),
+    id,
+  })
 }
 
 /** Refuses the call when the body is no request. */
 export function unpackRequest(body: unknown): { kind: Kind; request: Request<Kind>; id: string | undefined } {
-  const { kind, request, id } = bodyAs(Envelope, body)
+  const { kind: sent, request, id } = bodyAs(Envelope, body)
+  const kind = sent === EXPIRING ? 'commit' : sent
   if (!isKind(kind)) throw new Refusal('bad-body', 'This release does not know this request of the store')
   return { kind, request: bodyAs(requestShape(kind), request), id }
 }

@@ -16,8 +16,8 @@ import {
 } from '../../../node/host.ts'
 import type { Store, StoreOptions, StoreStatus } from '../api.ts'
 import type { Carrier } from '../caller/retry.ts'
-import { reasonOf, unavailable } from '../protocol/failures.ts'
-import { type Kind, onlyReads, type Request } from '../protocol/messages.ts'
+import { reasonOf, unavailable, withoutTtl } from '../protocol/failures.ts'
+import { hasTtl, type Kind, onlyReads, type Request } from '../protocol/messages.ts'
 import { packReply, packRequest, timeFor, unpackReply, unpackRequest } from '../protocol/wire.ts'
 import { needs } from './needs.ts'
 import { NO_STORE, STATUS_MS } from './status.ts'
@@ -74,7 +74,11 @@ export function carrierOf(client: ClientHost): Carrier {
         kind === 'renew'
           ? client.askAnswering(asked)
           : client.ask({ ...asked, kind: 'pinned', node: client.pin() })
-      const answered = await asking.catch(notPassed)
+      if (hasTtl(request)) client.avoidOldNodes(false)
+      const answered = await asking.catch((error: ZmqnetError) => {
+        if (error.code === 'INVALID_BODY' && hasTtl(request)) throw withoutTtl(error.peer)
+        return notPassed(error)
+      })
       // The node has closed, and not this client.
       if (answered?.error?.code === 'CLOSED' || answered?.error?.code === 'NAME_TAKEN')
         throw unavailable(answered.error.message, answered.error.outcome)

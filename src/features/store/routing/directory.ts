@@ -8,17 +8,20 @@ import { ZmqnetError } from '../../../errors.ts'
 import type { PeerView } from '../../../node/api/views.ts'
 import { CLOSING, type Host } from '../../../node/host.ts'
 import type { StoreServer } from '../api.ts'
-import { refused, unavailable } from '../protocol/failures.ts'
-import { Card, STORE_KEY } from '../protocol/messages.ts'
+import { refused, unavailable, withoutTtl } from '../protocol/failures.ts'
+import { Card, hasTtl, type Kind, lineOf, type Request, STORE_KEY } from '../protocol/messages.ts'
 
 /** How long a member that did not answer in time comes after the others. */
 const AVOID_MS = 5000
+/** A member before 0.5 shows overdue keys. It comes after a busy one, and before one that has failed. */
+const OLD_COST = 2.5
 
 export interface Known extends StoreServer {
   /** 0: it works. 1: it may work. 2: it answers, perhaps with its problem. Undefined: out of reach. */
   readonly rank: number | undefined
   readonly hasLeft: boolean
   readonly hasSwitched?: boolean | undefined
+  readonly knowsTtl?: boolean | undefined
 }
 
 export class Directory {
@@ -50,20 +53,27 @@ export class Directory {
     this.#avoidedUntil.set(name, now + AVOID_MS)
   }
 
-  /** Throws when no member can take the request. `lock` is the name of its lock, if it has a line. */
-  choose(lock: string | undefined): Known {
+  /** Throws when no member can take the request. */
+  choose(request: Request<Kind>): Known {
     const { name: self } = this.#host
-    const servers = this.#ofOneStore()
+    const lock = lineOf(request)
+    const all = this.#ofOneStore()
+    const servers = hasTtl(request) ? all.filter(({ knowsTtl }) => knowsTtl) : all
     let best: { readonly server: Known; readonly cost: number } | undefined
     for (const server of servers) {
       if (server.rank === undefined) continue
       const isNear = lock === undefined && server.name === self
       const order = isNear || servers.length === 1 ? 0 : 1 + mixed(`${lock ?? self}\n${server.name}`)
-      const cost = (server.rank * 2 + this.#avoidance(server.name)) * 2 ** 33 + order
+      // Nodes of all releases must choose the same member for a lock.
+      const age = server.knowsTtl === true || 'name' in request ? 0 : OLD_COST
+      const cost = (server.rank * 2 + age + this.#avoidance(server.name)) * 2 ** 33 + order
       if (best === undefined || cost < best.cost) best = { server, cost }
     }
-    if (best === undefined) throw this.#whyNone(servers)
-    return best.server
+    if (best !== undefined) return best.server
+    // A newer member that is away may return, and an old one that is away may return as a newer one.
+    if (servers.length > 0) throw this.#whyNone(servers)
+    const old = all.find(({ rank }) => rank !== undefined)
+    throw old === undefined ? this.#whyNone(all) : withoutTtl(old.name)
   }
 
   /** Why no store may be used until a person acts. */

@@ -42,7 +42,7 @@ export class Router implements Carrier {
   }
 
   get servers(): readonly StoreServer[] {
-    return this.#directory.servers.map(({ rank, hasLeft, hasSwitched, ...server }) => server)
+    return this.#directory.servers.map(({ rank, hasLeft, hasSwitched, knowsTtl, ...server }) => server)
   }
 
   changed(): void {
@@ -67,13 +67,13 @@ export class Router implements Carrier {
     if (this.#host.now < this.#metAt && this.#host.isMeeting)
       throw unavailable('this node still meets the mesh')
     const lock = lineOf(request)
-    const server = this.#directory.choose(lock)
+    const server = this.#directory.choose(request)
     if (!('waitMs' in request)) return this.#send(server, { kind, request }, limits)
     const stop = new AbortController()
     const look = (): void => {
       if (this.#host.nameTaken) stop.abort()
       try {
-        const better = this.#directory.choose(lock)
+        const better = this.#directory.choose(request)
         if (better.name !== server.name && (lock !== undefined || this.#rankOf(server) !== 0)) stop.abort()
       } catch {
         stop.abort()

@@ -7,7 +7,8 @@
 import { type Host, listenTo } from '../../../node/host.ts'
 import type { Engine, Revision } from '../engine.ts'
 import type { Reply, Request } from '../protocol/messages.ts'
-import { VALUES } from './records.ts'
+import { byKey } from '../protocol/values.ts'
+import { EXPIRIES, Expiry, leftMsOf, recordOf, VALUES } from './records.ts'
 
 /** A watch that is further behind reads the history of the engine. */
 const MAX_RECENT_BYTES = 16 * 2 ** 20
@@ -19,7 +20,7 @@ type Changes = Omit<Reply<'changes'>, 'store' | 'generation'>
 export class Feed {
   /** The latest revision that the engine has given. */
   revision: number
-  readonly #clock: Pick<Host, 'after'>
+  readonly #clock: Pick<Host, 'after' | 'wallNow'>
   readonly #engine: Engine
   /** `#recent` has all changes after this revision. */
   #from: number
@@ -27,7 +28,7 @@ export class Feed {
   #recentBytes = 0
   readonly #waiting = new Set<(isLast: boolean) => void>()
 
-  constructor(clock: Pick<Host, 'after'>, engine: Engine, revision: number) {
+  constructor(clock: Pick<Host, 'after' | 'wallNow'>, engine: Engine, revision: number) {
     this.#clock = clock
     this.#engine = engine
     this.#from = revision
@@ -37,7 +38,7 @@ export class Feed {
   add(revisions: readonly Revision[]): void {
     for (const { revision, writes: all } of revisions) {
       this.revision = revision
-      const writes = all.filter(({ key }) => key.startsWith(VALUES))
+      const writes = all.filter(({ key }) => key.startsWith(VALUES) || key.startsWith(EXPIRIES))
       if (writes.length === 0) continue
       this.#recent.push({ revision, writes })
       this.#recentBytes += bytesOf(writes)
@@ -51,13 +52,39 @@ export class Feed {
     for (const look of this.#waiting) look(true)
   }
 
+  /** Whether this revision comes within this time. */
+  reaches(revision: number, ms: number): Promise<boolean> | true {
+    if (revision <= this.revision) return true
+    return new Promise((resolve) => {
+      const look = (isLast: boolean): void => {
+        if (!isLast && this.revision < revision) return
+        this.#waiting.delete(look)
+        cancel()
+        resolve(this.revision >= revision)
+      }
+      const cancel = this.#clock.after(ms, () => look(true))
+      this.#waiting.add(look)
+    })
+  }
+
+  /** The lowest key in this range of users' keys that may have been put after a revision. */
+  lowestPut(after: number, { from, before }: { from: string; before: string }): string | undefined {
+    if (after < this.#from) return from
+    const [start, end] = [{ key: VALUES + from }, { key: VALUES + before }]
+    const puts = this.#recent
+      .slice(firstAfter(this.#recent, after))
+      .flatMap(({ writes }) => writes)
+      .filter((write) => write.value !== undefined && byKey(write, start) >= 0 && byKey(write, end) < 0)
+    return puts.sort(byKey)[0]?.key.slice(VALUES.length)
+  }
+
   changes(request: Request<'changes'>, signal: AbortSignal | undefined): Promise<Changes> {
     if (request.after < this.#from) return this.#fromHistory(request)
     const { prefix, waitMs, until = Number.POSITIVE_INFINITY } = request
     let { after } = request
     return new Promise((resolve) => {
       const look = (isLast: boolean): void => {
-        const found = select(this.#recent, { prefix, after, last: this.revision })
+        const found = select(this.#recent, { prefix, after, last: this.revision }, this.#clock)
         after = found.revision
         if (!isLast && found.revisions.length === 0 && after < until) return
         this.#waiting.delete(look)
@@ -82,7 +109,8 @@ export class Feed {
     try {
       for await (const revisions of this.#engine.follow(after, stop.signal)) {
         if (revisions === 'gone') return { ...found, isGone: true }
-        found = select(revisions, { prefix, after, last: revisions.at(-1)?.revision ?? after, all: true })
+        const last = revisions.at(-1)?.revision ?? after
+        found = select(revisions, { prefix, after, last, all: true }, this.#clock)
         if (found.revisions.length > 0 || found.revision >= this.#from) break
       }
       return found
@@ -114,18 +142,28 @@ interface Wanted {
   readonly all?: boolean
 }
 
-function select(source: readonly Revision[], { prefix, after, last, all }: Wanted): Changes {
+function select(
+  source: readonly Revision[],
+  { prefix, after, last, all }: Wanted,
+  clock: Pick<Host, 'wallNow'>,
+): Changes {
   const start = VALUES + prefix
-  const revisions: Revision[] = []
+  const revisions: Changes['revisions'][number][] = []
   let room = all === true ? MAX_RECENT_BYTES / 4 : REPLY_BYTES
   for (let index = firstAfter(source, after); index < source.length; index++) {
     const { revision, writes } = source[index] as Revision
     const wanted = writes.filter(({ key }) => key.startsWith(start))
     if (wanted.length === 0) continue
-    revisions.push({
-      revision,
-      writes: wanted.map(({ key, value }) => ({ key: key.slice(VALUES.length), value })),
+    const expiries = writes.filter(({ key }) => key.startsWith(EXPIRIES))
+    const changes = wanted.map(({ key: name, value }) => {
+      const key = name.slice(VALUES.length)
+      const stored = value && expiries.find((each) => each.key === EXPIRIES + key)?.value
+      const record = stored && recordOf(EXPIRIES + key, Expiry, stored)
+      return { key, value, expiresIn: record && Math.max(1, leftMsOf(record, clock.wallNow)) }
     })
+    // Only the sweeper deletes the record of a lifetime.
+    const isExpiry = expiries.some(({ value }) => value === undefined) || undefined
+    revisions.push({ revision, writes: changes, isExpiry })
     room -= bytesOf(wanted)
     if (room <= 0) return { revisions, revision, isGone: false }
   }

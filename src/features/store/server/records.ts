@@ -23,6 +23,8 @@ export const FORMAT = 1
 export const VALUES = 'k/'
 export const OWNERS = 'o/'
 export const RENEWALS = 'r/'
+/** The prefix of the lifetimes of values (P14). */
+export const EXPIRIES = 'x/'
 export const META = 'm'
 /** The prefix of the marks of imports that have not finished (P13). */
 export const IMPORTS = 'i/'
@@ -47,6 +49,15 @@ export type Owner = TypeOf<typeof Owner>
 
 /** The token in the head of the export, which tells it from other exports of that store. */
 export const Import = record({ token: count })
+
+/** `from` is the revision that began a lifetime which a later write has kept. */
+export const Expiry = record({ ttl: count, expiresAt: count, from: optional(count) })
+export type Expiry = TypeOf<typeof Expiry>
+
+/** Negative when it is overdue. A wall clock that is behind gives at most the whole `ttl`. */
+export function leftMsOf({ ttl, expiresAt }: Expiry, wallNow: number): number {
+  return Math.min(ttl, Math.ceil(expiresAt - wallNow))
+}
 
 /** Only its revision matters. An engine with a clock has a stamp in its place. */
 export const RENEWAL = Uint8Array.of(0)

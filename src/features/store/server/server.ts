@@ -255,7 +255,7 @@ export class Server {
     const warnings = hasRoom && all.length > 0 ? all : undefined
     const hasSwitched = this.#cancelSwitch === undefined ? undefined : true
     try {
-      this.#host.announce(STORE_KEY, Card.encode({ ...card, problem, warnings, hasSwitched }))
+      this.#host.announce(STORE_KEY, Card.encode({ ...card, problem, warnings, hasSwitched, knowsTtl: true }))
     } catch (error) {
       // The card of this node has no room for the text.
       if (warnings !== undefined) this.#announce(false)

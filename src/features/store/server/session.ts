@@ -10,10 +10,12 @@ import { type Fence, type Kind, NO_END, type Reply, type Request, type Try } fro
 import { byKey, shown } from '../protocol/values.ts'
 import { Feed } from './feed.ts'
 import { ImportMarks } from './import-marks.ts'
+import { Lifetimes } from './lifetimes.ts'
+import { LiveValues } from './live-values.ts'
 import { LockLines } from './lock-queues.ts'
 import { LockTable } from './lock-table.ts'
 import { type Identity, unchanged } from './meta.ts'
-import { OWNERS, ownerOf, RENEWAL, RENEWALS, VALUES } from './records.ts'
+import { OWNERS, ownerOf, RENEWAL, RENEWALS } from './records.ts'
 import { Continuity, type ContinuityHost, type Start } from './restore-detector.ts'
 import { type StallClock, Stalls } from './stalls.ts'
 import { UpdateTurns } from './update-turns.ts'
@@ -33,9 +35,11 @@ export class Session {
   readonly table: LockTable
   readonly stalls: Stalls
   readonly imports: ImportMarks
-  hasEnded = false
   readonly #clock: StallClock
   readonly #feed: Feed
+  readonly #lifetimes: Lifetimes
+  readonly #values: LiveValues
+  readonly #ended = new AbortController()
   readonly #lines: LockLines
   readonly #turns: UpdateTurns
   /** The revisions and prefixes that it has given to those who may not know of generations. */
@@ -52,6 +56,9 @@ export class Session {
     this.stalls = new Stalls(clock)
     this.imports = new ImportMarks(engine, start.onImports)
     this.#feed = new Feed(clock, engine, identity.head)
+    this.#lifetimes = new Lifetimes(clock, identity.head)
+    const parts = { engine, feed: this.#feed, lifetimes: this.#lifetimes, ended: this.#ended.signal }
+    this.#values = new LiveValues({ host: clock, ...parts })
     this.#lines = new LockLines(clock, this)
     this.#turns = new UpdateTurns(clock)
     this.table = new LockTable(clock, engine, {
@@ -65,6 +72,10 @@ export class Session {
     return this.#feed.revision
   }
 
+  get hasEnded(): boolean {
+    return this.#ended.signal.aborted
+  }
+
   get identity(): Identity {
     return this.engine.identity
   }
@@ -72,12 +83,13 @@ export class Session {
   async start(ms: number): Promise<void> {
     // A store that is full still serves reads.
     await this.engine.begin(ms).catch(() => {})
+    void this.#values.load()
     await Promise.all([this.table.load(ms), this.imports.read(ms)])
     void this.#follow()
   }
 
   end(): void {
-    this.hasEnded = true
+    this.#ended.abort()
     this.#following.abort()
     void this.engine.close()
     this.table.end()
@@ -95,7 +107,9 @@ export class Session {
   async probe(ms: number): Promise<void> {
     const { revision } = this
     const isBehind = revision < this.identity.head
+    const { now } = this.#clock
     await this.engine.check(ms)
+    this.#lifetimes.probed(now, this.identity.head, this.revision)
     await this.imports.refresh(ms)
     if (!isBehind || this.revision > revision) return
     this.#following.abort()
@@ -133,9 +147,10 @@ export class Session {
     const dueAt = this.#clock.now + ms
     const hasTurn = turn && (await this.#turns.take(key, turn))
     const leftMs = Math.max(1, dueAt - this.#clock.now)
-    const [entry] = (await this.engine.read({ from: VALUES + key, limit: 1 }, leftMs)).entries
-    const { revision = 0, value } = entry ?? {}
-    if (turn === undefined) return { revision, value }
+    const [entry] = (await this.#values.read({ from: key, limit: 1 }, leftMs)).entries
+    const { revision = 0, value, expiresIn } = entry ?? {}
+    if (turn === undefined)
+      return expiresIn ? { revision, value, generation: '', hasTurn: false, expiresIn } : { revision, value }
     const { generation } = await this.#originOf(revision, Math.max(1, dueAt - this.#clock.now))
     return {
       revision,
@@ -147,36 +162,28 @@ export class Session {
 
   async #list({ prefix, after, limit }: Request<'list'>, ms: number): Promise<Reply<'list'>> {
     const from = after === undefined || byKey({ key: after }, { key: prefix }) < 0 ? prefix : `${after}\0`
-    const page = await this.engine.read({ from: VALUES + from, prefix: VALUES + prefix, limit }, ms)
-    const entries = page.entries.map(({ key, value, revision }) => ({
-      key: key.slice(VALUES.length),
-      value,
-      revision,
-    }))
-    this.#remember(page.revision, prefix)
-    return { entries, revision: page.revision, more: page.more, ...(await this.#originOf(page.revision, ms)) }
+    const { entries, revision, more } = await this.#values.read({ from, prefix, limit }, ms)
+    this.#remember(revision, prefix)
+    return { entries, revision, more, ...(await this.#originOf(revision, ms)), knowsTtl: true }
   }
 
-  async #commit({ fence, ...asked }: Request<'commit'>, ms: number): Promise<Reply<'commit'>> {
-    const conditions: Condition[] = asked.conditions.map(({ key, revision }) => ({
-      key: VALUES + key,
-      revision,
-    }))
-    const writes = asked.writes.map(({ key, value }) => ({ key: VALUES + key, value }))
+  async #commit(asked: Request<'commit'>, ms: number): Promise<Reply<'commit'>> {
+    const { fence } = asked
+    const guards: Condition[] = []
     const { revision = 0, generation } = asked.conditions[0] ?? {}
     // After a restore, another value may have the revision that an update has read.
     if (generation !== undefined && revision > 0) {
-      conditions.push(unchanged(this.identity))
+      guards.push(unchanged(this.identity))
       const isKnown = await this.engine.includes(generation, revision, ms).catch(notWritten)
       if (!isKnown) return { ok: false, revision: this.identity.head }
     }
-    if (fence === undefined) return this.engine.commit({ conditions, writes }, ms)
+    if (fence === undefined) return this.#values.commit(asked, guards, ms)
     const lost = (): ZmqnetError => refused('LOCK_LOST', `the lock ${shown(fence.name)} is no longer held`)
     if (!(await this.#isOurs(fence, ms))) throw lost()
-    conditions.push({ key: OWNERS + fence.name, revision: fence.revision })
-    const committed = await this.engine.commit({ conditions, writes }, ms)
+    guards.push({ key: OWNERS + fence.name, revision: fence.revision })
+    const committed = await this.#values.commit(asked, guards, ms)
     if (committed.ok) return committed
-    if (conditions.length === 1) throw lost()
+    if (asked.conditions.length === 0) throw lost()
     const lock = await this.table.refresh(fence.name, ms).catch(notWritten)
     if (lock?.acquired !== fence.revision) throw lost()
     return committed
@@ -210,7 +217,7 @@ export class Session {
     if (this.hasEnded || signal?.aborted === true) throw unavailable('the store is being opened again')
     const changes = await this.#feed.changes(request, signal)
     if (generation === undefined) this.#remember(changes.revision, prefix)
-    return { ...changes, ...(await this.#originOf(changes.revision, ms)) }
+    return { ...changes, ...(await this.#originOf(changes.revision, ms)), knowsTtl: true }
   }
 
   /** Another member may have begun a generation before this revision, which has not been followed yet. */
@@ -265,6 +272,7 @@ export class Session {
           }
           if (!this.engine.see(revisions)) return
           this.#deafness = undefined
+          this.#values.follow(revisions)
           this.#feed.add(revisions)
           this.table.follow(revisions)
           this.imports.follow(revisions)
