@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { createNode } from '../dist/library/index.js'
+import { setTimeout as sleep } from 'node:timers/promises'
 
 const VALUE = randomBytes(64)
 const WRITTEN_KEYS = 10_000
@@ -15,8 +15,9 @@ const now = () => Number(process.hrtime.bigint()) / 1e6
 const keyOf = (index) => `key/${String(index).padStart(7, '0')}`
 const together = (count, work) => Promise.all(Array.from({ length: count }, work))
 
-async function member({ dir, hosts, seeds = [] }) {
-  const engine = hosts ? (await import('../dist/library/etcd.js')).etcdStore({ hosts }) : dir && { dir }
+async function member({ dir, hosts, seeds = [], root = '..' }) {
+  const { createNode } = await import(`${root}/dist/library/index.js`)
+  const engine = hosts ? (await import(`${root}/dist/library/etcd.js`)).etcdStore({ hosts }) : dir && { dir }
   const node = await createNode({ network: 'bench-store', bind: '127.0.0.1:0', seeds, store: engine })
   const { store } = node
   await store.get('first', { deadline: 60_000 })
@@ -72,11 +73,12 @@ const ORDERS = {
   },
 
   /** Gives the writes in a second. */
-  async write({ ms, inFlight }) {
+  async write({ ms, inFlight, isUpdate }) {
+    const write = isUpdate ? (key) => side.store.update(key, () => VALUE) : side.put
     const startedAt = now()
     let count = 0
     await together(inFlight, async () => {
-      while (now() < startedAt + ms) await side.put(keyOf(count++ % WRITTEN_KEYS))
+      while (now() < startedAt + ms) await write(keyOf(count++ % (isUpdate ? inFlight : WRITTEN_KEYS)))
     })
     return (1000 * count) / (now() - startedAt)
   },
@@ -92,15 +94,38 @@ const ORDERS = {
     return releasedAt
   },
 
-  async fill({ keys }) {
+  async fill({ keys, endsAt }) {
+    const length = TRANSACTION_KEYS / (endsAt ? 2 : 1)
     let next = 0
     await together(4, async () => {
       while (next < keys) {
-        const put = Object.fromEntries(Array.from({ length: TRANSACTION_KEYS }, () => [keyOf(next++), VALUE]))
-        await commitPatiently({ put })
+        const put = Object.fromEntries(Array.from({ length }, () => [keyOf(next++), VALUE]))
+        await commitPatiently({ put, ttl: endsAt && endsAt - now() })
       }
     })
   },
+
+  /** Lets all keys end at one moment, under a lock and beside other writes. A lost lock ends the process. */
+  expire: ({ keys, fillMs }) =>
+    side.store.lock('leader', async (lock) => {
+      const endsAt = now() + fillMs
+      await ORDERS.fill({ keys, endsAt })
+      let [left, longestMs] = [keys, 0]
+      const writing = together(1, async () => {
+        await sleep(endsAt - now())
+        for (let startedAt = now(); left > 0; startedAt = now()) {
+          await side.store.put('other', VALUE, { lock })
+          longestMs = Math.max(longestMs, now() - startedAt)
+        }
+      })
+      for await (const { changes, reset } of side.store.watch('key/')) {
+        if (reset && changes.length < keys) throw new Error('The watch began too late')
+        left -= changes.filter(({ expired }) => expired).length
+        if (left === 0) break
+      }
+      await writing
+      return { ms: now() - endsAt, longestMs }
+    }),
 
   /** Gives the mean time of a get, with one at a time. */
   async get({ ms, keys }) {

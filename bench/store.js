@@ -5,6 +5,8 @@
  * - locks: from the release of a lock to its waiter in another process, beside the election of etcd3.
  * - killed: from the death of a holder to its waiter.
  * - keys: a get among 1,000,000 keys over one among 100,000. Filling etcd takes a minute or two.
+ * - expiry: 100,000 keys that expire together.
+ * - against: writes over those of the built checkout that the variable AGAINST names.
  *
  * Without a part, all of them run. The exit code is 1 when an aim is missed.
  */
@@ -13,7 +15,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { EtcdCluster, hasEtcd } from '../dist/test/support/etcd.js'
 import { median, round, withRange } from './table.js'
@@ -181,10 +183,36 @@ async function keys() {
   }
 }
 
-const PARTS = { writes, locks, killed, keys }
+async function expiry() {
+  printHead('100,000 keys that expire together', 'gone after', 'longest other write')
+  for (const engine of ENGINES) {
+    const worker = await start(await newPlace(engine))
+    const fillMs = engine === 'etcd' ? 60_000 : 15_000
+    const { ms, longestMs } = await worker.ask('expire', { keys: 100_000, fillMs })
+    print([engine, `${round(ms)} ms`, `${round(longestMs)} ms`], ms < 60_000)
+  }
+}
+
+async function against() {
+  printHead('writes in a second', 'this', 'other', 'ratio')
+  for (const engine of ENGINES) {
+    const workers = []
+    for (const root of ['..', resolve(process.env.AGAINST)])
+      workers.push(await start({ ...(await newPlace(engine)), root }))
+    for (const order of [{ inFlight: 100 }, { inFlight: 1 }, { inFlight: 1, isUpdate: true }]) {
+      const laps = await inTurns(
+        workers.map((worker) => (length) => worker.ask('write', { ms: (length * LAP_MS) / 2, ...order })),
+      )
+      const title = `${engine}, ${order.isUpdate ? 'update' : 'put'}, ${order.inFlight} in flight`
+      print([title, ...laps.map((rates) => round(median(rates))), withRange(ratioOf(...laps))])
+    }
+  }
+}
+
+const PARTS = { writes, locks, killed, keys, expiry, ...(process.env.AGAINST && { against }) }
 const asked = process.argv.slice(2)
 if (!hasEtcd || asked.some((part) => !Object.hasOwn(PARTS, part))) {
-  console.error('Usage: node bench/store.js [writes] [locks] [killed] [keys]\nIt needs etcd and etcdctl.')
+  console.error(`Usage: node bench/store.js [${Object.keys(PARTS).join('] [')}]\nIt needs etcd and etcdctl.`)
   process.exit(2)
 }
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
