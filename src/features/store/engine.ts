@@ -88,7 +88,10 @@ export interface Condition {
   readonly key: string
   /** The key must have this revision. 0: it must not exist. */
   readonly revision: number
-  /** And this value, because a restored store gives the same revision to another write. */
+  /**
+   * And this sealed record, because a restored store gives the same revision to another write. An engine may
+   * compare only the first 8 bytes, which hold the checksum.
+   */
   readonly value?: Uint8Array | undefined
 }
 

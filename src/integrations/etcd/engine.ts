@@ -16,10 +16,13 @@ import { Cluster } from './cluster.ts'
 import { Fault } from './faults.ts'
 import { Follower } from './follower.ts'
 import { readGauges } from './gauges.ts'
-import { Keys } from './keys.ts'
+import { endOf, Keys } from './keys.ts'
 import type { Settings } from './options.ts'
 import { Pages } from './pages.ts'
 import { Upkeep } from './upkeep.ts'
+
+/** So much of a condition's value is compared. It holds the checksum of the rest. */
+const COMPARED_BYTES = 8
 
 export class EtcdEngine implements Engine {
   readonly #keys: Keys
@@ -114,7 +117,7 @@ export class EtcdEngine implements Engine {
       const key = this.#keys.encode(name)
       // A key that does not exist has the revision 0 in etcd, too.
       compare.push({ key, target: 'Mod', result: 'Equal', mod_revision: revision })
-      if (value !== undefined) compare.push({ key, target: 'Value', result: 'Equal', value: value as Buffer })
+      if (value !== undefined) compare.push(...beginsLike(key, value as Buffer))
     }
     if (floor > 0) compare.push({ key: head, target: 'Mod', result: 'Greater', mod_revision: floor - 1 })
     return {
@@ -123,4 +126,14 @@ export class EtcdEngine implements Engine {
       failure: compare.length === 0 ? [] : readHead,
     }
   }
+}
+
+/** etcd cannot compare a prefix, but it can compare with the two ends of its range. */
+function beginsLike(key: Buffer, value: Buffer): ICompare[] {
+  if (value.length <= COMPARED_BYTES) return [{ key, target: 'Value', result: 'Equal', value }]
+  const start = value.subarray(0, COMPARED_BYTES)
+  return [
+    { key, target: 'Value', result: 'Greater', value: start },
+    { key, target: 'Value', result: 'Less', value: endOf(start) },
+  ]
 }

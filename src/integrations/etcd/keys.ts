@@ -39,9 +39,10 @@ export function successor(key: Buffer): Buffer {
   return Buffer.concat([key, Buffer.of(0)])
 }
 
-/** The first key after all that begin with these bytes. UTF-8 has no byte 255, so nothing is carried. */
-export function endOf(prefix: Buffer): Buffer {
-  const end = Buffer.from(prefix)
-  end[end.length - 1] = (prefix.at(-1) ?? 0) + 1
+/** The first bytes after all that begin with these, of which at least one must be below 255. */
+export function endOf(prefix: Uint8Array): Buffer {
+  const last = prefix.findLastIndex((byte) => byte < 255)
+  const end = Buffer.from(prefix.subarray(0, last + 1))
+  end[last] = (prefix[last] ?? 0) + 1
   return end
 }
