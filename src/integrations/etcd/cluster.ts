@@ -6,6 +6,7 @@
  * Silence is counted in ticks of a timer, so that a pause of this process is not taken for one of etcd.
  */
 
+import type { Connection } from './connection.ts'
 import { Fault } from './faults.ts'
 import { closed, Host } from './host.ts'
 import type { Keys } from './keys.ts'
@@ -39,10 +40,11 @@ export interface Task<Result> {
 interface Operation extends Slot {
   readonly isWrite: boolean
   readonly deadlineMs: number
-  /** The silence of its host that it bears. */
+  /** The silence of its connection that it bears. */
   readonly patienceTicks: number
   /** Where its attempt is under way. */
   host: Host | undefined
+  connection: Connection | undefined
   term: number
   ticks: number
   ticksSinceElection: number
@@ -75,6 +77,7 @@ export class Cluster {
         : SUSPECT_TICKS,
       interrupt: undefined,
       host: undefined,
+      connection: undefined,
       term: 0,
       ticks: 0,
       ticksSinceElection: 0,
@@ -110,6 +113,7 @@ export class Cluster {
       if (operation.end !== undefined) throw operation.end
       if (performance.now() >= operation.deadlineMs) throw this.#lateness(host)
       operation.host = host
+      operation.connection = host.connection
       operation.term = host.term
       operation.ticks = 0
       operation.ticksSinceElection = 0
@@ -118,9 +122,10 @@ export class Cluster {
       } catch (error) {
         if (!(error instanceof Fault) || error === operation.end) throw error
         if (error.kind === 'refused' || error.kind === 'full' || error.kind === 'oversize') throw error
-        host.fault = error
+        host.blame(operation.connection, error)
         if (task.isWrite && error.mayBeApplied) throw error
         operation.host = undefined
+        operation.connection = undefined
         if (operation.end !== undefined) throw operation.end
       }
     }
@@ -183,19 +188,22 @@ export class Cluster {
       return
     }
     const operations = [...this.#operations]
-    for (const host of new Set(operations.map((each) => each.host))) if (host) host.silentTicks += 1
+    for (const connection of new Set(operations.map((each) => each.connection)))
+      if (connection) connection.silentTicks += 1
     for (const operation of operations) this.#supervise(operation)
     const isSlow = operations.some(({ host, ticks }) => host !== undefined && ticks >= SUSPECT_TICKS)
     if (!this.#release() || isSlow) this.#probeAll()
   }
 
   #supervise(operation: Operation): void {
-    const { host, patienceTicks } = operation
-    if (host === undefined) return
+    const { host, connection, patienceTicks } = operation
+    if (host === undefined || connection === undefined) return
     operation.ticks += 1
     if (host.term > operation.term) operation.ticksSinceElection += 1
-    const isSilent = host.silentTicks >= patienceTicks
-    if (isSilent && this.#trusted() !== undefined)
+    const trusted = this.#trusted()
+    // A commit on a replaced connection keeps all its time, because it may be what fills a slow link.
+    const mayLeave = trusted !== undefined && !(operation.isWrite && trusted === host)
+    if (mayLeave && connection.silentTicks >= patienceTicks)
       operation.interrupt?.(new Fault('unsure', `etcd at ${host.address} stopped answering`))
     else if (operation.ticksSinceElection >= ELECTION_TICKS)
       operation.interrupt?.(new Fault('unsure', 'etcd changed its leader before it answered'))
@@ -216,7 +224,7 @@ export class Cluster {
   }
 }
 
-function isHealthy(host: Host): boolean {
-  const isFresh = performance.now() - host.answeredMs < TRUST_MS && host.silentTicks < SUSPECT_TICKS
-  return isFresh && host.fault === undefined && host.isConnected
+function isHealthy({ connection, fault, answeredMs }: Host): boolean {
+  if (connection?.isReady !== true || fault !== undefined) return false
+  return performance.now() - answeredMs < TRUST_MS && connection.silentTicks < SUSPECT_TICKS
 }

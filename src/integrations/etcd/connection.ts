@@ -49,10 +49,16 @@ type Definition = {
 type Definitions = Readonly<Record<keyof Methods | 'watch', Definition>>
 
 export class Connection {
+  /** The ticks of the cluster that it has kept requests waiting since its last answer. */
+  silentTicks = 0
+  needsLogin = true
+  hasToken = false
   readonly #client: Bare['client']
   readonly #definitions: Definitions
   readonly #anonymous: Bare['metadata']
   #metadata: Bare['metadata']
+  #openRequests = 0
+  #isRetired = false
 
   private constructor({ client, metadata }: Bare, definitions: Definitions) {
     this.#client = client
@@ -84,6 +90,8 @@ export class Connection {
   }
 
   useToken(token: string | undefined): void {
+    this.needsLogin = false
+    this.hasToken = token !== undefined
     this.#metadata = this.#anonymous.clone()
     if (token !== undefined) this.#metadata.set('token', token)
   }
@@ -96,7 +104,19 @@ export class Connection {
     const { path, requestSerialize, responseDeserialize } = this.#definitions[name]
     const metadata = name === 'authenticate' ? this.#anonymous : this.#metadata
     const decode = responseDeserialize as (bytes: Buffer) => Methods[Name][1]
-    return this.#client.makeUnaryRequest(path, requestSerialize, decode, request, metadata, done)
+    this.#openRequests += 1
+    return this.#client.makeUnaryRequest(
+      path,
+      requestSerialize,
+      decode,
+      request,
+      metadata,
+      (error, reply) => {
+        this.#openRequests -= 1
+        done(error, reply)
+        if (this.#isRetired) this.retire()
+      },
+    )
   }
 
   watch(): Stream {
@@ -104,8 +124,13 @@ export class Connection {
     return this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, this.#metadata)
   }
 
-  close(): void {
-    this.#client.close()
+  /**
+   * Closes it when its requests have ended, by their deadlines or by the keepalive. One that is not connected
+   * closes at once, because gRPC would keep dialing for them.
+   */
+  retire(): void {
+    this.#isRetired = true
+    if (this.#openRequests === 0 || !this.isReady) this.#client.close()
   }
 }
 

@@ -1,13 +1,14 @@
 /**
  * Follows the revisions of a store with a watch of etcd. A watch is silent both when nothing changes and when
  * its member is frozen or cut off. So each silent second, a linearizable read of the head checks it, and the
- * watch moves to the host that answered.
+ * watch moves to the connection that answered.
  */
 
 import type { IEvent, IWatchResponse } from 'etcd3'
 import type { Revision, Write } from '../../features/store/engine.ts'
 import { REAL_TIME, withTimeout } from '../../node/host.ts'
 import type { Cluster } from './cluster.ts'
+import type { Connection } from './connection.ts'
 import { Fault } from './faults.ts'
 import type { Host } from './host.ts'
 import type { Keys } from './keys.ts'
@@ -68,14 +69,14 @@ export class Follower {
         if (this.#signal.aborted) break
         if (reply === 'silence') {
           const check = await this.#check()
-          if (check.host !== host || check.head < this.#head) break
+          if (check.host.connection !== watch.connection || check.head < this.#head) break
           lateChecks = check.head > this.#head ? lateChecks + 1 : 0
           if (lateChecks < MAX_LATE_CHECKS) continue
           throw new Fault('unsure', `etcd at ${host.address} does not send its changes`)
         }
-        if (reply instanceof Fault) return this.#failed(host, reply)
+        if (reply instanceof Fault) return this.#failed(watch, reply)
         if (Number(reply.compact_revision) > 0) return await this.#skipTo(Number(reply.compact_revision))
-        if (reply.canceled) return this.#failed(host, host.faultOf(reply.cancel_reason))
+        if (reply.canceled) return this.#failed(watch, host.faultOf(reply.cancel_reason))
         this.#failures = 0
         lateChecks = 0
         events = events.concat(reply.events)
@@ -128,10 +129,10 @@ export class Follower {
     return undefined
   }
 
-  #failed(host: Host, fault: Fault): undefined {
+  #failed({ host, connection }: Watch, fault: Fault): undefined {
     this.#failures += 1
     if (this.#failures >= MAX_FAILURES) throw fault
-    host.fault = fault
+    host.blame(connection, fault)
     return undefined
   }
 
@@ -147,12 +148,16 @@ export class Follower {
 
 /** One stream of gRPC. It is read on demand, so that etcd holds what a slow reader has not taken. */
 class Watch {
+  readonly host: Host
+  readonly connection: Connection | undefined
   readonly #stream: ReturnType<Host['watch']>
   readonly #signal: AbortSignal
   #end: Fault | undefined
   #wake: (() => void) | undefined
 
   constructor(host: Host, signal: AbortSignal) {
+    this.host = host
+    this.connection = host.connection
     this.#stream = host.watch()
     this.#signal = signal
     const end = (text: string): void => {

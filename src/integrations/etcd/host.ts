@@ -1,6 +1,9 @@
 /**
  * One member of etcd as we know it: its login, when it last answered, and why it last failed. Only answers
  * that needed a quorum count, because a member in a minority can still give others.
+ *
+ * A connection is silent both when etcd is slow and when a NAT has forgotten it. Only a second connection
+ * tells them apart, so one is dialed beside it, and the first of the two that answers is used.
  */
 
 import type { IRangeResponse, IResponseHeader } from 'etcd3'
@@ -13,16 +16,22 @@ import type { Settings } from './options.ts'
 
 /** A probe that etcd has lost must not keep the next one back for long. */
 const PROBE_MS = 3000
+/** After this silence, a second connection is dialed. A default lock bears an outage of about 4 s. */
+const REDIAL_MS = 1000
 /** A login is slow on purpose: etcd hashes the password. */
 const LOGIN_MS = 10_000
+
+/** A connection, and the slot for a request on it. */
+interface Route {
+  readonly connection: Connection
+  readonly slot: Slot
+}
 
 export class Host {
   readonly address: string
   /** Why its last request failed, until one succeeds. */
   fault: Fault | undefined
   answeredMs = Number.NEGATIVE_INFINITY
-  /** The ticks of the cluster that it has kept requests waiting since its last answer. */
-  silentTicks = 0
   /** The election that its last answer came from. */
   term = 0
   /** The cluster that it belongs to, as it has said on this connection. */
@@ -30,9 +39,10 @@ export class Host {
   readonly #settings: Settings
   readonly #keys: Keys
   #connection: Connection | undefined
-  #needsLogin = true
-  #hasToken = false
   #probe: Slot | undefined
+  #dial: Slot | undefined
+  /** When to dial, unless the connection replies before. */
+  #redialAtMs: number | undefined
   #isClosed = false
 
   constructor(address: string, settings: Settings, keys: Keys) {
@@ -41,32 +51,22 @@ export class Host {
     this.#keys = keys
   }
 
+  /** Where new requests go. */
+  get connection(): Connection | undefined {
+    return this.#connection
+  }
+
   get isConnected(): boolean {
     return this.#connection?.isReady === true
   }
 
   /** Rejects with a Fault. The host must have answered a probe before. */
-  send<Name extends keyof Methods>(
+  async send<Name extends keyof Methods>(
     name: Name,
     request: Methods[Name][0],
     slot: Slot,
   ): Promise<Methods[Name][1]> {
-    return new Promise((resolve, reject) => {
-      const hasToken = this.#hasToken
-      const call = this.#open().send(name, request, (error, reply) => {
-        if (slot.interrupt !== interrupt) return
-        slot.interrupt = undefined
-        if (reply === undefined) return reject(this.faultOf(error?.details ?? '', hasToken))
-        if (name !== 'authenticate') this.#answered(reply.header)
-        resolve(reply)
-      })
-      const interrupt = (fault: Fault): void => {
-        slot.interrupt = undefined
-        call.cancel()
-        reject(fault)
-      }
-      slot.interrupt = interrupt
-    })
+    return await this.#request(name, request, { connection: this.#open(), slot })
   }
 
   /** A linearizable read of the head key, or one at a past revision. */
@@ -79,22 +79,29 @@ export class Host {
   }
 
   /** `hasToken`: whether the request was sent with a login. */
-  faultOf(text: string, hasToken = this.#hasToken): Fault {
+  faultOf(text: string, hasToken = this.#connection?.hasToken === true): Fault {
     const hasUser = this.#settings.user !== undefined
     const fault = faultOf(text, { address: this.address, prefix: this.#keys.prefix, hasUser, hasToken })
-    if (fault.kind === 'token') this.#needsLogin = true
+    if (fault.kind === 'token' && this.#connection !== undefined) this.#connection.needsLogin = true
     return fault
   }
 
-  /** Connects, logs in and reads, unless a probe is under way. The result is in the fields at `done`. */
+  /** Counts a fault against the host, unless its connection has been replaced. */
+  blame(connection: Connection | undefined, fault: Fault): void {
+    if (connection === this.#connection) this.fault = fault
+  }
+
+  /** Connects, logs in and reads, unless that is under way. The result is in the fields at each `done`. */
   probe(done: () => void): void {
-    if (this.#probe !== undefined) return
-    const slot: Slot = { interrupt: undefined }
-    this.#probe = slot
-    this.#tryOut(slot)
-      .catch((error) => {
-        this.fault = error instanceof Fault ? error : new Fault('refused', `etcd3 failed (${error})`)
-      })
+    if (!this.isConnected) this.#disconnect()
+    const connection = this.#connection
+    this.#redialAtMs ??= performance.now() + REDIAL_MS
+    const needsAnother = connection === undefined || performance.now() >= this.#redialAtMs
+    if (needsAnother && this.#dial === undefined) void this.#replace().then(done)
+    if (connection === undefined || this.#probe !== undefined) return
+    this.#probe = { interrupt: undefined }
+    this.#tryOut({ connection, slot: this.#probe })
+      .catch((error) => this.blame(connection, asFault(error)))
       .finally(() => {
         this.#probe = undefined
         if (!this.isConnected) this.#disconnect()
@@ -104,24 +111,72 @@ export class Host {
 
   close(): void {
     this.#isClosed = true
-    this.#probe?.interrupt?.(closed())
+    this.#dial?.interrupt?.(closed())
     this.#disconnect()
   }
 
-  async #tryOut(slot: Slot): Promise<void> {
-    if (!this.isConnected) await this.#connect(slot)
-    const { user } = this.#settings
-    if (user !== undefined && this.#needsLogin) {
-      const token = await this.#within(LOGIN_MS, slot, this.#login(user, slot))
-      this.#open().useToken(token)
-      this.#hasToken = token !== undefined
-      this.#needsLogin = false
+  #request<Name extends keyof Methods>(
+    name: Name,
+    request: Methods[Name][0],
+    { connection, slot }: Route,
+  ): Promise<Methods[Name][1]> {
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) return reject(closed())
+      const { hasToken } = connection
+      const call = connection.send(name, request, (error, reply) => {
+        if (slot.interrupt !== interrupt) return
+        slot.interrupt = undefined
+        if (connection === this.#connection) this.#redialAtMs = undefined
+        if (reply === undefined) return reject(this.faultOf(error?.details ?? '', hasToken))
+        if (name !== 'authenticate') this.#answered(connection, reply.header)
+        resolve(reply)
+      })
+      const interrupt = (fault: Fault): void => {
+        slot.interrupt = undefined
+        call.cancel()
+        reject(fault)
+      }
+      slot.interrupt = interrupt
+    })
+  }
+
+  /** Dials a connection, and uses it unless the present one answers first. Never rejects. */
+  async #replace(): Promise<void> {
+    const slot: Slot = { interrupt: undefined }
+    const { answeredMs } = this
+    const isNeedless = (): boolean => this.#isClosed || (this.isConnected && this.answeredMs > answeredMs)
+    this.#dial = slot
+    this.#redialAtMs = undefined
+    let connection: Connection | undefined
+    try {
+      connection = await this.#connect(slot)
+      if (isNeedless()) return
+      const { header } = await this.#tryOut({ connection, slot })
+      if (isNeedless()) return
+      this.#disconnect()
+      this.#connection = connection
+      this.#answered(connection, header)
+    } catch (error) {
+      // While the present connection may only be slow, no fault of the new one is final.
+      const fault = asFault(error)
+      if (!isNeedless()) this.fault = this.isConnected ? new Fault('untouched', fault.message) : fault
+      // It is better than none: otherwise each probe of a host without a leader would dial.
+      if (!this.#isClosed && connection?.isReady === true) this.#connection ??= connection
+    } finally {
+      this.#dial = undefined
+      if (connection !== this.#connection) connection?.retire()
     }
-    await this.#within(PROBE_MS, slot, this.readHead(slot))
   }
 
-  async #connect(slot: Slot): Promise<void> {
-    this.#disconnect()
+  async #tryOut(route: Route): Promise<IRangeResponse> {
+    const { connection, slot } = route
+    const { user } = this.#settings
+    if (user !== undefined && connection.needsLogin)
+      connection.useToken(await this.#within(LOGIN_MS, slot, this.#login(user, route)))
+    return this.#within(PROBE_MS, slot, this.#request('range', { key: this.#keys.head }, route))
+  }
+
+  async #connect(slot: Slot): Promise<Connection> {
     const etcd3 = await loadEtcd3()
     if (this.#isClosed) throw closed()
     const tls = this.#settings.tls?.read()
@@ -130,21 +185,21 @@ export class Host {
       if (stale === undefined || !(error instanceof Fault) || error.kind !== 'tls') throw error
       throw new Fault('tls', `${error.message}, whose present files cannot be used (${stale})`)
     })
-    this.#connection = await Connection.open(etcd3, this.address, tls)
-    this.#needsLogin = true
-    this.#hasToken = false
+    return Connection.open(etcd3, this.address, tls)
   }
 
   /** Requests that have left go on. Without this, gRPC would keep dialing a host that is gone. */
   #disconnect(): void {
-    this.#connection?.close()
+    this.#probe?.interrupt?.(closed())
+    this.#connection?.retire()
+    this.#redialAtMs = undefined
     this.#connection = undefined
     this.clusterId = undefined
   }
 
-  async #login(user: Methods['authenticate'][0], slot: Slot): Promise<string | undefined> {
+  async #login(user: Methods['authenticate'][0], route: Route): Promise<string | undefined> {
     try {
-      return (await this.send('authenticate', user, slot)).token
+      return (await this.#request('authenticate', user, route)).token
     } catch (error) {
       // So the nodes can get their credentials before etcd demands them.
       if (String(error).includes('authentication is not enabled')) return undefined
@@ -157,10 +212,11 @@ export class Host {
     return request.finally(REAL_TIME.after(ms, interrupt))
   }
 
-  #answered({ raft_term, cluster_id }: IResponseHeader): void {
+  #answered(connection: Connection, { raft_term, cluster_id }: IResponseHeader): void {
+    connection.silentTicks = 0
+    if (connection !== this.#connection) return
     this.fault = undefined
     this.answeredMs = performance.now()
-    this.silentTicks = 0
     this.term = Number(raft_term)
     this.clusterId = cluster_id
   }
@@ -169,6 +225,10 @@ export class Host {
     if (this.#connection === undefined || this.#isClosed) throw closed()
     return this.#connection
   }
+}
+
+function asFault(error: unknown): Fault {
+  return error instanceof Fault ? error : new Fault('refused', `etcd3 failed (${error})`)
 }
 
 export function closed(): Fault {
