@@ -31,8 +31,8 @@ export interface Engine {
   commit(transaction: Transaction, ms: number): Promise<Committed>
   /**
    * Gives each revision later than `after`, whole, once and in order, in lists that are not empty. When the
-   * history does not reach back so far, the last item is "gone". It throws when it cannot know whether it is
-   * up to date, and ends with the signal.
+   * history does not reach back so far or cannot be delivered, the last item is "gone". It throws when it
+   * cannot know whether it is up to date, and ends with the signal.
    */
   follow(after: number, signal: AbortSignal): AsyncIterable<readonly Revision[] | 'gone'>
   /** What will stop the engine unless a person acts. Never rejects: what it cannot learn, it leaves out. */

@@ -12,6 +12,7 @@ import type {
   Transaction,
   Warning,
 } from '../../features/store/engine.ts'
+import { Backlogs } from './backlogs.ts'
 import { Cluster } from './cluster.ts'
 import { Fault } from './faults.ts'
 import { Follower } from './follower.ts'
@@ -29,6 +30,7 @@ export class EtcdEngine implements Engine {
   readonly #cluster: Cluster
   readonly #pages: Pages
   readonly #settings: Settings
+  readonly #backlogs = new Backlogs()
   readonly #upkeep = new Upkeep()
   /** Ends each follower, and each request for gauges. */
   readonly #running = new Set<AbortController>()
@@ -73,7 +75,8 @@ export class EtcdEngine implements Engine {
     signal.addEventListener('abort', stop)
     this.#running.add(follower)
     try {
-      yield* new Follower(this.#cluster, this.#keys, { after, signal: follower.signal }).items()
+      const start = { after, signal: follower.signal, backlogs: this.#backlogs }
+      yield* new Follower(this.#cluster, this.#keys, start).items()
     } finally {
       signal.removeEventListener('abort', stop)
       this.#running.delete(follower)

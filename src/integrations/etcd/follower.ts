@@ -7,6 +7,7 @@
 import type { IEvent, IWatchResponse } from 'etcd3'
 import type { Revision, Write } from '../../features/store/engine.ts'
 import { REAL_TIME, withTimeout } from '../../node/host.ts'
+import type { Backlogs } from './backlogs.ts'
 import type { Cluster } from './cluster.ts'
 import type { Connection } from './connection.ts'
 import { Fault } from './faults.ts'
@@ -17,14 +18,19 @@ import { type View, viewOf } from './pages.ts'
 const SILENCE_MS = 1000
 /** Long enough for an election with etcd's default times. */
 const CHECK_MS = 4000
-/** The checks that may find a watch silent although the store has changed. */
-const MAX_LATE_CHECKS = 10
-/** The watches in a row that may end before etcd has accepted them. */
+/** The watches in a row that may end before they have given a revision or were found up to date. */
 const MAX_FAILURES = 3
 
 type Item = readonly Revision[] | 'gone'
 
+interface Start {
+  readonly after: number
+  readonly signal: AbortSignal
+  readonly backlogs: Backlogs
+}
+
 export class Follower {
+  readonly #backlogs: Backlogs
   readonly #cluster: Cluster
   readonly #keys: Keys
   readonly #signal: AbortSignal
@@ -34,7 +40,8 @@ export class Follower {
   #cursor: number
   #failures = 0
 
-  constructor(cluster: Cluster, keys: Keys, { after, signal }: { after: number; signal: AbortSignal }) {
+  constructor(cluster: Cluster, keys: Keys, { after, signal, backlogs }: Start) {
+    this.#backlogs = backlogs
     this.#cluster = cluster
     this.#keys = keys
     this.#signal = signal
@@ -46,8 +53,7 @@ export class Follower {
     try {
       while (!this.#signal.aborted) {
         const { host, head, revision } = await this.#check()
-        // The store is older than what was given: it was deleted, or restored from a snapshot.
-        if (head < this.#head) return yield 'gone'
+        if (!this.#canReach(head)) return yield 'gone'
         if (head === this.#head) this.#cursor = revision
         if ((yield* this.#watch(host)) === 'gone') return yield 'gone'
       }
@@ -64,21 +70,18 @@ export class Follower {
     watch.start({ ...this.#keys.all, start_revision: Math.max(1, this.#cursor), fragment: true })
     let events: IEvent[] = []
     try {
-      for (let lateChecks = 0; !this.#signal.aborted; ) {
+      while (!this.#signal.aborted) {
         const reply = await watch.next()
         if (this.#signal.aborted) break
         if (reply === 'silence') {
           const check = await this.#check()
-          if (check.host.connection !== watch.connection || check.head < this.#head) break
-          lateChecks = check.head > this.#head ? lateChecks + 1 : 0
-          if (lateChecks < MAX_LATE_CHECKS) continue
-          throw new Fault('unsure', `etcd at ${host.address} does not send its changes`)
+          if (check.host.connection !== watch.connection || !this.#canReach(check.head)) break
+          if (check.head === this.#head) this.#failures = 0
+          continue
         }
         if (reply instanceof Fault) return this.#failed(watch, reply)
         if (Number(reply.compact_revision) > 0) return await this.#skipTo(Number(reply.compact_revision))
         if (reply.canceled) return this.#failed(watch, host.faultOf(reply.cancel_reason))
-        this.#failures = 0
-        lateChecks = 0
         events = events.concat(reply.events)
         // A fragment may end in the middle of a revision.
         const open = reply.fragment ? events.at(-1)?.kv.mod_revision : undefined
@@ -93,6 +96,11 @@ export class Follower {
     }
   }
 
+  /** A store that is older than what was given has been deleted, or restored from a snapshot. */
+  #canReach(head: number): boolean {
+    return head > this.#head ? this.#backlogs.note(this.#head, performance.now()) : head === this.#head
+  }
+
   #take(events: readonly IEvent[]): Item {
     const revisions: { revision: number; writes: Write[] }[] = []
     const given = this.#cursor
@@ -105,9 +113,15 @@ export class Follower {
       const value = type === 'Put' ? kv.value : undefined
       if (!isHead) revisions.at(-1)?.writes.push({ key: this.#keys.decode(kv.key), value })
       else if (value === undefined) return 'gone'
-      else this.#head = revision
+      else this.#advance(revision)
     }
     return revisions
+  }
+
+  #advance(head: number): void {
+    this.#backlogs.clear(this.#head)
+    this.#head = head
+    this.#failures = 0
   }
 
   /** A compaction has lost nothing of this store if the head did not change up to it. */
@@ -129,7 +143,9 @@ export class Follower {
     return undefined
   }
 
-  #failed({ host, connection }: Watch, fault: Fault): undefined {
+  #failed({ host, connection }: Watch, fault: Fault): 'gone' | undefined {
+    // etcd cuts fragments at its own limit for requests, so the next watch would get the same reply.
+    if (fault.kind === 'oversize') return 'gone'
     this.#failures += 1
     if (this.#failures >= MAX_FAILURES) throw fault
     host.blame(connection, fault)
