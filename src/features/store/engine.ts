@@ -25,6 +25,8 @@ export interface Engine {
   readonly clock?: MachineClock | undefined
   /** Set when it refuses by itself a store that was replaced while it was open. */
   readonly refusesRestores?: boolean
+  /** Rises when it begins to use a new connection, behind which the store may have been restored (P11). */
+  readonly epoch?: number
   /** Linearizable: it sees each commit that any process has confirmed before. */
   read(range: Range, ms: number): Promise<Page>
   /** Resolves when the commit is on disk. All writes get one new revision, also when they change nothing. */
@@ -97,8 +99,8 @@ export interface Condition {
 
 /**
  * Each list has at most 110 keys, and each key once. The values have about 4 MiB in total at most. Only an
- * engine that may be restored while it is open must heed `floor`, `sendWithinMs` and the values of conditions
- * (P11).
+ * engine that may be restored while it is open must heed `floor`, `sendWithinMs`, `epoch` and the values of
+ * conditions (P11).
  */
 export interface Transaction {
   readonly conditions: readonly Condition[]
@@ -107,6 +109,8 @@ export interface Transaction {
   readonly floor?: number | undefined
   /** When it cannot be sent within this time, it fails as `not-sent`. */
   readonly sendWithinMs?: number | undefined
+  /** When it cannot be sent in this epoch of the engine, it fails as `not-sent`. */
+  readonly epoch?: number | undefined
 }
 
 export interface Committed {

@@ -53,6 +53,8 @@ interface Operation extends Slot {
 }
 
 export class Cluster {
+  /** How many connections have carried operations. */
+  epoch = 0
   readonly #hosts: readonly Host[]
   #current: Host | undefined
   /** Bounded by the callers, each of which has a deadline. */
@@ -112,11 +114,7 @@ export class Cluster {
       const host = (isFirst ? this.#trusted() : undefined) ?? (await this.#nextHost(operation, isFirst))
       if (operation.end !== undefined) throw operation.end
       if (performance.now() >= operation.deadlineMs) throw this.#lateness(host)
-      operation.host = host
-      operation.connection = host.connection
-      operation.term = host.term
-      operation.ticks = 0
-      operation.ticksSinceElection = 0
+      this.#assign(operation, host)
       try {
         return await task.attempt(host, operation)
       } catch (error) {
@@ -129,6 +127,18 @@ export class Cluster {
         if (operation.end !== undefined) throw operation.end
       }
     }
+  }
+
+  #assign(operation: Operation, host: Host): void {
+    const { connection } = host
+    operation.host = host
+    operation.connection = connection
+    operation.term = host.term
+    operation.ticks = 0
+    operation.ticksSinceElection = 0
+    if (connection === undefined || connection.isUsed) return
+    connection.isUsed = true
+    this.epoch += 1
   }
 
   /** A further attempt waits for the next tick, so that a fault that lasts makes no busy loop. */

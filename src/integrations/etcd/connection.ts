@@ -51,6 +51,8 @@ type Definitions = Readonly<Record<keyof Methods | 'watch', Definition>>
 export class Connection {
   /** The ticks of the cluster that it has kept requests waiting since its last answer. */
   silentTicks = 0
+  /** Whether it has carried an operation, and not only probes. */
+  isUsed = false
   needsLogin = true
   hasToken = false
   readonly #client: Bare['client']

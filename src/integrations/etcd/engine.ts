@@ -42,6 +42,10 @@ export class EtcdEngine implements Engine {
     this.#pages = new Pages(this.#keys)
   }
 
+  get epoch(): number {
+    return this.#cluster.epoch
+  }
+
   read(range: Range, ms: number): Promise<Page> {
     return this.#cluster.run({
       ms,
@@ -58,8 +62,9 @@ export class EtcdEngine implements Engine {
       ms,
       isWrite,
       attempt: (host, slot) => {
+        const { epoch = this.epoch } = transaction
         // A Fault would count against the host.
-        if (performance.now() >= sendByMs)
+        if (performance.now() >= sendByMs || epoch !== this.epoch)
           throw new Fault('untouched', 'etcd was out of reach').toError(false)
         return host.send('txn', request, slot)
       },

@@ -3,7 +3,8 @@
  * same revisions again, for other writes. This wraps the engine, and ends the session at the first sign of
  * that: a revision that falls, a generation that does not descend from ours, or a past that has changed.
  * Each commit names its generation and the highest revision that it knows, so that none lands in another
- * history. A member that was away may have missed all signs, so it begins a generation, as at an opening.
+ * history. A member that was away or has a new connection may have missed all signs, so it begins a
+ * generation, as at an opening.
  */
 
 import type { Host } from '../../../node/host.ts'
@@ -14,7 +15,7 @@ import { HistoryCheck } from './history-check.ts'
 import { type Identity, identityOf, nextGeneration, readIdentity, unchanged } from './meta.ts'
 import { META, OWNERS } from './records.ts'
 
-/** The server reads each second. Within this time, nobody saves a store, writes to it and restores it. */
+/** The server reads each second. A longer silence may hide a restore: a proxy can keep the connection. */
 const ABSENCE_MS = 2000
 
 export type ContinuityHost = Pick<Host, 'after' | 'pause' | 'now' | 'wallNow' | 'random'>
@@ -48,8 +49,10 @@ export class Continuity implements Engine {
   /** The generation that this member is writing. After a cut, it descends from none. */
   #own: string | undefined
   #hasBegun: boolean
+  /** The epoch of the engine in which it last began a generation. */
+  #epoch: number | undefined
   #answeredAt: number
-  #beginning: Promise<void> | undefined
+  #beginning: { readonly epoch: number | undefined; readonly done: Promise<void> } | undefined
 
   constructor(host: ContinuityHost, engine: Engine, start: Start & { onBreak(): void }) {
     this.#host = host
@@ -65,6 +68,7 @@ export class Continuity implements Engine {
     this.restore = start.restore
     this.#highest = start.identity.head
     this.#hasBegun = start.isNew
+    this.#epoch = engine.epoch
     this.#answeredAt = host.now
   }
 
@@ -75,10 +79,15 @@ export class Continuity implements Engine {
   /** Begins the generation of this opening. Until that has worked, reads go on, and each commit tries it. */
   async begin(ms: number): Promise<void> {
     if (this.#hasBegun) return
-    this.#beginning ??= this.raise(this.restore?.token ?? 0, ms).finally(() => {
-      this.#beginning = undefined
-    })
-    await this.#beginning.catch((error: unknown) => {
+    const { epoch } = this.#engine
+    // An attempt on a connection that was replaced may get no answer, and renewals cannot wait for it.
+    if (this.#beginning === undefined || this.#beginning.epoch !== epoch) {
+      const done: Promise<void> = this.raise(this.restore?.token ?? 0, ms).finally(() => {
+        if (this.#beginning?.done === done) this.#beginning = undefined
+      })
+      this.#beginning = { epoch, done }
+    }
+    await this.#beginning.done.catch((error: unknown) => {
       const { code, message } = asFailure(error)
       throw refused(code, message)
     })
@@ -93,10 +102,12 @@ export class Continuity implements Engine {
       const cuts = lineageOf(identity).some((name) => restore?.lineage.includes(name))
       const { generation, transaction } = nextGeneration(identity, this.#host, { token, cuts })
       this.#own = generation
-      const { ok, revision } = await this.#send(transaction, ms)
+      const { epoch } = this.#engine
+      const { ok, revision } = await this.#send({ ...transaction, epoch }, ms)
       const written = identityOf({ value: transaction.writes[0]?.value, revision })
       if (ok && revision <= identity.head) throw this.#break()
       if (ok && written !== undefined && revision > this.identity.revision) this.#adopt(written)
+      if (ok) this.#epoch = epoch
       isDone = ok
     }
     if (this.#ended.signal.aborted) throw replaced()
@@ -142,7 +153,7 @@ export class Continuity implements Engine {
       if (!this.#hasBegun) await this.begin(ms)
       const [floor, { identity }] = [this.#highest, this]
       const all = isFenced ? [...conditions, unchanged(identity)] : conditions
-      const committed = await this.#send({ conditions: all, writes, floor }, ms)
+      const committed = await this.#send({ conditions: all, writes, floor, epoch: this.#epoch }, ms)
       if (!this.#rises(committed.ok && writes.length > 0 ? floor + 1 : floor, committed.revision)) {
         const error = this.#break()
         // An engine that ignores the floor has written a value all the same. A lock's token would be too low.
@@ -192,7 +203,7 @@ export class Continuity implements Engine {
   }
 
   #noteAbsence(): void {
-    const isAway = this.#host.now - this.#answeredAt >= ABSENCE_MS
+    const isAway = this.#host.now - this.#answeredAt >= ABSENCE_MS || this.#epoch !== this.#engine.epoch
     if (isAway && this.#engine.refusesRestores !== true) this.#hasBegun = false
   }
 
