@@ -50,7 +50,7 @@ export const LONG = [
   ...filesOf('features/topics/groups', 'handover promise'),
   ...filesOf('features/parties', 'send-order work'),
   ...filesOf('hostile', 'callee flood zmtp'),
-  ...filesOf('integrations/etcd', 'access engine faults history'),
+  ...filesOf('integrations/etcd', 'access engine faults healing history'),
   ...filesOf('integrations/http', 'gateway/nginx page'),
   ...filesOf('integrations/lmdb', 'damage folder processes'),
   ...filesOf('integrations/mqtt/bridge', 'crash faults load start'),
