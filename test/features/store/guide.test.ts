@@ -5,9 +5,11 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { createNode } from 'zmqnet'
+import { etcdStore } from 'zmqnet/etcd'
 import { EtcdCluster, hasEtcd, skipsWithoutEtcd } from '../../support/etcd.ts'
 import { Example } from '../../support/example.ts'
-import { temporaryFolder, until } from '../../support/mesh.ts'
+import { HANGS_MS, local, temporaryFolder, until } from '../../support/mesh.ts'
 
 const shared = {}
 test.before(async () => {
@@ -16,18 +18,26 @@ test.before(async () => {
 test.after.always(() => shared.etcd?.close())
 
 /** The processes do not meet, so they have only the store in common. */
-function starter(t, engine) {
-  const folder = temporaryFolder(t)
+function starter(t, engine, folder) {
   writeFileSync(join(folder, 'peers.json'), '{ "peers": [] , "seeds": ["ipc://nobody"] }')
   const hosts = engine === 'etcd' ? { ETCD_HOSTS: shared.etcd.hosts.join() } : {}
   const env = { ZMQNET_STATE_DIR: folder, SCHEDULE: '* * * * * *', ...hosts }
   return (file, ...args) => new Example(t, file, { folder, args, env })
 }
 
+async function openStore(t, engine, stateDir) {
+  const store = engine === 'etcd' ? etcdStore({ hosts: shared.etcd.hosts }) : true
+  const node = await createNode({ network: 'shop', bind: local(0), seeds: [], stateDir, store })
+  t.teardown(() => node.close({ drain: 0 }))
+  return node.store
+}
+
 for (const engine of ['lmdb', 'etcd']) {
   const check = (title, body) =>
     test(`on ${engine}, ${title}`, async (t) => {
-      if (engine !== 'etcd' || !skipsWithoutEtcd(t)) await body(t, starter(t, engine))
+      if (engine === 'etcd' && skipsWithoutEtcd(t)) return
+      const folder = temporaryFolder(t)
+      await body(t, starter(t, engine, folder), () => openStore(t, engine, folder))
     })
 
   check('flags.mjs follows settings, which outlive all processes', async (t, start) => {
@@ -51,6 +61,33 @@ for (const engine of ['lmdb', 'etcd']) {
     frozen.kill('SIGCONT')
     await frozen.showed('refused: a later holder has this invoice')
     t.true(await start('invoice.mjs', '7', '1').shows('30 is paid; press Enter to add 1'))
+  })
+
+  check('outbox.mjs runs each confirmed job after all its processes were killed', async (t, start, open) => {
+    const emails = Array.from({ length: 40 }, (_, index) => `${index}@example.com`)
+    const all = [start('outbox.mjs', ...emails.slice(0, 20)), start('outbox.mjs', ...emails.slice(20), 'bad')]
+    const said = (word) =>
+      all.flatMap(({ lines }) =>
+        lines.filter((line) => line.startsWith(word)).map((line) => line.split(' ')[1]),
+      )
+    await until(() => said('confirmed').length > emails.length && said('mailed').length > 0, 'the orders')
+    await Promise.all(all.map((each) => each.end('SIGKILL')))
+    const before = said('mailed').length
+    t.true(before < emails.length, 'jobs are open at the crash')
+
+    all.push(start('outbox.mjs'), start('outbox.mjs'))
+    await until(() => said('mailed').length > before, 'the next leader')
+    const store = await open()
+    for await (const _ of store.watch('jobs/', { signal: AbortSignal.timeout(HANGS_MS) }))
+      if ((await store.list('jobs/')).entries.length === 0) break
+    await Promise.all(all.map((each) => each.end()))
+    t.deepEqual([...new Set(said('mailed'))].sort(), emails.sort())
+    t.true(said('mailed').length <= emails.length + 1, 'only the job that was running is repeated')
+    const { entries } = await store.list('failed/')
+    t.deepEqual(
+      entries.map(({ value }) => value.body),
+      [{ email: 'bad' }],
+    )
   })
 
   check('nightly.mjs neither repeats nor skips a night in a rolling restart', async (t, start) => {
