@@ -1,6 +1,6 @@
 /** Checks that reads and writes are linearizable, in the order of their revisions (P2). */
 
-import type { Finding, Operation, Seen } from './history.ts'
+import type { Finding, Operation, Result, Seen } from './history.ts'
 import type { Ledger, Version } from './ledger.ts'
 
 /** What a list or a watch gave as the whole state of some keys. */
@@ -25,11 +25,15 @@ export function* checkRead(read: Operation, ledger: Ledger, floor: number): Gene
   if (request.kind !== 'list') return
   const kind = request.isFinal ? 'lost' : 'stale'
   if (revision < floor) yield { kind, text: `list ${id} has revision ${revision}, after ${floor} was known` }
-  const last = result.more ? entries.at(-1)?.key : undefined
-  const covers = (key: string) =>
-    key.startsWith(request.prefix) && key > (request.after ?? '') && key <= (last ?? key)
+  const covers = rangeOf(request, result)
   for (const text of flawsOf({ covers, entries, revision, atMs: endMs }, ledger))
     yield { kind, text: `list ${id} ${text}` }
+}
+
+/** Gives whether a key belongs on the page of a list. */
+export function rangeOf(list: { prefix: string; after?: string }, page: Result): State['covers'] {
+  const last = page.more ? page.entries?.at(-1)?.key : undefined
+  return (key) => key.startsWith(list.prefix) && key > (list.after ?? '') && key <= (last ?? key)
 }
 
 /** How a state differs from the known writes up to its revision. */

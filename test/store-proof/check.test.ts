@@ -54,8 +54,21 @@ const A = write('a', [1, 2], 1)
 const B = write('b', [3, 4], 2)
 const PAIR = write('p', [1, 2], 1, { put: ['x', 'y'] })
 const HOLDS = [...lock('old', [1, 2], 10), ...lock('new', [3, 6], 20)]
+/** x expires between 201 and 202. */
+const MORTAL = write('a', [1, 2], 1, { ttl: 200 })
+const again = (ttl?: WriteRequest['ttl']) => write('b', [150, 151], 2, { if: { x: 1 }, ttl })
+const asks = (span: Span, revision: number | null, end: number | Result) =>
+  write('c', span, end, { if: { x: revision }, put: ['y'] })
+const EXPIRY = { ...x(2), expired: true }
 
 const ALLOWED: Record<string, Entry[][]> = {
+  'a key that is read before its time, and not after it': [MORTAL, get([200, 400], x(1, 'a')), get([9, 201])],
+  'a key that a new ttl has extended': [MORTAL, again(200), get([300, 301], x(2, 'b'))],
+  'an unknown write whose ttl begins late': [
+    write('a', [1, 2], UNKNOWN, { ttl: 5 }),
+    get([300, 301], x(1, 'a')),
+  ],
+  'an expiry in a watch': [write('a', [1, 2], 1, { ttl: 5 }), watch([x(1, 'a')], [EXPIRY])],
   'a read during a write that gives the old value': [A, write('b', [3, 6], 2), get([4, 5], x(1, 'a'))],
   'a read that begins at the very time of a confirmation': [A, B, get([4, 5], x(1, 'a'))],
   'an unknown write that never happens': [A, write('b', [3, 4], UNKNOWN), final(1, x(1, 'a'))],
@@ -128,6 +141,8 @@ const FOUND: Record<string, Record<string, Entry[][]>> = {
     'a token that is given twice': [lock('one', [1, 4], 10), lock('other', [2, 3], 10)],
   },
   watch: {
+    'an expiry that looks like a deletion': [write('a', [1, 2], 1, { ttl: 5 }), watch([x(1, 'a')], [x(2)])],
+    'a deletion that looks like an expiry': [A, write('d', [3, 4], 2, DELETE), watch([x(1, 'a')], [EXPIRY])],
     'a missing revision': [A, B, watch([x(2, 'b')])],
     'a missing unknown write that a read has seen': [
       write('u', [1, 2]),
@@ -162,6 +177,29 @@ const FOUND: Record<string, Record<string, Entry[][]>> = {
       write('u', [0, 1]),
       B,
       watch([x(1, 'u')], [x(2, 'b')], [x(3, 'u')]),
+    ],
+  },
+  early: {
+    'a get that misses a key before its time': [MORTAL, get([190, 191])],
+    'a list that misses a key before its time': [MORTAL, final(1)],
+    'a condition that misses a key before its time': [MORTAL, asks([190, 191], null, 2)],
+    'a watch that loses a key before its time': [MORTAL, watch([x(1, 'a')], [EXPIRY])],
+    'a reset that loses a key before its time': [MORTAL, watch(), reset(1)],
+    'a key that goes by its former ttl': [MORTAL, again(200), get([300, 301])],
+    'a key that goes though it was made permanent': [MORTAL, again(), get([900, 901])],
+  },
+  late: {
+    'a get of an overdue key': [MORTAL, get([300, 301], x(1, 'a'))],
+    'a list with an overdue key': [MORTAL, list([300, 301], 1, x(1, 'a'))],
+    'a condition that holds for an overdue key': [MORTAL, asks([300, 301], 1, 2)],
+    'a condition that fails for an overdue key': [MORTAL, asks([300, 301], null, { ok: false })],
+    'a key that "keep" has extended': [MORTAL, again('keep'), get([300, 301], x(2, 'b'))],
+  },
+  stays: {
+    'an overdue key that a watch never loses': [
+      write('a', [1, 2], 1, { put: ['brief/x'], ttl: 200 }),
+      watch([seen('brief/x', 1, 'a')]),
+      [{ type: 'swept', id: 'watch', atMs: 300 }],
     ],
   },
   invented: { 'a value that nobody wrote': [get([1, 2], x(1, 'ghost'))] },

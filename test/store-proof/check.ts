@@ -3,6 +3,7 @@
  * nothing of nodes and engines, only what their callers asked and were told.
  */
 
+import { Expiries } from './check-expiries.ts'
 import { checkLocks } from './check-locks.ts'
 import { checkRead, checkWrite } from './check-values.ts'
 import { checkWatch } from './check-watches.ts'
@@ -17,6 +18,7 @@ export function check(history: readonly Entry[]): Finding[] {
   const operations = operationsOf(history)
   const ledger = new Ledger(operations)
   const floorAt = floorOf(operations.values())
+  const expiries = new Expiries([...operations.values()], ledger)
   const values = valuesOf(operations.values())
   const basesOf = ({ id, request }: Operation): Record<string, number | null> => {
     if (request.kind !== 'update') return (request.kind === 'write' && request.if) || {}
@@ -31,6 +33,7 @@ export function check(history: readonly Entry[]): Finding[] {
       ...checkRead(operation, ledger, floor),
       ...checkWrite(operation, { ledger, floor, bases: basesOf(operation) }),
       ...checkWatch(operation, ledger, floor),
+      ...expiries.check(operation, floor),
       ...checkFailure(operation),
     ]
   })

@@ -15,6 +15,8 @@ export interface WriteRequest {
   readonly delete?: readonly string[]
   readonly if?: Readonly<Record<string, number | null>>
   readonly lock?: string | undefined
+  /** Of the first key in `put`. */
+  readonly ttl?: number | 'keep' | undefined
 }
 
 export type Request =
@@ -32,6 +34,7 @@ export interface Seen {
   readonly key: string
   readonly value?: readonly string[] | undefined
   readonly revision: number
+  readonly expired?: boolean | undefined
 }
 
 export interface Result {
@@ -74,6 +77,8 @@ export type Entry =
   | { type: 'held'; id: string; atMs: number }
   /** The watch has had all the time that it needs to reach this revision. */
   | { type: 'due'; id: string; revision: number }
+  /** The watch has had all the time that it needs to lose the keys that were overdue in it at this time. */
+  | { type: 'swept'; id: string; atMs: number }
   | ({ type: 'fault' } & Fault)
 
 /** All entries with one id. Without a result and a failure, its process was killed before the end. */
@@ -88,11 +93,24 @@ export interface Operation {
   readonly items: Item[]
   heldAtMs?: number
   dueRevision?: number
+  sweptAtMs?: number
 }
 
 /** A broken promise. */
 export interface Finding {
-  readonly kind: 'lost' | 'stale' | 'fence' | 'token' | 'watch' | 'denied' | 'twice' | 'invented' | 'error'
+  readonly kind:
+    | 'lost'
+    | 'stale'
+    | 'fence'
+    | 'token'
+    | 'watch'
+    | 'denied'
+    | 'twice'
+    | 'invented'
+    | 'error'
+    | 'early'
+    | 'late'
+    | 'stays'
   readonly text: string
 }
 
@@ -111,6 +129,7 @@ export function operationsOf(history: readonly Entry[]): Map<string, Operation> 
     if (entry.type === 'item') operation.items.push(entry)
     else if (entry.type === 'held') operation.heldAtMs = entry.atMs
     else if (entry.type === 'due') operation.dueRevision = entry.revision
+    else if (entry.type === 'swept') operation.sweptAtMs = entry.atMs
     else Object.assign(operation, { endMs: entry.atMs, result: entry.result, failure: entry.failure })
   }
   return operations
@@ -134,6 +153,10 @@ export function keysPut({ request }: Operation): readonly string[] {
 
 export function keysDeleted({ request }: Operation): readonly string[] {
   return request.kind === 'write' ? (request.delete ?? []) : []
+}
+
+export function ttlOf({ request }: Operation, key: string): WriteRequest['ttl'] {
+  return request.kind === 'write' && request.put[0] === key ? request.ttl : undefined
 }
 
 /** The clock that all processes of a machine share, and that nobody can set. */

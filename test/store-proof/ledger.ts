@@ -4,10 +4,11 @@
  *
  * A write with an unknown outcome may commit at any time after its beginning, or never. It is entered only
  * when somebody has seen it, and from then on it counts like a confirmed one. A deletion leaves no value to
- * be seen, so an unknown one excuses the absence of its key from its beginning on.
+ * be seen, so an unknown one excuses the absence of its key from its beginning on. So does a `ttl`, whose
+ * time check-expiries.ts judges.
  */
 
-import { type Finding, fateOf, keysDeleted, keysPut, type Operation, type Seen } from './history.ts'
+import { type Finding, fateOf, keysDeleted, keysPut, type Operation, type Seen, ttlOf } from './history.ts'
 
 /** A write to one key that has certainly happened. */
 export interface Version {
@@ -75,6 +76,7 @@ export class Ledger {
   mayBeDeleted(key: string, span: { after: number; upTo: number; byMs: number }): boolean {
     if ((this.#doubtsMs.get(key) ?? Number.NaN) <= span.byMs) return true
     const versions = this.#versions.get(key) ?? []
+    if (versions.some(({ writer }) => ttlOf(writer, key) !== undefined)) return true
     return versions
       .slice(countWhile(versions, ({ revision }) => revision <= span.after))
       .some(

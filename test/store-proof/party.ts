@@ -5,7 +5,8 @@
 
 import type { Random } from '../../src/base/random.ts'
 import type { Lock, Store } from '../../src/features/store/api.ts'
-import type { Entry, Failure, Request, Result, WriteRequest } from './history.ts'
+import { BRIEF, LATE_MS } from './check-expiries.ts'
+import type { Entry, Failure, Item, Request, Result, WriteRequest } from './history.ts'
 
 export const TTL_MS = 700
 /** Shorter than most faults, so that outcomes become unknown. */
@@ -17,6 +18,9 @@ const HOT_KEYS = ['hot/a', 'hot/b', 'hot/c', 'hot/d', 'hot/e']
 /** An unknown deletion excuses the absence of its key for good, so the other keys are never deleted. */
 const DELETED_KEYS = HOT_KEYS.slice(0, 2)
 const LOCKS = ['left', 'right']
+/** Keys whose short `ttl` is replaced, so that they outlive the run. */
+const SAVED = 'saved/'
+const YEAR_MS = 365 * 86_400_000
 
 export interface Surroundings {
   readonly name: string
@@ -44,13 +48,15 @@ export class Party {
   #onHold: (() => void) | undefined
   /** The watch of all keys. */
   #watched = { id: '', revision: -1 }
+  /** The keys under BRIEF that it has. */
+  readonly #brief = new Set<string>()
 
   constructor(around: Surroundings) {
     this.#around = around
   }
 
   start(): void {
-    const steps = [() => this.#step(), () => this.#step(), () => this.#hold()]
+    const steps = [() => this.#step(), () => this.#step(), () => this.#hold(), () => this.#outlive()]
     for (const step of [...steps, () => this.#watch(''), () => this.#watch('hot/', 20)])
       void this.#repeat(step)
   }
@@ -68,7 +74,10 @@ export class Party {
     })
   }
 
-  /** Makes a write and waits until the watch of all keys has it. Else a watch that stops would pass. */
+  /**
+   * Makes a write, and waits until the watch of all keys has it and has lost its brief keys. Else a watch
+   * that stops would pass, and so would a store that only hides overdue keys.
+   */
   async catchUp(): Promise<void> {
     const { now, pause, record } = this.#around
     const untilMs = now() + PATIENT_MS
@@ -78,6 +87,9 @@ export class Party {
       await pause(20)
     }
     if (revision !== undefined) record({ type: 'due', id: this.#watched.id, revision })
+    const [atMs, keys] = [now(), [...this.#brief]]
+    while (now() < untilMs && keys.some((key) => this.#brief.has(key))) await pause(20)
+    record({ type: 'swept', id: this.#watched.id, atMs })
   }
 
   async readAll(): Promise<void> {
@@ -105,7 +117,9 @@ export class Party {
     return this.#pick([
       () => this.#get(key),
       () => this.#get(key),
-      () => this.#list(),
+      () => this.#list('hot/'),
+      () => this.#list(BRIEF),
+      () => this.#write({ put: [this.#newKey(BRIEF)], ttl: this.#pick([1, 300, 1000, 2500]) }),
       () => this.#write({ put: [key] }),
       () => this.#write({ put: [this.#newKey()] }),
       () => this.#write({ put: [], delete: [deleted] }),
@@ -122,8 +136,7 @@ export class Party {
     })
   }
 
-  #list(): Promise<Result | undefined> {
-    const prefix = 'hot/'
+  #list(prefix: string): Promise<Result | undefined> {
     return this.#attempt({ kind: 'list', prefix }, () => this.#around.store.list<string[]>(prefix, DEADLINE))
   }
 
@@ -138,16 +151,41 @@ export class Party {
     })
   }
 
+  /** Writes a key with a `ttl` and maybe once more. Looks at it just before and after that `ttl` is over. */
+  async #outlive(): Promise<void> {
+    const { now, pause, random } = this.#around
+    const prefix = this.#pick([BRIEF, BRIEF, SAVED])
+    const [key, ttl] = [this.#newKey(prefix), 200 + random.below(600)]
+    const revision = (await this.#write({ put: [key, this.#newKey()], ttl }))?.revision
+    if (revision === undefined) return
+    const overMs = now() + ttl
+    if (prefix === SAVED || this.#pick([true, false])) {
+      await pause(random.below(ttl))
+      const next = this.#pick<WriteRequest['ttl']>(prefix === SAVED ? [undefined, YEAR_MS] : ['keep', ttl])
+      await this.#write({ if: { [key]: revision }, put: [key], ttl: next })
+    }
+    for (const atMs of [overMs - LATE_MS, overMs + LATE_MS + 2]) {
+      await pause(Math.max(0, Math.ceil(atMs - now())))
+      await this.#pick([
+        () => this.#get(key),
+        () => this.#list(prefix),
+        () => this.#write({ if: { [key]: null }, put: [this.#newKey()] }),
+        () => this.#write({ if: { [key]: revision }, put: [this.#newKey()] }),
+      ])()
+    }
+  }
+
   #write(write: Omit<WriteRequest, 'kind'>, held?: Held): Promise<Result | undefined> {
     const { store } = this.#around
     const options = held === undefined ? DEADLINE : { ...DEADLINE, lock: held.lock }
     const [key = '', ...others] = [...write.put, ...(write.delete ?? [])]
+    const { ttl, ...transaction } = write
     return this.#attempt({ kind: 'write', ...write, lock: held?.id }, (id) => {
-      if (others.length === 0)
-        return write.put.length > 0 ? store.put(key, [id], options) : store.delete(key, options)
+      if (others.length === 0 && write.if === undefined)
+        return write.put.length > 0 ? store.put(key, [id], { ...options, ttl }) : store.delete(key, options)
       return store.transaction(
-        { ...write, put: Object.fromEntries(write.put.map((each) => [each, [id]])) },
-        options,
+        { ...transaction, put: Object.fromEntries(write.put.map((each) => [each, [id]])) },
+        ttl === undefined ? options : { ...options, ttl: { [key]: ttl } },
       )
     })
   }
@@ -205,9 +243,9 @@ export class Party {
     let count = 0
     try {
       for await (const { changes, revision, reset } of store.watch<string[]>(prefix)) {
-        const seen = changes.map(({ key, value, revision }) => ({ key, value, revision }))
+        const seen = changes.map(({ key, value, revision, expired }) => ({ key, value, revision, expired }))
         record({ type: 'item', id, atMs: now(), revision, reset, changes: seen })
-        if (prefix === '') this.#watched = { id, revision }
+        if (prefix === '') this.#follow(id, { revision, reset, changes: seen })
         count += 1
         if (count === mostItems) return
       }
@@ -215,6 +253,14 @@ export class Party {
     } catch (error) {
       this.#fail(id, error)
     }
+  }
+
+  #follow(id: string, { revision, reset, changes }: Omit<Item, 'atMs'>): void {
+    this.#watched = { id, revision }
+    if (reset) this.#brief.clear()
+    for (const { key, value } of changes)
+      if (value === undefined) this.#brief.delete(key)
+      else if (key.startsWith(BRIEF)) this.#brief.add(key)
   }
 
   /** Undefined when it failed. */
@@ -243,9 +289,9 @@ export class Party {
     this.#around.record({ type: 'end', id, atMs: this.#around.now(), failure: { code, outcome, message } })
   }
 
-  #newKey(): string {
+  #newKey(prefix = 'once/'): string {
     this.#count += 1
-    return `once/${this.#around.life}.${this.#count}`
+    return `${prefix}${this.#around.life}.${this.#count}`
   }
 
   #pick<T>(choices: readonly T[]): T {

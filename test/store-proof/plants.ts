@@ -20,6 +20,9 @@ export const PLANTS = {
   'torn-change': { finds: 'watch', change: (engine) => editChanges(engine, (writes) => writes.slice(1)) },
   'false-refusal': { finds: 'denied', change: denyWrites },
   'repeated-update': { finds: 'twice', change: feignConflicts },
+  'early-expiry': { finds: 'early', change: expireEarly },
+  'ignored-ttl': { finds: 'late', change: dropLifetimes },
+  'no-sweep': { finds: 'stays', change: refuseSweeps },
 } as const satisfies Record<string, { finds: Finding['kind']; change: Change }>
 
 export type PlantName = keyof typeof PLANTS
@@ -138,6 +141,42 @@ function denyWrites(engine: Engine): Partial<Engine> {
       const committed = await engine.commit(transaction, ms)
       if (!(writesTo(transaction, 'k/once/') && isDue())) return committed
       throw new ZmqnetError({ code: 'STORE_FAILED', outcome: 'rejected', message: 'the disk is full' })
+    },
+  }
+}
+
+function expireEarly(engine: Engine, pause: Pause): Partial<Engine> {
+  return {
+    commit(transaction, ms) {
+      const writes = transaction.writes
+        .filter(({ key, value }) => key.startsWith('x/') && value !== undefined)
+        .flatMap(({ key }) => [{ key }, { key: `k/${key.slice(2)}` }])
+      if (writes.length > 0)
+        pause(500)
+          .then(() => engine.commit({ conditions: [], writes }, ms))
+          .catch(() => undefined)
+      return engine.commit(transaction, ms)
+    },
+  }
+}
+
+function dropLifetimes(engine: Engine): Partial<Engine> {
+  return {
+    commit(transaction, ms) {
+      const writes = transaction.writes.filter(({ key }) => !key.startsWith('x/'))
+      return engine.commit({ ...transaction, writes }, ms)
+    },
+  }
+}
+
+/** Reads still leave overdue keys out, so only a watch shows that they are there. */
+function refuseSweeps(engine: Engine): Partial<Engine> {
+  return {
+    async commit(transaction, ms) {
+      const isSweep =
+        !writesTo(transaction, '') && transaction.writes.some(({ key }) => key.startsWith('x/brief/'))
+      if (!isSweep) return await engine.commit(transaction, ms)
+      return await engine.commit({ ...transaction, writes: [{ key: 'k/nothing' }] }, ms)
     },
   }
 }

@@ -7,7 +7,8 @@ import test from 'ava'
 import { etcdStore } from '../../src/integrations/etcd/store.ts'
 import { EtcdCluster, skipsWithoutEtcd } from '../support/etcd.ts'
 import { HANGS_MS, peersOf, startClient, startNode, temporaryFolder } from '../support/mesh.ts'
-import { proveRestore } from './restores.ts'
+import { monotonicMs } from './history.ts'
+import { proveRestore, proveRestoredLifetimes } from './restores.ts'
 
 async function start(t, store) {
   const peers = await peersOf(['a', 'b', 'c', 'd'])
@@ -21,32 +22,42 @@ async function start(t, store) {
     await work()
     servers = await serve()
   }
-  return { stores: [...users, client].map((party) => party.store), whileDown, pause }
+  return { stores: [...users, client].map((party) => party.store), whileDown, pause, now: monotonicMs }
 }
 
-test.serial('a folder that is put back keeps the promises of the store', async (t) => {
-  const folder = temporaryFolder(t)
-  const [dir, copy] = [join(folder, 'store'), join(folder, 'copy')]
-  const site = await start(t, { dir })
-  const backUp = () => site.whileDown(() => cpSync(dir, copy, { recursive: true }))
-  const restore = () =>
-    site.whileDown(() => {
-      rmSync(dir, { recursive: true })
-      cpSync(copy, dir, { recursive: true })
-    })
-  t.deepEqual(await proveRestore({ ...site, backUp, restore }), [])
+const PROOFS = Object.entries({
+  'the promises of the store': proveRestore,
+  lifetimes: proveRestoredLifetimes,
 })
 
-for (const bumps of [0, 30])
-  test.serial(`a snapshot of etcd under running members, and ${bumps} writes of others`, async (t) => {
-    if (skipsWithoutEtcd(t)) return
-    const cluster = await EtcdCluster.start(t, { size: 1 })
-    const file = join(temporaryFolder(t), 'snapshot.db')
-    const site = await start(t, etcdStore({ hosts: cluster.hosts }))
-    const backUp = () => cluster.control('snapshot', 'save', file)
-    const restore = async () => {
-      await cluster.restore(file)
-      for (let count = 0; count < bumps; count++) await cluster.control('put', 'other', 'program')
-    }
-    t.deepEqual(await proveRestore({ ...site, backUp, restore }), [])
+for (const [what, prove] of PROOFS)
+  test.serial(`a folder that is put back keeps ${what}`, async (t) => {
+    const folder = temporaryFolder(t)
+    const [dir, copy] = [join(folder, 'store'), join(folder, 'copy')]
+    const site = await start(t, { dir })
+    const backUp = () => site.whileDown(() => cpSync(dir, copy, { recursive: true }))
+    const restore = () =>
+      site.whileDown(() => {
+        rmSync(dir, { recursive: true })
+        cpSync(copy, dir, { recursive: true })
+      })
+    t.deepEqual(await prove({ ...site, backUp, restore }), [])
   })
+
+for (const [what, prove] of PROOFS)
+  for (const bumps of [0, 30])
+    test.serial(
+      `a snapshot of etcd under running members, and ${bumps} writes of others: ${what}`,
+      async (t) => {
+        if (skipsWithoutEtcd(t)) return
+        const cluster = await EtcdCluster.start(t, { size: 1 })
+        const file = join(temporaryFolder(t), 'snapshot.db')
+        const site = await start(t, etcdStore({ hosts: cluster.hosts }))
+        const backUp = () => cluster.control('snapshot', 'save', file)
+        const restore = async () => {
+          await cluster.restore(file)
+          for (let count = 0; count < bumps; count++) await cluster.control('put', 'other', 'program')
+        }
+        t.deepEqual(await prove({ ...site, backUp, restore }), [])
+      },
+    )

@@ -1,16 +1,20 @@
 /**
  * The proof of restores (P11). A restore loses confirmed writes on purpose, so the ledger cannot judge it.
  * Here, three parties watch and one holds a lock while a backup is put back. Afterwards each watch must equal
- * the store, each token must be higher than all before, and the old holder must not write.
+ * the store, each token must be higher than all before, and the old holder must not write. In a run of
+ * their own, keys must have the lifetimes of the backup, whose time has run on.
  */
 
 import { isDeepStrictEqual } from 'node:util'
 import type { Lock, Store } from '../../src/features/store/api.ts'
+import { EARLY_MS, LATE_MS } from './check-expiries.ts'
 import type { Finding } from './history.ts'
 
 const PATIENT = { deadline: 60_000 }
 /** The holder does not renew during a run, so only the store can refuse its write. */
 const TTL_MS = 600_000
+/** In the backup. The first is over at the restore, and the second soon after it. */
+const LIFETIMES_MS = { 'brief/overdue': 3000, 'brief/running': 10_000, 'brief/lasting': 3_600_000 }
 
 export interface Site {
   /** Of parties that outlive the restore. The first watch reads on only when new writes have passed it. */
@@ -18,6 +22,7 @@ export interface Site {
   backUp(): Promise<unknown>
   restore(): Promise<unknown>
   pause(ms: number): Promise<unknown>
+  now(): number
 }
 
 export async function proveRestore(site: Site): Promise<Finding[]> {
@@ -76,6 +81,59 @@ export async function proveRestore(site: Site): Promise<Finding[]> {
   for (const [index, token] of tokens.entries())
     if (token <= Math.max(...tokens.slice(0, index)))
       findings.push({ kind: 'token', text: `token ${token} came after ${tokens.slice(0, index)}` })
+  return findings
+}
+
+export async function proveRestoredLifetimes(site: Site): Promise<Finding[]> {
+  const [store, other, third] = site.stores
+  const findings: Finding[] = []
+  const keys = [...Object.keys(LIFETIMES_MS), 'brief/permanent']
+  const putAll = (value: string, ttl: Record<string, number>) =>
+    store.transaction({ put: Object.fromEntries(keys.map((key) => [key, value])) }, { ttl, ...PATIENT })
+  const fromMs = site.now()
+  await putAll('restored', LIFETIMES_MS)
+  const toMs = site.now()
+  const look = async (how: string, key: string, isThere: () => Promise<unknown> | boolean): Promise<void> => {
+    const ttl = LIFETIMES_MS[key] ?? Number.POSITIVE_INFINITY
+    const isOver = site.now() > toMs + ttl + LATE_MS
+    const isFound = await isThere()
+    if (isFound && isOver) findings.push({ kind: 'late', text: `${how} saw ${key}` })
+    if (!isFound && site.now() < fromMs + ttl - EARLY_MS)
+      findings.push({ kind: 'early', text: `${how} missed ${key}` })
+  }
+  const lookAt = (key: string) => [
+    look('a get', key, () => store.get(key, PATIENT)),
+    look('a list', key, async () => (await third.list(key, PATIENT)).entries.length > 0),
+  ]
+  const askFor = (key: string) =>
+    look(
+      'a condition',
+      key,
+      async () => !(await other.transaction({ if: { [key]: null }, put: { asked: key } }, PATIENT)).ok,
+    )
+  await site.backUp()
+  // The members now learn the opposite of the backup: the short keys are permanent, and the others short.
+  await putAll('lost', { 'brief/lasting': 5000, 'brief/permanent': 5000 })
+  await site.pause(LIFETIMES_MS['brief/overdue'] + 2 * LATE_MS)
+  await site.restore()
+  await Promise.all(keys.flatMap(lookAt))
+  await Promise.all(keys.map(askFor))
+
+  const watch = third.watch('brief/running', PATIENT)
+  const waiting = { isOver: false }
+  const watching = (async () => {
+    for await (const { changes } of watch) {
+      const [change] = changes
+      if (change?.deleted && !change.expired)
+        findings.push({ kind: 'watch', text: 'a watch did not say "expired"' })
+      if (change === undefined || change.deleted) return await look('a watch', 'brief/running', () => false)
+    }
+  })().finally(() => Object.assign(waiting, { isOver: true }))
+  while (!waiting.isOver && site.now() < toMs + PATIENT.deadline) await site.pause(100)
+  if (!waiting.isOver) findings.push({ kind: 'stays', text: 'a watch never lost brief/running' })
+  await watch.return?.()
+  await watching
+  await Promise.all(keys.flatMap(lookAt))
   return findings
 }
 

@@ -4,9 +4,9 @@ import test from 'ava'
 import { unavailable } from '../../src/features/store/protocol/failures.ts'
 import { META, Meta, recordOf, writeOf } from '../../src/features/store/server/records.ts'
 import { simulate } from '../../src/sim/index.ts'
-import { changed } from './plants.ts'
+import { changed, PLANTS } from './plants.ts'
 import { Restorable } from './restorable.ts'
-import { Copy, proveRestore } from './restores.ts'
+import { Copy, proveRestore, proveRestoredLifetimes } from './restores.ts'
 
 const SERVERS = ['a', 'b']
 /** In virtual time. */
@@ -28,8 +28,8 @@ async function start(t, change = () => ({})) {
     await sim.sleep(REJOIN_MS)
   }
   const run = (work) => sim.settle(work(), 300_000)
-  const site = { stores, backUp: async () => disk.backUp(), pause: (ms) => sim.sleep(ms) }
-  const prove = (restore) => run(() => proveRestore({ ...site, restore }))
+  const site = { stores, backUp: async () => disk.backUp(), pause: (ms) => sim.sleep(ms), now: () => sim.now }
+  const prove = (restore, proof = proveRestore) => run(() => proof({ ...site, restore }))
   return { sim, disk, stores, restart, run, prove }
 }
 
@@ -46,6 +46,41 @@ for (const [how, restore] of Object.entries(RESTORES))
   test.serial(`a store that is restored ${how} keeps its promises`, async (t) => {
     const scene = await start(t)
     t.deepEqual(await scene.prove(() => restore(scene)), [])
+  })
+
+for (const [how, restore] of Object.entries(RESTORES))
+  test.serial(`a store that is restored ${how} keeps lifetimes`, async (t) => {
+    const scene = await start(t)
+    t.deepEqual(await scene.prove(() => restore(scene), proveRestoredLifetimes), [])
+  })
+
+/** The planted fault: a member that reads the lifetime of a key deletes both. */
+function expireAtLoad(engine) {
+  return {
+    async read(range, ms) {
+      const page = await engine.read(range, ms)
+      if (page.entries.some(({ key }) => key === 'x/brief/lasting'))
+        await engine.commit(
+          { conditions: [], writes: [{ key: 'k/brief/lasting' }, { key: 'x/brief/lasting' }] },
+          ms,
+        )
+      return page
+    },
+  }
+}
+
+for (const { finds, change } of [
+  { finds: 'early', change: expireAtLoad },
+  PLANTS['ignored-ttl'],
+  PLANTS['no-sweep'],
+])
+  test.serial(`the proof of restored lifetimes finds a planted fault of the kind "${finds}"`, async (t) => {
+    const { disk, restart, prove } = await start(t, change)
+    const findings = await prove(() => restart(() => disk.restore()), proveRestoredLifetimes)
+    t.true(
+      findings.some(({ kind }) => kind === finds),
+      JSON.stringify(findings),
+    )
   })
 
 /** The planted fault: an opening raises no tokens, and claims that no earlier generation has lost anything. */

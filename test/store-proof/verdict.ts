@@ -24,6 +24,12 @@ const WORK: readonly (readonly [
   ['confirmed writes', 100, (each) => fateOf(each) === 'confirmed'],
   ['confirmed updates', 10, (each) => fateOf(each) === 'confirmed' && each.request.kind === 'update'],
   ['confirmed writes under a lock', 10, (each) => fateOf(each) === 'confirmed' && Boolean(each.request.lock)],
+  ['confirmed writes with a ttl', 20, (each) => fateOf(each) === 'confirmed' && Boolean(each.request.ttl)],
+  [
+    'expiries in watches',
+    50,
+    ({ items }) => items.flatMap(({ changes }) => changes).filter((each) => each.expired).length,
+  ],
   ['writes of unknown outcome', 1, (each) => fateOf(each) === 'unknown'],
   ['refused writes', 1, (each) => fateOf(each) === 'refused'],
   [
