@@ -3,10 +3,12 @@
  * that is found. In real processes, a seed repeats the order of the faults, but not their timing.
  */
 
+import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { hasEtcd } from '../support/etcd.ts'
 import { PLANTS, type PlantName } from './plants.ts'
@@ -63,6 +65,16 @@ async function run(stage: StageName, plan: Plan): Promise<boolean> {
   return passed
 }
 
+/** A restore loses writes on purpose, so it has judges of its own. */
+function runRestores(stages: readonly StageName[]): boolean {
+  const cwd = fileURLToPath(new URL('../../..', import.meta.url))
+  const files = stages.map(
+    (each) => `test/store-proof/${each === 'sim' ? 'simulated' : 'real'}.restores.test.ts`,
+  )
+  console.log('restores:')
+  return spawnSync(process.execPath, ['scripts/test.js', ...files], { cwd, stdio: 'inherit' }).status === 0
+}
+
 // Only an orderly exit ends the processes that are frozen.
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 let asked: ReturnType<typeof readArguments>
@@ -73,3 +85,4 @@ try {
   process.exit(2)
 }
 for (const stage of asked.stages) if (!(await run(stage, asked.plan))) process.exitCode = 1
+if (asked.plan.plant === undefined && !runRestores(asked.stages)) process.exitCode = 1
