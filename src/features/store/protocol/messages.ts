@@ -101,7 +101,15 @@ const REQUESTS = {
   }),
   /** It waits for a change of these keys, but not beyond the revision `until`. */
   changes: tuple({ prefix, after: count, waitMs: count, until: optional(count), generation: optional(text) }),
-  acquire: tuple({ name: key, id: ownerId, holder: text, ttl: between(MIN_TTL_MS, MAX_MS), waitMs: count }),
+  /** With `asksAgain`, its sender takes a reply without grant and holder as "not yet". 0.3 does not. */
+  acquire: tuple({
+    name: key,
+    id: ownerId,
+    holder: text,
+    ttl: between(MIN_TTL_MS, MAX_MS),
+    waitMs: count,
+    asksAgain: optional(flag),
+  }),
   /** With `others`, all are renewed or none. 0.3 ignores them. */
   renew: tuple({ fence: Fence, others: optional(wholeListOf(Fence, MAX_KEYS - 1)) }),
   release: tuple({ name: key, fence: Fence }),

@@ -7,8 +7,9 @@
 import { isError } from '../../../base/realm.ts'
 import type { ZmqnetError } from '../../../errors.ts'
 import { type Host, listenTo } from '../../../node/host.ts'
-import { asFailure } from '../protocol/failures.ts'
+import { asFailure, unavailable } from '../protocol/failures.ts'
 import type { Reply, Request } from '../protocol/messages.ts'
+import { LockPace } from './lock-pace.ts'
 import type { LockTable, SeenLock } from './lock-table.ts'
 import { type Identity, unchanged } from './meta.ts'
 import { freeing, OWNERS, Owner, RENEWAL, RENEWALS, writeOf } from './records.ts'
@@ -20,6 +21,8 @@ const PLACE_MS = 1000
 const COMMIT_MS = 5000
 /** How long a lock waits for a waiter that may have gone. */
 const CLAIM_MS = 1000
+/** A request that waits for room is told to ask again, before its sender takes this member for silent. */
+const QUEUED_MS = 500
 
 interface Waiter {
   readonly request: Request<'acquire'>
@@ -34,8 +37,8 @@ interface Line {
   readonly name: string
   /** By id, the oldest first. */
   readonly waiters: Map<string, Waiter>
-  /** Whether a transaction for its first waiter is under way. */
-  isBusy: boolean
+  /** Whether a transaction for its first waiter waits for room, or is under way. */
+  state: 'idle' | 'queued' | 'committing'
 }
 
 /** What the lines need of their store. */
@@ -50,10 +53,14 @@ export class LockLines {
   readonly #clock: Pick<Host, 'after' | 'now'>
   readonly #store: Locking
   readonly #lines = new Map<string, Line>()
+  readonly #pace: LockPace
+  /** The releases that are under way, by revision and name. The pace limits their number. */
+  readonly #releases = new Map<string, Promise<boolean>>()
 
   constructor(clock: Pick<Host, 'after' | 'now'>, store: Locking) {
     this.#clock = clock
     this.#store = store
+    this.#pace = new LockPace(clock)
   }
 
   async acquire(request: Request<'acquire'>, signal: AbortSignal | undefined): Promise<Reply<'acquire'>> {
@@ -66,7 +73,8 @@ export class LockLines {
       await table.refresh(name, COMMIT_MS)
     }
     if (signal?.aborted === true) return {}
-    const line = this.#lines.get(name) ?? { name, waiters: new Map(), isBusy: false }
+    if (!this.#lines.has(name)) this.#checkRoom()
+    const line: Line = this.#lines.get(name) ?? { name, waiters: new Map(), state: 'idle' }
     this.#lines.set(name, line)
     const waiter: Waiter = line.waiters.get(id) ?? { request, cancel: () => {} }
     line.waiters.set(id, waiter)
@@ -86,18 +94,35 @@ export class LockLines {
       waiter.open = open
       waiter.cancel = this.#clock.after(waitMs, () => {
         open.isOver = true
+        if (request.asksAgain === true)
+          waiter.cancel = this.#clock.after(QUEUED_MS, () => line.state === 'queued' && end({}))
         this.advance(name)
       })
       this.advance(name)
     })
   }
 
+  /** A release outlasts its request, and a repeated request waits for the same transaction. */
+  async release(request: Request<'release'>, ms: number): Promise<boolean> {
+    const key = `${request.fence.revision} ${request.name}`
+    const running = this.#releases.get(key)
+    if (running !== undefined) return await running
+    this.#checkRoom()
+    const released = this.#pace.run('release', () => this.#release(request, Math.max(ms, COMMIT_MS)))
+    this.#releases.set(key, released)
+    return await released.finally(() => this.#releases.delete(key))
+  }
+
+  #checkRoom(): void {
+    if (this.#pace.isFull) throw unavailable('too many locks wait for the engine', 'rejected')
+  }
+
   /** With a waiter, one transaction ends the old hold and begins the new one. */
-  async release({ name, fence }: Request<'release'>, ms: number): Promise<boolean> {
+  async #release({ name, fence }: Request<'release'>, ms: number): Promise<boolean> {
     const { engine, table } = this.#store
     const line = this.#lines.get(name)
     const next = line?.waiters.values().next().value
-    if (line?.isBusy === false && next?.open !== undefined && (await this.#grant(line, next, fence.revision)))
+    if (line?.state === 'idle' && next?.open !== undefined && (await this.#grant(line, next, fence.revision)))
       return true
     const conditions = [{ key: OWNERS + name, revision: fence.revision }]
     const { ok, revision } = await engine.commit({ conditions, writes: freeing(name) }, ms)
@@ -141,21 +166,33 @@ export class LockLines {
   /** The lock or its line has changed. */
   advance(name: string): void {
     const line = this.#lines.get(name)
-    if (line === undefined || line.isBusy) return
+    if (line?.state !== 'idle') return
     const lock = this.#store.table.get(name)
     const owner = lock && line.waiters.get(lock.owner.id)
     // Its earlier request had an unknown outcome.
     if (lock !== undefined && owner?.open !== undefined) this.#tell(line, owner, lock)
     const first = line.waiters.values().next().value
-    if (lock === undefined && first?.open !== undefined) void this.#grant(line, first, 0)
-    else if (first === undefined) this.#lines.delete(name)
-    if (!line.isBusy || lock === undefined) this.#endOver(line, line.isBusy ? first : undefined)
+    if (lock === undefined && first?.open !== undefined) {
+      line.state = 'queued'
+      void this.#pace.run('acquire', () => this.#grantFirst(line))
+    } else if (first === undefined) this.#lines.delete(name)
+    this.#endOver(line, line.state === 'idle' ? undefined : first)
   }
 
   #endOver(line: Line, except: Waiter | undefined): void {
     const holder = (this.#store.table.get(line.name)?.owner ?? except?.request)?.holder
     for (const waiter of line.waiters.values())
       if (waiter !== except && waiter.open?.isOver === true) waiter.open.end({ holder })
+  }
+
+  /** The line and the lock may have changed during the wait for room. */
+  async #grantFirst(line: Line): Promise<boolean> {
+    const first = line.waiters.values().next().value
+    if (first?.open !== undefined && this.#store.table.get(line.name) === undefined)
+      return await this.#grant(line, first, 0)
+    line.state = 'idle'
+    this.advance(line.name)
+    return false
   }
 
   /** Makes a waiter the owner, in place of the owner record with this revision. Never rejects. */
@@ -168,7 +205,7 @@ export class LockLines {
     const renewal = { key: RENEWALS + name, value: engine.clock?.stamp() ?? RENEWAL }
     const writes = [writeOf(OWNERS + name, Owner, owner), renewal]
     const waitedMs = this.#clock.now - (open?.arrivedAt ?? 0)
-    line.isBusy = true
+    line.state = 'committing'
     try {
       const { ok, revision } = await engine.commit({ conditions, writes }, COMMIT_MS)
       if (!ok) {
@@ -181,14 +218,16 @@ export class LockLines {
       const isSure = open !== undefined && waiter.open === open && !this.#store.stalls.isNear(open.arrivedAt)
       // Without `waitedMs`, a waiter renews the lock before it uses it. One that does not has gone.
       if (!isSure) this.#store.stalls.afterCalm(CLAIM_MS, () => void table.free(name, lock).catch(() => {}))
-      if (waiter.open !== undefined) this.#tell(line, waiter, lock, isSure ? waitedMs : undefined)
-      else if (line.waiters.get(id) !== waiter) await table.free(name, lock)
+      // A waiter whose try has ended meanwhile is back with the same id.
+      const present = line.waiters.get(id)
+      if (present === undefined) await table.free(name, lock)
+      else if (present.open !== undefined) this.#tell(line, present, lock, isSure ? waitedMs : undefined)
       return true
     } catch (error) {
       waiter.open?.end(asFailure(error))
       return false
     } finally {
-      line.isBusy = false
+      line.state = 'idle'
       this.advance(name)
     }
   }
