@@ -45,7 +45,7 @@ export const LONG = [
   'examples.',
   'processes/worker-thread.',
   ...filesOf('features/services', 'busy-day large-work ledger shared-link wait'),
-  ...filesOf('features/store', 'engines guide simulated/bursts'),
+  ...filesOf('features/store', 'engines guide simulated/bursts simulated/lock-bursts'),
   ...filesOf('features/topics', 'pace persist planted promise'),
   ...filesOf('features/topics/groups', 'handover promise'),
   ...filesOf('features/parties', 'send-order work'),

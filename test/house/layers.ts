@@ -29,7 +29,12 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'lan/': [...BASE, 'core/', 'transport/', 'keys/', 'config/', 'node:*', 'npm:dns-packet'],
   'node/': [...BELOW_NODE, 'node:*', 'npm:winston'],
   'features/streams/': [...HOST, 'features/channel/', 'type features/services/api.ts'],
-  'features/services/': [...HOST, 'type features/store/api.ts', 'features/store/protocol/values.ts'],
+  'features/services/': [
+    ...HOST,
+    'type features/store/api.ts',
+    'features/store/protocol/values.ts',
+    'features/store/caller/lease.ts',
+  ],
   'features/topics/': [...HOST, 'type features/store/engine.ts', 'features/store/protocol/values.ts'],
   'features/*/': HOST,
   'compat/': [...BELOW_NODE, 'node/', 'features/', 'node:*'],

@@ -256,6 +256,17 @@ test.serial('a lost lock ends the command and its children', async (t) => {
   t.regex(err, /"job".*"sh" was ended/)
 })
 
+test.serial('a step of the wall clock does not end the command', async (t) => {
+  const { lock } = await serve(t)
+  const step = `const { now } = Date; process.on('SIGWINCH', () => { Date.now = () => now() + 7_200_000 })`
+  const env = { NODE_OPTIONS: `--import=data:text/javascript;base64,${btoa(step)}` }
+  const script = `trap 'kill $!; exit 7' CONT; sleep 60 & echo started; wait`
+  const holder = start(t, lock('job --ttl 10m', script), { env })
+  await holder.until((out) => out.includes('started'), 'start')
+  holder.kill('SIGWINCH')
+  t.is((await holder.ended()).code, 7)
+})
+
 test.serial('the command and its children do not outlive a killed zmqnet lock', async (t) => {
   const where = ['--store', await makeFolder(t)]
   const script = `trap "echo guarded" WINCH; ${STUBBORN}; wait`

@@ -86,12 +86,21 @@ async function supervise(child: ChildProcess, { lock, graceMs }: LockedCommand):
   }
   for (const name of FORWARDED) process.on(name, forward)
   lock.signal.addEventListener('abort', stop)
-  const checking = setInterval(() => lock.held || stop(), CHECK_MS)
-  if (!lock.held) stop()
+  let deciding: Promise<void> | undefined
+  const check = (): void => {
+    if (lock.signal.aborted) stop()
+    else if (!lock.held)
+      deciding ??= suspendInDoubt(group, lock).finally(() => {
+        deciding = undefined
+      })
+  }
+  const checking = setInterval(check, CHECK_MS)
+  check()
   try {
     const [code, name] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
     // A shell dies of a signal at once, while its children still clean up under the lock.
     while (isToldToEnd && stopping === undefined && group.isRunning) await sleep(POLL_MS)
+    await deciding
     await stopping
     // A process that was born during the last look must not outlive the lock.
     if (isToldToEnd) group.signal('SIGKILL')
@@ -101,6 +110,13 @@ async function supervise(child: ChildProcess, { lock, graceMs }: LockedCommand):
     lock.signal.removeEventListener('abort', stop)
     for (const name of FORWARDED) process.off(name, forward)
   }
+}
+
+/** After a step of the wall clock, another one may hold the lock. Its renewal decides that within 2 s. */
+async function suspendInDoubt(group: ProcessGroup, lock: LockedCommand['lock']): Promise<void> {
+  if (HAS_GROUPS) group.signal('SIGSTOP')
+  while (!lock.held && !lock.signal.aborted) await sleep(POLL_MS)
+  if (HAS_GROUPS) group.signal('SIGCONT')
 }
 
 /** SIGTERM, and SIGKILL for what still runs after the grace. */

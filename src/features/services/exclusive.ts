@@ -6,6 +6,7 @@
 import type { ZmqnetError } from '../../errors.ts'
 import { cannot, listenTo } from '../../node/host.ts'
 import type { Lock, Store } from '../store/api.ts'
+import { noteReturn } from '../store/caller/lease.ts'
 import { checkKey, ttlOf } from '../store/protocol/values.ts'
 import type { RunOptions } from './api.ts'
 
@@ -44,7 +45,7 @@ export async function stand(
     const unlisten = listenTo([stop, lock.signal], (reason) => controller.abort(reason))
     // A task may start its timers and return. It runs until its signal.
     const aborted = new Promise((resolve) => controller.signal.addEventListener('abort', resolve))
-    await Promise.all([start(controller, lock), aborted])
+    await Promise.all([start(controller, lock).then(() => noteReturn(lock)), aborted])
     unlisten()
   }
   try {

@@ -101,7 +101,11 @@ export interface Lock {
   readonly token: number
   /** Aborts when the lock is lost or given back. */
   readonly signal: AbortSignal
-  /** Whether it is still held. Unlike the signal, this is right also after a blocked event loop. */
+  /**
+   * Whether it is still held. Unlike the signal, this is right also after a blocked event loop. After a large
+   * step forward of the wall clock, it is false until a renewal has succeeded. Work that returns after it has
+   * last read false counts as interrupted, with LOCK_LOST.
+   */
   readonly held: boolean
 }
 

@@ -15,14 +15,18 @@ const BYTES = { least: 32 * 1024, most: 4 * 2 ** 20 }
 const QUEUE_MS = 100
 /** A longer time in a quiet store is an outage. */
 const LONGEST_QUIET_MS = 500
+/** A try lasts this multiple of the latest answer's time, and at least `eachMs` for each open request. */
+const TRY = { least: 1000, most: 8000, factor: 4, eachMs: 500 }
 
 export interface Load {
   readonly effort: OperationLimits
   readonly bytes?: number
   /** Its least share of the window, for a request with a large answer. */
   readonly share?: number
-  /** It frees a lock, so it does not wait behind the others. */
-  readonly isRelease?: boolean
+  /** Releases must not wait behind other requests, and those not behind new locks that are held back. */
+  readonly line?: 'releases' | 'locks'
+  /** Holds the request back at its turn. This time does not count as that of the store. */
+  ready?(): Promise<void>
 }
 
 export class Pace {
@@ -31,6 +35,7 @@ export class Pace {
   readonly #allowed = { count: COUNT.least, bytes: BYTES.least }
   readonly #open = { count: 0, bytes: 0 }
   #quietMs = 0
+  #latestMs = 0
 
   constructor(room: Room) {
     this.#party = room.asker.party
@@ -41,15 +46,21 @@ export class Pace {
     return this.#lines.isIdle
   }
 
+  /** The time for a try that begins now. A shorter one would repeat a request that only stands in a queue. */
+  get tryMs(): number {
+    const burstMs = TRY.eachMs * Math.min(this.#open.count, COUNT.least)
+    return within(TRY, Math.max(TRY.factor * this.#latestMs, burstMs))
+  }
+
   /** Runs `ask` when there is room. It must not wait for anything but the engine. */
   run<Result>(
-    { effort, bytes = 0, share = 0, isRelease }: Load,
+    { effort, bytes = 0, share = 0, line, ready }: Load,
     ask: () => Promise<Result>,
   ): Promise<Result> {
     const allowed = this.#allowed
     const weigh = (): number => Math.ceil(WHOLE * Math.max(share, 1 / allowed.count, bytes / allowed.bytes))
-    return this.#lines.run(isRelease ? 'releases' : '', { effort, weigh, bytes }, () =>
-      this.#time(bytes, ask),
+    return this.#lines.run(line ?? '', { effort, weigh, bytes }, () =>
+      ready === undefined ? this.#time(bytes, ask) : ready().then(() => this.#time(bytes, ask)),
     )
   }
 
@@ -63,6 +74,7 @@ export class Pace {
     try {
       const result = await ask()
       const ms = Math.max(1, this.#party.now - startedAt)
+      this.#latestMs = ms
       if (isQuiet) this.#quietMs = Math.min(ms, LONGEST_QUIET_MS)
       const factor = (2 * this.#quietMs + QUEUE_MS) / ms
       const allowed = this.#allowed

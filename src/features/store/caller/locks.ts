@@ -10,8 +10,9 @@ import type { Lock, LockOptions } from '../api.ts'
 import type { Request } from '../protocol/messages.ts'
 import { checkKey, shown, ttlOf } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
-import { Hold, momentOf } from './lease.ts'
+import { ageOf, Hold, momentOf } from './lease.ts'
 import { Lines, type Room } from './limiter.ts'
+import { RenewalLoad } from './renewal-load.ts'
 import { type Asker, DEADLINE_MS, type OperationLimits } from './retry.ts'
 
 const WAIT_MS = 30_000
@@ -19,11 +20,12 @@ const WAIT_MS = 30_000
 const POLL_MS = 5000
 /** How long it waits when the store has named no holder, although its own time is over. */
 const UNCLEAR_MS = 100
-const TRY_MS = 1000
+/** How often a new lock looks whether renewals are still late. */
+const LATE_CHECK_MS = 20
 /** The time for the last answer, after `wait`. */
 const ANSWER_MS = 1000
-/** A lock that cannot be given back in this time expires instead. */
-const RELEASE_MS = 2000
+/** A lock that cannot be given back in the time of so many tries expires instead. */
+const RELEASE_TRIES = 2
 /** So many waiters of one process stand in the line of the serving member. The others wait here. */
 const WAITERS_OF_ONE_LOCK = 64
 const WAITERS = 4096
@@ -53,6 +55,7 @@ export class Locks {
   readonly #refused: AbortSignal
   readonly #ofOneLock: Lines
   readonly #all: Lines
+  readonly #load: RenewalLoad
   #waiters = 0
 
   /** `refused` aborts when the party takes no further locks. */
@@ -60,6 +63,7 @@ export class Locks {
     this.#pace = pace
     this.#asker = room.asker
     this.#refused = refused
+    this.#load = new RenewalLoad(room.asker.party, this.holds)
     this.#ofOneLock = new Lines(room, WAITERS_OF_ONE_LOCK)
     this.#all = new Lines(room, WAITERS)
   }
@@ -81,7 +85,9 @@ export class Locks {
     const hold = await this.#wait(action, name, options)
     try {
       const result = await work(hold.lock)
-      if (hold.isHeld) return result
+      hold.noteReturn()
+      while (hold.isInDoubt) await hold.decision({ action, dueAt: Number.POSITIVE_INFINITY })
+      if (hold.why === undefined) return result
       throw hold.signal.reason
     } catch (error) {
       // Work that stops with the signal throws an error of its own, which hides what happened.
@@ -108,9 +114,9 @@ export class Locks {
     const unlisten = listenTo(signals, (reason) => stop.abort(reason))
     const waitsUntil = party.now + waitMs
     const dueAt = Math.max(party.now + DEADLINE_MS, waitsUntil + ANSWER_MS)
-    const effort = { action, dueAt, isPatient: true, signal: stop.signal, tryMs: TRY_MS }
+    const effort = { action, dueAt, isPatient: true, signal: stop.signal }
     const id = [0, 1, 2].map(() => party.random.below(2 ** 32).toString(36)).join('-')
-    const request = { name, id, holder: party.name, ttl }
+    const request = { name, id, holder: party.name, ttl, asksAgain: true }
     const waiter: Waiter = { request, effort, waitMs, waitsUntil, holder: undefined, hasAsked: false }
     this.#waiters += 1
     try {
@@ -143,19 +149,38 @@ export class Locks {
     const { party } = this.#asker
     const { effort } = waiter
     const since = party.now
-    const hold = await this.#pace.run({ effort }, () => this.#ask(waiter, 0))
+    const ready = (): Promise<void> => this.#afterRenewals(effort)
+    const hold = await this.#pace.run({ effort, line: 'locks', ready }, async () => {
+      let got = await this.#ask(waiter, 0)
+      // Without a holder, it stands in the queue of the serving member, and so keeps its room here.
+      while (got === undefined && waiter.holder === undefined) {
+        await ready()
+        got = await this.#ask(waiter, UNCLEAR_MS)
+      }
+      return got
+    })
     waiter.waitsUntil += party.now - since
     effort.dueAt = Math.max(effort.dueAt, waiter.waitsUntil + ANSWER_MS)
     return hold
   }
 
+  /** Each further lock would add to the renewals that the store already cannot keep up with. */
+  async #afterRenewals(effort: OperationLimits): Promise<void> {
+    const asker = this.#asker
+    while (this.#load.isLate) {
+      asker.check(effort)
+      if (asker.party.now >= effort.dueAt) {
+        const reason = 'the renewals of the locks that are held are late; hold fewer, or use a longer "ttl"'
+        throw cannot(effort.action, reason, { code: 'STORE_UNAVAILABLE' })
+      }
+      await asker.pause(LATE_CHECK_MS, effort.signal)
+    }
+  }
+
   /** Undefined when another one holds the lock at the end of the wait. */
   async #poll(waiter: Waiter): Promise<Hold | undefined> {
     const { party } = this.#asker
-    const { effort } = waiter
     do {
-      if (party.now >= effort.dueAt)
-        throw cannot(effort.action, 'the store did not decide in time', { code: 'STORE_UNAVAILABLE' })
       const leftMs = waiter.waitsUntil - party.now
       const waitMs = leftMs > 0 ? Math.min(POLL_MS, leftMs) : waiter.holder === undefined ? UNCLEAR_MS : 0
       const hold = await this.#ask(waiter, Math.ceil(waitMs))
@@ -181,7 +206,10 @@ export class Locks {
   async #ask(waiter: Waiter, waitMs: number): Promise<Hold | undefined> {
     const asker = this.#asker
     const { party } = asker
-    const { request, effort } = waiter
+    const { request } = waiter
+    const effort = { ...waiter.effort, tryMs: this.#pace.tryMs }
+    if (waiter.hasAsked && party.now >= effort.dueAt)
+      throw cannot(effort.action, 'the store did not decide in time', { code: 'STORE_UNAVAILABLE' })
     const { ttl } = request
     const { at, wallAt } = momentOf(party)
     waiter.hasAsked = true
@@ -191,14 +219,17 @@ export class Locks {
     // The serving member measured the wait on its own clock, which may run a little faster.
     const waitedMs = Math.floor((grant.waitedMs ?? 0) * 0.98)
     let since = { at: Math.min(at + waitedMs, party.now), wallAt: Math.min(wallAt + waitedMs, party.wallNow) }
-    if (grant.waitedMs === undefined || party.now - since.at > ttl / 3) {
+    if (grant.waitedMs === undefined || ageOf(party, since) > ttl / 3) {
       since = momentOf(party)
       const renewing = { ...effort, dueAt: Math.max(effort.dueAt, party.now + ANSWER_MS) }
       if (!(await asker.ask('renew', { fence: grant.fence }, renewing)).ok) return undefined
     }
     asker.check(effort)
-    const hold = new Hold(asker, { ...grant, ttl }, since)
-    if (!hold.isHeld) return undefined
+    const hold = new Hold({ asker, load: this.#load }, { ...grant, ttl }, since)
+    if (!hold.isHeld) {
+      hold.end('it came too late')
+      return undefined
+    }
     this.holds.add(hold)
     return hold
   }
@@ -206,10 +237,13 @@ export class Locks {
   /** A failure is no error of the work: the lock expires then. */
   async #leave<K extends 'release' | 'withdraw'>(kind: K, request: Request<K>): Promise<void> {
     const asker = this.#asker
-    const effort = () => ({ action: kind, dueAt: asker.party.now + RELEASE_MS, tryMs: RELEASE_MS / 2 })
+    const effort = (): OperationLimits => {
+      const { tryMs } = this.#pace
+      return { action: kind, dueAt: asker.party.now + RELEASE_TRIES * tryMs, tryMs }
+    }
     this.leaving += 1
     await this.#pace
-      .run({ effort: { ...effort(), isPatient: true }, isRelease: true }, () =>
+      .run({ effort: { ...effort(), isPatient: true }, line: 'releases' }, () =>
         asker.ask(kind, request, effort()),
       )
       .catch(() => {})

@@ -19,7 +19,7 @@ import type {
 import type { Kind, Reply, Request } from '../protocol/messages.ts'
 import { checkKey, checkPrefix, keyTtlOf, MAX_LIST, openValue, sealValue, shown } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
-import { fenceOf } from './lease.ts'
+import { fenceOf, withFence } from './lease.ts'
 import { Lines, type Room } from './limiter.ts'
 import { type Asker, abortedError, DEADLINE_MS, effortOf, mayPass, type OperationLimits } from './retry.ts'
 import { commitOf, sizeOf } from './transaction.ts'
@@ -187,6 +187,6 @@ export class Operations {
     effort: OperationLimits,
     { lock }: WriteOptions,
   ): Promise<Reply<'commit'>> {
-    return this.ask('commit', { conditions, writes, fence: fenceOf(effort.action, lock) }, effort)
+    return withFence(effort, lock, (fence) => this.ask('commit', { conditions, writes, fence }, effort))
   }
 }

@@ -67,9 +67,11 @@ export class Renewals implements Carrier {
     const ms = Math.max(1, Math.min(...group.map(({ dueAt }) => dueAt)) - this.#party.now)
     try {
       const { ok, hasAll } = await this.#carrier.attempt('renew', { fence, others }, { ms })
+      if (others === undefined || hasAll === true) for (const { resolve } of group) resolve({ ok })
+      // A release has overtaken this renewal, so the rest can stay together.
+      else if (group.some(({ signal }) => signal?.aborted)) void this.#send(group)
       // Either one of the locks is lost or damaged, or a node of 0.3 has seen only the first.
-      if (others !== undefined && hasAll !== true) for (const renewal of group) void this.#send([renewal])
-      else for (const { resolve } of group) resolve({ ok })
+      else for (const renewal of group) void this.#send([renewal])
     } catch (error) {
       for (const { reject } of group) reject(error)
     }

@@ -10,7 +10,7 @@ import type { KeyTtl, Lock, StoredValue } from '../api.ts'
 import { LONGEST_TURN_MS, type Reply, type Request, TURN_WAIT_MS } from '../protocol/messages.ts'
 import { openValue, sealValue } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
-import { fenceOf } from './lease.ts'
+import { withFence } from './lease.ts'
 import { type Asker, DEADLINE_MS, type OperationLimits } from './retry.ts'
 
 /** An update whose function itself writes the key would never end. */
@@ -85,7 +85,7 @@ export class Update {
     value: Uint8Array,
   ): Promise<Reply<'commit'>> {
     const { asker, effort, key, ttl, lock } = this.#parts
-    const fence = fenceOf(effort.action, lock)
+    const fence = lock && (await withFence(effort, lock, async (sure) => sure))
     const request = { conditions: [{ key, ...read, turn: this.#id }], writes: [{ key, value, ttl }], fence }
     const done = await this.#paced(value.length, () => {
       const dueAt = effort.isPatient === true ? asker.party.now + DEADLINE_MS : effort.dueAt

@@ -55,10 +55,10 @@ test('P8: a long way does not count as a queue', async (t) => {
 test('P8: a release does not wait behind a burst', async (t) => {
   const { ask, burst, seen } = await scene(t, () => 10)
   const all = burst(100, 10)
-  void ask(0, { isRelease: true })
+  void ask(0, { line: 'releases' })
   await all
   t.is(
-    seen.order.findIndex(({ isRelease }) => isRelease),
+    seen.order.findIndex(({ line }) => line === 'releases'),
     8,
   )
 })

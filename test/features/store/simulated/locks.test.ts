@@ -98,15 +98,6 @@ test('the store refuses a write of a holder that still believes in its lock', as
   t.false((await sim.settle(storeOf('d').transaction({ if: { k: 1 } }, { lock: next.lock }))).ok)
 })
 
-test('a lock is not held after the wall clock has jumped, as after the sleep of a laptop', async (t) => {
-  const { sim, storeOf } = await scene(t)
-  const held = holder(sim, storeOf('c'), 'x')
-  await sim.run(500)
-  sim.skew('c', { wallAheadMs: 60_000 })
-  t.false(held.lock.held)
-  t.true(held.lock.signal.aborted)
-})
-
 for (const fault of ['crash', 'pause', 'stop', 'cutStore'])
   for (const server of ['a', 'b'])
     test(`locks outlast the ${fault} of the serving member ${server}`, async (t) => {
