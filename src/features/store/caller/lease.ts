@@ -59,6 +59,7 @@ export function withFence<Result>(
   send: (fence: Fence | undefined) => Promise<Result>,
 ): Promise<Result> {
   const hold = lock && holds.get(lock)
+  if (hold !== undefined) hold.goesOn = true
   if (hold?.isInDoubt !== true) return send(fenceOf(effort.action, lock))
   return hold.decision(effort).then(() => withFence(effort, lock, send))
 }
@@ -73,6 +74,8 @@ export class Hold {
   readonly lock: Lock
   /** Why it has ended. */
   why: string | undefined
+  /** False when `lock.held` last gave false to the work, and that has not written with the lock since. */
+  goesOn = true
   readonly #asker: Asker
   readonly #load: RenewalLoad
   readonly #ttl: number
@@ -80,8 +83,6 @@ export class Hold {
   /** Aborts when a doubt begins or ends, and when the lock ends. Each phase has its own renewals. */
   #phase = new AbortController()
   #doubtedAt: number | undefined
-  /** What `lock.held` last gave to the work. */
-  #wasSeenHeld = true
   #hasReturned = false
   #since: Moment
   #cancel = (): void => {}
@@ -104,8 +105,8 @@ export class Hold {
       token,
       signal: this.#end.signal,
       get held() {
-        hold.#wasSeenHeld = hold.isHeld
-        return hold.#wasSeenHeld
+        hold.goesOn = hold.isHeld
+        return hold.goesOn
       },
     })
     holds.set(this.lock, this)
@@ -143,7 +144,7 @@ export class Hold {
    */
   noteReturn(): void {
     this.#hasReturned = true
-    if (!this.#wasSeenHeld) this.end('its work stopped when "held" was false after a step of the wall clock')
+    if (!this.goesOn) this.end('its work stopped when "held" was false after a step of the wall clock')
   }
 
   /** It is no longer held from now on. This does not free it in the store. */

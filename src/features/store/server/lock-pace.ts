@@ -15,6 +15,8 @@ const QUEUE_MS = 25
 const RISE = 1 / 100
 /** A longer time in a quiet engine is an outage. */
 const LONGEST_QUIET_MS = 500
+/** After so many prompt renewals in a row, they take no room. */
+const PROMPT_RENEWALS = 100
 const MAX_WAITING = 50_000
 
 export class LockPace {
@@ -22,6 +24,8 @@ export class LockPace {
   readonly #waiting = { release: new Fifo<() => void>(), acquire: new Fifo<() => void>() }
   #allowed = COUNT.least
   #open = 0
+  #renewing = 0
+  #prompt = 0
   #measuredAt = 0
   #quietMs = LONGEST_QUIET_MS
 
@@ -35,7 +39,7 @@ export class LockPace {
 
   /** Runs `commit` when there is room, releases first. It resolves with whether the engine has written. */
   async run(kind: 'release' | 'acquire', commit: () => Promise<boolean>): Promise<boolean> {
-    if (this.#open < this.#allowed) this.#open += 1
+    if (this.#hasRoom(kind)) this.#open += 1
     else await new Promise<void>((admit) => this.#waiting[kind].push(admit))
     const [count, startedAt] = [this.#open, this.#clock.now]
     try {
@@ -46,6 +50,23 @@ export class LockPace {
       this.#open -= 1
       this.#admit()
     }
+  }
+
+  /** A renewal never waits. It takes the room of an acquisition for each of its locks. */
+  renew<Result>(locks: number, commit: Promise<Result>): Promise<Result> {
+    const lateAt = this.#clock.now + QUIET_FACTOR * this.#quietMs + QUEUE_MS
+    this.#renewing += locks
+    return commit.finally(() => {
+      this.#renewing -= locks
+      this.#prompt = this.#clock.now > lateAt ? 0 : this.#prompt + 1
+      this.#admit()
+    })
+  }
+
+  #hasRoom(kind: 'release' | 'acquire'): boolean {
+    // At a distant engine, prompt renewals alone would fill the room all the time.
+    const yields = kind === 'acquire' && this.#prompt < PROMPT_RENEWALS
+    return this.#open + (yields ? this.#renewing : 0) < this.#allowed
   }
 
   /** Little's law, as in caller/admission.ts. */
@@ -60,11 +81,10 @@ export class LockPace {
   }
 
   #admit(): void {
-    while (this.#open < this.#allowed) {
-      const admit = this.#waiting.release.shift() ?? this.#waiting.acquire.shift()
-      if (admit === undefined) return
-      this.#open += 1
-      admit()
-    }
+    for (const kind of ['release', 'acquire'] as const)
+      while (this.#waiting[kind].size > 0 && this.#hasRoom(kind)) {
+        this.#open += 1
+        this.#waiting[kind].shift()?.()
+      }
   }
 }

@@ -53,14 +53,14 @@ export class LockLines {
   readonly #clock: Pick<Host, 'after' | 'now'>
   readonly #store: Locking
   readonly #lines = new Map<string, Line>()
-  readonly #pace: LockPace
+  readonly pace: LockPace
   /** The releases that are under way, by revision and name. The pace limits their number. */
   readonly #releases = new Map<string, Promise<boolean>>()
 
   constructor(clock: Pick<Host, 'after' | 'now'>, store: Locking) {
     this.#clock = clock
     this.#store = store
-    this.#pace = new LockPace(clock)
+    this.pace = new LockPace(clock)
   }
 
   async acquire(request: Request<'acquire'>, signal: AbortSignal | undefined): Promise<Reply<'acquire'>> {
@@ -108,13 +108,13 @@ export class LockLines {
     const running = this.#releases.get(key)
     if (running !== undefined) return await running
     this.#checkRoom()
-    const released = this.#pace.run('release', () => this.#release(request, Math.max(ms, COMMIT_MS)))
+    const released = this.pace.run('release', () => this.#release(request, Math.max(ms, COMMIT_MS)))
     this.#releases.set(key, released)
     return await released.finally(() => this.#releases.delete(key))
   }
 
   #checkRoom(): void {
-    if (this.#pace.isFull) throw unavailable('too many locks wait for the engine', 'rejected')
+    if (this.pace.isFull) throw unavailable('too many locks wait for the engine', 'rejected')
   }
 
   /** With a waiter, one transaction ends the old hold and begins the new one. */
@@ -174,7 +174,7 @@ export class LockLines {
     const first = line.waiters.values().next().value
     if (lock === undefined && first?.open !== undefined) {
       line.state = 'queued'
-      void this.#pace.run('acquire', () => this.#grantFirst(line))
+      void this.pace.run('acquire', () => this.#grantFirst(line))
     } else if (first === undefined) this.#lines.delete(name)
     this.#endOver(line, line.state === 'idle' ? undefined : first)
   }

@@ -130,7 +130,8 @@ export class Session {
     },
     changes: (request, limits) => this.#changes(request, limits),
     acquire: (request, { signal }) => this.#lines.acquire(request, signal),
-    renew: (request, { ms }) => this.#renew(request, ms),
+    renew: (request, { ms }) =>
+      this.#lines.pace.renew(1 + (request.others?.length ?? 0), this.#renew(request, ms)),
     release: async (request, { ms }) => ({
       ok: (await this.#isOurs(request.fence, ms)) && (await this.#lines.release(request, ms)),
     }),

@@ -29,6 +29,15 @@ for (const ttl of [500, 10_000, HOUR_MS])
     t.is(await sim.settle(held.done), 'done')
   })
 
+test('P5: work that has seen the doubt succeeds when it goes on with a write', async (t) => {
+  const { sim, store, held, lock } = await holding(t)
+  sim.skew('c', { wallAheadMs: HOUR_MS })
+  t.false(lock.held)
+  await sim.settle(store.put('k', 1, { lock }))
+  held.release('done')
+  t.is(await sim.settle(held.done), 'done')
+})
+
 test('P5: a step back or a small step leaves a lock held', async (t) => {
   const { sim, lock } = await holding(t)
   for (const wallAheadMs of [2000, -HOUR_MS]) {

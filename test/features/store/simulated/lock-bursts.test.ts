@@ -41,7 +41,7 @@ for (const [clients, each, commitMs, ttl] of [
     t.true(leader.lock.held)
   })
 
-for (const clients of [1, 6])
+for (const clients of [1, 6, 60])
   test(`P8: new locks of ${clients} clients wait while renewals are late, and none is lost`, async (t) => {
     const { sim, stores } = await slowScene(t, clients, ({ writes }) => writes.length / 2)
     const jobs = times(2000, (index) =>
