@@ -90,6 +90,17 @@ for (const place of [0, 1])
     }
   })
 
+check('a write with ttl waits for the restart of the only serving member of 0.5', async (t, release) => {
+  const options = newStore(t)
+  const [, newer, user] = await meshOf(t, [release, options], [today, options], [today])
+  await user.store.put('a', 1, HOUR)
+  await newer.close()
+  await until(() => user.peers().length === 1, 'the goodbye')
+  const written = user.store.put('b', 1, HOUR)
+  await start(t, today, { name: newer.name, seeds: [user.address], ...options })
+  await t.notThrowsAsync(written)
+})
+
 check('a write with ttl fails with the cure when only 0.4 serves', async (t, release) => {
   const [, member] = await meshOf(t, [release, newStore(t)], [today])
   await isRefused(t, member)

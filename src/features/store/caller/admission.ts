@@ -23,8 +23,8 @@ export interface Load {
   readonly bytes?: number
   /** Its least share of the window, for a request with a large answer. */
   readonly share?: number
-  /** Releases must not wait behind other requests, and those not behind new locks that are held back. */
-  readonly line?: 'releases' | 'locks'
+  /** Each has room of its own, because writes may hang until their deadline, and new locks be held back. */
+  readonly line?: 'releases' | 'locks' | 'reads' | undefined
   /** Holds the request back at its turn. This time does not count as that of the store. */
   ready?(): Promise<void>
 }

@@ -16,7 +16,7 @@ import type {
   TransactionOptions,
   WriteOptions,
 } from '../api.ts'
-import type { Kind, Reply, Request } from '../protocol/messages.ts'
+import { type Kind, onlyReads, type Reply, type Request } from '../protocol/messages.ts'
 import { checkKey, checkPrefix, keyTtlOf, MAX_LIST, openValue, sealValue, shown } from '../protocol/values.ts'
 import type { Pace } from './admission.ts'
 import { fenceOf, withFence } from './lease.ts'
@@ -179,7 +179,8 @@ export class Operations {
   ask<K extends Kind>(kind: K, request: Request<K>, effort: OperationLimits): Promise<Reply<K>> {
     const bytes = 'writes' in request ? sizeOf(request.writes) : 0
     const share = kind === 'list' ? PAGE_SHARE : 0
-    return this.#pace.run({ effort, bytes, share }, () => this.asker.ask(kind, request, effort))
+    const line = onlyReads(kind) ? 'reads' : undefined
+    return this.#pace.run({ effort, bytes, share, line }, () => this.asker.ask(kind, request, effort))
   }
 
   #commit(

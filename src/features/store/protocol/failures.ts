@@ -16,7 +16,7 @@ export function unavailable(message: string, outcome: Outcome = 'not-sent'): Zmq
 }
 
 export function withoutTtl(name: string | undefined): ZmqnetError {
-  const message = `"${name}" runs a release whose keys cannot expire; upgrade it to 0.5, or leave out "ttl"`
+  const message = `"${name}" runs a release whose keys cannot expire; upgrade it to 0.5 for keys with a "ttl"`
   return new ZmqnetError({ code: 'STORE_FAILED', outcome: 'rejected', safeToRetry: false, message })
 }
 

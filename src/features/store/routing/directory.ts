@@ -15,6 +15,8 @@ import { Card, hasTtl, type Kind, lineOf, type Request, STORE_KEY } from '../pro
 const AVOID_MS = 5000
 /** A member before 0.5 shows overdue keys. It comes after a busy one, and before one that has failed. */
 const OLD_COST = 2.5
+/** So long after the last member of 0.5 has left, a write with a `ttl` waits for its restart. */
+const RESTART_MS = 8000
 
 export interface Known extends StoreServer {
   /** 0: it works. 1: it may work. 2: it answers, perhaps with its problem. Undefined: out of reach. */
@@ -31,6 +33,7 @@ export class Directory {
   readonly #avoidedUntil = new Map<string, number>()
   /** For the error after it is forgotten. */
   #lastServer: string | undefined
+  #ttlServedAt = Number.NEGATIVE_INFINITY
 
   constructor(host: Host, pinned: string | undefined) {
     this.#host = host
@@ -38,6 +41,7 @@ export class Directory {
   }
 
   changed(): void {
+    if (this.#known?.some(({ knowsTtl }) => knowsTtl)) this.#ttlServedAt = this.#host.now
     this.#known = undefined
   }
 
@@ -73,7 +77,9 @@ export class Directory {
     // A newer member that is away may return, and an old one that is away may return as a newer one.
     if (servers.length > 0) throw this.#whyNone(servers)
     const old = all.find(({ rank }) => rank !== undefined)
-    throw old === undefined ? this.#whyNone(all) : withoutTtl(old.name)
+    if (old === undefined) throw this.#whyNone(all)
+    const error = withoutTtl(old.name)
+    throw this.#host.now < this.#ttlServedAt + RESTART_MS ? unavailable(error.message) : error
   }
 
   /** Why no store may be used until a person acts. */

@@ -51,3 +51,9 @@ for (const clients of [1, 6, 60])
     const failed = ends.filter(({ reason }) => reason !== undefined)
     t.is(failed.length, 0, failed[0]?.reason.message)
   })
+
+test('P8: a read does not wait behind writes that hang', async (t) => {
+  const { sim, stores } = await slowScene(t, 1, () => 60_000)
+  void Promise.allSettled(times(20, (index) => stores[0].put(`k${index}`, index)))
+  t.is(await sim.settle(stores[0].get('k0'), 500), undefined)
+})
