@@ -190,9 +190,9 @@ export class Continuity implements Engine {
   }
 
   /** A commit that waits for the engine through an absence must not reach it. */
-  async #send(transaction: Transaction, ms: number): Promise<Committed> {
+  async #send({ conditions, writes, floor, epoch }: Transaction, ms: number): Promise<Committed> {
     const sendWithinMs = this.#answeredAt + ABSENCE_MS - this.#host.now
-    const committed = await this.#engine.commit({ ...transaction, sendWithinMs }, ms)
+    const committed = await this.#engine.commit({ conditions, writes, floor, epoch, sendWithinMs }, ms)
     this.#answered()
     return committed
   }
