@@ -3,13 +3,13 @@
  * that is found. In real processes, a seed repeats the order of the faults, but not their timing.
  */
 
-import { spawnSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { probe } from '../support/child.ts'
 import { hasEtcd } from '../support/etcd.ts'
 import { PLANTS, type PlantName } from './plants.ts'
 import type { Plan } from './prove.ts'
@@ -20,6 +20,7 @@ const STAGES = ['lmdb', 'etcd', 'sim'] as const
 type StageName = (typeof STAGES)[number]
 const MAX_SHOWN = 10
 const PACE_MS = 20
+const RESTORES_MS = 600_000
 const USAGE = `Usage: npm run proof -- [lmdb] [etcd] [sim] [--seconds N] [--seed N] [--plant NAME]
 Default: lmdb and etcd, 60 seconds each, a random seed.
 Faults to plant: ${Object.keys(PLANTS).join(', ')}`
@@ -71,8 +72,12 @@ function runRestores(stages: readonly StageName[]): boolean {
   const files = stages.map(
     (each) => `test/store-proof/${each === 'sim' ? 'simulated' : 'real'}.restores.test.ts`,
   )
-  console.log('restores:')
-  return spawnSync(process.execPath, ['scripts/test.js', ...files], { cwd, stdio: 'inherit' }).status === 0
+  const { code, out } = probe(process.execPath, ['scripts/test.js', ...files], {
+    cwd,
+    deadlineMs: RESTORES_MS,
+  })
+  console.log(`restores:\n${out}`)
+  return code === 0
 }
 
 // Only an orderly exit ends the processes that are frozen.
