@@ -154,6 +154,7 @@ test('each example has a test here and a line in its README', (t) => {
     'jobs.mjs',
     'majority.js',
     'nightly.mjs',
+    'outbox.mjs',
     'replicated-counter.test.js',
     'settings.mjs',
     'topics.js',
