@@ -134,7 +134,11 @@ check('an export without lifetimes has the same bytes as that of 0.4', async (t,
   const options = newStore(t)
   const [[node], [old]] = [await meshOf(t, [today, options]), await meshOf(t, [release, options])]
   await node.store.put('plain', 0, HOUR)
-  await node.store.transaction({ put: { plain: 1, bytes: Buffer.from([0, 255]), date: new Date(0) } })
+  const put = { plain: 1, bytes: Buffer.from([0, 255]), date: new Date(0) }
+  const { revision } = await node.store.transaction({ put })
+  // The sweeper removes the former lifetime in a revision of its own, which changes the head of an export.
+  const signal = AbortSignal.timeout(HANGS_MS)
+  for (let head = revision; head === revision; ) head = (await node.store.list('', { signal })).revision
   const [now, before] = [await all(node.store.export()), await all(old.store.export())]
   t.is(now.join(''), before.join(''))
   t.regex(now.join(''), /^\{"key":"plain","value":1\}$/m)
