@@ -31,6 +31,7 @@ export { encodeBody, Snapshot } from '../core/wire/body.ts'
 export { isWellFormed } from '../core/wire/body-check.ts'
 export {
   CALL_VERB,
+  ECHO_VERB,
   FRAMES_VERB,
   GROUP_VERB,
   PUBLISH_VERB,

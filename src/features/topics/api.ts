@@ -257,6 +257,14 @@ export interface TopicsBackend {
 /** The last message of one publisher and topic that a handler has got, and how long ago it got it. */
 export type Position = Pick<About, 'from' | 'incarnation' | 'topic' | 'seq' | 'ageMs'>
 
+/** What an endpoint learns of a message beyond `About`. Times are those of `now` of the node. */
+export interface EndpointAbout extends About {
+  /** With `expiry`: the time that it has left. */
+  readonly expiresInMs?: number
+  /** With `replayed`: when the value before it was published, and when this node got a newer one. */
+  readonly replaces?: { readonly since: number; readonly until: number }
+}
+
 /** The subscription of an MQTT endpoint. */
 export interface Attachment {
   /** Those of the last minute. */
@@ -284,9 +292,19 @@ export interface GroupMember {
 export interface TopicsForEndpoints {
   /**
    * Joins a group. `onMessage` throws `refusal()` of the host for a message that certainly did not run, which
-   * then returns to the group. It begins without slots.
+   * then returns to the group. It begins without slots. With `isDevice`, it has the `orderBy` of the other
+   * members, and the name may begin with `$`, which keeps programs out.
    */
-  join(filter: string, onMessage: OnMessage, options: GroupOptions): Promise<GroupMember>
+  join(
+    filter: string,
+    onMessage: (value: BodyValue, about: EndpointAbout) => unknown,
+    options: GroupOptions & { readonly isDevice?: boolean },
+  ): Promise<GroupMember>
+  /**
+   * Keeps this node in a group without a member, also while it closes, until the result is called. Throws
+   * CLOSED or INVALID_ARGUMENT.
+   */
+  pin(filter: string, group: string): () => void
   /**
    * Subscribes, and keeps the retained values of the filter for others. It sets the pace of publishers only
    * when nobody else reads. `onMessage` gets each message, also those of this node and superseded ones, and
@@ -296,7 +314,7 @@ export interface TopicsForEndpoints {
    */
   attach(
     filter: string,
-    onMessage: OnMessage,
+    onMessage: (value: BodyValue, about: EndpointAbout) => unknown,
     options: Pick<SubscribeOptions, 'onGap'> & Pick<KeepOptions, 'persist'> & { outlastsStop?: boolean },
   ): Promise<Attachment>
   /**

@@ -29,7 +29,7 @@ export async function makeWill(
   return await topics.wills.make(OF_NODE + topic, message)
 }
 
-export function forEndpoints(host: Host, topics: Topics): Omit<TopicsForEndpoints, 'join'> {
+export function forEndpoints(host: Host, topics: Topics): Omit<TopicsForEndpoints, 'join' | 'pin'> {
   const { wills } = topics
   return {
     async attach(filter, onMessage, { onGap, persist = false, outlastsStop = false }) {

@@ -27,7 +27,7 @@ import { ClientTopics } from './clients/client-topics.ts'
 import { forEndpoints, makeWill } from './endpoints.ts'
 import { ClientGroups } from './groups/client-groups.ts'
 import { Groups } from './groups/groups.ts'
-import { checkGroup, checkWorker } from './groups/options.ts'
+import { ANY_ORDER, checkGroup, checkWorker } from './groups/options.ts'
 import type { Worker } from './groups/worker.ts'
 import { foreignWildcardIn } from './protocol/filters.ts'
 import { checkAs, readValue } from './reading.ts'
@@ -51,15 +51,19 @@ export const topics: Feature = {
       else groups.keep(filter, options)
     }
     const join: TopicsForEndpoints['join'] = async (filter, onMessage, options) => {
-      const worker = await joinGroup(groups, { filter, onMessage, isPaused: true }, options)
+      const subscriber = { filter, onMessage, isEndpoint: true }
+      const worker = await (options.isDevice === true
+        ? groups.subscribe({ ...options, ...subscriber, order: ANY_ORDER })
+        : joinGroup(groups, subscriber, options))
       return { setOffered: (is) => worker.setPaused('offer', !is), close: () => worker.messages.close() }
     }
+    const pin: TopicsForEndpoints['pin'] = (filter, name) => groups.pin({ name, filter })
     return {
       ...methodsOf(own, groups, host),
       keepFor,
       will: makeWill.bind(undefined, own),
       defineTopic: own.defineTopic.bind(own),
-      [Symbol.for('zmqnet.topics')]: { ...forEndpoints(host, own), join },
+      [Symbol.for('zmqnet.topics')]: { ...forEndpoints(host, own), join, pin },
     }
   },
   forClient(host) {
@@ -83,7 +87,7 @@ type AnyGroups = Groups | ClientGroups
 
 function joinGroup(
   groups: AnyGroups,
-  subscriber: { filter: string; onMessage: OnMessage | undefined; isPaused?: boolean },
+  subscriber: { filter: string; onMessage: OnMessage | undefined; isEndpoint?: boolean },
   options: GroupOptions,
 ): Promise<Worker> {
   const action = `subscribe to "${String(subscriber.filter)}"`

@@ -8,7 +8,7 @@ import { Fifo } from '../../../base/fifo.ts'
 import { decodeHeaders, NO_BYTES } from '../../../node/host.ts'
 import { type Entry, itemOf, type Ledger, sizeOf } from './ledger.ts'
 import type { Item, Report } from './messages.ts'
-import { headerOf } from './options.ts'
+import { ANY_ORDER, headerOf } from './options.ts'
 
 /** A reply has more only for one large message. */
 const BATCH_BYTES = 1024 * 1024
@@ -280,7 +280,8 @@ export class Dispatcher {
 
   #chooseOrder(): void {
     let oldest: Seat | undefined
-    for (const seat of this.seats.values()) if (seat.since < (oldest?.since ?? Infinity)) oldest = seat
+    for (const seat of this.seats.values())
+      if (seat.report.order !== ANY_ORDER && seat.since < (oldest?.since ?? Infinity)) oldest = seat
     const { order = this.order } = oldest?.report ?? {}
     this.#isStale ||= order !== this.order
     this.order = order

@@ -56,6 +56,8 @@ export class Group {
   readonly filter: string
   readonly workers = new Map<string, Attached>()
   keeps = false
+  /** The sessions of devices that are in the group here, with or without a worker. */
+  pins = 0
   /** Gets the messages that are left when the group ends here. */
   onLoss: (gap: GroupGap) => void
   parties: readonly Party[] = []
@@ -97,8 +99,14 @@ export class Group {
     return { name, filter, rank: this.#rank, flags: flags.reduce((sum: number, bit) => sum + bit, 0) }
   }
 
+  /** Whether only pins keep it. It then lasts to the end of the drain, but does not prolong that. */
+  get isOnlyPinned(): boolean {
+    const hasBacklog = this.workers.size > 0 && this.holder?.ledger.open.size !== 0
+    return this.pins > 0 && this.#heirs.length === 0 && !hasBacklog
+  }
+
   get #leaves(): boolean {
-    return this.#parts.host.isClosing || (!this.keeps && this.workers.size === 0)
+    return this.#parts.host.isClosing || (!this.keeps && this.pins === 0 && this.workers.size === 0)
   }
 
   /** The other parties that stay. */
@@ -291,9 +299,10 @@ export class Group {
     if (this.#isWithdrawn) this.#parts.topics.subscriber.withdraw([holder.subscription])
   }
 
-  /** Whether a client may come back, here or through another member. */
+  /** Whether a client or a device may come back, here or through another member. */
   get #awaitsClients(): boolean {
     const { host } = this.#parts
+    if (this.pins > 0) return true
     if (!host.isClosing) return host.now < this.#lingersUntil
     const hasClients = [...this.workers.values()].some(({ isClient }) => isClient)
     const isOpen = ({ state, announced }: ReturnType<Host['peers']>[number]): boolean =>

@@ -128,6 +128,16 @@ export class Groups implements ClosingPart {
     this.#look()
   }
 
+  /** Returns its removal. Throws like `join`. */
+  pin(id: Pick<Role, 'name' | 'filter'>): () => void {
+    this.join(`subscribe to "${id.filter}"`, id).pins += 1
+    return () => {
+      const group = this.get(id)
+      if (group !== undefined) group.pins -= 1
+      this.#lookSoon()
+    }
+  }
+
   get(id: Pick<Role, 'name' | 'filter'>): Group | undefined {
     return this.#groups.get(keyOf(id))
   }
@@ -152,6 +162,7 @@ export class Groups implements ClosingPart {
     const parts = { host, topics: this.#topics, name, filter, onChange: () => this.#lookSoon() }
     const group = new Group({ ...parts, isSettled: () => this.#isSettled() }, this.#parties.get(key) ?? [])
     group.keeps = known?.keeps === true
+    group.pins = known?.pins ?? 0
     this.#announce([...this.#groups.values(), group])
     this.#groups.set(key, group)
     return group
@@ -166,7 +177,7 @@ export class Groups implements ClosingPart {
   hasWork(closers: ReadonlySet<Awaiter>): boolean {
     for (const worker of this.#workers) worker.excuse(closers, this.#host.now - this.#stoppedAt)
     if (this.#hasBegun) this.#look()
-    return this.#groups.size > 0
+    return [...this.#groups.values()].some(({ isOnlyPinned }) => !isOnlyPinned)
   }
 
   handOver(): Promise<void> | undefined {
@@ -175,8 +186,8 @@ export class Groups implements ClosingPart {
     const startedAt = host.now
     for (const group of this.#groups.values()) group.hurriedAt = startedAt
     for (const worker of this.#workers) worker.leave()
-    const isAwaited = ({ parties }: Group): boolean =>
-      host.now - startedAt < HANDOVER_MS.client || parties.some(({ leaves }) => !leaves)
+    const isAwaited = ({ parties, pins }: Group): boolean =>
+      pins > 0 || host.now - startedAt < HANDOVER_MS.client || parties.some(({ leaves }) => !leaves)
     const isOver = (): boolean => {
       this.#look()
       return ![...this.#groups.values()].some(isAwaited)
@@ -232,8 +243,8 @@ export class Groups implements ClosingPart {
   #look(): void {
     for (const [key, group] of this.#groups) {
       if (!group.isOver) continue
-      // It has become a keeper while it left.
-      if (group.keeps && !this.#host.isClosing) this.join('keep messages', group)
+      // It has become a keeper, or got a pin, while it left.
+      if ((group.keeps || group.pins > 0) && !this.#host.isClosing) this.join('keep messages', group)
       else this.#groups.delete(key)
     }
     this.#announce([...this.#groups.values()])

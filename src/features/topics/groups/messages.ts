@@ -13,7 +13,10 @@ const optional = <T>(given: shape.Shape<T>): shape.Shape<T | undefined> => ({
   encode: (value) => (value === undefined ? null : given.encode(value)),
   check: orElse(given, undefined).check,
 })
-const name = where<string>((body) => groupFault(body) === undefined)
+/** With `$` in front, it is the name of a group of MQTT devices. */
+const name = where<string>(
+  (body) => typeof body === 'string' && groupFault(body.replace(/^\$/, '')) === undefined,
+)
 const ids = wholeListOf(
   where<string>((body) => typeof body === 'string' && body.length <= 2048),
   4 * MAX_SLOTS,

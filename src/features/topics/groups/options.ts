@@ -9,6 +9,8 @@ import type { GroupOptions, SubscribeOptions } from '../api.ts'
 export { groupFault }
 
 export const MAX_SLOTS = 1024
+/** The order of a worker that leaves the choice to the others. */
+export const ANY_ORDER = 'any'
 const HEADER = 'header '
 
 /** The header by which an order goes; undefined for the others, which are '' and 'topic'. */

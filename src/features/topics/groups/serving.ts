@@ -14,6 +14,7 @@ import {
 } from '../../../node/host.ts'
 import type { Group } from './group.ts'
 import { Reply, Report } from './messages.ts'
+import { checkGroup } from './options.ts'
 
 const MAX_WORKERS = 16_384
 
@@ -80,6 +81,7 @@ export class ServedWorkers {
       return known.group
     }
     this.#detach(worker)
+    checkGroup(action, report.filter, report.name)
     if (this.#served.size >= MAX_WORKERS)
       throw cannot(action, `"${this.#host.name}" serves ${MAX_WORKERS} members of groups; use another node`)
     const group = this.#groups.join(action, report)

@@ -20,7 +20,7 @@ import { Consumer } from '../subscribing/consumer.ts'
 import { ReceivedMessages } from '../subscribing/received-messages.ts'
 import { idOf } from './ledger.ts'
 import type { Item, Reply, Report } from './messages.ts'
-import { describeOrder } from './options.ts'
+import { ANY_ORDER, describeOrder } from './options.ts'
 
 /** A handler that has given a message back gets the next one after this time. */
 const REST_MS = 100
@@ -42,8 +42,8 @@ export interface WorkerSettings extends GroupOptions {
   readonly filter: string
   readonly order: string
   readonly onMessage: OnMessage | undefined
-  /** It begins with the pause 'offer'. */
-  readonly isPaused?: boolean
+  /** It begins with the pause 'offer', and its handler gets `EndpointAbout`. */
+  readonly isEndpoint?: boolean
 }
 
 /** The gap that an item is, or that stands for its message. */
@@ -85,7 +85,7 @@ export class Worker {
     this.#settings = settings
     this.#since = parts.host.now
     if (onMessage === undefined) this.#pauses.add(this.loop)
-    if (settings.isPaused === true) this.#pauses.add('offer')
+    if (settings.isEndpoint === true) this.#pauses.add('offer')
     this.messages.onBegin = () => this.setPaused(this.loop, false)
     const unlisten = listenTo([signal], () => this.messages.close())
     this.joined = new Promise((resolve, reject) => {
@@ -227,7 +227,7 @@ export class Worker {
   #take({ epoch, order, items }: Reply): void {
     const { group, order: own } = this.#settings
     this.#epoch = epoch
-    if (order !== own) {
+    if (order !== own && own !== ANY_ORDER) {
       const text = `the group "${group}" has ${describeOrder(order)}, as its oldest member has`
       this.#parts.host.lost(`order of ${group}`, `${text}, and not ${describeOrder(own)}; give all the same`)
     }
@@ -237,16 +237,17 @@ export class Worker {
   #start(item: Item): void {
     const id = idOf(item)
     if (this.#running.has(id) || this.#outcomes.has(id)) return
-    const { group, as, onMessage } = this.#settings
-    const { from, topic, seq, ageMs, type, bytes, fault } = item
+    const { group, as, onMessage, isEndpoint } = this.#settings
+    const { from, topic, seq, ageMs, type, bytes, fault, expiresInMs } = item
     const run: { key: string | undefined; consumer?: Consumer } = { key: item.key }
     this.#running.set(id, run)
-    if (item.reason !== undefined || item.expiresInMs === 0) {
+    if (item.reason !== undefined || expiresInMs === 0) {
       void this.report(gapOf(item, group, 'expired')).then(() => this.#settle(id, false))
       return
     }
     const headers = item.headers === undefined ? NO_HEADERS : decodeHeaders(item.headers)
     const about = withoutAuthor(aboutOf({ topic, seq, at: 0 }, item, headers, ageMs))
+    if (isEndpoint === true && expiresInMs !== undefined) Object.assign(about, { expiresInMs })
     try {
       if (fault !== undefined)
         throw new Error(`Message ${seq} of "${from}" on "${topic}" cannot run: ${fault}`)

@@ -4,6 +4,7 @@
  */
 
 import { trim } from '../../../base/trim.ts'
+import type { EndpointAbout } from '../api.ts'
 import type { Replays, Subscription } from '../subscribing/subscription.ts'
 import { type Entry, isMarker, isNewer, type Version } from './entry.ts'
 import { hasExpired } from './expiry.ts'
@@ -17,13 +18,20 @@ export interface ViewSettings {
   readonly getsAll: boolean
   /** Whether it wants a value, by its writer. */
   wants(entry: Entry): boolean
-  give(entry: Entry): unknown
+  give(entry: Entry, replaces: EndpointAbout['replaces']): unknown
+  now(): number
+}
+
+interface Seen extends Version, Pick<Entry, 'at'> {
+  readonly isCleared: boolean
+  /** When the table got a newer value. */
+  outdatedAt: number | undefined
 }
 
 export class View implements Replays {
   readonly #table: Table
   readonly #settings: ViewSettings
-  readonly #seen = new Map<string, Version & { readonly isCleared: boolean }>()
+  readonly #seen = new Map<string, Seen>()
   /** The topics whose value it gets next. */
   readonly #due = new Set<string>()
   /** A set finds its first item ever more slowly after deletions, so one iterator goes through it. */
@@ -46,6 +54,8 @@ export class View implements Replays {
   /** `isExpected`: its message may still come, and the value must not overtake what was published before. */
   changed(topic: string, isExpected: boolean): void {
     this.#overdue.delete(topic)
+    const seen = this.#seen.get(topic)
+    if (seen !== undefined) seen.outdatedAt ??= this.#settings.now()
     const topics = isExpected ? this.#expected : this.#due
     if (topics.size < MAX_SEEN) topics.add(topic)
   }
@@ -97,12 +107,14 @@ export class View implements Replays {
     if (this.#settings.getsAll && hasExpired(entry)) return undefined
     // Who never had a value need not hear that it was cleared. The devices of an endpoint may have had one.
     const hadValue = seen === undefined ? this.#settings.getsAll : !seen.isCleared
-    return isMarker(entry) && !hadValue ? undefined : this.#settings.give(entry)
+    if (isMarker(entry) && !hadValue) return undefined
+    const until = seen?.outdatedAt ?? this.#settings.now()
+    return this.#settings.give(entry, seen?.isCleared === false ? { since: seen.at, until } : undefined)
   }
 
   #see(entry: Entry): void {
-    const { topic, stamp, from, incarnation } = entry
-    this.#seen.set(topic, { stamp, from, incarnation, isCleared: isMarker(entry) })
+    const { topic, stamp, from, incarnation, at } = entry
+    this.#seen.set(topic, { stamp, from, incarnation, at, isCleared: isMarker(entry), outdatedAt: undefined })
     if (this.#seen.size > MAX_SEEN) trim(this.#seen, MAX_SEEN, () => {})
   }
 }

@@ -78,9 +78,11 @@ export function openSubscription(
     onMessage: (message, feed, now) => {
       const headers = message.headers === undefined ? NO_HEADERS : headersOf(message.headers)
       const entry = view && retained.arrive(message, feed, headers)
-      return entry === undefined || view?.admit(entry)
-        ? give(message.body, aboutOf(message, feed, headers, now))
-        : undefined
+      if (entry !== undefined && !view?.admit(entry)) return undefined
+      const about = aboutOf(message, feed, headers, now)
+      if (endpoint !== undefined && Number.isFinite(message.expiresAt))
+        Object.assign(about, { expiresInMs: message.expiresAt - now })
+      return give(message.body, about)
     },
     onGap,
     onLack: () => held?.lacks(),
@@ -107,7 +109,9 @@ function viewFor(
   return new View(retained.holding.table, {
     getsAll: endpoint !== undefined,
     wants: ({ from, incarnation }) => self || from !== host.name || incarnation !== host.incarnation,
-    give: (entry) => give(copiedBody(entry), replayed(entry, host.now)),
+    give: (entry, replaces) =>
+      give(copiedBody(entry), Object.assign(replayed(entry, host.now), endpoint && { replaces })),
+    now: () => host.now,
   })
 }
 
