@@ -19,6 +19,14 @@ export const mqttOptions = {
   },
   'mqtt-users': { ...TEXT, describe: 'The file of the users of --mqtt, from zmqnet mqtt add-user' },
   'mqtt-anonymous': { ...FLAG, describe: 'Let devices connect without a login, also from other machines' },
+  'mqtt-group': {
+    ...TEXTS,
+    describe: 'A group of programs that devices may join with $share/NAME/FILTER; may be repeated',
+  },
+  'mqtt-merge-identifiers': {
+    ...FLAG,
+    describe: 'Send one copy of a message with all subscription identifiers, not one copy for each',
+  },
   'mqtt-bridge': {
     ...TEXT,
     describe: 'Exchange messages with a broker: mqtt://USER@HOST. The password is in ZMQNET_MQTT_PASSWORD',
@@ -48,8 +56,9 @@ export function planMqtt(context: MqttContext): (node: Node) => Promise<readonly
   const tls = tlsOf(values, broker)
   // A bridge forces its user to name topics, and that is no wish to shut devices out of the other ones.
   const filter = broker === undefined ? topics?.[0] : undefined
-  const { persist } = values
-  const settings = given({ listen, users, anonymous, topics: filter, persist, tls: tls.endpoint })
+  const { persist, 'mqtt-group': groups, 'mqtt-merge-identifiers': mergeIdentifiers } = values
+  const options = { listen, users, anonymous, persist, groups, mergeIdentifiers }
+  const settings = given({ ...options, topics: filter, tls: tls.endpoint })
   return async (node) => {
     const bridge = async (): Promise<void> => {
       if (broker === undefined || topics === undefined) return
@@ -64,7 +73,7 @@ export function planMqtt(context: MqttContext): (node: Node) => Promise<readonly
 
 function checkNeeds(values: Values): void {
   const { mqtt, 'mqtt-bridge': bridge, 'mqtt-topics': topics } = values
-  for (const flag of ['mqtt-users', 'mqtt-anonymous'] as const)
+  for (const flag of ['mqtt-users', 'mqtt-anonymous', 'mqtt-group', 'mqtt-merge-identifiers'] as const)
     if (mqtt === undefined && values[flag] !== undefined)
       throw new UsageError(`--${flag} needs --mqtt, such as --mqtt 0.0.0.0:1883`)
   if (topics !== undefined && mqtt === undefined && bridge === undefined)

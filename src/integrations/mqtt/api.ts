@@ -52,6 +52,16 @@ export interface MqttOptions {
   readonly topics?: string | undefined
   /** Whether the retained values are also on disk, in the state folder. Default false. */
   readonly persist?: boolean | undefined
+  /**
+   * The subscription groups of programs that devices join with `$share/NAME/FILTER`, so that they take
+   * messages from these programs. Groups with other names are for devices alone. Default: none.
+   */
+  readonly groups?: readonly string[] | undefined
+  /**
+   * Sends one copy of a message with the identifiers of all matching subscriptions, as 0.4 did. Default
+   * false: one copy for each identifier, as mosquitto does and Node-RED needs.
+   */
+  readonly mergeIdentifiers?: boolean | undefined
 }
 
 /** A running endpoint. It also ends with its node. */

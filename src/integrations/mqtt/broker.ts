@@ -4,20 +4,22 @@
  */
 
 import type { Duplex } from 'node:stream'
-import type { About, Attachment, TopicsForEndpoints } from '../../features/topics/api.ts'
+import type { Attachment, EndpointAbout, TopicsForEndpoints } from '../../features/topics/api.ts'
 import type { Host } from '../../node/host.ts'
 import { Handovers } from './cluster/handover/handovers.ts'
 import { Presence } from './cluster/presence.ts'
 import { type Message, messageOf } from './codec/message.ts'
 import { REASON } from './codec/packets.ts'
-import { Gate, type GateSettings } from './connection/authorizer.ts'
+import { Gate, type GateSettings, shareSyntaxFault } from './connection/authorizer.ts'
 import { Device, type Hello } from './connection/device.ts'
 import { type Mesh, type Publication, unsavedText } from './connection/intake.ts'
 import { type Credentials, type PacketHandler, REFUSED, type Verdict } from './connection/protocol.ts'
-import { covers, hasBadCharacters } from './filters.ts'
+import { covers, hasBadCharacters, shareOf } from './filters.ts'
+import type { Settings } from './options.ts'
 import { quoted, type Reports } from './reports.ts'
 import type { Session, SubscriptionOptions } from './session/session.ts'
 import { Sessions } from './session/sessions.ts'
+import { Shares } from './session/shares.ts'
 import { Thaw } from './stall-recovery.ts'
 
 export interface BrokerParts {
@@ -25,15 +27,19 @@ export interface BrokerParts {
   readonly mesh: Mesh
   readonly topics: TopicsForEndpoints
   readonly reports: Reports
-  readonly settings: GateSettings
+  readonly settings: GateSettings & Pick<Settings, 'groups' | 'mergeIdentifiers'>
 }
 
 export class Broker implements PacketHandler {
-  /** While `stopping`, it owes no new acknowledgements. When `silent`, the wills have the last word. */
-  phase: 'open' | 'stopping' | 'silent' = 'open'
+  /**
+   * While `draining`, it takes no new devices. While `stopping`, it owes no new acknowledgements. When
+   * `silent`, the wills have the last word.
+   */
+  phase: 'open' | 'draining' | 'stopping' | 'silent' = 'open'
   /** Each connection, until its socket has closed. */
   readonly devices = new Set<Device>()
   readonly sessions: Sessions
+  readonly shares: Shares
   readonly handovers: Handovers
   readonly presence: Presence
   /** Set before the first device connects. */
@@ -49,7 +55,11 @@ export class Broker implements PacketHandler {
     const { reports, settings } = parts
     this.#parts = parts
     this.#gate = new Gate(settings)
+    this.shares = new Shares({ ...settings, ...parts, messageOf: this.#messageOf })
     this.sessions = new Sessions({
+      shares: this.shares,
+      mergeIdentifiers: settings.mergeIdentifiers,
+      now: () => parts.host.now,
       limits: settings.limits,
       counts: reports.counts,
       onDropped: (id, count, why) => reports.dropped(id, count, why),
@@ -59,6 +69,7 @@ export class Broker implements PacketHandler {
     this.handovers = new Handovers({
       host: parts.host,
       sessions: this.sessions,
+      shares: this.shares,
       reports,
       gate: this.#gate,
       limits: settings.limits,
@@ -68,6 +79,7 @@ export class Broker implements PacketHandler {
       isOpen: () => this.phase === 'open' && this.attachment !== undefined,
       values: (filter, session) => this.#values(filter, session),
       isInUse: (session) => this.presence.holderOf(session.id)?.session === session,
+      onMerged: ({ id }) => this.#joinGroups(this.presence.holderOf(id)),
     })
     this.presence = new Presence({ ...parts, sessions: this.sessions, handovers: this.handovers })
     this.thaw = new Thaw(parts.host, () => this.presence.dropMoved())
@@ -115,6 +127,7 @@ export class Broker implements PacketHandler {
     if (device.state !== 'greeting') return
     device.state = 'connected'
     device.session?.attach(device.wire, device.hello as Hello)
+    this.#joinGroups(device)
     device.wire.resume()
   }
 
@@ -131,7 +144,7 @@ export class Broker implements PacketHandler {
       device.allowedTopic = topic
     }
     // Without an acknowledgement, the device knows that it has to send it again.
-    if (this.phase !== 'open' && qos > 0) return
+    if (qos > 0 && (device.isLeaving || this.phase === 'stopping' || this.phase === 'silent')) return
     if (this.phase === 'silent') {
       this.#parts.reports.dropped(device.id, 1, 'the endpoint closes')
       return
@@ -140,26 +153,35 @@ export class Broker implements PacketHandler {
     device.intake.take(message, session)
   }
 
-  subscribe(device: Device, filter: string, options: SubscriptionOptions): number | undefined {
+  subscribe(device: Device, filter: string, options: SubscriptionOptions) {
     const { session, user, hello } = device
     if (session === undefined) return REASON.unspecified
-    let reason: number = filter.startsWith('$share/') ? REASON.noSharedSubscriptions : REASON.notAuthorized
-    let fault = this.#gate.checkSubscribe(filter, user)
-    if (fault === undefined) {
-      const limit = this.sessions.subscribe(session, filter, options)
-      if (limit === undefined) return undefined
-      reason = REASON.quotaExceeded
-      fault = `it may not subscribe to ${quoted(filter)}: ${limit}`
+    const refuse = (fault: string, reason: number): number => {
+      // The SUBACK of MQTT 3.1 cannot refuse.
+      if (hello?.version === 3) this.fault(device, fault)
+      else this.#parts.reports.refused(device, fault)
+      return reason
     }
-    // The SUBACK of MQTT 3.1 cannot refuse.
-    if (hello?.version === 3) this.fault(device, fault)
-    else this.#parts.reports.refused(device, fault)
-    return reason
+    const atLimit = (limit: string): number =>
+      refuse(`it may not subscribe to ${quoted(filter)}: ${limit}`, REASON.quotaExceeded)
+    const fault = this.#gate.checkSubscribe(filter, user)
+    if (fault) return refuse(fault, shareSyntaxFault(filter) ? REASON.filterInvalid : REASON.notAuthorized)
+    const limit = this.sessions.subscribe(session, filter, options)
+    if (limit !== undefined) return atLimit(limit)
+    if (!shareOf(filter)) return undefined
+    return this.shares.join(session, (hello as Hello).maxInFlight, session.subscriptions.get(filter)).then(
+      () => undefined,
+      ({ message }: Error) => {
+        this.sessions.unsubscribe(session, filter)
+        return atLimit(message)
+      },
+    )
   }
 
   subscribed({ session }: Device, filter: string): void {
     const subscription = session?.subscriptions.get(filter)
-    if (session === undefined || subscription === undefined) return
+    if (session === undefined || subscription === undefined || shareOf(filter)) return
+    subscription.hasValues = true
     session.offerValues(filter, this.#values(filter, session), subscription)
     this.sessions.trim(session)
   }
@@ -189,7 +211,7 @@ export class Broker implements PacketHandler {
   }
 
   /** The handler of the endpoint's subscription in the mesh. */
-  readonly deliver = (value: unknown, about: About): Promise<unknown> | undefined => {
+  readonly deliver = (value: unknown, about: EndpointAbout): Promise<unknown> | undefined => {
     const targets = this.#gate.readers(this.sessions.match(about.topic), about.topic)
     const message = targets.length === 0 ? undefined : this.#messageOf(value, about)
     return message && this.sessions.deliver(message, targets)
@@ -232,6 +254,14 @@ export class Broker implements PacketHandler {
     }
   }
 
+  /** The shared subscriptions that the device has found in its session. */
+  #joinGroups(device: Device | undefined): void {
+    if (device?.state !== 'connected' || device.session === undefined) return
+    this.shares
+      .join(device.session, (device.hello as Hello).maxInFlight)
+      .catch(({ message }: Error) => this.fault(device, message, REASON.quotaExceeded))
+  }
+
   #forbid(device: Device, message: Publication, fault: string): void {
     // No client may send such a topic to any server (MQTT 3.1.1, 1.5.3 and 4.7).
     if (/^$|[+#\0\ufffd]/.test(message.topic)) this.fault(device, fault, REASON.malformed)
@@ -259,7 +289,7 @@ export class Broker implements PacketHandler {
     }
   }
 
-  #messageOf(value: unknown, about: About): Message | undefined {
+  readonly #messageOf = (value: unknown, about: EndpointAbout): Message | undefined => {
     const { topic } = about
     try {
       if (topic !== this.#goodTopic && hasBadCharacters(topic)) throw new Error('MQTT forbids its characters')

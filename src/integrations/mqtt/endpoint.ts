@@ -5,7 +5,7 @@
  */
 
 import type { TopicsForEndpoints } from '../../features/topics/api.ts'
-import { closedError, type Host, REAL_TIME, until } from '../../node/host.ts'
+import { closedError, ECHO_VERB, type Host, REAL_TIME, until } from '../../node/host.ts'
 import type { MqttEndpoint } from './api.ts'
 import { Users } from './auth/users.ts'
 import { Broker } from './broker.ts'
@@ -15,7 +15,7 @@ import type { Mesh } from './connection/intake.ts'
 import { Listeners } from './connection/listeners.ts'
 import { loadCodec } from './connection/load.ts'
 import { type Codec, Conversation } from './connection/protocol.ts'
-import { type Limits, TICK_MS } from './limits.ts'
+import { type Limits, PATIENCE_MS, TICK_MS } from './limits.ts'
 import type { Settings } from './options.ts'
 import { Reports } from './reports.ts'
 import { Bequest } from './shutdown.ts'
@@ -28,12 +28,12 @@ const CHECK_MS = 5
 export class Endpoint {
   readonly #host: Host
   readonly #topics: TopicsForEndpoints
-  readonly #settings: Settings
+  readonly #settings: Settings & { readonly limits: Limits }
   readonly #reports: Reports
   readonly #broker: Broker
   readonly #listeners: Listeners
   readonly #bequest: Bequest
-  /** Resolves when the lasting sessions have moved to another endpoint. */
+  /** Resolves when the heirs have what they can take at once. */
   #given: Promise<void> | undefined
   #isGiving = false
   #codec: Codec | undefined
@@ -53,7 +53,7 @@ export class Endpoint {
     this.#settings = settings
     this.#reports = reports
     this.#broker = broker
-    this.#bequest = new Bequest(broker)
+    this.#bequest = new Bequest({ host, broker, reports, topics: settings.topics })
     this.#listeners = new Listeners(settings, {
       onSocket: (socket, address) => {
         const device = broker.accept(socket, address)
@@ -78,6 +78,7 @@ export class Endpoint {
       if (host.isClosing) throw closedError('serve MQTT', host.name)
       host.announce(CARD_KEY, { urls })
       this.#joinNode()
+      await this.#untilKnown()
       return { port: Number(/\d+$/.exec(urls[0] as string)), urls, close: () => this.#close() }
     } catch (error) {
       await this.#end()
@@ -87,6 +88,7 @@ export class Endpoint {
 
   async #attach(): Promise<void> {
     this.#codec = await loadCodec()
+    await this.#untilFound()
     const { topics: filter, persist } = this.#settings
     const broker = this.#broker
     const onGap = ({ reason, from }: { reason: string; from: string }): void => {
@@ -96,6 +98,25 @@ export class Endpoint {
     broker.attachment = await this.#topics.attach(filter, broker.deliver, options)
     this.#ends.push(broker.attachment.end, broker.thaw.watch())
     broker.presence.rivals.refresh()
+  }
+
+  /** A node that returns without seeds knows nobody, but the others have its sessions and newer values. */
+  async #untilFound(): Promise<void> {
+    const host = this.#host
+    const hasMet = (): boolean => !host.isMeeting && host.peers().some(({ link }) => link === 'open')
+    const withinMs = this.#settings.limits.meetMs - (host.members()[0]?.openMs ?? 0)
+    await until(REAL_TIME, () => host.isClosing || hasMet(), { withinMs, everyMs: 4 * CHECK_MS })
+  }
+
+  /** Only a known endpoint can be an heir. The card leaves in the next turn, and an echo follows it. */
+  async #untilKnown(): Promise<void> {
+    const host = this.#host
+    await REAL_TIME.pause(1)
+    const peers = host.peers().filter(({ state }) => state === 'alive')
+    const options = { deadline: PATIENCE_MS, whenDown: 'fail' } as const
+    await Promise.allSettled(
+      peers.map(({ name }) => host.call(ECHO_VERB, undefined, { ...options, to: name })),
+    )
   }
 
   #joinNode(): void {
@@ -120,40 +141,48 @@ export class Endpoint {
       handOver: () => this.#handOver(),
       // At this step, the node publishes all wills that it has noted.
       refuse: () => {
-        this.#broker.phase = 'silent'
+        this.#silence()
         for (const device of devices) presence.forgetWill(device)
       },
       end: () => this.#end(),
     })
   }
 
-  #stop(): void {
-    if (this.#broker.phase === 'open') this.#broker.phase = 'stopping'
-    this.#listeners.close()
-  }
-
-  /** The sessions that move need the messages of the mesh until they have arrived. */
+  /** The devices that no heir can serve stay until the drain is over. */
   #beginToClose(drainMs: number): void {
-    if (this.#broker.phase !== 'open') return
-    this.#stop()
-    const withdraw = (): void => {
+    const broker = this.#broker
+    if (broker.phase !== 'open') return
+    broker.phase = 'draining'
+    this.#listeners.close()
+    const onGiven = (): void => {
       this.#isGiving = false
-      this.#broker.attachment?.withdraw()
     }
     this.#isGiving = true
-    this.#given = (drainMs > 0 ? this.#bequest.sessions() : undefined)?.then(withdraw)
-    if (this.#given === undefined) withdraw()
+    this.#given = (drainMs > 0 ? this.#bequest.begin() : undefined)?.then(onGiven)
+    if (this.#given === undefined) onGiven()
   }
 
   #handOver(): Promise<void> | undefined {
-    if (this.#broker.phase !== 'stopping') return undefined
-    return this.#given?.then(() => this.#bequest.rest()) ?? this.#bequest.rest()
+    if (this.#broker.phase !== 'draining') return undefined
+    this.#broker.phase = 'stopping'
+    const rest = this.#given?.then(() => this.#bequest.rest()) ?? this.#bequest.rest()
+    const unpin = (): undefined => void this.#broker.shares.unpinAll()
+    return rest?.then(unpin) ?? unpin()
+  }
+
+  /** Until now, the devices and the sessions that move have needed the messages of the mesh. */
+  #silence(): void {
+    this.#broker.phase = 'silent'
+    this.#broker.attachment?.withdraw()
   }
 
   #hasWork(): boolean {
-    const { presence, devices } = this.#broker
+    const { presence, devices, phase } = this.#broker
     if (this.#isGiving || presence.wills.publishing.size > 0) return true
-    return [...devices].some((device) => device.state === 'connected' && device.isBusy)
+    // Devices that are still served may never rest.
+    return (
+      phase !== 'draining' && [...devices].some((device) => device.state === 'connected' && device.isBusy)
+    )
   }
 
   #close(): Promise<void> {
@@ -166,7 +195,9 @@ export class Endpoint {
     this.#beginToClose(DRAIN_MS)
     await this.#drain()
     await this.#handOver()
-    this.#broker.phase = 'silent'
+    this.#broker.attachment?.withdraw()
+    await this.#drain()
+    this.#silence()
     for (const device of devices) if (device.state === 'connected') presence.publishWill(device)
     for (const id of presence.wills.delayed.keys()) presence.wills.endDelay(id, true)
     await this.#drain()
@@ -186,7 +217,7 @@ export class Endpoint {
   async #release(): Promise<void> {
     const host = this.#host
     const { presence, devices, sessions } = this.#broker
-    this.#stop()
+    this.#listeners.close()
     this.#broker.phase = 'silent'
     for (const end of this.#ends) end()
     presence.rivals.close()

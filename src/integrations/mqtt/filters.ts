@@ -5,6 +5,13 @@
 
 export { covers, Filters, filterFault, topicFault } from '../../features/topics/protocol/filters.ts'
 
+/** The parts of `$share/NAME/FILTER`, which may be empty. Undefined for another filter. */
+export function shareOf(filter: string): { readonly name: string; readonly filter: string } | undefined {
+  if (!filter.startsWith('$share/')) return undefined
+  const [, name = '', ...levels] = filter.split('/')
+  return { name, filter: levels.join('/') }
+}
+
 /** Whether some topic matches both. */
 export function overlaps(one: string, other: string): boolean {
   const [left, right] = [one.split('/'), other.split('/')]

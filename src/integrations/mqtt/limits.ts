@@ -11,6 +11,8 @@ export const TICK_MS = 500
 export const PATIENCE_MS = 1000
 
 export const LIMITS = {
+  /** How long after its start a node waits for its mesh to find it, before it takes devices. */
+  meetMs: 3000,
   /** Connected devices. */
   devices: 20_000,
   /** Connections that are not accepted yet. The oldest silent one makes room. */
@@ -33,6 +35,16 @@ export const LIMITS = {
   stalledMs: 30_000,
   /** Of all sessions together. One of them may have them all. */
   allSubscriptions: 200_000,
+  /** The messages of one shared subscription that its device has not acknowledged. */
+  sharedSlots: 16,
+  /**
+   * The names and filters of the groups of all sessions, when one more is for devices alone, or is named in
+   * `groups`. The rest of the node's 8 KiB is for programs.
+   */
+  sharedBytes: 4 * KIB,
+  namedSharedBytes: 6 * KIB,
+  /** The streams that all sessions remember for a merge. The session that began first forgets them. */
+  deliveredStreams: 100_000,
   /** Sessions without a connection. The one that has been away longest makes room. */
   absentSessions: 20_000,
   sessionMs: 7 * 24 * 3_600_000,

@@ -5,13 +5,16 @@
 import { isIP } from 'node:net'
 import type { TlsOptions } from 'node:tls'
 import { configError, describeFaults, type Fault } from '../../base/config-error.ts'
-import { checkOptions, KnownNames } from '../../node/host.ts'
+import { checkOptions, groupFault, KnownNames } from '../../node/host.ts'
 import { portFault, portOf, type Report, readTls } from '../socket-options.ts'
 import type { MqttOptions, MqttTls } from './api.ts'
 import { type TlsPaths, tlsPathsOf } from './auth/certificate.ts'
 import { filterFault } from './filters.ts'
 
-const OPTIONS = new KnownNames('serveMqtt()', 'port host listen tls users anonymous topics persist')
+const OPTIONS = new KnownNames(
+  'serveMqtt()',
+  'port host listen tls users anonymous topics persist groups mergeIdentifiers',
+)
 const TLS_OPTIONS = new KnownNames('the "tls" of serveMqtt()', 'ca cert key')
 export const PORTS = { mqtt: 1883, mqtts: 8883, ws: 80, wss: 443 } as const
 const URL_FORM = /^(mqtts?|wss?):\/\/(?:\[([^\]]+)\]|([^\s:/@[\]]+))(?::(\d{1,5}))?(\/\S*)?$/i
@@ -30,6 +33,8 @@ export interface Settings {
   readonly anonymous: boolean
   readonly topics: string
   readonly persist: boolean
+  readonly groups: readonly string[]
+  readonly mergeIdentifiers: boolean
 }
 
 export function isLoopback(host: string): boolean {
@@ -51,11 +56,14 @@ export function settingsOf(options: MqttOptions): Settings {
   OPTIONS.checkKeys(options)
   const faults: Fault[] = []
   const note: Report = (path, message) => faults.push({ path, message })
-  const { users, anonymous = false, topics = '#', persist = false } = options
-  for (const [name, value] of Object.entries({ anonymous, persist }))
+  const { users, anonymous = false, topics = '#', persist = false, mergeIdentifiers = false } = options
+  for (const [name, value] of Object.entries({ anonymous, persist, mergeIdentifiers }))
     if (typeof value !== 'boolean') note(name, `expected true or false, found ${String(value)}`)
   const fault = filterFault(topics)
   if (fault !== undefined) note('topics', `expected one filter, such as "home/#": ${fault}`)
+  const groups = [options.groups ?? []].flat()
+  for (const [index, name] of groups.entries())
+    if (groupFault(name) !== undefined) note(`groups[${index}]`, groupFault(name) as string)
   const places = placesOf(options, note)
   const open = places.find(({ host }) => !isLoopback(host))
   if (users !== undefined && anonymous)
@@ -73,7 +81,8 @@ export function settingsOf(options: MqttOptions): Settings {
     note('tls', 'no URL in "listen" uses it; write mqtts:// or wss://')
   const tls = options.tls === undefined ? undefined : tlsOf(options.tls, note)
   if (faults.length > 0) throw configError(describeFaults('the options of the MQTT endpoint', faults))
-  return { places, tls, tlsPaths: tlsPathsOf(options.tls), users, anonymous, topics, persist }
+  const tlsPaths = tlsPathsOf(options.tls)
+  return { places, tls, tlsPaths, users, anonymous, topics, persist, groups, mergeIdentifiers }
 }
 
 function placesOf({ port, host, listen, tls }: MqttOptions, note: Report): readonly Place[] {

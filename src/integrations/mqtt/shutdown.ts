@@ -1,72 +1,95 @@
 /**
- * What a closing endpoint leaves to another one (Q8): at once the lasting sessions, and at the end the wills
- * of the other devices. A device is sent away only when an heir has answered.
+ * What a closing endpoint leaves to others (Q8). It sends a device away as soon as an heir can serve it, and
+ * offers what one heir does not take to the next one.
  */
 
-import { REAL_TIME, until, withTimeout } from '../../node/host.ts'
+import { type Host, REAL_TIME, until, withTimeout } from '../../node/host.ts'
 import type { Broker } from './broker.ts'
+import { findHeir, type Heir } from './cluster/handover/heirs.ts'
 import type { Device } from './connection/device.ts'
+import type { Reports } from './reports.ts'
 
 /** For the acknowledgements of both directions. Without them, the messages come again. */
 const SETTLE_MS = 500
 const CHECK_MS = 2
 const TELLING_MS = 2000
 /** An heir may close too. */
-const MAX_HEIRS = 3
+const MAX_FAILURES = 3
+
+export interface BequestParts {
+  readonly host: Host
+  readonly broker: Broker
+  readonly reports: Reports
+  /** The filter of the endpoint. */
+  readonly topics: string
+}
 
 export class Bequest {
-  readonly #broker: Broker
-  #hasNoHeir = false
+  readonly #parts: BequestParts
+  /** The heirs that have not confirmed a handover. */
+  readonly #failed = new Set<string>()
 
-  constructor(broker: Broker) {
-    this.#broker = broker
+  constructor(parts: BequestParts) {
+    this.#parts = parts
   }
 
-  /** Undefined when there is nothing to give, or nobody to take it. */
-  sessions(): Promise<void> | undefined {
-    return this.#give((device) => device.session?.isClean !== true)
+  /** When the drain begins. Undefined when there is nothing to give, or nobody to take it. */
+  begin(): Promise<void> | undefined {
+    return this.#give((device, heir) => heir.serves(device.user?.name))
   }
 
+  /** When the drain is over, the other devices go too, and any endpoint may take a part. */
   rest(): Promise<void> | undefined {
     return this.#give(() => true)
   }
 
-  #give(isDue: (device: Device) => boolean): Promise<void> | undefined {
-    const { presence, sessions, devices } = this.#broker
-    const hasWill = (device: Device): boolean =>
-      device.state === 'connected' && device.hello?.will !== undefined && isDue(device)
-    const hasSomething =
-      presence.wills.delayed.size > 0 ||
-      [...sessions.values()].some(({ isClean }) => !isClean) ||
-      [...devices].some(hasWill)
-    if (!hasSomething || this.#hasNoHeir || presence.rivals.endpoints().length === 0) return undefined
-    return this.#giveToHeir(isDue)
+  #give(isDue: (device: Device, heir: Heir) => boolean): Promise<void> | undefined {
+    const { rivals } = this.#parts.broker.presence
+    const names = new Set(rivals.endpoints().map(({ name }) => name))
+    for (const name of this.#failed) names.delete(name)
+    return names.size > 0 && this.#users().size > 0 ? this.#giveInTurn(names, isDue) : undefined
   }
 
-  async #giveToHeir(isDue: (device: Device) => boolean): Promise<void> {
-    const { presence, handovers } = this.#broker
-    let names = presence.rivals.endpoints().map(({ name }) => name)
-    for (let tries = 0; tries < MAX_HEIRS; tries++) {
-      const heir = await handovers.findHeir(names)
-      if (heir === undefined) break
-      await this.#dismiss(isDue)
-      const isGiven = await handovers.giveAll(heir)
-      await withTimeout(REAL_TIME, presence.wills.withdrawn(), TELLING_MS)
-      if (isGiven) return
-      names = names.filter((name) => name !== heir)
+  async #giveInTurn(names: Set<string>, isDue: (device: Device, heir: Heir) => boolean): Promise<void> {
+    const { host, broker, topics } = this.#parts
+    while (this.#failed.size < MAX_FAILURES && this.#users().size > 0) {
+      const heir = await findHeir(host, [...names], { topics, users: this.#users() })
+      if (heir === undefined) return
+      names.delete(heir.name)
+      await this.#dismiss((device) => isDue(device, heir))
+      if (!(await broker.handovers.giveAll(heir.name, heir.fits))) this.#failed.add(heir.name)
+      await withTimeout(REAL_TIME, broker.presence.wills.withdrawn(), TELLING_MS)
     }
-    this.#hasNoHeir = true
+  }
+
+  /** Those who have a session or a will here. */
+  #users(): Set<string> {
+    const { presence, sessions } = this.#parts.broker
+    return new Set([...sessions.values(), ...presence.wills.delayed.values()].map(({ user = '' }) => user))
   }
 
   async #dismiss(isDue: (device: Device) => boolean): Promise<void> {
-    const { presence, devices } = this.#broker
+    const { presence, devices, shares } = this.#parts.broker
     const due = [...devices].filter((device) => device.state !== 'ended' && isDue(device))
-    for (const { session } of due) if (session?.isClean === false) session.outlet = undefined
-    const isUnsettled = ({ session, intake }: Device): boolean =>
+    for (const device of due) {
+      const { session } = device
+      device.isLeaving = true
+      if (session === undefined) continue
+      shares.leave(session)
+      if (session.isClean) shares.linger(session)
+      else session.outlet = undefined
+    }
+    // The queue of a clean session does not move, so its device gets the time to read it.
+    const isUnsettled = ({ session, intake, isBusy }: Device): boolean =>
       session !== undefined &&
-      (intake.owesAcknowledgements || (!session.isClean && session.unacknowledged > 0))
+      (session.isClean ? isBusy : intake.owesAcknowledgements || session.unacknowledged > 0)
     if (due.some(isUnsettled))
       await until(REAL_TIME, () => !due.some(isUnsettled), { withinMs: SETTLE_MS, everyMs: CHECK_MS })
-    for (const device of due) presence.dismiss(device)
+    for (const device of due) {
+      const { id, session } = device
+      if (session?.isClean && session.waiting > 0)
+        this.#parts.reports.dropped(id, session.waiting, 'the endpoint closes')
+      presence.dismiss(device)
+    }
   }
 }

@@ -31,7 +31,8 @@ export async function serve(node: Node, { limits, ...options }: Options = {}): P
   for (const kind of ['mqtt:refused', 'mqtt:dropped'] as const)
     node.on(kind, ({ text }) => reasons.push(text))
   const settings = settingsOf(options.listen ? options : { port: 0, ...options })
-  const endpoint = await new Endpoint(host, node, { ...settings, limits: { ...LIMITS, ...limits } }).start()
+  const all = { ...LIMITS, meetMs: 0, ...limits }
+  const endpoint = await new Endpoint(host, node, { ...settings, limits: all }).start()
   return {
     ...endpoint,
     node,

@@ -48,8 +48,8 @@ test('Q2: properties cross the mesh in their order, as headers that cannot be ta
   await reader.has(hex(packet(0x30, 't', [7, ...user('a', 'b'), 50])))
 })
 
-test('one copy has the identifiers of all matches, except those with "no local" for an own message', async (t) => {
-  const alpha = await oneEndpoint(t)
+test('with mergeIdentifiers, one copy has those of all matches, except "no local" for an own message', async (t) => {
+  const alpha = await oneEndpoint(t, { mergeIdentifiers: true })
   const subscriptions = [
     packet(0x82, [0, 1, 2, 11, 5], '#', [0]),
     packet(0x82, [0, 2, 3, 11, 128, 1], 't', [12]),
@@ -107,7 +107,7 @@ test('CONNACK has an assigned id, and a shorter session than the one that was as
   const alpha = await oneEndpoint(t)
   const raw = new Raw(t, alpha.port, hello('', [0x11, 255, 255, 255, 255]))
   await raw.has('1100093a80')
-  t.regex(raw.hex, new RegExp(`^20..0000.*2a00120029${Buffer.from('auto-').toString('hex')}`))
+  t.regex(raw.hex, new RegExp(`^20..0000.*220010120029${Buffer.from('auto-').toString('hex')}`))
 })
 
 test('Q5: a will waits for its delay or its session, and not at all when the last endpoint stops', async (t) => {
@@ -161,11 +161,11 @@ test('refusals have reason codes, and the connection stays until the endpoint cl
     hello('a'),
     packet(0x32, 'office', [0, 1, 0]),
     packet(0x34, 'home/t', [0, 2, (large.length & 127) | 128, large.length >> 7, ...large]),
-    packet(0x82, [0, 3, 0], '$share/a/home/t', [0], 'office', [0]),
+    packet(0x82, [0, 3, 0], '$share/home', [0], 'office', [0]),
     packet(0xa2, [0, 4, 0], 'home/t'),
     packet(0x62, [0, 5]),
   )
-  await raw.has('4003000187500300028390050003009e87b004000400117003000592')
+  await raw.has('4003000187500300028390050003008f87b004000400117003000592')
   await alpha.close()
   await t.notThrowsAsync(raw.has('e0028b00'))
 })
@@ -174,7 +174,7 @@ test('what is declined or malformed ends the connection with its reason code', a
   const alpha = await oneEndpoint(t)
   const cases = [
     ['2003008c00', hello('a', [0x15, 0, 1, 97])],
-    ['e0029400', hello('b'), packet(0x30, 't', [3, 0x23, 0, 1])],
+    ['e0029400', hello('b'), packet(0x30, 't', [3, 0x23, 0, 17])],
     ['e0029500', hello('c'), Buffer.from([0x30, 0xff, 0xff, 0xff, 0x7f])],
     ['e0028100', hello('d'), packet(0x30, 't', [4, 1, 1, 1, 1])],
     ['e0028100', hello('e'), packet(0x82, [0, 1, 2, 11, 0], 't', [0])],
@@ -185,4 +185,73 @@ test('what is declined or malformed ends the connection with its reason code', a
     await raw.closed()
     t.is(raw.hex.slice(-end.length), end)
   }
+})
+
+test('Q1: a device gets one copy for each identifier, and one for its subscriptions without any', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const subscriptions = [
+    packet(0x82, [0, 1, 2, 11, 5], '#', [0], '+/#', [0]),
+    packet(0x82, [0, 2, 2, 11, 6], 't', [0]),
+    packet(0x82, [0, 3, 0], '+', [0], 't/#', [0]),
+  ]
+  const raw = new Raw(t, alpha.port, hello('a'), ...subscriptions)
+  await raw.has('90050003')
+  for (const topic of ['t', 'end']) await alpha.node.publish(topic, '1')
+  await raw.has('656e64')
+  const copies = [[2, 11, 5], [2, 11, 6], [0]].map((properties) =>
+    hex(packet(0x30, 't', [...properties, 49])),
+  )
+  t.deepEqual(raw.hex.match(/30..000174(00|020b..)31/g).sort(), copies.sort())
+})
+
+test('a topic alias stands for its last topic, in one connection', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const { got } = await subscriber(t, alpha)
+  const aliased = (topic: string) => packet(0x30, topic, [3, 0x23, 0, 16, 49])
+  new Raw(t, alpha.port, hello('a'), ...['a', '', 'b', ''].map(aliased))
+  t.deepEqual(await got(4), ['a 1 q0', 'a 1 q0', 'b 1 q0', 'b 1 q0'])
+  await new Raw(t, alpha.port, hello('a'), aliased('')).has('e0029400')
+})
+
+test('CONNACK and SUBACK keep to the packet size that a device has stated', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const small = (id: string) => hello(id, [0x27, 0, 0, 0, 6])
+  const subscriptions = [packet(0x82, [0, 1, 0], 'a', [0]), packet(0x82, [0, 2, 0], 'a', [0], 'b', [0])]
+  const raws = [new Raw(t, alpha.port, small('a'), ...subscriptions), new Raw(t, alpha.port, small(''))]
+  for (const raw of raws) await raw.closed()
+  t.deepEqual([raws[0].hex, raws[1].hex], ['2003000000900400010000e0029500', '2003009500'])
+})
+
+test('a CONNECT with bytes after its last field, or with a malformed will topic, gets no CONNACK', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const withWill = (topic: number[]) =>
+    packet(0x10, 'MQTT', [4, 6, 0, 0], 'a', [0, topic.length, ...topic], 'x')
+  const longer = [
+    [4, 2, 0, 0],
+    [5, 2, 0, 0, 0],
+  ].map((head) => packet(0x10, 'MQTT', head, 'a', [0]))
+  for (const connect of [...longer, ...[[], [0xff], [97, 0]].map(withWill)]) {
+    const raw = new Raw(t, alpha.port, connect)
+    await raw.closed()
+    t.is(raw.hex, '')
+  }
+})
+
+test('the expiry of a program holds for devices, and expired messages leave a full queue first', async (t) => {
+  const alpha = await oneEndpoint(t, { limits: { queueBytes: 5000 } })
+  const first = new Raw(t, alpha.port, hello('a', LASTING), packet(0x82, [0, 1, 0], 't', [1]))
+  await first.has('9004')
+  await alpha.node.publish('t', 'in flight', { expiry: 500 })
+  await first.has('0502000000')
+  first.socket.destroy()
+  await until(() => alpha.counts().devices === 0, 'it has left')
+  await alpha.node.publish('t', 'command', { until: 'all' })
+  await alpha.node.publish('t', 'x'.repeat(3000), { expiry: 100, until: 'all' })
+  const expiredAt = performance.now() + 500
+  await until(() => performance.now() > expiredAt, 'both have expired')
+  await alpha.node.publish('t', 'y'.repeat(3000), { until: 'all' })
+  const back = new Raw(t, alpha.port, hello('a', LASTING))
+  await back.has('79'.repeat(3000))
+  t.regex(Buffer.from(back.hex, 'hex').toString(), /^[^fx]*command[^fx]*$/)
+  t.deepEqual(alpha.reasons, [])
 })

@@ -2,8 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
+import { FETCH, MESSAGES } from '../../../src/features/topics/protocol/verbs.ts'
 import { Disk } from '../../../src/features/topics/retained/disk.ts'
 import { serveMqtt } from '../../../src/integrations/mqtt/server.ts'
+import { hostOf } from '../../../src/node/host.ts'
 import {
   errorOf,
   HANGS_MS,
@@ -188,7 +190,7 @@ test('Q5: retained messages are those of the mesh, with the flag only on subscri
   t.is(await bravo.node.retained('lamp'), undefined)
 })
 
-test('Q5: after a superseded message, the winning value comes again with the retain flag', async (t) => {
+test('Q5: after a superseded message, the winning value comes again as news', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const nodes = await Promise.all([
@@ -203,8 +205,30 @@ test('Q5: after a superseded message, the winning value comes again with the ret
   bravo.client.publish('door', 'closed', options)
   await bravo.got(1)
   proxy.resume()
-  t.deepEqual(await bravo.got(3), ['door closed q2', 'door open q2', 'door closed q2 retained'])
+  t.deepEqual(await bravo.got(3), ['door closed q2', 'door open q2', 'door closed q2'])
   t.deepEqual(await alpha.got(2), ['door open q2', 'door closed q2'])
+})
+
+test('Q5: a late value keeps its retain flag for a subscription that has not had the one before', async (t) => {
+  const [{ node: writer }, bravo] = await twoEndpoints(t)
+  await writer.publish('door', 'closed', { retain: true, until: 'all' })
+  // From now on, bravo gets the values of alpha only as a holder, without their messages.
+  const [from, to] = [hostOf(writer), hostOf(bravo.node)]
+  const [send, call] = [from.send.bind(from), to.call.bind(to)]
+  from.send = (verb, ...rest) => (verb === MESSAGES ? Promise.resolve() : send(verb, ...rest))
+  to.call = (verb, ...rest) => (verb === FETCH ? Promise.reject(new Error()) : call(verb, ...rest))
+  const [panel, events] = [await subscriber(t, bravo), await device(t, bravo, { protocolVersion: 5 })]
+  await events.client.subscribeAsync('#', { qos: 1, rh: 2 })
+  await panel.got(1)
+  await Promise.all(
+    ['door', 'gate'].map((topic) => writer.publish(topic, 'open', { retain: true, until: 'all' })),
+  )
+  t.deepEqual([...(await panel.got(3))].sort(), [
+    'door closed q1 retained',
+    'door open q1',
+    'gate open q1 retained',
+  ])
+  t.deepEqual([...(await events.got(2))].sort(), ['door open q1 retained', 'gate open q1 retained'])
 })
 
 test('a lasting session gets what it missed, and again what it has not acknowledged', async (t) => {

@@ -15,15 +15,15 @@ import type { Sessions } from '../session/sessions.ts'
 import type { Handovers } from './handover/handovers.ts'
 import { HANDOVER_MS } from './handover/pages.ts'
 import { type Connection, mayTakeOver, Rivals } from './takeover.ts'
-import { type Will, Wills } from './wills.ts'
+import { GRACE_MS, type Will, Wills } from './wills.ts'
 
 /** For each of two claims, when a device asks for a session that this node does not have. */
 const SEARCH_MS = 2000
-/** A device that a shutdown sends away has this time to connect elsewhere, as after a crash. */
-const GRACE_MS = 5000
 /** After a freeze, the input waits so long for a live endpoint that does not say who has moved. */
 const ANSWERS_MS = 10_000
 const ASK_AGAIN_MS = 100
+/** A device that has its CONNACK claims no more. So the giver repeats a handover that has failed. */
+const FOLLOW = { tries: 10, pauseMs: 1000 }
 const MOVING: Verdict = { code: REFUSED.unavailable, text: 'its session is still on the way to this node' }
 /** Not the code for a wrong id, at which a device may give up: the other connection may be its own. */
 const TAKEN: Verdict = { code: REFUSED.unavailable, text: 'another connection has its client id' }
@@ -155,9 +155,9 @@ export class Presence {
     this.#holders.delete(id)
     const will = withWill && state === 'connected' ? this.#takeWill(device) : undefined
     const delayMs = Math.max(graceMs, Math.min(hello?.willDelayMs ?? 0, session?.expiryMs ?? 0))
+    const graceEndsAt = graceMs > 0 ? now + graceMs : undefined
     if (will === undefined || delayMs === 0) this.wills.settle(id, will)
-    else
-      this.wills.delayed.set(id, { ...will, connectedAt, dueAt: now + delayMs, graceEndsAt: now + graceMs })
+    else this.wills.delayed.set(id, { ...will, connectedAt, dueAt: now + delayMs, graceEndsAt })
   }
 
   /**
@@ -223,7 +223,8 @@ export class Presence {
   }
 
   /** A claim may be that of an older connection, which two endpoints repeat when they meet. */
-  async #moved({ id, ageMs, user, isGreeting }: Omit<Connection, 'serial'>, node: string): Promise<void> {
+  async #moved(claim: Omit<Connection, 'serial'>, node: string, tries = 1): Promise<void> {
+    const { id, ageMs, user, isGreeting } = claim
     const { host, sessions, handovers } = this.#parts
     const since = host.now - ageMs
     const endDelay = (): void => {
@@ -237,6 +238,10 @@ export class Presence {
     if (session !== undefined && (isGreeting || since >= session.connectedAt) && !this.#holders.has(id)) {
       if (session.user === user) await handovers.follow(session, node)
       else sessions.end(session, `another user has its id, at ${node}`)
+      const again = (): void =>
+        void this.#moved({ id, user, ageMs: host.now - since, isGreeting: false }, node, tries + 1)
+      if (sessions.get(id) === session && tries < FOLLOW.tries && !host.isClosing)
+        host.after(FOLLOW.pauseMs, again)
     }
     await this.wills.publishing.get(id)
   }

@@ -17,8 +17,6 @@ const BATCH_SIZE = 250
 /** A longer round trip says too little about two ages that are close, so the claim is repeated. */
 const PROMPT_MS = 20
 const MAX_CLAIMS = 4
-/** The members dial a node that has restarted within this time. */
-const START_MS = 2500
 /** An endpoint that is taken for dead may only have paused, as long as its port does not refuse. */
 const PAUSE_MS = 4000
 
@@ -67,7 +65,6 @@ export function mayTakeOver(newer: string | undefined, older: string | undefined
 export class Rivals {
   readonly #host: Host
   readonly #own: Own
-  readonly #startedAt: number
   /** The other endpoints that were told all ids, with their incarnations. */
   readonly #met = new Map<string, number | undefined>()
   readonly #batches = new Map<string, Batch>()
@@ -79,7 +76,6 @@ export class Rivals {
   constructor(host: Host, own: Own) {
     this.#host = host
     this.#own = own
-    this.#startedAt = host.now
     const seats = [CLAIM, ASK, BEATEN].map((verb) =>
       takeSeat(host, verb, {
         seated: (body, { from }) => this.#answer(verb, bodyAs(Connections, body).connections, from),
@@ -104,9 +100,7 @@ export class Rivals {
 
   /** Whether an endpoint that cannot be asked now may answer in a moment. */
   get expectsMore(): boolean {
-    const host = this.#host
-    if (host.now - this.#startedAt < START_MS && (host.awaitsMembers || host.isMeeting)) return true
-    return host.peers().some(({ announced, state, link, problem, lastSeenMs = PAUSE_MS }) => {
+    return this.#host.peers().some(({ announced, state, link, problem, lastSeenMs = PAUSE_MS }) => {
       if (announced[CARD_KEY] === undefined || state === 'left' || lastSeenMs >= PAUSE_MS) return false
       return (state === 'dead' || link !== 'open') && problem?.text.startsWith('refused') !== true
     })

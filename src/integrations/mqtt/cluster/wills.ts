@@ -12,6 +12,11 @@ import type { Reports } from '../reports.ts'
 import type { Sessions } from '../session/sessions.ts'
 import type { Rivals } from './takeover.ts'
 
+/** A device that a shutdown sends away has this time to connect elsewhere, as after a crash. */
+export const GRACE_MS = 5000
+/** The grace lasts until no such device has arrived for `quietMs`, but at most `mostMs` longer. */
+const CROWD = { quietMs: 2000, mostMs: 30_000 }
+
 export interface Will {
   readonly id: string
   readonly user: string | undefined
@@ -22,8 +27,8 @@ export interface DelayedWill extends Will {
   /** When its connection began. */
   readonly connectedAt: number
   readonly dueAt: number
-  /** Until then, the end of its session does not bring it early: a shutdown has sent the device away. */
-  readonly graceEndsAt: number
+  /** Only when a shutdown has sent the device away. Until then, nothing brings its will. */
+  readonly graceEndsAt: number | undefined
 }
 
 export interface WillsParts {
@@ -42,6 +47,8 @@ export class Wills {
   readonly publishing = new Map<string, Promise<unknown>>()
   readonly #parts: WillsParts
   readonly #withdrawals = new Set<Promise<void>>()
+  /** When the last device with a grace came back, here or elsewhere. */
+  #arrivedAt = -Infinity
 
   constructor(parts: WillsParts) {
     this.#parts = parts
@@ -59,6 +66,7 @@ export class Wills {
   adopt(will: DelayedWill): void {
     const { rivals, isConnected } = this.#parts
     const { id } = will
+    if (will.graceEndsAt !== undefined) this.#arrivedAt = this.#parts.host.now
     if (isConnected(id)) return
     this.delayed.set(id, will)
     // Without the note, it still comes while this node lives.
@@ -72,11 +80,19 @@ export class Wills {
   beforeConnection(id: string, user: string | undefined, isClean: boolean): void {
     const will = this.delayed.get(id)
     if (will === undefined) return
-    if (will.user !== user || (isClean && this.#parts.host.now >= will.graceEndsAt)) this.endDelay(id, true)
+    if (will.user !== user || (isClean && this.graceMsOf(will) <= 0)) this.endDelay(id, true)
+  }
+
+  /** What is left of its grace. A busy heir reads a crowd one by one, although all have dialed in time. */
+  graceMsOf({ graceEndsAt }: DelayedWill): number {
+    if (graceEndsAt === undefined) return 0
+    const prolongedTo = Math.min(this.#arrivedAt + CROWD.quietMs, graceEndsAt + CROWD.mostMs)
+    return Math.max(graceEndsAt, prolongedTo) - this.#parts.host.now
   }
 
   endDelay(id: string, withWill: boolean): void {
     const will = this.delayed.get(id)
+    if (!withWill && will?.graceEndsAt !== undefined) this.#arrivedAt = this.#parts.host.now
     if (this.delayed.delete(id)) this.settle(id, withWill ? will : undefined)
   }
 
@@ -109,8 +125,9 @@ export class Wills {
     const { host, sessions } = this.#parts
     const { now, isClosing } = host
     if (isClosing) return
-    for (const [id, { dueAt, graceEndsAt }] of this.delayed)
-      if (now >= dueAt || (now >= graceEndsAt && sessions.get(id) === undefined)) this.endDelay(id, true)
+    for (const [id, will] of this.delayed)
+      if (this.graceMsOf(will) <= 0 && (now >= will.dueAt || sessions.get(id) === undefined))
+        this.endDelay(id, true)
   }
 
   /** A node that was frozen sees the broken socket before it hears that the device has moved. So it asks. */

@@ -3,11 +3,15 @@
  * whole packet at a time, because the parser would read beyond the end of one that is too short.
  */
 
-import type { IConnectPacket, Packet, Parser } from 'mqtt-packet'
+import { isUtf8 } from 'node:buffer'
+import type { IConnectPacket, IPublishPacket, Packet, Parser } from 'mqtt-packet'
 import { bodyStart, CONNECT, PUBREL, SUBSCRIBE, UNSUBSCRIBE } from './packets.ts'
 import { Fields, readProperties } from './properties.ts'
 
 export const UNKNOWN_VERSION = 'Invalid protocol version'
+/** The topic aliases of one connection. */
+export const MAX_ALIAS = 16
+export const BAD_ALIAS = `its topic alias is not set, or not from 1 to ${MAX_ALIAS}`
 const DUP = 8
 /** What a decoder of UTF-8 makes of other bytes. */
 const NOT_UTF8 = '\ufffd'
@@ -34,6 +38,7 @@ const NEVER_ZERO = ['receiveMaximum', 'maximumPacketSize', 'subscriptionIdentifi
 /** A PUBLISH or a will of MQTT 5 also gets the `headers` for the mesh. */
 export class Decoder {
   readonly #parser: Parser
+  readonly #aliases: string[] = []
   #version: number | undefined
   #result: Packet | string | undefined
 
@@ -65,19 +70,29 @@ export class Decoder {
     if (typeof packet === 'string') return packet
     if (packet.cmd === 'connect') {
       this.#version = packet.protocolVersion
-      completeConnect(packet, bytes)
-      return connectFault(packet) ?? propertiesFault(packet) ?? packet
+      return completeConnect(packet, bytes) ?? connectFault(packet) ?? propertiesFault(packet) ?? packet
     }
     const fault = faultOf(packet, this.#version as number)
     if (fault !== undefined || this.#version !== 5) return fault ?? packet
     if (packet.cmd !== 'publish') return propertiesFault(packet) ?? packet
     const start = bodyStart(bytes)
     const fields = new Fields(bytes, start + 2 + bytes.readUInt16BE(start) + (packet.qos > 0 ? 2 : 0))
-    return Object.assign(packet, { headers: readProperties(fields, false) })
+    return this.#resolveAlias(Object.assign(packet, { headers: readProperties(fields, false) }))
+  }
+
+  /** MQTT 5, 3.3.2.3.4. A repeated alias is a list, and so is no integer. */
+  #resolveAlias(packet: IPublishPacket): Packet | string {
+    const alias = packet.properties?.topicAlias
+    if (alias === undefined) return packet
+    if (!Number.isInteger(alias) || alias < 1 || alias > MAX_ALIAS) return BAD_ALIAS
+    packet.topic ||= this.#aliases[alias] ?? ''
+    this.#aliases[alias] = packet.topic
+    return packet.topic === '' ? BAD_ALIAS : packet
   }
 }
 
-function completeConnect(packet: IConnectPacket, bytes: Buffer): void {
+/** Returns why its fields are malformed. */
+function completeConnect(packet: IConnectPacket, bytes: Buffer): string | undefined {
   const fields = new Fields(bytes, bodyStart(bytes))
   const hasProperties = packet.protocolVersion === 5
   // The name of the protocol, its version, the flags and the keep-alive.
@@ -87,6 +102,15 @@ function completeConnect(packet: IConnectPacket, bytes: Buffer): void {
   // Old firmware has ids in Latin-1. The mark at the end keeps them apart from each id in UTF-8.
   if (packet.clientId.includes(NOT_UTF8)) packet.clientId = id.toString('latin1') + NOT_UTF8
   if (hasProperties && packet.will) Object.assign(packet.will, { headers: readProperties(fields, true) })
+  if (packet.will) {
+    const topic = fields.binary()
+    if (topic.length === 0 || topic.includes(0) || !isUtf8(topic))
+      return 'the topic of its will is empty, has a null character, or is not UTF-8'
+    fields.binary()
+  }
+  for (const field of [packet.username, packet.password]) if (field !== undefined) fields.binary()
+  // MQTT 3.1 does not forbid them.
+  return fields.at < bytes.length && packet.protocolVersion !== 3 ? 'bytes follow its last field' : undefined
 }
 
 /** The parser makes a list of a repeated property, and -1, null or false of one that is cut off. */

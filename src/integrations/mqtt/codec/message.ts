@@ -2,7 +2,7 @@
  * A message on its way to devices, and how QoS and payloads cross between MQTT and the mesh (Q2).
  */
 
-import type { About } from '../../../features/topics/api.ts'
+import type { About, EndpointAbout } from '../../../features/topics/api.ts'
 import { payloadOf } from './payload.ts'
 import { propertiesOf } from './properties.ts'
 
@@ -25,8 +25,9 @@ export interface Message extends Pick<About, 'topic' | 'from' | 'incarnation' | 
   readonly qos: Qos
   /** Whether it was published with `retain`. */
   readonly isRetained: boolean
-  /** A retained value that comes late. It has the retain flag, so that it does not look like news. */
+  /** A retained value that comes late. */
   readonly isOld: boolean
+  readonly replaces?: EndpointAbout['replaces']
   readonly sender: string | undefined
   /** For devices of MQTT 5. */
   readonly properties: Buffer
@@ -35,6 +36,9 @@ export interface Message extends Pick<About, 'topic' | 'from' | 'incarnation' | 
   /** How many sessions keep it. */
   holders: number
 }
+
+/** What became of a message of a group at a device. One that is `returned` goes to another member. */
+export type Outcome = 'done' | 'returned' | 'failed'
 
 /** A message as one session gets it. */
 export interface Delivery {
@@ -46,16 +50,22 @@ export interface Delivery {
   isRepeated?: boolean
   /** With QoS 2: the device has it, and only PUBREL may be repeated. */
   isReceived?: boolean
+  /** Only a message of a shared subscription has it. It is called once. */
+  readonly settle?: (outcome: Outcome) => void
+}
+
+export function hasExpired({ expiresAt }: Message): boolean {
+  return expiresAt !== undefined && expiresAt <= performance.now()
 }
 
 /** Most messages have the very headers of the one before. */
 let last = { headers: {}, ...propertiesOf({}) }
 
 /** Throws for a value that JSON cannot express. */
-export function messageOf(value: unknown, about: About): Message {
-  const { topic, from, incarnation, seq, headers, retained, replayed, ageMs } = about
+export function messageOf(value: unknown, about: EndpointAbout): Message {
+  const { topic, from, incarnation, seq, headers, retained, replayed, replaces, ageMs, expiresInMs } = about
   if (headers !== last.headers) last = { headers, ...propertiesOf(headers) }
-  const expiresAt = last.expiryMs && performance.now() - ageMs + last.expiryMs
+  const leftMs = Math.min(expiresInMs ?? Infinity, (last.expiryMs ?? Infinity) - ageMs)
   const given = headers[QOS_HEADER]
   const qos = given === '0' ? 0 : given === '2' ? 2 : 1
   return {
@@ -67,9 +77,10 @@ export function messageOf(value: unknown, about: About): Message {
     qos,
     isRetained: retained === true,
     isOld: replayed === true,
+    replaces,
     sender: headers[SENDER_HEADER],
     properties: last.bytes,
-    expiresAt,
+    expiresAt: leftMs === Infinity ? undefined : performance.now() + leftMs,
     holders: 0,
   }
 }

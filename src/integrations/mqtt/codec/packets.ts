@@ -30,11 +30,11 @@ export const REASON = {
   badAuthenticationMethod: 0x8c,
   keepAliveTimeout: 0x8d,
   takenOver: 0x8e,
+  filterInvalid: 0x8f,
   unknownPacketId: 0x92,
   topicAliasInvalid: 0x94,
   packetTooLarge: 0x95,
   quotaExceeded: 0x97,
-  noSharedSubscriptions: 0x9e,
 } as const
 
 export function disconnection(reason: number): Buffer {

@@ -32,8 +32,6 @@ const MAX_SECONDS = 2 ** 32 - 1
 /** More never fit into the headers of the mesh, which then refuses the message. */
 const MAX_USER_PROPERTIES = 512
 
-export const HAS_ALIAS = 'it has a topic alias, which the endpoint does not offer'
-
 /** Reads the fields of a packet. Throws where one is malformed. */
 export class Fields {
   readonly #bytes: Buffer
@@ -91,7 +89,7 @@ export function readProperties(packet: Fields, isWill: boolean): MessageHeaders 
       headers[`mqtt-user${count > 1 ? count : ''}-${name}`] = fields.text()
       users += 1
     } else if (id === WILL_DELAY && isWill) fields.take(4)
-    else if (id === TOPIC_ALIAS) throw new Error(HAS_ALIAS)
+    else if (id === TOPIC_ALIAS && !isWill) fields.take(2)
     else if (header === undefined || header in headers) throw new Error(`the property ${id} is wrong here`)
     else headers[header] = readValue(id, fields)
   }
@@ -141,7 +139,7 @@ export function expiryMsOf(headers: MessageHeaders): number | undefined {
 export function propertyBlock(shared: Buffer, ids: readonly number[], leftMs: number | undefined): Buffer {
   const own = ids.flatMap((id) => [SUBSCRIPTION_ID, ...variable(id)])
   if (leftMs !== undefined) {
-    const seconds = Math.max(1, Math.ceil(leftMs / 1000))
+    const seconds = Math.min(Math.max(1, Math.ceil(leftMs / 1000)), MAX_SECONDS)
     own.push(EXPIRY, seconds >>> 24, seconds >>> 16, seconds >>> 8, seconds)
   }
   return Buffer.concat([Buffer.from([...variable(own.length + shared.length), ...own]), shared])

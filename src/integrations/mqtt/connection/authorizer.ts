@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Client, Users } from '../auth/users.ts'
 import type { Rights } from '../auth/users-file.ts'
-import { covers, filterFault, hasBadCharacters, overlaps, topicFault } from '../filters.ts'
+import { covers, filterFault, hasBadCharacters, overlaps, shareOf, topicFault } from '../filters.ts'
 import type { Limits } from '../limits.ts'
 import { quoted } from '../reports.ts'
 import type { Device, Hello } from './device.ts'
@@ -19,6 +19,15 @@ export interface GateSettings {
   readonly topics: string
   readonly users: Users | undefined
   readonly limits: Limits
+}
+
+/** Undefined also for a filter that is not shared. */
+export function shareSyntaxFault(shared: string): string | undefined {
+  const share = shareOf(shared)
+  if (share === undefined) return undefined
+  if (hasBadCharacters(shared)) return BAD_CHARACTERS
+  if (/^$|[+#]/.test(share.name) || share.filter === '') return 'its form is not $share/NAME/FILTER'
+  return filterFault(shared.slice(1)) ?? filterFault(share.filter)
 }
 
 export class Gate {
@@ -62,7 +71,7 @@ export class Gate {
   }
 
   checkSubscribe(filter: string, user: Rights | undefined): string | undefined {
-    const fault = this.#filterFault(filter, user)
+    const fault = shareOf(filter) ? this.#shareFault(filter, user) : this.#filterFault(filter, user)
     return fault && `it may not subscribe to ${quoted(filter)}: ${fault}`
   }
 
@@ -99,6 +108,17 @@ export class Gate {
     if (!covers(topics, topic)) return `this endpoint has only the topics "${topics}"`
     if (user === undefined || user.publish.some((allowed) => covers(allowed, topic))) return undefined
     return `no "publish" filter of the user ${quoted(user.name)} allows it`
+  }
+
+  /** A member of a group takes messages from the others, so it must be allowed to read each one. */
+  #shareFault(shared: string, user: Rights | undefined): string | undefined {
+    const { topics } = this.#settings
+    const fault = shareSyntaxFault(shared)
+    const filter = shareOf(shared)?.filter as string
+    if (fault !== undefined) return fault
+    if (!covers(topics, filter)) return `this endpoint has only the topics "${topics}"`
+    if (user === undefined || user.subscribe.some((allowed) => covers(allowed, filter))) return undefined
+    return `no "subscribe" filter of the user ${quoted(user.name)} allows all of it`
   }
 
   #filterFault(filter: string, user: Rights | undefined): string | undefined {

@@ -51,6 +51,8 @@ export class Device {
   since = 0
   /** The last topic on which it was allowed to publish. */
   allowedTopic: string | undefined
+  /** A closing endpoint sends it away in a moment, and owes it no new acknowledgements. */
+  isLeaving = false
   readonly #parts: DeviceParts
   #ageMs = 0
   #quietMs = 0
@@ -90,19 +92,18 @@ export class Device {
 
   /**
    * Does something when the messages that the device has sent so far have come back from the mesh, and reads
-   * nothing until then. So a subscription finds the values that were retained just before it.
+   * nothing until it is done. So a subscription finds the values that were retained just before it.
    */
-  afterItsMessages(action: () => void): void {
-    if (this.intake.isIdle) {
-      action()
-      return
-    }
-    this.wire.pause()
-    this.intake.onIdle = () =>
-      setImmediate(() => {
-        action()
-        this.wire.resume()
-      })
+  afterItsMessages(action: () => Promise<void> | undefined): void {
+    const { intake, wire } = this
+    const done = intake.isIdle
+      ? action()
+      : new Promise((resolve) => {
+          intake.onIdle = () => setImmediate(resolve, undefined)
+        }).then(action)
+    if (done === undefined) return
+    wire.pause()
+    void done.then(() => wire.resume())
   }
 
   /** Only MQTT 5 has a packet for this. */
@@ -141,7 +142,7 @@ export class Device {
       return this.#ageMs > admissionMs ? 'too many passwords wait for their check' : undefined
     if (this.#isSilent())
       return `it has been silent for longer than its keep-alive of ${hello.keepAliveMs / 1000} s`
-    if (session !== undefined && session.waiting > 0 && session.stalledMs > stalledMs)
+    if (session !== undefined && session.stalledMs > stalledMs && (session.waiting > 0 || session.hasShared))
       return `it does not read or acknowledge its messages, for ${stalledMs / 1000} s now`
     return undefined
   }

@@ -4,9 +4,9 @@
  */
 
 import type * as MqttPacket from 'mqtt-packet'
-import { Decoder, UNKNOWN_VERSION } from '../codec/decoder.ts'
+import { BAD_ALIAS, Decoder, MAX_ALIAS, UNKNOWN_VERSION } from '../codec/decoder.ts'
 import { acknowledgement, PINGRESP, PUBCOMP, PUBREL, REASON } from '../codec/packets.ts'
-import { HAS_ALIAS } from '../codec/properties.ts'
+import { shareOf } from '../filters.ts'
 import type { Session, SubscriptionOptions } from '../session/session.ts'
 import type { Device, Hello } from './device.ts'
 import type { Publication } from './intake.ts'
@@ -23,6 +23,8 @@ const BRIDGE_STATE = '$SYS/broker/connection/'
 
 export type Verdict = { readonly isPresent: boolean } | { readonly code: number; readonly text: string }
 
+type Reason = number | undefined
+
 export interface Credentials {
   readonly name: string | undefined
   readonly password: Buffer | undefined
@@ -34,8 +36,8 @@ export interface PacketHandler {
   /** CONNACK is sent. */
   ready(device: Device): void
   publish(device: Device, message: Publication): void
-  /** Returns the reason code of a refusal. */
-  subscribe(device: Device, filter: string, options: SubscriptionOptions): number | undefined
+  /** Returns the reason code of a refusal. A shared subscription has to wait for its group. */
+  subscribe(device: Device, filter: string, options: SubscriptionOptions): Reason | Promise<Reason>
   /** SUBACK is sent. */
   subscribed(device: Device, filter: string): void
   unsubscribe(device: Device, filter: string): void
@@ -69,7 +71,7 @@ export class Conversation {
     const { session } = this.#device
     if (packet === UNKNOWN_VERSION) this.#refuse(REFUSED.version, 'it speaks an unknown version of MQTT')
     else if (typeof packet === 'string')
-      this.#malformed(packet, packet === HAS_ALIAS ? REASON.topicAliasInvalid : REASON.malformed)
+      this.#malformed(packet, packet === BAD_ALIAS ? REASON.topicAliasInvalid : REASON.malformed)
     else if (packet.cmd === 'connect') void this.#connect(packet)
     else if (session !== undefined) this.#follow(packet, session)
   }
@@ -129,14 +131,15 @@ export class Conversation {
     // MQTT 3.1 has no such flag.
     const sessionPresent = verdict.isPresent && hello.version > 3
     const isShortened = hello.expiryMs < (packet.properties?.sessionExpiryInterval ?? 0) * 1000
-    const properties = {
-      maximumPacketSize: device.limits.packetBytes,
-      sharedSubscriptionAvailable: false,
+    const needed = {
       ...(hello.id === '' && { assignedClientIdentifier: device.id }),
       ...(isShortened && { sessionExpiryInterval: Math.floor(hello.expiryMs / 1000) }),
     }
-    this.#write({ cmd: 'connack', returnCode: 0, reasonCode: 0, sessionPresent, properties })
-    this.#conduct.ready(device)
+    const offers = { maximumPacketSize: device.limits.packetBytes, topicAliasMaximum: MAX_ALIAS }
+    const accept = (properties: object): boolean =>
+      this.#write({ cmd: 'connack', returnCode: 0, reasonCode: 0, sessionPresent, properties })
+    if (accept({ ...offers, ...needed }) || accept(needed)) this.#conduct.ready(device)
+    else this.#refuse(REASON.packetTooLarge, `its CONNACK has more than ${hello.maxPacketBytes} bytes`)
   }
 
   #refuse(code: number, text: string): void {
@@ -164,19 +167,27 @@ export class Conversation {
   #subscribe(
     { subscriptions, messageId = 0, properties }: MqttPacket.ISubscribePacket,
     session: Session,
-  ): void {
+  ): Promise<void> | undefined {
     const [device, conduct] = [this.#device, this.#conduct]
+    if (this.#version === 5 && subscriptions.some(({ topic, nl }) => nl && shareOf(topic)))
+      return void this.#malformed('a shared subscription cannot have "no local"')
     const ids = properties?.subscriptionIdentifier === undefined ? [] : [properties.subscriptionIdentifier]
-    const withValues: string[] = []
-    const granted = subscriptions.map(({ topic, qos, nl = false, rap = false, rh = ALWAYS }) => {
-      const wantsValues = rh === ALWAYS || (rh === IF_NEW && !session.subscriptions.has(topic))
-      const reason = conduct.subscribe(device, topic, { qos, noLocal: nl, keepsRetain: rap, ids })
-      if (reason !== undefined) return this.#version === 5 ? reason : REASON.unspecified
-      if (wantsValues) withValues.push(topic)
-      return qos
+    const wantsValues: boolean[] = []
+    const reasons = subscriptions.map(({ topic, qos, nl = false, rap = false, rh = ALWAYS }) => {
+      wantsValues.push(rh === ALWAYS || (rh === IF_NEW && !session.subscriptions.has(topic)))
+      return conduct.subscribe(device, topic, { qos, noLocal: nl, keepsRetain: rap, ids })
     })
-    this.#write({ cmd: 'suback', messageId, granted })
-    for (const filter of withValues) conduct.subscribed(device, filter)
+    const answer = (known: readonly Reason[]): void => {
+      const granted = subscriptions.map(({ topic, qos }, at) => {
+        if (known[at] !== undefined) return this.#version === 5 ? known[at] : REASON.unspecified
+        return shareOf(topic) ? Math.min(qos, 1) : qos
+      })
+      this.#answer({ cmd: 'suback', messageId, granted })
+      for (const [at, { topic }] of subscriptions.entries())
+        if (wantsValues[at] && known[at] === undefined) conduct.subscribed(device, topic)
+    }
+    if (reasons.some((reason) => typeof reason === 'object')) return Promise.all(reasons).then(answer)
+    return void answer(reasons as Reason[])
   }
 
   #unsubscribe({ unsubscriptions, messageId = 0 }: MqttPacket.IUnsubscribePacket, session: Session): void {
@@ -185,7 +196,7 @@ export class Conversation {
       this.#conduct.unsubscribe(this.#device, filter)
       return reason
     })
-    this.#write({ cmd: 'unsuback', messageId, granted })
+    this.#answer({ cmd: 'unsuback', messageId, granted })
   }
 
   #disconnect({ reasonCode = 0, properties }: MqttPacket.IDisconnectPacket, session: Session): void {
@@ -211,8 +222,20 @@ export class Conversation {
     this.#conduct.fault(this.#device, `a packet is malformed or not allowed: ${text}`, reason)
   }
 
-  #write(packet: MqttPacket.Packet): void {
-    this.#device.wire.write(this.#codec.generate(packet, { protocolVersion: this.#version }))
+  /** Without its answer, the device would wait for ever. */
+  #answer(packet: MqttPacket.Packet): void {
+    if (this.#write(packet)) return
+    const text = `its ${packet.cmd.toUpperCase()} is larger than the packet size that it has stated`
+    this.#conduct.fault(this.#device, text, REASON.packetTooLarge)
+  }
+
+  /** Returns false when it is too large for the device (MQTT-3.1.2-24). */
+  #write(packet: MqttPacket.Packet): boolean {
+    const { wire, hello } = this.#device
+    const bytes = this.#codec.generate(packet, { protocolVersion: this.#version })
+    if (bytes.length > (hello?.maxPacketBytes ?? Infinity)) return false
+    wire.write(bytes)
+    return true
   }
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import type { Delivery, Message, Qos } from '../codec/message.ts'
+import { type Delivery, hasExpired, type Message, type Outcome, type Qos } from '../codec/message.ts'
 import { acknowledgement, PUBREL, publishHead } from '../codec/packets.ts'
 import { propertyBlock } from '../codec/properties.ts'
 import { type Limits, TICK_MS } from '../limits.ts'
@@ -36,6 +36,7 @@ export interface Shared {
   readonly limits: Limits
   readonly counts: { sent: number }
   queuedBytes: number
+  onSent(session: Session, message: Message): void
   onDropped(id: string, count: number, why: string): void
 }
 
@@ -66,6 +67,9 @@ export interface SubscriptionOptions {
 export interface Subscription extends SubscriptionOptions {
   readonly name: string
   readonly session: Session
+  /** When it began, and whether it has asked for the retained values. */
+  readonly since: number
+  hasValues: boolean
 }
 
 export class Session {
@@ -79,6 +83,8 @@ export class Session {
   /** Its messages carry this from its first subscription with `noLocal` on. */
   mark: string | undefined
   outlet: Outlet | undefined
+  /** It sends nothing while the queue of an earlier session is on its way. */
+  isHeld = false
   /** When its last connection began, and when that ended. */
   connectedAt = 0
   leftAt = 0
@@ -96,6 +102,8 @@ export class Session {
   #terms: Terms = { version: 4, maxInFlight: 0, maxPacketBytes: 0 }
   #inFlightBytes = 0
   #lastId = 0
+  /** None of its messages expires earlier. */
+  #expiresAt = Infinity
 
   constructor(shared: Shared, { id, user }: Pick<Session, 'id' | 'user'>) {
     this.#shared = shared
@@ -114,6 +122,11 @@ export class Session {
 
   get unacknowledged(): number {
     return this.#inFlight.size
+  }
+
+  /** Whether a group waits for an acknowledgement. */
+  get hasShared(): boolean {
+    return [...this.#inFlight.values()].some(({ settle }) => settle !== undefined)
   }
 
   /** MQTT 3.1.1, 4.4: what was in flight goes first, with its former ids. */
@@ -150,7 +163,7 @@ export class Session {
     return sent.concat(items.map((item) => ({ item, packetId: 0 })))
   }
 
-  /** Takes what was pending at another node. Nothing may be in flight here. */
+  /** Takes what was pending at another node. With a `packetId`, nothing may be in flight here. */
   putFirst(pending: readonly Pending[]): void {
     const later = this.#queue.takeAll()
     for (const { item, packetId } of pending) {
@@ -167,14 +180,26 @@ export class Session {
   }
 
   /** Returns how many messages it has dropped. Of one that the device has, only the id is still in flight. */
-  keepOnly(isKept: (message: Message) => boolean): number {
+  keepOnly(isKept: (delivery: Delivery, isInFlight: boolean) => boolean): number {
     const before = this.#queue.size + this.#inFlight.size
-    for (const [id, { message, isReceived }] of this.#inFlight)
-      if (isReceived !== true && !isKept(message)) this.#finish(id)
+    for (const [id, delivery] of this.#inFlight)
+      if (delivery.isReceived !== true && !isKept(delivery, true)) this.#finish(id, 'returned')
     for (const item of this.#queue.takeAll())
-      if (!('message' in item) || isKept(item.message)) this.#queue.push(item)
-      else this.#release(item.message)
+      if (!('message' in item) || isKept(item, false)) this.#queue.push(item)
+      else this.#release(item, 'returned')
     return before - this.#queue.size - this.#inFlight.size
+  }
+
+  /** MQTT-3.3.2-5. */
+  dropExpired(): void {
+    if (performance.now() < this.#expiresAt) return
+    this.#expiresAt = Infinity
+    this.keepOnly(({ message }, isInFlight) => {
+      if (hasExpired(message)) return isInFlight
+      this.#expiresAt = Math.min(this.#expiresAt, message.expiresAt ?? Infinity)
+      return true
+    })
+    this.onProgress?.()
   }
 
   /** Call this when the device has taken something. */
@@ -186,7 +211,7 @@ export class Session {
       if ('message' in item) {
         this.#queue.shift()
         this.#send(item)
-        if (item.qos === 0) this.#release(item.message)
+        if (item.qos === 0) this.#release(item)
         continue
       }
       const { done, value } = item.values.next()
@@ -215,7 +240,7 @@ export class Session {
   /** PUBACK or PUBCOMP has come. */
   acknowledged(id: number): void {
     if (!this.#inFlight.has(id)) return
-    this.#finish(id)
+    this.#finish(id, 'done')
     this.stalledMs = 0
     this.pump()
     this.onProgress?.()
@@ -232,7 +257,7 @@ export class Session {
 
   dropOldest(): void {
     const item = this.#queue.shift() as Item
-    if ('message' in item) this.#release(item.message)
+    if ('message' in item) this.#release(item, 'returned')
     else this.#count(-VALUES_BYTES)
   }
 
@@ -240,7 +265,7 @@ export class Session {
   clear(): number {
     const { size } = this.#queue
     while (this.#queue.size > 0) this.dropOldest()
-    for (const { message } of this.#inFlight.values()) this.#release(message)
+    for (const delivery of this.#inFlight.values()) this.#release(delivery, 'returned')
     this.#inFlight.clear()
     this.#toRepeat.clear()
     this.#inFlightBytes = 0
@@ -248,7 +273,8 @@ export class Session {
   }
 
   #maySend(qos: Qos): boolean {
-    if (this.outlet === undefined || this.outlet.isFull || this.#toRepeat.size > 0) return false
+    if (this.outlet === undefined || this.outlet.isFull || this.isHeld || this.#toRepeat.size > 0)
+      return false
     if (qos === 0) return true
     const { inFlight, inFlightBytes } = this.#shared.limits
     return (
@@ -264,7 +290,9 @@ export class Session {
       const delivery = this.#inFlight.get(id) as Delivery
       delivery.isRepeated = true
       if (delivery.isReceived) this.outlet.write(acknowledgement(PUBREL, id))
-      else if (!this.#write(delivery, id)) this.#finish(id)
+      // With QoS 2, the device may remember the id, and would then skip the next message that has it.
+      else if ((delivery.qos === 1 && hasExpired(delivery.message)) || !this.#write(delivery, id))
+        this.#finish(id)
     }
   }
 
@@ -276,9 +304,15 @@ export class Session {
       this.#inFlight.set(this.#lastId, delivery)
       this.#inFlightBytes += message.payload.length
     }
-    const isExpired = message.expiresAt !== undefined && message.expiresAt <= performance.now()
-    if (!isExpired && this.#write(delivery, this.#lastId)) this.#shared.counts.sent += 1
-    else if (qos > 0) this.#finish(this.#lastId)
+    const isExpired = hasExpired(message)
+    if (isExpired || !this.#write(delivery, this.#lastId)) {
+      delivery.settle?.(isExpired ? 'done' : 'failed')
+      if (qos > 0) this.#finish(this.#lastId)
+      return
+    }
+    this.#shared.counts.sent += 1
+    if (delivery.settle === undefined) this.#shared.onSent(this, message)
+    else if (qos === 0) delivery.settle('done')
   }
 
   /** Returns false when it is too large for the device. */
@@ -296,12 +330,12 @@ export class Session {
     return true
   }
 
-  #finish(id: number): void {
-    const { message } = this.#inFlight.get(id) as Delivery
+  #finish(id: number, outcome?: Outcome): void {
+    const delivery = this.#inFlight.get(id) as Delivery
     this.#inFlight.delete(id)
     this.#toRepeat.delete(id)
-    this.#inFlightBytes -= message.payload.length
-    this.#release(message)
+    this.#inFlightBytes -= delivery.message.payload.length
+    this.#release(delivery, outcome)
   }
 
   #keep(message: Message): void {
@@ -313,11 +347,13 @@ export class Session {
       this.#shared.queuedBytes += bytes
     }
     message.holders += 1
+    this.#expiresAt = Math.min(this.#expiresAt, message.expiresAt ?? Infinity)
     this.bytes += bytes
     this.#count(ITEM_BYTES)
   }
 
-  #release(message: Message): void {
+  #release({ message, settle }: Delivery, outcome?: Outcome): void {
+    if (outcome !== undefined) settle?.(outcome)
     const bytes = sizeOf(message)
     message.holders -= 1
     if (message.holders === 0) this.#shared.queuedBytes -= bytes

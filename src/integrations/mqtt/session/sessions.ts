@@ -6,19 +6,28 @@
 import { randomBytes } from 'node:crypto'
 import { groupBy } from '../../../base/group-by.ts'
 import type { Message, Qos } from '../codec/message.ts'
-import { Filters } from '../filters.ts'
+import { Filters, shareOf } from '../filters.ts'
 import { type Limits, TICK_MS } from '../limits.ts'
+import { Deliveries } from './deliveries.ts'
 import { Session, type Shared, type Subscription, type SubscriptionOptions } from './session.ts'
+import type { Shares } from './shares.ts'
+
+/** A full queue looks for expired messages at most so often, because that reads all queues. */
+const SWEEP_MS = 20
 
 export interface SessionsParts {
   readonly limits: Limits
   readonly counts: Shared['counts']
+  readonly shares: Shares
+  /** Whether one copy has the identifiers of all matching subscriptions. */
+  readonly mergeIdentifiers: boolean
+  now(): number
   onDropped(id: string, count: number, why: string): void
   /** The queue of a connected device is full, and it reads nothing or would lose more than QoS 0. */
   onOverflow(session: Session): void
 }
 
-/** The matching subscriptions of one session, as one. */
+/** The matching subscriptions of one session that get the same copy, as one. */
 interface Target extends Subscription {
   readonly parts?: readonly Subscription[]
 }
@@ -31,16 +40,18 @@ interface Wait {
 }
 
 export class Sessions {
+  readonly deliveries: Deliveries
   readonly #parts: SessionsParts
   readonly #shared: Shared
   readonly #all = new Map<string, Session>()
   /** In the order in which they left. */
   readonly #absent = new Set<Session>()
   readonly #filters = new Filters<Subscription>()
-  /** Of each answer of the filters, one target for each session. */
+  /** Of each answer of the filters, one target for each copy. */
   readonly #targets = new WeakMap<readonly Subscription[], readonly Target[]>()
   #subscriptions = 0
   #lastName = 0
+  #nextSweepAt = 0
   readonly #waits = new Map<Session, Wait>()
   /** Nobody waits for these until they have caught up. */
   readonly #slow = new Set<Session>()
@@ -48,8 +59,11 @@ export class Sessions {
   readonly #overflows = new Map<string, number>()
 
   constructor(parts: SessionsParts) {
+    const { limits, counts, onDropped } = parts
     this.#parts = parts
-    this.#shared = { limits: parts.limits, counts: parts.counts, queuedBytes: 0, onDropped: parts.onDropped }
+    this.deliveries = new Deliveries(limits.deliveredStreams)
+    const onSent = this.deliveries.note.bind(this.deliveries)
+    this.#shared = { limits, counts, queuedBytes: 0, onSent, onDropped }
   }
 
   get(id: string): Session | undefined {
@@ -73,6 +87,8 @@ export class Sessions {
     if (known !== undefined) this.end(known, known.user === wish.user ? undefined : 'another user has its id')
     const session = new Session(this.#shared, wish)
     this.#all.set(wish.id, session)
+    // The device has asked for a session, which a node that cannot be reached may have.
+    if (!wish.isClean) this.deliveries.begin(session)
     return { session, isPresent: false }
   }
 
@@ -80,6 +96,8 @@ export class Sessions {
   leave(session: Session, now: number): void {
     session.outlet = undefined
     session.leftAt = now
+    this.#parts.shares.leave(session)
+    session.keepOnly(({ settle }) => settle === undefined)
     this.#endWait(session)
     this.#slow.delete(session)
     if (this.#all.get(session.id) !== session) return
@@ -97,6 +115,7 @@ export class Sessions {
   end(session: Session, why: string | undefined): void {
     for (const filter of session.subscriptions.keys()) this.unsubscribe(session, filter)
     const unsent = session.clear()
+    this.deliveries.forget(session)
     this.#all.delete(session.id)
     this.#absent.delete(session)
     if (why !== undefined) this.#parts.onDropped(session.id, unsent, `its session has ended, because ${why}`)
@@ -109,21 +128,36 @@ export class Sessions {
 
   /** Drops the messages that its user may not read. */
   screen(session: Session, mayRead: (topic: string) => boolean): void {
-    const count = session.keepOnly(({ topic }) => mayRead(topic))
+    const count = session.keepOnly(({ message }) => mayRead(message.topic))
     if (count > 0) this.#parts.onDropped(session.id, count, 'its user may no longer read them')
     session.pump()
   }
 
   /** Returns why it is refused. */
-  subscribe(session: Session, filter: string, options: SubscriptionOptions): string | undefined {
-    const { allSubscriptions } = this.#parts.limits
+  subscribe(
+    session: Session,
+    filter: string,
+    options: SubscriptionOptions & { hasValues?: boolean },
+  ): string | undefined {
+    const { limits, shares, now } = this.#parts
+    const { allSubscriptions } = limits
+    const { since = now(), hasValues = false } = session.subscriptions.get(filter) ?? {}
     this.unsubscribe(session, filter)
     if (this.#subscriptions >= allSubscriptions) return `this node has ${allSubscriptions} subscriptions`
     this.#lastName += 1
-    const subscription = { name: this.#lastName.toString(36), session, ...options }
+    const subscription = {
+      name: this.#lastName.toString(36),
+      session,
+      since,
+      hasValues,
+      ...options,
+    }
+    const fault = shareOf(filter)
+      ? shares.add(filter, subscription)
+      : void this.#filters.add(filter, subscription)
+    if (fault !== undefined) return fault
     if (options.noLocal) session.mark ??= randomBytes(9).toString('base64url')
     session.subscriptions.set(filter, subscription)
-    this.#filters.add(filter, subscription)
     this.#subscriptions += 1
     return undefined
   }
@@ -132,7 +166,8 @@ export class Sessions {
     const subscription = session.subscriptions.get(filter)
     if (subscription === undefined) return
     session.subscriptions.delete(filter)
-    this.#filters.delete(filter, subscription)
+    if (shareOf(filter)) this.#parts.shares.delete(subscription)
+    else this.#filters.delete(filter, subscription)
     this.#subscriptions -= 1
   }
 
@@ -142,8 +177,9 @@ export class Sessions {
     if (all.length < 2) return all
     let targets = this.#targets.get(all)
     if (targets === undefined) {
-      const bySession = groupBy(all, ({ session }) => session)
-      targets = Array.from(bySession.values(), (parts) => merged(parts) as Target)
+      const { mergeIdentifiers } = this.#parts
+      const copies = groupBy(all, ({ session, ids }) => `${mergeIdentifiers ? '' : ids} ${session.id}`)
+      targets = Array.from(copies.values(), (parts) => merged(parts) as Target)
       this.#targets.set(all, targets)
     }
     return targets
@@ -159,7 +195,8 @@ export class Sessions {
       const { session, qos: most, keepsRetain, ids } = wanted
       const qos = most < message.qos ? most : message.qos
       if (qos === 0 && session.outlet === undefined) continue
-      session.offer({ message, qos, retain: message.isOld || (keepsRetain && message.isRetained), ids })
+      const isStored = message.isOld && !(wanted.parts ?? [wanted]).some((each) => hasHad(each, message))
+      session.offer({ message, qos, retain: isStored || (keepsRetain && message.isRetained), ids })
       if (session.waiting === 0) continue
       this.trim(session)
       const wait = this.#waitFor(session)
@@ -170,12 +207,13 @@ export class Sessions {
     return waits && Promise.all(waits)
   }
 
-  /** Drops the oldest messages of a queue that is too long. */
+  /** Drops the expired messages, and then the oldest ones, of a queue that is too long. */
   trim(session: Session): void {
     const { queueBytes, allQueuesBytes, smallQueueBytes, paceMs } = this.#parts.limits
     // Devices that are away must leave room for the connected ones.
     const allBytes = session.outlet === undefined ? allQueuesBytes / 2 : allQueuesBytes
     const limit = (): number => (this.#shared.queuedBytes > allBytes ? smallQueueBytes : queueBytes)
+    if (session.bytes > limit()) this.#sweep()
     while (session.waiting > 0 && session.bytes > limit()) {
       if (session.outlet !== undefined && (session.oldestQos !== 0 || session.stalledMs > paceMs)) {
         this.#parts.onOverflow(session)
@@ -188,6 +226,7 @@ export class Sessions {
 
   tick(now: number): void {
     const { limits } = this.#parts
+    this.#sweep()
     for (const [session, wait] of this.#waits) {
       wait.leftMs -= TICK_MS
       if (wait.leftMs >= 0) continue
@@ -206,6 +245,12 @@ export class Sessions {
   reportOverflows(): void {
     for (const [id, count] of this.#overflows) this.#parts.onDropped(id, count, 'its queue is full')
     this.#overflows.clear()
+  }
+
+  #sweep(): void {
+    if (performance.now() < this.#nextSweepAt) return
+    for (const session of this.#all.values()) session.dropExpired()
+    this.#nextSweepAt = performance.now() + SWEEP_MS
   }
 
   #waitFor(session: Session): Promise<void> | undefined {
@@ -228,10 +273,15 @@ export class Sessions {
   }
 }
 
+/** Whether the subscription has had the value that a late one replaces (Q5). */
+function hasHad({ since, hasValues }: Subscription, { replaces }: Message): boolean {
+  return replaces !== undefined && since < replaces.until && (hasValues || since <= replaces.since)
+}
+
 function merged(parts: readonly Subscription[]): Target | undefined {
   if (parts.length < 2) return parts[0]
   const qos = parts.reduce<number>((most, each) => Math.max(most, each.qos), 0) as Qos
-  const ids = parts.flatMap((each) => each.ids)
+  const ids = [...new Set(parts.flatMap((each) => each.ids))]
   return {
     ...(parts[0] as Subscription),
     qos,

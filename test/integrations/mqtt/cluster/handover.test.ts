@@ -1,7 +1,6 @@
 /** Sessions and wills that move between endpoints (Q8): with their device, and in a planned stop. */
 
 import test from 'ava'
-import { connect } from 'mqtt'
 import { MESSAGES } from '../../../../src/features/topics/protocol/verbs.ts'
 import { WILLS } from '../../../../src/features/topics/wills/messages.ts'
 import { ZmqnetError } from '../../../../src/index.ts'
@@ -22,43 +21,9 @@ import {
   twoEndpoints,
   willOf,
 } from '../endpoint-scene.ts'
+import { aroundPages, nodesOf, sleeper, VALVE, wake } from './scene.ts'
 
-const VALVE = { clientId: 'valve', clean: false }
 const hex = (...packets) => Buffer.concat(packets).toString('hex')
-
-async function nodesOf(t, names = ['alpha', 'bravo', 'charlie']) {
-  const peers = await peersOf(names)
-  const nodes = await Promise.all(names.map((name) => startNode(t, { name, peers })))
-  await Promise.all(nodes.map((node) => node.ready(HANGS_MS)))
-  return nodes
-}
-
-async function sleeper(t, at, options = {}) {
-  await (await subscriber(t, at, { ...VALVE, ...options })).client.endAsync()
-  await until(() => at.counts().devices === 0, 'it has left')
-}
-
-/** It listens before CONNACK, which the queue follows at once. */
-async function wake(t, { urls: [url] }, options = {}) {
-  const client = connect(url, { reconnectPeriod: 0, ...VALVE, ...options })
-  t.teardown(() => client.end(true))
-  const packets = []
-  client.on('error', () => {}).on('message', (_topic, _payload, each) => packets.push(each))
-  const { sessionPresent } = await new Promise((resolve) => client.once('connect', resolve))
-  const upTo = async (last) => {
-    await until(() => packets.some(({ payload }) => `${payload}` === last), `"${last}" has come`)
-    return packets.map(({ payload }) => `${payload}`)
-  }
-  return { client, packets, upTo, isPresent: sessionPresent }
-}
-
-/** `around` gets the step of each page that the node sends, and a function that sends it. */
-function aroundPages({ node }, around) {
-  const host = hostOf(node)
-  const call = host.call.bind(host)
-  host.call = (verb, body, options) =>
-    verb === HANDOVER ? around(body.step, () => call(verb, body, options)) : call(verb, body, options)
-}
 
 /** The messages of a publisher reach this node only after the result is called. */
 function holdMessages(publisher, name) {
@@ -288,7 +253,9 @@ test('Q8: a node that has no seed waits a moment for the members that have its s
   await sleeper(t, bravo)
   await other.publish('t', 'waited')
   await until(() => hostOf(other).isMeeting === false, 'its first dial has failed')
-  const alpha = await serve(await startNode(t, { name: 'alpha', bind: seeds[0], seeds }))
+  const node = await startNode(t, { name: 'alpha', bind: seeds[0], seeds })
+  const alpha = await serve(node, { limits: { meetMs: HANGS_MS } })
+  t.is(node.peers().length, 1)
   t.true((await wake(t, alpha)).isPresent)
 })
 

@@ -1,17 +1,17 @@
 /**
  * One handover at the endpoint that takes it (Q8). Its sessions collect messages from their first page on. At
- * the end, the giver's queues take the place of what both have had.
+ * the end, the giver's queues take the place of what both have had. A session that meets another one of its
+ * device is merged with it (Q9).
  */
 
 import { Refusal } from '../../../../node/host.ts'
-import type { Message } from '../../codec/message.ts'
+import type { Delivery, Message } from '../../codec/message.ts'
 import type { Pending, Session } from '../../session/session.ts'
-import { NO_NEWS, type Page, type Reply, streamOf } from './pages.ts'
+import { NEWER, NO_NEWS, type Page, type Reply, streamOf } from './pages.ts'
 import { catchUp, filtersOf, type HandoverParts } from './parts.ts'
 
 /** Who has the newest messages of a publisher has its older ones too. */
 const MAX_POSITIONS = 20_000
-const NEWER = 'its device has a newer session'
 
 interface Arriving {
   readonly id: string
@@ -19,6 +19,10 @@ interface Arriving {
   session: Session | undefined
   why: string
   readonly pending: Pending[]
+  /** The session is the newer one of this node, and `pending` is the earlier queue. */
+  readonly isEarlier?: boolean
+  /** The session was the earlier one of this node, with this queue. */
+  readonly earlier?: { readonly pending: readonly Pending[]; readonly connectedAt: number }
 }
 
 export class Arrival {
@@ -43,15 +47,22 @@ export class Arrival {
     for (const { session: place, filter, ...options } of page.subscriptions) {
       const each = this.#at(this.#arriving, place)
       if (each.session === undefined || sessions.get(each.id) !== each.session) continue
+      if (each.isEarlier && each.session.subscriptions.has(filter)) continue
       const why =
         gate.checkFilterOf(each.session, filter) ?? sessions.subscribe(each.session, filter, options)
-      if (why !== undefined) this.#refuse(each, why)
+      if (why !== undefined && !each.isEarlier) this.#refuse(each, why)
+    }
+    for (const { session: place, first, last, ...stream } of page.delivered) {
+      const { session, isEarlier } = this.#at(this.#arriving, place)
+      if (session === undefined || isEarlier) continue
+      for (const seq of [first, last]) sessions.deliveries.note(session, { ...stream, seq })
     }
     for (const each of page.messages) this.#messages.push(messageOf(each))
     for (const each of page.deliveries) this.#queue(each)
-    for (const { session: place, packetIds } of page.unreleased)
-      for (const id of packetIds)
-        this.#at(this.#arriving, place).session?.unreleased.set(id, Promise.resolve())
+    for (const { session: place, packetIds } of page.unreleased) {
+      const { session, isEarlier } = this.#at(this.#arriving, place)
+      if (!isEarlier) for (const id of packetIds) session?.unreleased.set(id, Promise.resolve())
+    }
     for (const each of page.positions) this.#positions.push(each)
     for (const each of page.wills) this.#wills.push({ ...each, payload: Buffer.from(each.payload) })
     for (const { payload } of [...page.messages, ...page.wills]) this.#bytes += payload.length
@@ -75,16 +86,19 @@ export class Arrival {
     if (this.#isOver) throw new Refusal('overloaded', 'The handover has taken too long')
     this.#isOver = true
     const lasts = new Map(this.#positions.map((position) => [streamOf(position), position.seq]))
-    const isNew = (message: Message): boolean =>
+    const isNew = ({ message }: Delivery): boolean =>
       message.isOld || message.seq > (lasts.get(streamOf(message)) ?? 0)
     for (const each of this.#arriving) {
-      const { id, session, pending } = each
+      const { id, session, pending, isEarlier, earlier } = each
       if (session === undefined || sessions.get(id) !== session) {
         each.session = undefined
         continue
       }
-      session.keepOnly(isNew)
-      session.putFirst(pending)
+      if (!isEarlier) {
+        session.keepOnly(isNew)
+        session.putFirst(pending)
+      }
+      if (isEarlier || earlier) this.#merge(session, earlier?.pending ?? pending)
       sessions.screen(session, (topic) => gate.mayRead(session, topic))
       sessions.trim(session)
     }
@@ -98,18 +112,38 @@ export class Arrival {
     this.#isOver = true
   }
 
-  #open({ id, user, mark, expiryMs, connectedAgoMs, leftAgoMs }: Page['sessions'][number]): Arriving {
+  #open({ id, user, mark, expiryMs, connectedAgoMs, leftAgoMs, merges }: Page['sessions'][number]): Arriving {
     const { host, sessions, gate, isInUse } = this.#parts
     const connectedAt = host.now - connectedAgoMs
     const known = sessions.get(id)
-    const isOlder = known !== undefined && (isInUse(known) || known.connectedAt > connectedAt)
-    const why = isOlder ? NEWER : gate.checkUser({ id, user })
+    const isEarlier = known !== undefined && (isInUse(known) || known.connectedAt > connectedAt)
+    const mayMerge =
+      known !== undefined &&
+      known.user === user &&
+      (isEarlier ? sessions.deliveries.of(known) !== undefined : merges)
+    const why = isEarlier && !mayMerge ? NEWER : gate.checkUser({ id, user })
     if (why !== undefined) return { id, session: undefined, why, pending: [] }
-    if (known !== undefined) sessions.abandon(known, NEWER)
-    const { session } = sessions.open({ id, user, isClean: true })
-    Object.assign(session, { mark, expiryMs, connectedAt })
+    if (isEarlier) {
+      known.isHeld = true
+      return { id, session: known, why: NEWER, pending: [], isEarlier }
+    }
+    const earlier = mayMerge && { pending: known.pending(), connectedAt: known.connectedAt }
+    if (known !== undefined && !mayMerge) sessions.abandon(known, NEWER)
+    const { session } = sessions.open({ id, user, isClean: !merges })
+    session.clear()
+    session.unreleased.clear()
+    if (merges) sessions.deliveries.begin(session)
+    Object.assign(session, { mark: mark ?? session.mark, expiryMs, connectedAt })
     sessions.leave(session, host.now - leftAgoMs)
-    return { id, session, why: NEWER, pending: [] }
+    return { id, session, why: NEWER, pending: [], ...(earlier && { earlier }) }
+  }
+
+  #merge(session: Session, earlier: readonly Pending[]): void {
+    const { sessions, reports, onMerged } = this.#parts
+    const count = sessions.deliveries.merge(session, earlier)
+    if (count > 0) reports.dropped(session.id, count, 'later messages have overtaken its earlier session')
+    session.isHeld = false
+    onMerged(session)
   }
 
   #queue({ session: place, message, packetId, filter, ...rest }: Page['deliveries'][number]): void {
@@ -128,7 +162,8 @@ export class Arrival {
     const { now } = host
     return this.#wills.flatMap(({ id, user, connectedAgoMs, dueInMs, graceMs, ...message }) => {
       if (gate.checkWillOf({ id, user }, message.topic) !== undefined) return [id]
-      const times = { connectedAt: now - connectedAgoMs, dueAt: now + dueInMs, graceEndsAt: now + graceMs }
+      const graceEndsAt = graceMs > 0 ? now + graceMs : undefined
+      const times = { connectedAt: now - connectedAgoMs, dueAt: now + dueInMs, graceEndsAt }
       wills().adopt({ id, user, message: { ...message, payload: message.payload as Buffer }, ...times })
       return []
     })
@@ -136,8 +171,15 @@ export class Arrival {
 
   #refuse(each: Arriving, why: string): void {
     const { sessions } = this.#parts
-    if (each.session !== undefined && sessions.get(each.id) === each.session)
-      sessions.end(each.session, undefined)
+    const { session, isEarlier, earlier } = each
+    if (session !== undefined && sessions.get(each.id) === session) {
+      session.isHeld = false
+      if (earlier !== undefined) {
+        session.connectedAt = earlier.connectedAt
+        session.putFirst(earlier.pending)
+      } else if (isEarlier) session.pump()
+      else sessions.end(session, undefined)
+    }
     each.session = undefined
     each.why = why
   }
@@ -153,16 +195,17 @@ export class Arrival {
 }
 
 function messageOf({ properties, expiresInMs, ...given }: Page['messages'][number]): Message {
-  const { topic, payload, qos, isRetained } = given
+  const { topic, from, incarnation, seq, payload, qos, isRetained } = given
   return {
     topic,
-    from: '',
-    incarnation: 0,
-    seq: 0,
+    from,
+    incarnation,
+    seq,
     payload,
     qos,
     isRetained,
     isOld: false,
+    replaces: undefined,
     sender: undefined,
     properties: Buffer.from(properties),
     expiresAt: expiresInMs === undefined ? undefined : performance.now() + expiresInMs,

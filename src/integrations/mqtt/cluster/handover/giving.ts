@@ -8,43 +8,55 @@ import type { Message } from '../../codec/message.ts'
 import { PATIENCE_MS } from '../../limits.ts'
 import type { Session } from '../../session/session.ts'
 import type { DelayedWill } from '../wills.ts'
-import { Pages } from './pages.ts'
+import { NEWER, Pages } from './pages.ts'
 import { catchUp, filtersOf, type HandoverParts } from './parts.ts'
 
-/** Rejects when the taker has not confirmed it. Then all stays here. */
+/**
+ * Resolves with why the taker has refused sessions, which stay here like the wills that it has refused.
+ * Rejects when it has not confirmed the handover. Then all stays here.
+ */
 export async function give(
   parts: HandoverParts,
   to: string,
   { sessions: given, hasWills }: { readonly sessions: readonly Session[]; readonly hasWills: boolean },
-): Promise<void> {
-  const { host, sessions, reports, wills } = parts
+): Promise<Map<Session, string>> {
+  const { host, sessions, shares, reports, wills } = parts
   const pages = new Pages(host, to)
   const isWhole = given.length === 0 || (await addSessions(parts, pages, given))
   const delayed = hasWills ? [...wills().delayed.values()] : []
-  for (const will of delayed) addWill(pages, will, host.now)
+  for (const will of delayed) addWill(pages, will, parts)
   const reply = await pages.send('end')
-  const refused = new Map(reply.sessions.map(({ id, why }) => [id, why]))
+  const reasons = new Map(reply.sessions.map(({ id, why }) => [id, why]))
+  const refused = new Map<Session, string>()
   for (const session of given) {
-    const why = refused.get(session.id)
-    if (why !== undefined) sessions.abandon(session, `${to} does not take it: ${why}`)
-    else if (sessions.get(session.id) === session) sessions.end(session, undefined)
+    const why = reasons.get(session.id)
+    if (why === NEWER) sessions.abandon(session, `${to} does not take it: ${why}`)
+    else if (why !== undefined) refused.set(session, `${to} does not take it: ${why}`)
+    else if (sessions.get(session.id) === session) {
+      shares.linger(session)
+      sessions.end(session, undefined)
+    }
   }
   if (!isWhole)
     reports.gap(`${given.length} sessions have moved to ${to} before all their messages were here`)
   const unwanted = new Set(reply.wills)
   for (const will of delayed)
-    if (wills().delayed.get(will.id) === will) wills().endDelay(will.id, unwanted.has(will.id))
+    if (wills().delayed.get(will.id) === will && !unwanted.has(will.id)) wills().endDelay(will.id, false)
+  return refused
 }
 
 /** Resolves with whether the queues have all that the taker's sessions have missed. */
 async function addSessions(parts: HandoverParts, pages: Pages, given: readonly Session[]): Promise<boolean> {
-  const { host, attachment } = parts
+  const { host, sessions, attachment } = parts
   for (const [place, session] of given.entries()) {
     const { id, user, mark, expiryMs, connectedAt, leftAt } = session
     const ages = { connectedAgoMs: host.now - connectedAt, leftAgoMs: host.now - leftAt }
-    pages.add('sessions', { id, user, mark, expiryMs, ...ages }, id.length)
-    for (const [filter, { qos, noLocal, keepsRetain, ids }] of session.subscriptions)
-      pages.add('subscriptions', { session: place, filter, qos, noLocal, keepsRetain, ids }, filter.length)
+    const ranges = sessions.deliveries.of(session)
+    pages.add('sessions', { id, user, mark, expiryMs, ...ages, merges: ranges !== undefined }, id.length)
+    for (const [filter, subscription] of session.subscriptions)
+      pages.add('subscriptions', { ...subscription, session: place, filter }, filter.length)
+    for (const range of ranges ?? [])
+      pages.add('delivered', { ...range, session: place }, range.from.length + range.topic.length)
   }
   const { positions } = await pages.send('listen')
   // A message of QoS 2 that the mesh refuses must come again.
@@ -89,16 +101,19 @@ function addQueue(
   }
 }
 
-function addMessage(pages: Pages, { topic, payload, qos, isRetained, properties, expiresAt }: Message): void {
+function addMessage(pages: Pages, message: Message): void {
+  const { topic, payload, properties, expiresAt, from } = message
   const expiresInMs = expiresAt && expiresAt - performance.now()
-  const size = topic.length + payload.length + properties.length
-  pages.add('messages', { topic, payload, qos, isRetained, properties, expiresInMs }, size)
+  const size = from.length + topic.length + payload.length + properties.length
+  pages.add('messages', { ...message, expiresInMs }, size)
 }
 
-function addWill(pages: Pages, will: DelayedWill, now: number): void {
+function addWill(pages: Pages, will: DelayedWill, { host: { now }, wills }: HandoverParts): void {
   const { id, user, message, connectedAt, dueAt, graceEndsAt } = will
   const { topic, payload, qos, retain, headers = {} } = message
-  const times = { connectedAgoMs: now - connectedAt, dueInMs: dueAt - now, graceMs: graceEndsAt - now }
+  // A grace that a slow handover has used up stays a grace, which the taker can prolong.
+  const graceMs = graceEndsAt === undefined ? 0 : Math.max(1, wills().graceMsOf(will))
+  const times = { connectedAgoMs: now - connectedAt, dueInMs: dueAt - now, graceMs }
   const size = id.length + topic.length + payload.length + JSON.stringify(headers).length
   pages.add('wills', { id, user, topic, payload, qos, retain, headers, ...times }, size)
 }

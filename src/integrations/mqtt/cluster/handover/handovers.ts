@@ -5,12 +5,11 @@
 
 import type { ZmqnetError } from '../../../../errors.ts'
 import { bodyAs, Refusal } from '../../../../node/host.ts'
-import { PATIENCE_MS } from '../../limits.ts'
 import type { Session } from '../../session/session.ts'
 import { takeSeat } from '../registration.ts'
 import { Arrival } from './arrival.ts'
 import { give } from './giving.ts'
-import { HANDOVER, HANDOVER_MS, NO_NEWS, Page, Pages, Reply } from './pages.ts'
+import { HANDOVER, HANDOVER_MS, NO_NEWS, Page, Reply } from './pages.ts'
 import type { HandoverParts } from './parts.ts'
 
 /** Each is one batch of one endpoint. */
@@ -57,7 +56,8 @@ export class Handovers {
       const sessions: Session[] = []
       const done = new Promise((resolve) => setImmediate(resolve)).then(async () => {
         this.#batches.delete(to)
-        await this.#give(to, sessions, false)
+        for (const [each, why] of (await this.#give(to, sessions, false)) ?? [])
+          this.#parts.sessions.abandon(each, why)
       })
       batch = { sessions, done }
       this.#batches.set(to, batch)
@@ -67,25 +67,19 @@ export class Handovers {
     return batch.done
   }
 
-  /** The first of these endpoints to say that it takes sessions. */
-  async findHeir(names: readonly string[]): Promise<string | undefined> {
-    const probes = names.map(async (name) => {
-      await new Pages(this.#parts.host, name, PATIENCE_MS).send('probe')
-      return name
-    })
-    return await Promise.any(probes).catch(() => undefined)
-  }
-
-  /** Gives away the sessions without a connection, and the delayed wills. Resolves with whether it has. */
-  async giveAll(to: string): Promise<boolean> {
+  /**
+   * Gives away the sessions without a connection that fit, and the delayed wills. What the taker refuses
+   * stays. Resolves with whether it has confirmed the handover.
+   */
+  async giveAll(to: string, fits: (session: Session) => boolean): Promise<boolean> {
     const { sessions, isInUse, wills } = this.#parts
     while (this.#moving.size > 0) await Promise.all(new Set(this.#moving.values()))
-    const given = [...sessions.values()].filter((session) => !isInUse(session))
+    const given = [...sessions.values()].filter((session) => !isInUse(session) && fits(session))
     if (given.length === 0 && wills().delayed.size === 0) return true
-    const isGiven = this.#give(to, given, true)
-    const done = isGiven.then(() => {})
+    const refused = this.#give(to, given, true)
+    const done = refused.then(() => {})
     for (const session of given) this.#noteLeaving(session, done)
-    return await isGiven
+    return (await refused) !== undefined
   }
 
   tick(): void {
@@ -106,16 +100,15 @@ export class Handovers {
     this.#leaving.add(id)
   }
 
-  async #give(to: string, given: readonly Session[], hasWills: boolean): Promise<boolean> {
+  async #give(to: string, given: readonly Session[], hasWills: boolean) {
     const { sessions } = this.#parts
     try {
-      await give(this.#parts, to, { sessions: given, hasWills })
-      return true
+      return await give(this.#parts, to, { sessions: given, hasWills })
     } catch (error) {
       // The device has a new session at a node of 0.3. After another failure, it may come back for this one.
       if ((error as ZmqnetError).code === 'UNKNOWN_VERB')
         for (const session of given) sessions.abandon(session, `it has moved to ${to}`)
-      return false
+      return undefined
     } finally {
       for (const { id } of given) {
         this.#moving.delete(id)
@@ -127,7 +120,7 @@ export class Handovers {
   async #take(page: Page, from: string): Promise<Reply> {
     const key = `${from} ${page.key}`
     if (page.index === 0) this.#checkRoom()
-    if (page.step === 'probe') return NO_NEWS
+    if (page.step === 'probe') return this.#describe(page.users)
     if (page.index === 0 && !this.#takings.has(key)) this.#takings.set(key, this.#newTaking(from))
     const taking = this.#takings.get(key)
     if (taking?.arrival.nextIndex !== page.index) throw new Refusal('bad-body', 'This handover has ended')
@@ -159,6 +152,12 @@ export class Handovers {
     const moves = new Set(page.sessions.map(({ id }) => this.#moving.get(id)))
     for (const [key, other] of this.#takings)
       if (other !== taking && other.from === taking.from && moves.has(other.done)) this.#endTaking(key)
+  }
+
+  #describe(users: readonly string[]): Reply {
+    const { gate, topics } = this.#parts
+    const unknownUsers = users.filter((user) => gate.checkUser({ id: '', user }) !== undefined)
+    return { ...NO_NEWS, topics, unknownUsers }
   }
 
   #checkRoom(): void {

@@ -9,6 +9,7 @@ import {
   flag,
   number,
   optional,
+  orElse,
   record,
   type TypeOf,
   text,
@@ -26,6 +27,8 @@ export const HANDOVER = 'zmqnet.mqtt.handover'
 export const CATCH_UP_MS = 3000
 /** For a whole handover. */
 export const HANDOVER_MS = 15_000
+/** The one reason for a refused session that holds at each endpoint. Those of 0.4 send this very text. */
+export const NEWER = 'its device has a newer session'
 const PAGE_BYTES = 256 * 1024
 const ITEM_BYTES = 32
 
@@ -48,10 +51,20 @@ const LISTS = {
       expiryMs: count,
       connectedAgoMs: number,
       leftAgoMs: number,
+      /** Whether it takes the queue of an earlier session. */
+      merges: flag,
     }),
   ),
   subscriptions: wholeListOf(
-    tuple({ session: count, filter: text, qos, noLocal: flag, keepsRetain: flag, ids: counts }),
+    tuple({
+      session: count,
+      filter: text,
+      qos,
+      noLocal: flag,
+      keepsRetain: flag,
+      ids: counts,
+      hasValues: flag,
+    }),
   ),
   messages: wholeListOf(
     record({
@@ -61,6 +74,9 @@ const LISTS = {
       isRetained: flag,
       properties: bytes,
       expiresInMs: optional(number),
+      from: orElse(text, ''),
+      incarnation: orElse(count, 0),
+      seq: orElse(count, 0),
     }),
   ),
   /** With a `filter`, it stands for the retained values of that. `packetId` is 0 until it was sent. */
@@ -77,6 +93,15 @@ const LISTS = {
     }),
   ),
   unreleased: wholeListOf(tuple({ session: count, packetIds: counts })),
+  /** What the sessions that merge have delivered. */
+  delivered: orElse(
+    wholeListOf(
+      tuple({ session: count, from: text, incarnation: count, topic: text, first: count, last: count }),
+    ),
+    [],
+  ),
+  /** Only in a probe: the users of the giver's sessions. An empty name stands for devices without one. */
+  users: orElse(wholeListOf(text), []),
   /** The queues have all messages up to these. */
   positions,
   wills: wholeListOf(
@@ -103,11 +128,16 @@ export const Page = record({ key: count, index: count, step, ...LISTS })
 export type Page = TypeOf<typeof Page>
 type Lists = { [Name in keyof typeof LISTS]: Page[Name][number][] }
 
-/** The reply to `end` names the sessions and wills that the taker does not want. */
+/**
+ * The reply to `end` names the sessions and wills that the taker does not want. That to a probe has its
+ * `topics` and the users that it does not know; an endpoint of 0.4 says neither.
+ */
 export const Reply = record({
   positions,
   sessions: wholeListOf(tuple({ id: text, why: text })),
   wills: wholeListOf(text),
+  topics: optional(text),
+  unknownUsers: optional(wholeListOf(text)),
 })
 export type Reply = TypeOf<typeof Reply>
 export const NO_NEWS: Reply = { positions: [], sessions: [], wills: [] }
@@ -123,6 +153,8 @@ function emptyLists(): Lists {
     messages: [],
     deliveries: [],
     unreleased: [],
+    delivered: [],
+    users: [],
     positions: [],
     wills: [],
   }

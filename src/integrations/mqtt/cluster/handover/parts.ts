@@ -11,12 +11,14 @@ import type { Limits } from '../../limits.ts'
 import type { Reports } from '../../reports.ts'
 import type { Session } from '../../session/session.ts'
 import type { Sessions } from '../../session/sessions.ts'
+import type { Shares } from '../../session/shares.ts'
 import type { Wills } from '../wills.ts'
 import { CATCH_UP_MS } from './pages.ts'
 
 export interface HandoverParts {
   readonly host: Host
   readonly sessions: Sessions
+  readonly shares: Shares
   readonly reports: Reports
   readonly gate: Gate
   readonly limits: Limits
@@ -31,6 +33,8 @@ export interface HandoverParts {
   values(filter: string, session: Session): Iterator<Message>
   /** Whether a connection here uses the session. */
   isInUse(session: Session): boolean
+  /** The session may have more subscriptions now. */
+  onMerged(session: Session): void
 }
 
 export function filtersOf(sessions: readonly (Session | undefined)[]): string[] {

@@ -1,0 +1,80 @@
+/**
+ * What the devices have got of each publisher and topic, so that an earlier session that turns up late can be
+ * merged without a repeated or an outdated message (Q9). Only sessions with a record here take such a queue.
+ */
+
+import type { Message } from '../codec/message.ts'
+import type { Pending, Session } from './session.ts'
+
+/** The numbers that a device has got of the last incarnation of one publisher, on one topic. */
+export interface Range extends Pick<Message, 'from' | 'incarnation' | 'topic'> {
+  readonly first: number
+  last: number
+}
+
+export class Deliveries {
+  readonly #maxRanges: number
+  /** The oldest first. */
+  readonly #records = new Map<Session, Map<string, Range>>()
+  #size = 0
+
+  constructor(maxRanges: number) {
+    this.#maxRanges = maxRanges
+  }
+
+  /** Undefined when the session has no record. */
+  of(session: Session): Iterable<Range> | undefined {
+    return this.#records.get(session)?.values()
+  }
+
+  begin(session: Session): void {
+    this.forget(session)
+    this.#records.set(session, new Map())
+  }
+
+  forget(session: Session): void {
+    this.#size -= this.#records.get(session)?.size ?? 0
+    this.#records.delete(session)
+  }
+
+  note(session: Session, { from, incarnation, topic, seq }: Omit<Range, 'first' | 'last'> & { seq: number }) {
+    const record = this.#records.get(session)
+    if (record === undefined) return
+    const key = `${from} ${topic}`
+    const range = record.get(key)
+    if (range?.incarnation === incarnation) range.last = Math.max(range.last, seq)
+    else if (incarnation > (range?.incarnation ?? -1))
+      record.set(key, { from, incarnation, topic, first: seq, last: seq })
+    if (range !== undefined) return
+    this.#size += 1
+    if (this.#size <= this.#maxRanges) return
+    for (const [oldest, { size }] of this.#records) if (size > 0) return this.forget(oldest)
+  }
+
+  /** Puts the queue of an earlier session in front. Returns how many of its messages are overtaken. */
+  merge(session: Session, earlier: readonly Pending[]): number {
+    const record = this.#records.get(session)
+    const topics = new Set(Array.from(record?.values() ?? [], ({ topic }) => topic))
+    const queued = new Set(session.pending().map(({ item }) => 'message' in item && idOf(item.message)))
+    const kept: Pending[] = []
+    let overtaken = 0
+    for (const { item } of earlier) {
+      if (!('message' in item) || item.isReceived === true) continue
+      const { from, incarnation, topic, seq } = item.message
+      const range = record?.get(`${from} ${topic}`)
+      const isSame = range?.incarnation === incarnation
+      if (from !== '' && queued.has(idOf(item.message))) continue
+      if (isSame && seq >= range.first && seq <= range.last) continue
+      // An endpoint of 0.4 does not name the publisher.
+      const isOutdated = from === '' ? topics.has(topic) : incarnation < (range?.incarnation ?? 0)
+      if (record === undefined || isOutdated || (isSame && seq < range.first)) overtaken += 1
+      else kept.push({ item, packetId: 0 })
+    }
+    session.putFirst(kept)
+    return overtaken
+  }
+}
+
+function idOf({ from, incarnation, seq, topic }: Message): string {
+  return `${from} ${incarnation} ${seq} ${topic}`
+}

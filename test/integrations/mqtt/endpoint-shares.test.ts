@@ -1,0 +1,112 @@
+/** Shared subscriptions as members of the groups of the mesh (Q10). */
+
+import test from 'ava'
+import { hashPassword } from '../../../src/integrations/mqtt/auth/passwords.ts'
+import { hostOf } from '../../../src/node/host.ts'
+import { until } from '../../support/mesh.ts'
+import { sleeper, wake } from './cluster/scene.ts'
+import { device, hello, oneEndpoint, packet, Raw, subscriber, twoEndpoints } from './endpoint-scene.ts'
+
+const JOBS = { filter: '$share/g/jobs/+' }
+const numbers = (count) => Array.from({ length: count }, (_, index) => `${index}`)
+const sorted = (lines) => lines.map((line) => line.split(' ')[1]).sort((one, other) => one - other)
+const codesOf = ({ client }, ...filters) =>
+  new Promise((resolve) =>
+    client.subscribe(filters, { qos: 2 }, (error, _granted, suback) =>
+      resolve((suback ?? error.packet).granted),
+    ),
+  )
+
+/** A member that acknowledges nothing. */
+async function mute(t, { port }) {
+  const raw = new Raw(t, port, hello('mute', { isClean: false }), packet(0x82, [0, 1], JOBS.filter, [1]))
+  await raw.has('9003000101')
+  return raw
+}
+
+test('Q10: devices of both versions at two nodes share the messages, at QoS 1 and without values', async (t) => {
+  const [alpha, bravo] = await twoEndpoints(t)
+  await alpha.node.publish('jobs/old', 'kept', { retain: true, until: 'all' })
+  const members = [await device(t, alpha), await device(t, bravo, { protocolVersion: 5 })]
+  for (const member of members) t.deepEqual(await codesOf(member, JOBS.filter), [1])
+  const other = await subscriber(t, bravo, { filter: '$share/another näme/jobs/+' })
+  for (const text of numbers(200)) await alpha.node.publish('jobs/a', text, { headers: { 'mqtt-qos': '2' } })
+  const all = () => members.flatMap(({ lines }) => lines)
+  await until(() => all().length >= 200, 'all have come')
+  t.deepEqual(sorted(await other.got(200)), numbers(200))
+  t.deepEqual(sorted(all()), numbers(200))
+  t.true(members.every(({ lines }) => lines.length > 0 && lines.every((line) => line.endsWith(' q1'))))
+})
+
+for (const how of ['disconnects', 'stalls'])
+  test(`Q10: the open messages of a device that ${how} go to another, and leave its session`, async (t) => {
+    const [alpha, bravo] = await twoEndpoints(t, how === 'stalls' ? { limits: { stalledMs: 1000 } } : {})
+    const raw = await mute(t, alpha)
+    for (const text of numbers(3)) await alpha.node.publish('jobs/a', text)
+    await raw.has('000332')
+    const other = await subscriber(t, bravo, JOBS)
+    if (how === 'disconnects') raw.socket.destroy()
+    t.deepEqual(sorted(await other.got(3)), numbers(3))
+    const back = new Raw(t, alpha.port, hello('mute', { isClean: false }), packet(0xc0))
+    await back.has('d000')
+    t.is(back.hex, '20020100d000')
+  })
+
+test('Q10: a device takes no messages from a program whose group the endpoint does not name', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const { got } = await subscriber(t, alpha, JOBS)
+  const handled = []
+  await alpha.node.subscribe('jobs/+', (text) => void handled.push(text), { group: 'g' })
+  await t.throwsAsync(alpha.node.subscribe('jobs/+', { group: '$g' }), { code: 'INVALID_ARGUMENT' })
+  for (const text of numbers(20)) await alpha.node.publish('jobs/a', text)
+  await until(() => handled.length === 20, 'the program has all')
+  t.deepEqual(sorted(await got(20)), numbers(20))
+})
+
+test('Q10: a named group is shared with programs, and keeps their order beside an older device', async (t) => {
+  const alpha = await oneEndpoint(t, { groups: ['g'] })
+  const raw = await mute(t, alpha)
+  await alpha.node.publish('jobs/a', '0')
+  await raw.has('000130')
+  const handled = []
+  await alpha.node.subscribe('jobs/+', (text) => void handled.push(text), { group: 'g', orderBy: 'topic' })
+  await alpha.node.publish('jobs/a', '1')
+  await until(() => hostOf(alpha.node).meter.figures().groups[0].waiting === 1, 'it waits for its key')
+  raw.socket.destroy()
+  await until(() => handled.length === 2, 'the program has both')
+  t.deepEqual(handled, ['0', '1'])
+})
+
+test('Q10: the rights and the topics of the endpoint must cover the filter, and names have a limit', async (t) => {
+  const user = { name: 'u', hash: await hashPassword('secret'), subscribe: ['hall/jobs/+', 'office/#'] }
+  const options = { topics: 'hall/#', groups: ['named'], limits: { sharedBytes: 50 } }
+  const alpha = await oneEndpoint(t, { ...options, users: { version: 1, users: [user] } })
+  const member = await device(t, alpha, { protocolVersion: 5, username: 'u', password: 'secret' })
+  const codes = (...filters) => codesOf(member, ...filters.map((filter) => `$share/${filter}`))
+  t.deepEqual(await codes('a/hall/#', 'a/office/#', '+/hall/jobs/+', '/hall/jobs/+'), [135, 135, 143, 143])
+  t.deepEqual(await codes('a/hall/jobs/+', 'b/hall/jobs/+', 'named/hall/jobs/+'), [1, 151, 1])
+  await member.client.unsubscribeAsync(['$share/a/hall/jobs/+', '$share/named/hall/jobs/+'])
+  t.deepEqual(await codes('b/hall/jobs/+'), [1])
+})
+
+for (const how of ['wakes at another node', 'sleeps through the end of its node'])
+  test(`Q10: the backlog waits for the only member, which ${how}`, async (t) => {
+    const [alpha, bravo] = await twoEndpoints(t)
+    await sleeper(t, alpha, JOBS)
+    if (how.startsWith('wakes')) await bravo.node.publish('jobs/a', 'before', { until: 'all' })
+    const moving = how.startsWith('wakes') ? wake(t, bravo) : alpha.node.close().then(() => wake(t, bravo))
+    for (const text of numbers(50)) await bravo.node.publish('jobs/a', text, { until: 'all' })
+    const { packets } = await moving
+    const expected = [...(how.startsWith('wakes') ? ['before'] : []), ...numbers(50)]
+    await until(() => packets.length >= expected.length, 'all have come')
+    t.deepEqual(packets.map(({ payload }) => `${payload}`).sort(), expected.sort())
+    t.deepEqual([...alpha.reasons, ...bravo.reasons], [])
+  })
+
+test('Q10: a shared subscription with "no local" is a protocol error', async (t) => {
+  const alpha = await oneEndpoint(t)
+  const connect = packet(0x10, 'MQTT', [5, 0, 0, 0, 0], 'a')
+  const raw = new Raw(t, alpha.port, connect, packet(0x82, [0, 1, 0], JOBS.filter, [4]))
+  await raw.closed()
+  t.is(raw.hex.slice(-8), 'e0028200')
+})
