@@ -9,9 +9,11 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Authority } from '../../src/keys/authority.ts'
 import { randomFor } from '../../src/sim/index.ts'
 import { type Running, startScript } from '../support/child.ts'
 import { machineNow } from '../support/machine-clock.ts'
+import { peersOf } from '../support/mesh.ts'
 import type { Figure, Recorded, Workload, World } from './workload.ts'
 
 const SCALE = 10
@@ -38,6 +40,7 @@ export async function runReal(workload: Workload, seed: number): Promise<Figure[
     records: async (kind) => (await processes.records()).filter((each) => each.kind === kind),
   }
   try {
+    if (workload.isSecure) await processes.invite(workload.nodes)
     await processes.start(workload.nodes)
     return await workload.plan(world)
   } finally {
@@ -62,6 +65,7 @@ class Processes {
   readonly #answers = new EventEmitter().setMaxListeners(0).on('error', () => undefined)
   readonly #records: Recorded[][] = []
   readonly #seeds: string[] = []
+  readonly #invitations = new Map<string, string>()
   #count = 0
   #isOver = false
 
@@ -69,14 +73,21 @@ class Processes {
     this.#workload = workload
   }
 
+  async invite(names: readonly string[]): Promise<void> {
+    const authority = Authority.create(this.#network)
+    for (const { name, address } of (await peersOf(names)).peers)
+      this.#invitations.set(name, authority.invite(name, { address }).line)
+  }
+
   /** All programs are loaded first, so that their nodes really start together. */
   async start(names: readonly string[]): Promise<void> {
     if (this.#isOver) return
     for (const name of names) this.#fork(name)
     await Promise.all(names.map((name) => this.tell(name, 'load', [this.#workload.name])))
-    const options = { network: this.#network, bind: '127.0.0.1:0', seeds: this.#seeds }
+    const plain = { network: this.#network, bind: '127.0.0.1:0', seeds: this.#seeds }
     const start = (name = '') => {
       const store = this.#workload.store?.includes(name) ? { dir: join(this.#folder, 'store') } : undefined
+      const options = this.#workload.isSecure ? { invite: this.#invitations.get(name) } : plain
       return this.tell(name, 'start', [{ ...options, name, store }, SCALE])
     }
     const rest = [...names]

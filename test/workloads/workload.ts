@@ -13,6 +13,11 @@ export interface Workload<O extends Orders = Orders> {
   readonly name: string
   /** They start together. The first is the seed of the others, and must stay unless all are killed. */
   readonly nodes: readonly string[]
+  /**
+   * With real processes, `nodes` are invited in their order, each with an address. So each has those before
+   * it as seeds, and the first has none. It need not stay, because it returns at its address.
+   */
+  readonly isSecure?: boolean
   /** The nodes that serve the store. Default: none. */
   readonly store?: readonly string[]
   /** With real processes it keeps the cores busy, so nothing runs beside it. */

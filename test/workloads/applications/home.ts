@@ -14,9 +14,21 @@ const FILTERS_PER_PACKET = 500
 const AWAKE_MS = 500
 const SLEEP_MS = { least: 2000, most: 12_000 }
 const STEP_MS = 30_000
+/** With 0, MQTT.js would never dial again. */
+const AT_ONCE_MS = 50
 const RETAIN = { qos: 1, retain: true } as const
 
 type Outside = Pick<World, 'now' | 'sleep' | 'random'>
+
+interface Plan {
+  readonly servers: readonly Server[]
+  readonly devices: number
+  readonly subscriptions: number
+  /** Clients dial again at once, and reach any hub, as behind a load balancer. Else the next, after 1 s. */
+  readonly isBalanced: boolean
+  /** No device falls asleep while a hub closes, so that no will is right. */
+  readonly avoidsWills: boolean
+}
 
 /** Numbered messages of one direction. */
 export class Ledger {
@@ -104,18 +116,14 @@ export class Home {
   isHubClosing = false
   readonly #world: Outside
   readonly #clients: Devices
-  readonly #servers: readonly Server[]
+  readonly #plan: Plan
   /** Beside the status of each device. */
   readonly #entities: number
 
-  constructor(
-    world: Outside,
-    clients: Devices,
-    plan: { servers: readonly Server[]; devices: number; subscriptions: number },
-  ) {
+  constructor(world: Outside, clients: Devices, plan: Plan) {
     this.#world = world
     this.#clients = clients
-    this.#servers = plan.servers
+    this.#plan = plan
     this.#entities = plan.subscriptions - plan.devices
     this.devices = Array.from({ length: plan.devices }, () => new Party())
   }
@@ -139,7 +147,7 @@ export class Home {
   async wake(id: number): Promise<void> {
     const device = this.devices[id]
     const will = { topic: `status/${id}`, payload: 'offline', ...RETAIN }
-    const first = this.#world.random.below(this.#servers.length)
+    const first = this.#world.random.below(this.#plan.servers.length)
     const client = await this.#open(device, first, { protocolVersion: 4, clientId: `device-${id}`, will })
     this.#subscribe(device, [`command/${id}`])
     client.on('connect', () => client.publish(will.topic, 'online', RETAIN))
@@ -153,7 +161,8 @@ export class Home {
     const device = this.devices[id]
     while (!isOver()) {
       const client = device.client as MqttClient
-      await until(world, STEP_MS, () => device.isReady && Object.keys(client.outgoing).length === 0)
+      const isIdle = () => device.isReady && Object.keys(client.outgoing).length === 0
+      await until(world, STEP_MS, () => isIdle() && !(this.#plan.avoidsWills && this.isHubClosing))
       device.client = undefined
       device.setOnline(false)
       if (this.isHubClosing) device.leave(world.now())
@@ -180,9 +189,14 @@ export class Home {
   }
 
   async #open(party: Party, first: number, options: IClientOptions): Promise<MqttClient> {
-    const servers = [...this.#servers.slice(first), ...this.#servers.slice(0, first)]
+    const { servers: all, isBalanced } = this.#plan
+    const servers = [...all.slice(first), ...all.slice(0, first)]
     const lasting = { clean: false, resubscribe: false, reconnectOnConnackError: true }
     const client = await this.#clients.open({ ...options, ...lasting, servers })
+    if (isBalanced) {
+      client.options.reconnectPeriod = AT_ONCE_MS
+      client.on('reconnect', () => servers.fill(all[this.#world.random.below(all.length)]))
+    }
     party.client = client
     let hasArrived = false
     // "connect" comes only after the client has sent again all that was not acknowledged.

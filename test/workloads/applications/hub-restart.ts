@@ -1,6 +1,9 @@
 /**
  * A home (home.ts) goes through a rolling restart of its three hubs. The controller has 8,000 subscriptions,
  * and exchanges a command and a state with each of 300 devices in each second, all with QoS 1.
+ *
+ * In `away`, the mesh is secure and has only the hubs, each hub stays away for 10 s, and the clients dial as
+ * through a load balancer. No will may be published there, however long a device takes to return.
  */
 
 import { type Figure, figure, names, reported, type Workload, type World } from '../workload.ts'
@@ -17,7 +20,19 @@ const LOAD_STEP_MS = 10
 const CONNECTING_AT_A_TIME = 100
 /** After each restart. Longer than the grace, so that its wills are seen. */
 const SETTLE_MS = GRACE_MS + 2000
+const AWAY_MS = 10_000
 const LATE_MS = 20_000
+
+interface Variant {
+  readonly size: number
+  readonly isAway: boolean
+}
+
+const VARIANTS: Record<string, Variant> = {
+  home: { size: 1, isAway: false },
+  tenfold: { size: 10, isAway: false },
+  away: { size: 10, isAway: true },
+}
 
 const isSleeper = (id: number): boolean => id % 3 === 0
 
@@ -29,12 +44,18 @@ async function load(world: World<Hub>, home: Home, isOver: () => boolean): Promi
       home.exchange(done % count)
 }
 
-async function restartAll(world: World<Hub>, home: Home, servers: readonly Server[]): Promise<void> {
+async function restartAll(
+  world: World<Hub>,
+  home: Home,
+  servers: readonly Server[],
+  awayMs: number,
+): Promise<void> {
   await world.sleep(WARM_UP_MS)
   for (const [index, name] of HUBS.entries()) {
     home.isHubClosing = true
     await world.stop(name)
     home.isHubClosing = false
+    await world.sleep(awayMs)
     await world.start([name])
     // Any program may have taken the former port. So the clients learn the new one, as if by DNS.
     servers[index].port = await world.ask(name, 'serve', {})
@@ -51,12 +72,14 @@ function figuresOf(what: string, ledger: Ledger): Figure[] {
   ]
 }
 
-async function plan(world: World<Hub>, clients: Devices, size: number): Promise<Figure[]> {
+async function plan(world: World<Hub>, clients: Devices, { size, isAway }: Variant): Promise<Figure[]> {
   const servers = (await serveAll(world, HUBS)).map((port) => ({ host: HOST, port }))
   const home = new Home(world, clients, {
     servers,
     devices: DEVICES * size,
     subscriptions: SUBSCRIPTIONS * size,
+    isBalanced: isAway,
+    avoidsWills: isAway,
   })
   const { controller, devices, states, commands } = home
   const ids = [...devices.keys()]
@@ -67,7 +90,7 @@ async function plan(world: World<Hub>, clients: Devices, size: number): Promise<
 
   let isOver = false
   await Promise.all([
-    restartAll(world, home, servers).finally(() => {
+    restartAll(world, home, servers, isAway ? AWAY_MS : 0).finally(() => {
       isOver = true
     }),
     load(world, home, () => isOver),
@@ -80,6 +103,7 @@ async function plan(world: World<Hub>, clients: Devices, size: number): Promise<
   const away = awake.flatMap(({ absences }) => absences.map(({ from, to }) => to - from))
   const sessionsLost = [controller, ...devices].reduce((sum, each) => sum + each.sessionsLost, 0)
   const online = [...retained.values()].filter((value) => value === 'online')
+  const offline = devices.filter((each) => (isAway ? each.wills.length > 0 : each.hasFalseWill))
   return [
     figure('subscriptions of the controller', granted, ['exactly', SUBSCRIPTIONS * size]),
     ...figuresOf('states', states),
@@ -87,22 +111,18 @@ async function plan(world: World<Hub>, clients: Devices, size: number): Promise<
     figure('connections that found no session', sessionsLost, ['exactly', 0]),
     figure('returns within 5 s', away.filter((ms) => ms <= GRACE_MS).length, ['at least', awake.length]),
     reported('returns after more than 5 s', away.filter((ms) => ms > GRACE_MS).length),
-    figure('devices wrongly shown as offline', devices.filter((each) => each.hasFalseWill).length, [
-      'exactly',
-      0,
-    ]),
+    figure('devices wrongly shown as offline', offline.length, ['exactly', 0]),
     figure('retained as online at the end', online.length, ['exactly', devices.length]),
   ]
 }
 
-export const hubRestart: readonly Workload<Hub>[] = Object.entries({ home: 1, tenfold: 10 }).map(
-  ([name, size]) => ({
-    name: `hub-restart/${name}`,
-    // The seed has no endpoint.
-    nodes: ['seed', ...HUBS],
-    isHeavy: true,
-    seeds: 0,
-    program: hub,
-    plan: withDevices((world, clients) => plan(world, clients, size)),
-  }),
-)
+export const hubRestart: readonly Workload<Hub>[] = Object.entries(VARIANTS).map(([name, variant]) => ({
+  name: `hub-restart/${name}`,
+  // The seed has no endpoint.
+  nodes: variant.isAway ? HUBS : ['seed', ...HUBS],
+  isSecure: variant.isAway,
+  isHeavy: true,
+  seeds: 0,
+  program: hub,
+  plan: withDevices((world, clients) => plan(world, clients, variant)),
+}))
