@@ -62,6 +62,8 @@ test.serial('the page quotes why a call fails', async (t) => {
   await other.ready()
   await Promise.all([
     isQuoted(t, 'TIMEOUT', other.call('square', 7, { deadline: 1000 })),
+    // This call gets the slot after the first one. Otherwise the last could get it just before its deadline.
+    other.call('square', 7, { deadline: 2000 }).catch(() => {}),
     isQuoted(t, 'OVERLOADED', other.call('square', 7, { deadline: 1000 })),
   ])
 })
