@@ -1,11 +1,12 @@
 /**
- * The method. Each side gets new processes and warms up with the same number of operations. Then the sides
+ * The method. Each side gets new processes and warms up until its laps no longer get faster. Then the sides
  * take turns in laps, in a random order, so that each lap gives a pair that has met the same noise. This is
  * one set. A run has several, because two processes of one build differ for as long as they live.
  */
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { Team } from './team.js'
+import { isWarm } from './warm-up.js'
 
 /** Each lap of a cold start needs new processes, so a set has fewer of them. */
 const MAX_COLD_LAPS = 2
@@ -50,9 +51,9 @@ async function startAll(sides, { servers, isSecure, isIdle }, plan) {
 async function lapsOf(teams, given, plan) {
   // The raw socket is far slower, so it would set the load of all.
   const taking = new Map([...teams].filter(([{ isFloor }]) => !(isFloor && given.halfOf)))
-  const lap = async (scenario, limit) => {
+  const lap = async (scenario, limit, isWanted = () => true) => {
     const results = new Map()
-    for (const [side, team] of shuffled([...taking])) {
+    for (const [side, team] of shuffled([...taking].filter(([each]) => isWanted(each)))) {
       const result = await team
         .measure(scenario, limit)
         .catch((error) => plan.fail(`${given.title}: ${side.name} failed: ${error.message}`))
@@ -64,11 +65,17 @@ async function lapsOf(teams, given, plan) {
   if (given.coldCalls) return [await lap(given, { count: given.coldCalls })]
   // The warm-up runs at full speed, also where the laps have a pace.
   const unpaced = { ...(given.halfOf ?? given), perSecond: undefined }
-  await lap(unpaced, { count: Math.ceil((given.warmUp * plan.warmPercent) / 100) })
+  const count = Math.ceil((given.warmUp * plan.warmPercent) / 100)
+  const rates = new Map([...taking.keys()].map((side) => [side, []]))
+  // Where the handlers wait, the compiler does not set the rate.
+  const isCold = (side) => (given.waits ? rates.get(side).length === 0 : !isWarm(rates.get(side)))
+  while ([...taking.keys()].some(isCold)) {
+    for (const [side, { perSecond }] of await lap(unpaced, { count }, isCold)) rates.get(side).push(perSecond)
+  }
   const scenario = { ...given }
   if (given.halfOf) {
-    const rates = [...(await lap(unpaced, { ms: plan.ms })).values()].map(({ perSecond }) => perSecond)
-    scenario.batch = Math.ceil((Math.min(...rates) / 2) * (given.everyMs / 1000))
+    const full = [...(await lap(unpaced, { ms: plan.ms })).values()].map(({ perSecond }) => perSecond)
+    scenario.batch = Math.ceil((Math.min(...full) / 2) * (given.everyMs / 1000))
   }
   const laps = []
   const ms = Math.max(plan.ms, given.leastMs ?? 0)
@@ -90,7 +97,7 @@ function addTo(results, scenario, { side, perSecond, cpuUs, p50Ms, p99Ms }) {
     results.add(row, side, perSecond ?? Number.NaN)
     addCost('CPU time', cpuUs, 'µs')
   }
-  if (!isPaced && (inFlight > 1 || kind !== 'request')) return
+  if (!isPaced && !scenario.isTimed && (inFlight > 1 || kind !== 'request')) return
   addCost('p50', p50Ms, 'ms')
   addCost('p99', p99Ms, 'ms')
 }

@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises'
  * time runs until the last one has ended, so that the rate and the CPU time are those of whole operations.
  * With `everyMs`, an operation begins this long after the one before it, or later.
  */
-export async function measure(operation, { inFlight, batch = 1, everyMs }, limit) {
+export async function measure(operation, { inFlight, batch = 1, everyMs, isTimed }, limit) {
   const { count: most = Infinity, ms = Infinity } = limit
   const beganAt = performance.now()
   const timesMs = []
@@ -20,7 +20,7 @@ export async function measure(operation, { inFlight, batch = 1, everyMs }, limit
       count += batch
       await operation()
       const now = performance.now()
-      if (inFlight === 1) timesMs.push(now - at)
+      if (inFlight === 1 || isTimed) timesMs.push(now - at)
       if (everyMs !== undefined) await pause(Math.max(0, at + everyMs - now))
       at = everyMs === undefined ? now : performance.now()
     }
@@ -48,6 +48,31 @@ export async function measureOpen(operation, { perSecond }, { ms }) {
     await pause(1)
   }
   return { count, ...percentilesOf(await Promise.all(all)) }
+}
+
+/** The slow calls begin while quick ones are still open. `call` gets for how long its handler blocks. */
+export async function measureSlowing(call, { inFlight }) {
+  const [quick, slow, slowMs] = [3000, 300, 5]
+  const timesMs = []
+  let count = 0
+  let slowSince
+  const work = async () => {
+    while (count < quick + slow) {
+      count += 1
+      const at = performance.now()
+      const isSlow = count > quick
+      if (isSlow) slowSince ??= at
+      await call(isSlow ? slowMs : 0)
+      if (isSlow) timesMs.push(performance.now() - at)
+    }
+  }
+  await Promise.all(Array.from({ length: inFlight }, work))
+  return { count, perSecond: (slow * 1000) / (performance.now() - slowSince), ...percentilesOf(timesMs) }
+}
+
+/** Blocks without a core, as if each server had a machine of its own. */
+export function block(ms) {
+  if (ms > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }
 
 /** Gives the result of `measured`, and repeats `operation` until then. */

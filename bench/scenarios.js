@@ -5,6 +5,7 @@
  * - `service`: the same, when any server may answer: each system chooses one
  * - `jobs`: any server may do a job, which takes 20 ms at four of them and 300 ms at the last one. The ideal rate is
  *   800 jobs/s
+ * - `slowing`: 3,000 quick calls to any server, then 300 that block it for 5 ms. Only the slow ones count
  * - `numbered`: the same with fast servers, for killed.js
  * - `client`: the same as `request`, from a program that is connected to one node and is no member of the mesh
  * - `stream`: read items from a generator of one server
@@ -21,7 +22,9 @@
  * @property {string} [object] Else the name of an object in bodies.js.
  * @property {number} inFlight Operations that are under way at the same time.
  * @property {number} servers
- * @property {number} warmUp Calls or messages that each side makes before the first lap.
+ * @property {number} warmUp Calls or messages in each lap of the warm-up.
+ * @property {boolean} [waits] Its handlers wait, so one lap is the whole warm-up.
+ * @property {boolean} [isTimed] Each call is timed, although several are in flight.
  * @property {string} [group] Scenarios with the same servers and the same group share their processes.
  * @property {string} [after] The title of a scenario that always runs before, as a part of the warm-up.
  * @property {number} [coldCalls] No warm-up: a lap is the first calls of new processes.
@@ -42,8 +45,8 @@ const KIB = 1024
 /** One-way messages go in batches, because most sides cannot report the arrival of a single one. */
 const BATCH = 500
 
-/** V8 has compiled the path of a call after about so many calls in a process. */
-const WARM = 10_000
+/** V8 has compiled the path of a call after about twice as many calls in a process. */
+const WARM = 5000
 
 const request = (size, bytes, inFlight, warmUp = WARM) => {
   const title = `request ${size}, ${inFlight} in flight`
@@ -52,7 +55,7 @@ const request = (size, bytes, inFlight, warmUp = WARM) => {
 
 /** Large bodies change how V8 sizes the heap, so they have processes of their own. */
 const large = (mebibytes) => ({
-  ...request(`${mebibytes} MiB`, mebibytes * KIB * KIB, 2, 80 / mebibytes),
+  ...request(`${mebibytes} MiB`, mebibytes * KIB * KIB, 2, 40 / mebibytes),
   group: 'large',
   leastMs: mebibytes === 1 ? 300 : 500,
 })
@@ -70,6 +73,13 @@ const service = (servers) => {
   return { title, kind: 'service', bytes: 64, inFlight: 100, servers, warmUp: WARM * Math.max(2, servers) }
 }
 
+const farm = (what) => ({
+  ...service(7),
+  title: `farm of 7, ${what}`,
+  isTimed: true,
+  after: service(7).title,
+})
+
 const broadcast = (servers, inFlight) => {
   const title = `broadcast 64 B to ${servers}, ${inFlight} in flight`
   return { title, kind: 'broadcast', bytes: 64, inFlight, servers, warmUp: 2000 }
@@ -80,7 +90,15 @@ const publish = (size, bytes, servers) => {
   // Enough that nobody waits for the network, and less than what makes a subscriber count as slow.
   const inFlight = servers === 1 ? 8 : 2
   const batch = servers === 1 && bytes < KIB ? BATCH : BATCH / 5
-  return { title, kind: 'publish', bytes, inFlight, servers, batch, warmUp: 200 * batch }
+  return {
+    title,
+    kind: 'publish',
+    bytes,
+    inFlight,
+    servers,
+    batch,
+    warmUp: (batch === BATCH ? 500 : 100) * batch,
+  }
 }
 
 /** How long it takes until all subscribers have the messages, when the system is not at its limit. */
@@ -104,14 +122,14 @@ export const SCENARIOS = [
     coldCalls: 1000,
   },
   request('64 B', 64, 1),
-  request('64 B', 64, 100, 2 * WARM),
+  request('64 B', 64, 100, 4 * WARM),
   request('64 B', 64, 1000),
   { ...service(1), title: 'request 64 B, 100 in flight, with options', timeout: 10_000, idempotent: true },
   request('4 KiB', 4 * KIB, 1),
   request('4 KiB', 4 * KIB, 100),
   request('64 KiB', 64 * KIB, 8, 2000),
   { ...request('1 KB object', undefined, 100), ...ORDER },
-  { ...request('100 KB of records', undefined, 8, 150), object: 'records' },
+  { ...request('100 KB of records', undefined, 8, 75), object: 'records' },
   large(1),
   large(4),
   behind(1),
@@ -140,15 +158,18 @@ export const SCENARIOS = [
     title: 'secure mesh, 1 KB object, 100 in flight',
     ...{ ...ORDER, group: 'secure', isSecure: true },
   },
+  { ...request('', 64, 1), title: 'secure mesh, 64 B, 1 in flight', group: 'secure', isSecure: true },
   {
     title: 'HTTP gateway to 4 workers, 64 connections',
     ...{ kind: 'service', ...ORDER, inFlight: 64, servers: 4, isBehindGateway: true, warmUp: 1.5 * WARM },
   },
   {
     title: 'jobs at 4 fast servers and a slow one',
-    ...{ kind: 'jobs', bytes: 64, inFlight: 16, servers: 5, warmUp: 500, leastMs: 3000 },
+    ...{ kind: 'jobs', bytes: 64, inFlight: 16, servers: 5, warmUp: 500, waits: true, leastMs: 3000 },
   },
   service(7),
+  { ...farm('times of quick calls'), warmUp: WARM },
+  { ...farm('a handler that turns slow'), kind: 'slowing', warmUp: 1, waits: true },
   { ...broadcast(7, 1), after: service(7).title },
   { ...broadcast(7, 100), after: service(7).title },
   broadcast(15, 1),

@@ -3,7 +3,7 @@
  * the other.
  */
 
-import { beside, measure, measureOpen } from './load.js'
+import { beside, measure, measureOpen, measureSlowing } from './load.js'
 
 let operationOf
 let visit
@@ -23,6 +23,7 @@ async function obey({ kind, side, servers, places, scenario, limit, url }) {
     case 'measure': {
       const operation = await operationOf(scenario)
       if (operation === undefined) return
+      if (scenario.kind === 'slowing') return measureSlowing(operation, scenario)
       const other = scenario.behind && (await operationOf(scenario.behind))
       const measured = (scenario.perSecond ? measureOpen : measure)(operation, scenario, limit)
       return other ? beside(other, measured) : measured

@@ -16,7 +16,14 @@ const run = (file: string, ...args: string[]) =>
 
 test.serial('the benchmark compares a build with itself', async (t) => {
   const short = '--sets 1 --laps 1 --ms 20 --warm 1 --without direct'.split(' ')
-  const { out } = await run('main.js', '--against', process.cwd(), ...short, '--only', '64 B, 1 in flight')
+  const { out } = await run(
+    'main.js',
+    '--against',
+    process.cwd(),
+    ...short,
+    '--only',
+    'request 64 B, 1 in flight',
+  )
   t.regex(out, /\| request 64 B, 1 in flight +\| libzmq \| +[\d,.]+ \/s \| +\d+\.\d\d \(/)
   if (process.platform === 'linux') t.regex(out, /CPU time +\| libzmq \| +[\d,.]+ µs \| +\d+\.\d\d \(/)
 })
@@ -68,6 +75,15 @@ test('a warm-up makes exactly its count of messages', async (t) => {
   }
   const { count } = await measure(operation, { inFlight: 3, batch: 10 }, { count: 100 })
   t.deepEqual([count, operations], [100, 10])
+})
+
+test('a side warms up until two laps in a row were not clearly faster', async (t) => {
+  const { isWarm } = await load('warm-up.js')
+  const rates = [16, 12, 20, 24, 29, 30, 28]
+  t.deepEqual(
+    rates.map((_, at) => isWarm(rates.slice(0, at + 1))),
+    [false, false, false, false, false, false, true],
+  )
 })
 
 test('the interval of a median has the ranks of the sign test', async (t) => {
