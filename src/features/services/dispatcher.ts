@@ -7,7 +7,7 @@ import { merged } from '../../base/merged.ts'
 import { workLimitOf } from '../../base/peer-texts.ts'
 import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { PeerView } from '../../node/api/views.ts'
-import { closedError, type Host, wasInterrupted } from '../../node/host.ts'
+import { closedError, type Host, NO_OPTIONS, wasInterrupted } from '../../node/host.ts'
 import type { Job, Try } from './job.ts'
 import type { Line } from './line.ts'
 import { Pool } from './pool.ts'
@@ -203,12 +203,12 @@ export class Dispatcher {
       job.tries = [...(job.tries ?? []), routed]
       this.#copyable.add(routed)
     }
-    provider.began(now, job.weightBytes)
+    this.pool.began(now, routed)
     const { deadline, workMs } = job.limitsAt(now, routed.isPinned)
     const whenDown = routed.isPinned ? (job.options.whenDown ?? 'wait') : 'fail'
-    const options = merged(job.options, { whenDown, deadline })
+    const options = withOwn(job.options, { whenDown, deadline })
     this.#host
-      .attempt(provider.view.name, job.verb, job.snapshot, options, merged(job.inner, { routed, workMs }))
+      .attempt(provider.view.name, job.verb, job.snapshot, options, withOwn(job.inner, { routed, workMs }))
       .then(
         (reply) => {
           this.#end(routed)
@@ -226,8 +226,8 @@ export class Dispatcher {
   }
 
   #end(ended: Try): void {
-    const { job, provider } = ended
-    provider.ended(ended.window, job.weightBytes)
+    const { job } = ended
+    this.pool.ended(ended)
     if (job.tries === undefined) return
     job.tries = job.tries.filter((each) => each !== ended)
     this.#copyable.delete(ended)
@@ -280,6 +280,9 @@ export class Dispatcher {
     job.fail(() => closedError(`call "${job.verb}"`, this.#host.name))
   }
 }
+
+/** Like `merged`. Most calls have no options, and need no copy. */
+const withOwn: typeof merged = (given, own) => (given === NO_OPTIONS ? (own as never) : merged(given, own))
 
 function oldestOf(lines: Iterable<Line<Job>>): Job | undefined {
   let oldest: Job | undefined

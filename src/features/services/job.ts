@@ -12,6 +12,7 @@ import {
   type InnerOptions,
   maxRuns,
   milliseconds,
+  NO_OPTIONS,
   REQUEST_RETRY_POLICY,
   rejection,
   type Snapshot,
@@ -28,6 +29,7 @@ const DEFAULT_WAIT_MS = 1000
 /** What a call counts beside its body. Large bodies travel in chunks, and have limits of their own. */
 const RECORD_BYTES = 512
 const LARGE_BYTES = 512 * 1024
+const SMALL_BYTES = 2048
 
 /** A job at one member. */
 export interface Try {
@@ -94,7 +96,8 @@ export class Job implements InLine<Job> {
     if (wait !== 0 && wait !== Number.POSITIVE_INFINITY) milliseconds('wait', wait)
     this.snapshot = snapshotOf(action, body)
     this.verb = verb
-    this.options = typeof headers === 'object' ? { ...options, headers: { ...headers } } : { ...options }
+    if (options === NO_OPTIONS) this.options = options
+    else this.options = typeof headers === 'object' ? { ...options, headers: { ...headers } } : { ...options }
     this.inner = inner
     this.to = foldName(to)
     this.key = to === undefined ? key?.toString() : undefined
@@ -136,6 +139,12 @@ export class Job implements InLine<Job> {
   get weightBytes(): number {
     const { length } = this.snapshot.body.bytes
     return RECORD_BYTES + (length < LARGE_BYTES ? length : LARGE_BYTES / 8)
+  }
+
+  /** Whether any member may do it, and many like it fit into one frame (V2). */
+  get fitsRun(): boolean {
+    const isFree = this.to === undefined && this.key === undefined && this.where === undefined
+    return isFree && this.endsAt === undefined && this.snapshot.body.bytes.length <= SMALL_BYTES
   }
 
   succeed(now: number, reply: BodyValue): void {

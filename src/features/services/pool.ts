@@ -18,6 +18,15 @@ export interface Capacity {
   readonly places: number
 }
 
+/** Calls go in runs only while so many are open, and while their mean time is at most RUN_MS. */
+const RUN_OPEN = 32
+const RUN_MS = 10
+/**
+ * A run ends when its member has so many times its share of the open calls. Longer runs are faster, but then
+ * a handler that turns slow has a longer tail: at 1.5 by a sixth, and at 2.3 by two thirds.
+ */
+const RUN_SHARES = 1.25
+
 export class Pool {
   /** By the binary logarithm of their deadline: who allows more time expects a longer job. */
   readonly #durations = new Map<number, Durations>()
@@ -28,6 +37,10 @@ export class Pool {
   #providers: readonly Provider[] = []
   /** The mean time of all calls, for members that are not known yet. */
   #usualMs = 1
+  /** The tries that have not ended. */
+  #open = 0
+  /** The member that gets the present run. */
+  #running: Provider | undefined
 
   constructor(host: Host, verb: string) {
     this.#host = host
@@ -52,7 +65,7 @@ export class Pool {
 
   /** The calls of this node that members have now. */
   get sent(): number {
-    return [...this.#known.values()].reduce((sum, { calls }) => sum + calls, 0)
+    return this.#open
   }
 
   /** The members that keep failing while others work (V7). */
@@ -74,6 +87,7 @@ export class Pool {
   /** Takes the members that handle the verb. Returns whether a job may have other candidates now. */
   update(handling: readonly PeerView[]): boolean {
     const before = new Set(this.#providers)
+    this.#running = undefined
     let hasChanged = false
     // One that hangs with our calls may be at a long job. So it is full, and not gone.
     const there = handling.filter(
@@ -116,8 +130,32 @@ export class Pool {
     return { providers: working.length, places: working.reduce((sum, { limit }) => sum + limit, 0) }
   }
 
-  /** The better of two members that have room; undefined when the job has to wait. */
+  /** Undefined when the job has to wait. Quick calls go to one member in a run, so that they share frames. */
   choose(now: number, job: Job): Provider | undefined {
+    const mayRun = this.#open >= RUN_OPEN && this.#usualMs <= RUN_MS && job.fitsRun
+    if (mayRun && this.#running !== undefined && this.#goesOn(now, this.#running)) return this.#running
+    const chosen = this.#best(now, job, mayRun)
+    this.#running = mayRun ? chosen : undefined
+    return chosen
+  }
+
+  #goesOn(now: number, provider: Provider): boolean {
+    const share = (RUN_SHARES * this.#open) / this.#providers.length
+    return provider.calls < share && provider.takesRun(now)
+  }
+
+  began(now: number, { provider, job }: Try): void {
+    this.#open += 1
+    provider.began(now, job.weightBytes)
+  }
+
+  ended({ provider, job, window }: Try): void {
+    this.#open -= 1
+    provider.ended(window, job.weightBytes)
+  }
+
+  /** The better of two members that have room, or for a run the best of all. */
+  #best(now: number, job: Job, mayRun: boolean): Provider | undefined {
     const all = this.#ready(now, job)
     const avoids = all.some(isWorking)
     const trialMs = all.length < 2 ? 0 : Math.min(TRIAL_MS, job.wholeMs / 20)
@@ -135,6 +173,10 @@ export class Pool {
       }
     }
     if (free.length < 2) return hasCalm ? free[0] : stalled
+    if (mayRun && free.every((each) => each.takesRun(now))) {
+      const costs = free.map((each) => each.costMs(now, this.#usualMs))
+      return free[costs.indexOf(Math.min(...costs))]
+    }
     const { random } = this.#host
     const index = random.below(free.length)
     const first = free[index] as Provider

@@ -114,6 +114,12 @@ export class Provider {
     if (this.#isQueueFull) this.isBack()
   }
 
+  /** Whether it may get the next call of a run: it has no slots, and nothing speaks against it. */
+  takesRun(now: number): boolean {
+    const isSound = now - this.#doneAt < PROVEN_MS && !this.isFailing && !this.isResting(now)
+    return isSound && this.limit === Number.POSITIVE_INFINITY && this.hasRoom(now)
+  }
+
   hasRoom(now: number): boolean {
     if (!this.#hasPlace || this.#isWindowFull) return false
     if (now - this.#roomAt >= REFUSED_MS) this.isBack()
