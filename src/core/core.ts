@@ -80,7 +80,6 @@ export class Core {
       send: out.send,
       emit: (event) => this.#onTransfer(event),
     })
-    this.transfers.incoming.keepsFrames = self.hasDirectSockets === true
     const send = (connection: ConnectionId, message: Message): boolean => {
       if (connection !== LOOPBACK) return this.transfers.send(connection, message)
       out.emit({ kind: 'own-message', message })

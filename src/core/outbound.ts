@@ -230,6 +230,8 @@ export class Outbound {
         const direction = event.kind === 'transfer-out' ? 'out' : 'in'
         if (operation === undefined) return
         operation.isTransferred ||= direction === 'out' && bytes === totalBytes
+        if (event.kind === 'transfer-out' && event.isOnce === true && bytes === totalBytes)
+          operation.unconfirmedSends -= 1
         this.#out.emit({ kind: 'progress', operation, direction, bytes, totalBytes })
         return
       }

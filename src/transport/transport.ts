@@ -71,6 +71,11 @@ export interface TransportListener {
    * hostile peer may send any number of frames, also none.
    */
   receive(connection: ConnectionId, frames: readonly Uint8Array[]): void
+  /**
+   * The second and last frame of a message begins to arrive. Returns the memory into which it may be read,
+   * if it has a place. `receive` follows as usual. Never throws.
+   */
+  placeFor?(connection: ConnectionId, first: Uint8Array, bytes: number): Buffer | undefined
   /** An error that belongs to no message. `text` is a sentence for the log. */
   fault(connection: ConnectionId | undefined, text: string): void
   /**

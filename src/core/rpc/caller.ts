@@ -199,6 +199,8 @@ export class Operation implements Timed {
   sizeBytes: number
   /** Whether the last chunk of its large body has arrived. */
   isTransferred = false
+  /** How many of its sends a queue or a socket may still read. Only the end of a transfer lowers it. */
+  unconfirmedSends = 0
   /** The end of its `workMs`. Each wait for the peer moves it. */
   deadlineAt: number
   waitLeftMs: number
@@ -669,6 +671,7 @@ export class Caller {
     operation.sentAt = now
     operation.sentTo = to.session
     operation.sentCount += 1
+    operation.unconfirmedSends += 1
     this.#setTimer(operation, now + order.timeoutMs)
     // The only copy keeps its place in the send queue through all attempts. If a burst were sent again in
     // random order, the peer could not remember all the gaps, and would refuse requests that it never saw.

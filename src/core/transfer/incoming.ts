@@ -52,7 +52,7 @@ class Arriving implements Timed {
   /** Whether memory is reserved for it. */
   isOpen = false
   /** It has the size of the body. Undefined until the first chunk. */
-  buffer: Uint8Array | undefined
+  buffer: Buffer | undefined
   /** The body is filled from start to end. All bytes below this position have arrived. */
   receivedBytes = 0
   limitBytes = 0
@@ -78,15 +78,12 @@ class Arriving implements Timed {
   }
 }
 
-/** Adds the next bytes to a body, and returns its buffer. A body always has an ArrayBuffer of its own. */
-function collect(arriving: Arriving, bytes: Uint8Array, keepsFrames: boolean): Uint8Array {
-  const { totalBytes, receivedBytes } = arriving
-  if (keepsFrames && bytes.length === totalBytes && bytes.buffer.byteLength === totalBytes) return bytes
-  // It is not zeroed, because it is only read when every byte was written. The system allocates memory pages
-  // only when they are written.
-  arriving.buffer ??= Buffer.allocUnsafeSlow(totalBytes)
-  // This is the only copy of a large body between sender and receiver.
-  arriving.buffer.set(bytes, receivedBytes)
+/**
+ * A body always has an ArrayBuffer of its own. It is not zeroed, because it is only read when every byte was
+ * written. The system allocates memory pages only when they are written.
+ */
+function bufferOf(arriving: Arriving): Buffer {
+  arriving.buffer ??= Buffer.allocUnsafeSlow(arriving.totalBytes)
   return arriving.buffer
 }
 
@@ -102,11 +99,6 @@ export class IncomingTransfers {
   readonly #waiting = new Set<Arriving>()
   readonly #deadlines: Deadlines<Arriving>
   #reservedBytes = 0
-  /**
-   * Whether a received frame may become a body. Those of libzmq may not: their memory belongs to the add-on,
-   * so a program could not transfer it to another thread.
-   */
-  keepsFrames = false
   /** When a transfer in small pieces last took so long that its progress was reported. */
   crawledAt = Number.NEGATIVE_INFINITY
 
@@ -191,7 +183,10 @@ export class IncomingTransfers {
       return undefined
     }
     if (end <= receivedBytes) return undefined
-    const buffer = collect(arriving, body.bytes.subarray(receivedBytes - offset), this.keepsFrames)
+    const buffer = bufferOf(arriving)
+    // A chunk that was read into its place needs no copy.
+    if (body.bytes.buffer !== buffer.buffer)
+      buffer.set(body.bytes.subarray(receivedBytes - offset), receivedBytes)
     arriving.receivedBytes = end
     arriving.progressAt = now
     this.#grown(now, arriving, body.bytes.length)
@@ -199,6 +194,15 @@ export class IncomingTransfers {
     if (end < totalBytes) return undefined
     this.#forget(now, arriving)
     return { ...head, body: { type: head.body.type, bytes: buffer } }
+  }
+
+  /** Where a chunk of this size belongs, if it is the next one of a body for which memory is reserved. */
+  placeOf(connection: ConnectionId, { transfer, offset }: Chunk, bytes: number): Buffer | undefined {
+    const arriving = this.#find(connection, transfer)
+    if (arriving?.isOpen !== true || offset !== arriving.receivedBytes) return undefined
+    return offset + bytes > arriving.totalBytes
+      ? undefined
+      : bufferOf(arriving).subarray(offset, offset + bytes)
   }
 
   /** The sender cancels a transfer. */

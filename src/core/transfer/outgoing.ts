@@ -46,6 +46,8 @@ export type OutgoingEvent =
       readonly head: BodyMessage
       readonly bytes: number
       readonly totalBytes: number
+      /** No chunk was sent twice, so no queue holds one that is confirmed. */
+      readonly isOnce?: boolean
     }
   /** The message certainly did not arrive, although its owner sent it `copies` times. */
   | {
@@ -340,7 +342,8 @@ export class OutgoingTransfers {
     queue.isFast = receivedBytes >= tookMs * FAST_BYTES_PER_MS
     if (queue.isFast) this.#singlesOf(connection)?.confirmed(now, receivedBytes, tookMs)
     else this.#singlesOf(connection)?.forget()
-    this.#out.emit({ kind: 'transfer-out', now, connection, head, bytes: receivedBytes, totalBytes })
+    const isOnce = !leaving.hasGoneBack
+    this.#out.emit({ kind: 'transfer-out', now, connection, head, bytes: receivedBytes, totalBytes, isOnce })
   }
 
   /**

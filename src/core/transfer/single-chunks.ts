@@ -1,7 +1,7 @@
 /**
  * Decides which bodies of one connection leave as a single chunk (protocol.md, K20). That saves all credits
- * but the last, and with direct sockets the receiver's copy of the body. But nothing can overtake a chunk,
- * and it shows no progress. So it may only be as large as what the connection has just carried in a moment.
+ * but the last. But nothing can overtake a chunk, and it shows no progress. So it may only be as large as
+ * what the connection has just carried in a moment.
  * A larger body leaves in chunks of the largest size under the same condition (K22).
  */
 

@@ -103,9 +103,9 @@ export function encodeCopy(value: unknown): Body {
 export class Snapshot {
   readonly body: Body
 
-  /** Throws like `encodeBody`. */
-  constructor(value: unknown) {
-    this.body = encodeCopy(value)
+  /** Throws like `encodeBody`. `copy` is one that the caller has made itself. */
+  constructor(value: unknown, copy: Body = encodeCopy(value)) {
+    this.body = copy
   }
 }
 

@@ -5,6 +5,7 @@
 
 import type { Incarnation } from '../../base/ids.ts'
 import { merged } from '../../base/merged.ts'
+import { isBytes } from '../../base/realm.ts'
 import { foldName } from '../../base/text.ts'
 import { cannot, textOfThrown } from '../../base/wording.ts'
 import type { Broadcast } from '../../core/broadcast.ts'
@@ -20,10 +21,11 @@ import type {
   WhenDown,
 } from '../../core/rpc/caller.ts'
 import type { Call } from '../../core/rpc/responder.ts'
-import { encodeBody, encodeCopy } from '../../core/wire/body.ts'
+import { encodeBody, encodeCopy, Snapshot } from '../../core/wire/body.ts'
 import { ECHO_VERB, isUsersVerb, RESERVED_PREFIX } from '../../core/wire/built-in-verbs.ts'
 import { NO_BODY } from '../../core/wire/frequent-messages.ts'
 import { encodeHeaders, ID_HEADER, type MessageHeaders, NO_HEADERS } from '../../core/wire/headers.ts'
+import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
 import { isName } from '../../core/wire/names.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type {
@@ -39,6 +41,7 @@ import type {
 import { type Awaiter, awaiters } from '../async/awaiters.ts'
 import { listenTo } from '../async/signals.ts'
 import { decodeReceived } from '../bodies/received.ts'
+import { Loan, Spares } from '../bodies/spares.ts'
 import {
   BROADCAST_OPTIONS,
   BROADCAST_RETRY_POLICY,
@@ -93,6 +96,7 @@ export class Operations {
   readonly #driver: Driver
   readonly #self: string
   readonly #explain: Explain
+  readonly #spares: Spares
   #idCount = 0
   /** Makes the calls that name no peer, and all calls of a client. A feature above the node sets it. */
   router: Router | undefined
@@ -106,6 +110,7 @@ export class Operations {
   constructor(driver: Driver, self: string, explain: Explain = (error) => error) {
     this.meter = new Meter(driver)
     this.#driver = driver
+    this.#spares = new Spares(driver)
     this.#self = self
     this.#explain = explain
   }
@@ -167,6 +172,13 @@ export class Operations {
   }
 
   #route(verb: string, body: BodyValue, given: CallTo, inner: InnerOptions): Promise<BodyValue> {
+    if (isBytes(body) && body.length >= TRANSFER_BODY_BYTES && this.#mayBorrow(verb, given, inner)) {
+      const loan = this.#spares.lend(verb, given?.to, body)
+      return this.#route(verb, new Snapshot(body, loan), given, inner).then((reply) => {
+        this.#spares.giveBack(loan)
+        return reply
+      })
+    }
     const options = this.identified(given)
     const peer = options?.to
     const needsSlot = peer === undefined || inner.waitsForSlot === true || inner.stream !== undefined
@@ -174,6 +186,12 @@ export class Operations {
     if (this.#refusal !== undefined && !this.#runsAdmitted)
       return Promise.reject(this.#refusal(`call "${verb}"`))
     return this.router(verb, body, options, inner)
+  }
+
+  /** A client wraps the body, and `key` and `where` choose who may see it. */
+  #mayBorrow(verb: string, options: CallTo, inner: InnerOptions): boolean {
+    const isPlain = options?.key === undefined && options?.where === undefined && inner.stream === undefined
+    return isPlain && isUsersVerb(String(verb)) && this.#driver.core.self.role !== 'client'
   }
 
   /** One request to one peer. It is neither observed nor routed, and gets no id. */
@@ -258,6 +276,7 @@ export class Operations {
       ticket.isOfClient = core.self.role === 'client'
       const signals = signalsOf(ticket, peer, options, inner)
       const operation = core.outbound.caller.start(now, operations, ticket)
+      if (ticket.body instanceof Loan) ticket.body.operations.push(operation)
       if (inner.routed !== undefined && ticket.isRepeatable)
         inner.routed.cancel = this.#canceller(ticket, [operation])
       if (signals.length > 0 && operation.phase !== 'settled') this.#cancelOn(signals, ticket, [operation])

@@ -39,6 +39,9 @@ const CHECK_MS = 500
 /** A client that sleeps sends nothing, and checks again when it wakes. */
 const SLEEPING_CHECK_MS = 15_000
 
+/** Stands for a second frame that has not arrived yet. */
+const ANY_BODY = new Uint8Array(1)
+
 /** Runs one core. */
 export class Driver implements TransportListener {
   readonly transport: Transport
@@ -317,6 +320,13 @@ export class Driver implements TransportListener {
     } finally {
       this.#isTurnOpen = wasTurnOpen
     }
+  }
+
+  placeFor(connection: ConnectionId, first: Uint8Array, bytes: number): Buffer | undefined {
+    if (this.#isDeaf) return undefined
+    const [message] = decodeFrames([first, ANY_BODY], this.now).messages
+    if (message?.kind !== 'chunk') return undefined
+    return this.core.transfers.incoming.placeOf(connection, message, bytes)
   }
 
   #receive(connection: ConnectionId, frames: readonly Uint8Array[]): void {

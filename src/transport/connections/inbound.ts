@@ -94,6 +94,10 @@ export class InboundTable {
     return inbound
   }
 
+  find(routingId: Buffer): Inbound | undefined {
+    return this.#byRoutingId.get(keyOf(routingId))
+  }
+
   get(connection: ConnectionId): Inbound | undefined {
     return this.#byConnection.get(connection)
   }

@@ -270,6 +270,7 @@ export class Link {
         this.#heard += 1
         listener.receive(connection, frames)
       },
+      placeFor: (first, bytes) => listener.placeFor?.(connection, first, bytes),
       // Another process may use the address of the peer, so a failed handshake proves nothing about the peer.
       ended: () => this.#ended('no handshake'),
       lost: (text) => {

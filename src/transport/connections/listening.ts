@@ -48,6 +48,10 @@ export class Listening {
     this.#socket = options.sockets.listener({
       message: (routingId, frames) =>
         options.listener.receive(this.#inbounds.hear(routingId).connection, frames),
+      placeFor: (routingId, first, bytes) => {
+        const inbound = this.#inbounds.find(routingId)
+        return inbound && options.listener.placeFor?.(inbound.connection, first, bytes)
+      },
       stranger: (address) => {
         if (!this.#isClosed) options.listener.stranger?.(address)
       },

@@ -44,6 +44,8 @@ export interface DialEvents {
   handshakeFailed(event: MonitorEvent): void
   /** May throw: the socket reports that as a fault, and goes on. */
   message(frames: Buffer[]): void
+  /** See TransportListener. */
+  readonly placeFor?: (first: Buffer, bytes: number) => Buffer | undefined
   /** The connection has ended, and its messages were delivered. */
   ended(): void
   /** The socket can no longer tell what happens to its connection. */
@@ -84,6 +86,8 @@ export interface ListeningSocket {
 export interface ListenEvents {
   /** May throw: the socket reports that as a fault, and goes on. */
   message(routingId: Buffer, frames: Buffer[]): void
+  /** See TransportListener. */
+  placeFor?(routingId: Buffer, first: Buffer, bytes: number): Buffer | undefined
   stranger(address: string): void
   fault(text: string): void
 }

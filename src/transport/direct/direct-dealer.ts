@@ -7,15 +7,10 @@ import { assert } from '../../base/assert.ts'
 import { addressOf, failedDialOf } from '../connections/probe.ts'
 import type { DialEvents, DialedSocket } from '../connections/sockets.ts'
 import { codeOf, describeError } from '../os/error-text.ts'
-import { otherRuntime } from '../os/systems.ts'
 import type { SendResult } from '../transport.ts'
 import { DirectConnection } from './direct-connection.ts'
+import { readingOf } from './direct-reading.ts'
 import { ZmtpReader } from './zmtp-reader.ts'
-
-/** All dialed sockets read into this buffer, and copy what they got before the next one reads. */
-const SHARED = Buffer.allocUnsafeSlow(64 * 1024)
-/** When this much of a frame is missing, it is read into its place. */
-const IN_PLACE_BYTES = 16 * 1024
 
 export class DirectDealer implements DialedSocket {
   readonly #connection: DirectConnection
@@ -26,7 +21,7 @@ export class DirectDealer implements DialedSocket {
 
   constructor(endpoint: string, maxFrameBytes: number, events: DialEvents) {
     this.#events = events
-    const reader = new ZmtpReader('DEALER', maxFrameBytes)
+    const reader = new ZmtpReader('DEALER', maxFrameBytes, events.placeFor)
     const socket = this.#connect(endpoint, reader)
     this.#connection = new DirectConnection(socket, reader, {
       ready: () => {
@@ -62,27 +57,10 @@ export class DirectDealer implements DialedSocket {
     if (pending !== undefined) queueMicrotask(() => pending.done('gone'))
   }
 
-  /** Node.js can read into our buffers, which saves a large allocation, and a copy of large frames. */
   #connect(endpoint: string, reader: ZmtpReader): Socket {
-    const read = (chunk: Buffer): void => {
-      if (!this.#connection.isReading) return
-      reader.push(chunk)
-      this.#connection.deliver()
-    }
-    if (otherRuntime() !== undefined) return connect(addressOf(endpoint)).on('data', read)
-    const callback = (bytes: number, buffer: Uint8Array): boolean => {
-      if (buffer === SHARED) {
-        const chunk = Buffer.allocUnsafe(bytes)
-        SHARED.copy(chunk, 0, 0, bytes)
-        read(chunk)
-      } else {
-        reader.filledGap(bytes)
-        this.#connection.deliver()
-      }
-      return true
-    }
-    const buffer = (): Buffer => (this.#connection?.isReading && reader.gap(IN_PLACE_BYTES)) || SHARED
-    return connect({ ...addressOf(endpoint), onread: { buffer, callback } })
+    const { onData, onread } = readingOf(reader, () => this.#connection)
+    if (onread === undefined) return connect(addressOf(endpoint)).on('data', onData)
+    return connect({ ...addressOf(endpoint), onread })
   }
 
   #sendPending(): void {

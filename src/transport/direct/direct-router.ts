@@ -14,7 +14,9 @@ import { codeOf, describeError } from '../os/error-text.ts'
 import { PatientTimer } from '../os/patient-timer.ts'
 import { canProbe } from '../os/systems.ts'
 import { BACKLOG, type TransportSettings } from '../settings.ts'
+import { adopt } from './adopt.ts'
 import { DirectConnection } from './direct-connection.ts'
+import { readingOf } from './direct-reading.ts'
 import { ZmtpReader } from './zmtp-reader.ts'
 
 const ROUTING_ID_BYTES = 6
@@ -55,7 +57,7 @@ export class DirectRouter implements ListeningSocket {
       rmSync(path, { force: true })
     }
     const address = addressOf(endpoint.replace('tcp://*:', 'tcp://0.0.0.0:'))
-    const server = createServer((socket) => this.#accept(socket))
+    const server = createServer({ pauseOnConnect: true }, (socket) => this.#accept(socket))
     await new Promise<void>((resolve, reject) => {
       server.on('error', reject)
       // Without `exclusive`, the workers of node:cluster would share one port.
@@ -104,9 +106,9 @@ export class DirectRouter implements ListeningSocket {
     if (this.#isClosed) throw refusal('EBADF', 'the transport was closed')
   }
 
-  #accept(socket: Socket): void {
+  #accept(accepted: Socket): void {
     if (this.#isClosed) {
-      socket.destroy()
+      accepted.destroy()
       return
     }
     const { maxFrameBytes, handshakeMs, silentAfterMs } = this.#settings
@@ -119,7 +121,13 @@ export class DirectRouter implements ListeningSocket {
       timer.clear()
       this.#handshakes.delete(timer)
     }
-    const reader = new ZmtpReader('ROUTER', maxFrameBytes)
+    const reader = new ZmtpReader('ROUTER', maxFrameBytes, (first, bytes) =>
+      this.#events.placeFor?.(routingId, first, bytes),
+    )
+    const socket = adopt(
+      accepted,
+      readingOf(reader, () => this.#connections.get(id)),
+    )
     const connection = new DirectConnection(socket, reader, {
       ready: endHandshake,
       message: (frames) => this.#events.message(routingId, frames),
@@ -133,11 +141,6 @@ export class DirectRouter implements ListeningSocket {
     this.#connections.set(id, connection)
     this.#handshakes.add(timer)
     timer.set(handshakeMs, () => connection.abort(undefined), silentAfterMs)
-    socket.on('data', (chunk: Buffer) => {
-      if (!connection.isReading) return
-      reader.push(chunk)
-      connection.deliver()
-    })
     connection.greet('ROUTER')
   }
 }

@@ -30,6 +30,9 @@ export const MAX_COMMAND_BYTES = 8192
 const MAX_KEPT_RATIO = 8
 const POOL_BYTES = 8192
 
+/** For a smaller frame, to ask for its place costs more than a copy. */
+const PLACED_BYTES = 32 * 1024
+
 const NOTHING = Buffer.alloc(0)
 
 /** The frames of a message, or something else. Nothing follows a fault. */
@@ -39,7 +42,11 @@ export type ZmtpItem =
   | { readonly kind: 'command'; readonly body: Buffer }
   | { readonly kind: 'fault'; readonly fault: ZmtpFault }
 
+/** The memory for the second and last frame of a message, when its first frame and its size name one. */
+export type PlaceFor = (first: Buffer, bytes: number) => Buffer | undefined
+
 export class ZmtpReader {
+  readonly #placeFor: PlaceFor | undefined
   readonly #type: SocketType
   readonly #maxFrameBytes: number
   #state: 'greeting' | 'handshake' | 'open' | 'failed' = 'greeting'
@@ -53,7 +60,8 @@ export class ZmtpReader {
   #frames: Buffer[] | undefined
 
   /** `type` is that of our own socket. */
-  constructor(type: SocketType, maxFrameBytes: number) {
+  constructor(type: SocketType, maxFrameBytes: number, placeFor?: PlaceFor) {
+    this.#placeFor = placeFor
     this.#type = type
     this.#maxFrameBytes = maxFrameBytes
   }
@@ -120,7 +128,9 @@ export class ZmtpReader {
       const view = chunk.subarray(start, this.#at)
       return chunk.buffer.byteLength > Math.max(POOL_BYTES, size * MAX_KEPT_RATIO) ? Buffer.from(view) : view
     }
-    this.#partial = Buffer.allocUnsafe(size)
+    const isBody = size >= PLACED_BYTES && (flags & MORE) === 0 && this.#frames?.length === 1
+    const place = isBody ? this.#placeFor?.(this.#frames?.[0] as Buffer, size) : undefined
+    this.#partial = place ?? Buffer.allocUnsafe(size)
     this.#filled = chunk.copy(this.#partial, 0, start)
     this.#at = chunk.length
     return undefined

@@ -87,18 +87,23 @@ test('K20: at most 4 MiB of single chunks are unconfirmed', (t) => {
   t.is(pair.sender.count + pair.receiver.count + pair.receiver.transfers.incoming.reservedBytes, 0)
 })
 
-test('K20: a single chunk becomes the body, unless it shares its memory', (t) => {
-  const pair = new Pair()
-  pair.receiver.transfers.incoming.keepsFrames = true
-  const own = Buffer.alloc(MIB, 'own')
-  const shared = Buffer.alloc(MIB + 1, 'shared').subarray(1)
-  pair.offer(own)
-  pair.offer(shared)
-  settle(pair.now, pair.sender, pair.receiver)
-  const [first, second] = pair.receiver.arrived.map(({ body }) => body.bytes)
-  t.true(first?.buffer === own.buffer)
-  t.is(second?.buffer.byteLength, MIB)
-  t.true(shared.equals(second as Uint8Array))
+test('only the next chunk of an open transfer has a place, which is a part of the body', (t) => {
+  const { sender, receiver, now } = new Pair()
+  const bytes = Buffer.alloc(2 * MIB, 'zmqnet')
+  sender.send(now, { kind: 'reply', sequence: 9, body: { type: 'raw', bytes } })
+  const [offer, first, second] = sender.take()
+  const placeOf = (chunk, size = MIB) => receiver.transfers.incoming.placeOf(LINE, chunk, size)
+  t.is(placeOf(first), undefined)
+  receiver.receive(now, [offer])
+  t.deepEqual([placeOf(second), placeOf(first, 2 * MIB + 1)], [undefined, undefined])
+  const place = placeOf(first)
+  place.set(first.body.bytes)
+  receiver.receive(now, [{ ...first, body: { type: 'raw', bytes: place } }])
+  t.is(placeOf(first), undefined)
+  receiver.receive(now, [second])
+  const { body } = receiver.arrived[0]
+  t.true(body.bytes.buffer === place.buffer && bytes.equals(body.bytes))
+  t.deepEqual([place.buffer.byteLength, placeOf(second)], [2 * MIB, undefined])
 })
 
 test('K20: a single chunk that is lost is sent again in ordinary chunks', (t) => {
