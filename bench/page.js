@@ -15,8 +15,8 @@ const PAGE = join(import.meta.dirname, '..', 'docs', 'reference', 'performance.m
 const CHART = join(import.meta.dirname, '..', 'docs', 'reference', 'performance.svg')
 const BETWEEN_MARKS = /(?<=<!-- figures: begin -->\n).*(?=<!-- figures: end -->)/s
 const SOCKETS = ['libzmq', 'direct']
-/** On a slow machine, some rows get fewer sets, so that the run ends within nine minutes. */
-const SECONDS = 520
+/** On a slow machine, some rows get fewer sets, so that the run ends within twenty minutes. */
+const SECONDS = 1100
 
 /** The rows of the page, in their order. */
 const ROWS = [

@@ -70,7 +70,7 @@ const ORDER = { object: 'order' }
 
 const service = (servers) => {
   const title = `request 64 B, 100 in flight, to any of ${servers}`
-  return { title, kind: 'service', bytes: 64, inFlight: 100, servers, warmUp: WARM * Math.max(2, servers) }
+  return { title, kind: 'service', bytes: 64, inFlight: 100, servers, warmUp: 2 * WARM * servers }
 }
 
 const farm = (what) => ({
