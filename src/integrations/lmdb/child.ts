@@ -38,7 +38,10 @@ export class Child {
       throw failed(`only Node.js can open ${settings.dir}; give this folder to a member that runs on Node.js`)
     const program = join(import.meta.dirname, 'lmdb-process.js')
     if (!existsSync(program))
-      throw failed(`the file ${program} is missing; keep the package zmqnet out of your program's bundle`)
+      throw failed(
+        `the file ${program} is missing; keep the package zmqnet out of your program's bundle, and ship ` +
+          'the whole node_modules',
+      )
     const report = (message: Report, descriptor = WRITES_DESCRIPTOR): void => {
       if (!this.#isKilled) onReport(message, descriptor)
     }

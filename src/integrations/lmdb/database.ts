@@ -102,6 +102,7 @@ function loadLmdb(): typeof Lmdb {
     return createRequire(import.meta.filename)('lmdb')
   } catch (error) {
     const [reason] = (error as Error).message.split('\n')
-    throw failed(`the embedded store needs the package lmdb (${reason}); run "npm install lmdb@3.5.9"`)
+    const cure = 'run "npm install lmdb@3.5.9"; if a bundler has dropped it, ship the whole node_modules'
+    throw failed(`the embedded store needs the package lmdb (${reason}); ${cure}`)
   }
 }

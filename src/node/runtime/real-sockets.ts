@@ -19,6 +19,10 @@ export interface LoadedSockets {
 
 const LIMITS = { maxFrameBytes: MAX_FRAME_BYTES }
 
+const KEEP_ADD_ON =
+  'install the package zeromq with its add-on. A bundler must leave zmqnet out and copy ' +
+  'node_modules/zeromq/build (in Next.js: serverExternalPackages and outputFileTracingIncludes)'
+
 /** Kept, because a bundle does not fail again when a module that has failed is imported again. */
 let libzmq: Promise<TransportFactory> | undefined
 
@@ -30,7 +34,8 @@ export async function loadSockets({ sockets, security, log }: SocketSettings): P
       return { sockets: 'libzmq', transport: await libzmq }
     } catch (cause) {
       const why = String((cause as Error).message).split('\n', 1)[0]
-      const cure = 'use Node.js, with the add-on of the package zeromq'
+      const cure =
+        otherRuntime() === undefined ? KEEP_ADD_ON : 'use Node.js, with the add-on of the package zeromq'
       if (security !== undefined) throw configError(`A secure mesh needs libzmq: ${why}; ${cure}`, cause)
       if (sockets === 'libzmq')
         throw configError(

@@ -97,7 +97,7 @@ test('without the add-on, a plain node takes direct sockets and says so; the oth
   ])
   t.regex(out, /uses direct sockets, because it cannot use libzmq: .*has direct\n/s, err)
   t.regex(out, /CONFIG Cannot use libzmq: .*sockets: "direct"/)
-  t.regex(out, /CONFIG A secure mesh needs libzmq: /)
+  t.regex(out, /CONFIG A secure mesh needs libzmq: .*A bundler must .*outputFileTracingIncludes/)
 })
 
 test.serial(
