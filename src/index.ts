@@ -10,8 +10,10 @@ import { lmdbStore } from './integrations/lmdb/engine.ts'
 import { loadTraces } from './integrations/traces/load.ts'
 import type { LanNode } from './lan/api.ts'
 import { startClient } from './node/client/client.ts'
+import { hostOf } from './node/host.ts'
 import { startNode } from './node/member/node.ts'
 import { chooseLog } from './node/report/default-log.ts'
+import { closeOnSignals } from './node/runtime/close-on-signals.ts'
 import { realWorld } from './node/runtime/real-world.ts'
 
 /**
@@ -41,6 +43,8 @@ export async function createNode<Contract = AnyTopics>(options: NodeOptions): Pr
       storeId: options.storeId,
     })
     traces?.traceNode(node as Node)
+    const { signalDrainMs: drain } = settings
+    if (drain !== undefined) closeOnSignals(hostOf(plain), () => node.close({ drain }))
     return node
   } catch (error) {
     await plain.close({ drain: 0 })
@@ -78,6 +82,8 @@ export async function connect(first: string | ConnectOptions, second: ConnectOpt
   const plain = await startClient({ ...settings, log }, await realWorld({ ...settings, log }))
   const client = withClientFeatures(plain)
   traces?.traceClient(client, plain.host)
+  const { signalDrainMs: drain } = settings
+  if (drain !== undefined) closeOnSignals(plain.host, () => client.close({ drain }))
   return client
 }
 

@@ -10,11 +10,11 @@ const node = await createNode({
   name: 'worker-*', // each process gets a unique ending
   bind: BIND,
   seeds: SEEDS?.split(','), // by default, those in the invitation
+  closeOnSignals: { drain: 20_000 }, // accepted work may take 20 s
 })
 node.handle('square', async (number) => {
   await sleep(20) // the work
   return number ** 2
 })
-process.once('SIGTERM', () => node.close({ drain: 20_000 })) // accepted work may take 20 s
 const { url } = await serveHttp(node, { host: HTTP_HOST, port: Number(HTTP_PORT) })
 console.log(`${node.name} at ${node.address}, ${url}`)

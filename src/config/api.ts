@@ -125,6 +125,12 @@ export interface NodeOptions {
    * works.
    */
   readonly sockets?: SocketKind
+  /**
+   * Whether SIGINT and SIGTERM close it gracefully, with a `drain` of 20000 unless you give one. The process
+   * ends when the last node or client with this option has closed, and at once at a second signal. Default
+   * false.
+   */
+  readonly closeOnSignals?: boolean | { readonly drain?: number }
 }
 
 /** What `etcdStore()` returns, for the option `store`. */
@@ -186,6 +192,8 @@ export interface ConnectOptions {
    * else "libzmq" where that works.
    */
   readonly sockets?: SocketKind
+  /** As for a node: SIGINT and SIGTERM close it gracefully, and then end the process. Default false. */
+  readonly closeOnSignals?: boolean | { readonly drain?: number }
 }
 
 /** Receives log lines. Loggers of winston and pino fit, and so does the console. */

@@ -44,6 +44,7 @@ import {
   readTickMs,
 } from './peers-file.ts'
 import type { ClientSettings, NodeSettings } from './settings.ts'
+import { readSignals } from './signals.ts'
 import { readSockets } from './sockets.ts'
 import { readStore, retainedFolder } from './store.ts'
 
@@ -56,7 +57,7 @@ export const DEFAULT_TICK_MS = 500
 export const DEFAULT_STATUS_EVERY_MS = 180_000
 
 /** The names of all options. */
-const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network sockets'
+const SHARED_OPTIONS = 'peers seeds log maxBody maxPerPeer invite network sockets closeOnSignals'
 const CLIENT_OPTIONS = new KnownNames('connect()', `${SHARED_OPTIONS} timeout spread move`)
 const NODE_OPTIONS = new KnownNames(
   'createNode()',
@@ -353,14 +354,15 @@ function readSeconds(value: number, path: string, report: Report): number {
 
 /** Checks the log, and gives the limits in bytes. Nodes and clients share these options. */
 function readShared(
-  { log = false, maxBody = DEFAULT_MAX_BODY_BYTES, maxPerPeer = DEFAULT_PEER_BYTES }: ConnectOptions,
+  options: ConnectOptions,
   report: Report,
-): { readonly maxBodyBytes: number; readonly maxPeerBytes: number } {
+): { readonly maxBodyBytes: number; readonly maxPeerBytes: number; readonly signalDrainMs?: number } {
+  const { log = false, maxBody = DEFAULT_MAX_BODY_BYTES, maxPerPeer = DEFAULT_PEER_BYTES } = options
   if (typeof log !== 'boolean' && typeof log?.warn !== 'function')
     report('log', `expected true, or a logger such as console, ${found(log)}`)
   checkBytes('maxBody', maxBody, [LOWEST_MAX_BODY_BYTES, HIGHEST_MAX_BODY_BYTES], report)
   checkBytes('maxPerPeer', maxPerPeer, [LOWEST_PEER_BYTES, HIGHEST_PEER_BYTES], report)
-  return { maxBodyBytes: maxBody, maxPeerBytes: maxPerPeer }
+  return { maxBodyBytes: maxBody, maxPeerBytes: maxPerPeer, ...readSignals(options.closeOnSignals, report) }
 }
 
 /** The limits in bytes of a node. */

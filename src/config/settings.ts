@@ -24,6 +24,8 @@ interface SharedSettings {
   readonly security?: Security | undefined
   /** The sockets that the user has chosen, if any. */
   readonly sockets?: SocketKind | undefined
+  /** The drain after SIGINT or SIGTERM, with `closeOnSignals`. */
+  readonly signalDrainMs?: number
   readonly log: Logger | undefined
 }
 

@@ -1,9 +1,10 @@
 /** The code of the guide to failures, with workers that end in the middle of a job. */
 
-import { EventEmitter, once } from 'node:events'
 import type { ExecutionContext } from 'ava'
 import type { Node } from '../../../src/index.ts'
-import { evaluate, testPage } from '../page.ts'
+import { startProgram } from '../../support/child.ts'
+import { ENTRIES } from '../blocks.ts'
+import { evaluate, networkOf, testPage } from '../page.ts'
 import { farmFor, workerFor } from './farm.ts'
 
 const order = { id: 'order-1' }
@@ -48,17 +49,16 @@ testPage('docs/guides/failures.md', {
     t.deepEqual(await bill(), ['perhaps billed: check before you try again'])
     t.deepEqual(await bill(), ['not billed: try again later'])
   },
-  SIGTERM: async (t, code) => {
-    const { worker, caller } = await farmFor(t)
-    const process = new EventEmitter()
-    await evaluate(t, code, { worker, process })
-    worker.handle('square', async (number) => {
-      setImmediate(() => process.emit('SIGTERM'))
-      await once(process, 'SIGTERM')
-      return number ** 2
-    })
-    t.is(await caller.call('square', 7), 49)
-    await t.throwsAsync(caller.call('square', 7, { wait: 0 }), { code: 'NO_PROVIDER' })
+  closeOnSignals: async (t, code) => {
+    const script = `import { createNode } from '${ENTRIES.zmqnet}'\n${code}\nconsole.log('started')`
+    const network = `'${networkOf(t, 'farm')}'`
+    const worker = startProgram(t, process.execPath, [
+      '--input-type=module',
+      '-e',
+      script.replace("'farm'", network),
+    ])
+    await worker.line()
+    t.like(await worker.end('SIGTERM'), { code: 0 })
   },
   bullmq: queue({ bullmq: { Worker: class {} } }, "work({ id: 'job-1', data: 3 })", 'job-1'),
   activityInfo: queue({ '@temporalio/activity': { activityInfo } }, 'square(3)', 'run-1 activity-1'),

@@ -1,0 +1,59 @@
+/**
+ * The option `closeOnSignals`: SIGINT and SIGTERM close nodes and clients gracefully, then end the process.
+ */
+
+import { constants } from 'node:os'
+import { isatty } from 'node:tty'
+import type { Host } from '../host.ts'
+
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const
+/** One Ctrl-C arrives twice when a parent such as npm passes it on, too. */
+const ECHO_MS = 250
+
+interface Watch {
+  /** Closes a node or client that is still open. */
+  readonly open: Set<() => void>
+  signalledAt: number | undefined
+  readonly listener: (signal: (typeof SIGNALS)[number]) => void
+}
+
+/** A bundler may load several copies of this file, and the process must wait for the nodes of all. */
+const WATCH: unique symbol = Symbol.for('zmqnet.closeOnSignals')
+const shared = process as { [WATCH]?: Watch | undefined }
+
+/** `close` must resolve when the node or client has closed, also when it was called before. */
+export function closeOnSignals(host: Pick<Host, 'onClose'>, close: () => Promise<void>): void {
+  const watch = shared[WATCH] ?? startWatch()
+  // Its failure is that of the first `close()`, and the process ends all the same.
+  const closeAndForget = (): void => void close().then(forget, forget)
+  const forget = (): void => {
+    if (!watch.open.delete(closeAndForget) || watch.open.size > 0) return
+    // What awaits the end of a node, such as a loop over its messages, runs first.
+    if (watch.signalledAt !== undefined) setImmediate(() => process.exit())
+    else {
+      for (const signal of SIGNALS) process.off(signal, watch.listener)
+      shared[WATCH] = undefined
+    }
+  }
+  watch.open.add(closeAndForget)
+  host.onClose({ end: () => queueMicrotask(closeAndForget) })
+  if (watch.signalledAt !== undefined) closeAndForget()
+}
+
+function startWatch(): Watch {
+  const watch: Watch = {
+    open: new Set(),
+    signalledAt: undefined,
+    listener: (signal) => {
+      const now = performance.now()
+      if (watch.signalledAt === undefined) {
+        watch.signalledAt = now
+        for (const close of watch.open) close()
+      } else if (signal !== 'SIGINT' || now - watch.signalledAt > ECHO_MS || ![0, 1, 2].some(isatty))
+        process.exit(128 + constants.signals[signal])
+    },
+  }
+  for (const signal of SIGNALS) process.on(signal, watch.listener)
+  shared[WATCH] = watch
+  return watch
+}
