@@ -38,6 +38,7 @@ export const ENTRIES = {
   'zmqnet/etcd': 'etcdStore EtcdOptions EtcdTls',
   'zmqnet/yjs': 'ZmqnetProvider ProviderEvents',
   'zmqnet/socket.io': 'createAdapter',
+  'zmqnet/nest': 'ZmqnetServer ZmqnetServerOptions ZmqnetClient ZmqnetClientOptions',
   'zmqnet/sim': `simulate SimOptions Simulation LinkFaults CALM Direction ClockSkew forEachSeed SeedOptions
     SeedRun SeedSummary randomFor Random planFaults FaultPlanOptions unleash Fault FaultKind`,
 }
@@ -47,6 +48,8 @@ export const NOTES = {
   'zmqnet/http': '`Server` is that of node:http.',
   'zmqnet/yjs': '`Y.Doc` is that of yjs, and `Awareness` that of y-protocols.',
   'zmqnet/socket.io': '`Server` and `ClusterAdapterWithHeartbeat` are those of Socket.IO.',
+  'zmqnet/nest':
+    '`Server`, `ClientProxy`, `ClientsModule`, `EventPattern`, `NatsRecord` and `Transport` are those of Nest.',
 }
 
 /** Members in another order than that of their sources. */

@@ -196,7 +196,8 @@ class Page {
       return members
         .filter(
           (one) =>
-            !/^(?:private|override|(?:readonly |async |get )*[#[])/.test(one.getText()) && !isInternal(one),
+            !/^(?:private|protected|override|(?:readonly |async |get )*[#[])/.test(one.getText()) &&
+            !isInternal(one),
         )
         .map((one) => ({ name: one.name?.getText(), declarations: [one] }))
     }

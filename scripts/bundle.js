@@ -92,18 +92,20 @@ async function bundleLibrary() {
 /**
  * The adapters, as for Yjs and etcd, have files of their own, because their packages are optional. The
  * package yjs has a copy for `import` and another one for `require`, and a program must not mix them. So its
- * adapter has both as well.
+ * adapter has both as well, like that for Nest, whose version 12 has only ES modules.
  */
 async function bundleAdapters() {
   const options = {
     ...COMMON,
     plugins: [{ name: 'errors', setup: shareErrors }],
   }
-  const yjs = { ...options, entryPoints: ['dist/src/integrations/yjs/provider.js'] }
-  await build({ ...yjs, outfile: join(LIBRARY, 'yjs.js'), format: 'cjs' })
-  await build({ ...yjs, outfile: join(LIBRARY, 'yjs.mjs'), format: 'esm' })
-  const types = join(LIBRARY, 'types', 'integrations', 'yjs', 'provider.d.')
-  copyFileSync(`${types}ts`, `${types}mts`)
+  for (const [name, entry] of Object.entries({ yjs: 'yjs/provider', nest: 'nest/index' })) {
+    const both = { ...options, entryPoints: [`dist/src/integrations/${entry}.js`] }
+    await build({ ...both, outfile: join(LIBRARY, `${name}.js`), format: 'cjs' })
+    await build({ ...both, outfile: join(LIBRARY, `${name}.mjs`), format: 'esm' })
+    const types = join(LIBRARY, 'types', 'integrations', `${entry}.d.`)
+    copyFileSync(`${types}ts`, `${types}mts`)
+  }
   const socketIo = { ...options, entryPoints: ['dist/src/integrations/socket.io/adapter.js'] }
   await build({ ...socketIo, outfile: join(LIBRARY, 'socket.io.js'), format: 'cjs' })
   const entries = { http: 'http/server.js', etcd: 'etcd/store.js', mqtt: 'mqtt/server.js' }

@@ -40,6 +40,8 @@ const BUNDLES = [
   'command/zmqnet.cjs',
   'command/lmdb-process.js',
   'library/lmdb-process.js',
+  'library/nest.js',
+  'library/nest.mjs',
   ...['index.js', 'sim.js', 'yjs.js', 'yjs.mjs', 'socket.io.js', 'http.js', 'etcd.js', 'mqtt.js'].map(
     (name) => `library/${name}`,
   ),

@@ -23,6 +23,7 @@ export const ENTRIES: Record<string, URL> = Object.fromEntries(
     'zmqnet/mqtt': 'integrations/mqtt/server.js',
     'zmqnet/http': 'integrations/http/server.js',
     'zmqnet/yjs': 'integrations/yjs/provider.js',
+    'zmqnet/nest': 'integrations/nest/index.js',
     'zmqnet/socket.io': 'integrations/socket.io/adapter.js',
   }).map(([name, path]) => [name, new URL(`../../src/${path}`, import.meta.url)]),
 )

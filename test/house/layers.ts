@@ -51,6 +51,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   'integrations/http/page/': [],
   'integrations/http/': [...INTEGRATION, 'npm:prom-client'],
+  'integrations/nest/': [...INTEGRATION, 'npm:@nestjs/microservices', 'npm:rxjs'],
   'integrations/socket.io/': [...INTEGRATION, 'features/channel/', 'npm:socket.io-adapter'],
   'integrations/traces/': [...INTEGRATION, 'npm:@opentelemetry/api'],
   'integrations/yjs/': [...INTEGRATION, 'npm:yjs', 'npm:y-protocols'],

@@ -1,0 +1,62 @@
+/**
+ * How the patterns, values, headers and errors of Nest travel. Controllers see them as on Nest's transport
+ * for NATS.
+ */
+
+import { NatsContext, NatsRecord } from '@nestjs/microservices'
+import { cannot } from '../../base/wording.ts'
+import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
+
+/** The `code` of a handler's error whose `data` is what Nest's exception filters made of it. */
+export const NEST_ERROR = 'NEST_ERROR'
+
+/** How long a closing application waits for its work. Kubernetes kills a process 30 s after SIGTERM. */
+export const DRAIN_MS = 20_000
+
+/** Throws for a wildcard of NATS, which would silently match only itself. */
+export function checkLiteral(pattern: string): void {
+  const wildcard = pattern.split('.').find((token) => token === '*' || token === '>')
+  if (wildcard === undefined || pattern.startsWith('{')) return
+  const cure = 'give the decorator a list of literal patterns, or use node.subscribe() with + and #'
+  throw cannot(`use the pattern "${pattern}"`, `"${wildcard}" is a wildcard of NATS; ${cure}`)
+}
+
+/** A pattern is literal, so what a filter would interpret is percent-encoded. */
+export function topicOf(pattern: string): string {
+  return pattern.replace(/^\$|[+#%]/g, (sign) => encodeURIComponent(sign))
+}
+
+/** Values go through JSON, because pipes expect a date as its text. A record gives its data. */
+export function bodyOf(value: unknown): BodyValue {
+  const text = JSON.stringify(value instanceof NatsRecord ? value.data : value)
+  return text === undefined ? undefined : JSON.parse(text)
+}
+
+/** The headers of a record, which are an object or the `MsgHdrs` of NATS. */
+export function headersOf(value: unknown): MessageHeaders | undefined {
+  const headers = value instanceof NatsRecord ? value.headers : undefined
+  if (typeof headers?.keys !== 'function') return headers
+  return Object.fromEntries([...headers.keys()].map((name: string) => [name, headers.get(name)]))
+}
+
+/** The headers can be read as properties, and with the methods of `MsgHdrs`. */
+export function contextOf(pattern: string, given: MessageHeaders): NatsContext {
+  const has = (name: string): boolean => Object.hasOwn(given, name)
+  const headers = Object.defineProperties(
+    { ...given },
+    {
+      has: { value: has, enumerable: false },
+      get: { value: (name: string) => (has(name) ? given[name] : ''), enumerable: false },
+      keys: { value: () => Object.keys(given), enumerable: false },
+      values: { value: (name: string) => (has(name) ? [given[name]] : []), enumerable: false },
+    },
+  )
+  return new NatsContext([pattern, headers])
+}
+
+/** The error that a handler throws for what Nest's exception filters gave. */
+export function failureOf(payload: unknown): Error {
+  const { message } = Object(payload) as { readonly message?: unknown }
+  const text = typeof message === 'string' ? message : JSON.stringify(payload)
+  return Object.assign(new Error(text), { code: NEST_ERROR, data: bodyOf(payload) })
+}

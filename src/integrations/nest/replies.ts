@@ -1,0 +1,70 @@
+/**
+ * Turns the Observable of a controller into the reply of a call, or the items of a stream.
+ */
+
+import { type Observable, takeWhile } from 'rxjs'
+import type { BodyValue } from '../../node/api/messages.ts'
+
+/** An Observable cannot be slowed down, so its values wait here for a slower reader. */
+export const MAX_WAITING_VALUES = 100_000
+
+/** Resolves with the only value, or with undefined. */
+export function replyOf(
+  pattern: string,
+  values: Observable<BodyValue>,
+  signal: AbortSignal,
+): Promise<BodyValue> {
+  return new Promise((resolve, reject) => {
+    const seen: BodyValue[] = []
+    const cure = `list it in the option "streams" of the ZmqnetClient`
+    const isFirst = (value: BodyValue): boolean => {
+      if (seen.push(value) > 1) reject(new Error(`The pattern "${pattern}" gave several values; ${cure}`))
+      return seen.length === 1
+    }
+    const subscription = values
+      .pipe(takeWhile(isFirst))
+      .subscribe({ error: reject, complete: () => resolve(seen[0]) })
+    signal.addEventListener('abort', () => {
+      subscription.unsubscribe()
+      reject(signal.reason)
+    })
+  })
+}
+
+/** Gives all values before an error. The signal, or leaving the loop, unsubscribes. */
+export async function* itemsOf(
+  values: Observable<BodyValue>,
+  signal: AbortSignal,
+): AsyncGenerator<BodyValue> {
+  let waiting: BodyValue[] = []
+  let end: { readonly error?: unknown } | undefined
+  let wake = (): void => {}
+  const finish = (how: NonNullable<typeof end>): void => {
+    end ??= how
+    wake()
+  }
+  const hasRoom = (value: BodyValue): boolean => {
+    if (waiting.push(value) < MAX_WAITING_VALUES) wake()
+    else
+      finish({ error: new Error(`${MAX_WAITING_VALUES} values wait for the reader; emit them more slowly`) })
+    return end === undefined
+  }
+  const subscription = values
+    .pipe(takeWhile(hasRoom))
+    .subscribe({ error: (error) => finish({ error }), complete: () => finish({}) })
+  signal.addEventListener('abort', () => finish({ error: signal.reason }))
+  try {
+    while (waiting.length > 0 || end === undefined) {
+      const ready = waiting
+      waiting = []
+      if (ready.length > 0) yield* ready
+      else
+        await new Promise<void>((resolve) => {
+          wake = resolve
+        })
+    }
+    if ('error' in end) throw end.error
+  } finally {
+    subscription.unsubscribe()
+  }
+}

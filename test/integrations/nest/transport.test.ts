@@ -1,0 +1,228 @@
+/** The controllers and proxies of Nest work on a mesh as they do on NATS. */
+
+import { ForbiddenException, ParseIntPipe, UseGuards } from '@nestjs/common'
+import { NestFactory } from '@nestjs/core'
+import {
+  ClientsModule,
+  Ctx,
+  EventPattern,
+  MessagePattern,
+  NatsRecordBuilder,
+  Payload,
+  RpcException,
+  Transport,
+} from '@nestjs/microservices'
+import { FastifyAdapter } from '@nestjs/platform-fastify'
+import test from 'ava'
+import {
+  concat,
+  EMPTY,
+  firstValueFrom,
+  from,
+  lastValueFrom,
+  Observable,
+  of,
+  range,
+  throwError,
+  toArray,
+} from 'rxjs'
+import { ZmqnetClient, ZmqnetServer } from '../../../src/integrations/nest/index.ts'
+import { itemsOf, MAX_WAITING_VALUES } from '../../../src/integrations/nest/replies.ts'
+import { startClient, startMesh, until } from '../../support/mesh.ts'
+import { at, moduleOf, serve } from './application.ts'
+
+const all = (values) => lastValueFrom(values.pipe(toArray()))
+const errorOf = (values) => all(values).then(JSON.stringify, (error) => error)
+
+async function pair(t, methods, options = {}) {
+  const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
+  const app = await serve(bravo, methods, { group: 'mail' })
+  return { alpha, bravo, peers, app, proxy: new ZmqnetClient(alpha, options) }
+}
+
+function gate() {
+  let open = (): void => {}
+  const opened = new Promise<void>((resolve) => {
+    open = resolve
+  })
+  return { open, opened }
+}
+
+test.serial(
+  'send reaches patterns of each kind, from a node and a client, with values as in JSON',
+  async (t) => {
+    const { proxy, peers } = await pair(t, {
+      sum: [MessagePattern({ role: 'math', cmd: 'sum' }), async ([one, other]) => one + other],
+      kind: [MessagePattern(7, Transport.NATS), ({ date }) => of({ type: typeof date, date: new Date(0) })],
+      none: [MessagePattern('none'), () => EMPTY],
+      nil: [MessagePattern('nil'), () => null],
+      kafka: [EventPattern('of.*', Transport.KAFKA), () => {}],
+    })
+    const other = new ZmqnetClient(await startClient(t, 'alpha', { peers }))
+    for (const each of [proxy, other])
+      t.deepEqual(await all(each.send({ cmd: 'sum', role: 'math' }, [1, 2])), [3])
+    t.deepEqual(await all(proxy.send(7, { date: new Date() })), [
+      { type: 'string', date: new Date(0).toJSON() },
+    ])
+    t.deepEqual([await all(proxy.send('none', 0)), await all(proxy.send('nil', 0))], [[], [null]])
+    t.like(await errorOf(proxy.send('nobody', 0)), { code: 'NO_PROVIDER' })
+  },
+)
+
+test.serial('an RpcException arrives whole, and guards and pipes run', async (t) => {
+  const payload = { code: 5, message: 'No such order', details: [{ field: 'id' }] }
+  const exceptionFactory = (text) => new RpcException(text)
+  const canActivate = (context) => context.switchToRpc().getContext().getHeaders().get('role') === 'admin'
+  const { proxy } = await pair(t, {
+    whole: [MessagePattern('whole'), () => Promise.reject(new RpcException(payload))],
+    secret: [MessagePattern('secret'), () => Promise.reject(new ForbiddenException('the password'))],
+    twice: [MessagePattern('twice'), at(0, Payload(new ParseIntPipe({ exceptionFactory }))), (n) => 2 * n],
+    guarded: [
+      ...[MessagePattern('guarded'), UseGuards({ canActivate }), at(0, Ctx())],
+      (context) => [context.getSubject(), context.getHeaders()],
+    ],
+  })
+  t.deepEqual(await errorOf(proxy.send('whole', 0)), payload)
+  t.deepEqual(await errorOf(proxy.send('secret', 0)), { status: 'error', message: 'Internal server error' })
+  t.deepEqual(await all(proxy.send('twice', '21')), [42])
+  t.regex((await errorOf(proxy.send('twice', 'x'))).message, /^Validation failed/)
+  t.like(await errorOf(proxy.send('guarded', 0)), { message: 'Forbidden resource' })
+  for (const headers of [{ role: 'admin' }, new Map([['role', 'admin']])]) {
+    const record = new NatsRecordBuilder(0).setHeaders(headers).build()
+    t.deepEqual(await all(proxy.send('guarded', record)), [['guarded', { role: 'admin' }]])
+  }
+})
+
+test.serial(
+  'several values need `streams`, come before an error, and end with the subscription',
+  async (t) => {
+    const ended = gate()
+    const live = () =>
+      new Observable((subscriber) => {
+        subscriber.next('tick')
+        return ended.open
+      })
+    const { alpha, proxy } = await pair(
+      t,
+      {
+        many: [MessagePattern('many'), () => range(0, 3000)],
+        fails: [
+          MessagePattern('fails'),
+          () =>
+            concat(
+              of(1, 2),
+              throwError(() => new RpcException('late')),
+            ),
+        ],
+        live: [MessagePattern({ cmd: 'live' }), live],
+      },
+      { streams: ['many', 'fails', { cmd: 'live' }] },
+    )
+    t.deepEqual(await all(proxy.send('many', 0)), [...Array(3000).keys()])
+    t.regex((await errorOf(new ZmqnetClient(alpha).send('many', 0))).message, /several values; .*"streams"/)
+    const seen = []
+    await new Promise((end) =>
+      proxy.send('fails', 0).subscribe({ next: (n) => seen.push(n), error: end }),
+    ).then((error) => t.deepEqual([seen, error], [[1, 2], { status: 'error', message: 'late' }]))
+    t.is(await firstValueFrom(proxy.send({ cmd: 'live' }, 0)), 'tick')
+    await ended.opened
+  },
+)
+
+test('the values that wait for a reader have a limit', async (t) => {
+  let count = 0
+  const read = async () => {
+    for await (const _ of itemsOf(range(0, 2 * MAX_WAITING_VALUES), new AbortController().signal)) count += 1
+  }
+  await t.throwsAsync(read, { message: /values wait for the reader/ })
+  t.is(count, MAX_WAITING_VALUES)
+})
+
+test.serial('an event reaches one replica of each service, and all with `group: false`', async (t) => {
+  const { web, mail1, mail2, audit } = await startMesh(t, ['web', 'mail1', 'mail2', 'audit'])
+  const heard = []
+  for (const node of [mail1, mail2, audit]) {
+    const group = node.name.replace(/\d/, '')
+    const methods = {
+      placed: [EventPattern('$order+#/placed'), (id) => void heard.push(`${group} ${id}`)],
+      flush: [EventPattern('flush', { group: false }), () => void heard.push(node.name)],
+    }
+    await serve(node, methods, { group })
+  }
+  const proxy = new ZmqnetClient(web)
+  const ids = [...Array(20).keys()]
+  for (const id of ids) await lastValueFrom(proxy.emit('$order+#/placed', id))
+  await lastValueFrom(proxy.emit('flush', true))
+  const expected = ['mail1', 'mail2', 'audit', ...ids.flatMap((id) => [`mail ${id}`, `audit ${id}`])]
+  await until(() => heard.length >= expected.length, 'all events are handled')
+  t.deepEqual(heard.sort(), expected.sort())
+})
+
+test.serial(
+  '100 events run at a time, each until its Observable ends, and closing waits for work',
+  async (t) => {
+    const [events, calls] = [gate(), gate()]
+    const counts = { events: 0, calls: 0 }
+    const counted = (name, { opened }) => {
+      counts[name] += 1
+      return from(opened.then(() => name))
+    }
+    const { proxy, app, bravo } = await pair(t, {
+      event: [EventPattern('event'), () => counted('events', events)],
+      call: [MessagePattern('call'), () => counted('calls', calls)],
+    })
+    for (let count = 0; count < 150; count += 1) await lastValueFrom(proxy.emit('event', count))
+    await until(() => counts.events >= 100, 'the slots are full')
+    const reply = all(proxy.send('call', 0))
+    await until(() => counts.calls === 1, 'the call runs')
+    t.is(counts.events, 100)
+    events.open()
+    await until(() => counts.events === 150, 'the rest has run')
+    const closed = app.close()
+    calls.open()
+    t.deepEqual(await reply, ['calls'])
+    await closed
+    await t.throwsAsync(bravo.call('call'), { code: 'CLOSED' })
+  },
+)
+
+test.serial('a wildcard, or an event without a group, fails the start and takes no work', async (t) => {
+  const { alpha } = await startMesh(t, ['alpha'])
+  const fine = [MessagePattern('fine'), () => {}]
+  for (const decorator of [MessagePattern('time.*'), EventPattern('orders.>')])
+    await t.throwsAsync(serve(alpha, { fine, wild: [decorator, () => {}] }, { group: 'mail' }), {
+      message: /is a wildcard of NATS; give the decorator a list/,
+    })
+  await t.throwsAsync(serve(alpha, { fine, event: [EventPattern('placed'), () => {}] }), {
+    message: /group:/,
+  })
+  t.deepEqual(alpha.services(), [])
+  t.throws(() => new ZmqnetClient({ node: Promise.resolve(alpha) }), { message: /await createNode/ })
+  t.throws(() => new ZmqnetServer(Promise.resolve(alpha)), { message: /await createNode/ })
+})
+
+test.serial(
+  'ClientsModule closes its node with the application, and another proxy leaves it open',
+  async (t) => {
+    const { alpha, proxy } = await pair(t, { same: [MessagePattern('same'), (value) => value] })
+    await proxy.close()
+    const imports = [
+      ClientsModule.register([{ name: 'MESH', customClass: ZmqnetClient, options: { node: alpha } }]),
+    ]
+    const app = await NestFactory.createApplicationContext(moduleOf({}, { imports }), { logger: false })
+    t.deepEqual(await all(app.get('MESH').send('same', 1)), [1])
+    await app.close()
+    await t.throwsAsync(alpha.call('same'), { code: 'CLOSED' })
+  },
+)
+
+test.serial('a hybrid application serves its patterns with connectMicroservice', async (t) => {
+  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  const module = moduleOf({ same: [MessagePattern('same'), (value) => value] })
+  const app = await NestFactory.create(module, new FastifyAdapter(), { logger: false })
+  app.connectMicroservice({ strategy: new ZmqnetServer(bravo) })
+  await app.startAllMicroservices()
+  t.deepEqual(await all(new ZmqnetClient(alpha).send('same', 1)), [1])
+  await app.close()
+  await t.throwsAsync(bravo.call('same'), { code: 'CLOSED' })
+})
