@@ -58,7 +58,7 @@ export const LONG = [
   'integrations/yjs/promise.',
   ...filesOf('node/calls', 'large-bodies many-answers received'),
   ...filesOf('node', 'client/sleep group-scopes scopes'),
-  ...filesOf('processes', 'crowd descriptor-limit group-commands'),
+  ...filesOf('processes', 'crowd descriptor-limit group-commands shop'),
   ...filesOf('processes', 'cluster crash deploy doctor ending install joining launch new-address one-way'),
   ...filesOf('processes', 'overload process-io recipes settings slow store-commands tokens tutorial'),
   ...filesOf('releases/0.2', 'command programs'),

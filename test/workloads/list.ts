@@ -17,6 +17,7 @@ import { telemetry } from './applications/telemetry.ts'
 import { together } from './applications/together.ts'
 import { tokens } from './applications/tokens.ts'
 import { totalCrash } from './applications/total-crash.ts'
+import { wholeShop } from './applications/whole-shop.ts'
 import type { Workload } from './workload.ts'
 
 export const WORKLOADS: readonly Workload[] = [
@@ -35,4 +36,5 @@ export const WORKLOADS: readonly Workload[] = [
   totalCrash,
   lateNode,
   together,
+  wholeShop,
 ].flat()

@@ -41,7 +41,7 @@ export async function runReal(workload: Workload, seed: number): Promise<Figure[
   }
   try {
     if (workload.isSecure) await processes.invite(workload.nodes)
-    await processes.start(workload.nodes)
+    if (workload.nodes.length > 0) await processes.start(workload.nodes)
     return await workload.plan(world)
   } finally {
     processes.end()
