@@ -1,6 +1,6 @@
 /** Each block of the tutorial, in its order and word for word, from the tarball and on two machines. */
 
-import { appendFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
 import { type Running, runOk } from '../support/child.ts'
 import { Namespaces } from '../support/namespaces.ts'
@@ -99,15 +99,16 @@ test('a reader gets from the tarball to an encrypted farm on two machines', asyn
   await openDashboard(t, reader, [nearName, farName])
 
   // 7. Stop a worker gracefully
-  appendFileSync(reader.path(FIRST, 'farm/worker.mjs'), reader.next('js'))
+  const program = reader.path(FIRST, 'farm/worker.mjs')
+  writeFileSync(program, readFileSync(program, 'utf8').replace(/^const worker = .*\n/m, reader.next('js')))
   await pressCtrlC(near)
   const graceful = reader.start(FIRST)
   const name = await joined(graceful)
   const jobs = reader.start(FIRST)
   await jobs.until((out) => out.includes(name), 'first results')
   t.like(await pressCtrlC(graceful), { code: 0, err: '' })
-  await reader.sees(graceful)
   await logged(`peer ${name} has left`)
+  await reader.sees(hub)
   t.deepEqual(await workersOf(t, jobs), [name, farName].sort())
 
   await Promise.all([pressCtrlC(hub), pressCtrlC(far)])
