@@ -18,11 +18,15 @@ export interface ZmqnetClientOptions {
   readonly streams?: readonly (string | number | object)[]
   /** Milliseconds for each `send` that is no stream. Default: that of a call, 10000. */
   readonly deadline?: number
+  /** Milliseconds that a `send` waits for a replica to appear. Default 1000. */
+  readonly wait?: number
+  /** As for `publish`. With `wait`, `emit` follows the slowest service, so that none loses an event. */
+  readonly whenSlow?: 'wait' | 'skip'
   /** Headers for all messages. Those of a `NatsRecord` replace them by name. */
   readonly headers?: MessageHeaders
 }
 
-const OPTIONS = new KnownNames('ZmqnetClient', 'node idempotent streams deadline headers')
+const OPTIONS = new KnownNames('ZmqnetClient', 'node idempotent streams deadline wait whenSlow headers')
 
 /** The `ClientProxy` for the controllers of a ZmqnetServer. */
 export class ZmqnetClient extends ClientProxy {
@@ -88,26 +92,27 @@ export class ZmqnetClient extends ClientProxy {
 
   protected async dispatchEvent<Value>(packet: ReadPacket): Promise<Value> {
     const topic = topicOf(this.normalizePattern(packet.pattern))
-    await this.#party.publish(topic, bodyOf(packet.data), { headers: this.#headersOf(packet) })
+    const { whenSlow } = this.#options
+    const options = { headers: this.#headersOf(packet), ...(whenSlow !== undefined && { whenSlow }) }
+    await this.#party.publish(topic, bodyOf(packet.data), options)
     return undefined as Value
   }
 
   async #ask(packet: ReadPacket, signal: AbortSignal, onItem: (item: unknown) => void): Promise<unknown> {
     const verb = this.normalizePattern(packet.pattern)
     const body = bodyOf(packet.data)
-    const headers = this.#headersOf(packet)
+    const { deadline, wait } = this.#options
+    const options = { headers: this.#headersOf(packet), signal, ...(wait !== undefined && { wait }) }
     if (!this.#streams.has(verb)) {
-      const { deadline } = this.#options
       const idempotent = this.#idempotent.has(verb)
       return await this.#party.call(verb, body, {
-        headers,
-        signal,
+        ...options,
         idempotent,
         ...(deadline !== undefined && { deadline }),
       })
     }
     // An Observable may be silent for long. The death of its replica ends it all the same.
-    for await (const item of this.#party.stream(verb, body, { headers, signal, idle: MAX_MS })) onItem(item)
+    for await (const item of this.#party.stream(verb, body, { ...options, idle: MAX_MS })) onItem(item)
     return undefined
   }
 

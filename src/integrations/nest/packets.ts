@@ -32,11 +32,13 @@ export function bodyOf(value: unknown): BodyValue {
   return text === undefined ? undefined : JSON.parse(text)
 }
 
-/** The headers of a record, which are an object or the `MsgHdrs` of NATS. */
+/** The headers of a record: an object, or the `MsgHdrs` of NATS, whose values are joined as in HTTP. */
 export function headersOf(value: unknown): MessageHeaders | undefined {
   const headers = value instanceof NatsRecord ? value.headers : undefined
   if (typeof headers?.keys !== 'function') return headers
-  return Object.fromEntries([...headers.keys()].map((name: string) => [name, headers.get(name)]))
+  const textOf = (name: string): string =>
+    headers instanceof Map ? headers.get(name) : headers.values(name).join(', ')
+  return Object.fromEntries([...headers.keys()].map((name: string) => [name, textOf(name)]))
 }
 
 /** The headers can be read as properties, and with the methods of `MsgHdrs`. */

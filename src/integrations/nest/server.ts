@@ -6,6 +6,7 @@ import { type CustomTransportStrategy, type MessageHandler, Server, Transport } 
 import { catchError, finalize, lastValueFrom, map, Observable, throwError } from 'rxjs'
 import type { Node } from '../../assembly.ts'
 import { cannot } from '../../base/wording.ts'
+import type { GroupGap } from '../../features/topics/api.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import { hostOf, KnownNames } from '../../node/host.ts'
 import { bodyOf, checkLiteral, contextOf, DRAIN_MS, failureOf, topicOf } from './packets.ts'
@@ -17,11 +18,13 @@ export interface ZmqnetServerOptions {
   readonly group?: string
   /** How many events of each pattern a replica handles at the same time, up to 1,024. Default 100. */
   readonly concurrency?: number
+  /** Called when events of a group are missing, or when their handler has failed. */
+  readonly onGap?: (gap: GroupGap) => unknown
   /** How many milliseconds running handlers may still take when the application closes. Default 20000. */
   readonly drain?: number
 }
 
-const OPTIONS = new KnownNames('ZmqnetServer', 'group concurrency drain')
+const OPTIONS = new KnownNames('ZmqnetServer', 'group concurrency onGap drain')
 const DEFAULT_CONCURRENCY = 100
 /** What Nest's own transports answer when a handler's exception filter has failed. */
 const UNKNOWN_ERROR = { status: 'error', message: 'Internal server error' }
@@ -106,7 +109,9 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
     const group = this.#groupOf(handler)
     if (group === false || group === undefined) return this.#node.subscribe(topicOf(pattern), onMessage)
     const { concurrency = this.#options.concurrency ?? DEFAULT_CONCURRENCY, orderBy } = handler.extras ?? {}
-    return this.#node.subscribe(topicOf(pattern), onMessage, { group, concurrency, orderBy })
+    const { onGap } = this.#options
+    const options = { group, concurrency, orderBy, ...(onGap !== undefined && { onGap }) }
+    return this.#node.subscribe(topicOf(pattern), onMessage, options)
   }
 
   /** Runs a handler between the hooks that Nest offers for tracing. */

@@ -186,6 +186,30 @@ test.serial(
   },
 )
 
+test.serial('the cures that errors name are options: `wait`, `whenSlow` and `onGap`', async (t) => {
+  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  const gaps = []
+  const methods = {
+    fails: [EventPattern('fails'), () => throwError(() => new RpcException('no'))],
+    tags: [MessagePattern('tags'), at(0, Ctx()), (context) => context.getHeaders().get('tag')],
+  }
+  await serve(bravo, methods, { group: 'mail', onGap: (gap) => void gaps.push(gap.reason) })
+  const given = []
+  const spy = (name) => (subject, body, options) => {
+    given.push(options.wait ?? options.whenSlow)
+    return alpha[name](subject, body, options)
+  }
+  const party = { call: spy('call'), stream: spy('stream'), publish: spy('publish') }
+  const options = { wait: 7000, whenSlow: 'wait' }
+  const headers = { keys: () => ['tag'], get: () => 'a', values: () => ['a', 'b'] }
+  const record = new NatsRecordBuilder(0).setHeaders(headers).build()
+  for (const streams of [[], ['tags']])
+    t.deepEqual(await all(new ZmqnetClient(party, { ...options, streams }).send('tags', record)), ['a, b'])
+  await lastValueFrom(new ZmqnetClient(party, options).emit('fails', 1))
+  await until(() => gaps.length > 0, 'the failure is reported')
+  t.deepEqual([given, gaps], [[7000, 7000, 'wait'], ['failed']])
+})
+
 test.serial('a wildcard, or an event without a group, fails the start and takes no work', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   const fine = [MessagePattern('fine'), () => {}]
