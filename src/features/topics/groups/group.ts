@@ -27,7 +27,7 @@ import { gapOf, type Worker } from './worker.ts'
 const LINGER_MS = 60_000
 /** After its drain, a leader tries for so long to give a whole copy. A part means the gap `group-lost`. */
 const WHOLE_MS = 10_000
-/** A node that closes learns within this time that the others close at the same moment. */
+/** Nodes that close within this time of each other all keep their workers for the backlog. */
 const TOGETHER_MS = 50
 /** A holder gives the leader what that lacks, when it has had it for this time. */
 const ORPHAN_MS = 1500
@@ -75,6 +75,8 @@ export class Group {
   #epoch = 0
   #lingersUntil = 0
   #closingSince: number | undefined
+  /** The heirs that were asked since this node began to close, and whether each has answered. */
+  readonly #asked = new Map<string, boolean>()
   #isReleasing = false
   #isSendingOrphans = false
   #withdrawal: Promise<void> | undefined
@@ -160,7 +162,7 @@ export class Group {
       this.leader = undefined
     }
     const heirs = this.#heirs
-    if (host.isClosing) this.#stopWorkers(heirs.length > 0)
+    if (host.isClosing) this.#stopWorkers(heirs)
     const isHead = head?.member === host.name
     const place = parties.filter(({ leaves }) => !leaves).findIndex(({ member }) => member === host.name)
     const mustHold = place >= 0 && (place < HOLDERS || this.keeps)
@@ -253,13 +255,30 @@ export class Group {
   }
 
   /** When the heirs close too, the workers go on, and finish the backlog together. */
-  #stopWorkers(hasHeirs: boolean): void {
+  #stopWorkers(heirs: readonly Party[]): void {
     const { now } = this.#parts.host
     this.#closingSince ??= now
+    const isRelieved = heirs.slice(0, HOLDERS).some(({ member }) => this.#hasAnswered(member))
     for (const { own } of this.workers.values()) {
-      own?.setPaused(this, hasHeirs)
-      if (hasHeirs && now - this.#closingSince >= TOGETHER_MS) own?.leave()
+      own?.setPaused(this, heirs.length > 0)
+      if (isRelieved && now - this.#closingSince >= TOGETHER_MS) own?.leave()
     }
+  }
+
+  /**
+   * A card is ahead of later requests and replies. So an heir that has answered, and still stays, knows that
+   * this node leaves, and two nodes never count on each other.
+   */
+  #hasAnswered(heir: string): boolean {
+    const { host, onChange } = this.#parts
+    if (this.#asked.has(heir)) return this.#asked.get(heir) === true
+    this.#asked.set(heir, false)
+    void host.confirmArrival(heir).then((hasArrived) => {
+      if (!hasArrived) return void this.#asked.delete(heir)
+      this.#asked.set(heir, true)
+      onChange()
+    })
+    return false
   }
 
   #isCovered(isPartEnough: boolean): boolean {

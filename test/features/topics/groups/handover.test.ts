@@ -73,13 +73,17 @@ test('G11: the last member finishes the backlog within its drain, and the rest i
   t.true(gaps[0].first <= runs.length + 1)
 })
 
-test('G11: members that all close at once finish the backlog together', async (t) => {
+test('G11: members that all close at once finish the backlog together, also on slow links', async (t) => {
   const names = ['a', 'b', 'c', 'd', 'e']
-  const { sim, join, publish, faults } = await scene(t, names)
-  for (const name of names) await join(name, { ms: 20 })
-  await publish(100)
-  await sim.settle(Promise.all(names.map((name) => sim.node(name).close())))
-  t.deepEqual(await faults(), {})
+  for (const delayMs of [undefined, [100, 200]]) {
+    const { sim, join, publish, faults } = await scene(t, names)
+    for (const name of names) await join(name, { ms: 20 })
+    await publish(100)
+    if (delayMs !== undefined) sim.setFaults({ delayMs })
+    const options = delayMs && { drain: 20_000 }
+    await sim.settle(Promise.all(names.map((name) => sim.node(name).close(options))))
+    t.deepEqual(await faults(), {})
+  }
 })
 
 test('G11: close() does not wait for the handler that awaits it', async (t) => {
