@@ -29,6 +29,7 @@ const OPTIONS = {
   moduleDetection: 'force',
   types: ['node'],
   checkJs: true,
+  experimentalDecorators: true,
   strict: true,
   noImplicitAny: false,
   useUnknownInCatchVariables: false,

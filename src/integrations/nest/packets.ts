@@ -4,6 +4,7 @@
  */
 
 import { NatsContext, NatsRecord } from '@nestjs/microservices'
+import { isInstance } from '../../base/realm.ts'
 import { cannot } from '../../base/wording.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 
@@ -37,7 +38,9 @@ export function headersOf(value: unknown): MessageHeaders | undefined {
   const headers = value instanceof NatsRecord ? value.headers : undefined
   if (typeof headers?.keys !== 'function') return headers
   const textOf = (name: string): string =>
-    headers instanceof Map ? headers.get(name) : headers.values(name).join(', ')
+    isInstance<Map<string, string>>(headers, Map)
+      ? String(headers.get(name))
+      : headers.values(name).join(', ')
   return Object.fromEntries([...headers.keys()].map((name: string) => [name, textOf(name)]))
 }
 
