@@ -57,9 +57,10 @@ subscribe('child_process', (message) => {
 const role: Role = JSON.parse(process.argv[2] ?? '')
 const { name, life, peers, advertise } = role
 const { connect, createNode, engine = false } = await load(role)
+// A client keeps to its seeds, because the addresses that it learns from a member lead around its cut.
 const { store } =
   advertise === undefined
-    ? await connect({ seeds: peers.peers.map(({ address }) => address) })
+    ? await connect({ seeds: peers.peers.map(({ address }) => address), move: false })
     : await createNode({ name, peers, advertise, store: engine })
 const file = openSync(role.historyPath, 'a')
 const party = new Party({
