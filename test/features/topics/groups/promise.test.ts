@@ -74,6 +74,7 @@ for (const [title, expected, { prototype }, methods] of PLANTED) {
       const found = (await play(run)).faults.find((fault) => expected.test(fault))
       if (found !== undefined) throw new Error(found)
     }
-    await t.throwsAsync(forEachSeed({ count: 40 }, scenario), { message: expected })
+    // The rarest fault shows in one seed of 30, and new timing moves it. The first find ends the loop.
+    await t.throwsAsync(forEachSeed({ count: 400 }, scenario), { message: expected })
   })
 }
