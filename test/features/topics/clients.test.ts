@@ -162,12 +162,14 @@ test('T5: a subscription of a revoked client ends with an error, or with a line 
   const client = await sim.client('alpha')
   const messages = await sim.settle(client.subscribe('x'))
   await sim.settle(client.subscribe('y', () => {}))
+  await sim.settle(client.subscribe('z', () => {}, { group: 'mail' }))
   const next = errorOf(t, messages.next())
   const statement = authorityOf(1, 'sim').revoke('client', 0)
   await sim.settle(sim.node('alpha').call('zmqnet.revoke', { name: 'client', statement }, { to: 'alpha' }))
   t.like(await sim.settle(next), { code: 'REFUSED' })
   await sim.run(1000)
   t.regex(sim.trace.join('\n'), /the subscription to "y" has ended: .*revoked/)
+  t.regex(sim.trace.join('\n'), /the subscription to "z" in the group "mail" has ended: .*revoked/)
 })
 
 test('T5: a client gets everything also when its handler takes minutes', async (t) => {

@@ -3,6 +3,7 @@
  * outcomes until a leader has confirmed them (G7).
  */
 
+import { textOfThrown } from '../../../base/wording.ts'
 import {
   type Awaiter,
   Backoff,
@@ -80,7 +81,8 @@ export class Worker {
   #isLeaving = false
 
   constructor(parts: WorkerParts, settings: WorkerSettings) {
-    const { onMessage, signal } = settings
+    const { filter, group, onMessage, signal } = settings
+    const ended = `the subscription to "${filter}" in the group "${group}" has ended`
     this.#parts = parts
     this.#settings = settings
     this.#since = parts.host.now
@@ -92,7 +94,7 @@ export class Worker {
       detached(() => this.#poll(resolve))
         .catch((error: unknown) => {
           if (this.#epoch === 0) reject(error)
-          else if (onMessage !== undefined) parts.failed('its node', error)
+          else if (onMessage !== undefined) parts.host.lost('left group', `${ended}: ${textOfThrown(error)}`)
           this.messages.fail(error)
         })
         .finally(() => {
