@@ -3,7 +3,8 @@
  * other messages too. A transfer to a thread would take that memory away from all of them.
  *
  * Node.js 20 copies memory that is marked as untransferable when a program transfers it, so a mark is enough
- * there. Later versions throw at such a transfer, so there each Buffer gets memory of its own.
+ * there. Later versions throw at such a transfer, so there each Buffer gets memory of its own, except in the
+ * frames of libzmq, which are always marked.
  */
 
 import threads from 'node:worker_threads'
@@ -13,6 +14,8 @@ import type { Body } from '../../core/wire/messages.ts'
 
 /** Node.js 20 lacks it. */
 const isMarked = (threads as { isMarkedAsUntransferable?(value: object): boolean }).isMarkedAsUntransferable
+/** Direct sockets read small frames into the pool of Node.js, which is marked too. */
+const POOL_BYTES = Buffer.allocUnsafe(1).buffer.byteLength
 
 /** Most messages share their frame with the one before, and a mark is a native call. */
 let lastProtected: ArrayBufferLike | undefined
@@ -32,7 +35,8 @@ function handOut(view: Buffer, body: Buffer): Buffer {
   const { buffer } = body
   if (buffer.byteLength === body.length) return view
   // A large body can be transferred, so an item or a topic message of that size can be too.
-  if (view.length >= TRANSFER_BODY_BYTES || isMarked?.(buffer) === false) return ownCopy(view)
+  if (view.length >= TRANSFER_BODY_BYTES) return ownCopy(view)
+  if (isMarked !== undefined && (buffer.byteLength === POOL_BYTES || !isMarked(buffer))) return ownCopy(view)
   protect(buffer)
   return view
 }

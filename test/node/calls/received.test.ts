@@ -62,10 +62,11 @@ test.serial('with direct sockets, the transfer of a received Buffer throws at no
   const peers = await peersOf(['alpha', 'beta'])
   const alpha = await startNode(t, { name: 'alpha', peers, sockets: 'direct' })
   const beta = await startNode(t, { name: 'beta', peers, sockets: 'direct' })
-  beta.handle('take', ({ image }) => structuredClone(image, { transfer: [image.buffer] }).length)
+  const take = ({ image }) => structuredClone(image, { transfer: [image.buffer] }).length
+  const job = (size) => ({ id: Buffer.alloc(8), image: Buffer.alloc(size) })
+  beta.handle('take', (body) => job(take(body)))
   await alpha.ready(HANGS_MS)
-  for (const size of [64, ...SIZES])
-    t.is(await alpha.call('take', { id: Buffer.alloc(8), image: Buffer.alloc(size) }, { to: 'beta' }), size)
+  for (const size of [64, ...SIZES]) t.is(take(await alpha.call('take', job(size), { to: 'beta' })), size)
 })
 
 test.serial(
