@@ -36,8 +36,11 @@ export const SIMULATED = [
 /** They send multicast, so they get a network namespace, which nothing can leave. */
 export const MULTICAST = ['docs/pages/', 'lan/sockets.', 'processes/doctor']
 
-/** They overload a node on purpose, and judge what it still gets done. So nothing runs beside them. */
-export const SOLO = ['hostile/flood.', 'processes/overload.']
+/**
+ * Nothing runs beside these. Two overload a node on purpose, and judge what it still gets done. In a rolling
+ * restart, a process must be up within the 5 s for which calls wait by default.
+ */
+export const SOLO = ['hostile/flood.', 'processes/overload.', 'processes/rolling-restart.']
 
 /**
  * Only `npm test -- --all` runs these, so that `npm test` stays within five minutes on two slow cores, with
