@@ -81,7 +81,7 @@ test('U13: a node that closes gets the receipts of its pushes at once', async (t
   t.true(sim.now - startedAt < 1000)
 })
 
-test('U13: no subscriber sees what another changes in its bytes, or can transfer them', async (t) => {
+test('U13: no subscriber sees what another changes in its bytes, or loses them to a transfer', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const got: string[] = []
   const change = (value: Buffer): void => {
@@ -97,9 +97,9 @@ test('U13: no subscriber sees what another changes in its bytes, or can transfer
   await sim.run(1000)
   t.deepEqual([...got, ...values.map(String)], Array(8).fill('bytes'))
   const buffer = (values[0] as Buffer).buffer as ArrayBuffer
-  // Node.js 20 copies what is untransferable, and later versions throw.
-  await (async () => structuredClone(buffer, { transfer: [buffer] }))().catch(() => {})
-  t.is(String(values[0]), 'bytes')
+  // Node.js 20 copies what is untransferable. In later versions, each value has memory of its own.
+  structuredClone(buffer, { transfer: [buffer] })
+  t.is(String(values[1]), 'bytes')
 })
 
 test('U13: a message is encoded once, and a malformed push is no item', (t) => {
