@@ -177,14 +177,15 @@ export class Group {
     const { party } = this.#head ?? {}
     const { holder } = this
     if (party?.member !== from) return REFUSED
-    if (holder !== undefined && !(await this.#handTo(holder, from, { epochs, isFarewell: false })))
-      return REFUSED
+    if (holder !== undefined && !(await this.#shareLedger(holder, from, epochs))) return REFUSED
     if (this.#head?.party !== party) return REFUSED
     this.#followed = party
     return this.#state()
   }
 
-  takePage(from: string, page: Page): boolean {
+  async takePage(from: string, page: Page): Promise<boolean> {
+    // The newest entries of a holder that leaves must not overtake earlier ones that are still unread here.
+    if (page.end?.isFarewell === true && this.holder?.lacks(from, page)) await this.holder.catchUpOnce()
     const { holder, leader } = this
     if (holder === undefined || this.#isReleasing || !holder.takePage(from, page)) return false
     if (page.end === undefined) return true
@@ -282,11 +283,15 @@ export class Group {
   }
 
   #isCovered(isPartEnough: boolean): boolean {
-    const heirs = this.#heirs
-    return [...(this.leader?.followers.values() ?? [])].some(
-      ({ member, has }) =>
-        heirs.some((heir) => heir.member === member) && (has === 'all' || (isPartEnough && has === 'part')),
+    return this.#heirsWithCopy(isPartEnough).length > 0
+  }
+
+  /** The heirs to which this leader has given a copy, the oldest first. */
+  #heirsWithCopy(isPartEnough: boolean): string[] {
+    const copied = [...(this.leader?.followers.values() ?? [])].flatMap(({ member, has }) =>
+      has === 'all' || (isPartEnough && has === 'part') ? [member] : [],
     )
+    return this.#heirs.map(({ member }) => member).filter((member) => copied.includes(member))
   }
 
   /** The last party finishes the backlog with the workers that are left. */
@@ -337,9 +342,11 @@ export class Group {
     this.#isReleasing = true
     const wasLeaving = this.#leaves
     const isCovered = this.#isCovered(true)
+    if (holder !== undefined && holder.ledger.open.size > 0)
+      for (const heir of this.#heirsWithCopy(true)) if (await this.#handOver(holder, heir, true)) break
     await leader?.stepDown()
     const hasNoHeir = holder === undefined || leader !== undefined || head === undefined
-    const isTaken = hasNoHeir || (await this.#handTo(holder, head.member, { epochs: [], isFarewell: true }))
+    const isTaken = hasNoHeir || (await this.#handOver(holder, head.member, isSame(head, this.#followed)))
     this.#isReleasing = false
     if (this.isOver || !isTaken) return
     if (leader === undefined || isCovered) {
@@ -351,19 +358,29 @@ export class Group {
     else this.#parts.onChange()
   }
 
-  /** A holder that has never had a copy has nothing that the leader will not read itself. */
-  async #handTo(holder: Holder, to: string, known: { epochs: readonly number[]; isFarewell: boolean }) {
+  /** For a survey. This holder stays, so it can still send what the leader turns out to lack. */
+  async #shareLedger(holder: Holder, leader: string, known: readonly number[]): Promise<boolean> {
     const { epoch, epochs } = holder.ledger
     if (epoch === 0) return true
-    const { isFarewell } = known
-    const isKnown = isFarewell
-      ? this.#followed?.member === to
-      : [epoch, ...epochs].every((each) => known.epochs.includes(each))
+    const isKnown = [epoch, ...epochs].every((each) => known.includes(each))
     const isWhole = isKnown || (await holder.catchUp())
     const { legacy } = holder.ledger
-    const end = { epochs: isWhole ? [...epochs] : [], isFarewell, ...(legacy && { legacy }) }
+    const end = { epochs: isWhole ? [...epochs] : [], isFarewell: false, ...(legacy && { legacy }) }
     // A leader of the same epoch reads the new entries itself, perhaps behind earlier ones of their keys.
-    return await holder.copyTo(to, end, isKnown ? this.#oldEntries(holder) : undefined)
+    return await holder.copyTo(leader, end, isKnown ? this.#oldEntries(holder) : undefined)
+  }
+
+  /**
+   * A holder that leaves gives away all that it has received, because a publisher may have reached no other
+   * one. `isInStep`: one of the two follows the other, so the receiver gains no epoch.
+   */
+  async #handOver(holder: Holder, to: string, isInStep: boolean): Promise<boolean> {
+    const { ledger } = holder
+    const isWhole = !isInStep && ledger.epoch !== 0 && (await holder.catchUp())
+    if (!isWhole) await holder.readAll()
+    const { epochs, legacy } = ledger
+    const end = { epochs: isWhole ? [...epochs] : [], isFarewell: true, ...(legacy && { legacy }) }
+    return await holder.copyTo(to, end)
   }
 
   #oldEntries({ ledger }: Holder): Entry[] {

@@ -9,7 +9,7 @@ import type { Gap } from '../gap.ts'
 import type { Message } from '../protocol/message.ts'
 import type { Feed, Subscription } from '../subscribing/subscription.ts'
 import type { Topics } from '../topics.ts'
-import { type Entry, gapItem, itemOf, Ledger, sizeOf } from './ledger.ts'
+import { type Entry, gapItem, idOf, itemOf, Ledger, sizeOf } from './ledger.ts'
 import { COPY, callOptions, type Item, Page } from './messages.ts'
 
 /** With so much in the ledger, the subscription waits, and so does a fast publisher. */
@@ -105,15 +105,21 @@ export class Holder {
   /** Reads all that was published up to now. Resolves with false when something may be missing. */
   async catchUp(): Promise<boolean> {
     // A publisher may be busy, or have just come or gone.
-    for (let tries = 1; !(await this.#catchUpOnce()); tries += 1)
+    for (let tries = 1; !(await this.catchUpOnce()); tries += 1)
       if (tries === CATCH_UP_TRIES || this.hasDoubt) return false
     return true
   }
 
-  async #catchUpOnce(): Promise<boolean> {
+  /** One try of `catchUp`, which ends before the sender of a page gives up. */
+  async catchUpOnce(): Promise<boolean> {
     const { host, topics } = this.#parts
+    const isTold = await withTimeout(host, topics.greetAgain(this.subscription), CATCH_UP_MS.publishers)
+    return (await this.readAll()) && isTold === true && !this.hasDoubt
+  }
+
+  /** Reads what its subscription has received or is fetching. Resolves with whether that was done in time. */
+  async readAll(): Promise<boolean> {
     const { subscription } = this
-    const isTold = await withTimeout(host, topics.greetAgain(subscription), CATCH_UP_MS.publishers)
     const lacking = [...subscription.feeds].flatMap(({ reader }) =>
       reader.lacks ? [[reader, reader.last] as const] : [],
     )
@@ -122,12 +128,12 @@ export class Holder {
       if (lacking.every(([reader, last]) => reader.next > last)) mark ??= subscription.queued
       return subscription.handed >= (mark ?? Number.POSITIVE_INFINITY)
     }
-    if (hasRead()) return isTold === true && !this.hasDoubt
+    if (hasRead()) return true
     this.#readers += 1
     this.readOn()
-    const isComplete = await until(host, hasRead, { withinMs: CATCH_UP_MS.reading })
+    const isComplete = await until(this.#parts.host, hasRead, { withinMs: CATCH_UP_MS.reading })
     this.#readers -= 1
-    return isComplete && isTold === true && !this.hasDoubt
+    return isComplete
   }
 
   /** Sends entries to another holder; with `end`, also what is done. Resolves with whether it took them. */
@@ -150,6 +156,13 @@ export class Holder {
       if ((await host.call(COPY, body, callOptions(to, PAGE_MS)).catch(() => false)) !== true) return false
     }
     return true
+  }
+
+  /** Whether the copy that ends with this page has entries that this holder does not know. */
+  lacks(from: string, last: Page): boolean {
+    const { ledger } = this
+    const items = [...(this.#copies.get(`${from} ${last.copy}`) ?? []), last].flatMap(({ items }) => items)
+    return items.map((item) => idOf(item)).some((id) => !ledger.open.has(id) && !ledger.isDone(id))
   }
 
   /** Returns false when a page is missing. The last one merges them all. */

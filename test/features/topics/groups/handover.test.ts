@@ -62,6 +62,44 @@ test('G11: a holder that gives way to an older one, and closes meanwhile, finish
   }
 })
 
+for (const [role, only] of [
+  ['leader', 'k'],
+  ['follower', 'l'],
+]) {
+  // 12,000 messages are more than a holder reads ahead.
+  for (const count of [3, 12_000]) {
+    test(`G11: a ${role} hands over ${count} messages whose publisher reached no other holder`, async (t) => {
+      const { sim, join, publish, faults } = await scene(t, ['k', 'l', 'a'])
+      for (const name of ['k', 'l']) {
+        sim.node(name).keepFor('orders/+', { group: 'mail' })
+        await sim.run(500)
+      }
+      sim.partition(['shop'], [only === 'k' ? 'l' : 'k'])
+      await publish(count, 50)
+      await sim.settle(sim.node('shop').close({ drain: 300 }))
+      await sim.stop(only)
+      await join('a', { ...ORDERED, ms: 0 })
+      t.deepEqual(await faults(true), {})
+    })
+  }
+}
+
+test('G11: the messages of a holder that leaves before its first copy overtake no earlier ones', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a', 'k'])
+  await join('a', ORDERED)
+  await sim.run(500)
+  sim.partition(['shop'], ['a'])
+  await publish(5)
+  await sim.run(50)
+  sim.node('k').keepFor('orders/+', { group: 'mail' })
+  await sim.run(50)
+  await publish(5)
+  await sim.run(50)
+  sim.after(100, () => sim.heal())
+  await sim.stop('k')
+  t.deepEqual(await faults(true), {})
+})
+
 test('G11: the last member finishes the backlog within its drain, and the rest is a gap', async (t) => {
   const { sim, join, publish, runs, gaps } = await scene(t, ['a'])
   await join('a', { ms: 100 })
