@@ -18,6 +18,8 @@ const EARLY_MS = 3000
 const EARLY_PAUSE_MS = 500
 /** The first question may be lost because the link is not open yet. This pause doubles. */
 const EARLIEST_PAUSE_MS = 25
+/** The seeds whose lists a node awaits at a time. On one machine, each member is a seed. */
+const MAX_AWAITED_SEEDS = 3
 
 /** What a peer says about its list. */
 export class PeerHash {
@@ -52,6 +54,8 @@ export class Exchanges implements Timed {
   readonly #asker: Asker
   /** Peers whose hash has differed for long enough. The one that has waited longest is the first. */
   readonly #waiting = new Set<PeerHash>()
+  /** Seeds that have answered, and have sent neither a list nor an equal hash. */
+  readonly #awaitedSeeds = new Set<PeerHash>()
   /** The peer whose list is on its way. */
   #asked: PeerHash | undefined
   #hasNews = false
@@ -75,6 +79,20 @@ export class Exchanges implements Timed {
     this.#plan()
   }
 
+  /** A seed answered. Its list is awaited, because the other peers may be as new as this node. */
+  metSeed(now: number, peer: PeerHash): void {
+    if (this.#earlyAskAt === Number.POSITIVE_INFINITY || this.#awaitedSeeds.size >= MAX_AWAITED_SEEDS) return
+    this.#awaitedSeeds.add(peer)
+    this.#earlyAskAt = Math.min(this.#earlyAskAt, now + EARLIEST_PAUSE_MS)
+    this.#earlyPauseMs = EARLIEST_PAUSE_MS
+    this.#plan()
+  }
+
+  /** False after the early questions at the latest. */
+  get awaitsSeed(): boolean {
+    return this.#awaitedSeeds.size > 0
+  }
+
   /**
    * A peer said its hash.
    *
@@ -86,6 +104,7 @@ export class Exchanges implements Timed {
     peer.hash = hash
     peer.difference = replaceInHash(hash, own, 0)
     if (hash === own) {
+      this.#awaitedSeeds.delete(peer)
       if (peer.differsSince !== undefined) this.#waiting.delete(peer)
       peer.differsSince = undefined
     } else if (peer.differsSince === undefined) peer.differsSince = now
@@ -106,16 +125,18 @@ export class Exchanges implements Timed {
 
   /** A part of a list arrived. */
   listed(now: number, peer: PeerHash, isLast: boolean, hasNews: boolean): void {
-    this.#earlyPauseMs = EARLY_PAUSE_MS
+    if (isLast) this.#awaitedSeeds.delete(peer)
+    if (!this.awaitsSeed) this.#earlyPauseMs = EARLY_PAUSE_MS
     if (peer !== this.#asked) return
     this.#hasNews ||= hasNews
     if (isLast) this.#end(now)
   }
 
-  /** A peer is dead or forgotten, and answers no question. */
+  /** A peer is dead, has left or is forgotten, and answers no question. */
   lost(now: number, peer: PeerHash): void {
     peer.differsSince = undefined
     this.#waiting.delete(peer)
+    this.#awaitedSeeds.delete(peer)
     if (this.#asked === peer) this.#end(now)
     else this.#plan()
   }
@@ -152,9 +173,12 @@ export class Exchanges implements Timed {
 
   #askEarly(now: number, name: string | undefined): void {
     if (name !== undefined) this.#asker.ask(name)
+    for (const seed of this.#awaitedSeeds) if (seed.name !== name) this.#asker.ask(seed.name)
     this.#earlyAskAt = now + this.#earlyPauseMs
     this.#earlyPauseMs = Math.min(this.#earlyPauseMs * 2, EARLY_PAUSE_MS)
-    if (this.#earlyAskAt > this.#earlyUntil) this.#earlyAskAt = Number.POSITIVE_INFINITY
+    if (this.#earlyAskAt <= this.#earlyUntil) return
+    this.#earlyAskAt = Number.POSITIVE_INFINITY
+    this.#awaitedSeeds.clear()
   }
 
   #end(now: number): void {

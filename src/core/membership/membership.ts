@@ -206,11 +206,11 @@ export class Membership implements Known, Asker {
   }
 
   /**
-   * Whether a member has said who is in the mesh, and each of these nodes has greeted this one or failed to
-   * answer once. So a node that just started knows when it has joined.
+   * Whether a member, and the seeds that have answered, have said who is in the mesh, and each of these nodes
+   * has greeted this one or failed to answer once. So a node that just started knows when it has joined.
    */
   get hasMetAll(): boolean {
-    return this.#knowsList && this.#introductions.areTried
+    return this.#knowsList && !this.#exchanges.awaitsSeed && this.#introductions.areTried
   }
 
   /** Whether this node awaits the first answer of a seed or an introduced node, or its first list. */
@@ -261,6 +261,7 @@ export class Membership implements Known, Asker {
     const isNew = isOther(card, member.card)
     if (isNew) member.setCard(card)
     this.#setState(now, member, 'alive')
+    if (contact?.kind === 'seed') this.#exchanges.metSeed(now, member.heard)
     if (known === undefined) this.#out.emit({ kind: 'member-joined', now, member })
     else if (isNew) this.#out.emit({ kind: 'member-changed', now, member })
   }
@@ -442,7 +443,7 @@ export class Membership implements Known, Asker {
     const wasDead = member.state === 'dead'
     member.state = state
     this.#count(member)
-    if (state === 'dead') this.#exchanges.lost(now, member.heard)
+    if (state === 'dead' || state === 'left') this.#exchanges.lost(now, member.heard)
     if (state === 'left' && member.card !== undefined) this.#departures.add(now, member.card)
     if (state === 'left' && !member.isListed) this.#forget(now, member, true)
     else if (state !== 'dead') this.#dead.remove(member)

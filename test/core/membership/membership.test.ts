@@ -430,6 +430,35 @@ test('M4: a node knows when it has met or tried everybody on the first list', (t
   t.true(second.own.hasMetAll, 'bravo knows nobody else, and need not send a list')
 })
 
+/** A newcomer and a seed have greeted, and only the newcomer has sent its list. */
+function besideNewcomer(): Scene {
+  const scene = new Scene({ seeds: ['seed:1'] })
+  scene.pass(0)
+  scene.greet('newcomer')
+  scene.own.heardHash(0, 'newcomer', scene.own.hash)
+  scene.own.greeted(0, cardOf('seed'), scene.dials[0])
+  scene.list('newcomer')
+  return scene
+}
+
+test('M4: the hash and the list of another newcomer do not replace the list of a seed', (t) => {
+  const scene = besideNewcomer()
+  scene.pass(100)
+  t.true(scene.own.isMeeting)
+  t.is(scene.sent.filter(({ to, message }) => to === 'seed' && message.kind === 'ask-list').length, 3)
+  scene.list('seed')
+  t.true(scene.own.hasMetAll)
+})
+
+test('M4: a node awaits the list of a seed until its death, and for 3 s at most', (t) => {
+  for (const end of [(scene) => scene.own.stateChanged(0, 'seed', 'dead'), (scene) => scene.pass(3000)]) {
+    const scene = besideNewcomer()
+    t.false(scene.own.hasMetAll)
+    end(scene)
+    t.true(scene.own.hasMetAll)
+  }
+})
+
 test('M6: a member that says goodbye leaves at once, unless it is in the peers file', (t) => {
   const scene = new Scene({ listed: [{ name: 'charlie', addresses: ['charlie:1'] }] })
   scene.greet('bravo', 'charlie')

@@ -197,3 +197,24 @@ test('E2: close() does not wait for a loop that awaits it through a second run o
   await publish('commands')
   await t.notThrowsAsync(sim.settle(command('listen'), SOON_MS))
 })
+
+for (const awaitsReady of [false, true]) {
+  const when = awaitsReady ? 'after ready()' : 'at once'
+  test(`T7: a node that starts with one of its seeds, publishes ${when} and closes loses nothing`, async (t) => {
+    for (const seed of [0, 2, 30, 79]) {
+      const nodes = ['s1', 's2', 'w', 'a']
+      const sim = await simulate({ seed, nodes, seeds: ['s1', 's2'], network: { delayMs: [1, 12] } })
+      t.teardown(() => sim.close())
+      await sim.run(1000)
+      const values = []
+      await sim.settle(sim.node('a').subscribe('t', (value) => void values.push(value)))
+      for (const name of ['s2', 'w']) await sim.stop(name)
+      await sim.run(300)
+      for (const name of ['s2', 'w']) await sim.restart(name)
+      if (awaitsReady) await sim.settle(sim.node('w').ready())
+      await sim.settle(sim.node('w').publish('t', seed))
+      await sim.stop('w')
+      t.deepEqual(values, [seed])
+    }
+  })
+}

@@ -53,13 +53,13 @@ export class Forming {
     return !this.#hasMetAll && (this.isAlone || this.#host.isMeeting)
   }
 
-  /** For a node that closes. Resolves when no greeting is under way, or at `dueAt`. */
+  /**
+   * For a node that closes. Resolves when no greeting is under way, or at `dueAt`. One can be also after
+   * `ready()`, which waits for only one seed to answer.
+   */
   async greeted(dueAt: number): Promise<void> {
     const host = this.#host
-    await until(host, () => this.#hasMetAll || !host.isMeeting, {
-      withinMs: dueAt - host.now,
-      everyMs: CHECK_MS,
-    })
+    await until(host, () => !host.isMeeting, { withinMs: dueAt - host.now, everyMs: CHECK_MS })
   }
 
   isChanging(now: number): boolean {

@@ -182,8 +182,6 @@ class Game {
 
   async #return(name: string): Promise<void> {
     await this.#sim.restart(name)
-    // A publisher that closes before it has met any holder reaches no subscriber, in a group or not.
-    if (PUBLISHERS.includes(name)) await this.#sim.run(100)
     this.#out.delete(name)
     if (name.length === 1 && name !== 'k') this.join(name)
   }
