@@ -189,6 +189,8 @@ export class Operation implements Timed {
   earlierRuns = 0
   /** Set while it waits after a rejection. `by`: an incarnation that closes, and must not get it again. */
   rejected: { readonly by: Incarnation | undefined; readonly reject: Reject } | undefined = undefined
+  /** The closing incarnation that has admitted it after a rejection. */
+  admittedBy: Incarnation | undefined = undefined
   /** 0 when it was refused at the start, and while it is held. */
   sequence = 0
   readonly to: PeerOperations
@@ -392,8 +394,11 @@ export class Caller {
     to.servedSequence = message.sequence
     to.servedAt = now
     if (message.kind === 'reply') this.#settle({ kind: 'done', operation, now, body: message.body })
-    else if (message.reason === 'closing') this.#peerCloses(now, operation, message)
-    else if (message.reason === 'unknown-verb' && mayGetHandler(now, operation))
+    else if (message.reason === 'closing') {
+      // After an admission, this may answer an earlier copy. Only the GOODBYE tells whether it has run.
+      const isAdmitted = operation.admittedBy !== undefined && operation.admittedBy === to.incarnation
+      if (!isAdmitted) this.#peerCloses(now, operation, message)
+    } else if (message.reason === 'unknown-verb' && mayGetHandler(now, operation))
       this.#askAgain(now, operation, message)
     else this.#fail(now, operation, { kind: 'rejected', reject: message })
     return true
@@ -535,6 +540,7 @@ export class Caller {
   /** The closing peer admits an operation that it has rejected. */
   resend(now: number, operation: Operation): void {
     if (operation.phase !== 'waiting' || operation.rejected === undefined) return
+    operation.admittedBy = operation.rejected.by
     operation.rejected = { ...operation.rejected, by: undefined }
     this.#sendOrWait(now, operation)
   }

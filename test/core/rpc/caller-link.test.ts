@@ -15,7 +15,7 @@ import {
 import type { Request } from '../../../src/core/wire/messages.ts'
 import { type ByName, byName, callee } from '../../support/by-name.ts'
 import { Recorder, withOutcomes } from '../../support/recorder.ts'
-import { incarnation, order, reply } from '../../support/samples.ts'
+import { incarnation, order, reject, reply } from '../../support/samples.ts'
 import { timed, type Wakeable } from '../../support/timed.ts'
 
 type NamedCaller = ByName<Caller & Wakeable, PeerOperations>
@@ -347,4 +347,25 @@ test('a request that does not wait for a dead callee fails at once, one that wai
   t.deepEqual(failures(out), ['down'])
   caller.linkOpened(30, 'bravo', RESTARTED)
   t.is(out.sentOf('request').length, 1)
+})
+
+test('E5: after an admission, only the goodbye proves that a request has not run', (t) => {
+  const { caller, out } = open()
+  for (const sequence of [1, 2]) {
+    const operation = caller.start(0, 'bravo', order({ awaitsRestart: () => true }))
+    const closing = reject(sequence, { reason: 'closing' })
+    caller.receive(0, 'bravo', closing)
+    caller.resend(0, operation)
+    caller.receive(0, 'bravo', closing)
+  }
+  caller.peerDown(10, 'bravo', { state: 'left', since: 10, text: 'it said goodbye' })
+  caller.stopped(10, 'bravo', { from: 1, ranges: [{ first: 1, last: 1 }] })
+  caller.linkClosed(20, 'bravo')
+  t.deepEqual(failures(out), ['down'])
+  out.sent()
+  caller.linkOpened(30, 'bravo', RESTARTED)
+  t.deepEqual(
+    out.sent().map(({ sequence }) => sequence),
+    [2],
+  )
 })
