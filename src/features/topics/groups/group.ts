@@ -328,7 +328,8 @@ export class Group {
     const { host } = this.#parts
     if (this.pins > 0) return true
     if (!host.isClosing) return host.now < this.#lingersUntil
-    const hasClients = [...this.workers.values()].some(({ isClient }) => isClient)
+    const seated = Array.from(this.leader?.dispatcher.seats.values() ?? [], ({ report }) => report)
+    const hasClients = [...this.workers.values(), ...seated].some(({ isClient }) => isClient)
     const isOpen = ({ state, announced }: ReturnType<Host['peers']>[number]): boolean =>
       state === 'alive' && announced[CLOSING] !== true
     return hasClients && host.peers().some(isOpen)
@@ -337,7 +338,7 @@ export class Group {
   /** It holds no more, and ends when it leaves. */
   async #release(): Promise<void> {
     const { holder, leader } = this
-    const head = this.#head?.party
+    const [head] = this.parties
     if (leader === undefined && holder !== undefined && head?.holds === false) return
     this.#isReleasing = true
     const wasLeaving = this.#leaves

@@ -303,3 +303,27 @@ test('G6: a client whose node has crashed with the backlog reports that', async 
   await sim.run(5000)
   t.deepEqual(reasons(gaps), ['group-lost'])
 })
+
+test('G11: a holder that has joined together with its leader leaves without delay', async (t) => {
+  const { sim } = await scene(t, ['a', 'b'], { network: { delayMs: [5, 5] } })
+  const join = (name) => sim.node(name).subscribe('orders/+', () => {}, { group: 'mail' })
+  await sim.settle(Promise.all(['a', 'b'].map(join)))
+  await sim.run(1000)
+  await t.notThrowsAsync(sim.settle(sim.node('b').close({ drain: 5000 }), 500))
+})
+
+test('G10: a closing leader awaits the client of another node that closes too', async (t) => {
+  for (const delay of [2, 5, 10]) {
+    const { sim, join, publish, faults } = await scene(t, ['a', 'b'], { network: { delayMs: [1, delay] } })
+    await join('a')
+    await join(await sim.client({ seeds: ['b'] }))
+    await sim.run(1000)
+    const closed = ['a', 'b'].map((name) => sim.node(name).close())
+    for (let count = 0; count < 20; count += 1) {
+      await publish(1)
+      await sim.run(delay)
+    }
+    await sim.settle(Promise.all(closed))
+    t.deepEqual(await faults(), {})
+  }
+})
