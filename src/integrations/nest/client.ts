@@ -8,7 +8,8 @@ import { cannot } from '../../base/wording.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { MessageHeaders } from '../../node/api/messages.ts'
 import { KnownNames, MAX_MS } from '../../node/host.ts'
-import { bodyOf, DRAIN_MS, headersOf, NEST_ERROR, topicOf } from './packets.ts'
+import { bodyOf, headersOf, NEST_ERROR, topicOf } from './packets.ts'
+import { closeForProxy, ownByProxy } from './shutdown.ts'
 
 /** The options of a proxy for Nest. */
 export interface ZmqnetClientOptions {
@@ -56,6 +57,7 @@ export class ZmqnetClient extends ClientProxy {
     OPTIONS.checkKeys(this.#options)
     this.#idempotent = this.#patternsOf('idempotent')
     this.#streams = this.#patternsOf('streams')
+    if (isModule) ownByProxy(party)
   }
 
   /** Resolves at once, because calls and events wait for the mesh themselves. */
@@ -65,7 +67,7 @@ export class ZmqnetClient extends ClientProxy {
 
   /** Nest calls this when the application closes. */
   async close(): Promise<void> {
-    if (this.#ownsParty) await this.#party.close({ drain: DRAIN_MS })
+    if (this.#ownsParty) await closeForProxy(this.#party)
     this._status$.next('disconnected')
   }
 

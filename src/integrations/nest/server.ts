@@ -9,8 +9,9 @@ import { cannot } from '../../base/wording.ts'
 import type { GroupGap } from '../../features/topics/api.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import { hostOf, KnownNames } from '../../node/host.ts'
-import { bodyOf, checkLiteral, contextOf, DRAIN_MS, failureOf, topicOf } from './packets.ts'
+import { bodyOf, checkLiteral, contextOf, failureOf, topicOf } from './packets.ts'
 import { itemsOf, replyOf } from './replies.ts'
+import { closeForServer } from './shutdown.ts'
 
 /** The options of a server for Nest. */
 export interface ZmqnetServerOptions {
@@ -51,7 +52,7 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
 
   /** Nest calls this. It drains the node. */
   async close(): Promise<void> {
-    await this.#node.close({ drain: this.#options.drain ?? DRAIN_MS })
+    await closeForServer(this.#node, this.#options.drain)
     this._status$.next('disconnected')
   }
 

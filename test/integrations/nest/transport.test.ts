@@ -1,6 +1,6 @@
 /** The controllers and proxies of Nest work on a mesh as they do on NATS. */
 
-import { ForbiddenException, ParseIntPipe, UseGuards } from '@nestjs/common'
+import { ForbiddenException, Get, Header, ParseIntPipe, UseGuards } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import {
   ClientsModule,
@@ -17,6 +17,7 @@ import test from 'ava'
 import {
   concat,
   EMPTY,
+  filter,
   firstValueFrom,
   from,
   lastValueFrom,
@@ -250,3 +251,28 @@ test.serial('a hybrid application serves its patterns with connectMicroservice',
   await app.close()
   await t.throwsAsync(bravo.call('same'), { code: 'CLOSED' })
 })
+
+test.serial(
+  'an HTTP request that runs at the shutdown can use the node that the server shares',
+  async (t) => {
+    const { alpha } = await pair(t, { same: [MessagePattern('same'), (value) => value] })
+    const strategy = new ZmqnetServer(alpha)
+    const imports = [
+      ClientsModule.register([{ name: 'MESH', customClass: ZmqnetClient, options: { node: alpha } }]),
+    ]
+    let closed: Promise<void>
+    const page = async () => {
+      closed = app.close()
+      await firstValueFrom(strategy.status.pipe(filter((status) => status === 'disconnected')))
+      return await all(app.get('MESH').send('same', 1))
+    }
+    const module = moduleOf({ page: [Get(), Header('connection', 'close'), page] }, { imports })
+    const app = await NestFactory.create(module, new FastifyAdapter(), { logger: false })
+    app.connectMicroservice({ strategy })
+    await app.startAllMicroservices()
+    await app.listen(0, '127.0.0.1')
+    t.deepEqual(await (await fetch(await app.getUrl())).json(), [1])
+    await closed
+    await t.throwsAsync(alpha.call('same'), { code: 'CLOSED' })
+  },
+)
