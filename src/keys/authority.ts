@@ -172,6 +172,8 @@ export class Authority {
   invite(invited: string, options: Invitee = {}): { readonly line: string; readonly issued: number } {
     const name = patternOf(invited)
     const { client = false, until } = options
+    if (typeof (until ?? 0) !== 'number' || Number.isNaN(until))
+      throw configError(`"${name}" cannot be invited: give "until" in milliseconds, such as date.getTime()`)
     const scopes = scopesIn(options)
     const allow = client ? (options.allow ?? (scopes ? [] : DEFAULT_CLIENT_ALLOW)) : undefined
     const fault = scopes && scopesFault(scopes, allow)

@@ -93,4 +93,5 @@ test('an authority says what is wrong with a file, a name or an address', (t) =>
   for (const name of ['', 'Älpha', 'a b', 'worker-**', '*-worker', 'worker-\u043e'])
     t.throws(() => plant.invite(name), config(/cannot be invited: a name has/), name)
   t.throws(() => plant.invite('alpha', { address: '10.0.0.1' }), config(/^The address of the node: expected/))
+  t.throws(() => plant.invite('alpha', { until: new Date() }), config(/give "until" in milliseconds/))
 })
