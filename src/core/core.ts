@@ -274,6 +274,7 @@ export class Core {
       this.outbound.receive(now, peer, messages)
       // Before the Welcome, only the address is known, not who is there.
       if (peer.link.session === undefined) return
+      if (peer.life.state !== 'left') this.mesh?.heardOnLink(now, peer, messages)
       peer.life.flow.note(now, messages)
       this.detector.heard(now, peer.life)
       return
@@ -314,6 +315,7 @@ export class Core {
   drain(why?: string): void {
     this.inbound.drain(why)
     this.outbound.drain()
+    this.mesh?.drain()
     this.#resting.stop()
   }
 

@@ -110,6 +110,12 @@ export class Mesh {
     return this.#dials.has(connection)
   }
 
+  /** Begins no more greetings. A member that got a HELLO and no GOODBYE would see a crash. */
+  drain(): void {
+    this.#isClosed = true
+    for (const { wasUp, contact } of this.#dials.values()) if (!wasUp) this.#hangUp(contact)
+  }
+
   /** Ends all dials, and makes no new ones. */
   close(): void {
     this.#isClosed = true
@@ -189,6 +195,16 @@ export class Mesh {
     if (this.#metOn !== undefined) this.#end(this.#metOn)
     this.#metOn = undefined
     this.membership.heardHash(now, hello.name, hello.hash)
+  }
+
+  /** The link to a member that has left is dialed on, and its next incarnation may answer there (M1). */
+  heardOnLink(now: number, { name, link }: Peer, messages: readonly Message[]): void {
+    for (const message of messages) {
+      if (message.kind !== 'welcome' || this.isMember(name)) continue
+      const card = cardOf(message)
+      if (typeof card === 'object' && card.name === name && card.incarnation === link.session?.incarnation)
+        this.membership.greeted(now, card)
+    }
   }
 
   /** A message about the members arrived from one of them. */

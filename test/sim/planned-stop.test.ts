@@ -97,3 +97,22 @@ test('X5: a request whose handler is cut off by the stop is unknown at once', as
     t.true(ms < 2000, `it took ${ms} ms`)
   }
 })
+
+test('X1: a node that closes while it meets its mesh sends no HELLO after its GOODBYE', async (t) => {
+  for (let afterMs = 30; afterMs <= 70; afterMs += 5) {
+    await using sim = await simulate({
+      seed: 1,
+      nodes: ['a', 'b', 'c'],
+      seeds: ['a'],
+      network: { delayMs: [5, 5] },
+    })
+    await sim.run(1000)
+    await sim.stop('c')
+    await sim.run(6000)
+    await sim.restart('c')
+    await sim.run(afterMs)
+    await sim.stop('c')
+    const sent = sim.trace.filter((line) => / c +send .*\[(hello|goodbye)/.test(line))
+    t.regex(sent.at(-1), /goodbye/)
+  }
+})

@@ -218,3 +218,49 @@ for (const awaitsReady of [false, true]) {
     }
   })
 }
+
+test('T7: a closing publisher waits within its drain for a seed that it has not reached yet', async (t) => {
+  const sim = await simulate({ seed: 1, nodes: ['a', 'b'], seeds: ['b'] })
+  t.teardown(() => sim.close())
+  const values = []
+  await sim.stop('a')
+  await sim.settle(sim.node('b').subscribe('t', (value) => void values.push(value)))
+  await sim.run(10_000)
+  sim.partition(['a'], ['b'])
+  await sim.restart('a')
+  await sim.settle(sim.node('a').publish('t', 1))
+  sim.after(6000, () => sim.heal())
+  await sim.stop('a', { drain: 20_000 })
+  t.deepEqual(values, [1])
+})
+
+test('a subscription that begins while its publisher closes gets no gap publisher-gone', async (t) => {
+  for (let afterMs = 0; afterMs <= 30; afterMs += 5) {
+    const sim = await simulate({ seed: 1, nodes: ['a', 'b', 'c'], network: { delayMs: [5, 5] } })
+    t.teardown(() => sim.close())
+    await sim.run(1000)
+    await sim.settle(sim.node('c').subscribe('t', () => {}))
+    await sim.settle(sim.node('a').publish('t', 1))
+    const gaps = []
+    sim.after(afterMs, () => sim.node('b').subscribe('t', () => {}, { onGap: (gap) => gaps.push(gap) }))
+    await sim.stop('a')
+    await sim.run(12_000)
+    t.deepEqual(gaps, [])
+  }
+})
+
+test('M1: a short-lived publisher that starts again and again under one name loses nothing', async (t) => {
+  const sim = await simulate({ seed: 1, nodes: ['s', 'a', 'b'], seeds: ['s'], network: { delayMs: [5, 20] } })
+  t.teardown(() => sim.close())
+  await sim.run(1000)
+  const values = []
+  await sim.settle(sim.node('b').subscribe('t', (value) => void values.push(value)))
+  const numbers = [...Array(30).keys()]
+  for (const number of numbers) {
+    await sim.settle(sim.node('a').publish('t', number))
+    await sim.stop('a', { drain: SOON_MS })
+    await sim.run(10 * number)
+    await sim.restart('a')
+  }
+  t.deepEqual(values, numbers)
+})

@@ -54,12 +54,13 @@ export class Forming {
   }
 
   /**
-   * For a node that closes. Resolves when no greeting is under way, or at `dueAt`. One can be also after
-   * `ready()`, which waits for only one seed to answer.
+   * For a node that closes. Resolves when it has reached a member and no greeting is under way, or at
+   * `dueAt`. One can be also after `ready()`, which waits for only one seed to answer.
    */
   async greeted(dueAt: number): Promise<void> {
     const host = this.#host
-    await until(host, () => !host.isMeeting, { withinMs: dueAt - host.now, everyMs: CHECK_MS })
+    const isOver = (): boolean => !host.isMeeting && !this.isUnfinished
+    await until(host, isOver, { withinMs: dueAt - host.now, everyMs: CHECK_MS })
   }
 
   isChanging(now: number): boolean {

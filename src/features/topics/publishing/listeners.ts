@@ -27,6 +27,9 @@ export class Listeners {
   readonly #origins: Origins
   readonly #pace: Pace
   readonly #listeners = new Map<string, Listener>()
+  /** The calls that tell subscribers of the end of this publisher, and their deadline. */
+  readonly #ends: Promise<void>[] = []
+  #finishAt = Number.NEGATIVE_INFINITY
   #trackCount = 0
 
   constructor(host: Host, origins: Origins, pace: Pace) {
@@ -78,6 +81,8 @@ export class Listeners {
         () => listener.owe(origin, Number.NEGATIVE_INFINITY),
       )
     })
+    const leftMs = this.#finishAt - this.#host.now
+    if (leftMs > 0 && tracks.size > 0) this.#tellEnd(listener, leftMs)
     await Promise.all(told)
   }
 
@@ -124,22 +129,19 @@ export class Listeners {
    * Tells all subscribers that no more messages will come. Resolves when they have everything, or after `ms`.
    */
   async finish(ms: number): Promise<void> {
+    this.#finishAt = this.#host.now + ms
+    for (const listener of this.#peers()) this.#tellEnd(listener, ms)
+    // The loop also sees those who subscribe meanwhile.
+    for (const end of this.#ends) await end
+  }
+
+  #tellEnd(listener: Listener, ms: number): void {
     const { own, forgottenAt } = this.#origins
-    const options = {
-      ...EFFORT,
-      timeout: FINISH_MS,
-      retries: Math.min(1000, Math.ceil(ms / FINISH_MS)),
-      deadline: ms,
-    }
-    const ends = this.#peers().map((listener) => {
-      const heads = [...matching(own.logs, listener.tracks.keys())]
-      return this.#sendHeads(
-        listener,
-        { ...own, heads, isForgotten: listener.missedAt <= forgottenAt, isEnd: true },
-        options,
-      )
-    })
-    await Promise.allSettled(ends)
+    const retries = Math.min(1000, Math.ceil(ms / FINISH_MS))
+    const options = { ...EFFORT, timeout: FINISH_MS, retries, deadline: ms }
+    const heads = [...matching(own.logs, listener.tracks.keys())]
+    const end = { ...own, heads, isForgotten: listener.missedAt <= forgottenAt, isEnd: true }
+    this.#ends.push(this.#sendHeads(listener, end, options).catch(() => {}))
   }
 
   async #tellAll(listener: Listener): Promise<void> {
