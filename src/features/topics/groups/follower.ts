@@ -93,12 +93,14 @@ export class Follower {
   }
 
   async #copy(): Promise<boolean> {
-    const { holder } = this.#parts
+    const { host, holder } = this.#parts
+    const { publishers } = holder
     const isWhole = await holder.catchUp()
     if (this.#stop.signal.aborted) return false
     this.#news = []
     const epochs = isWhole ? [...holder.ledger.epochs] : []
-    if (!(await holder.copyTo(this.member, { epochs, isFarewell: false }))) return false
+    const start = { ageMs: Math.ceil(host.now - holder.since), publishers }
+    if (!(await holder.copyTo(this.member, { epochs, isFarewell: false, start }))) return false
     this.has = isWhole ? 'all' : 'part'
     return true
   }

@@ -184,6 +184,7 @@ export class Group {
   }
 
   async takePage(from: string, page: Page): Promise<boolean> {
+    if (page.end?.start !== undefined) await this.holder?.inherit(page.end.start)
     // The newest entries of a holder that leaves must not overtake earlier ones that are still unread here.
     if (page.end?.isFarewell === true && this.holder?.lacks(from, page)) await this.holder.catchUpOnce()
     const { holder, leader } = this

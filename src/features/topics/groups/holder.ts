@@ -10,7 +10,7 @@ import type { Message } from '../protocol/message.ts'
 import type { Feed, Subscription } from '../subscribing/subscription.ts'
 import type { Topics } from '../topics.ts'
 import { type Entry, gapItem, idOf, itemOf, Ledger, sizeOf } from './ledger.ts'
-import { COPY, callOptions, type Item, Page } from './messages.ts'
+import { COPY, callOptions, type Item, Page, type Start } from './messages.ts'
 
 /** With so much in the ledger, the subscription waits, and so does a fast publisher. */
 const WINDOW_BYTES = 4 * 1024 * 1024
@@ -88,6 +88,25 @@ export class Holder {
       if (state === 'alive') return hung || link !== 'open'
       return state !== 'left' && lastSeenMs < DOUBT_MS && !hasCrashed(host, name, incarnation)
     })
+  }
+
+  /** When its subscription began, or that of the leaders before it. */
+  get since(): number {
+    return (this.subscription.earlier ?? this.subscription).since
+  }
+
+  /** The incarnations of the publishers that it reads. */
+  get publishers(): number[] {
+    return [...new Set(Array.from(this.subscription.feeds, ({ incarnation }) => incarnation))]
+  }
+
+  /** Takes the start of its leader for the publishers that the leader has not met (G12). */
+  async inherit({ ageMs, publishers }: Start): Promise<void> {
+    const { host, topics } = this.#parts
+    const since = Math.max(host.now - ageMs, this.subscription.since - DOUBT_MS)
+    if (since >= this.since) return
+    if (topics.subscriber.backdate(this.subscription, { since, except: new Set(publishers) }))
+      await this.readAll()
   }
 
   add(item: Item, now: number): void {

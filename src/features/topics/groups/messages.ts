@@ -108,6 +108,10 @@ export const Surveyed = tuple({
 })
 export type Surveyed = shape.TypeOf<typeof Surveyed>
 
+/** How long ago the subscription of a leader began, and the incarnations of the publishers that it reads. */
+const Start = tuple({ ageMs: count, publishers: wholeListOf(count) })
+export type Start = shape.TypeOf<typeof Start>
+
 /** One page of the ledger of a holder, for another one. The reply is true when that takes it. */
 export const COPY = 'zmqnet.groups.copy'
 export const Page = tuple({
@@ -119,7 +123,15 @@ export const Page = tuple({
   items: wholeListOf(Item),
   done: listOf(tuple({ stream: text, ranges: wholeListOf(count) })),
   /** Only in the last page. `epochs` are those for which the receiver now has all that is open. */
-  end: optional(tuple({ epoch: count, epochs: listOf(count), isFarewell: flag, legacy: optional(Legacy) })),
+  end: optional(
+    tuple({
+      epoch: count,
+      epochs: listOf(count),
+      isFarewell: flag,
+      legacy: optional(Legacy),
+      start: optional(Start),
+    }),
+  ),
 })
 export type Page = shape.TypeOf<typeof Page>
 

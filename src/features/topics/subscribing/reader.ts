@@ -36,6 +36,8 @@ export class Reader {
   readonly topic: string
   /** The next message to pass on; 0 while it is not known where to begin. */
   next: number
+  /** Whether `begin` has left out earlier messages. */
+  isLate = false
   /** The highest number that is known to exist. */
   last = 0
   /** Since when it lacks something, while it does. */
@@ -95,7 +97,9 @@ export class Reader {
 
   /** Begins here, unless it has begun already. */
   begin(seq: number): void {
-    if (this.next === 0) this.#skipTo(seq)
+    if (this.next !== 0) return
+    this.isLate = seq > 1
+    this.#skipTo(seq)
   }
 
   /**

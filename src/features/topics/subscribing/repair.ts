@@ -91,13 +91,13 @@ export class Repair {
     const { publisher, incarnation, endedAt } = source
     const isSelf = provider === host.name
     const known = isSelf ? { aheadMs: 0, clock: host.incarnation } : (learned ?? greetings.clockOf(provider))
-    const wishes = feeds.map(({ reader, subscription: { since, settings } }) => ({
+    const wishes = feeds.map(({ reader, subscription }) => ({
       topic: reader.topic,
       first: Math.min(reader.next, Number.MAX_SAFE_INTEGER),
       to: reader.lacksUpTo,
-      since: Math.max(since, endedAt) + known.aheadMs,
-      history: since > endedAt ? settings.history : 0,
-      reportsCut: !settings.isKeeper,
+      since: Math.max(subscription.startFor(source), endedAt) + known.aheadMs,
+      history: subscription.since > endedAt ? subscription.settings.history : 0,
+      reportsCut: !subscription.settings.isKeeper,
     }))
     const body = { publisher, incarnation, wishes, clock: known.clock }
     if (isSelf) return origins.read(body, false)

@@ -15,7 +15,13 @@ import { answerProgress } from './progress.ts'
 import { Reader, Room } from './reader.ts'
 import { Repair, type RepairParts } from './repair.ts'
 import { Source, type Stream } from './source.ts'
-import { type Feed, Subscription, type SubscriptionParts, type SubscriptionSettings } from './subscription.ts'
+import {
+  type EarlierStart,
+  type Feed,
+  Subscription,
+  type SubscriptionParts,
+  type SubscriptionSettings,
+} from './subscription.ts'
 
 const MAX_SUBSCRIPTIONS = 65_536
 /** The characters of all their filters. A member that joins gets them in one body. */
@@ -141,6 +147,25 @@ export class Subscriber {
     if (this.#subscriptions.has(subscription)) this.#parts.greetings.add(subscription)
   }
 
+  /** Moves the start of a subscription back. Returns whether it reads streams again that it began too late. */
+  backdate(subscription: Subscription, earlier: EarlierStart): boolean {
+    subscription.earlier = earlier
+    let isRewound = false
+    for (const feed of [...subscription.feeds]) {
+      const { topic, next, last, isLate } = feed.reader
+      const source = this.#source(feed.from, feed.incarnation)
+      if ((next > 0 && !isLate) || source.hasEnded || subscription.startFor(source) > earlier.since) continue
+      source.close([feed])
+      const stream = source.streams.get(topic)
+      if (stream !== undefined) stream.serial = 0
+      this.#know(source, { topic, last }, 0)
+      subscription.resume(feed)
+      isRewound = true
+    }
+    if (isRewound) this.refresh()
+    return isRewound
+  }
+
   feedsOf(subscription: Subscription, filters: readonly string[]): Feed[] {
     const matcher = matcherOf(filters)
     return [...this.#sources.values()]
@@ -253,7 +278,8 @@ export class Subscriber {
     const uninformed = last > stream.last ? stream.feeds.values() : added
     stream.last = last
     for (const feed of uninformed) {
-      const { since, settings } = feed.subscription
+      const { settings } = feed.subscription
+      const since = feed.subscription.startFor(source)
       if (feed.reader.last === 0 && settings.history === 0 && lastAt + 1 < since) feed.reader.begin(last + 1)
       const isNew = feed.reader.last === 0
       feed.reader.last = Math.max(feed.reader.last, last)

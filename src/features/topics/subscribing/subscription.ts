@@ -85,6 +85,12 @@ interface Item {
   readonly rank: number
 }
 
+/** The start of a subscription for all publishers but those with these incarnations. */
+export interface EarlierStart {
+  readonly since: number
+  readonly except: ReadonlySet<number>
+}
+
 export interface SubscriptionParts {
   readonly host: Host
   /** The room of all subscriptions. */
@@ -98,6 +104,7 @@ export class Subscription {
   readonly name: string
   readonly settings: SubscriptionSettings
   readonly since: number
+  earlier: EarlierStart | undefined
   readonly room: Room
   readonly feeds = new Set<Feed>()
   /** When the handler last took a message. */
@@ -127,6 +134,12 @@ export class Subscription {
     this.settings = settings
     this.since = host.now
     this.room = new Room(MAX_WAITING_BYTES, room)
+  }
+
+  /** From when on it gets the messages of a publisher. Of one that is gone, `except` may know nothing. */
+  startFor({ incarnation, goneSince }: { incarnation: number; goneSince: number | undefined }): number {
+    const { earlier, since } = this
+    return goneSince === undefined && earlier?.except.has(incarnation) === false ? earlier.since : since
   }
 
   get isBusy(): boolean {

@@ -327,3 +327,29 @@ test('G10: a closing leader awaits the client of another node that closes too', 
     t.deepEqual(await faults(), {})
   }
 })
+
+for (const [who, unmet] of [
+  ['no holder', ['a', 'b', 'c']],
+  ['only the heirs', ['a']],
+] as const) {
+  test(`G12: the first messages of a publisher that has met ${who} outlast two handovers`, async (t) => {
+    const { sim, join, publish, faults } = await scene(t, ['s', 'a', 'b', 'c'], { seeds: ['s'] })
+    await sim.stop('shop')
+    await sim.run(200)
+    sim.partition(['shop'], unmet)
+    await sim.restart('shop')
+    await sim.settle(sim.node('shop').publish('orders/0', 'before the group'))
+    await sim.run(200)
+    await join('a', ORDERED)
+    await sim.run(200)
+    for (const [leader, heir] of ['ab', 'bc']) {
+      await publish(6, 3)
+      await sim.run(200)
+      await join(heir, ORDERED)
+      await publish(2, 2)
+      await sim.stop(leader)
+    }
+    sim.heal()
+    t.deepEqual(await faults(true), {})
+  })
+}
