@@ -20,6 +20,11 @@ export function newIncarnation(wallNowMs: number, randomBelow2048: number): Inca
   return (wallNowMs * 2048 + randomBelow2048) as Incarnation
 }
 
+/** When a node started, by its own wall clock. */
+export function startOf(incarnation: number): number {
+  return Math.floor(incarnation / 2048)
+}
+
 /**
  * Identifies the dedupe window that a peer keeps for one caller: the incarnation of the peer, and the number
  * of the window (Welcome). When the caller sees another window than at its first attempt, the peer has

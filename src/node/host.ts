@@ -205,6 +205,8 @@ export interface Host
   readonly hasMetAll: boolean
   /** Whether first greetings are under way, so that more members may be known in a moment. */
   readonly isMeeting: boolean
+  /** The other members that have answered at the seeds that the user gave. */
+  seeds(): PeerView[]
   /** Whether it knows nobody, and has no seed but itself. Members may still find it. */
   readonly awaitsMembers: boolean
   /**

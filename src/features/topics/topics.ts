@@ -60,6 +60,9 @@ import { Wills } from './wills/wills.ts'
 const REFRESH_MS = 1000
 /** The part of the drain that is kept for subscribers who were met at the last moment. */
 const LAST_MS = 500
+const NEW_SEEDS =
+  'Published messages may have missed subscribers, because the seeds have just started and may not know ' +
+  'all members yet; give close() a longer "drain", 5000 ms or more'
 
 export class Topics {
   readonly values: Retained
@@ -286,6 +289,8 @@ export class Topics {
     cutOff('Messages on topics that still waited', this.subscriber.cutOff())
     if (this.#forming.isUnfinished)
       cutOff('Published messages that still waited for this node to meet its mesh', this.#host.work.published)
+    else if (this.#host.work.published > 0 && this.#forming.doubtsSeeds(this.#listeners.hasMatched))
+      this.#host.lost('new seeds', NEW_SEEDS)
     for (const messages of this.#open) messages.close()
     this.#clients.close()
     this.#forming.end()
@@ -307,7 +312,7 @@ export class Topics {
     const dueAt = this.#host.now + ms
     this.#host.after(ms / 2, () => this.#forming.end())
     await this.#forming.wait()
-    await this.#forming.greeted(dueAt - Math.min(ms / 4, LAST_MS))
+    await this.#forming.greeted(dueAt - Math.min(ms / 4, LAST_MS), () => this.#listeners.hasMatched)
     await this.meet(dueAt - this.#host.now)
     await this.#listeners.finish(Math.max(1, dueAt - this.#host.now))
   }

@@ -17,7 +17,7 @@ import type { Closing } from '../closing.ts'
 import { Refusal } from '../errors/refusal.ts'
 import type { Host, ReservedHandler, ReservedOptions } from '../host.ts'
 import { FIGURES_VERB, Figures } from '../report/stats.ts'
-import { HANDLES, peerView, peerViews } from '../report/views.ts'
+import { HANDLES, peerView, peerViews, seedViews } from '../report/views.ts'
 import type { Context } from './context.ts'
 import type { Handlers } from './handlers.ts'
 import type { NameConflict } from './name-conflict.ts'
@@ -102,6 +102,12 @@ export class NodeHost implements Host {
 
   get isMeeting(): boolean {
     return this.#parts.driver.core.mesh?.membership.isMeeting === true
+  }
+
+  seeds(): ReturnType<Host['seeds']> {
+    const { driver, settings } = this.#parts
+    const seeds = seedViews(driver.core, settings.isOnOneMachine === true)
+    return seeds.flatMap(({ source, answeredBy }) => (source === 'settings' && this.peer(answeredBy)) || [])
   }
 
   get awaitsMembers(): boolean {

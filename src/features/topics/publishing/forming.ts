@@ -2,6 +2,8 @@
  * The time in which a node does not know all subscribers yet: after its start, and when a member joins.
  */
 
+import { startOf } from '../../../base/ids.ts'
+import type { PeerView } from '../../../node/api/views.ts'
 import { type Host, until, withTimeout } from '../../../node/host.ts'
 
 /** How long after its first use of topics a node waits for members that do not come. */
@@ -9,6 +11,8 @@ const PATIENCE_MS = 2000
 const CHECK_MS = 10
 /** The filters of a new member arrive within this time. */
 const JOINING_MS = 2000
+/** Within this time, the members dial a seed that has restarted, and meet those who came through it. */
+const REJOIN_MS = 4000
 
 export class Forming {
   readonly #host: Host
@@ -19,6 +23,7 @@ export class Forming {
   #waitForLinks: Promise<void> | undefined
   #end = (): void => {}
   #linkedAt = Number.NEGATIVE_INFINITY
+  #firstLinkAt = Number.POSITIVE_INFINITY
   #hasMetAll = false
 
   /** `meet` asks the members for their filters. */
@@ -36,6 +41,7 @@ export class Forming {
     })
     host.on('link:up', () => {
       this.#linkedAt = host.now
+      this.#firstLinkAt = Math.min(this.#firstLinkAt, host.now)
     })
   }
 
@@ -54,12 +60,25 @@ export class Forming {
   }
 
   /**
-   * For a node that closes. Resolves when it has reached a member and no greeting is under way, or at
-   * `dueAt`. One can be also after `ready()`, which waits for only one seed to answer.
+   * Whether it has joined through seeds that may have restarted, and may not know their mesh yet. A new mesh
+   * looks the same, so this needs a sign: an older member, or that its messages have found no subscriber.
    */
-  async greeted(dueAt: number): Promise<void> {
+  doubtsSeeds(hasSubscriber: boolean): boolean {
     const host = this.#host
-    const isOver = (): boolean => !host.isMeeting && !this.isUnfinished
+    if (host.now - this.#firstLinkAt >= REJOIN_MS) return false
+    const isNew = ({ incarnation }: PeerView): boolean =>
+      incarnation === undefined || Math.abs(host.wallNow - startOf(incarnation)) < REJOIN_MS
+    const seeds = host.seeds()
+    return seeds.length > 0 && seeds.every(isNew) && !(hasSubscriber && host.peers().every(isNew))
+  }
+
+  /**
+   * For a node that closes. Resolves when it has reached a member and no greeting is under way or
+   * expected, or at `dueAt`. One can be also after `ready()`, which waits for only one seed to answer.
+   */
+  async greeted(dueAt: number, hasSubscriber: () => boolean): Promise<void> {
+    const host = this.#host
+    const isOver = (): boolean => !host.isMeeting && !this.isUnfinished && !this.doubtsSeeds(hasSubscriber())
     await until(host, isOver, { withinMs: dueAt - host.now, everyMs: CHECK_MS })
   }
 

@@ -23,6 +23,8 @@ type HeadsOfLogs = Omit<Heads, 'heads'> & { readonly heads: readonly Log[] }
 
 export class Listeners {
   readonly filters = new Filters<Track>()
+  /** Whether a filter has ever matched a message of this node. */
+  hasMatched = false
   readonly #host: Host
   readonly #origins: Origins
   readonly #pace: Pace
@@ -74,6 +76,7 @@ export class Listeners {
     const tracks = new Set(added.flatMap((filter) => this.#add(listener, filter) ?? []))
     const told = this.#origins.spokenFor.map((origin) => {
       const logs = [...matching(origin.logs, added)]
+      this.hasMatched ||= origin === this.#origins.own && logs.length > 0
       for (const log of origin === this.#origins.own ? logs : [])
         for (const track of this.filters.match(log.topic))
           if (tracks.has(track)) this.#pace.holdEarlier(track, log)

@@ -152,6 +152,7 @@ export class Publisher {
     const tracks = listeners.filters.match(topic)
     const message = this.outbox.pack(order, seq, now)
     host.work.published += 1
+    listeners.hasMatched ||= tracks.length > 0
     log.isStrict = order.isStrict
     pace.hold(tracks, log, message, order)
     if (!order.isStrict && (tracks.length === 0 || this.#forming.isChanging(now)))

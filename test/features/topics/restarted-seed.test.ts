@@ -1,0 +1,58 @@
+/**
+ * A short-lived publisher whose only seed has just restarted, and does not know the other members yet.
+ */
+
+import test from 'ava'
+import { simulate } from '../../../src/sim/index.ts'
+
+const SOON_MS = 500
+
+async function scene(t, { seed = 1, ageMs = 10_000 } = {}) {
+  const sim = await simulate({ seed, nodes: ['s', 'a', 'b', 'job'], seeds: ['s'] })
+  t.teardown(() => sim.close())
+  const got = []
+  for (const name of ['a', 'b']) await sim.settle(sim.node(name).subscribe('t', () => void got.push(name)))
+  await sim.stop('job')
+  await sim.run(ageMs)
+  /** Resolves with the duration of its `close()`. */
+  const runJob = async (topic, options = { drain: 10_000 }) => {
+    await sim.restart('job')
+    await sim.settle(sim.node('job').publish(topic, 1))
+    const { now } = sim
+    await sim.stop('job', options)
+    return sim.now - now
+  }
+  return { sim, got, runJob }
+}
+
+for (const end of ['stop', 'crash']) {
+  test(`T7: a closing publisher awaits the members that return to its seed after a ${end}`, async (t) => {
+    for (let seed = 1; seed <= 12; seed += 1) {
+      const { sim, got, runJob } = await scene(t, { seed })
+      await sim[end]('s')
+      await sim.run(700 * seed)
+      await sim.restart('s')
+      await sim.run(300 * (seed % 4))
+      await runJob('t')
+      t.deepEqual(got.sort(), ['a', 'b'], `seed ${seed}`)
+    }
+  })
+}
+
+test('T7: a publisher closes at once in a new mesh that has a subscriber, and beside an old seed', async (t) => {
+  const { sim, runJob } = await scene(t, { ageMs: 500 })
+  t.true((await runJob('t')) < SOON_MS)
+  await sim.run(5000)
+  t.true((await runJob('unwanted')) < SOON_MS)
+})
+
+test('T7: a publisher warns when its drain ends before the members can be back at its seed', async (t) => {
+  for (const drain of [1000, 5000]) {
+    const { sim, runJob } = await scene(t)
+    await sim.stop('s')
+    await sim.run(3000)
+    await sim.restart('s')
+    t.true((await runJob('t', { drain })) <= drain)
+    t.is(/may have missed subscribers/.test(sim.trace.join()), drain === 1000)
+  }
+})
