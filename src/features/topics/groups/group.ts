@@ -344,11 +344,10 @@ export class Group {
     this.#isReleasing = true
     const wasLeaving = this.#leaves
     const isCovered = this.#isCovered(true)
-    if (holder !== undefined && holder.ledger.open.size > 0)
-      for (const heir of this.#heirsWithCopy(true)) if (await this.#handOver(holder, heir, true)) break
-    await leader?.stepDown()
-    const hasNoHeir = holder === undefined || leader !== undefined || head === undefined
-    const isTaken = hasNoHeir || (await this.#handOver(holder, head.member, isSame(head, this.#followed)))
+    const hasNoHeir = holder === undefined || head === undefined
+    const isTaken = await (leader !== undefined && holder !== undefined
+      ? this.#stepDown(leader, holder)
+      : hasNoHeir || this.#handOver(holder, head.member, isSame(head, this.#followed)))
     this.#isReleasing = false
     if (this.isOver || !isTaken) return
     if (leader === undefined || isCovered) {
@@ -358,6 +357,15 @@ export class Group {
     // A worker that has come meanwhile joins anew.
     if ((wasLeaving && this.#leaves) || leader !== undefined) this.end()
     else this.#parts.onChange()
+  }
+
+  /** Resolves with false when no heir has taken the backlog. It then leads on, until there is another one. */
+  async #stepDown(leader: Leader, holder: Holder): Promise<boolean> {
+    const heirs = holder.ledger.open.size > 0 ? this.#heirsWithCopy(true) : []
+    let isTaken = heirs.length === 0
+    for (const heir of heirs) isTaken ||= await this.#handOver(holder, heir, true)
+    if (isTaken) await leader.stepDown()
+    return isTaken
   }
 
   /** For a survey. This holder stays, so it can still send what the leader turns out to lack. */

@@ -353,3 +353,24 @@ for (const [who, unmet] of [
     t.deepEqual(await faults(true), {})
   })
 }
+
+for (const end of ['closes', 'crashes']) {
+  test(`G11: a leader whose heir ${end} during the handover awaits the next heir`, async (t) => {
+    const { sim, join, publish, faults } = await scene(t, ['a', 'b', 'c'], { network: { delayMs: [5, 5] } })
+    const keep = (name) => sim.node(name).keepFor('orders/+', { group: 'mail' })
+    for (const name of ['a', 'b']) {
+      keep(name)
+      await sim.run(500)
+    }
+    sim.partition(['shop'], ['b', 'c'])
+    await publish(5)
+    await sim.stop('shop')
+    await sim.run(70_000)
+    sim.after(100, () => keep('c'))
+    sim.after(120, () => sim.node('a').close())
+    sim.after(120, () => (end === 'closes' ? sim.node('b').close() : sim.crash('b')))
+    await sim.run(1000)
+    await join('c')
+    t.deepEqual(await faults(), {})
+  })
+}
