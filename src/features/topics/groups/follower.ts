@@ -93,13 +93,11 @@ export class Follower {
   }
 
   async #copy(): Promise<boolean> {
-    const { host, holder } = this.#parts
-    const { publishers } = holder
-    const isWhole = await holder.catchUp()
+    const { holder } = this.#parts
+    const { isWhole, start } = await holder.prepareCopy()
     if (this.#stop.signal.aborted) return false
     this.#news = []
     const epochs = isWhole ? [...holder.ledger.epochs] : []
-    const start = { ageMs: Math.ceil(host.now - holder.since), publishers }
     if (!(await holder.copyTo(this.member, { epochs, isFarewell: false, start }))) return false
     this.has = isWhole ? 'all' : 'part'
     return true

@@ -373,9 +373,14 @@ export class Group {
     const { epoch, epochs } = holder.ledger
     if (epoch === 0) return true
     const isKnown = [epoch, ...epochs].every((each) => known.includes(each))
-    const isWhole = isKnown || (await holder.catchUp())
+    const { isWhole, ...prepared } = isKnown ? { isWhole: true } : await holder.prepareCopy()
     const { legacy } = holder.ledger
-    const end = { epochs: isWhole ? [...epochs] : [], isFarewell: false, ...(legacy && { legacy }) }
+    const end = {
+      epochs: isWhole ? [...epochs] : [],
+      isFarewell: false,
+      ...prepared,
+      ...(legacy && { legacy }),
+    }
     // A leader of the same epoch reads the new entries itself, perhaps behind earlier ones of their keys.
     return await holder.copyTo(leader, end, isKnown ? this.#oldEntries(holder) : undefined)
   }
@@ -386,10 +391,16 @@ export class Group {
    */
   async #handOver(holder: Holder, to: string, isInStep: boolean): Promise<boolean> {
     const { ledger } = holder
-    const isWhole = !isInStep && ledger.epoch !== 0 && (await holder.catchUp())
+    const { isWhole, ...prepared } =
+      isInStep || ledger.epoch === 0 ? { isWhole: false } : await holder.prepareCopy()
     if (!isWhole) await holder.readAll()
     const { epochs, legacy } = ledger
-    const end = { epochs: isWhole ? [...epochs] : [], isFarewell: true, ...(legacy && { legacy }) }
+    const end = {
+      epochs: isWhole ? [...epochs] : [],
+      isFarewell: true,
+      ...prepared,
+      ...(legacy && { legacy }),
+    }
     return await holder.copyTo(to, end)
   }
 

@@ -90,21 +90,23 @@ export class Holder {
     })
   }
 
-  /** When its subscription began, or that of the leaders before it. */
-  get since(): number {
+  /** When its subscription began, or that of the holders before it. */
+  get #since(): number {
     return (this.subscription.earlier ?? this.subscription).since
   }
 
-  /** The incarnations of the publishers that it reads. */
-  get publishers(): number[] {
-    return [...new Set(Array.from(this.subscription.feeds, ({ incarnation }) => incarnation))]
+  /** Catches up. The copy then has the messages of the publishers that it was reading before. */
+  async prepareCopy(): Promise<{ isWhole: boolean; start: Start }> {
+    const publishers = [...new Set(Array.from(this.subscription.feeds, ({ incarnation }) => incarnation))]
+    const isWhole = await this.catchUp()
+    return { isWhole, start: { ageMs: Math.floor(this.#parts.host.now - this.#since), publishers } }
   }
 
-  /** Takes the start of its leader for the publishers that the leader has not met (G12). */
+  /** Takes the start of an older holder for the publishers that its copy lacks (G12). */
   async inherit({ ageMs, publishers }: Start): Promise<void> {
     const { host, topics } = this.#parts
-    const since = Math.max(host.now - ageMs, this.subscription.since - DOUBT_MS)
-    if (since >= this.since) return
+    const since = host.now - Math.min(ageMs, DOUBT_MS)
+    if (since >= this.#since) return
     if (topics.subscriber.backdate(this.subscription, { since, except: new Set(publishers) }))
       await this.readAll()
   }

@@ -108,7 +108,7 @@ export const Surveyed = tuple({
 })
 export type Surveyed = shape.TypeOf<typeof Surveyed>
 
-/** How long ago the subscription of a leader began, and the incarnations of the publishers that it reads. */
+/** How long ago the subscription of a holder began, and the incarnations of the publishers that it reads. */
 const Start = tuple({ ageMs: count, publishers: wholeListOf(count) })
 export type Start = shape.TypeOf<typeof Start>
 
