@@ -264,3 +264,16 @@ test('M1: a short-lived publisher that starts again and again under one name los
   }
   t.deepEqual(values, numbers)
 })
+
+test('a subscription gets no gap publisher-gone for an earlier publisher that only a keeper knows', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['a', 'b', 'keeper'] })
+  sim.node('keeper').keepFor('t')
+  await sim.run(1000)
+  await sim.settle(sim.node('a').publish('t', 1))
+  await sim.stop('a')
+  await sim.run(1000)
+  const gaps = []
+  await sim.settle(sim.node('b').subscribe('t', () => {}, { onGap: (gap) => gaps.push(gap) }))
+  await sim.run(12_000)
+  t.deepEqual(gaps, [])
+})

@@ -30,6 +30,8 @@ export class Source {
   /** Since when its publisher cannot be asked. */
   goneSince: number | undefined
   isGoneReported = false
+  /** False while this node knows the publisher only through keepers. */
+  wasMet = false
   /** Whether its publisher has said that no more messages will come. */
   hasEnded = false
   /** When its streams were forgotten. Earlier messages are only for later subscriptions. */
@@ -61,7 +63,8 @@ export class Source {
 
   /** Reports to all subscriptions that got something from this publisher that they may lack more. */
   reportAll(reason: GapReason): void {
-    for (const subscription of new Set(this.feeds.map((feed) => feed.subscription)))
+    const feeds = this.feeds.filter(({ taken, queued }) => this.wasMet || taken + queued > 0)
+    for (const subscription of new Set(feeds.map((feed) => feed.subscription)))
       subscription.gap({ from: this.publisher, incarnation: this.incarnation, reason })
   }
 

@@ -147,7 +147,7 @@ export class Subscriber {
     if (this.#subscriptions.has(subscription)) this.#parts.greetings.add(subscription)
   }
 
-  /** Moves the start of a subscription back. Returns whether it reads streams again that it began too late. */
+  /** Moves the start of a subscription back. Returns whether it rereads streams that it began too late. */
   backdate(subscription: Subscription, earlier: EarlierStart): boolean {
     subscription.earlier = earlier
     let isRewound = false
@@ -301,6 +301,7 @@ export class Subscriber {
       if (source.goneSince !== undefined) for (const stream of streams.values()) stream.serial = 0
       source.goneSince = undefined
       source.isGoneReported = false
+      source.wasMet = true
       return
     }
     source.goneSince ??= now
