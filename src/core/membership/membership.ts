@@ -443,7 +443,7 @@ export class Membership implements Known, Asker {
     const wasDead = member.state === 'dead'
     member.state = state
     this.#count(member)
-    if (state === 'dead' || state === 'left') this.#exchanges.lost(now, member.heard)
+    if (state === 'dead' || state === 'left') this.#lost(now, member)
     if (state === 'left' && member.card !== undefined) this.#departures.add(now, member.card)
     if (state === 'left' && !member.isListed) this.#forget(now, member, true)
     else if (state !== 'dead') this.#dead.remove(member)
@@ -451,6 +451,11 @@ export class Membership implements Known, Asker {
       this.#dead.set(member, member.isRetired ? now : now + this.#forgetMs)
     if (this.isAlone && !wasAlone) this.#search.hurry(now)
     if (!this.isAlone && wasAlone) this.#exchanges.metFirst(now)
+  }
+
+  #lost(now: number, { heard, card }: KnownMember): void {
+    this.#exchanges.lost(now, heard)
+    if (card?.pattern !== undefined) this.#search.vacate(now, card)
   }
 
   #forget(now: number, member: KnownMember, isRemembered: boolean): void {

@@ -92,7 +92,7 @@ class Place implements Seed {
   problem = ''
   /** It is not dialed before this time. */
   restsUntil = Number.NEGATIVE_INFINITY
-  /** When its member said goodbye. */
+  /** When its member said goodbye; for a seed, also when it died. */
   leftAt = Number.NEGATIVE_INFINITY
   /** The dial that has no answer yet. */
   contact: Contact | undefined
@@ -212,6 +212,18 @@ export class Search implements Timed {
     this.forget(oldest.name)
   }
 
+  /** A member with a generated name is gone. If it was a seed, its link will refuse its successor there. */
+  vacate(now: number, { name, addresses }: Card): void {
+    for (const seed of this.#seeds) {
+      if (seed.source !== 'settings' || (seed.answeredBy !== name && !addresses.includes(seed.address)))
+        continue
+      seed.leftAt = now
+      const next = this.#nextReturns
+      const soon = now + RETURN.everyMs
+      if (!this.#returns.has(next) || next.dueAt > soon) this.#returns.set(next, soon)
+    }
+  }
+
   /** The node is a member again, or nobody wants it back. */
   forget(name: string): void {
     const place = this.#remembered.find((each) => each.name === name)
@@ -225,6 +237,8 @@ export class Search implements Timed {
     place.contact = undefined
     place.answeredBy = answeredBy
     place.problem = problem
+    if (contact.kind === 'seed' && (answeredBy !== '' || !VACANT.test(problem)))
+      place.leftAt = Number.NEGATIVE_INFINITY
   }
 
   /** A dial led to this node itself. `problem` says why another address of the seed led to nobody. */
@@ -272,9 +286,12 @@ export class Search implements Timed {
   /** One round over the members that have left in the last minutes. */
   #dialReturning(now: number): void {
     const recent = this.#remembered.filter(({ leftAt }) => now < leftAt + RETURN.forMs)
-    if (recent.length > 0) this.#returns.set(this.#nextReturns, now + RETURN.everyMs)
+    const seeds = this.#seeds.filter(({ leftAt }) => now < leftAt + RETURN.forMs)
+    if (recent.length + seeds.length > 0) this.#returns.set(this.#nextReturns, now + RETURN.everyMs)
     if (this.#random.below(this.#known.liveCount + 1) >= RETURN.members) return
     const live = this.#known.liveAddresses()
+    for (const seed of seeds.filter((each) => this.#isOpen(now, each, live)).slice(0, RETURN_DIALS.seed))
+      this.#dialInTurn(now, this.#seeds, seed, live)
     const due = recent.filter((place) => {
       const isVacant = place.answeredBy === '' && VACANT.test(place.problem)
       return isVacant && now >= place.leftAt + RETURN.afterMs && this.#isOpen(now, place, live)

@@ -712,3 +712,17 @@ test('M10: malformed cards, and lists of strangers, are ignored', (t) => {
   t.deepEqual(scene.introduced, ['charlie'])
   t.is(scene.own.ignored.malformed, 2)
 })
+
+for (const state of ['left', 'dead'] as const) {
+  test(`M7: a seed whose member with a generated name is ${state} is dialed each second for 5 minutes`, (t) => {
+    const scene = new Scene({ seeds: ['10.0.0.1:1'] })
+    scene.pass(0)
+    scene.own.greeted(0, cardOf('seed-7f3a', { pattern: 'seed-*' }), scene.dials.pop())
+    scene.greet('bravo')
+    scene.pass(2000)
+    scene.own.stateChanged(scene.now, 'seed-7f3a', state)
+    t.is(refusedDials(scene, 3500)['10.0.0.1:1'], 3)
+    refusedDials(scene, 5 * MINUTE_MS)
+    t.true(refusedDials(scene, MINUTE_MS)['10.0.0.1:1'] <= 4)
+  })
+}

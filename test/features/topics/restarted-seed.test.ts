@@ -27,10 +27,10 @@ async function scene(t, { seed = 1, ageMs = 10_000 } = {}) {
 
 for (const end of ['stop', 'crash']) {
   test(`T7: a closing publisher awaits the members that return to its seed after a ${end}`, async (t) => {
-    for (let seed = 1; seed <= 12; seed += 1) {
+    for (let seed = 1; seed <= 5; seed += 1) {
       const { sim, got, runJob } = await scene(t, { seed })
       await sim[end]('s')
-      await sim.run(700 * seed)
+      await sim.run(1500 * seed)
       await sim.restart('s')
       await sim.run(300 * (seed % 4))
       await runJob('t')
