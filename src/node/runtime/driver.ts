@@ -80,10 +80,11 @@ export class Driver implements TransportListener {
   #isClosed = false
   /** The drain is over, so nothing waits for handlers. */
   #isCutOff = false
+  /** Minus infinity from a ring until the end of its turn, which is due at once and can be late too. */
   #alarmAt = Number.POSITIVE_INFINITY
   #handingOnSince = 0
   #stalledMs = 0
-  #stalledUntil = 0
+  #measuredUntil = 0
   /** One for each store session, MQTT endpoint and bridge. `sumMs` is what it has not been told yet. */
   readonly #stallWatches = new Set<{ readonly minMs: number; sumMs: number; listener(): void }>()
 
@@ -201,10 +202,10 @@ export class Driver implements TransportListener {
 
   /** For how long the event loop was blocked in all, as far as late alarms show it. */
   stalledMs(now: number): number {
-    const lateMs = now - Math.max(this.#alarmAt, this.#stalledUntil)
+    const lateMs = now - Math.max(this.#alarmAt, this.#measuredUntil)
     if (lateMs <= STALL_MS) return this.#stalledMs
     this.#stalledMs += lateMs
-    this.#stalledUntil = now
+    this.#measuredUntil = now
     for (const watch of this.#stallWatches) {
       watch.sumMs += lateMs
       if (watch.sumMs < watch.minMs) continue
@@ -562,6 +563,8 @@ export class Driver implements TransportListener {
   }
 
   #endTurn(): void {
+    // The next alarm would hide that this turn was late.
+    this.stalledMs(this.now)
     this.#flush()
     if (this.#onIdle !== undefined && this.isIdle) this.#onIdle()
     const dueAt = Math.min(
@@ -576,8 +579,10 @@ export class Driver implements TransportListener {
 
   #ring(dueAt: number): void {
     if (this.#isClosed || dueAt !== this.#alarmAt) return
-    this.stalledMs(this.now)
-    this.#alarmAt = Number.POSITIVE_INFINITY
+    const { now } = this
+    this.stalledMs(now)
+    this.#measuredUntil = now
+    this.#alarmAt = Number.NEGATIVE_INFINITY
     if (this.now - dueAt > STALL_MS) this.#world.clock.defer(() => this.#wake())
     else this.#wake()
   }

@@ -182,3 +182,29 @@ test('an alarm that was moved meanwhile does nothing', (t) => {
   scene.ring()
   t.is(runs, 1)
 })
+
+for (const [when, steps] of Object.entries({
+  'for a socket that is read before the end of the turn': (scene: Scene) => {
+    scene.ring()
+    scene.now += 3000
+    scene.driver.stalledMs(scene.now)
+  },
+  'when the tasks of a late alarm run after it': (scene: Scene) => {
+    scene.now += 60
+    scene.ring()
+    scene.now += 3000
+    scene.turn()
+    scene.turn()
+  },
+}))
+  test(`a freeze that begins just after the alarm is a stall, ${when}`, (t) => {
+    const scene = new Scene()
+    scene.begin()
+    let stalls = 0
+    scene.driver.onStall(1500, () => void stalls++)
+    scene.driver.after(1, () => {})
+    scene.turn()
+    scene.now += 1
+    steps(scene)
+    t.is(stalls, 1)
+  })
