@@ -136,7 +136,10 @@ export class Subscription {
     this.room = new Room(MAX_WAITING_BYTES, room)
   }
 
-  /** From when on it gets the messages of a publisher. Of one that is gone, `except` may know nothing. */
+  /**
+   * The time from which this subscription gets a publisher's messages. The earlier start is only for live
+   * publishers, because `except` can lack one that was read and is gone.
+   */
   startFor({ incarnation, goneSince }: { incarnation: number; goneSince: number | undefined }): number {
     const { earlier, since } = this
     return goneSince === undefined && earlier?.except.has(incarnation) === false ? earlier.since : since
