@@ -80,11 +80,11 @@ export class Driver implements TransportListener {
   #isClosed = false
   /** The drain is over, so nothing waits for handlers. */
   #isCutOff = false
-  /** Minus infinity from a ring until the end of its turn, which is due at once and can be late too. */
-  #alarmAt = Number.POSITIVE_INFINITY
+  #alarmAt: number | undefined
   #handingOnSince = 0
   #stalledMs = 0
-  #measuredUntil = 0
+  /** From when on the event loop counts as late: the alarm, or its ring until the next one is set. */
+  #lateFrom = Number.POSITIVE_INFINITY
   /** One for each store session, MQTT endpoint and bridge. `sumMs` is what it has not been told yet. */
   readonly #stallWatches = new Set<{ readonly minMs: number; sumMs: number; listener(): void }>()
 
@@ -202,10 +202,10 @@ export class Driver implements TransportListener {
 
   /** For how long the event loop was blocked in all, as far as late alarms show it. */
   stalledMs(now: number): number {
-    const lateMs = now - Math.max(this.#alarmAt, this.#measuredUntil)
+    const lateMs = now - this.#lateFrom
     if (lateMs <= STALL_MS) return this.#stalledMs
     this.#stalledMs += lateMs
-    this.#measuredUntil = now
+    this.#lateFrom = now
     for (const watch of this.#stallWatches) {
       watch.sumMs += lateMs
       if (watch.sumMs < watch.minMs) continue
@@ -563,8 +563,9 @@ export class Driver implements TransportListener {
   }
 
   #endTurn(): void {
+    const { now } = this
     // The next alarm would hide that this turn was late.
-    this.stalledMs(this.now)
+    this.stalledMs(now)
     this.#flush()
     if (this.#onIdle !== undefined && this.isIdle) this.#onIdle()
     const dueAt = Math.min(
@@ -574,6 +575,7 @@ export class Driver implements TransportListener {
     )
     if (dueAt === this.#alarmAt) return
     this.#alarmAt = dueAt
+    this.#lateFrom = Math.max(now, dueAt)
     this.#world.clock.setAlarm(dueAt, () => this.#ring(dueAt))
   }
 
@@ -581,8 +583,8 @@ export class Driver implements TransportListener {
     if (this.#isClosed || dueAt !== this.#alarmAt) return
     const { now } = this
     this.stalledMs(now)
-    this.#measuredUntil = now
-    this.#alarmAt = Number.NEGATIVE_INFINITY
+    this.#lateFrom = now
+    this.#alarmAt = undefined
     if (this.now - dueAt > STALL_MS) this.#world.clock.defer(() => this.#wake())
     else this.#wake()
   }

@@ -208,3 +208,19 @@ for (const [when, steps] of Object.entries({
     steps(scene)
     t.is(stalls, 1)
   })
+
+test('a deadline in the distant past rings the alarm, and is no stall', (t) => {
+  const scene = new Scene()
+  scene.begin()
+  let runs = 0
+  const task = new Task(() => void runs++)
+  scene.driver.after(1, () => {})
+  scene.turn()
+  scene.now += 1
+  scene.ring()
+  scene.driver.schedule(task, Number.NEGATIVE_INFINITY)
+  scene.turn()
+  scene.ring()
+  scene.turn()
+  t.deepEqual([runs, scene.driver.stalledMs(scene.now)], [1, 0])
+})
