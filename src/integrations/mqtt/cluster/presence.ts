@@ -153,6 +153,7 @@ export class Presence {
     if (session !== undefined) sessions.leave(session, now)
     if (this.#holders.get(id) !== device) return
     this.#holders.delete(id)
+    if (state === 'connected') this.rivals.noteEnd({ id, user: device.user?.name }, connectedAt)
     const will = withWill && state === 'connected' ? this.#takeWill(device) : undefined
     const delayMs = Math.max(graceMs, Math.min(hello?.willDelayMs ?? 0, session?.expiryMs ?? 0))
     const graceEndsAt = graceMs > 0 ? now + graceMs : undefined

@@ -19,6 +19,8 @@ const PROMPT_MS = 20
 const MAX_CLAIMS = 4
 /** An endpoint that is taken for dead may only have paused, as long as its port does not refuse. */
 const PAUSE_MS = 4000
+/** For so many client ids, an endpoint remembers the last connection that has ended. */
+const MAX_ENDED = 16_384
 
 const Connection = tuple({ id: text, serial: count, ageMs: count, isGreeting: flag, user: optional(text) })
 export type Connection = TypeOf<typeof Connection>
@@ -30,7 +32,7 @@ export type Connection = TypeOf<typeof Connection>
 const Connections = tuple({ connections: listOf(Connection), moving: orElse(listOf(text), undefined) })
 /** The sender has these connections. */
 const CLAIM = 'zmqnet.mqtt.claim'
-/** These connections of the sender have broken. */
+/** These connections of the sender may have broken. The reply also has newer ones that have ended. */
 const ASK = 'zmqnet.mqtt.ask'
 /** These connections of the receiver have lost. `user` is that of the winner. */
 const BEATEN = 'zmqnet.mqtt.beaten'
@@ -70,6 +72,8 @@ export class Rivals {
   readonly #batches = new Map<string, Batch>()
   /** The verdicts that are on their way. A second look at a close race could come out the other way. */
   readonly #verdicts = new Map<string, Promise<unknown>>()
+  /** By client id, oldest first. */
+  readonly #ended = new Map<string, { readonly user: string | undefined; readonly since: number }>()
   readonly #ends: (() => void)[]
 
   /** Throws when the node has an endpoint. */
@@ -120,6 +124,14 @@ export class Rivals {
     return reply && showsMove(reply, connection)
   }
 
+  /** A device may come and go while its former node is frozen, which asks only afterwards. */
+  noteEnd({ id, user }: Client, since: number): void {
+    const ended = this.#ended
+    ended.delete(id)
+    ended.set(id, { user, since })
+    if (ended.size > MAX_ENDED) ended.delete(ended.keys().next().value as string)
+  }
+
   /** Also repeats the claims that have failed. */
   refresh(): void {
     const peers = this.endpoints().filter(({ link }) => link === 'open')
@@ -141,7 +153,18 @@ export class Rivals {
     const wasMoving = connections.map(({ id }) => own.isMoving(id))
     await Promise.all(connections.map((each) => this.#hear(verb, each, from)))
     const moving = connections.filter(({ id }, at) => wasMoving[at] || own.isMoving(id)).map(({ id }) => id)
-    return Connections.encode({ connections: connections.flatMap(({ id }) => own.get(id) ?? []), moving })
+    const ours = connections.flatMap(
+      (each) => own.get(each.id) ?? (verb === ASK ? this.#endedAfter(each) : []),
+    )
+    return Connections.encode({ connections: ours, moving })
+  }
+
+  /** The question has aged on its way, so an older connection never looks newer. */
+  #endedAfter(theirs: Connection): Connection[] {
+    const ended = this.#ended.get(theirs.id)
+    if (ended === undefined) return []
+    const ageMs = this.#host.now - ended.since
+    return ageMs < theirs.ageMs ? [{ ...theirs, ageMs, user: ended.user }] : []
   }
 
   #hear(verb: string, connection: Connection, from: string): Promise<unknown> | undefined {

@@ -244,6 +244,27 @@ test.serial('Q4: what a device left at a frozen node counts for nothing when it 
   moveDuringFreeze(t),
 )
 
+test.serial(
+  'Q4: after a freeze, a connection that has ended elsewhere is a move if it was newer',
+  async (t) => {
+    const { alpha, bravo } = await withProcess(t)
+    const { lines } = await subscriber(t, bravo)
+    await (await device(t, bravo, { clientId: 'lamp' })).client.endAsync()
+    const [lamp, old] = await Promise.all(['lamp', 'valve'].map((clientId) => device(t, alpha, { clientId })))
+    alpha.freeze()
+    old.client.publish('valve', 'OPEN', { qos: 1, retain: true })
+    await quiet(2500)
+    const { client } = await device(t, bravo, { clientId: 'valve' })
+    await client.publishAsync('valve', 'SHUT', { qos: 1, retain: true })
+    await client.endAsync()
+    alpha.continue()
+    await lamp.client.publishAsync('awake', '', { qos: 1 })
+    await lamp.client.publishAsync('end', '', { qos: 1 })
+    await until(() => lines.includes('end  q1'), 'the last message')
+    t.deepEqual(lines.toSorted(), ['awake  q1', 'end  q1', 'valve SHUT q1'])
+  },
+)
+
 // Alone, because it blocks this process, and with it bravo.
 test.serial('Q4: after a freeze, a node waits for a slow endpoint to say who has moved', (t) =>
   moveDuringFreeze(t, () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2500)),
