@@ -74,8 +74,13 @@ test('bad requests get their status, and run nothing', async (t) => {
   for (const query of ['dedline=1s', 'deadline=soon', 'deadline=0', 'where=a', 'key=a&key=b', 'idle=1s'])
     t.is(await outcome(post(`${url}?${query}`)), '400 INVALID_ARGUMENT')
   for (const headers of [{}, { 'transfer-encoding': 'chunked' }])
-    for (const size of [101, 8_000_000])
-      t.is(await outcome(post(url, headers, Buffer.alloc(size))), '413 TOO_LARGE')
+    for (const size of [101, 8_000_000]) {
+      const posted = post(url, headers, Buffer.alloc(size))
+      // The upload outlasts the response, and the teardown would reset it.
+      const sent = once((await posted).socket, 'close')
+      t.is(await outcome(posted), '413 TOO_LARGE')
+      await sent
+    }
   t.is(held.runs, 0)
   held.answer('done')
   t.is(await outcome(post(url, {}, Buffer.alloc(100))), '200 "done"')
