@@ -11,7 +11,6 @@ import { readQuery } from '../../../../src/integrations/http/gateway/call-reques
 import { answerWhileStarting, listenHttp } from '../../../../src/integrations/http/listen.ts'
 import { type HttpOptions, serveHttp } from '../../../../src/integrations/http/server.ts'
 import { errorOf, HeldHandler, signal, startMesh, startNode, until } from '../../../support/mesh.ts'
-import { untilRefused } from './ports.ts'
 
 const token = 'secret'
 const JSON_TYPE = { 'content-type': 'application/json' }
@@ -205,6 +204,17 @@ for (const what of ['gateway', 'server'] as const) {
     t.is(await text(later), whole)
     await closed
   })
+}
+
+async function untilRefused(url: string): Promise<void> {
+  let code: unknown
+  await until(() => {
+    const socket = connect(Number(new URL(url).port), '127.0.0.1', () => socket.destroy())
+    socket.on('error', (error) => {
+      code = error.code
+    })
+    return code === 'ECONNREFUSED'
+  }, 'a closed port')
 }
 
 test.serial('a stop serves the connections that still wait in the backlog of its port', async (t) => {

@@ -17,7 +17,6 @@ import {
   until,
 } from '../../../support/mesh.ts'
 import { skipsWithoutServer } from '../../../support/skip.ts'
-import { untilRefused } from './ports.ts'
 
 /** Debian puts nginx into /usr/sbin, which is not in the PATH of ordinary users. */
 const OPTIONS = { isBare: true, env: { PATH: `${process.env.PATH}:/usr/sbin` } }
@@ -42,81 +41,66 @@ for (const [how, recipe] of [
   ['with', RECIPE],
   ['without', RECIPE.replace(/^ *(?:keepalive|proxy_http_version|proxy_set_header) .*\n/gm, '')],
 ]) {
-  test.serial(
-    `nginx ${how} keepalive loses no request while a gateway drains, is down or starts`,
-    async (t) => {
-      if (
-        skipsWithoutServer(t, hasNginx, 'there is no nginx on this machine (Debian: apt-get install nginx)')
-      )
-        return
-      const authority = Authority.create('farm')
-      const invite = authority.invite('worker').line
-      const worker = await startNode(t, { name: 'worker', invite, bind: '127.0.0.1:0' })
-      const env = { ZMQNET_INVITE: authority.invite('gateway-*').line, ZMQNET_HTTP_TOKEN: 'secret' }
-      let release = signal()
-      worker.handle('greet', (_, { headers }) => headers['x-user'])
-      worker.handle('refuse', () => Promise.reject(Object.assign(new Error('no'), { status: 409 })))
-      worker.handle('tokens', async function* () {
-        yield 'first'
-        await release.promise
+  test.serial(`a rolling restart behind nginx ${how} keepalive loses no request`, async (t) => {
+    if (skipsWithoutServer(t, hasNginx, 'there is no nginx on this machine (Debian: apt-get install nginx)'))
+      return
+    const authority = Authority.create('farm')
+    const invite = authority.invite('worker').line
+    const worker = await startNode(t, { name: 'worker', invite, bind: '127.0.0.1:0' })
+    const env = { ZMQNET_INVITE: authority.invite('gateway-*').line, ZMQNET_HTTP_TOKEN: 'secret' }
+    let release = signal()
+    worker.handle('greet', (_, { headers }) => headers['x-user'])
+    worker.handle('refuse', () => Promise.reject(Object.assign(new Error('no'), { status: 409 })))
+    worker.handle('tokens', async function* () {
+      yield 'first'
+      await release.promise
+    })
+    const [one, two, front] = await freePorts(3)
+    const serve = async (port: number) => {
+      const line = `serve --json --bind 127.0.0.1:0 --seed ${worker.address} --drain 2m --http ${port}`
+      const calls = '--http-call greet,refuse,tokens --http-pass-header x-user --http-pass-status'
+      const gateway = start(t, `${line} ${calls}`.split(' '), { env })
+      await gateway.until(hasEvent('http'), 'start')
+      return gateway
+    }
+    const post = (port: number, verb: string, accept = '*/*'): Promise<Response> =>
+      fetch(`http://${local(port)}/call/${verb}?wait=${HANGS_MS}`, {
+        method: 'POST',
+        headers: { ...HEADERS, accept },
+        body: '1',
       })
-      const [one, two, front] = await freePorts(3)
-      const serve = async (port: number) => {
-        const line = `serve --json --bind 127.0.0.1:0 --seed ${worker.address} --drain 2m --http ${port}`
-        const calls = '--http-call greet,refuse,tokens --http-pass-header x-user --http-pass-status'
-        const gateway = start(t, `${line} ${calls}`.split(' '), { env })
-        await gateway.until(hasEvent('http'), 'start')
-        return gateway
-      }
-      const post = (port: number, verb: string, accept = '*/*'): Promise<Response> =>
-        fetch(`http://${local(port)}/call/${verb}?wait=${HANGS_MS}`, {
-          method: 'POST',
-          headers: { ...HEADERS, accept },
-          body: '1',
-        })
-      const gateways = await Promise.all([one, two].map(serve))
-      await startNginx(
-        t,
-        recipe.replace(/:(8081|8082|8080)/g, (_, port) => `:${{ 8081: one, 8082: two, 8080: front }[port]}`),
-      )
-      t.is((await post(front, 'refuse')).status, 409)
+    const gateways = await Promise.all([one, two].map(serve))
+    await startNginx(
+      t,
+      recipe.replace(/:(8081|8082|8080)/g, (_, port) => `:${{ 8081: one, 8082: two, 8080: front }[port]}`),
+    )
+    t.is((await post(front, 'refuse')).status, 409)
 
-      const answers: string[] = []
-      /** Four users send requests during the step, and 50 more after it. */
-      const underTraffic = async (step: () => Promise<unknown>) => {
-        let last = Number.POSITIVE_INFINITY
-        const users = Array.from({ length: 4 }, async () => {
-          while (answers.length < last)
-            answers.push(await post(front, 'greet').then((response) => response.text(), String))
-        })
-        try {
-          await step()
-        } finally {
-          last = answers.length + 50
-          await Promise.all(users)
-        }
-      }
-      for (const [index, port] of [one, two].entries()) {
-        release = signal()
-        const stream = await post(port, 'tokens', 'text/event-stream')
-        await underTraffic(async () => {
-          const count = answers.length + 50
-          await until(() => answers.length >= count, 'more answers')
-          gateways[index].kill('SIGTERM')
-          await gateways[index].untilErr((err) => err.includes('is closing'), 'stop')
-        })
-        t.is((await fetch(`http://${local(port)}/readyz`)).status, 503)
-        // The users pause here: the kernel resets a connection that arrives between the last accept and the
-        // close of the port. gateway.test.ts covers the connections that are in the backlog before.
-        release.resolve()
-        await untilRefused(`http://${local(port)}`)
-        await underTraffic(async () => {
-          t.regex(await stream.text(), /event: end/)
-          t.is((await gateways[index].ended()).code, 0)
-          await serve(port)
-        })
-      }
-      t.deepEqual([...new Set(answers)], ['"ann"\n'])
-    },
-  )
+    const answers: string[] = []
+    let isOver = false
+    t.teardown(() => {
+      isOver = true
+    })
+    const users = Array.from({ length: 4 }, async () => {
+      while (!isOver) answers.push(await post(front, 'greet').then((response) => response.text(), String))
+    })
+    const traffic = (count = answers.length + 50) => until(() => answers.length >= count, 'more answers')
+    for (const [index, port] of [one, two].entries()) {
+      release = signal()
+      const stream = await post(port, 'tokens', 'text/event-stream')
+      await traffic()
+      gateways[index].kill('SIGTERM')
+      await gateways[index].untilErr((err) => err.includes('is closing'), 'stop')
+      await traffic()
+      t.is((await fetch(`http://${local(port)}/readyz`)).status, 503)
+      release.resolve()
+      t.regex(await stream.text(), /event: end/)
+      t.is((await gateways[index].ended()).code, 0)
+      await serve(port)
+    }
+    await traffic()
+    isOver = true
+    await Promise.all(users)
+    t.deepEqual([...new Set(answers)], ['"ann"\n'])
+  })
 }
