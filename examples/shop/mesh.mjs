@@ -1,48 +1,39 @@
-// Does what systemd or Kubernetes would do: it gives each process an invitation, and starts and stops it.
+// Stands for systemd or Kubernetes: it invites, starts and stops each process.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { Authority } from 'zmqnet'
 import { freePort } from '../free-port.js'
 
-const COMMANDS = {
-  'keeper-1': ['keeper.mjs'],
-  'keeper-2': ['keeper.mjs'],
-  'prices-1': ['prices.mjs'],
-  'prices-2': ['prices.mjs'],
-  'mailer-js': ['mailer.mjs'],
-  'mailer-py': ['mailer.mjs', 'python'],
-  'web-1': ['web.mjs'],
-  'web-2': ['web.mjs'],
-}
+const NAMES = ['keeper-1', 'keeper-2', 'prices-1', 'prices-2', 'mailer-js', 'mailer-python', 'web-1', 'web-2']
 
-/** The processes of a shop by name, none of which runs yet. Their data is in `folder`. */
-export async function planShop(folder, log) {
+export async function planShop(folder, log, settings) {
   const authority = Authority.create('shop')
+  const shared = { ...process.env, ...settings, ZMQNET_STATE_DIR: folder, MAIL_FILE: `${folder}/mail.txt` }
   const shop = {}
-  for (const [name, command] of Object.entries(COMMANDS)) {
+  for (const name of NAMES) {
     const { line } = authority.invite(name, { address: `127.0.0.1:${await freePort()}` })
-    const env = { ZMQNET_INVITE: line, ZMQNET_STATE_DIR: folder, MAIL_FILE: join(folder, 'mail.txt') }
-    shop[name] = serviceOf(command, { ...env, PORT: await freePort() }, (text) => log(`${name}: ${text}`))
+    const env = { ...shared, ZMQNET_INVITE: line, PORT: await freePort() }
+    shop[name] = serviceOf(name, env, (text) => log(`${name}: ${text}`))
   }
   return shop
 }
 
-function serviceOf(command, env, log) {
+function serviceOf(name, env, log) {
+  const [role, variant] = name.split('-')
   let child
   let exited
   const start = () =>
     new Promise((resolve, reject) => {
-      // Detached, so that Ctrl-C reaches only the parent, which stops them in order.
-      const options = { cwd: import.meta.dirname, env: { ...process.env, ...env }, detached: true }
-      child = spawn(process.execPath, command, options)
+      // Detached, so that Ctrl-C reaches only the parent.
+      const options = { cwd: import.meta.dirname, env, detached: true }
+      child = spawn(process.execPath, [`${role}.mjs`, variant], options)
       exited = once(child, 'exit')
-      exited.then(([code]) => reject(new Error(`${command[0]} has ended with ${code}`)), reject)
+      exited.then(([code]) => reject(new Error(`${name} has ended with ${code}`)), reject)
       createInterface(child.stderr).on('line', log)
-      createInterface(child.stdout).on('line', (line) => (line === 'ready' ? resolve() : log(line)))
+      child.stdout.once('data', () => resolve(child.pid)) // "ready"
     })
-  const stop = async (signal = 'SIGTERM') => {
+  const stop = async (signal) => {
     child?.kill(signal)
     await exited
   }

@@ -5,14 +5,14 @@ import { join } from 'node:path'
 import { planShop } from './mesh.mjs'
 
 const folder = mkdtempSync(join(tmpdir(), 'zmqnet-shop-'))
-const shop = await planShop(folder, console.log)
+const shop = await planShop(folder, console.log, { REMINDER_MS: 10_000 })
 const stopped = new Promise((resolve) => {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, resolve)
 })
 const started = Promise.all(Object.values(shop).map(({ start }) => start())).then(() => {
   console.log(`The dashboard is at ${shop['keeper-1'].url}. Log in at one front, and order at the other:
   curl -X POST -c ${folder}/cookies '${shop['web-1'].url}/login?email=ann@example.com'
-  curl -X POST -b ${folder}/cookies '${shop['web-2'].url}/orders?item=tea'
+  curl -X POST -b ${folder}/cookies -H 'Idempotency-Key: 1' '${shop['web-2'].url}/orders?item=tea'
   cat ${folder}/mail.txt`)
 })
 try {

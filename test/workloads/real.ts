@@ -49,7 +49,7 @@ export async function runReal(workload: Workload, seed: number): Promise<Figure[
 }
 
 /** Only Linux has this list. */
-function childrenOf({ process: { pid } }: Running): number[] {
+export function childrenOf(pid: number): number[] {
   const path = `/proc/${pid}/task/${pid}/children`
   return existsSync(path) ? (readFileSync(path, 'utf8').match(/\d+/g) ?? []).map(Number) : []
 }
@@ -103,7 +103,7 @@ class Processes {
   kill(names: readonly string[]): void {
     const children = names.flatMap((name) => this.#children.get(name) ?? [])
     // The process of LMDB would finish the writes of a node that has died.
-    for (const pid of children.flatMap(childrenOf)) {
+    for (const pid of children.flatMap((child) => childrenOf(child.process.pid))) {
       try {
         process.kill(pid, 'SIGKILL')
       } catch {
