@@ -62,7 +62,7 @@ test('the commands of docs/operate/security.md invite, limit, revoke and replace
   const revoked = await reader.run(OWN)
   await reader.sees(revoked)
   t.regex(revoked.out, /^ops +client +revoked/m)
-  t.regex(revoked.out, /^till +client +valid .* --publish 'shop\/7\/#' .* --write 'tills\/7\/'$/m)
+  t.regex(revoked.out, /^checkout +client +valid .* --publish 'shop\/7\/#' .* --write 'checkouts\/7\/'$/m)
 
   // Replace a key. The old worker is left running, to show that its invitation ends.
   const [, before = ''] = /--before (\S+)/.exec((await reader.run(OWN)).err) ?? []
