@@ -178,9 +178,14 @@ export class ZmqnetClient extends ClientProxy {
   }
 
   #groupsOf(until: NonNullable<ZmqnetClientOptions['until']>): ReadonlyMap<string, string> {
+    if (!Array.isArray(until)) {
+      // 0.5 started with the `until` of publish(), such as 'all', and warned.
+      new Logger('ZmqnetClient').warn('"until" is ignored, because it is no list of { pattern, group }')
+      return new Map()
+    }
     const isValid = (each?: (typeof until)[number]): boolean =>
       each?.pattern !== undefined && typeof each.group === 'string'
-    if (!Array.isArray(until) || !until.every(isValid))
+    if (!until.every(isValid))
       throw cannot('make a ZmqnetClient', '"until" is a list of { pattern, group }')
     const groups = new Map(until.map(({ pattern, group }) => [this.normalizePattern(pattern), group]))
     if (groups.size < until.length)

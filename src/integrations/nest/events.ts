@@ -9,6 +9,8 @@ import { cannot, isCardFull } from '../../base/wording.ts'
 import type { GroupOptions } from '../../features/topics/api.ts'
 
 const DEFAULT_CONCURRENCY = 100
+/** The limit of a group. */
+const MAX_PREFETCH = 1024
 
 /** The handlers that share one subscription. */
 export interface Chain {
@@ -45,7 +47,7 @@ export function chainsOf(
     const isShared = wanted !== false && groupOfHead !== false && !server.groupPerHandler
     const group = isShared ? groupOfHead : wanted
     const { concurrency = server.concurrency ?? DEFAULT_CONCURRENCY, orderBy } = handler.extras ?? {}
-    const { prefetch = server.prefetch } = handler.extras ?? {}
+    const prefetch = prefetchOf(handler.extras, `the event "${pattern}"`, warn) ?? server.prefetch
     const options = group === false ? undefined : { group, concurrency, prefetch, orderBy }
     const chain = chains.get(group)
     if (chain === undefined) {
@@ -66,6 +68,19 @@ export function chainsOf(
       )
   }
   return [...chains.values()]
+}
+
+/** An invalid value only warns, because it may be meant for another transport, and 0.5 started with it. */
+export function prefetchOf(
+  given: Pick<Defaults, 'prefetch'> | undefined,
+  owner: string,
+  warn: (text: string) => void,
+): number | undefined {
+  const prefetch = given?.prefetch
+  if (prefetch === undefined) return undefined
+  if (Number.isInteger(prefetch) && prefetch >= 0 && prefetch <= MAX_PREFETCH) return prefetch
+  warn(`The "prefetch" of ${owner} is ignored, because it is no whole number from 0 to ${MAX_PREFETCH}`)
+  return undefined
 }
 
 /** Appends a chain whose subscription was refused to the main one, as in 0.5. Returns the warning. */

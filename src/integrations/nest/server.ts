@@ -21,7 +21,7 @@ import type { About, GroupAbout, GroupGap, TopicSubscription } from '../../featu
 import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { hostOf, type InnerContext, KnownNames } from '../../node/host.ts'
 import { ZmqnetContext } from './context.ts'
-import { type Chain, chainsOf, fallBack } from './events.ts'
+import { type Chain, chainsOf, fallBack, prefetchOf } from './events.ts'
 import { outcomeOf } from './jobs.ts'
 import { listen } from './link.ts'
 import { bodyOf, checkLiteral, failureOf, topicOf } from './packets.ts'
@@ -100,9 +100,11 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
     const all = [...this.messageHandlers]
     for (const [pattern] of all) checkLiteral(pattern)
     const verbs = all.filter(([, handler]) => !handler.isEventHandler)
+    const warn = (text: string): void => this.logger.warn(text)
+    const defaults = { ...this.#options, prefetch: prefetchOf(this.#options, 'the server', warn) }
     const chains = all
       .filter(([, handler]) => handler.isEventHandler)
-      .flatMap((event) => chainsOf(event, this.#options, (text) => this.logger.warn(text)))
+      .flatMap((event) => chainsOf(event, defaults, warn))
     await this.whenReady(() => this.#register(verbs, chains))
   }
 

@@ -6,6 +6,7 @@ import { Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestj
 import { FastifyAdapter } from '@nestjs/platform-fastify'
 import test from 'ava'
 import { defer, lastValueFrom, NEVER, of, tap, throwError } from 'rxjs'
+import { MAX_SLOTS } from '../../../src/features/topics/groups/options.ts'
 import {
   InjectNode,
   ZMQNET_NODE,
@@ -174,6 +175,29 @@ test.serial('a later handler whose group is refused warns, and runs with the fir
     t.deepEqual(heard.sort(), events.flatMap((event) => [`first ${event}`, `later ${event}`]).sort())
     t.regex(logged[0], reason)
   }
+})
+
+test.serial('a valid prefetch reaches the group, and an invalid prefetch or until only warns', async (t) => {
+  const { sim, web, serve, logged } = await scene(t)
+  const prefetches = []
+  for (const node of [sim.node('one'), sim.node('two')]) {
+    const subscribe = node.subscribe.bind(node)
+    node.subscribe = (topic, onMessage, options) => {
+      prefetches.push(options.prefetch)
+      return subscribe(topic, onMessage, options)
+    }
+  }
+  const heard = []
+  const given = [MAX_SLOTS, undefined, MAX_SLOTS + 1, '10', null, { count: 1 }]
+  const handler = (prefetch, index) => [EventPattern(`e${index}`, { prefetch }), () => void heard.push(index)]
+  await serve('one', { ...given.map(handler) }, { group: 'mail', prefetch: 5 })
+  await serve('two', { only: handler(undefined, 6) }, { group: 'mail', prefetch: -1 })
+  const proxy = new ZmqnetClient(web, { until: 'all' })
+  for (const index of prefetches.keys()) proxy.emit(`e${index}`, 1)
+  await sim.run(3000)
+  t.deepEqual(prefetches, [MAX_SLOTS, 5, 5, 5, 5, 5, undefined])
+  t.deepEqual(heard.sort(), [0, 1, 2, 3, 4, 5, 6])
+  t.is(logged.filter((line) => /"(prefetch|until)".* is ignored/.test(line)).length, 6)
 })
 
 test.serial('too many patterns fail the start with a cure for Nest, and leave no handler', async (t) => {

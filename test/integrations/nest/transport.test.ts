@@ -203,14 +203,6 @@ test.serial('the cures that errors name are options: `wait`, `whenSlow` and `onG
   t.deepEqual([given, gaps], [[7000, 7000, 'wait'], ['failed']])
 })
 
-test.serial('prefetch of the server or of a pattern reaches the group', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  const start = (node, extras) =>
-    serve(node, { event: [EventPattern('placed', extras), () => {}] }, { group: 'mail', prefetch: -1 })
-  await t.throwsAsync(start(alpha, {}), { message: /"prefetch" is a whole number .* not -1/ })
-  await t.throwsAsync(start(bravo, { prefetch: -2 }), { message: /"prefetch" is a whole number .* not -2/ })
-})
-
 test.serial('a wildcard, or an event without a group, fails the start and takes no work', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   const fine = [MessagePattern('fine'), () => {}]
