@@ -12,7 +12,7 @@ import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 import { KnownNames, MAX_MS } from '../../node/host.ts'
 import { listen, probe, statusOf } from './link.ts'
 import { bodyOf, headersOf, NEST_ERROR, topicOf } from './packets.ts'
-import { own } from './shutdown.ts'
+import { type Owner, own } from './shutdown.ts'
 
 /** The options of a proxy for Nest. */
 export interface ZmqnetClientOptions {
@@ -52,11 +52,11 @@ export class ZmqnetClient extends ClientProxy {
   readonly #streams: ReadonlySet<string>
   /** The groups of `until`, by pattern. */
   readonly #groups: ReadonlyMap<string, string>
-  readonly #release: (() => Promise<void>) | undefined
+  readonly #owner: Owner | undefined
 
   /** The node or client stays open when the proxy closes. */
   constructor(node: Node | Client, options?: ZmqnetClientOptions)
-  /** The form for `customClass` of `ClientsModule`. The last such proxy closes the node or client. */
+  /** The form for `customClass` of `ClientsModule`. The node or client closes with the application. */
   constructor(options: ZmqnetClientOptions & { readonly node?: Node | Client })
   /** @internal */
   constructor(first: object, second: ZmqnetClientOptions = {}) {
@@ -74,7 +74,7 @@ export class ZmqnetClient extends ClientProxy {
     this.#idempotent = this.#patternsOf('idempotent')
     this.#streams = this.#patternsOf('streams')
     this.#groups = this.#groupsOf(this.#options.until ?? [])
-    this.#release = isModule && !this.#options.probe ? own(party) : undefined
+    this.#owner = isModule && !this.#options.probe ? own(party) : undefined
     this._status$.next('connected')
   }
 
@@ -109,9 +109,18 @@ export class ZmqnetClient extends ClientProxy {
     return result
   }
 
+  /**
+   * `ClientsModule` makes `close` the next hook, so other proxies can leave the node to this one. Before
+   * that, nobody knows whether it will ever be closed.
+   * @internal
+   */
+  beforeApplicationShutdown(this: this & { readonly onApplicationShutdown?: unknown }): void {
+    if (this.onApplicationShutdown === this.close) this.#owner?.hold()
+  }
+
   /** Nest calls this when the application closes. */
   async close(): Promise<void> {
-    await this.#release?.()
+    await this.#owner?.release()
     this._status$.next('disconnected')
   }
 

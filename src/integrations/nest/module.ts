@@ -91,7 +91,9 @@ async function partsOf(options: ZmqnetModuleOptions): Promise<Parts> {
   try {
     const proxy = new ZmqnetClient(party, only(CLIENT_OPTIONS))
     const server = node === undefined ? new NoServer() : new LateServer(party as Node, only(SERVER_OPTIONS))
-    return { party, proxy, server, onApplicationShutdown: own(party, options.drain) }
+    const owner = own(party, options.drain)
+    owner.hold()
+    return { party, proxy, server, onApplicationShutdown: owner.release }
   } catch (error) {
     await party.close({ drain: 0 })
     throw error

@@ -7,19 +7,29 @@ import type { Client, Node } from '../../assembly.ts'
 import { hostOf, until } from '../../node/host.ts'
 import { DRAIN_MS } from './packets.ts'
 
-/** How many owners have yet to release a node or client. */
-const owners = new WeakMap<Node | Client, number>()
-const ownersOf = (party: Node | Client): number => owners.get(party) ?? 0
+/** The nodes and clients that an owner has yet to close, each with the owners that hold it open. */
+const owned = new WeakMap<Node | Client, Set<Owner>>()
 
-/** Returns the function that releases a node or client. The last owner closes it. */
-export function own(party: Node | Client, drain = DRAIN_MS): () => Promise<void> {
-  owners.set(party, ownersOf(party) + 1)
-  let isReleased = false
-  return async () => {
-    if (!isReleased) owners.set(party, ownersOf(party) - 1)
-    isReleased = true
-    if (ownersOf(party) === 0) await party.close({ drain })
+export interface Owner {
+  /** Keeps the node or client open until `release`. Only an owner that is sure to be closed may do so. */
+  hold(): void
+  /** Closes the node or client, unless another owner holds it. */
+  release(): Promise<void>
+}
+
+export function own(party: Node | Client, drain = DRAIN_MS): Owner {
+  const holders = owned.get(party) ?? new Set()
+  owned.set(party, holders)
+  const owner: Owner = {
+    hold: () => void holders.add(owner),
+    async release() {
+      holders.delete(owner)
+      if (holders.size > 0) return
+      owned.delete(party)
+      await party.close({ drain })
+    },
   }
+  return owner
 }
 
 /** Resolves when the handlers have ended. An owner can then use the node for up to one more `drain`. */
@@ -28,9 +38,9 @@ export function closeForServer(node: Node, drain = DRAIN_MS): Promise<void> {
   return new Promise((resolve, reject) => {
     const handOver = async (): Promise<void> => {
       resolve()
-      await until(host, () => ownersOf(node) === 0, { withinMs: drain })
+      await until(host, () => !owned.has(node), { withinMs: drain })
     }
-    host.onClose({ handOver: () => (ownersOf(node) > 0 ? handOver() : undefined) })
+    host.onClose({ handOver: () => (owned.has(node) ? handOver() : undefined) })
     node.close({ drain }).then(resolve, reject)
   })
 }

@@ -2,7 +2,7 @@
 
 import { BadRequestException, Catch, Logger, Module, UseFilters, UseGuards } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
-import { Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices'
+import { ClientsModule, Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices'
 import { FastifyAdapter } from '@nestjs/platform-fastify'
 import test from 'ava'
 import { defer, lastValueFrom, NEVER, of, tap, throwError } from 'rxjs'
@@ -245,14 +245,33 @@ test.serial(
   },
 )
 
-test.serial('only the last proxy closes a shared node', async (t) => {
-  const { sim, web, settled, last } = await scene(t)
-  sim.node('one').handle('same', (value) => value)
+test.serial('a proxy closes its node, also when another one is never closed', async (t) => {
+  const { web, settled, last } = await scene(t)
   const [first, second] = [new ZmqnetClient({ node: web }), new ZmqnetClient({ node: web })]
-  await settled(Promise.all([first.close(), first.close()]))
-  t.is(await last(second.send('same', 1)), 1)
-  await settled(second.close())
+  await settled(first.close())
   t.like(await last(second.send('same', 1)), { code: 'CLOSED' })
+})
+
+test.serial('the last proxy of ClientsModule closes a shared node, and no other holds it', async (t) => {
+  const { sim, web, options, settled, last } = await scene(t)
+  sim.node('one').handle('same', (value) => value)
+  const clients = (name) =>
+    ClientsModule.register([{ name, customClass: ZmqnetClient, options: { node: web } }])
+  const replies = []
+  const lastWords = (proxy) => ({
+    onApplicationShutdown: async () => replies.push(await lastValueFrom(proxy.send('same', 1))),
+  })
+  const feature = (name, ...deeper) => {
+    const providers = [{ provide: 'hook', inject: [name], useFactory: lastWords }]
+    return moduleOf({}, { imports: [clients(name), ...deeper], providers })
+  }
+  clients('never imported')
+  const providers = [{ provide: 'never closed', useValue: new ZmqnetClient({ node: web }) }]
+  const imports = [feature('A', moduleOf({}, { imports: [feature('B')] }))]
+  const app = await NestFactory.createApplicationContext(moduleOf({}, { imports, providers }), options)
+  await settled(app.close())
+  t.deepEqual(replies, [1, 1])
+  t.like(await last(new ZmqnetClient(web).send('same', 1)), { code: 'CLOSED' })
 })
 
 test.serial('a job passes guards and pipes, knows its attempt, and keeps its real error', async (t) => {
