@@ -194,8 +194,7 @@ export class ZmqnetClient extends ClientProxy {
     }
     const isValid = (each?: (typeof until)[number]): boolean =>
       each?.pattern !== undefined && typeof each.group === 'string'
-    if (!until.every(isValid))
-      throw cannot('make a ZmqnetClient', '"until" is a list of { pattern, group }')
+    if (!until.every(isValid)) throw cannot('make a ZmqnetClient', '"until" is a list of { pattern, group }')
     const groups = new Map(until.map(({ pattern, group }) => [this.normalizePattern(pattern), group]))
     if (groups.size < until.length)
       throw cannot('make a ZmqnetClient', '"until" has a pattern twice; an emit can wait for one group')

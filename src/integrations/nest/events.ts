@@ -47,7 +47,7 @@ export function chainsOf(
     const isShared = wanted !== false && groupOfHead !== false && !server.groupPerHandler
     const group = isShared ? groupOfHead : wanted
     const { concurrency = server.concurrency ?? DEFAULT_CONCURRENCY, orderBy } = handler.extras ?? {}
-    const prefetch = prefetchOf(handler.extras, `the event "${pattern}"`, warn) ?? server.prefetch
+    const prefetch = prefetchOf(handler.extras, `the event "${pattern}"`, warn) ?? server.prefetch ?? 0
     const options = group === false ? undefined : { group, concurrency, prefetch, orderBy }
     const chain = chains.get(group)
     if (chain === undefined) {

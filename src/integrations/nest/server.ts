@@ -101,7 +101,7 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
     for (const [pattern] of all) checkLiteral(pattern)
     const verbs = all.filter(([, handler]) => !handler.isEventHandler)
     const warn = (text: string): void => this.logger.warn(text)
-    const defaults = { ...this.#options, prefetch: prefetchOf(this.#options, 'the server', warn) }
+    const defaults = { ...this.#options, prefetch: prefetchOf(this.#options, 'the server', warn) ?? 0 }
     const chains = all
       .filter(([, handler]) => handler.isEventHandler)
       .flatMap((event) => chainsOf(event, defaults, warn))

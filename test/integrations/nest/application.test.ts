@@ -2,7 +2,14 @@
 
 import { BadRequestException, Catch, Logger, Module, UseFilters, UseGuards } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
-import { ClientsModule, Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices'
+import {
+  ClientsModule,
+  Ctx,
+  EventPattern,
+  MessagePattern,
+  Payload,
+  RpcException,
+} from '@nestjs/microservices'
 import { FastifyAdapter } from '@nestjs/platform-fastify'
 import test from 'ava'
 import { defer, lastValueFrom, NEVER, of, tap, throwError } from 'rxjs'
@@ -119,7 +126,7 @@ test.serial("after a caller's timeout, an Observable gets 60 s, or the rest of t
 
 test.serial('by default, later handlers of an event get the backlog of the first group', async (t) => {
   const { sim, web, settled, serve, logged, proxy } = await scene(t)
-  await settled(web.keepFor({ group: 'audit' }))
+  await settled(web.keepFor('changed', { group: 'audit' }))
   const heard = []
   const handler = (name, extras) => [EventPattern('changed', extras), (id) => void heard.push(name + id)]
   const methods = {
@@ -195,7 +202,7 @@ test.serial('a valid prefetch reaches the group, and an invalid prefetch or unti
   const proxy = new ZmqnetClient(web, { until: 'all' })
   for (const index of prefetches.keys()) proxy.emit(`e${index}`, 1)
   await sim.run(3000)
-  t.deepEqual(prefetches, [MAX_SLOTS, 5, 5, 5, 5, 5, undefined])
+  t.deepEqual(prefetches, [MAX_SLOTS, 5, 5, 5, 5, 5, 0])
   t.deepEqual(heard.sort(), [0, 1, 2, 3, 4, 5, 6])
   t.is(logged.filter((line) => /"(prefetch|until)".* is ignored/.test(line)).length, 6)
 })

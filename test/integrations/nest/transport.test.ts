@@ -255,6 +255,7 @@ test.serial(
     let closed: Promise<void>
     const page = async () => {
       closed = app.close()
+      // Only Nest 12 closes the server meanwhile. Nest 11 waits for this request first.
       await firstValueFrom(strategy.status.pipe(filter((status) => status === 'disconnected')))
       return await all(app.get('MESH').send('same', 1))
     }
