@@ -20,8 +20,3 @@ export function runnerOf(host: Pick<Host, 'members'>): string | undefined {
 function runsTask({ state, announced }: PeerView): unknown {
   return state === 'dead' || state === 'left' ? undefined : Object(announced.tasks)[RUNNER]
 }
-
-/** Whether this member runs a release before 0.6, which treats a job as an ordinary call. */
-export function predatesJobs(host: Host, name: string): boolean {
-  return /^0\.[2-5]\./.test(host.peer(name)?.version ?? '')
-}

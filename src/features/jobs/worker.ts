@@ -3,6 +3,7 @@
  * handler may get a job. It does not use the store.
  */
 
+import { isBefore06 } from '../../compat/releases.ts'
 import {
   type Body,
   bodyAs,
@@ -14,7 +15,6 @@ import {
   unpackError,
 } from '../../node/host.ts'
 import { ASK_VERB, attemptOf, Question, type Reply, type Report } from './attempts.ts'
-import { predatesJobs } from './cards.ts'
 import { Outcomes } from './outcomes.ts'
 
 /** Of the results in one reply. The others count as running until the next question. */
@@ -47,7 +47,7 @@ class Worker {
     const host = this.#host
     const given = attemptOf(call.header)
     // An older member is no runner. It passes on the headers of its clients, and perhaps those of a job.
-    if (given === undefined || predatesJobs(host, call.from)) return undefined
+    if (given === undefined || isBefore06(host.peer(call.from)?.version)) return undefined
     const { run, attempt, deadlineMs } = given
     if (this.#outcomes.isDenied(run)) {
       // After this refusal, the dispatcher tries no other member.

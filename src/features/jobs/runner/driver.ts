@@ -3,6 +3,7 @@
  * workers and the clock. A new term begins with what the store has (W1).
  */
 
+import { isBefore06 } from '../../../compat/releases.ts'
 import type { ZmqnetError } from '../../../errors.ts'
 import {
   bodyAs,
@@ -17,7 +18,7 @@ import type { ServicesOfNode } from '../../services/api.ts'
 import type { Lock, Store, StoreOfParty } from '../../store/api.ts'
 import { askWorker } from '../attempts.ts'
 import { runAsRunner } from '../candidacy.ts'
-import { candidatesOf, predatesJobs } from '../cards.ts'
+import { candidatesOf } from '../cards.ts'
 import { nextOf } from '../cron.ts'
 import { COMMAND_VERB, Command as CommandShape } from '../messages.ts'
 import { keyOf, ROOT, verbIn } from '../records.ts'
@@ -293,7 +294,7 @@ class Term {
       const [cancel, read] = ['cancel', 'read'].map((kind) =>
         own.filter(({ news }) => news === kind).map(({ run }) => run.name),
       )
-      if (own.length > 0 && !predatesJobs(host, to))
+      if (own.length > 0 && !isBefore06(host.peer(to)?.version))
         askWorker(host, { cancel, read }, { to, ...deadline }).catch(() => {})
     }
   }

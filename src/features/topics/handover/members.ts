@@ -2,15 +2,16 @@
  * What a handover needs to know of the other members: who may lack messages, and who could take them.
  */
 
+import { isBefore06 } from '../../../compat/releases.ts'
 import type { PeerView } from '../../../node/api/views.ts'
 import { CLOSING, type Host } from '../../../node/host.ts'
 import { SUBSCRIBES } from '../protocol/verbs.ts'
-import { OLD_VERSION, unmetSubscribers } from '../publishing/unknown-filters.ts'
+import { unmetSubscribers } from '../publishing/unknown-filters.ts'
 import { isAwake } from '../subscribing/greetings.ts'
 
 /** Whether it neither takes a handover, nor fetches from a node that is no keeper. */
 export function isOld(peer: PeerView | undefined): boolean {
-  return OLD_VERSION.test(peer?.version ?? '')
+  return isBefore06(peer?.version)
 }
 
 /** Whether its process may still run. Only one that has ended refuses connections. */

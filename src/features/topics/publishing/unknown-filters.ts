@@ -4,22 +4,21 @@
  */
 
 import { reasonOfProblem } from '../../../base/peer-texts.ts'
+import { isBefore06 } from '../../../compat/releases.ts'
 import type { ProblemReason } from '../../../errors.ts'
 import type { PeerView } from '../../../node/api/views.ts'
 import { type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import { EFFORT, SUBSCRIBES, WISHES, Wishes } from '../protocol/verbs.ts'
 import type { Listeners } from './listeners.ts'
 
-/** These releases have no SUBSCRIBES on their cards, and know no handover. */
-export const OLD_VERSION = /^0\.[0-5]\./
 /** With these problems, the process is no longer at its address. */
 const GONE: readonly (ProblemReason | undefined)[] = ['refused', 'left', 'wrong-node', 'itself']
 const ASK_AGAIN_MS = 1000
 
 /** The nodes that a member has named, that have not greeted this one, and that may subscribe. */
 export function unmetSubscribers(host: Host): string[] {
-  const introduced = host.introduced().filter(({ card: { announced, version = '' }, problem }) => {
-    const maySubscribe = announced?.[SUBSCRIBES] === true || OLD_VERSION.test(version)
+  const introduced = host.introduced().filter(({ card: { announced, version }, problem }) => {
+    const maySubscribe = announced?.[SUBSCRIBES] === true || isBefore06(version)
     return maySubscribe && !GONE.includes(reasonOfProblem(problem))
   })
   return introduced.map(({ card }) => card.name)
@@ -64,7 +63,7 @@ export class UnknownFilters {
   /** A member has not answered WISHES. One without filters would never say so, and is asked again. */
   async noteSilence(name: string): Promise<void> {
     const host = this.#host
-    if (this.#silent.has(name) || !OLD_VERSION.test(host.peer(name)?.version ?? '')) return
+    if (this.#silent.has(name) || !isBefore06(host.peer(name)?.version)) return
     this.#silent.add(name)
     this.#changed()
     for (let peer = host.peer(name); peer !== undefined && this.#isUnknown(peer); peer = host.peer(name)) {
