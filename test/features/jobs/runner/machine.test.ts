@@ -162,7 +162,7 @@ test('W5: an orphan waits for a silent worker until its deadline, and for no oth
   t.deepEqual(failureWith(member('x', 0, { slots: new Map(), isClosing: true })), [70, 'Its deadline passed'])
   t.deepEqual(failureWith(member('x', 0, { slots: new Map() })), [
     10,
-    'Its worker died, stopped or was cut off',
+    'Its runner stopped before the call, or its worker was lost; the handler may or may not have run',
   ])
 })
 

@@ -153,6 +153,9 @@ export class Runs {
   }
 }
 
+/** Without a holder, a call that was never made looks like one whose worker has died with it. */
 function lost(holder: Holder | undefined): string {
-  return `Its worker ${holder === undefined ? '' : `"${holder.name}" `}died, stopped or was cut off`
+  return holder === undefined
+    ? 'Its runner stopped before the call, or its worker was lost; the handler may or may not have run'
+    : `Its worker "${holder.name}" died, stopped or was cut off`
 }
