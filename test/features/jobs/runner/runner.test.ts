@@ -167,6 +167,22 @@ test('W8: malformed and newer records are set aside whole, and stop no queue', a
   t.true(sim.trace.some((line) => line.includes('a newer zmqnet wrote it')))
 })
 
+test('W8: cancel sets a malformed id record aside, and so frees the id', async (t) => {
+  const { sim, jobs, starts, work } = await scene(t)
+  const { store } = sim.node('x')
+  work('w')
+  await jobs.add('v', { ms: 60_000 }, { id: 'running' })
+  await sim.runUntil(() => starts.length === 1)
+  for (const id of ['unknown', 'running']) {
+    await sim.settle(store.put(`zmqnet/jobs/id/v/${id}/`, 'text'))
+    t.is(await jobs.cancel('v', id), id === 'running')
+    t.is((await sim.settle(store.get(`zmqnet/jobs/aside/id/v/${id}/`)))?.value, 'text')
+    t.true((await jobs.add('v', { reply: 1 }, { id })).added)
+    t.is(await jobs.result('v', id), 1)
+  }
+  t.true(starts[0].signal.aborted)
+})
+
 test('W3: a delay of a year survives jumps of the wall clock, and is never early', async (t) => {
   const { jobs, starts, work, jumpTo } = await scene(t)
   work('w')

@@ -71,6 +71,8 @@ export interface Command {
 interface Lookup {
   readonly command: Command
   record?: IdRecord | undefined
+  /** The entry in `id`, when it is malformed or newer. */
+  malformed?: StoreEntry | undefined
   placed?: StoreEntry | undefined
   change?: StoreEntry | undefined
 }
@@ -218,12 +220,14 @@ export class Queue {
         return []
       },
     })
+    const idKey = keyOf('id', this.#verb, id)
     const take = (stored: StoredValue | undefined): Read[] => {
       lookup.record = IdRecord.decode(stored?.value)
+      if (lookup.record === undefined) lookup.malformed = stored && { key: idKey, ...stored }
       const key = lookup.record?.key
       return key && name !== 'cancel' ? [into('placed', key)] : []
     }
-    const reads = [{ key: keyOf('id', this.#verb, id), take }]
+    const reads = [{ key: idKey, take }]
     return name === 'change' ? [...reads, into('change', changeKey(this.#verb, id))] : reads
   }
 
@@ -326,16 +330,19 @@ export class Queue {
     else if (change !== undefined) this.#replace(change, record, run ?? placed)
   }
 
-  #cancel({ command: { id, reply }, record }: Lookup, run: Run | undefined): void {
-    if (record === undefined || record.state === 'done') reply?.(false)
-    else
-      this.#write(to.cancelled(this.#verb, id, record), () => {
-        reply?.(true)
-        if (run === undefined) return
-        this.runs.all.delete(id)
-        this.#out.hangUp(run)
-        this.#out.tell(run, 'cancel')
-      })
+  #cancel({ command: { id, reply }, record, malformed }: Lookup, run: Run | undefined): void {
+    const onCommit = (): void => {
+      // A malformed record does not say where its job waits, so only one that runs is certainly gone.
+      reply?.(record !== undefined || run !== undefined)
+      if (run === undefined) return
+      this.runs.all.delete(id)
+      this.#out.hangUp(run)
+      this.#out.tell(run, 'cancel')
+    }
+    const change = to.cancelled(this.#verb, id, record ?? { state: 'open' })
+    if (malformed !== undefined) this.#setAside(malformed, { delete: change.delete, onCommit })
+    else if (record === undefined || record.state === 'done') reply?.(false)
+    else this.#write(change, onCommit)
   }
 
   #retry(wallNow: number, { command: { reply }, record, placed }: Lookup): void {
@@ -369,11 +376,13 @@ export class Queue {
     }
   }
 
-  #setAside(entry: StoreEntry): void {
+  /** `further` replaces the keys to delete, and so has that of the entry too. */
+  #setAside(entry: StoreEntry, further?: Pick<Change, 'delete' | 'onCommit'>): void {
     const fact = `A record of the jobs of "${this.#verb}" is malformed, or a newer zmqnet wrote it`
-    this.#write(to.setAside(entry), () =>
-      this.#out.warn('job aside', `${fact}; it is now at "${to.asideKey(entry)}"`),
-    )
+    this.#write({ ...to.setAside(entry), ...further }, (now) => {
+      this.#out.warn('job aside', `${fact}; it is now at "${to.asideKey(entry)}"`)
+      further?.onCommit?.(now)
+    })
   }
 
   #warnOfFailed(failed: number): void {
