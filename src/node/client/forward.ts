@@ -61,7 +61,7 @@ export interface ForwardParts {
   needsNode(): void
   /** This node has answered that it closes. */
   closes(peer: Peer): void
-  /** This node is too old for scopes. While a newer one is sought, there is a signal for the end of that. */
+  /** This node lacks scopes or jobs. While a newer one is sought, there is a signal for the end of that. */
   seekNewer(peer: Peer): AbortSignal | undefined
 }
 
@@ -91,7 +91,7 @@ interface Task {
 
 export class Forwarder {
   readonly #parts: ForwardParts
-  /** The verbs with scopes that some node has answered. */
+  /** The verbs with scopes, and those of jobs, that some node has answered. */
   readonly #servedVerbs = new Set<string>()
   readonly #peers = new WeakMap<Pinned, Peer>()
   readonly #pins = new WeakMap<Peer, Pinned>()
@@ -161,14 +161,14 @@ export class Forwarder {
         try {
           if (queue && slot) answer = await this.#inTurn(task, queue, slot)
           else answer = await (waitsForRoom === true ? this.#whenRoom(task) : this.#try(task))
-          if (this.#parts.hasScopes && SCOPED_VERBS.has(request.verb)) this.#servedVerbs.add(request.verb)
+          if (this.#needsNewNode(request)) this.#servedVerbs.add(request.verb)
           if (queue !== undefined && !isLate(answer)) queue.movedAt = this.#parts.driver.now
           if (task.isDirect || request.isPlain === true) return answer
           if (answer?.error === undefined) return answer?.result
           error = errorIn(answer.error, task)
         } catch (cause) {
           if (!(cause instanceof ZmqnetError)) throw cause
-          isTooOld = this.#ignoresScopes(request, cause)
+          isTooOld = this.#isTooOld(request, cause)
           error = task.isDirect ? cause : inUsersTerms(cause, request)
         } finally {
           afterTry?.(answer)
@@ -347,9 +347,14 @@ export class Forwarder {
       .catch(() => {})
   }
 
-  /** A node that knows scopes never refuses these verbs as a whole to a client that has some. */
-  #ignoresScopes({ verb }: ClientRequest, error: ZmqnetError): boolean {
-    return this.#parts.hasScopes && SCOPED_VERBS.has(verb) && saysNotInAllow(error)
+  #needsNewNode({ verb, needs }: ClientRequest): boolean {
+    return needs === 'jobs' || (this.#parts.hasScopes && SCOPED_VERBS.has(verb))
+  }
+
+  /** A node that knows scopes never refuses their verbs as a whole to a client that has some. */
+  #isTooOld(request: ClientRequest, error: ZmqnetError): boolean {
+    if (!this.#needsNewNode(request)) return false
+    return request.needs === 'jobs' ? lacksVerb(error, request.verb) : saysNotInAllow(error)
   }
 
   /**
@@ -360,7 +365,7 @@ export class Forwarder {
     const { driver, seekNewer, peer } = this.#parts
     const { signal } = task.options
     const reason = `"${refusal.peer}" runs a release without scopes; upgrade it`
-    const error = reword(refusal, { reason })
+    const error = task.request.needs === 'jobs' ? refusal : reword(refusal, { reason })
     // A newer node has served this client, so the request waits for its restart, as it would without a node.
     const waitsOn = (): boolean => this.#servedVerbs.has(task.request.verb) && !this.#isOver
     const leftMs = (): number => Math.min(this.#leftMs(task), MAX_MS)

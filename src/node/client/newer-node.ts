@@ -1,5 +1,5 @@
 /**
- * Looks for a member that knows scopes, when the node of a client is too old for them (N8). An old node does
+ * Looks for a newer member, when the node of a client is too old for scopes or jobs (N8). An old node does
  * not tell the releases of its members, so the client dials and asks them. It does not move to find out: a
  * move to another old node would only interrupt what its `allow` permits.
  */
@@ -8,7 +8,7 @@ import type { Peer } from '../../core/peers/peer.ts'
 import { MEMBERS_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { Operations } from '../calls/operations.ts'
 import type { Driver } from '../runtime/driver.ts'
-import { isFromNewNode } from './other-members.ts'
+import { generationOf } from './other-members.ts'
 
 /** The time for a member to take the connection and to answer. */
 const ANSWER_MS = 3000
@@ -18,8 +18,8 @@ const PAUSE_MS = 1000
 export interface NewerNodeParts {
   readonly driver: Driver
   readonly operations: Operations
-  /** Asks the present node for its members. Never rejects. */
-  refresh(): Promise<void>
+  /** Asks the present node for its members, and resolves with its generation. Never rejects. */
+  refresh(): Promise<number>
   /** Dials the known members to which the client has no link. */
   dialAll(): Peer[]
   hangUp(peer: Peer): void
@@ -57,13 +57,13 @@ export class NewerNodeSearch {
 
   async #run(signal: AbortSignal): Promise<void> {
     const { driver, operations, refresh, dialAll, found } = this.#parts
-    await refresh()
+    const present = await refresh()
     if (signal.aborted) return
     for (const peer of dialAll()) this.#dialed.add(peer)
     const ask = async (peer: Peer): Promise<Peer> => {
       const options = { deadline: ANSWER_MS, signal }
       const answer = await operations.attempt(peer.name, MEMBERS_VERB, undefined, options)
-      return isFromNewNode(answer) ? peer : Promise.reject()
+      return generationOf(answer) > present && answer.isClosing !== true ? peer : Promise.reject()
     }
     const newer = await Promise.any(Array.from(this.#dialed, ask)).catch(() => undefined)
     if (signal.aborted) return

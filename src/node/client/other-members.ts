@@ -63,7 +63,8 @@ export function tellMembers(host: Host): void {
     }))
     const left = leftAt.size === 0 ? undefined : { returning: returning() }
     const clients = host.clientCount()
-    return { members, count: usable.length, isClosing, againMs: turnAt - now, hash, clients, ...left }
+    const againMs = turnAt - now
+    return { members, count: usable.length, isClosing, againMs, hash, clients, knowsJobs: true, ...left }
   }
   host.handleReserved(MEMBERS_VERB, answer, { forClients: true })
 }
@@ -88,6 +89,8 @@ export class OtherMembers {
   hash = 0
   /** How many clients the node had at its last answer. One before 0.5 does not say. */
   clients = 0
+  /** The `generationOf` its last answer. */
+  generation = 0
   /** The hash that the node has told of since the last question. */
   #told: number | undefined
   readonly #client: Asking
@@ -103,6 +106,7 @@ export class OtherMembers {
   begin(): Promise<void> {
     this.stop()
     this.#verb = MEMBERS_VERB
+    this.generation = 0
     return this.#ask()
   }
 
@@ -149,6 +153,7 @@ export class OtherMembers {
   #learn(answer: Readonly<Record<string, unknown>>): number {
     const { members, count, peers, isClosing, againMs, hash, clients } = answer
     this.clients = isCount(clients) ? clients : 0
+    this.generation = generationOf(answer)
     const views = Array.isArray(peers) ? peers : []
     const named = Array.isArray(members) ? members : views.filter((view) => isUsable(Object(view)))
     const isNear = this.#client.isNear()
@@ -164,9 +169,10 @@ export class OtherMembers {
   }
 }
 
-/** Whether an answer comes from a node of 0.5 or later that does not close. */
-export function isFromNewNode(answer: BodyValue): boolean {
-  return isCount(answer?.clients) && answer.isClosing !== true
+/** What the node of this answer has for clients: 1 with scopes (0.5), 2 also with jobs (0.6), and else 0. */
+export function generationOf(answer: BodyValue): number {
+  if (!isCount(answer?.clients)) return 0
+  return answer.knowsJobs === true ? 2 : 1
 }
 
 function isCount(value: unknown): value is number {

@@ -93,7 +93,7 @@ export class Roaming {
     this.#newer = new NewerNodeSearch({
       driver,
       operations,
-      refresh: () => this.#members.begin(),
+      refresh: () => this.#members.begin().then(() => this.#members.generation),
       dialAll: () => this.#members.all.flatMap((each) => (this.#mayDial(each) && this.#dial(each)) || []),
       hangUp: (peer) => this.#remove(peer),
       found: (peer) => {
@@ -187,7 +187,7 @@ export class Roaming {
     this.#advance()
   }
 
-  /** This node does not know scopes. The signal aborts when the search for a newer one has ended (N8). */
+  /** This node lacks scopes or jobs. The signal aborts when the search for a newer one has ended (N8). */
   seekNewer(peer: Peer): AbortSignal | undefined {
     return peer !== this.current || this.#isStopped ? undefined : this.#newer.begin()
   }

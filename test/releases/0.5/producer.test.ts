@@ -1,7 +1,7 @@
 /** Producers of jobs, and invitations with the scope for them, beside nodes of 0.5. */
 
 import test from 'ava'
-import { HANGS_MS, temporaryFolder } from '../../support/mesh.ts'
+import { HANGS_MS, temporaryFolder, until } from '../../support/mesh.ts'
 import { today } from '../../support/release.ts'
 import { start } from '../shared/data.ts'
 import { withRelease } from './release.ts'
@@ -24,9 +24,35 @@ test.serial(
     const options = { id: '1', delay: 3_600_000, with: { put: { order: 1 } } }
     t.deepEqual(await node.jobs.add('mail', 7, options), { id: '1', added: true })
     t.like(await node.jobs.get('mail', '1'), { state: 'waiting', body: 7 })
-    t.is((await t.throwsAsync((await clientAt(t, old)).jobs.add('mail'))).message, TOO_OLD)
+    t.is((await t.throwsAsync((await clientAt(t, old, { move: false })).jobs.add('mail'))).message, TOO_OLD)
   },
 )
+
+for (const isSecure of [false, true])
+  test.serial(
+    `N8: a ${isSecure ? 'scoped' : 'plain'} client leaves a node of 0.5 for its jobs`,
+    withRelease,
+    async (t, release) => {
+      const authority = today.library.Authority.create('shop')
+      const invited = (name, rights) => (isSecure ? { invite: authority.invite(name, rights).line } : {})
+      const old = await start(t, release, invited('alpha'))
+      const joining = (name) => ({ name, seeds: [old.address], ...invited(name) })
+      await start(t, release, joining('other'))
+      const store = { dir: temporaryFolder(t) }
+      const node = await start(t, today, { ...joining('bravo'), store, jobs: true })
+      await node.store.get('opened', { deadline: HANGS_MS })
+      await until(() => old.peers().filter(({ state }) => state === 'alive').length === 2, 'all have met')
+      const patient = { deadline: HANGS_MS }
+      for (const use of [
+        async (jobs) => (await jobs.add('mail', 7, { id: '1' })).added,
+        (jobs) => jobs.cancel('mail', '1', patient),
+        async (jobs) => (await jobs.status(patient)).candidates.includes('bravo'),
+      ]) {
+        const client = await clientAt(t, old, invited('till-*', { client: true, jobs: ['mail'] }))
+        t.deepEqual([await use(client.jobs), client.node], [true, 'bravo'])
+      }
+    },
+  )
 
 test.serial(
   'the scope "jobs" permits nothing at 0.5, and its authority opens',
