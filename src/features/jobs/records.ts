@@ -148,7 +148,10 @@ export const StoredJob = stored(
 )
 export type StoredJob = TypeOf<typeof StoredJob>
 
-/** The value in `id`. An open job waits at `key`, unless `running` has it. A failed one is at `key`. */
+/**
+ * The value in `id`. An open job waits at `key`, unless `running` has it. A failed one is at `key`, and a
+ * done one has its entry in `ends` there. An import also reads `key` (W20).
+ */
 export const IdRecord = stored(
   record({
     state: where<'open' | 'done' | 'failed'>((body) => ['open', 'done', 'failed'].includes(body as string)),

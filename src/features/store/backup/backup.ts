@@ -82,6 +82,7 @@ export async function importStore(
     if (!dryRun && batch.size > 0) {
       if (written === undefined) await setMark(false)
       await trail.write(async () => {
+        if (merge) await jobs.deleteReplaced([...batch.values()])
         await operations.ask('commit', { conditions: [], writes: writesOf(batch.values(), party) }, step())
         written ??= 0
       })

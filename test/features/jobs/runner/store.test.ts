@@ -76,6 +76,34 @@ test('W1: the jobs of an import run also when the runner has not seen its warnin
   )
 })
 
+test('W20: an import with merge replaces the jobs that have moved on since the export', async (t) => {
+  const { sim, jobs, keys } = await scene(t)
+  const { store } = sim.node('x')
+  await jobs.add('v', 0, { id: 'failed', attempts: 1 })
+  await jobs.add('v', 0, { id: 'done', attempts: 1, keep: 20_000 })
+  await jobs.add('v', 0, { id: 'backoff', backoff: HOUR })
+  const lines = []
+  await sim.settle(
+    (async () => {
+      for await (const line of store.export()) lines.push(line)
+    })(),
+  )
+  let failing = ['failed', 'backoff']
+  sim.node('w').handle('v', (_, { id }) => {
+    if (failing.includes(id)) throw new Error('no')
+  })
+  await sim.run(1000)
+  const before = await keys()
+  await sim.settle(store.import(lines, { merge: true, dryRun: true }))
+  t.deepEqual(await keys(), before)
+  failing = ['done']
+  await sim.settle(store.import(lines, { merge: true }))
+  await sim.run(30_000)
+  const idsIn = async (state) => (await jobs.list('v', state)).jobs.map(({ id }) => id)
+  t.deepEqual([await idsIn('failed'), await idsIn('waiting')], [['done'], []])
+  t.true(await jobs.retry('v', 'done'))
+})
+
 test('W1: after a restore, the runner starts the jobs of the backup again', async (t) => {
   const disk = new Restorable()
   const wrapStore = () => disk.source

@@ -106,9 +106,10 @@ export function ended(
 
 function done(verb: string, job: StoredJob, { result }: Outcome & { state: 'done' }, at: number): Change {
   const { id, attempt, keep } = job
+  const key = timedKey('ends', verb, at + keep, id)
   const put = {
-    [keyOf('id', verb, id)]: IdRecord.encode({ state: 'done', attempt, at, result }),
-    [timedKey('ends', verb, at + keep, id)]: Marker.encode({}),
+    [keyOf('id', verb, id)]: IdRecord.encode({ state: 'done', key, attempt, at, result }),
+    [key]: Marker.encode({}),
   }
   return { put, delete: [keyOf('running', verb, id)], sizeBytes: result?.bytes.length ?? 0, done: 1 }
 }
