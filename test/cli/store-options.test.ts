@@ -1,6 +1,6 @@
 /** The flags that say where a store is, the values of the store as text, and the file of a backup. */
 
-import { readdir, readFile, stat, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'ava'
 import fc from 'fast-check'
@@ -29,6 +29,13 @@ test('serve --store takes the state folder, a folder or etcd', async (t) => {
   t.like(await served('--store-id 00ff'), { store: undefined, storeId: '00ff' })
   t.deepEqual((await served('--store etcd://a:1,b')).store, { hosts: ['a:1', 'b:2379'] })
   t.deepEqual((await served('--store etcds://a:1/p')).store, { hosts: ['a:1'], prefix: 'p/', tls: true })
+})
+
+test('serve --store takes a folder that exists, also if its name looks like an address', async (t) => {
+  const dir = join(await makeFolder(t), 'a;dbname=shop')
+  t.regex((await served(`--store ${dir}`)).output, /looks like an address/)
+  await mkdir(dir)
+  t.deepEqual((await served(`--store ${dir}`)).store, { dir })
 })
 
 test('serve --store takes a URL of PostgreSQL, and a schema', async (t) => {

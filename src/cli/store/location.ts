@@ -32,7 +32,7 @@ const ADDRESSES = [
 const HOST = /^(\[[\da-f:.]+\]|\w[\w.-]*)(?::(\d{1,5}))?$/i
 
 /** Throws a RangeError that says what is expected. */
-export function readStoreLocation(text: string): StoreLocation {
+export function readStoreLocation(text: string, exists?: (path: string) => boolean): StoreLocation {
   if (text.trim() === '' || text.includes('\0')) throw new RangeError(`expected ${FORMS}, found none`)
   if (/^postgres(?:ql)?:\/\//i.test(text)) return { kind: 'postgres', url: text }
   const url = /^(etcds?):\/\/([^/]*)(?:\/(.*))?$/is.exec(text)
@@ -41,7 +41,8 @@ export function readStoreLocation(text: string): StoreLocation {
     return etcdLocation(scheme.toLowerCase(), hosts, path)
   }
   // A mistake must not become a new, empty store in a folder such as "ectd:" or "10.0.0.5:2379".
-  const isAddress = ADDRESSES.some((pattern) => pattern.test(text))
+  // A folder that exists may have data, whatever its name looks like.
+  const isAddress = ADDRESSES.some((pattern) => pattern.test(text)) && !exists?.(text)
   if (SCHEME.test(text.trim()) || text.includes('://') || isAddress)
     throw new RangeError(`this looks like an address, and is not ${FORMS}; ${AS_FOLDER}`)
   if (text.startsWith('~')) throw new RangeError(`the shell did not replace ~; use $HOME, or, ${AS_FOLDER}`)

@@ -3,6 +3,7 @@
  * `lock` share them.
  */
 
+import { existsSync } from 'node:fs'
 import type { NodeOptions } from '../../index.ts'
 import type { EtcdOptions } from '../../integrations/etcd/store.ts'
 import { UsageError } from '../shared/faults.ts'
@@ -50,7 +51,7 @@ function readLocation(text: string, { argv }: Io): StoreLocation | true {
   // An unset variable in --store "$DIR" must not select another store.
   if (text === '' && argv.includes('--store') && argv[argv.indexOf('--store') + 1] !== '') return true
   try {
-    return readStoreLocation(text)
+    return readStoreLocation(text, existsSync)
   } catch (error) {
     throw new UsageError(`--store: ${(error as Error).message}`)
   }
