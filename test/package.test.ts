@@ -223,12 +223,12 @@ function sizeOf(path: string): number {
 test('the README says how many packages an installation brings, and how much space they take', (t) => {
   if (skipsWithout(t, 'Linux binaries')) return
   const [, packages, megabytes] =
-    /brings about (\d+) packages\. Together they take (\d+) MB/.exec(readFileSync('README.md', 'utf8')) ?? []
+    /brings about (\d+) packages\. Together they take\s\[(\d+) MiB/.exec(readFileSync('README.md', 'utf8')) ?? []
   const locked = Object.entries((readJson('package-lock.json') as LockFile).packages)
   const brought = locked.flatMap(([path, { dev }]) => (path === '' || dev || !existsSync(path) ? [] : [path]))
   // The number depends on the system, and on which versions npm can share.
   t.true(Math.abs(brought.length - Number(packages)) < brought.length / 10, `it brings ${brought.length}`)
   const { files } = readJson('package.json') as Manifest
-  const size = [...files, ...brought].reduce((sum, path) => sum + sizeOf(path), 0) / 1e6
-  t.true(Math.abs(size - Number(megabytes)) < size / 10, `it takes ${size.toFixed(1)} MB`)
+  const size = [...files, ...brought].reduce((sum, path) => sum + sizeOf(path), 0) / 2 ** 20
+  t.true(Math.abs(size - Number(megabytes)) < size / 10, `it takes ${size.toFixed(1)} MiB`)
 })

@@ -53,12 +53,13 @@ test('only the rows of tables are longer than a line', (t) => {
   t.deepEqual(long, [])
 })
 
-test('the figures of the README are those of the page on performance', (t) => {
-  const rows = [...textOf('README.md').matchAll(/\| (\d\.\d\d) \| (\d\.\d\d) \|$/gm)]
+test('the figures of the README are those of the page on performance, and no interval includes 1', (t) => {
+  const ratiosOf = (row: string) =>
+    [...row.matchAll(/\*\*(\S+)\*\* \((\S+) to (\S+)\)/g)]
+      .map(([, ratio, low, high]) => (Number(low) <= 1 && Number(high) >= 1 ? 'no clear winner' : ratio))
+      .join(' | ')
+  const measured = textOf('docs/reference/performance.md').split('\n').map(ratiosOf)
+  const rows = [...textOf('README.md').matchAll(/^\| \d.*? \| (.*) \|$/gm)].map(([, cells]) => cells)
   t.true(rows.length > 0)
-  for (const [, libzmq, direct] of rows)
-    t.regex(
-      textOf('docs/reference/performance.md'),
-      new RegExp(`\\*\\*${libzmq}\\*\\*.*\\*\\*${direct}\\*\\*`),
-    )
+  for (const row of rows) t.true(measured.includes(row), row)
 })
