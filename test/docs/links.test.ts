@@ -9,6 +9,7 @@ const documents = [
   'README.md',
   'CHANGELOG.md',
   'CONTRIBUTING.md',
+  'SECURITY.md',
   'bench/README.md',
   ...pathsUnder('examples', '.md'),
   ...pathsUnder('docs', '.md'),

@@ -27,7 +27,7 @@ testPage(
       const { worker, caller } = await farmFor(t)
       worker.handle('square', (number) => (number === 2 ? Promise.reject(new Error('no')) : number ** 2))
       const { printed } = await evaluate(t, code, { caller })
-      t.regex(printed.lines.join('\n'), /^1 squared is 1\njob 2 failed: .*\n3 squared is 9$/)
+      t.regex(printed.lines.join('\n'), /^1 squared is 1\n2 failed: .*\n3 squared is 9$/)
     },
     "from 'zod'": async (t, code) => {
       const farm = await farmFor(t)
