@@ -23,9 +23,7 @@ export interface Chain {
   readonly main: Chain | undefined
 }
 
-interface Defaults extends Partial<Pick<GroupOptions, 'group' | 'concurrency' | 'prefetch'>> {
-  readonly groupPerHandler?: boolean
-}
+type Defaults = Partial<Pick<GroupOptions, 'group' | 'concurrency' | 'prefetch'>>
 
 /** Relinks the handlers. Throws when the first has no group. */
 export function chainsOf(
@@ -41,11 +39,7 @@ export function chainsOf(
     throw cannot(`handle the event "${pattern}"`, `name the service in the options, as in { group: 'mail' }`)
   const chains = new Map<string | false, Chain>()
   for (const handler of unlinked(head)) {
-    const wanted = groupOf(handler) ?? groupOfHead
-    // Replicas of 0.5 and keepers serve these handlers in the first group. A second one would repeat events
-    // beside such a replica, and miss the backlog.
-    const isShared = wanted !== false && groupOfHead !== false && !server.groupPerHandler
-    const group = isShared ? groupOfHead : wanted
+    const group = groupOf(handler) ?? groupOfHead
     const { concurrency = server.concurrency ?? DEFAULT_CONCURRENCY, orderBy } = handler.extras ?? {}
     const prefetch = prefetchOf(handler.extras, `the event "${pattern}"`, warn) ?? server.prefetch ?? 0
     const options = group === false ? undefined : { group, concurrency, prefetch, orderBy }
@@ -56,15 +50,10 @@ export function chainsOf(
     }
     chain.last.next = handler
     chain.last = handler
-    if (group !== wanted)
-      warn(
-        `A handler of the event "${pattern}" runs in the group "${group}" of the first one, not in ` +
-          `"${wanted}"; give them the same group, or give the server groupPerHandler: true`,
-      )
-    else if (!isDeepStrictEqual(options, chain.options))
+    if (!isDeepStrictEqual(options, chain.options))
       warn(
         `The handlers of the event "${pattern}" in the group "${group}" differ in concurrency, prefetch or ` +
-          'orderBy, and those of the first apply; give them the same extras',
+          'orderBy, and those of the first apply; give them the same extras, or different groups',
       )
   }
   return [...chains.values()]

@@ -32,8 +32,6 @@ import { closeForServer } from './shutdown.ts'
 export interface ZmqnetServerOptions {
   /** The name of this service. Each event goes to one of its replicas. `@EventPattern` needs it. */
   readonly group?: string
-  /** Lets the handlers of one event have different groups. Default false: they share that of the first. */
-  readonly groupPerHandler?: boolean
   /** How many events of each pattern a replica handles at the same time, up to 1,024. Default 100. */
   readonly concurrency?: number
   /** How many more of each pattern it may take during a backlog. A crash then repeats more. Default 0. */
@@ -45,7 +43,7 @@ export interface ZmqnetServerOptions {
 }
 
 /** @internal */
-export const SERVER_OPTIONS = 'group groupPerHandler concurrency prefetch onGap drain'
+export const SERVER_OPTIONS = 'group concurrency prefetch onGap drain'
 const OPTIONS = new KnownNames('ZmqnetServer', SERVER_OPTIONS)
 /** What Nest's own transports answer when a handler's exception filter has failed. */
 const UNKNOWN_ERROR = { status: 'error', message: 'Internal server error' }

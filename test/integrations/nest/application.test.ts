@@ -124,28 +124,7 @@ test.serial("after a caller's timeout, an Observable gets 60 s, or the rest of t
   )
 })
 
-test.serial('by default, later handlers of an event get the backlog of the first group', async (t) => {
-  const { sim, web, settled, serve, logged, proxy } = await scene(t)
-  await settled(web.keepFor('changed', { group: 'audit' }))
-  const heard = []
-  const handler = (name, extras) => [EventPattern('changed', extras), (id) => void heard.push(name + id)]
-  const methods = {
-    first: handler('first', { group: 'audit' }),
-    plain: handler('plain', {}),
-    queue: handler('queue', { queue: 'other' }),
-    cache: handler('cache', { group: false }),
-  }
-  await sim.run(1000)
-  proxy.emit('changed', 1)
-  await sim.run(1000)
-  for (const name of ['one', 'two']) await serve(name, methods)
-  proxy.emit('changed', 2)
-  await sim.run(5000)
-  t.is(heard.sort().join(' '), 'cache2 cache2 first1 first2 plain1 plain2 queue1 queue2')
-  t.regex(logged[1], /"changed" runs in the group "audit" .* not in "other"; .* groupPerHandler: true/)
-})
-
-test.serial('with groupPerHandler, handlers keep their groups, and extras that differ warn', async (t) => {
+test.serial('the handlers of one event keep their groups, and other extras that differ warn', async (t) => {
   const { sim, serve, logged, proxy } = await scene(t)
   const heard = []
   const handler = (name, extras) => [EventPattern('changed', extras), () => void heard.push(name)]
@@ -155,7 +134,7 @@ test.serial('with groupPerHandler, handlers keep their groups, and extras that d
     plain: handler('plain', { concurrency: 3 }),
     audit: handler('audit', { queue: 'audit' }),
   }
-  for (const name of ['one', 'two']) await serve(name, methods, { groupPerHandler: true })
+  for (const name of ['one', 'two']) await serve(name, methods)
   proxy.emit('changed', 1)
   await sim.run(3000)
   t.deepEqual(heard.sort(), ['audit', 'cache', 'cache', 'mail', 'plain'])
@@ -176,7 +155,7 @@ test.serial('a later handler whose group is refused warns, and runs with the fir
     const methods = Object.fromEntries(verbs.map((verb) => [verb, [MessagePattern(verb), () => {}]]))
     methods.first = [EventPattern(events), (event) => void heard.push(`first ${event}`)]
     methods.later = [EventPattern(events, extras), (event) => void heard.push(`later ${event}`)]
-    await serve('one', methods, { group: 'mail', groupPerHandler: true })
+    await serve('one', methods)
     for (const event of events) proxy.emit(event, event)
     await sim.run(3000)
     t.deepEqual(heard.sort(), events.flatMap((event) => [`first ${event}`, `later ${event}`]).sort())
