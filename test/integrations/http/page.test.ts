@@ -130,4 +130,12 @@ test('the page shows a broken worker and a slow subscriber, and 40 members fit t
   await page.getByRole('row', { name: /nightly.*30 2/ }).waitFor()
   await page.getByText(command).waitFor()
   t.is(await page.locator('img').count(), 0)
+
+  const address = `${'k'.repeat(43)}@10.0.0.1:7001`
+  const members = [{ ...json.members[0], name: 'mailer', address }]
+  const counts = { waiting: 0, running: 0, oldestMs: 0, handled: 9, failed: 0, rate: 4.5 }
+  const groups = [{ name: 'mail', filter: 'a', leader: 'mailer', workers: [], keepers: [], ...counts }]
+  await page.route('**/mesh.json', (route) => route.fulfill({ json: { ...json, members, groups } }))
+  await page.getByRole('row', { name: /led by mailer 4\.5/ }).waitFor()
+  t.regex(await page.getByTitle(address).innerText(), /^kkkkkk…@10\.0\.0\.1:7001/)
 })

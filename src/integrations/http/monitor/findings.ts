@@ -152,7 +152,7 @@ function ofCalls({ verb, calls, errors, codes, lastError, isFailing, waiting, wa
     found.push({ kind: 'some errors', verb, text, detail })
   }
   if (waitedMs >= LONG_WAIT_MS) {
-    const text = `Calls of "${verb}" wait for a place: ${waiting}, the oldest for ${duration(waitedMs)}`
+    const text = `Calls of "${verb}" wait for a slot: ${waiting}, the oldest for ${duration(waitedMs)}`
     found.push({ kind: 'waiting', size: waitedMs, verb, text })
   }
   return found

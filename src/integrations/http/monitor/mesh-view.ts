@@ -12,6 +12,7 @@ import type { Member, Mesh, Point } from '../page/mesh.ts'
 import { REPLACED } from '../page/words.ts'
 import { EndpointLosses } from './endpoint-losses.ts'
 import { findingsOf } from './findings.ts'
+import { GroupRates } from './group-rates.ts'
 import { Health } from './health.ts'
 import { jobRowsOf, jobsReadingOf } from './jobs-view.ts'
 import { storeStatusOf } from './store-view.ts'
@@ -60,6 +61,7 @@ export class MeshView {
   readonly #health: Health
   readonly #slow = new Set<string>()
   readonly #losses = new EndpointLosses()
+  readonly #groupRates = new GroupRates()
   #before = new Map<string, Before>()
   #points: Point[] = []
   #json: Promise<Buffer> | undefined
@@ -88,6 +90,7 @@ export class MeshView {
     if (now - this.#madeAt > PAUSE_MS) {
       this.#points = []
       this.#before.clear()
+      this.#groupRates.clear()
     }
     const members = this.#node.peers().length + 1
     this.#everyMs = Math.max(EVERY_MS, members * EVERY_MS_PER_MEMBER, this.#viewers * EVERY_MS_PER_VIEWER)
@@ -113,7 +116,7 @@ export class MeshView {
     const subscriptions = subscriptionsOf(figures)
     const tasks = tasksOf(views, figures)
     const endpoints = endpointsOf(views, figures)
-    const groups = groupsOf(figures)
+    const groups = this.#groupRates.update(groupsOf(figures), now)
     const losses = this.#losses.update(endpoints, views, now)
     const allFindings = findingsOf(
       { members, problems, missing, verbs, subscriptions, groups, tasks, losses, jobs: jobs?.status },

@@ -187,6 +187,8 @@ export interface Group {
   readonly oldestMs: number
   readonly handled: number
   readonly failed: number
+  /** Handled messages per second since the previous view. Only the dashboard has it. */
+  readonly rate?: number | undefined
 }
 
 /** The MQTT endpoint of a member. All counts but `devices` are those since it began. */

@@ -46,7 +46,7 @@ interface Table<T> {
 
 const sum = <T>(items: readonly T[], of: (item: T) => number) => items.reduce((all, one) => all + of(one), 0)
 const tag = (text: string, kind = '') => make('span', { class: `tag ${kind}` }, text)
-const small = (text: string) => make('small', { title: text }, text)
+const small = (text: string, title = text) => make('small', { title }, text)
 const head = (name: Child, about: Child = '') => make('th', { scope: 'row' }, name, ' ', about)
 const cell = (...children: Child[]) => make('td', {}, ...children)
 
@@ -127,13 +127,14 @@ function showGroups({ groups = [] }: Mesh, show: <T>(table: Table<T>) => void): 
   const namesOf = ({ workers }: Group): string[] => workers.map(({ name }) => name)
   show<Group>({
     id: 'groups',
-    columns: ['Groups', 'Waiting', 'Running', 'Oldest', 'Failed', 'Members', 'Keepers'],
+    columns: ['Groups', 'Handled/s', 'Waiting', 'Running', 'Oldest', 'Failed', 'Members', 'Keepers'],
     items: [...groups].sort(byGroup),
     mostRows: 4,
     words: (group) => [group.name, group.filter, ...group.keepers, ...namesOf(group)],
     concerns: ({ group, filter }, one) => group === one.name && filter === one.filter,
     cells: ([group], level) => [
       head(group.name, small(`${group.filter} · led by ${group.leader}`)),
+      number('Handled/s', group.rate === undefined ? '–' : rate(group.rate)),
       number('Waiting', rate(group.waiting)),
       number('Running', rate(group.running)),
       number('Oldest', duration(group.oldestMs || undefined), group.oldestMs >= 1000 ? level : ''),
@@ -342,6 +343,11 @@ function aboutOf({ address, version, labels }: Member): string[] {
   return about.filter((text): text is string => Boolean(text))
 }
 
+/** The start of a public key tells members apart. All 43 characters would stretch the row. */
+function withShortKey(member: Member): Member {
+  return { ...member, address: member.address?.replace(/^([\w-]{6})[\w-]{37}@/, '$1…@') }
+}
+
 function memberCells(all: readonly [Member, ...Member[]], level: Level, title: Child, mesh: Mesh): Element[] {
   const [{ state, silent }] = all
   const each = (of: (member: Member) => readonly string[]) => [...new Set(all.flatMap(of))].filter(Boolean)
@@ -364,9 +370,11 @@ function memberCells(all: readonly [Member, ...Member[]], level: Level, title: C
   if (documents.length > 0) offers.push(small(`shares ${list(documents)}`))
   const known = (of: (member: Member) => number | undefined) => all.flatMap((member) => of(member) ?? [])
   const [times, uptimes] = [known(({ rttMs }) => rttMs), known(({ uptimeMs }) => uptimeMs)]
-  const about = isAlone ? aboutOf(all[0]) : each(({ version }) => [version ? `v${version}` : ''])
+  const about = isAlone
+    ? small(aboutOf(withShortKey(all[0])).join(' · '), aboutOf(all[0]).join(' · '))
+    : small(each(({ version }) => [version ? `v${version}` : '']).join(' · '))
   return [
-    head(title, small(about.join(' · '))),
+    head(title, about),
     cell(...tags),
     cell(...offers),
     number('Calls/s', rate(sum(all, ({ calls }) => calls))),

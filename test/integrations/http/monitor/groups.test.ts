@@ -43,6 +43,21 @@ test('a group with only keepers is a problem until a member has handled its back
   t.notRegex(await measure(sim, 'a'), /^group/m, 'only the leader has the series')
 })
 
+test('the view has the rate of a group, from the difference between two views', async (t) => {
+  const { sim, join, publish } = await scene(t, ['a'])
+  await join('a')
+  const view = new MeshView(sim.node('shop'))
+  const rateAt = async (now: number) => JSON.parse(String(await sim.settle(view.json(now)))).groups[0].rate
+  await publish(3)
+  await sim.run(1000)
+  t.is(await rateAt(1000), undefined)
+  await publish(10)
+  await sim.run(1000)
+  t.is(await rateAt(5000), 2.5)
+  t.is(await rateAt(9000), 0)
+  t.is(await rateAt(100_000), undefined, 'after a pause, it begins again')
+})
+
 test('the view names a member that fails, and a group that is behind', async (t) => {
   const { sim, join, publish } = await scene(t, ['a', 'b'])
   await join('a', { ms: 1000 })

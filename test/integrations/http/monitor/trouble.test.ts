@@ -58,7 +58,7 @@ test('the view names a broken worker and who avoids it, and has the durations', 
   t.true(Math.abs(Number(mesh.verbs[0]?.p50Ms) - 100) < 15)
 })
 
-test('the view has waiting calls, places in use, and failures that only callers see', async (t) => {
+test('the view has waiting calls, slots in use, and failures that only callers see', async (t) => {
   const { sim, web, call, calls } = await scene(t, (_, { work }) => work(20_000), { concurrency: 2 })
   void calls(10, () => ({ deadline: 60_000 }))
   await sim.run(100)
@@ -70,7 +70,7 @@ test('the view has waiting calls, places in use, and failures that only callers 
     { verb: 'job', waiting: 6, inUse: 4, places: 4, codes: ['OVERLOADED'] },
     { verb: 'typo', codes: ['NO_PROVIDER'], workers: [] },
   ])
-  t.regex(textsOf(mesh).join(), /Calls of "job" wait for a place: 6/)
+  t.regex(textsOf(mesh).join(), /Calls of "job" wait for a slot: 6/)
 })
 
 test('unknown verbs neither inflate the figures nor push out real ones', async (t) => {
