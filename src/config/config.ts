@@ -253,6 +253,7 @@ export function resolveClientSettings(
   const unnamed = options.seeds === undefined ? DEFAULT_NETWORK : ''
   return {
     target: seeds === undefined ? findPeer(config, foldName(name)) : targetAt(seeds, foldName(name)),
+    isOnOneMachine,
     network: security?.certificate.network ?? known ?? unnamed,
     tickMs: config.tickMs ?? DEFAULT_TICK_MS,
     ...limits,

@@ -70,6 +70,8 @@ export interface NodeSettings extends SharedSettings {
 export interface ClientSettings extends SharedSettings {
   /** The node: its name, or its addresses when the name is unknown. The addresses are dialed in turn. */
   readonly target: Listed
+  /** The addresses of the target are the ports of this machine at which its network looks (D4). */
+  readonly isOnOneMachine?: boolean | undefined
   /** Whether it goes on from the target to a member that it chooses at random. */
   readonly spread?: boolean | undefined
   /** With false, it dials only the target. */

@@ -18,6 +18,7 @@ import {
   type MembershipEvent,
   type MembershipSettings,
 } from './membership/membership.ts'
+import { isVacancy } from './membership/search.ts'
 import type { Outbound } from './outbound.ts'
 import type { Refusal } from './peers/identity.ts'
 import { isUnproven, Link, type LinkEnd, type LinkRefused, textOf } from './peers/links.ts'
@@ -74,7 +75,7 @@ export interface MeshParts {
   readonly emit: (event: MembershipEvent | LinkRefused | SeedFailed) => void
 }
 
-/** No member answers at a seed, for another reason than at the last dial. */
+/** No member answers at a seed, for another reason than at the last dial, and not because it is away. */
 export interface SeedFailed {
   readonly kind: 'seed-failed'
   readonly address: string
@@ -113,6 +114,19 @@ export class Mesh {
   /** Whether this connection was dialed to find out who is there. */
   isContact(connection: ConnectionId): boolean {
     return this.#dials.has(connection)
+  }
+
+  /**
+   * Whether this connection dials an address that its owner may have given up. Seeds and the peers file are
+   * the user's word. A running member that was never reached has advertised a wrong address.
+   */
+  mayBeOutdated(connection: ConnectionId): boolean {
+    const dial = this.#dials.get(connection)
+    if (dial !== undefined) return dial.contact.kind !== 'seed'
+    const peer = this.#parts.outbound.peerAt(connection)
+    const member = peer && this.membership.members.get(peer.name)
+    if (peer === undefined || member === undefined) return true
+    return !member.isListed && (peer.link.openedAt > 0 || member.state === 'dead')
   }
 
   /** Begins no more greetings. A member that got a HELLO and no GOODBYE would see a crash. */
@@ -295,7 +309,9 @@ export class Mesh {
     }
     const [address = ''] = contact.addresses
     const seed = this.membership.seeds.find((each) => each.address === address)
-    if (contact.kind === 'seed' && seed?.problem !== problem)
+    // The address is right, and its node restarts. If that has crashed, the failure detector says so.
+    const isAway = seed?.hasAnswered === true && isVacancy(problem)
+    if (contact.kind === 'seed' && seed?.problem !== problem && !isAway)
       this.#parts.emit({ kind: 'seed-failed', address: addressOf(address), problem })
     this.membership.unreachable(now, contact, problem, dial.wasUp && problem === 'no answer')
   }

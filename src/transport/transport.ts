@@ -69,8 +69,11 @@ export interface TransportListener {
    * if it has a place. `receive` follows as usual. Never throws.
    */
   placeFor?(connection: ConnectionId, first: Uint8Array, bytes: number): Buffer | undefined
-  /** An error that belongs to no message. `text` is a sentence for the log. */
-  fault(connection: ConnectionId | undefined, text: string): void
+  /**
+   * An error that belongs to no message. `text` is a sentence for the log. `isOfAddress`: the dialed address
+   * does not lead to the peer, because the handshake fails there or its host name does not exist.
+   */
+  fault(connection: ConnectionId | undefined, text: string, isOfAddress?: boolean): void
   /**
    * An unknown peer at this address was rejected: it dialed this node without the gate key. libzmq itself
    * rejects peers that do not use CURVE or do not know our key, and does not report them.

@@ -56,7 +56,7 @@ const REASONS: readonly (readonly [string, Cause])[] = [
 
 for (const [text, cause] of REASONS) {
   test(`a peer that is not reached, because of "${text.slice(0, 60)}", is a case of ${cause}`, (t) => {
-    const [finding, ...others] = findingsOf(alphaWithout(text))
+    const [finding, ...others] = findingsOf(alphaWithout(text, { lastSeenMs: undefined }))
     t.deepEqual(others, [])
     t.like(finding, { cause, subject: cause === 'descriptors' ? 'alpha' : 'bravo' })
     t.true(finding?.text.includes('alpha cannot reach bravo at bravo:1'))
@@ -72,6 +72,12 @@ test('a dead member whose address answers under another name is no finding, unle
   t.deepEqual(findingsOf(alpha, { ...nodeStatus('new', [peerView('alpha')]), refused, introduced }), [])
   t.deepEqual(causesOf(findingsOf(alpha, nodeStatus('bravo', [peerView('alpha')]))), ['wrong-address bravo'])
   t.deepEqual(causesOf(findingsOf(alphaWithout(text, { lastSeenMs: undefined }))), ['wrong-address bravo'])
+})
+
+test('a dial of a former owner is no finding after the dialer has left, or in another network', (t) => {
+  const refused = [{ name: 'gone', connection: 'gone:2', text: 'wrong-node: This is "new"', agoMs: 100 }]
+  t.deepEqual(findingsOf({ ...nodeStatus('new', []), refused }), [])
+  t.deepEqual(findingsOf(alphaWithout('network: This is network "other"', { lastSeenMs: 9000 })), [])
 })
 
 test('a dead member whose port belongs to a live member with another key is no finding', (t) => {

@@ -204,19 +204,17 @@ function finding(cause: Cause, subject: string, text: string): Finding {
  * Whether a seed or a list leads this node to another network. Otherwise, it only looks at the ports of its
  * machine, where other networks refuse it, which is right.
  */
-function isMisled({ seeds, peers }: NodeStatus): boolean {
+function isMisled(status: NodeStatus): boolean {
   const problems = [
-    ...seeds.map(({ problem }) => problem),
-    ...peers.map(({ problem }) => problem?.text ?? ''),
+    ...status.seeds.map(({ problem }) => problem),
+    ...status.peers.map((peer) => (isReplaced(peer, status) ? '' : (peer.problem?.text ?? ''))),
   ]
   return problems.some((problem) => causeOf(problem) === 'other-network')
 }
 
-/** Leaves out members that dial a former owner of the address: their own links show it, if it matters. */
-export function refusalsOf({ refused, peers }: NodeStatus): NodeStatus['refused'] {
-  return refused.filter(
-    ({ name, text }) => reasonOfProblem(text) !== 'wrong-node' || peers.every((peer) => peer.name !== name),
-  )
+/** Leaves out dials of a former owner of an address: the links of the dialer show it, if it matters. */
+export function refusalsOf({ refused }: NodeStatus): NodeStatus['refused'] {
+  return refused.filter(({ text }) => reasonOfProblem(text) !== 'wrong-node')
 }
 
 /** Who was refused by a node. */

@@ -36,6 +36,8 @@ export interface Seed {
   readonly answeredBy: string
   /** Why the last dial failed, as text for people; empty when it did not fail. */
   readonly problem: string
+  /** Whether a node has ever answered there. */
+  readonly hasAnswered: boolean
 }
 
 /** Opens and closes the connections to contacts. */
@@ -96,9 +98,15 @@ const VACANT = new Set<ProblemReason | undefined>([
   'slow lookup',
 ])
 
+/** Whether the problem of a dial says that nobody is at its address. */
+export function isVacancy(problem: string): boolean {
+  return VACANT.has(reasonOfProblem(problem))
+}
+
 /** A seed, or the addresses of a node that was a member. */
 class Place implements Seed {
   answeredBy = ''
+  hasAnswered = false
   problem = ''
   /** It is not dialed before this time. */
   restsUntil = Number.NEGATIVE_INFINITY
@@ -128,7 +136,7 @@ class Place implements Seed {
   }
 
   get isVacant(): boolean {
-    return this.answeredBy === '' && (this.problem === '' || VACANT.has(reasonOfProblem(this.problem)))
+    return this.answeredBy === '' && (this.problem === '' || isVacancy(this.problem))
   }
 }
 
@@ -250,6 +258,7 @@ export class Search implements Timed {
     if (place === undefined) return
     place.contact = undefined
     place.answeredBy = answeredBy
+    place.hasAnswered ||= answeredBy !== ''
     place.problem = problem
     if (contact.kind === 'seed' && !place.isVacant) place.leftAt = Number.NEGATIVE_INFINITY
   }

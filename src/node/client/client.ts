@@ -5,7 +5,7 @@
  */
 
 import { addressOf, describeEndpoints, isLocal } from '../../base/endpoint.ts'
-import { type Incarnation, newIncarnation } from '../../base/ids.ts'
+import { type ConnectionId, type Incarnation, newIncarnation } from '../../base/ids.ts'
 import { splitKey } from '../../base/keys.ts'
 import { amended, cannot, wordingOf } from '../../base/wording.ts'
 import type { ClientSettings } from '../../config/settings.ts'
@@ -97,12 +97,16 @@ class MeshClient implements RunningClient {
       {
         onEvent: (event) => this.#onEvent(event),
         onFault: (text) => this.#reporter.warn(text),
+        onWrongAddress: (connection, text) => this.#reporter.wrongAddress(connection, text),
         onAllFailed: (reason) => this.#allFailed(reason),
       },
       security,
     )
     this.#operations = new Operations(this.#driver, this.name, (error) => this.#explain(error))
-    this.#reporter = new Reporter({ log, driver: this.#driver })
+    // Only the target is the user's word. The addresses of other members come from a node.
+    const mayBeOutdated = (connection: ConnectionId): boolean =>
+      settings.isOnOneMachine === true || this.#driver.core.peerAt(connection) !== target.name
+    this.#reporter = new Reporter({ log, driver: this.#driver, mayBeOutdated })
     this.#forwarder = this.#forward(security?.certificate.scopes !== undefined)
     this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
     this.#search = new SeedSearch(this.#driver, target, () => this.#roaming?.isResting === true)

@@ -3,6 +3,7 @@
  */
 
 import { Task } from '../../base/deadlines.ts'
+import type { ConnectionId } from '../../base/ids.ts'
 import { cannot } from '../../base/wording.ts'
 import type { LoadedPeer } from '../../config/api.ts'
 import { loadPeers } from '../../config/config.ts'
@@ -10,7 +11,6 @@ import { followPeersFile } from '../../config/peers-watch.ts'
 import type { NodeSettings } from '../../config/settings.ts'
 import type { CoreEvent } from '../../core/core.ts'
 import { DEFAULT_FORGET_MS, type Listed } from '../../core/membership/membership.ts'
-import { isFromPeer } from '../../core/outbound.ts'
 import { MESSAGE_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { LanConnection } from '../../lan/sockets.ts'
 import type { EventOf, ListenedKind, NodeEvent } from '../api/events.ts'
@@ -100,6 +100,7 @@ class MeshNode implements RunningNode {
       {
         onEvent: (event) => this.#onEvent(event),
         onFault: (text, isSearch) => this.#onFault(text, isSearch === true),
+        onWrongAddress: (connection, text) => this.#reporter.wrongAddress(connection, text),
         onStranger: (connection) => {
           const text = 'not-proven: it has no invitation to this mesh'
           this.#reporter.report({ kind: 'security:refused', party: undefined, connection, text })
@@ -107,7 +108,12 @@ class MeshNode implements RunningNode {
       },
       settings.security,
     )
-    this.#reporter = new Reporter({ log, driver: this.#driver, onChange: () => this.#onChange() })
+    this.#reporter = new Reporter({
+      log,
+      driver: this.#driver,
+      mayBeOutdated: (connection) => this.#mayBeOutdated(connection),
+      onChange: () => this.#onChange(),
+    })
     this.#halfOpen = new HalfOpenCheck(this.#driver, world.random)
     this.#operations = new Operations(this.#driver, name, (error) => this.#conflict.explain(error))
     this.#parts = {
@@ -359,8 +365,6 @@ class MeshNode implements RunningNode {
         return
       case 'link-refused':
         if (event.refuse.reason === 'name-taken') this.#conflict.lose(event.link.peer, event.refuse)
-        // A member that has left is dialed for a while, and the next process often takes its port.
-        if (!isFromPeer(event.refuse) && this.#driver.core.mesh?.isMember(event.link.peer) === false) return
         break
       case 'link-opened':
         this.#conflict.confirm()
@@ -376,12 +380,23 @@ class MeshNode implements RunningNode {
     this.#reporter.reportCore(event)
   }
 
+  /**
+   * Any program may listen on the ports of this machine where nodes look for each other, and anybody may send
+   * records in the local network.
+   */
+  get #guessesSeeds(): boolean {
+    return this.#settings.isOnOneMachine === true || this.#settings.discover === true
+  }
+
   #onFault(text: string, isSearch: boolean): void {
-    const { isOnOneMachine, discover } = this.#settings
-    // Any program may listen on the ports of this machine where nodes look for each other, and anybody may
-    // send records in the local network.
-    if (isSearch && (isOnOneMachine === true || discover === true)) this.#reporter.debug(text)
+    if (isSearch && this.#guessesSeeds) this.#reporter.debug(text)
     else this.#reporter.warn(text)
+  }
+
+  #mayBeOutdated(connection: ConnectionId): boolean {
+    const { mesh } = this.#driver.core
+    if (mesh === undefined) return false
+    return mesh.mayBeOutdated(connection) || (this.#guessesSeeds && mesh.isContact(connection))
   }
 
   #onChange(): void {

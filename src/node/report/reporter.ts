@@ -7,6 +7,7 @@ import type { ConnectionId } from '../../base/ids.ts'
 import { printable } from '../../base/text.ts'
 import type { Logger } from '../../config/api.ts'
 import type { CoreEvent } from '../../core/core.ts'
+import { isFromPeer } from '../../core/outbound.ts'
 import type { NodeEvent } from '../api/events.ts'
 import type { HandlerContext } from '../api/messages.ts'
 import type { EventView, RefusedView } from '../api/views.ts'
@@ -26,6 +27,12 @@ const IS_CHANGE = /^(member|peer):|^(link:up|link:down|peers:applied)$/
 export interface ReporterSettings {
   readonly log: Logger | undefined
   readonly driver: Pick<Driver, 'now' | 'transport'>
+  /**
+   * Whether a dialed connection uses an address that the user has not configured, and that its owner may have
+   * given up. Processes take each other's ports in every restart, so a stranger there is no warning. If the
+   * owner has crashed, `peer:dead` says so.
+   */
+  readonly mayBeOutdated: (connection: ConnectionId) => boolean
   /** Something changed that is part of the status line. */
   readonly onChange?: () => void
 }
@@ -64,6 +71,12 @@ export class Reporter {
     this.#warnings.warn(this.#settings.driver.now, printable(text), cause)
   }
 
+  /** The transport has found that the address of a connection does not lead to its peer. */
+  wrongAddress(connection: ConnectionId, text: string): void {
+    if (this.#settings.mayBeOutdated(connection)) this.debug(text)
+    else this.warn(text)
+  }
+
   /** Work or data is lost. Without a log, the process gets one warning for each kind of loss. */
   lost(kind: string, text: string): void {
     if (this.#settings.log !== undefined) this.warn(text, kind)
@@ -88,10 +101,11 @@ export class Reporter {
     this.report({ kind: 'handler:failed', verb, from, messageKind: kind, error })
   }
 
-  /** Emits an event and logs it. `isSearch`: a client passed by on its way to another node. */
-  report(event: NodeEvent, isSearch = false): void {
+  /** Emits an event and logs it. `isRoutine`: it belongs to a healthy mesh, whatever its kind says. */
+  report(event: NodeEvent, isRoutine = false): void {
     const { log, driver } = this.#settings
-    const [level, text, cause] = lineOf(event)
+    const [usualLevel, text, cause] = lineOf(event)
+    const level = isRoutine ? 'debug' : usualLevel
     this.events.push(event)
     if (level !== 'debug') this.#noteEvent(lineOf(event, briefOf)[1])
     if (event.kind === 'handler:failed') {
@@ -103,7 +117,7 @@ export class Reporter {
     if (event.kind === 'handler:overdue' && log === undefined && !this.events.isHeard(event.kind))
       this.lost(event.kind, text)
     if (event.kind === 'security:refused') this.#noteRefusal(event.party, event.connection, event.text)
-    if (event.kind === 'hello:refused' && event.reason !== 'closing' && !isSearch)
+    if (event.kind === 'hello:refused' && event.reason !== 'closing' && !isRoutine)
       this.#noteRefusal(event.name, event.connection, `${event.reason}: ${event.text}`)
     if (IS_CHANGE.test(event.kind)) this.#settings.onChange?.()
   }
@@ -111,8 +125,26 @@ export class Reporter {
   /** Reports an event of the core, if it is news for users. */
   reportCore(event: CoreEvent): void {
     const news = this.#newsOf(event)
-    const isClient = event.kind === 'hello-refused' && event.hello.role === 'client'
-    if (news !== undefined) this.report(news, isClient && ['network', 'wrong-node'].includes(event.reason))
+    if (news !== undefined) this.report(news, this.#isRoutine(event))
+  }
+
+  #isRoutine(event: CoreEvent): boolean {
+    const { mayBeOutdated } = this.#settings
+    switch (event.kind) {
+      case 'hello-refused':
+        // A client passes by on its way to another node.
+        return event.hello.role === 'client' && ['network', 'wrong-node'].includes(event.reason)
+      case 'link-refused':
+        if (event.refuse.reason === 'closing') return true
+        // Two running processes with one name are a mistake at any address.
+        if (event.link.problem?.reason === 'name-taken') return false
+        return !isFromPeer(event.refuse) && mayBeOutdated(event.link.connection)
+      case 'link-distrusted':
+        // Nodes that share an invitation have one key, so only the name tells them apart.
+        return event.link.problem?.reason === 'wrong-node' && mayBeOutdated(event.link.connection)
+      default:
+        return false
+    }
   }
 
   #newsOf(event: CoreEvent): NodeEvent | undefined {

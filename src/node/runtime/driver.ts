@@ -347,12 +347,13 @@ export class Driver implements TransportListener {
     this.#handOn()
   }
 
-  fault(connection: ConnectionId | undefined, text: string): void {
+  fault(connection: ConnectionId | undefined, text: string, isOfAddress = false): void {
     // The link to the same address reports it, and only once.
     if (connection !== undefined && this.#sides.has(connection)) return
     const place = connection === undefined ? '' : `${this.transport.describe(connection)}: `
     const isSearch = connection !== undefined && this.#core?.mesh?.isContact(connection) === true
-    this.#owner.onFault(`${place}${text}`, isSearch)
+    if (isOfAddress && connection !== undefined) this.#owner.onWrongAddress(connection, `${place}${text}`)
+    else this.#owner.onFault(`${place}${text}`, isSearch)
   }
 
   stranger(address: string): void {
@@ -624,6 +625,8 @@ export interface DriverOwner {
    * happened while this node dialed an address to find out who is there.
    */
   onFault(text: string, isSearch?: boolean): void
+  /** Like `onFault`, when the address of a dialed connection does not lead to its peer. */
+  onWrongAddress(connection: ConnectionId, text: string): void
   /** No address of a connection that this side dials answered. `reason` belongs to the last one. */
   onAllFailed?(reason: DownReason): void
   /** An unknown peer was refused before it could send anything. */

@@ -232,8 +232,9 @@ export class Link {
         this.#connect(found)
         return
       }
-      this.#faultOnce(`Cannot look up the host of ${this.endpoint}: ${describeError(found)}`)
-      this.#dialFailed('silent', codeOf(found) === 'EAI_AGAIN' ? 'slow lookup' : 'no such host')
+      const isSlow = codeOf(found) === 'EAI_AGAIN'
+      this.#faultOnce(`Cannot look up the host of ${this.endpoint}: ${describeError(found)}`, !isSlow)
+      this.#dialFailed('silent', isSlow ? 'slow lookup' : 'no such host')
     })
   }
 
@@ -328,7 +329,7 @@ export class Link {
 
   #handshakeFailed(event: MonitorEvent): void {
     const text = handshakeFault(event, this.#isSecure)
-    if (text !== undefined) this.#faultOnce(`The handshake with ${this.endpoint} failed: ${text}`)
+    if (text !== undefined) this.#faultOnce(`The handshake with ${this.endpoint} failed: ${text}`, true)
   }
 
   #notConnected(reason: FailedDial | undefined): void {
@@ -421,13 +422,13 @@ export class Link {
   }
 
   /** Reports a fault that repeats with each attempt only once. */
-  #faultOnce(text: string): void {
+  #faultOnce(text: string, isOfAddress = false): void {
     if (text === this.#lastFault) return
     this.#lastFault = text
-    this.#fault(text)
+    this.#fault(text, isOfAddress)
   }
 
-  #fault(text: string): void {
-    if (this.#state !== 'ended') this.#options.listener.fault(this.#options.connection, text)
+  #fault(text: string, isOfAddress = false): void {
+    if (this.#state !== 'ended') this.#options.listener.fault(this.#options.connection, text, isOfAddress)
   }
 }

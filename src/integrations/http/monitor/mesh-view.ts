@@ -242,7 +242,8 @@ function isStatus(reply: unknown): reply is NodeStatus {
  */
 export function isReplaced({ state, lastSeenMs, problem, address }: PeerView, status: NodeStatus): boolean {
   if (state !== 'dead' || lastSeenMs === undefined) return false
-  if (reasonOfProblem(problem?.text) === 'wrong-node') return true
+  const reason = reasonOfProblem(problem?.text)
+  if (reason === 'wrong-node' || reason === 'network') return true
   const live = [status, ...status.peers.filter((peer) => peer.state === 'alive')]
   return live.some((other) => splitKey(other.address).endpoint === splitKey(address).endpoint)
 }

@@ -1,0 +1,97 @@
+/** What nodes and clients log when another process takes the address of a member. */
+
+import test from 'ava'
+import { startNode } from '../../../src/node/member/node.ts'
+import { simulate } from '../../../src/sim/index.ts'
+import { authorityOf, securityOf } from '../../../src/sim/keys.ts'
+import { LogLines, startNode as startRealNode, until } from '../../support/mesh.ts'
+import { secureFiles } from '../../support/secure-mesh.ts'
+
+/** The machines "hub" and "host". After `replace`, the process at "host" has other settings. */
+async function scene(t, { before = {}, ...options }) {
+  const log = new LogLines()
+  let ofHost = before
+  const sim = await simulate({
+    seed: 1,
+    nodes: ['hub', 'host'],
+    ...options,
+    startNode: (settings, world) =>
+      startNode({ ...settings, log, ...(settings.name === 'host' && ofHost) }, world),
+  })
+  t.teardown(() => sim.close())
+  await sim.run(1000)
+  const events = []
+  for (const kind of ['link:refused', 'security:refused']) sim.node('hub').on(kind, () => events.push(kind))
+  const replace = async (end, settings) => {
+    await sim[end]('host')
+    ofHost = settings
+    await sim.restart('host')
+    await sim.run(60_000)
+  }
+  const warnings = () => log.matching(/^(warn|error) (?!peer \S+ is dead)/)
+  return { sim, log, events, replace, warnings }
+}
+
+const SUCCESSORS = {
+  'another name': { name: 'new' },
+  'another network': { network: 'other', seeds: [], peers: [] },
+}
+
+for (const [what, successor] of Object.entries(SUCCESSORS)) {
+  for (const end of ['stop', 'crash']) {
+    test(`${what} at an advertised address after a ${end} is an event, and no warning`, async (t) => {
+      const { events, replace, warnings } = await scene(t, { seeds: ['hub'] })
+      await replace(end, successor)
+      t.true(events.includes('link:refused'))
+      t.deepEqual(warnings(), [])
+    })
+  }
+
+  test(`${what} at an address of the peers file is a warning`, async (t) => {
+    const { replace, warnings } = await scene(t, {})
+    await replace('stop', successor)
+    t.regex(warnings().join(), /peer host refused this node \((wrong-node|network)\)/)
+  })
+}
+
+test('a successor with the same invitation and another name causes no warning', async (t) => {
+  const security = securityOf(authorityOf(1, 'sim'), 'worker-*')
+  const before = { name: 'worker-1', security }
+  const { events, replace, warnings } = await scene(t, { seeds: ['hub'], secure: true, before })
+  await replace('stop', { name: 'worker-2', security })
+  t.true(events.includes('security:refused'))
+  t.deepEqual(warnings(), [])
+})
+
+test('a seed that is away causes no warning, but another network in its place does', async (t) => {
+  const { sim, log, replace, warnings } = await scene(t, { seeds: ['host'] })
+  await sim.run(2000)
+  // The hub may have dialed before the seed listened.
+  log.lines.length = 0
+  await sim.stop('host')
+  await sim.run(60_000)
+  await sim.restart('host')
+  await sim.run(5000)
+  t.deepEqual(warnings(), [])
+  await replace('stop', SUCCESSORS['another network'])
+  t.regex(warnings().join(), /seed .*: network: This is network "other"/)
+})
+
+test('another key is a warning at a seed, but not at the port of a member that has left', async (t) => {
+  const { authority } = await secureFiles(t, [])
+  const start = (name, options) =>
+    startRealNode(t, { invite: authority.invite(name, {}).line, bind: '127.0.0.1:0', ...options })
+  const [log, lateLog] = [new LogLines(), new LogLines()]
+  const all = []
+  log.debug = (text) => all.push(text)
+  const hub = await start('hub', { log })
+  const old = await start('old', { seeds: [hub.address] })
+  await until(() => hub.peers()[0]?.link === 'open', 'the link to the old member')
+  await old.close()
+  await start('new', { seeds: [hub.address], bind: old.address.split('@')[1] })
+  const isOfKey = (line) => /The handshake with .* failed/.test(line)
+  await until(() => [...all, ...log.lines].some(isOfKey), 'the hub dials the old key')
+  t.deepEqual(log.lines.filter(isOfKey), [])
+  await start('late', { seeds: [old.address], log: lateLog })
+  await lateLog.first(/^warn .*The handshake with .* failed/)
+})
