@@ -3,7 +3,7 @@
  * the old primary still runs. It compares the names on their cards. It cannot tell which primary is right.
  */
 
-import type { Host } from '../../../node/host.ts'
+import { type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import { Card, STORE_KEY } from '../protocol/messages.ts'
 
 /**
@@ -11,12 +11,20 @@ import { Card, STORE_KEY } from '../protocol/messages.ts'
  * a stall of this member proves nothing.
  */
 const TOLERATED_ROUNDS = 10
+/** For so many rounds, a new member that has not met its whole mesh waits for the cards of the others. */
+const MEETING_ROUNDS = 2
 
-type PrimariesHost = Pick<Host, 'name' | 'peers'>
+type PrimariesHost = Pick<Host, 'name' | 'peers' | 'on' | 'discovery'>
 
 interface Report {
   readonly name: string
   readonly primary: string
+}
+
+interface PeerReport extends Report {
+  readonly id: string | undefined
+  /** The card of a member that is busy or suspect may be outdated, so it neither begins nor ends a conflict. */
+  readonly isCurrent: boolean
 }
 
 export class Primaries {
@@ -24,32 +32,60 @@ export class Primaries {
   conflict: string | undefined
   readonly #host: PrimariesHost
   #rounds = 0
+  #roundsSinceStart = 0
+  /** Whether it has shared a primary with all others, since its start and its last conflict. */
+  #hasAgreed = false
+  #cached: readonly PeerReport[] | undefined
 
   constructor(host: PrimariesHost) {
     this.#host = host
+    for (const kind of MEMBER_CHANGES)
+      host.on(kind, () => {
+        this.#cached = undefined
+      })
   }
 
   /** Call it once a second, with what this member has on its card. */
   compare(id: string | undefined, primary: string | undefined): void {
-    const others = primary === undefined ? [] : this.#reports(id).filter((each) => each.primary !== primary)
+    this.#cached = undefined
+    this.#roundsSinceStart += 1
+    const reports = primary === undefined ? [] : this.#reports(id)
+    const others = reports.filter((each) => each.primary !== primary)
     if (primary === undefined || others.length === 0) {
       this.#rounds = 0
       this.conflict = undefined
+      this.#hasAgreed ||= reports.some(({ isCurrent }) => isCurrent)
       return
     }
-    // The card of a member that is busy or suspect may be outdated, so it neither begins nor ends a conflict.
     const other = others.find(({ isCurrent }) => isCurrent)
     if (other === undefined) return
     this.#rounds += 1
-    if (this.#rounds > TOLERATED_ROUNDS) this.conflict ??= textOf([{ name: this.#host.name, primary }, other])
+    if (this.#rounds <= TOLERATED_ROUNDS) return
+    this.#hasAgreed = false
+    this.conflict ??= textOf([{ name: this.#host.name, primary }, other])
   }
 
-  #reports(id: string | undefined): (Report & { readonly isCurrent: boolean })[] {
-    return this.#host.peers().flatMap(({ name, state, busy, announced }) => {
+  /**
+   * Why a request must be refused before there is a conflict. The tolerance is for members that follow a
+   * failover one after the other. One that has never agreed with them may have started during a conflict.
+   */
+  refusal(id: string, primary: string | undefined): string | undefined {
+    if (this.#hasAgreed || primary === undefined) return undefined
+    if (this.#roundsSinceStart <= MEETING_ROUNDS && this.#host.discovery !== 'complete')
+      return `"${this.#host.name}" still meets the mesh`
+    const other = this.#reports(id).find(
+      (each) => each.primary !== primary && (each.isCurrent || this.#rounds > 0),
+    )
+    return other && textOf([{ name: this.#host.name, primary }, other])
+  }
+
+  #reports(id: string | undefined): PeerReport[] {
+    this.#cached ??= this.#host.peers().flatMap(({ name, state, busy, announced }) => {
       const card = state === 'dead' || state === 'left' ? undefined : Card.decode(announced[STORE_KEY])
-      if (card?.primary === undefined || card.id !== id) return []
-      return [{ name, primary: card.primary, isCurrent: state === 'alive' && !busy }]
+      if (card?.primary === undefined) return []
+      return [{ name, id: card.id, primary: card.primary, isCurrent: state === 'alive' && !busy }]
     })
+    return this.#cached.filter((each) => each.id === id)
   }
 }
 

@@ -123,6 +123,8 @@ export class Server {
             `"${this.#host.name}" has the store ${session.identity.id} now, not ${id}`,
             'rejected',
           )
+        const refusal = this.#primaries.refusal(session.identity.id, this.#engine.primary)
+        if (refusal !== undefined) throw unavailable(refusal, 'rejected')
         hasBegun = true
         return session.serve(kind, request, { ms: dueAt - this.#host.now, signal })
       }
@@ -177,6 +179,7 @@ export class Server {
     }
     if (this.#session !== undefined && this.#session.identity.id !== session.identity.id) this.#noteSwitch()
     this.#session = session
+    this.#primary = this.#engine.primary
     this.#setProblem(undefined)
     this.#noteImports(0)
     return session

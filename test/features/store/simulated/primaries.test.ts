@@ -60,7 +60,7 @@ async function promoted(t) {
   const next = serverOf('new', old.log)
   engines.b.move(next)
   const stopped = () => events.filter(({ text }) => REASON.test(text)).map(({ name }) => name)
-  return { ...made, ...engines, old, next, events, stopped }
+  return { ...made, ...engines, engines, old, next, events, stopped }
 }
 
 test('P16: members that reach different primaries for 10 s write nothing more, and say why', async (t) => {
@@ -135,3 +135,34 @@ for (const [what, happen] of Object.entries({
     await made.sim.settle(made.storeOf('b').put('after', 1))
     t.deepEqual(made.stopped(), [])
   })
+
+/** Starts "b" again, with an engine that reaches this server. */
+function restartAt({ sim, engines }, server) {
+  sim.crash('b')
+  engines.b = movable(server)
+  return sim.restart('b')
+}
+
+test('P16: a member that starts during a conflict confirms no write', async (t) => {
+  const made = await promoted(t)
+  const { sim, storeOf, failure, next } = made
+  await sim.run(15_000)
+  await restartAt(made, next)
+  const write = (store, key) => store.put(key, 1).catch((error) => error)
+  // The first one comes before "b" has met anybody.
+  const writes = [write(storeOf('b'), 'first')]
+  await sim.run(300)
+  writes.push(...['a', 'b', 'c', 'd'].map((name) => write(storeOf(name), name)))
+  for (const error of await sim.settle(Promise.all(writes), 20_000)) t.regex(error.message ?? '', REASON)
+  t.like(await failure(storeOf('b').lock('job', () => {})), { code: 'STORE_UNAVAILABLE' })
+})
+
+test('P16: a member that starts during a failover waits for the others, and reports no conflict', async (t) => {
+  const made = await promoted(t)
+  const { sim, storeOf, a, next, stopped } = made
+  await restartAt(made, next)
+  sim.after(3000, () => a.move(undefined))
+  await sim.run(4000)
+  await sim.settle(storeOf('b').put('after', 1))
+  t.deepEqual(stopped(), [])
+})
