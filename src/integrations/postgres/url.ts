@@ -40,7 +40,11 @@ export function readUrl(url: unknown, report: Report): Parameters | undefined {
     if (!Object.hasOwn(VARIABLES, name)) report('url', `${shown} is not supported; remove it (${known})`)
     mayBeSecret ||= name === 'password'
   }
-  return Object.fromEntries([...pairs.inParts, ...pairs.inQuery].filter(([, value]) => value !== ''))
+  const given = [...pairs.inParts, ...pairs.inQuery].filter(([, value]) => value !== '')
+  // After a wrong separator, the password is in a part such as the database, which logs and cards show.
+  if (given.some(([name, value]) => name !== 'password' && /password=/i.test(value)))
+    return void report('url', 'has a misplaced password; put ? before the first parameter, & before others')
+  return Object.fromEntries(given)
 }
 
 export function parametersOf(env: NodeJS.ProcessEnv): Parameters {

@@ -69,6 +69,10 @@ test('a wrong option of postgresStore is named with its cure, and shows no passw
     ['postgres://ada:hunter2/shop', /expected a port/],
     ['postgres://db?password=x@hunter2', /write @ as %40/],
     ['postgres://db?password=x&hunter2', /a parameter is not supported/],
+    ...['/shop&', '/shop;', '/shop?user=ada?'].map((before) => [
+      `postgres://db${before}password=hunter2`,
+      /has a misplaced password; put \? before/,
+    ]),
     ['postgres://db?channel_binding=require', /"channel_binding" is not supported; remove it/],
     ['postgres://db?constructor=1', /"constructor" is not supported/],
     ['postgres://one:1,two:2/shop', /several hosts/],
