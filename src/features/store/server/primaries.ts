@@ -23,7 +23,7 @@ interface Report {
 
 interface PeerReport extends Report {
   readonly id: string | undefined
-  /** The card of a member that is busy or suspect may be outdated, so it neither begins nor ends a conflict. */
+  /** The card of a busy or suspect member may be outdated, so it neither begins nor ends a conflict. */
   readonly isCurrent: boolean
 }
 
