@@ -1,8 +1,10 @@
 /** The handover of a closing publisher, beside nodes of release 0.5. */
 
 import test from 'ava'
-import { HANGS_MS, until } from '../../support/mesh.ts'
+import { startProgram } from '../../support/child.ts'
+import { HANGS_MS, LogLines, local, until } from '../../support/mesh.ts'
 import { today } from '../../support/release.ts'
+import { skipsWithout } from '../../support/skip.ts'
 import { start } from '../shared/data.ts'
 import { withRelease } from './release.ts'
 
@@ -51,5 +53,29 @@ test.serial(
     await script.close(DRAIN)
     t.like((await messages.next()).value, { value: 1 })
     t.notRegex(warnings.join(), /Published messages/)
+  },
+)
+
+test.serial(
+  'T21: among members of 0.5, a script warns of a frozen subscriber that only they know',
+  withRelease,
+  async (t, old) => {
+    if (skipsWithout(t, 'signals')) return
+    const hub = await start(t, old, { name: 'hub' })
+    const seeds = [hub.address]
+    const program = `require(process.argv[1]).createNode(JSON.parse(process.argv[2]))
+      .then((node) => node.subscribe('t', () => {}))`
+    const options = JSON.stringify({ name: 'reader', bind: local(0), seeds })
+    const reader = startProgram(t, process.execPath, ['-e', program, today.entry, options])
+    const view = () => hub.peers().find(({ name }) => name === 'reader')
+    await until(() => view()?.announced['zmqnet.subscribes'], 'the reader subscribes')
+    reader.kill('SIGSTOP')
+    await until(() => view()?.state === 'dead', 'the reader is dead')
+    const log = new LogLines()
+    const script = await start(t, today, { name: 'script', seeds, log })
+    await script.ready(HANGS_MS)
+    await script.publish('t', 1)
+    await script.close(DRAIN)
+    t.regex(log.lines.join(), /Published messages may have missed "reader", which did not answer/)
   },
 )

@@ -3,10 +3,10 @@
  * (T21). It cannot know all subscribers: one may compute, be cut off, or never have met it.
  */
 
-import { Wakeup, withTimeout } from '../../../node/host.ts'
+import { STATUS_VERB, Wakeup, withTimeout } from '../../../node/host.ts'
 import type { UnknownFilters } from '../publishing/unknown-filters.ts'
 import { awakeTime } from '../subscribing/source.ts'
-import { isAway, mayRun, possibleTakers, silentMembers, stays } from './members.ts'
+import { isAway, isOld, mayRun, membersToAsk, silentInStatus, silentMembers, stays } from './members.ts'
 import {
   Accepted,
   BRIEF_BYTES,
@@ -53,9 +53,9 @@ export class Giver {
   readonly #unknown: UnknownFilters
   readonly #changed = new Wakeup()
   readonly #closing = new AbortController()
-  /** Those that do not answer the members which have accepted. This node may never have heard of them. */
+  /** Those that do not answer the members which were asked. This node may never have heard of them. */
   readonly #silentElsewhere = new Set<string>()
-  /** Those that owe their answer to an offer or a page. */
+  /** Those that owe their answer to a call of the handover. */
   readonly #unanswered = new Set<string>()
   /** What no member has taken yet. */
   #parcels: readonly Parcel[] = []
@@ -188,7 +188,7 @@ export class Giver {
     let offerAt = 0
     while (this.#parcels.length > 0 && this.#leftMs > 0) {
       const now = awakeTime(host)
-      const next = possibleTakers(host).find((peer) => !asked.has(`${peer.name} ${peer.incarnation}`))
+      const next = membersToAsk(host).find((peer) => !asked.has(`${peer.name} ${peer.incarnation}`))
       const member = now >= this.#nextAt ? willing.shift() : undefined
       if (member !== undefined)
         start(`${member.name} ${member.clock}`, this.#give(member, isConfirmed && member.silent.length === 0))
@@ -198,7 +198,9 @@ export class Giver {
         offerAt = now + Math.min(NEXT_OFFER_MS, this.#leftMs / 4)
         start(
           key,
-          this.#offer(next.name).then((accepted) => accepted && willing.push(accepted)),
+          isOld(next)
+            ? this.#askForSilent(next.name)
+            : this.#offer(next.name).then((accepted) => accepted && willing.push(accepted)),
         )
       } else if (open === 0 && !expectsMore()) return
       else await this.#changed.waitAtMost(host, CHECK_MS)
@@ -210,6 +212,12 @@ export class Giver {
     const reply = Accepted.decode(await this.#call(name, OFFER, undefined))
     for (const silent of reply?.silent ?? []) this.#silentElsewhere.add(silent)
     return reply && { ...reply, name, aheadMs: reply.now - now }
+  }
+
+  /** A member of 0.5 or earlier refuses an offer, but its status names the same members as an acceptance. */
+  async #askForSilent(name: string): Promise<void> {
+    const status = await this.#call(name, STATUS_VERB, undefined)
+    for (const silent of silentInStatus(status)) this.#silentElsewhere.add(silent)
   }
 
   /** Resolves with whether all is taken. The parcels that the member has taken whole stay there. */

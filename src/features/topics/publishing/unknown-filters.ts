@@ -15,13 +15,21 @@ import type { Listeners } from './listeners.ts'
 const GONE: readonly (ProblemReason | undefined)[] = ['refused', 'left', 'wrong-node', 'itself']
 const ASK_AGAIN_MS = 1000
 
+interface Hearsay {
+  readonly announced?: Readonly<Record<string, unknown>> | undefined
+  readonly version?: string | undefined
+}
+
 /** The nodes that a member has named, that have not greeted this one, and that may subscribe. */
 export function unmetSubscribers(host: Host): string[] {
-  const introduced = host.introduced().filter(({ card: { announced, version }, problem }) => {
-    const maySubscribe = announced?.[SUBSCRIBES] === true || isBefore06(version)
-    return maySubscribe && !GONE.includes(reasonOfProblem(problem))
-  })
+  const introduced = host.introduced().filter(({ card, problem }) => mayRead(card, problem))
   return introduced.map(({ card }) => card.name)
+}
+
+/** Whether a node that is known only from another member may subscribe, and may still run. */
+export function mayRead({ announced, version }: Hearsay, problem: string | undefined): boolean {
+  const maySubscribe = announced?.[SUBSCRIBES] === true || isBefore06(version)
+  return maySubscribe && !GONE.includes(reasonOfProblem(problem))
 }
 
 export class UnknownFilters {
