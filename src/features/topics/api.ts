@@ -362,6 +362,8 @@ export interface TopicsForEndpoints {
    * them has a disk for it.
    */
   isSavedWithout(topic: string, unsaved: readonly string[]): boolean
+  /** Whether this node closes, and one of its groups would miss a message on this topic. */
+  refuses(topic: string): boolean
   /** Asks the holders again to save the value of a topic. Resolves with those that are still `unsaved`. */
   saveAgain(topic: string): Promise<readonly string[]>
   /**

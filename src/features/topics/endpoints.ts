@@ -56,6 +56,7 @@ export function forEndpoints(host: Host, topics: Topics): Omit<TopicsForEndpoint
       if ([...disks].some(([name, saves]) => saves && !unsaved.includes(name))) return true
       return unsaved.every((name) => disks.get(name) === false)
     },
+    refuses: (topic) => topics.refuses(topic),
     saveAgain: (topic) => topics.values.writes.saveAgain(topic),
     connected: async (id, will) => await wills.make(OF_DEVICE + id, will && messageOf(topics, will)),
     disconnected: (id) => wills.withdraw(OF_DEVICE + id),

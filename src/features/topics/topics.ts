@@ -13,6 +13,7 @@ import {
   cannot,
   checkSchema,
   closedError,
+  covers,
   type Host,
   Refusal,
   type StandardSchema,
@@ -72,7 +73,7 @@ export class Topics {
   readonly wills: Wills
   readonly subscriber: Subscriber
   /** While the node closes: the filters of its groups that take no more messages. */
-  readonly closedToClients = new Set<string>()
+  readonly closedFilters = new Set<string>()
   readonly #host: Host
   readonly #origins: Origins
   readonly #pace: Pace
@@ -229,6 +230,11 @@ export class Topics {
     check('define', filter, filterFault(filter))
     checkSchema(`define "${filter}"`, schema)
     this.#schemas.add(filter, { name: filter, schema })
+  }
+
+  /** Whether a group of this closing node would miss a message, which its sender should keep (G10). */
+  refuses(topic: string): boolean {
+    return this.#host.isClosing && [...this.closedFilters].some((filter) => covers(filter, topic))
   }
 
   /** It is not async, so that a message that waits makes no second promise. */

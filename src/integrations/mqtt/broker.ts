@@ -143,6 +143,8 @@ export class Broker implements PacketHandler {
       }
       device.allowedTopic = topic
     }
+    // Acknowledgements keep their order, so the device gets none for its later messages either.
+    if (qos > 0 && this.#parts.topics.refuses(topic)) device.isLeaving = true
     // Without an acknowledgement, the device knows that it has to send it again.
     if (qos > 0 && (device.isLeaving || this.phase === 'stopping' || this.phase === 'silent')) return
     if (this.phase === 'silent') {

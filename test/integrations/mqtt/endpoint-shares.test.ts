@@ -3,7 +3,7 @@
 import test from 'ava'
 import { hashPassword } from '../../../src/integrations/mqtt/auth/passwords.ts'
 import { hostOf } from '../../../src/node/host.ts'
-import { until } from '../../support/mesh.ts'
+import { signal, until } from '../../support/mesh.ts'
 import { sleeper, wake } from './cluster/scene.ts'
 import { device, hello, oneEndpoint, packet, Raw, subscriber, twoEndpoints } from './endpoint-scene.ts'
 
@@ -152,4 +152,28 @@ test('Q10: a device finishes the backlog of its group while the only node closes
   await Promise.all(numbers(300).map((text) => alpha.node.publish('jobs/a', text)))
   await alpha.node.close({ drain: 60_000 })
   t.deepEqual(sorted(await got(300)), numbers(300))
+})
+
+test('Q3: a closing node acknowledges no message that its group takes no more, and no later one', async (t) => {
+  const { node, port } = await oneEndpoint(t)
+  const [started, released] = [signal(), signal()]
+  const work = () => {
+    started.resolve()
+    return released.promise
+  }
+  await node.subscribe('jobs/+', work, { group: 'g' })
+  const reader = new Raw(t, port, hello('reader'), packet(0x82, [0, 1], '#', [0]))
+  const raw = new Raw(t, port, hello('sensor'))
+  await Promise.all([reader.has('9003000100'), raw.has('20020000'), node.publish('jobs/a', 0)])
+  await started.promise
+  const closed = node.close({ drain: 60_000 })
+  const topics = node[Symbol.for('zmqnet.topics')]
+  await until(() => topics.refuses('jobs/a'), 'the group takes no more')
+  raw.send(packet(0x32, 'other', [0, 1]))
+  await raw.has('40020001')
+  raw.send(packet(0x32, 'jobs/a', [0, 2]), packet(0x32, 'other', [0, 3]), packet(0x30, 'jobs/last'))
+  await reader.has(Buffer.from('jobs/last').toString('hex'))
+  released.resolve()
+  await Promise.all([closed, raw.closed()])
+  t.is(raw.hex, '2002000040020001')
 })

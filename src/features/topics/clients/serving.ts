@@ -8,7 +8,6 @@ import {
   bodyAs,
   type ClientSession,
   closedError,
-  covers,
   type Host,
   PUBLISH_VERB,
   RETAINED_VERB,
@@ -25,7 +24,7 @@ import { ServedSubscription } from './served-subscription.ts'
 
 /** The topics of the node. */
 export interface NodeTopics extends Omit<TopicsBackend, 'subscribe'> {
-  readonly closedToClients: ReadonlySet<string>
+  refuses(topic: string): boolean
   open(filter: string, onMessage: OnMessage, interest: Interest): Promise<Opened>
   /** These get only what has already arrived. */
   seal(subscriptions: readonly Subscription[]): void
@@ -45,8 +44,7 @@ export class ServedClients {
       const { topic, value, options } = bodyAs(ClientPublish, body)
       return answer(() => {
         // The client keeps the message for its next node.
-        if (host.isClosing && [...topics.closedToClients].some((filter) => covers(filter, String(topic))))
-          throw closedError(`publish on "${topic}"`, host.name)
+        if (topics.refuses(String(topic))) throw closedError(`publish on "${topic}"`, host.name)
         return topics.publish(topic, value, options, remainingMs / 2)
       })
     }

@@ -267,7 +267,7 @@ export class Groups implements ClosingPart {
   #look(): void {
     this.#begin()
     for (const [key, group] of this.#groups) {
-      if (group.machine.takesNoMessages) this.#topics.closedToClients.add(group.filter)
+      if (group.machine.takesNoMessages) this.#topics.closedFilters.add(group.filter)
       if (!group.hasEnded) continue
       // It has become a keeper, or got a pin, while it left.
       if ((group.roster.keeps || group.roster.pins > 0) && !this.#host.isClosing) this.#rejoin(group)

@@ -51,7 +51,7 @@ export class Device {
   since = 0
   /** The last topic on which it was allowed to publish. */
   allowedTopic: string | undefined
-  /** A closing endpoint sends it away in a moment, and owes it no new acknowledgements. */
+  /** A closing endpoint will send it away, and owes it no new acknowledgements. */
   isLeaving = false
   readonly #parts: DeviceParts
   #ageMs = 0
