@@ -12,6 +12,7 @@ import { closeSettingsOf } from './checks/options.ts'
 import { type Guesses, NO_GUESSES } from './guesses.ts'
 import type { Reporter } from './report/reporter.ts'
 import type { Driver } from './runtime/driver.ts'
+import type { World } from './runtime/world.ts'
 
 /** When the work has used up the drain, its last replies and messages still get this time to arrive. */
 const GRACE_MS = 200
@@ -42,6 +43,8 @@ export interface ClosingPart {
   deliver?(ms: number): Promise<unknown> | undefined
   /** The node says goodbye. `cutOff` reports what was not finished. */
   end?(cutOff: (what: string, count: number) => void): Promise<void> | void
+  /** The process exits before the node has closed. Returns what that may lose, with the cure. */
+  lossAtExit?(): string | undefined
 }
 
 /** The node or client that closes. */
@@ -49,6 +52,7 @@ export interface Party {
   readonly name: string
   readonly driver: Driver
   readonly reporter: Reporter
+  readonly world?: Pick<World, 'warnAtExit'>
   /** From now on, new operations fail with this error: those of the user, or all. */
   refuse(makeError: (action: string) => ZmqnetError, whose: 'user' | 'all'): void
   onBegin?(): void
@@ -63,6 +67,7 @@ export class Closing {
   readonly #aborted = new AbortController()
   /** The signals of the calls of `close()`, each with the function that removes its listener. */
   readonly #signals = new Map<AbortSignal, () => void>()
+  readonly #exitWatches: ((() => void) | undefined)[] = []
   #closed: Promise<void> | undefined
   #hasEnded = false
 
@@ -72,6 +77,7 @@ export class Closing {
 
   add(part: ClosingPart): void {
     this.#parts.push(part)
+    if (part.lossAtExit) this.#exitWatches.push(this.#party.world?.warnAtExit?.(part.lossAtExit.bind(part)))
   }
 
   /** Aborts with the first signal that any call of `close()` has given (E6). */
@@ -108,6 +114,7 @@ export class Closing {
       this.#hasEnded = true
       for (const unlisten of this.#signals.values()) unlisten()
       this.#signals.clear()
+      for (const endWatch of this.#exitWatches) endWatch?.()
     }
     party.onEnd?.()
     party.reporter.end()

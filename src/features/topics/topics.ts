@@ -64,6 +64,9 @@ import { Wills } from './wills/wills.ts'
 const REFRESH_MS = 1000
 /** The part of the drain that is kept for subscribers who were met at the last moment. */
 const LAST_MS = 500
+/** For so long, a publication may still be on its way, as when the node has only begun to meet its mesh. */
+const UNDER_WAY_MS = 1000
+const EXITS = 'The process exits just after a publication, which may be lost; await node.close() first'
 const NEW_SEEDS =
   'Published messages may have missed subscribers, because the seeds have just started and may not know ' +
   'all members yet; give close() a longer "drain", 5000 ms or more'
@@ -342,6 +345,11 @@ export class Topics {
     this.#clients.close()
     this.#forming.end()
     return this.values.end(cutOff)
+  }
+
+  lossAtExit(): string | undefined {
+    const since = this.#host.now - UNDER_WAY_MS
+    return [...this.#origins.own.logs.values()].some(({ lastAt }) => lastAt > since) ? EXITS : undefined
   }
 
   /** Takes up to `ms`, until the subscribers have all that was published, and a member has its handover. */

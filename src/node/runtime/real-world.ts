@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import { machineAddresses, ownAddresses } from '../../config/own-addresses.ts'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../../transport/os/real-timers.ts'
+import { warnAtExit } from './exit-warning.ts'
 import { loadSockets, type SocketSettings } from './real-sockets.ts'
 import type { World } from './world.ts'
 
@@ -26,6 +27,7 @@ export async function realWorld(settings: SocketSettings = {}): Promise<World> {
     ...(await loadSockets(settings)),
     addressesOf: ownAddresses,
     machineAddresses,
+    warnAtExit,
     // Few nodes search the local network, so its modules are loaded only when needed.
     joinLan: async (parts) => (await import('../../lan/sockets.ts')).joinLan(parts),
   }

@@ -29,6 +29,8 @@ export interface World {
   readonly machineAddresses?: (() => readonly string[] | undefined) | undefined
   /** The open nodes of this process. The simulator needs none, because no two of its nodes have one name. */
   readonly nodes?: Set<{ readonly name: string; readonly current: Pick<Card, 'addresses'> }> | undefined
+  /** Asks for a warning when the process exits, until the result is called. The simulator has no exit. */
+  readonly warnAtExit?: ((loss: () => string | undefined) => () => void) | undefined
   /** Searches the local network. The simulator has none. */
   readonly joinLan?: ((parts: LanParts) => Promise<LanConnection>) | undefined
   /**
