@@ -4,7 +4,7 @@ import test from 'ava'
 import { startNode } from '../../../src/node/member/node.ts'
 import { simulate } from '../../../src/sim/index.ts'
 import { authorityOf, securityOf } from '../../../src/sim/keys.ts'
-import { LogLines, startNode as startRealNode, until } from '../../support/mesh.ts'
+import { freePorts, LogLines, startNode as startRealNode, until } from '../../support/mesh.ts'
 import { secureFiles } from '../../support/secure-mesh.ts'
 
 /** The machines "hub" and "host". After `replace`, the process at "host" has other settings. */
@@ -63,6 +63,26 @@ test('a successor with the same invitation and another name causes no warning', 
   t.deepEqual(warnings(), [])
 })
 
+test('a running member that advertises the address of another node is a warning', async (t) => {
+  const before = { advertise: ['tcp://third:7000'] }
+  const { sim, warnings } = await scene(t, { nodes: ['hub', 'host', 'third'], seeds: ['hub'], before })
+  await sim.run(5000)
+  t.regex(warnings().join(), /peer host refused this node \(wrong-node\)/)
+})
+
+test('a client does not warn of a stranger at the address of a member to which it has moved', async (t) => {
+  const { sim, replace } = await scene(t, { seeds: ['hub'] })
+  const client = await sim.client({ seeds: ['hub'] })
+  await sim.run(2000)
+  await sim.stop('hub')
+  await sim.run(2000)
+  t.is(client.node, 'host')
+  await replace('crash', { name: 'new' })
+  const warnings = sim.trace.filter((line) => line.includes('client-1 log warn'))
+  t.is(warnings.length, 1)
+  t.regex(warnings[0], /peer host is dead: .*This is "new", not "host"/)
+})
+
 test('a seed that is away causes no warning, but another network in its place does', async (t) => {
   const { sim, log, replace, warnings } = await scene(t, { seeds: ['host'] })
   await sim.run(2000)
@@ -85,10 +105,11 @@ test('another key is a warning at a seed, but not at the port of a member that h
   const all = []
   log.debug = (text) => all.push(text)
   const hub = await start('hub', { log })
-  const old = await start('old', { seeds: [hub.address] })
+  const joining = { seeds: [hub.address], bind: `127.0.0.1:${(await freePorts(1))[0]}` }
+  const old = await start('old', joining)
   await until(() => hub.peers()[0]?.link === 'open', 'the link to the old member')
   await old.close()
-  await start('new', { seeds: [hub.address], bind: old.address.split('@')[1] })
+  await start('new', joining)
   const isOfKey = (line) => /The handshake with .* failed/.test(line)
   await until(() => [...all, ...log.lines].some(isOfKey), 'the hub dials the old key')
   t.deepEqual(log.lines.filter(isOfKey), [])
