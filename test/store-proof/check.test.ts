@@ -69,6 +69,12 @@ const ALLOWED: Record<string, Entry[][]> = {
     get([300, 301], x(1, 'a')),
   ],
   'an expiry in a watch': [write('a', [1, 2], 1, { ttl: 5 }), watch([x(1, 'a')], [EXPIRY])],
+  'the expiry of an unknown write that nobody has seen': [
+    write('a', [1, 2], UNKNOWN, { ttl: 1 }),
+    watch(),
+    reset(1),
+    watch([EXPIRY]).slice(-1),
+  ],
   'a read during a write that gives the old value': [A, write('b', [3, 6], 2), get([4, 5], x(1, 'a'))],
   'a read that begins at the very time of a confirmation': [A, B, get([4, 5], x(1, 'a'))],
   'an unknown write that never happens': [A, write('b', [3, 4], UNKNOWN), final(1, x(1, 'a'))],

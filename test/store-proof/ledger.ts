@@ -42,7 +42,9 @@ export class Ledger {
     for (const revision of this.#order) this.#addVersions(revision)
     for (const operation of operations.values()) {
       if (fateOf(operation) !== 'unknown' || this.#revisions.has(operation)) continue
-      for (const key of keysDeleted(operation))
+      // Its key may have been overdue before anybody looked, so that only the expiry shows.
+      const mortal = keysPut(operation).filter((key) => ttlOf(operation, key) !== undefined)
+      for (const key of [...keysDeleted(operation), ...mortal])
         this.#doubtsMs.set(key, Math.min(operation.startMs, this.#doubtsMs.get(key) ?? operation.startMs))
     }
   }
