@@ -56,18 +56,17 @@ test('a process ends by itself although a peer was never there, a request is pen
   t.is(await run(t, peers, program), '0 CLOSED\nclosed\n')
 })
 
-test('process.exit() just after a publication gives a warning, unless the node has closed', async (t) => {
+test('process.exit() just after a publication warns, unless that is confirmed or closed', async (t) => {
   const peers = await peersOf(['alpha'])
   const after = (steps) => `
     process.on('warning', ({ name, message }) => console.log(name, message))
     const node = await createNode({ name: 'alpha', peers })
-    performance.now = ((now) => () => now)(performance.now()) // no stall makes the publication old
     ${steps}
     process.exit()`
   const publish = "await node.publish('news', 1)"
   t.regex(await run(t, peers, after(publish)), /^0 ZmqnetWarning .* may be lost; await node.close\(\)/)
   t.is(await run(t, peers, after(`${publish}; await node.close({ drain: 0 })`)), '0 ')
-  t.is(await run(t, peers, after('')), '0 ')
+  t.is(await run(t, peers, after("await node.publish('news', 1, { until: 'all' })")), '0 ')
 })
 
 test('a process ends by itself although a handler never does', async (t) => {

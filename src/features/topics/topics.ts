@@ -64,8 +64,8 @@ import { Wills } from './wills/wills.ts'
 const REFRESH_MS = 1000
 /** The part of the drain that is kept for subscribers who were met at the last moment. */
 const LAST_MS = 500
-/** For so long, a publication may still be on its way, as when the node has only begun to meet its mesh. */
-const UNDER_WAY_MS = 1000
+/** A publication may be on its way for so many refreshes. These stand still while the program computes. */
+const UNDER_WAY_REFRESHES = 2
 const EXITS = 'The process exits just after a publication, which may be lost; await node.close() first'
 const NEW_SEEDS =
   'Published messages may have missed subscribers, because the seeds have just started and may not know ' +
@@ -96,6 +96,7 @@ export class Topics {
   #met: Promise<void> | undefined
   #gate: Gate | undefined
   #hasBegun = false
+  #refreshesUnderWay = 0
   #isClosed = false
 
   /** `openDisk` throws when this node has no folder for retained values. */
@@ -257,6 +258,7 @@ export class Topics {
   ): Published | Promise<Published> {
     this.#checkOpen(topic)
     const order = this.#orderOf(topic, value, options, maxWaitMs)
+    if (options?.until === undefined) this.#refreshesUnderWay = UNDER_WAY_REFRESHES
     return this.#gate?.publish(order) ?? this.#release(order)
   }
 
@@ -348,8 +350,7 @@ export class Topics {
   }
 
   lossAtExit(): string | undefined {
-    const since = this.#host.now - UNDER_WAY_MS
-    return [...this.#origins.own.logs.values()].some(({ lastAt }) => lastAt > since) ? EXITS : undefined
+    return this.#refreshesUnderWay > 0 ? EXITS : undefined
   }
 
   /** Takes up to `ms`, until the subscribers have all that was published, and a member has its handover. */
@@ -480,6 +481,7 @@ export class Topics {
       this.#refresh(names)
     })
     host.every(REFRESH_MS, () => {
+      this.#refreshesUnderWay -= 1
       this.#origins.expire()
       this.#readPeers()
       this.#refresh([...this.#peers.keys()])
