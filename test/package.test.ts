@@ -223,7 +223,8 @@ function sizeOf(path: string): number {
 test('the README says how many packages an installation brings, and how much space they take', (t) => {
   if (skipsWithout(t, 'Linux binaries')) return
   const [, packages, megabytes] =
-    /brings about (\d+) packages\. Together they take\s\[(\d+) MiB/.exec(readFileSync('README.md', 'utf8')) ?? []
+    /brings about (\d+) packages\. Together they take\s\[(\d+) MiB/.exec(readFileSync('README.md', 'utf8')) ??
+    []
   const locked = Object.entries((readJson('package-lock.json') as LockFile).packages)
   const brought = locked.flatMap(([path, { dev }]) => (path === '' || dev || !existsSync(path) ? [] : [path]))
   // The number depends on the system, and on which versions npm can share.
