@@ -56,17 +56,25 @@ test('a process ends by itself although a peer was never there, a request is pen
   t.is(await run(t, peers, program), '0 CLOSED\nclosed\n')
 })
 
-test('process.exit() just after a publication warns, unless that is confirmed or closed', async (t) => {
-  const peers = await peersOf(['alpha'])
-  const after = (steps) => `
-    process.on('warning', ({ name, message }) => console.log(name, message))
-    const node = await createNode({ name: 'alpha', peers })
-    ${steps}
-    process.exit()`
-  const publish = "await node.publish('news', 1)"
-  t.regex(await run(t, peers, after(publish)), /^0 ZmqnetWarning .* may be lost; await node.close\(\)/)
-  t.is(await run(t, peers, after(`${publish}; await node.close({ drain: 0 })`)), '0 ')
-  t.is(await run(t, peers, after("await node.publish('news', 1, { until: 'all' })")), '0 ')
+test('process.exit() warns of a publication that has not left the node', async (t) => {
+  const peers = await peersOf(['alpha', 'bravo'])
+  const bravo = await startNode(t, { name: 'bravo', peers })
+  await bravo.subscribe('news', () => {})
+  const exitAfter = (steps) =>
+    run(
+      t,
+      peers,
+      `process.on('warning', ({ name, message }) => /exits/.test(message) && console.log(name, message))
+      const node = await createNode({ name: 'alpha', peers })
+      ${steps}
+      process.exit()`,
+    )
+  const warning = /^0 ZmqnetWarning .* may be lost; await node.close\(\)/
+  const confirmed = "await node.ready(30_000); await node.publish('news', 1, { until: 1 })"
+  t.regex(await exitAfter("node.publish('news', 1)"), warning)
+  t.regex(await exitAfter(`${confirmed}; await node.publish('news', 2)`), warning)
+  t.is(await exitAfter(confirmed), '0 ')
+  t.is(await exitAfter("await node.publish('news', 1); await node.close({ drain: 0 })"), '0 ')
 })
 
 test('a process ends by itself although a handler never does', async (t) => {

@@ -349,8 +349,12 @@ export class Topics {
     return this.values.end(cutOff)
   }
 
+  /** Best effort: it names only what has not left this node, since most that has left arrives. */
   lossAtExit(): string | undefined {
-    return this.#refreshesUnderWay > 0 ? EXITS : undefined
+    const isLone = this.#host.peers().length === 0 && !this.#forming.isUnfinished
+    if (this.#refreshesUnderWay <= 0 || isLone) return undefined
+    const awaitsSubscribers = this.#forming.isChanging(this.#host.now) && !this.#listeners.hasMatched
+    return awaitsSubscribers || this.#publisher.outbox.turnBytes > 0 ? EXITS : undefined
   }
 
   /** Takes up to `ms`, until the subscribers have all that was published, and a member has its handover. */
