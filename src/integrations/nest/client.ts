@@ -56,7 +56,7 @@ export class ZmqnetClient extends ClientProxy {
 
   /** The node or client stays open when the proxy closes. */
   constructor(node: Node | Client, options?: ZmqnetClientOptions)
-  /** The form for `customClass` of `ClientsModule`. The node or client closes with the application. */
+  /** The form for `customClass` of `ClientsModule`. The last such proxy closes the node or client. */
   constructor(options: ZmqnetClientOptions & { readonly node?: Node | Client })
   /** @internal */
   constructor(first: object, second: ZmqnetClientOptions = {}) {
@@ -110,12 +110,19 @@ export class ZmqnetClient extends ClientProxy {
   }
 
   /**
-   * `ClientsModule` makes `close` the next hook, so other proxies can leave the node to this one. Before
-   * that, nobody knows whether it will ever be closed.
+   * `ClientsModule` makes `close` a hook, but Nest calls hooks only on the proxies of an application.
    * @internal
    */
-  beforeApplicationShutdown(this: this & { readonly onApplicationShutdown?: unknown }): void {
-    if (this.onApplicationShutdown === this.close) this.#owner?.hold()
+  onModuleInit(this: this & { readonly onApplicationShutdown?: unknown }): void {
+    if (this.#owner !== undefined) this.#owner.isInApplication = this.onApplicationShutdown === this.close
+  }
+
+  /**
+   * An application may close without having been initialized.
+   * @internal
+   */
+  beforeApplicationShutdown(): void {
+    this.onModuleInit()
   }
 
   /** Nest calls this when the application closes. */

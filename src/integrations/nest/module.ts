@@ -92,7 +92,7 @@ async function partsOf(options: ZmqnetModuleOptions): Promise<Parts> {
     const proxy = new ZmqnetClient(party, only(CLIENT_OPTIONS))
     const server = node === undefined ? new NoServer() : new LateServer(party as Node, only(SERVER_OPTIONS))
     const owner = own(party, options.drain)
-    owner.hold()
+    owner.isInApplication = true
     return { party, proxy, server, onApplicationShutdown: owner.release }
   } catch (error) {
     await party.close({ drain: 0 })

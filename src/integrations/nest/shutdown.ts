@@ -7,28 +7,31 @@ import type { Client, Node } from '../../assembly.ts'
 import { hostOf, until } from '../../node/host.ts'
 import { DRAIN_MS } from './packets.ts'
 
-/** The nodes and clients that an owner has yet to close, each with the owners that hold it open. */
+/** The nodes and clients that an owner has yet to close, each with the owners that have not released it. */
 const owned = new WeakMap<Node | Client, Set<Owner>>()
 
 export interface Owner {
-  /** Keeps the node or client open until `release`. Only an owner that is sure to be closed may do so. */
-  hold(): void
-  /** Closes the node or client, unless another owner holds it. */
+  /** Whether Nest releases it at the shutdown of its application. */
+  isInApplication: boolean
+  /**
+   * Closes the node or client, unless it has another owner. For one in an application, only others in an
+   * application count: `ClientsModule` also makes proxies that nobody imports, and so nobody closes.
+   */
   release(): Promise<void>
 }
 
 export function own(party: Node | Client, drain = DRAIN_MS): Owner {
-  const holders = owned.get(party) ?? new Set()
-  owned.set(party, holders)
+  const owners = owned.get(party) ?? new Set()
   const owner: Owner = {
-    hold: () => void holders.add(owner),
+    isInApplication: false,
     async release() {
-      holders.delete(owner)
-      if (holders.size > 0) return
+      owners.delete(owner)
+      if ([...owners].some((other) => other.isInApplication || !owner.isInApplication)) return
       owned.delete(party)
       await party.close({ drain })
     },
   }
+  owned.set(party, owners.add(owner))
   return owner
 }
 

@@ -231,10 +231,13 @@ test.serial(
   },
 )
 
-test.serial('a proxy closes its node, also when another one is never closed', async (t) => {
-  const { web, settled, last } = await scene(t)
+test.serial('only the last proxy closes a shared node', async (t) => {
+  const { sim, web, settled, last } = await scene(t)
+  sim.node('one').handle('same', (value) => value)
   const [first, second] = [new ZmqnetClient({ node: web }), new ZmqnetClient({ node: web })]
-  await settled(first.close())
+  await settled(Promise.all([first.close(), first.close()]))
+  t.is(await last(second.send('same', 1)), 1)
+  await settled(second.close())
   t.like(await last(second.send('same', 1)), { code: 'CLOSED' })
 })
 
@@ -255,6 +258,7 @@ test.serial('the last proxy of ClientsModule closes a shared node, and no other 
   const providers = [{ provide: 'never closed', useValue: new ZmqnetClient({ node: web }) }]
   const imports = [feature('A', moduleOf({}, { imports: [feature('B')] }))]
   const app = await NestFactory.createApplicationContext(moduleOf({}, { imports, providers }), options)
+  await settled(new ZmqnetClient({ node: web }).close()) // as a health check does
   await settled(app.close())
   t.deepEqual(replies, [1, 1])
   t.like(await last(new ZmqnetClient(web).send('same', 1)), { code: 'CLOSED' })
