@@ -68,7 +68,7 @@ export const LONG = [
   'features/streams/streams.',
   ...filesOf('features/topics', 'clients/moves clients/pushes history/keeping pace persist planted'),
   ...filesOf('features/topics', 'protocol/filters retained/values'),
-  ...filesOf('features/topics/groups', 'handover repeats rolling-restart until'),
+  ...filesOf('features/topics/groups', 'handover members prefetch repeats rolling-restart until'),
   ...filesOf('hostile', 'callee caller flood zmtp'),
   ...filesOf('integrations/etcd', 'access engine faults healing history'),
   ...filesOf('integrations/http', 'gateway/nginx page workers/url/early-answer'),
