@@ -95,6 +95,7 @@ export const LONG = [
   ...filesOf('releases/0.3', 'command mesh programs retained'),
   'releases/0.4/',
   'releases/0.5/',
+  'releases/0.6/',
   ...filesOf('sim', 'callbacks discovery distant joining names outage restart scenarios/scenarios'),
   ...filesOf('store-proof', 'real simulated.restores'),
   'transport/process.',

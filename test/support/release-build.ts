@@ -45,6 +45,8 @@ function build(commit: string, folder: string): void {
     const entries = ["export * from './src/index.ts'", `export * as mqtt from './${adapters}/mqtt/server.ts'`]
     if (existsSync(join(folder, adapters, 'nest')))
       entries.push(`export const loadNest = () => import('./${adapters}/nest/index.ts')`)
+    if (existsSync(join(folder, adapters, 'postgres')))
+      entries.push(`export * as postgres from './${adapters}/postgres/store.ts'`)
     writeFileSync(join(folder, 'library.ts'), entries.join('\n'))
     // No test opens its live page in a browser, so the style and the script are left out.
     const html = readFileSync(join(folder, adapters, 'http/page/index.html'), 'utf8')

@@ -10,6 +10,9 @@ type Entries = Readonly<Record<string, readonly [source: string, values: string]
 
 const TSC = 'node_modules/typescript/bin/tsc'
 
+/** Functions whose names look like those of types. */
+const DECORATORS = ['InjectNode']
+
 /** For the types that need some. */
 const TYPE_ARGUMENTS: Readonly<Record<string, string>> = {
   BodyOf: "<{ a: (body: 1) => 2 }, 'a'>",
@@ -67,7 +70,8 @@ function comparisons(reference: string, entries: Entries): string[] {
       const lines = []
       if (values.split(' ').includes(name))
         lines.push(`none<Exclude<keyof typeof ${before}, keyof typeof ${now}>>()`)
-      if (/^[A-Z][a-z]/.test(name)) lines.push(`none<Lost<${before}, ${now}, '${name}'>>()`)
+      if (/^[A-Z][a-z]/.test(name) && !DECORATORS.includes(name))
+        lines.push(`none<Lost<${before}, ${now}, '${name}'>>()`)
       return lines
     })
   })

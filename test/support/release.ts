@@ -67,6 +67,11 @@ export async function nestOf(version: Version) {
   return version === today ? require('zmqnet/nest') : await version.library.loadNest()
 }
 
+/** The entry `zmqnet/postgres` of a version from 0.6 on. */
+export function postgresOf(version: Version) {
+  return version === today ? require('zmqnet/postgres') : version.library.postgres
+}
+
 /** The entry `zmqnet/socket.io` of a version. */
 export function socketIoOf(version: Version): typeof import('../../src/integrations/socket.io/adapter.ts') {
   return require(version === today ? 'zmqnet/socket.io' : join(version.folder, 'adapter.cjs'))

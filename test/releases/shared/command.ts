@@ -49,6 +49,11 @@ export const TOKEN = 'a-token-that-is-long-enough'
 
 /** What a release has beyond 0.3. */
 interface Additions {
+  /**
+   * Leaves out the commands and lines of 0.3, which cost a process each. `commands` and `lines` then have all
+   * that the release shows and no earlier one has recorded.
+   */
+  readonly isOnlyNew?: boolean
   readonly commands?: readonly string[]
   /** They run with `--json`, after the others. */
   readonly lines?: readonly string[]
@@ -61,10 +66,10 @@ interface Additions {
   readonly routesAt?: (address: string) => Promise<string[]>
 }
 
-async function flagsOf(t, { command }, { commands = [] }: Additions) {
+async function flagsOf(t, { command }, { commands = [], isOnlyNew }: Additions) {
   const project = new Project(t)
   const flags = []
-  for (const name of [...COMMANDS, ...commands]) {
+  for (const name of isOnlyNew ? commands : [...COMMANDS, ...commands]) {
     const help = await project.run([command, ...name.split(' '), '--help'])
     for (const [, short = '', long] of help.matchAll(/^ +(-\w, )?(--[\w-]+)/gm))
       flags.push(`${name} ${long}`, `${name} ${short}${long}`)
@@ -109,7 +114,7 @@ async function outputOf(t, { command }, additions: Additions) {
   )
   await alpha.until(hasEvent('listening'), 'start')
   const shown = []
-  for (const line of [...JSON_LINES, ...lines]) {
+  for (const line of additions.isOnlyNew ? lines : [...JSON_LINES, ...lines]) {
     const { code, out } = await start(line).ended()
     const title = `${line}, exit code ${code}`
     // What has happened to the node so far depends on the moment.

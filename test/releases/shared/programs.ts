@@ -15,7 +15,7 @@ import type { Release } from './release.ts'
 
 const require = createRequire(import.meta.url)
 
-/** The entries, each with its source and the values that it exported. They are the same from 0.3 to 0.5. */
+/** The entries, each with its source and the values that it exported. They are the same from 0.3 to 0.6. */
 const ENTRIES = {
   zmqnet: [
     'index',
