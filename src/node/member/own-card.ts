@@ -15,7 +15,7 @@ import { HANDLES } from '../report/views.ts'
 import type { NodeParts } from './parts.ts'
 
 /** The version of zmqnet that a node reports to the others; the same as in package.json. */
-export const VERSION = '0.6.0'
+export const VERSION = '0.7.0'
 
 export class OwnCard {
   readonly name: string
