@@ -243,6 +243,8 @@ export interface Host
   seeds(): PeerView[]
   /** Whether its peers list has only itself, and it neither knows nor looks for another member. */
   readonly isListedAlone: boolean
+  /** Whether it is the first of its mesh, and so is rightly alone. False once it has had a link. */
+  readonly isFirst: boolean
   /**
    * A client cannot await `ready()` of its node. So while a node that has just started may still meet this
    * member, there is a promise for that. Those who wait for it go on in their order.

@@ -78,7 +78,10 @@ export class ZmqnetClient extends ClientProxy {
     this._status$.next('connected')
   }
 
-  /** `connected` while the node or client reaches a member and the proxy is open, else `disconnected`. */
+  /**
+   * `connected` while the node or client reaches a member and the proxy is open, else `disconnected`. The
+   * first member of a mesh is also `connected` until it has had a peer, if it serves patterns itself.
+   */
   override get status(): Observable<string> {
     return this._status$.pipe(
       distinctUntilChanged(),

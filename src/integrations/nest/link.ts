@@ -2,12 +2,14 @@
  * Whether a node or client reaches its mesh, as the status and the events that Nest knows.
  */
 
-import { BehaviorSubject, distinctUntilChanged, filter, type Observable, skip } from 'rxjs'
+import { BehaviorSubject, distinctUntilChanged, filter, map, type Observable, skip } from 'rxjs'
 import type { Client, Node } from '../../assembly.ts'
 import { cannot } from '../../base/wording.ts'
 import { type ClientHost, HOST, type Host, hostOf, REAL_TIME, until } from '../../node/host.ts'
 
 type Status = 'connected' | 'disconnected'
+/** Who can answer a proxy. `itself` is the first member of a mesh, with patterns of its own. */
+type Reach = 'mesh' | 'itself' | 'nobody'
 
 /** A client moves to another node without an event, so the status is polled. */
 const POLL_MS = 250
@@ -19,20 +21,42 @@ const STATUS_AFTER = new Map<string, Status>([
 ])
 
 /** One for each node or client, because a part of its shutdown cannot be removed. */
-const statuses = new WeakMap<Node | Client, BehaviorSubject<Status>>()
+const reaches = new WeakMap<Node | Client, BehaviorSubject<Reach>>()
+/** The nodes on which a server has registered a pattern. */
+const serving = new WeakSet<Node | Client>()
+
+export function noteServing(node: Node): void {
+  serving.add(node)
+}
 
 /** Gives the present status, and then each change. */
 export function statusOf(party: Node | Client): Observable<Status> {
+  return follow(party, (reach) => reach !== 'nobody')
+}
+
+function follow(party: Node | Client, counts: (reach: Reach) => boolean): Observable<Status> {
   const host = hostOfParty(party)
-  const status = statuses.get(party) ?? new BehaviorSubject<Status>('disconnected')
-  const update = (): void => status.next(isConnected(host) ? 'connected' : 'disconnected')
-  if (!statuses.has(party) && !host.isClosing) {
-    statuses.set(party, status)
+  const reach = reaches.get(party) ?? new BehaviorSubject<Reach>('nobody')
+  const update = (): void => reach.next(reachOf(party, reach.value))
+  if (!reaches.has(party) && !host.isClosing) {
+    reaches.set(party, reach)
     host.every(POLL_MS, update)
     host.onClose({ stop: update })
   }
   update()
-  return status.pipe(distinctUntilChanged())
+  return reach.pipe(
+    map((each) => (counts(each) ? 'connected' : 'disconnected')),
+    distinctUntilChanged(),
+  )
+}
+
+function reachOf(party: Node | Client, before: Reach): Reach {
+  const host = hostOfParty(party)
+  if (isConnected(host)) return 'mesh'
+  if ('isLinked' in host || host.isClosing || host.nameTaken || !serving.has(party)) return 'nobody'
+  // `isFirst` ends when the first peer is heard of, before its link opens. The status must not flap then.
+  const isAlone = before === 'itself' ? !Number.isFinite(host.firstLinkAt) : host.isFirst
+  return isAlone ? 'itself' : 'nobody'
 }
 
 /** Rejects while no member is reached. */
@@ -52,7 +76,7 @@ export function listen(party: Node | Client, kind: string, listener: unknown): v
     return
   }
   const isWanted = (status: Status): boolean => status === wanted
-  statusOf(party)
+  follow(party, (reach) => reach === 'mesh')
     .pipe(skip(1), filter(isWanted))
     .subscribe(() => listener())
 }

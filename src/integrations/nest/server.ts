@@ -23,7 +23,7 @@ import { hostOf, type InnerContext, KnownNames } from '../../node/host.ts'
 import { ZmqnetContext } from './context.ts'
 import { type Chain, chainsOf, fallBack, prefetchOf } from './events.ts'
 import { outcomeOf } from './jobs.ts'
-import { listen } from './link.ts'
+import { listen, noteServing } from './link.ts'
 import { bodyOf, checkLiteral, failureOf, topicOf } from './packets.ts'
 import { abortOf, itemsOf, replyOf } from './replies.ts'
 import { closeForServer } from './shutdown.ts'
@@ -135,6 +135,7 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
           'shorter patterns, let one carry several kinds of message, or split the controllers among services',
       )
     }
+    if (verbs.length + chains.length > 0) noteServing(this.#node)
     this._status$.next('connected')
   }
 

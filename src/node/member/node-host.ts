@@ -114,13 +114,28 @@ export class NodeHost implements Host {
   }
 
   seeds(): ReturnType<Host['seeds']> {
+    return this.#givenSeeds().flatMap(({ answeredBy }) => this.peer(answeredBy) ?? [])
+  }
+
+  #givenSeeds(): ReturnType<typeof seedViews> {
     const { driver, settings } = this.#parts
     const seeds = seedViews(driver.core, settings.isOnOneMachine === true)
-    return seeds.flatMap(({ source, answeredBy }) => (source === 'settings' && this.peer(answeredBy)) || [])
+    return seeds.filter(({ source }) => source === 'settings')
   }
 
   introduced(): ReturnType<Host['introduced']> {
     return [...(this.#parts.driver.core.mesh?.membership.introduced.values() ?? [])]
+  }
+
+  get isFirst(): boolean {
+    const { discovery } = this
+    if (Number.isFinite(this.firstLinkAt) || discovery === 'meeting') return false
+    const given = this.#givenSeeds()
+    if (given.length > 0)
+      return given.some(({ answeredBy, problem }) => answeredBy === this.name && problem === '')
+    if (discovery === 'complete') return true
+    const peers = this.peers()
+    return peers.length > 0 && peers.every(({ problem }) => problem?.reason === 'no such host')
   }
 
   get isListedAlone(): boolean {

@@ -231,6 +231,54 @@ test.serial(
   },
 )
 
+const SAME = { same: [MessagePattern('same'), (value) => value] }
+
+function statusesOf(party) {
+  const statuses = []
+  new ZmqnetClient(party).status.subscribe((status) => statuses.push(status))
+  return statuses
+}
+
+test.serial('the first member is connected while it serves patterns and has had no peer', async (t) => {
+  const { sim, web, serve, last, proxy } = await scene(t, { nodes: ['web'], seeds: ['web'] })
+  const [early, events] = [statusesOf(web), []]
+  for (const kind of ['connect', 'disconnect']) proxy.on(kind, () => events.push(kind))
+  await serve('web', {})
+  t.deepEqual(early, ['disconnected'])
+  await serve('web', SAME)
+  const late = statusesOf(web)
+  t.deepEqual([early, late, events], [['disconnected', 'connected'], ['connected'], []])
+  t.is(await last(proxy.send('same', 1)), 1)
+  await t.throwsAsync(new ZmqnetClient({ node: web, probe: true }).connect(), { code: 'NOT_SENT' })
+  // A client is no peer. With the delay, the greetings of a peer outlast a poll of the status.
+  await sim.client('web')
+  sim.setFaults({ delayMs: [300, 300] })
+  await sim.add('one')
+  await sim.run(5000)
+  t.deepEqual([late, events], [['connected'], ['connect']])
+  await sim.stop('one')
+  await sim.run(5000)
+  t.deepEqual([late, statusesOf(web)], [['connected', 'disconnected'], ['disconnected']])
+  t.deepEqual(events, ['connect', 'disconnect'])
+})
+
+test.serial('a first member that serves only events is connected until it closes', async (t) => {
+  const { web, serve, settled } = await scene(t, { nodes: ['web'], seeds: ['web'] })
+  await serve('web', { note: [EventPattern('note'), () => {}] })
+  const statuses = statusesOf(web)
+  await settled(web.close())
+  t.deepEqual(statuses, ['connected', 'disconnected'])
+})
+
+test.serial('a member whose seed is unreachable is not connected, although it serves patterns', async (t) => {
+  const { sim, serve } = await scene(t, { nodes: ['web'], seeds: ['web'] })
+  sim.crash('web')
+  const statuses = statusesOf(await sim.add('one'))
+  await serve('one', SAME)
+  await sim.run(15_000)
+  t.deepEqual(statuses, ['disconnected'])
+})
+
 test.serial('only the last proxy closes a shared node', async (t) => {
   const { sim, web, settled, last } = await scene(t)
   sim.node('one').handle('same', (value) => value)

@@ -47,17 +47,12 @@ export class Health {
 
   /** Why the node is not part of its mesh; empty when it is. */
   whyOutside(): readonly string[] {
-    const { firstLinkAt, discovery } = hostOf(this.#node)
+    const { firstLinkAt, isFirst } = hostOf(this.#node)
     // It stays ready when it is the last one: stopping it would help nobody.
     if (Number.isFinite(firstLinkAt)) return this.#whyRevoked()
-    const { name, seeds, peers } = this.#node.status()
+    if (isFirst) return []
+    const { seeds, peers } = this.#node.status()
     const given = seeds.filter(({ source }) => source === 'settings')
-    const isFirst =
-      given.length > 0
-        ? given.some(({ answeredBy, problem }) => answeredBy === name && problem === '')
-        : discovery === 'complete' ||
-          (peers.length > 0 && peers.every(({ problem }) => problem?.reason === 'no such host'))
-    if (isFirst && discovery !== 'meeting') return []
     return [
       'it has not reached its mesh yet; /readyz?peers=0 accepts a node that is alone',
       ...given.map(({ address, problem }) => `seed ${address}: ${problem || 'no other node has answered'}`),
