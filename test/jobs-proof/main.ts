@@ -6,14 +6,23 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { IS_PLAYER, playInPool, servePool } from '../support/seed-pool.ts'
 import { BACKINGS } from './backings.ts'
-import { proveReal } from './real.ts'
-import { proveSimulated, shortfallsOf } from './simulated.ts'
+import { count } from './history.ts'
+import { proveReal, type Size } from './real.ts'
+import { proveSimulated, shortfallsOf, type Verdict } from './simulated.ts'
 
-const SIZE = { jobs: 20_000, longMs: 120_000 }
+/** Under three minutes on two slow cores. */
+const SEEDS = 500
+const JOBS = 6000
+const LONG_SECONDS = 60
 const MAX_SHOWN = 50
-const USAGE = `Usage: npm run jobs -- [FIRST [COUNT]]    seeds of the simulator; default: 0 2000
-       npm run jobs -- ENGINE...          real processes on ${Object.keys(BACKINGS).join(', ')}`
+const USAGE = `Usage: npm run jobs -- [FIRST [COUNT]] [--bail]
+         seeds of the simulator; default: 0 ${SEEDS}. --bail stops after the first that fails
+       npm run jobs -- ENGINE... [--jobs N] [--seconds N]
+         real processes on ${Object.keys(BACKINGS).join(', ')}: an even number of jobs (default ${JOBS}),
+         and one that takes at least these seconds (default ${LONG_SECONDS})`
 
 function report(title: string, counts: Record<string, number>, faults: readonly string[]): void {
   for (const name of Object.keys(counts).sort()) console.log(`${String(counts[name]).padStart(9)} ${name}`)
@@ -22,23 +31,28 @@ function report(title: string, counts: Record<string, number>, faults: readonly 
   if (faults.length > 0) process.exitCode = 1
 }
 
-async function simulated(first = 0, count = 2000): Promise<void> {
-  function* seeds() {
-    for (let played = 0; played < count; played += 1) {
-      if (played > 0 && played % 100 === 0) console.error(`${played} of ${count} seeds`)
-      yield first + played
-    }
-  }
-  const verdict = await proveSimulated(seeds())
+async function simulated(bails: boolean, from = 0, seeds = SEEDS): Promise<void> {
+  const verdict: Verdict = { findings: [], counts: {} }
+  await playInPool<Verdict>({
+    script: new URL(import.meta.url),
+    from,
+    count: seeds,
+    onResult(seed, result = { findings: [{ seed, text: 'its process died' }], counts: { seeds: 1 } }) {
+      verdict.findings.push(...result.findings)
+      for (const [name, by] of Object.entries(result.counts)) count(verdict, name, by)
+      return bails && result.findings.length > 0 ? 'stop' : undefined
+    },
+  })
+  verdict.findings.sort((one, other) => one.seed - other.seed)
   const broken = verdict.findings.map(({ seed, kind = 'error', text }) => `seed ${seed}, ${kind}: ${text}`)
   const shortfalls = shortfallsOf(verdict).map((text) => `too little: ${text}`)
   report('simulator', verdict.counts, [...shortfalls, ...broken])
 }
 
-async function real(engine: string): Promise<void> {
+async function real(engine: string, size: Size): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'zmqnet-jobs-'))
   console.log(`${engine}; if it fails, its ledger stays in ${folder}`)
-  const { findings, steps, counts } = await proveReal(engine, SIZE, folder)
+  const { findings, steps, counts } = await proveReal(engine, size, folder)
   for (const { name, running, unadded } of steps) {
     console.log(`${name}: ${running} jobs were running, and ${unadded} were being added`)
     if (running < 2) findings.push(`too little: the ${name} met only the long job`)
@@ -47,13 +61,29 @@ async function real(engine: string): Promise<void> {
   if (findings.length === 0) rmSync(folder, { recursive: true, force: true })
 }
 
-// Only an orderly exit ends the children.
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
-const words = process.argv.slice(2)
-if (words.length <= 2 && words.every((word) => /^\d{1,9}$/.test(word)) && Number(words[1]) !== 0)
-  await simulated(...words.map(Number))
-else if (words.every((word) => Object.hasOwn(BACKINGS, word))) for (const engine of words) await real(engine)
-else {
-  console.error(USAGE)
-  process.exitCode = 2
+async function main(): Promise<void> {
+  // Only an orderly exit ends the children.
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+  const { values, positionals: words } = parseArgs({
+    allowPositionals: true,
+    options: {
+      bail: { type: 'boolean', default: false },
+      jobs: { type: 'string', default: String(JOBS) },
+      seconds: { type: 'string', default: String(LONG_SECONDS) },
+    },
+  })
+  const isWhole = (word: string): boolean => /^\d{1,9}$/.test(word)
+  const size = { jobs: Number(values.jobs), longMs: 1000 * Number(values.seconds) }
+  const isSize = [values.jobs, values.seconds].every(isWhole) && size.jobs > 0 && size.jobs % 2 === 0
+  if (words.length <= 2 && words.every(isWhole) && Number(words[1]) !== 0)
+    await simulated(values.bail, ...words.map(Number))
+  else if (isSize && words.every((word) => Object.hasOwn(BACKINGS, word)))
+    for (const engine of words) await real(engine, size)
+  else {
+    console.error(USAGE)
+    process.exitCode = 2
+  }
 }
+
+if (IS_PLAYER) servePool((seed) => proveSimulated([seed]))
+else await main()

@@ -11,22 +11,20 @@ import {
   SCENARIOS,
   type ScenarioName,
 } from '../../src/sim/scenarios/scenarios.ts'
-import { startScript } from '../support/child.ts'
+import { IS_PLAYER, playInPool, servePool } from '../support/seed-pool.ts'
 
 const NAMES = Object.keys(SCENARIOS) as ScenarioName[]
+/** Under three minutes on two slow cores. */
+const SEEDS = 500
 const HELP = `Usage: npm run simulate -- [OPTIONS]
 
-  --seeds N        how many seeds (default 10000); they go over the scenarios in turn
+  --seeds N        how many seeds (default ${SEEDS}); they go over the scenarios in turn
   --from N         the first seed (default 0)
   --scenario NAME  only this one: ${NAMES.join(', ')}
   --jobs N         how many processes (default: one for each core)
+  --bail           stops after the first seed that fails
   --trace          plays one seed (--from) of one scenario, and shows what happened
 `
-
-interface Task {
-  readonly scenario: ScenarioName
-  readonly seed: number
-}
 
 interface Result {
   /** What was wrong, if anything. */
@@ -35,48 +33,32 @@ interface Result {
   readonly operations: number
 }
 
-/** V8's own threads would take the cores from the other processes. */
-const NODE_OPTIONS = ['--single-threaded-gc', '--max-semi-space-size=32']
+function scenarioOf(seed: number, names: readonly string[]): ScenarioName {
+  return names[seed % names.length] as ScenarioName
+}
 
 /** Plays all seeds; gives how many of them failed. */
-async function playAll(tasks: readonly Task[], jobs: number): Promise<number> {
-  const waiting = [...tasks].reverse()
+async function playAll(
+  names: readonly ScenarioName[],
+  { bails, ...range }: { from: number; count: number; processes: number; bails: boolean },
+): Promise<number> {
   const sum = { played: 0, failed: 0, virtualMs: 0, operations: 0 }
-  const count = ({ failure, virtualMs, operations }: Result): void => {
-    sum.played += 1
-    sum.virtualMs += virtualMs
-    sum.operations += operations
-    if (failure !== undefined) {
+  await playInPool<Result>({
+    ...range,
+    script: new URL(import.meta.url),
+    argv: names,
+    onResult(seed, result) {
+      sum.played += 1
+      sum.virtualMs += result?.virtualMs ?? 0
+      sum.operations += result?.operations ?? 0
+      const death = `The process that played ${scenarioOf(seed, names)}, seed ${seed}, died`
+      const failure = result === undefined ? death : result.failure
+      if (failure === undefined) return undefined
       sum.failed += 1
       process.stdout.write(`${failure}\n`)
-    }
-    if (sum.played % Math.ceil(tasks.length / 10) === 0)
-      process.stderr.write(`${sum.played} of ${tasks.length} seeds, ${sum.failed} failed\n`)
-  }
-  const player = async (): Promise<void> => {
-    const child = startScript(undefined, new URL(import.meta.url), ['player'], {
-      execArgv: NODE_OPTIONS,
-    }).process
-    const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()))
-    for (let task = waiting.pop(); task !== undefined; task = waiting.pop()) {
-      child.send(task)
-      const answer = new Promise<Result>((resolve) => child.once('message', resolve))
-      const result = await Promise.race([answer, ended])
-      const { scenario, seed } = task
-      if (result !== undefined) count(result)
-      else {
-        count({
-          failure: `The process that played ${scenario}, seed ${seed}, died`,
-          virtualMs: 0,
-          operations: 0,
-        })
-        return player()
-      }
-    }
-    child.disconnect()
-    await ended
-  }
-  await Promise.all(Array.from({ length: jobs }, player))
+      return bails ? 'stop' : undefined
+    },
+  })
   const hours = (sum.virtualMs / 3_600_000).toFixed(1)
   process.stdout.write(
     `${sum.played} seeds, ${hours} virtual hours, ${sum.operations} operations, ${sum.failed} seeds failed\n`,
@@ -84,14 +66,11 @@ async function playAll(tasks: readonly Task[], jobs: number): Promise<number> {
   return sum.failed
 }
 
-/** The other side: plays the seeds that it is sent. */
-function play(): void {
-  process.on('message', async ({ scenario, seed }: Task) => {
-    const verdict = await runScenario(scenario, seed)
-    const { simulation, operations, faults } = verdict
-    const failure = faults.length === 0 ? {} : { failure: describeVerdict(verdict) }
-    process.send?.({ ...failure, virtualMs: simulation.now, operations } satisfies Result)
-  })
+async function play(seed: number): Promise<Result> {
+  const verdict = await runScenario(scenarioOf(seed, process.argv.slice(3)), seed)
+  const { simulation, operations, faults } = verdict
+  const failure = faults.length === 0 ? {} : { failure: describeVerdict(verdict) }
+  return { ...failure, virtualMs: simulation.now, operations }
 }
 
 async function showTrace(scenario: ScenarioName, seed: number): Promise<number> {
@@ -104,27 +83,25 @@ async function showTrace(scenario: ScenarioName, seed: number): Promise<number> 
 async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
-      seeds: { type: 'string', default: '10000' },
+      seeds: { type: 'string', default: String(SEEDS) },
       from: { type: 'string', default: '0' },
       scenario: { type: 'string' },
       jobs: { type: 'string', default: String(availableParallelism()) },
+      bail: { type: 'boolean', default: false },
       trace: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
   })
   const [seeds, from, jobs] = [values.seeds, values.from, values.jobs].map(Number) as [number, number, number]
   const names = NAMES.filter((name) => values.scenario === undefined || name === values.scenario)
-  if (values.help || names.length === 0 || ![seeds, from, jobs].every(Number.isInteger)) {
+  const isValid = [seeds, from, jobs].every(Number.isInteger) && seeds > 0 && jobs > 0
+  if (values.help || names.length === 0 || !isValid) {
     process.stdout.write(HELP)
     return values.help ? 0 : 1
   }
-  const task = (seed: number): Task => ({ scenario: names[seed % names.length] as ScenarioName, seed })
-  if (values.trace) return showTrace(task(from).scenario, from)
-  return playAll(
-    Array.from({ length: seeds }, (_, index) => task(from + index)),
-    jobs,
-  )
+  if (values.trace) return showTrace(scenarioOf(from, names), from)
+  return playAll(names, { from, count: seeds, processes: jobs, bails: values.bail })
 }
 
-if (process.argv[2] === 'player') play()
+if (IS_PLAYER) servePool(play)
 else process.exitCode = (await main()) === 0 ? 0 : 1

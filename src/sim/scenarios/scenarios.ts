@@ -1,6 +1,6 @@
 /**
  * Named ordeals for the production nodes, each fixed by a seed: random users and trouble for a minute, then
- * peace, and judgement. The gate runs each with a few seeds, `npm run simulate` with thousands.
+ * peace, and judgement. The gate runs each with a few seeds, `npm run simulate` with hundreds.
  */
 
 import type { Random } from '../../base/random.ts'

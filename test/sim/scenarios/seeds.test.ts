@@ -1,5 +1,5 @@
 /**
- * Each scenario with five seeds, and the seeds that once found a fault. `npm run simulate` plays thousands.
+ * Each scenario with five seeds, and the seeds that once found a fault. `npm run simulate` plays hundreds.
  */
 
 import test from 'ava'

@@ -1,28 +1,53 @@
 /**
- * `npm run groups [-- FIRST COUNT]`: plays seeds of play.ts, by default 2,000, and prints each that breaks
- * the promise of groups. The exit code is then 1. The last line counts how often each situation occurred.
+ * `npm run groups [-- FIRST [COUNT]]`: plays seeds of play.ts on all cores, and prints each that breaks the
+ * promise of groups. The exit code is then 1. The last line counts how often each situation occurred.
  */
 
 import { forEachSeed } from '../../../../src/sim/index.ts'
+import { IS_PLAYER, playInPool, servePool } from '../../../support/seed-pool.ts'
 import { type Chronicle, hangsOf } from './judge.ts'
 import { play } from './play.ts'
 
-const [from = 0, count = 2000] = process.argv.slice(2).map(Number)
-const totals: Record<string, number> = { seeds: 0, broken: 0 }
-for (let seed = from; seed < from + count; seed += 1) {
+/** Under three minutes on two slow cores. */
+const SEEDS = 250
+
+interface Result {
+  counts?: Record<string, number>
+  failure?: string
+}
+
+async function playSeed(seed: number): Promise<Result> {
+  const result: Result = {}
   await forEachSeed({ from: seed, count: 1, traceLines: 0 }, async (run) => {
     const { faults, chronicle } = await play(run)
-    for (const [name, count] of Object.entries(countsOf(chronicle)))
-      totals[name] = (totals[name] ?? 0) + count
+    result.counts = countsOf(chronicle)
     if (faults.length > 0) throw new Error(`${faults.length} faults: ${faults.slice(0, 3).join('; ')}`)
   }).catch(({ message }) => {
-    totals.broken += 1
-    process.stdout.write(`${message.split('\n')[0]}\n`)
+    result.failure = message.split('\n')[0]
   })
-  totals.seeds += 1
+  return result
 }
-process.stdout.write(`${JSON.stringify(totals)}\n`)
-process.exitCode = totals.broken > 0 ? 1 : 0
+
+async function main(words: readonly string[]): Promise<number> {
+  const [from = 0, count = SEEDS] = words.map(Number)
+  if (words.length > 2 || !words.every((word) => /^\d{1,9}$/.test(word)) || count === 0) {
+    console.error(`Usage: npm run groups -- [FIRST [COUNT]]    default: 0 ${SEEDS}`)
+    return 2
+  }
+  const totals: Record<string, number> = { seeds: 0, broken: 0 }
+  await playInPool<Result>({
+    script: new URL(import.meta.url),
+    from,
+    count,
+    onResult(seed, { counts, failure } = { failure: `Seed ${seed} failed: its process died` }) {
+      if (failure !== undefined) console.log(failure)
+      for (const [name, by] of Object.entries({ ...counts, seeds: 1, broken: Number(failure !== undefined) }))
+        totals[name] = (totals[name] ?? 0) + by
+    },
+  })
+  console.log(JSON.stringify(totals))
+  return totals.broken > 0 ? 1 : 0
+}
 
 function countsOf(chronicle: Chronicle) {
   const { sent, rejections, runs, gaps, readings, warnings, faults, blocks, wipes, situations } = chronicle
@@ -42,3 +67,6 @@ function countsOf(chronicle: Chronicle) {
     crashesThatLeftOnlyNewMembers: wipes.length,
   }
 }
+
+if (IS_PLAYER) servePool(playSeed)
+else process.exitCode = await main(process.argv.slice(2))
