@@ -233,7 +233,10 @@ function judgeRuns(chronicle: Chronicle): string[] {
   return found
 }
 
-/** `repeated` is false in a healthy group. A second run lacks it only when the group may be split. */
+/**
+ * `repeated` is false until the first disruption, and may be true for any message after it. A second run
+ * lacks the flag only when the group may be split.
+ */
 function judgeRepeated(chronicle: Chronicle): string[] {
   const faults = disruptionsOf(chronicle)
   const splits = [...chronicle.faults, ...hangsOf(chronicle)].filter(({ isOnlyCrash }) => !isOnlyCrash)

@@ -1,6 +1,6 @@
 /**
  * Some seeds of the promise of groups, and planted faults that the judge has to notice. `npm run groups` plays
- * 2,000 seeds. The faults change classes, so each test is alone.
+ * hundreds. The faults change classes, so each test is alone.
  */
 
 import test from 'ava'
@@ -14,6 +14,7 @@ import { Reader } from '../../../../src/features/topics/subscribing/reader.ts'
 import { Subscriber } from '../../../../src/features/topics/subscribing/subscriber.ts'
 import { forEachSeed } from '../../../../src/sim/index.ts'
 import { longTest, seedCount } from '../../../support/long.ts'
+import { judge, newChronicle } from './judge.ts'
 import { play } from './play.ts'
 
 test.serial(
@@ -24,6 +25,27 @@ test.serial(
     )
   },
 )
+
+/** Judges runs of one message, each given as its start and its flag `repeated`. */
+function judgeFlags(crashes: readonly number[], runs: readonly [number, boolean][]): string[] {
+  const chronicle = newChronicle(false)
+  for (const from of crashes) chronicle.faults.push({ from, to: from + 100, isOnlyCrash: true })
+  for (const [startedAt, isRepeated] of runs)
+    chronicle.runs.push({ value: 1, by: 'a', since: 0, isRepeated, startedAt, endedAt: startedAt })
+  return judge(chronicle, { incidents: [], trace: [], errors: [] })
+}
+
+test.serial('the judge accepts a needless `repeated` at any time after a fault, and never before', (t) => {
+  t.deepEqual(judgeFlags([1000], [[600_000, true]]), [])
+  t.deepEqual(judgeFlags([1000], [[500, true]]), ['1 is repeated at 500 without a fault'])
+  t.deepEqual(judgeFlags([], [[500, true]]), ['1 is repeated at 500 without a fault'])
+})
+
+test.serial('the judge rejects a second run without `repeated`, also after a crash', (t) => {
+  const first: [number, boolean] = [500, false]
+  t.deepEqual(judgeFlags([1000], [first, [2000, true]]), [])
+  t.deepEqual(judgeFlags([1000], [first, [2000, false]]), ['1 ran again at 2000 without the flag repeated'])
+})
 
 const { take, remove, deal } = Dispatcher.prototype
 const { merge } = Ledger.prototype
