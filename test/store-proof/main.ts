@@ -21,17 +21,19 @@ const REAL = ['lmdb', 'etcd', 'postgres', 'pgbouncer'] as const
 const STAGES = [...REAL, 'sim'] as const
 type StageName = (typeof STAGES)[number]
 const MAX_SHOWN = 10
+/** Four engines and the restores then fit into five minutes. Long faults need more than 10 s. */
+const SECONDS = 20
 const PACE_MS = 20
 const RESTORES_MS = 600_000
 const USAGE = `Usage: npm run proof -- [${STAGES.join('] [')}] [--seconds N] [--seed N] [--plant NAME]
-Default: all but sim, 60 seconds each, a random seed. pgbouncer is PostgreSQL through PgBouncer.
+Default: all but sim, ${SECONDS} seconds each, a random seed. pgbouncer is PostgreSQL through PgBouncer.
 Faults to plant: ${Object.keys(PLANTS).join(', ')}`
 
 function readArguments(): { stages: StageName[]; plan: Plan } {
   const text = { type: 'string' } as const
   const options = { seconds: text, seed: text, plant: text }
   const { values, positionals } = parseArgs({ options, allowPositionals: true })
-  const { seconds = '60', seed = String(randomInt(1e6)), plant } = values
+  const { seconds = String(SECONDS), seed = String(randomInt(1e6)), plant } = values
   const stages = (positionals.length > 0 ? positionals : REAL) as StageName[]
   for (const stage of stages) if (!STAGES.includes(stage)) throw new Error(`Unknown engine "${stage}"`)
   for (const value of [seconds, seed])

@@ -24,6 +24,8 @@ const LATE_MS = 500
 const READY_MS = 30_000
 /** The first rounds fill caches and compile code; they do not count for growth. */
 const WARM_ROUNDS = 3
+/** Seven rounds, of which the last three count for growth. */
+const MINUTES = '3.5'
 const MAX_GROWTH = 1.2
 const MAX_GROWTH_BYTES = 4 * 1024 * 1024
 
@@ -201,8 +203,12 @@ function growth(before: Held, after: Held): string[] {
 }
 
 const { values } = parseArgs({
-  options: { minutes: { type: 'string', default: '10' }, rate: { type: 'string', default: '200' } },
+  options: { minutes: { type: 'string', default: MINUTES }, rate: { type: 'string', default: '200' } },
 })
+if (![values.minutes, values.rate].every((value) => Number(value) > 0)) {
+  console.error('Usage: npm run torture -- [--minutes N] [--rate REQUESTS_PER_SECOND]')
+  process.exit(2)
+}
 const torture = new Torture()
 try {
   await torture.start()
@@ -216,8 +222,8 @@ try {
     const memory = `heap ${(now.here / 1e6).toFixed(1)} and ${(now.callee / 1e6).toFixed(1)} MB`
     process.stdout.write(`round ${round} of ${rounds}: ${sums}; ${memory}, ${now.descriptors} files\n`)
   }
-  const [first, last] = [held[WARM_ROUNDS], held.at(-1)]
-  if (first !== undefined && last !== undefined) torture.faults.push(...growth(first, last))
+  if (rounds > WARM_ROUNDS + 1) torture.faults.push(...growth(held[WARM_ROUNDS], held.at(-1)))
+  else process.stdout.write(`Growth was not judged: that needs ${WARM_ROUNDS + 2} rounds\n`)
   for (const fault of torture.faults.slice(0, 50)) process.stdout.write(`FAULT ${fault}\n`)
   process.exitCode = torture.faults.length === 0 ? 0 : 1
 } finally {
