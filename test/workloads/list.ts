@@ -1,5 +1,5 @@
 /**
- * All workloads. The gate and `npm run workloads` run what is listed here.
+ * All workloads. The gate and `npm run workloads -- --all` run what is listed here.
  */
 
 import { brokenWorker } from './applications/broken-worker.ts'
@@ -38,3 +38,21 @@ export const WORKLOADS: readonly Workload[] = [
   together,
   wholeShop,
 ].flat()
+
+/**
+ * What runs with real processes by default, because all together take far more than five minutes. The first
+ * four run side by side. Most others have devices or a disk, which the simulator in the gate lacks.
+ */
+export const DEFAULT_NAMES: readonly string[] = [
+  'day/bad',
+  'overload/300/three-callers',
+  'broken/burst/limited',
+  'tokens',
+  'topics/telemetry',
+  'chat',
+  'presence/killed',
+  'frozen-hub/subscribers',
+  'hub-restart/home',
+  'total-crash/devices',
+  'together',
+]

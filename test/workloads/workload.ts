@@ -84,7 +84,8 @@ export interface Recorded {
 export interface Figure {
   readonly what: string
   readonly value: string
-  readonly goal: string
+  /** A figure without a goal is only reported, and gets no verdict. */
+  readonly goal: string | undefined
   readonly isMet: boolean
 }
 
@@ -106,7 +107,7 @@ export function figure(what: string, value: number, [how, goal]: [keyof typeof C
 
 /** A figure without a goal. */
 export function reported(what: string, value: number): Figure {
-  return { ...figure(what, value, ['exactly', value]), goal: 'none' }
+  return { ...figure(what, value, ['exactly', value]), goal: undefined }
 }
 
 /** Something that must not happen. `causes` has one word for each time that it did. */

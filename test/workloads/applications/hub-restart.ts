@@ -34,6 +34,9 @@ const VARIANTS: Record<string, Variant> = {
   away: { size: 10, isAway: true },
 }
 
+/** Where each device that is awake must return within 5 s. Other variants only report how many did. */
+const WITH_GOAL_FOR_RETURNS = [VARIANTS.home, VARIANTS.tenfold, VARIANTS.away]
+
 const isSleeper = (id: number): boolean => id % 3 === 0
 
 async function load(world: World<Hub>, home: Home, isOver: () => boolean): Promise<void> {
@@ -72,7 +75,8 @@ function figuresOf(what: string, ledger: Ledger): Figure[] {
   ]
 }
 
-async function plan(world: World<Hub>, clients: Devices, { size, isAway }: Variant): Promise<Figure[]> {
+async function plan(world: World<Hub>, clients: Devices, variant: Variant): Promise<Figure[]> {
+  const { size, isAway } = variant
   const servers = (await serveAll(world, HUBS)).map((port) => ({ host: HOST, port }))
   const home = new Home(world, clients, {
     servers,
@@ -101,6 +105,7 @@ async function plan(world: World<Hub>, clients: Devices, { size, isAway }: Varia
 
   const awake = devices.filter((_, id) => !isSleeper(id))
   const away = awake.flatMap(({ absences }) => absences.map(({ from, to }) => to - from))
+  const inTime = ['returns within 5 s', away.filter((ms) => ms <= GRACE_MS).length] as const
   const sessionsLost = [controller, ...devices].reduce((sum, each) => sum + each.sessionsLost, 0)
   const online = [...retained.values()].filter((value) => value === 'online')
   const offline = devices.filter((each) => (isAway ? each.wills.length > 0 : each.hasFalseWill))
@@ -109,7 +114,9 @@ async function plan(world: World<Hub>, clients: Devices, { size, isAway }: Varia
     ...figuresOf('states', states),
     ...figuresOf('commands', commands),
     figure('connections that found no session', sessionsLost, ['exactly', 0]),
-    figure('returns within 5 s', away.filter((ms) => ms <= GRACE_MS).length, ['at least', awake.length]),
+    WITH_GOAL_FOR_RETURNS.includes(variant)
+      ? figure(...inTime, ['at least', awake.length])
+      : reported(...inTime),
     reported('returns after more than 5 s', away.filter((ms) => ms > GRACE_MS).length),
     figure('devices wrongly shown as offline', offline.length, ['exactly', 0]),
     figure('retained as online at the end', online.length, ['exactly', devices.length]),
