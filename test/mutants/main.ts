@@ -1,24 +1,43 @@
 /**
- * Plants each fault of list.ts into a copy of the compiled code, and looks who notices: first the simulator,
- * then the tests of the folder that the fault is in. A fault that nobody notices shows a promise that nobody
- * guards.
+ * Plants each fault of list.ts into a copy of the compiled code, and looks who notices. The cheapest check
+ * comes first: the tests that are named after the file, then the simulator, then the tests of the folder. A
+ * fault that nobody notices shows a promise that nobody guards.
+ *
+ * A check notices a fault only when it fails with the fault and passes without it. A timeout does not count,
+ * because a busy machine has the same effect as an endless loop.
  *
  * Usage: npm run mutants [-- TEXT]     all, or those with TEXT in their name
  */
 
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transformSync } from 'esbuild'
-import { probe } from '../support/child.ts'
+import { type Outcome, runInGroup } from '../support/process-group.ts'
 import { MUTANTS, type Mutant } from './list.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const SEEDS = 18
 const JOB_SEEDS = 30
 /** A fault may make an endless loop of a test. */
-const LIMIT_MS = 120_000
+const LIMITS_MS = { seeds: 120_000, tests: 240_000 }
+/** The timeout of ava would look like a failed test, so it is longer than ours. */
+const AVA = ['node_modules/ava/entrypoints/cli.mjs', '--fail-fast', '--timeout=1h']
+
+interface Check {
+  readonly by: keyof typeof LIMITS_MS
+  readonly argv: readonly string[]
+}
 
 /** The checkout with compiled code of its own; the rest are links. */
 function makeCopy(): string {
@@ -42,45 +61,64 @@ function compile({ file, find, replace }: Mutant): string {
   return code.replace(/(from "\.[^"]*)\.ts"/g, '$1.js"')
 }
 
-function passes(folder: string, args: readonly string[]): boolean {
-  return probe(process.execPath, args, { cwd: folder, deadlineMs: LIMIT_MS, stdio: 'ignore' }).code === 0
-}
-
-/** Who notices what is wrong with the code in this folder. */
-function noticedBy(folder: string, file: string): 'seeds' | 'tests' | undefined {
+function checksOf(file: string): Check[] {
   const seeds = file.startsWith('src/features/jobs/')
-    ? ['dist/test/jobs-proof/main.js', '0', `${JOB_SEEDS}`]
-    : ['dist/test/sim/main.js', '--seeds', `${SEEDS}`]
-  if (!passes(folder, seeds)) return 'seeds'
+    ? ['dist/test/jobs-proof/main.js', '0', `${JOB_SEEDS}`, '--bail']
+    : ['dist/test/sim/main.js', '--seeds', `${SEEDS}`, '--bail']
   const part = dirname(file).slice('src/'.length)
+  const own = `dist/test/${part}/${basename(file, '.ts')}.test.js`
   // What joins the state machines is also tested through the node.
   const parts = part === 'core' ? ['core', 'node'] : [part.replace(/^transport\/.*/, 'transport')]
-  const isUnnoticed = parts.every((each) =>
-    passes(folder, ['node_modules/ava/entrypoints/cli.mjs', `dist/test/${each}/**/*.test.js`]),
-  )
-  return isUnnoticed ? undefined : 'tests'
+  const tests = (pattern: string): Check => ({ by: 'tests', argv: [...AVA, pattern] })
+  return [
+    ...(existsSync(join(ROOT, own)) ? [tests(own)] : []),
+    { by: 'seeds', argv: seeds },
+    ...parts.map((each) => tests(`dist/test/${each}/**/*.test.js`)),
+  ]
+}
+
+function run(cwd: string, { by, argv }: Check): Promise<Outcome> {
+  return runInGroup(argv, { cwd, deadlineMs: LIMITS_MS[by], stdio: 'ignore' })
+}
+
+/** The outcomes of checks without a fault, by their command. A timeout says nothing about a later run. */
+const baselines = new Map<string, Outcome>()
+
+/** Who notices the fault, and the checks that could not tell. */
+async function judge(folder: string, mutant: Mutant): Promise<{ by?: string; doubts: string[] }> {
+  const path = join(folder, 'dist', mutant.file.replace(/\.ts$/, '.js'))
+  const [right, wrong] = [readFileSync(path), compile(mutant)]
+  const doubts: string[] = []
+  for (const check of checksOf(mutant.file)) {
+    const command = `node ${check.argv.join(' ')}`
+    writeFileSync(path, wrong)
+    const outcome = await run(folder, check)
+    writeFileSync(path, right)
+    if (outcome === 'timed out') doubts.push(`timed out: ${command}`)
+    if (outcome !== 'failed') continue
+    const baseline = baselines.get(command) ?? (await run(folder, check))
+    if (baseline !== 'timed out') baselines.set(command, baseline)
+    if (baseline === 'passed') return { by: check.by, doubts }
+    doubts.push(`${baseline} without the fault: ${command}`)
+  }
+  return { doubts }
 }
 
 const wanted = MUTANTS.filter(({ name }) => name.includes(process.argv[2] ?? ''))
 const folder = makeCopy()
-let missed = 0
-try {
-  for (const mutant of wanted) {
-    const path = join(folder, 'dist', mutant.file.replace(/\.ts$/, '.js'))
-    const right = readFileSync(path)
-    let result: string
-    try {
-      writeFileSync(path, compile(mutant))
-      result = noticedBy(folder, mutant.file) ?? 'NOBODY'
-    } catch (error) {
-      result = `NOT PLANTED: ${error instanceof Error ? error.message : String(error)}`
-    }
-    writeFileSync(path, right)
-    if (result !== 'seeds' && result !== 'tests') missed += 1
-    process.stdout.write(`${result.padEnd(7)} ${(mutant.clause ?? '').padEnd(4)} ${mutant.name}\n`)
-  }
-} finally {
-  rmSync(folder, { recursive: true, force: true })
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
+let noticed = 0
+for (const mutant of wanted) {
+  const startedAt = performance.now()
+  const { by, doubts } = await judge(folder, mutant).catch(({ message }) => ({
+    by: undefined,
+    doubts: [`not planted: ${message}`],
+  }))
+  if (by !== undefined) noticed += 1
+  const time = `${Math.round((performance.now() - startedAt) / 1000)} s`.padStart(5)
+  console.log(`${(by ?? 'NOBODY').padEnd(6)} ${time}  ${(mutant.clause ?? '').padEnd(4)} ${mutant.name}`)
+  for (const doubt of doubts) console.log(`  ${doubt}`)
 }
-process.stdout.write(`${wanted.length - missed} of ${wanted.length} faults were noticed\n`)
-process.exitCode = missed === 0 ? 0 : 1
+console.log(`${noticed} of ${wanted.length} faults were noticed`)
+process.exitCode = noticed > 0 && noticed === wanted.length ? 0 : 1
