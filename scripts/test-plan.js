@@ -3,7 +3,7 @@
  * list names runs in `npm test`, in a process of its own.
  */
 
-/** They share one process, because a process costs most of a second. They open no sockets. */
+/** Tests of pure code. They open no sockets, so they share a process even when they are long. */
 export const PURE = [
   ...['base', 'cli', 'core', 'features/services', 'house', 'keys'].map((folder) => `${folder}/`),
   ...filesOf('docs', 'guides links reference'),
@@ -11,6 +11,30 @@ export const PURE = [
   ...filesOf('node', 'checks/options client/retry errors/failures errors/remote-error'),
   ...filesOf('node/runtime', 'driver send-queues'),
   ...filesOf('node/report', 'default-log event-stream status-line warnings'),
+]
+
+/**
+ * The files that share a process in the gate, by the name of that process; the first match counts. A process
+ * has files of one phase only. Long files in real time share none, because they mostly wait.
+ */
+export const SHARED = {
+  pure: PURE,
+  topics: ['features/topics/', 'sim/', 'workloads/'],
+  features: ['features/', 'jobs-proof/', 'store-proof/'],
+  node: ['node/', 'compat/', 'config/', 'state/'],
+  transport: ['transport/'],
+  http: ['integrations/http/'],
+  integrations: ['integrations/'],
+  processes: ['processes/', 'releases/'],
+}
+
+/** Files that change or measure something global in their process, and so share it with no other file. */
+export const OWN_PROCESS = [
+  'config/as-written.',
+  'integrations/etcd/gone-back.',
+  'integrations/traces/',
+  'processes/e2e.',
+  'sim/garbage.',
 ]
 
 /** They use no real time, and get a phase of their own on all cores. */
@@ -109,4 +133,11 @@ function filesOf(folder, names) {
 /** Whether a list names this path below test/. */
 export function isIn(list, path) {
   return list.some((start) => path.startsWith(start))
+}
+
+/** The name of the process that this file shares with others, if it does. */
+export function sharedProcessOf(path) {
+  const mostlyWaits = isIn(LONG, path) && !isIn([...PURE, ...SIMULATED], path)
+  if (mostlyWaits || isIn([...OWN_PROCESS, ...MULTICAST, ...SOLO], path)) return undefined
+  return Object.keys(SHARED).find((name) => isIn(SHARED[name], path))
 }

@@ -9,12 +9,13 @@
  */
 
 import { spawn, spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
-import { join, relative, sep } from 'node:path'
+import { join, posix, relative, sep } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { build, filesUnder, ROOT } from './setup.js'
 import { TapCounter } from './tap-counter.js'
-import { DISK_HEAVY, isIn, LONG, MULTICAST, PURE, SIMULATED, SOLO } from './test-plan.js'
+import { DISK_HEAVY, isIn, LONG, MULTICAST, SIMULATED, SOLO, sharedProcessOf } from './test-plan.js'
 
 const STDERR_KEPT = 64 * 1024
 const COSTLIEST_SHOWN = 10
@@ -67,19 +68,39 @@ async function runTests(files) {
   const [simulated, multicast, solo] = [[...SIMULATED, ...DISK_HEAVY], MULTICAST, SOLO].map((list) =>
     files.filter((file) => isIn(list, file)),
   )
-  const pure = files.filter((file) => isGate && isIn(PURE, file))
-  const alone = files.filter((file) => ![...pure, ...simulated, ...multicast, ...solo].includes(file))
-  const env = { ...testEnvironment(), ZMQNET_ONE_PROCESS: pure.join() }
+  const others = files.filter((file) => ![...simulated, ...multicast, ...solo].includes(file))
+  const env = testEnvironment()
   writeFileSync(timesPath, '')
   // Many of these wait, so there are more processes than cores.
-  await runAva(isGate ? ['one-process.js', ...alone] : alone, { env, extra: isAll ? 1 : 2 })
+  await runAva(entriesOf(others, 'real-time'), { env, extra: isAll ? 1 : 2 })
   // Simulations only compute. Beside them, tests in real time would miss their deadlines.
-  await runAva(simulated, { env: { ...env, ZMQNET_VIRTUAL_TIME: '1' } })
+  await runAva(entriesOf(simulated, 'simulated'), { env: { ...env, ZMQNET_VIRTUAL_TIME: '1' } })
   for (const file of solo) await runAva([file], { env })
   if (multicast.length === 0) return
   const prefix = ownNetwork()
   if (prefix !== undefined) await runAva(multicast, { env, prefix, extra: 1 })
   else for (const file of multicast) counter.skip(file, 'it sends multicast, and needs a network namespace')
+}
+
+/** What ava starts for these files. In the gate, that is one generated module for each shared process. */
+function entriesOf(files, phase) {
+  const processOf = (file) => (isGate ? sharedProcessOf(file) : undefined)
+  const names = new Set(files.map(processOf).filter((name) => name !== undefined))
+  mkdirSync(join(ROOT, 'dist', 'shared'), { recursive: true })
+  const standIn = JSON.stringify(pathToFileURL(join(TESTS, 'support', 'shared-process.js')).href)
+  const shared = [...names].map((name) => {
+    // ava wants all tests to be declared in one go. Static imports do that, in their order.
+    const imports = files
+      .filter((file) => processOf(file) === name)
+      .flatMap((file) => {
+        const marker = `import { beginFile } from ${standIn}; beginFile('${file.replace(/\.js$/, '.ts')}')`
+        return [`data:text/javascript,${encodeURIComponent(marker)}`, `../test/${file}`]
+      })
+    const entry = `../shared/${phase}-${name}.js`
+    writeFileSync(join(TESTS, entry), imports.map((path) => `import ${JSON.stringify(path)}\n`).join(''))
+    return entry
+  })
+  return [...shared, ...files.filter((file) => processOf(file) === undefined)]
 }
 
 /** What stands before a command to give it a network of its own; undefined when this machine cannot. */
@@ -95,7 +116,7 @@ async function runAva(files, { env, prefix = [], extra = 0 }) {
   if (files.length === 0) return
   const options = ['--tap', `--concurrency=${availableParallelism() + extra}`]
   const program = [process.execPath, modulePath('ava/entrypoints/cli.mjs'), ...options]
-  const [command, ...args] = [...prefix, ...program, ...files.map((file) => `dist/test/${file}`)]
+  const [command, ...args] = [...prefix, ...program, ...files.map((file) => posix.join('dist/test', file))]
   const ava = spawn(command, args, { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] })
   const failedBefore = counter.failed
   let stderr = ''
@@ -118,7 +139,7 @@ function showTimes() {
   const column = (value) => `${value.toFixed(1).padStart(7)} s`
   say('      CPU      real')
   for (const { file, cpu, real } of isAll ? times : times.slice(0, COSTLIEST_SHOWN))
-    say(`${column(cpu)} ${column(real)}  test/${belowTests(file).replace(/\.js$/, '.ts')}`)
+    say(`${column(cpu)} ${column(real)}  ${file}`)
   say(`${column(times.reduce((sum, { cpu }) => sum + cpu, 0))} of CPU time in ${times.length} files`)
 }
 

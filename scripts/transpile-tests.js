@@ -2,8 +2,11 @@
  * Turns each file of test/ into one of dist/test/, without a check of its types.
  */
 
+import { join, relative, sep } from 'node:path'
 import { build } from 'esbuild'
 import { ROOT } from './setup.js'
+
+const AVA_STAND_IN = join(ROOT, 'test', 'support', 'shared-process.ts')
 
 await build({
   absWorkingDir: ROOT,
@@ -27,7 +30,10 @@ await build({
 })
 
 function importCompiled({ onResolve }) {
-  onResolve({ filter: /./ }, ({ kind, path }) =>
-    kind === 'entry-point' ? undefined : { path: path.replace(/\.ts$/, '.js'), external: true },
-  )
+  onResolve({ filter: /./ }, ({ kind, path, importer, resolveDir }) => {
+    if (kind === 'entry-point') return undefined
+    const isRedirected = path === 'ava' && importer !== AVA_STAND_IN
+    const source = isRedirected ? `./${relative(resolveDir, AVA_STAND_IN).replaceAll(sep, '/')}` : path
+    return { path: source.replace(/\.ts$/, '.js'), external: true }
+  })
 }

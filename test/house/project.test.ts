@@ -95,11 +95,14 @@ test('the gate names a test that cannot run on this machine, and does not count 
 })
 
 test('each entry of the plan of the gate names a test, and no file runs in two places', async (t) => {
-  const { isIn, LONG, ...places } = await import(pathToFileURL('scripts/test-plan.js').href)
+  const plan = await import(pathToFileURL('scripts/test-plan.js').href)
+  const { isIn, LONG, OWN_PROCESS, SHARED } = plan
   const files = pathsUnder('test', '.test.ts').map((path) => path.slice('test/'.length))
-  const lists = Object.values(places)
+  const lists = [plan.PURE, plan.SIMULATED, plan.DISK_HEAVY, plan.MULTICAST, plan.SOLO]
   t.deepEqual(
-    [LONG, ...lists].flat().filter((start) => !files.some((file) => file.startsWith(start))),
+    [LONG, OWN_PROCESS, ...Object.values(SHARED), ...lists]
+      .flat()
+      .filter((start) => !files.some((file) => file.startsWith(start))),
     [],
   )
   t.deepEqual(

@@ -1,0 +1,67 @@
+/**
+ * The module that tests get when they import 'ava' (scripts/transpile-tests.js redirects them). It lets
+ * several files of tests share a process, because loading the product and warming up V8 cost more than most
+ * files do. In a process with one file, it changes nothing.
+ *
+ * ava runs all serial tests of a process in turn, and then starts all others at once. Here those take turns
+ * by file, so a test runs only beside tests of its own file, as it does in a process of its own.
+ */
+
+import ava from 'ava'
+
+interface Turn {
+  /** Resolves when the concurrent tests of all earlier files have ended. */
+  readonly begins: Promise<unknown>
+  readonly ends: Promise<void>[]
+}
+
+/** The file whose tests are being declared; undefined in a process with one file. */
+let declaring: { readonly file: string; readonly turn: Turn } | undefined
+/** By title, the tests of a shared process. Serial ones wait for no turn. */
+const declared = new Map<string, { file: string; begins?: Promise<unknown>; end?: () => void }>()
+
+/** The entry of a shared process calls this before it loads each file. */
+export function beginFile(file: string): void {
+  if (declaring === undefined) takeTurns()
+  const before = declaring?.turn
+  declaring = { file, turn: { begins: Promise.all([before?.begins, ...(before?.ends ?? [])]), ends: [] } }
+}
+
+function takeTurns(): void {
+  const testOf = (hook) => declared.get(hook.title.replace(/^.*? for /, ''))
+  ava.beforeEach(async (hook) => {
+    const { file, begins } = testOf(hook)
+    await begins
+    // scripts/test-times.js listens, to charge each file with its own time.
+    process.emit('zmqnet:test-file', file)
+  })
+  ava.afterEach.always((hook) => testOf(hook).end?.())
+}
+
+function declare(declareInAva, isSerial: boolean, [title, ...rest]) {
+  if (declaring === undefined) return declareInAva(title, ...rest)
+  if (typeof title !== 'string') throw new Error(`A test in ${declaring.file} has no title`)
+  const { file, turn } = declaring
+  const entry = isSerial ? { file } : { file, begins: turn.begins }
+  if (!isSerial) turn.ends.push(new Promise((end) => Object.assign(entry, { end })))
+  // ava collapses white space in the same way before it names the hooks.
+  const fullTitle = `${file} › ${title}`.trim().replace(/\s+/g, ' ')
+  declared.set(fullTitle, entry)
+  return declareInAva(fullTitle, ...rest)
+}
+
+function intercepted(declareInAva, isSerial: boolean) {
+  return new Proxy(declareInAva, {
+    apply: (target, _, args) => declare(target, isSerial, args),
+    get(target, key) {
+      if (key === 'serial') return intercepted(target.serial, true)
+      // ava would apply a hook to the tests of all files.
+      if (declaring !== undefined && ['beforeEach', 'afterEach', 'only', 'failing'].includes(key))
+        throw new Error(`${declaring.file} uses test.${key}: add it to OWN_PROCESS in scripts/test-plan.js`)
+      return target[key]
+    },
+  })
+}
+
+// biome-ignore lint/style/noDefaultExport: this module stands in for ava, whose export is the default one
+export default intercepted(ava, false)
