@@ -22,6 +22,7 @@ import { publint } from 'publint'
 import { VERSION } from '../src/node/member/own-card.ts'
 import { pathsUnder } from './house/source-file.ts'
 import { runOk, runToEnd } from './support/child.ts'
+import { IS_QUICK } from './support/long.ts'
 import { skipsWithout } from './support/skip.ts'
 
 const require = createRequire(import.meta.url)
@@ -177,7 +178,7 @@ function asProgram(path: string): string {
 }
 
 // Most users have version 5, which refuses some programs that our version accepts.
-for (const compiler of ['typescript', 'typescript-5']) {
+for (const compiler of IS_QUICK ? ['typescript'] : ['typescript', 'typescript-5']) {
   test(`programs in CommonJS and in ES modules compile with ${compiler}`, async (t) => {
     const folder = packageOf(t, 'commonjs')
     const contracts = pathsUnder('test', 'contract.test.ts').map((path, n) => [`${n}.ts`, asProgram(path)])

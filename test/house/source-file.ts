@@ -53,11 +53,15 @@ export function pathsUnder(folder: string, suffix: string): readonly string[] {
     .sort()
 }
 
+/** The house rules share a process, and each reads the whole source. */
+const cache = new Map<string, SourceFile>()
+
 /** Reads all TypeScript below a folder. The tests run at the top of the project. */
 export function readSources(folder: string): readonly SourceFile[] {
-  return pathsUnder(folder, '.ts').map((path) =>
-    sourceFile(path, readFileSync(join(process.cwd(), path), 'utf8')),
-  )
+  return pathsUnder(folder, '.ts').map((path) => {
+    if (!cache.has(path)) cache.set(path, sourceFile(path, readFileSync(join(process.cwd(), path), 'utf8')))
+    return cache.get(path)
+  })
 }
 
 export function sourceFile(path: string, text: string): SourceFile {

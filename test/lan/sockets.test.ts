@@ -5,6 +5,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { Authority, type Node, type NodeOptions, type NodeStatus } from '../../src/index.ts'
 import { runOk } from '../support/child.ts'
+import { longTest } from '../support/long.ts'
 import { errorOf, startNode, until } from '../support/mesh.ts'
 import { Namespaces } from '../support/namespaces.ts'
 import { NodeProcess } from '../support/node-processes.ts'
@@ -85,7 +86,7 @@ function alive({ events }: NodeProcess): string {
   return [...names].sort().join()
 }
 
-test('three hosts without any file find each other, with two networks at a time', async (t) => {
+longTest('three hosts without any file find each other, with two networks at a time', async (t) => {
   const world = startLan(t, ['alpha', 'bravo', 'charlie', 'delta', 'echo'])
   if (world === undefined) return
   const [alpha, bravo, delta, echo] = await Promise.all([
@@ -104,7 +105,7 @@ test('three hosts without any file find each other, with two networks at a time'
   await until(() => alive(delta) === 'echo' && alive(echo) === 'delta', 'work', MINUTE_MS)
 })
 
-test('hosts find each other by IPv6 alone, and after their interface was replaced', async (t) => {
+longTest('hosts find each other by IPv6 alone, and after their interface was replaced', async (t) => {
   const world = startLan(t, ['alpha', 'bravo'])
   if (world === undefined) return
   const { lan, start } = world

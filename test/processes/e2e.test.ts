@@ -9,6 +9,7 @@ import test from 'ava'
 import { jsonLinesOf, jsonOf } from '../cli/fake-io.ts'
 import { hasEvent, Mesh, makeFolder, programPath, start, zmqnet } from '../cli/processes.ts'
 import { type Cleanup, startProgram } from '../support/child.ts'
+import { longTest } from '../support/long.ts'
 import { skipsWithout } from '../support/skip.ts'
 
 /** One mesh for all tests that only look. */
@@ -156,7 +157,7 @@ test('help and version cost no peers file, and a fault is one message', async (t
   )
 })
 
-test('bash completes commands, options and the names of nodes', async (t) => {
+longTest('bash completes commands, options and the names of nodes', async (t) => {
   if (skipsWithout(t, 'bash')) return
   const own = await Mesh.create(t)
   await symlink(programPath, join(own.folder, 'zmqnet'))

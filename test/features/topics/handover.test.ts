@@ -2,6 +2,7 @@
  * A member that closes hands its recent messages to one that stays.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import { HANDOVER, OFFER, Page, partOf } from '../../../src/features/topics/handover/pages.ts'
 import { FETCH } from '../../../src/features/topics/protocol/verbs.ts'
@@ -195,7 +196,9 @@ test('T21: a taker that closes passes on what it holds, through a rolling restar
   await sim.run(70_000)
   sim.resume('reader')
   await sim.run(2 * QUIET_MS)
-  t.deepEqual([got.filter(Buffer.isBuffer), got.length, warnings()], [values, 13, []])
+  // t.deepEqual takes seconds for large buffers.
+  t.true(isDeepStrictEqual(got.filter(Buffer.isBuffer), values))
+  t.deepEqual([got.length, warnings()], [13, []])
 })
 
 test('T21: a script that has taken a handover passes it on, or warns of the seed that is silent', async (t) => {

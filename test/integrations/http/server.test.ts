@@ -8,6 +8,7 @@ import { setInterval } from 'node:timers/promises'
 import test from 'ava'
 import { MeshView } from '../../../src/integrations/http/monitor/mesh-view.ts'
 import { serveHttp } from '../../../src/integrations/http/server.ts'
+import { longTest } from '../../support/long.ts'
 import { errorOf, HANGS_MS, startMesh, startNode, until } from '../../support/mesh.ts'
 import { startCutMesh } from './monitor/cut-mesh.ts'
 
@@ -139,7 +140,7 @@ test('an event that happens again at once has one line in the view', async (t) =
   )
 })
 
-test('a thousand viewers cause one question to each member', async (t) => {
+longTest('a thousand viewers cause one question to each member', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const { url } = await serveHttp(alpha)
   const before = bravo.status().counters.received

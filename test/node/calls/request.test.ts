@@ -3,6 +3,7 @@
  * hops, and cancelling from the caller to the last handler.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import type { BodyValue } from '../../../src/index.ts'
 import { EVERYDAY_TABLES } from '../../support/everyday-tables.ts'
@@ -49,7 +50,8 @@ test.serial('tables of small objects arrive unchanged, as requests and as replie
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('same', (body) => body)
   for (const [name, table] of Object.entries(EVERYDAY_TABLES)) {
-    t.deepEqual(await alpha.call('same', table as BodyValue, { to: 'bravo' }), table, name)
+    // t.deepEqual takes seconds for these tables.
+    t.true(isDeepStrictEqual(await alpha.call('same', table as BodyValue, { to: 'bravo' }), table), name)
   }
 })
 

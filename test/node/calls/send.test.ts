@@ -5,6 +5,7 @@
 
 import test from 'ava'
 import { type Receipt, ZmqnetError } from '../../../src/index.ts'
+import { longTest } from '../../support/long.ts'
 import {
   errorOf,
   LogLines,
@@ -142,7 +143,7 @@ test.serial(
   },
 )
 
-test.serial('a loop that awaits each, and one that keeps 1000 in flight, are never refused', async (t) => {
+longTest('a loop that awaits each, and one that keeps 1000 in flight, are never refused', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   let heard = 0
   bravo.handle('note', () => {

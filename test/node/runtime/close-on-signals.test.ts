@@ -9,7 +9,7 @@ import { skipsWithout } from '../../support/skip.ts'
 async function startWorker(t, option: string, more = '') {
   const code = `
     import { once } from 'node:events'
-    import { connect, createNode } from '${new URL('../../../src/index.js', import.meta.url)}'
+    import { connect, createNode } from '${new URL('../../../library/index.js', import.meta.url)}'
     const log = { info: (text) => console.log(text), debug() {}, warn() {}, error() {} }
     const node = await createNode({ name: 'alpha', bind: '127.0.0.1:0', seeds: [], log, closeOnSignals: ${option} })
     const client = await connect({ seeds: [node.address], closeOnSignals: ${option} })
