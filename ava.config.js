@@ -40,8 +40,6 @@ export default {
   files: ['dist/test/**/*.test.js'],
   require: ['./scripts/test-times.js'],
   workerThreads: false,
-  // The threads of the garbage collector would take the cores from other tests.
-  nodeArguments: ['--single-threaded-gc', '--max-semi-space-size=32', '--min-semi-space-size=16'],
   // A test with thousands of seeds reports nothing for a long time.
   timeout: process.env.ZMQNET_SEEDS === undefined ? '2m' : '4h',
 }

@@ -19,6 +19,8 @@ import { DISK_HEAVY, isIn, LONG, MULTICAST, SIMULATED, SOLO, sharedProcessOf } f
 
 const STDERR_KEPT = 64 * 1024
 const COSTLIEST_SHOWN = 10
+/** More names might not fit into a command line of Windows. */
+const MAX_LINTED_BY_NAME = 200
 const TESTS = join(ROOT, 'dist', 'test')
 
 const paths = process.argv.slice(2).filter((word) => word !== '--all')
@@ -34,7 +36,7 @@ const counter = new TapCounter((text) => process.stdout.write(text))
 let failedSteps = 0
 
 step('build', build())
-if (isGate) step('biome check', run('@biomejs/biome/bin/biome', ['check', '--error-on-warnings']))
+if (isGate) step('biome check', lint())
 await runTests(chosenFiles())
 step('no test ran', counter.passed + counter.failed > 0)
 if (isAll && process.env.CI) step(`${counter.skipped} tests or files were skipped`, counter.skipped === 0)
@@ -44,6 +46,25 @@ const failed = counter.failed + failedSteps
 say(`all in ${seconds(startedAt)} s${isQuick ? '; "npm test -- --all" adds servers and long runs' : ''}`)
 process.stdout.write(`${counter.passed} passed, ${failed} failed\n`)
 process.exitCode = failed === 0 ? 0 : 1
+
+/** Biome takes a tenth of the quick gate, which therefore checks only what differs from the upstream branch. */
+function lint() {
+  const changed = isQuick ? changedFiles() : undefined
+  if (changed?.length === 0) return true
+  const isPartial = changed?.length <= MAX_LINTED_BY_NAME && !changed.includes('biome.json')
+  const only = isPartial ? ['--no-errors-on-unmatched', ...changed] : []
+  return run('@biomejs/biome/bin/biome', ['check', '--error-on-warnings', ...only])
+}
+
+/** Undefined without git or an upstream branch. */
+function changedFiles() {
+  const results = [
+    ['diff', '-z', '--name-only', '--diff-filter=d', '--merge-base', '@{upstream}'],
+    ['ls-files', '-z', '--others', '--exclude-standard'],
+  ].map((args) => spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' }))
+  if (results.some(({ status }) => status !== 0)) return undefined
+  return results.flatMap(({ stdout }) => stdout.split('\0').slice(0, -1))
+}
 
 /** The compiled files to run, as paths below dist/test. */
 function chosenFiles() {
