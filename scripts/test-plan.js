@@ -113,7 +113,10 @@ export const LONG = [
   ...filesOf('processes', 'bench chat cluster crash crowd deploy descriptor-limit doctor ending'),
   ...filesOf('processes', 'group-commands install invited joining launch mqtt-commands new-address one-way'),
   ...filesOf('processes', 'overload process-io recipes rolling-restart settings shop slow store-commands'),
-  ...filesOf('processes', 'job-commands postgres-commands tokens transfer tutorial worker-thread'),
+  ...filesOf(
+    'processes',
+    'call-stream job-commands postgres-commands tokens transfer tutorial worker-thread',
+  ),
   'releases/0.1/programs.',
   ...filesOf('releases/0.2', 'command mesh page programs socket-io store-status'),
   ...filesOf('releases/0.3', 'command mesh programs retained'),

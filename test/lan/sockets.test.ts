@@ -149,7 +149,7 @@ longTest('hosts find each other by IPv6 alone, and after their interface was rep
 async function printedOnHost(t: ExecutionContext, program: string) {
   const lan = Namespaces.open(['alpha'], 'lan')
   t.teardown(() => lan.end())
-  const code = `import * as zmqnet from '${new URL('../../src/index.js', import.meta.url)}'\n${program}`
+  const code = `import * as zmqnet from '${new URL('../../library/index.js', import.meta.url)}'\n${program}`
   const options = { prefix: lan.prefixOf('alpha'), cwd: '.', deadlineMs: MINUTE_MS }
   const { out } = await runOk(process.execPath, ['--input-type=module', '-e', code], options)
   return out.trim().replace(lan.addressOf('alpha'), 'HOST')

@@ -43,7 +43,7 @@ test.serial('the text reaches the log of the other nodes', async (t) => {
   }
 })
 
-test.serial('a request takes a large body from standard input, and prints a large reply', async (t) => {
+longTest('a request takes a large body from standard input, and prints a large reply', async (t) => {
   const text = 'abcdefgh'.repeat(1024 * 1024)
   const running = start(t, ['-p', mesh.path, 'call', '-n', 'bravo', 'zmqnet.echo', '-', '--json'])
   running.endInput(text)
@@ -66,7 +66,7 @@ test.serial('status shows the matrix, and one node as a table', async (t) => {
   t.regex(one.out, /\nalpha +127\S+ +alive +open /)
 })
 
-test.serial('ping shows all nodes, or one many times', async (t) => {
+longTest('ping shows all nodes, or one many times', async (t) => {
   const all = await mesh.run(['ping'], t)
   t.is(all.code, 0, all.err)
   t.is(all.out.match(/^(alpha|bravo|charlie) +tcp:\S+ +\S+ms$/gm)?.length, 3)
@@ -86,7 +86,7 @@ test.serial('request prints the reply, and an unknown verb exits with 1', async 
   t.like(jsonOf(unknown.out), { error: { code: 'UNKNOWN_VERB' } })
 })
 
-test.serial('bench measures all modes, without a warning of Node.js', async (t) => {
+longTest('bench measures all modes, without a warning of Node.js', async (t) => {
   const argv = ['bench', '-n', 'bravo', '-d', '300ms', '-c', '20', '--json']
   const { code, out, err } = await mesh.run(argv, t)
   t.is(code, 0, err)
@@ -115,7 +115,7 @@ test('a node that is not there exits with 3', async (t) => {
   t.regex(send.err, /^.*bravo.*\nNo node runs there: start one .*\n$/)
 })
 
-test('a killed node is missing, one that left is not', async (t) => {
+longTest('a killed node is missing, one that left is not', async (t) => {
   if (skipsWithout(t, 'signals')) return
   const own = await Mesh.create(t)
   await own.serve('alpha', 'bravo', 'charlie')
@@ -142,7 +142,7 @@ test('a wrong peers file exits with 2 and a clear message', async (t) => {
   t.notRegex(err, /^ +at /m)
 })
 
-test('help and version cost no peers file, and a fault is one message', async (t) => {
+longTest('help and version cost no peers file, and a fault is one message', async (t) => {
   t.regex((await zmqnet(t, ['--help'])).out, /Commands:\n +zmqnet serve/)
   t.regex((await zmqnet(t, ['--version'])).out, /^\d+\.\d+\.\d+\S*\n$/)
   const fault = await zmqnet(t, ['sned'])

@@ -11,6 +11,7 @@ import type { Role } from '../../../src/core/wire/messages.ts'
 import { Authority } from '../../../src/keys/authority.ts'
 import { verifySignature } from '../../../src/keys/keys.ts'
 import { credentialsOf, invited } from '../../support/credentials.ts'
+import { IS_QUICK } from '../../support/long.ts'
 
 const DAY_MS = 86_400_000
 const CONNECTION = 7 as ConnectionId
@@ -89,13 +90,13 @@ test('J5: a greeting counts for one connection and one callee, and only whole', 
   t.is(textOf(bravo.judgeCaller(CONNECTION, 'node', 'alpha', undefined)), 'it has no certificate')
 })
 
-test('J5: of 10,000 greetings with one changed bit, none is admitted', (t) => {
+test('J5: no greeting with one changed bit is admitted', (t) => {
   const honest = greeting(worker, bravo, { name: 'worker-7' })
   let admitted = 0
   let bit = 16
   for (const part of ['certificate', 'signature', 'hello'] as const) {
     const bytes = honest[part]
-    for (let round = 0; round < 3334; round += 1) {
+    for (let round = 0; round < (IS_QUICK ? 300 : 3334); round += 1) {
       bit = (bit * 48_271) % 2_147_483_647
       const changed = Uint8Array.from(bytes)
       const at = bit % (bytes.length * 8)

@@ -8,6 +8,7 @@ import { HANDOVER, OFFER, Page, partOf } from '../../../src/features/topics/hand
 import { FETCH } from '../../../src/features/topics/protocol/verbs.ts'
 import { encodeBody, hostOf } from '../../../src/node/host.ts'
 import { simulate } from '../../../src/sim/index.ts'
+import { longTest } from '../../support/long.ts'
 
 const SOON_MS = 300
 /** Longer than a subscriber waits before it reports a gap. */
@@ -403,7 +404,7 @@ test('T22: a full taker refuses the newcomer, which warns, and loses nothing tha
   t.deepEqual([got.length, warnings().length], [4, 1])
 })
 
-test('T22: two takers bring more publishers than a subscriber remembers, each once', async (t) => {
+longTest('T22: two takers bring more publishers than a subscriber remembers, each once', async (t) => {
   const { sim, got, listen } = await scene(t, { hubs: ['hub', 'second'] })
   const host = hostOf(await sim.add('giver'))
   await sim.run(1000)

@@ -73,7 +73,7 @@ test('a message to a node that never comes is not sent', async (t) => {
   t.like(error, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true, peer: 'bravo' })
 })
 
-test.serial('10,000 messages arrive once each and in order', async (t) => {
+longTest('10,000 messages arrive once each and in order', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const heard: number[] = []
   bravo.handle('note', (body) => {
