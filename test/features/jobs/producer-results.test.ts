@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import test from 'ava'
+import { longTest } from '../../support/long.ts'
 import { scene } from './producer-scene.ts'
 
 const HOUR_MS = 3_600_000
@@ -85,25 +86,28 @@ for (const kind of ['member', 'client']) {
   })
 }
 
-test('the result of a client outlasts a stop and a crash of its nodes, and an outage of the store', async (t) => {
-  const { sim, partyOf } = await scene(t, { jobs: ['hub'], nodes: ['hub', 'a', 'b', 'c'], store: true })
-  const client = await partyOf('client')
-  const { id } = await sim.settle(client.jobs.add('mail', 0, { delay: 300_000 }))
-  const result = client.jobs.result('mail', id)
-  for (const end of ['stop', 'crash']) {
-    await sim.run(20_000)
-    const { node } = client
-    await sim[end](node)
-    await sim.run(10_000)
-    t.not(client.node, node)
-    await sim.restart(node)
-  }
-  for (const name of sim.names) sim.cutStore(name)
-  await sim.run(90_000)
-  sim.heal()
-  sim.node('b').handle('mail', () => 'sent')
-  t.is(await sim.settle(result, 300_000), 'sent')
-})
+longTest(
+  'the result of a client outlasts a stop and a crash of its nodes, and an outage of the store',
+  async (t) => {
+    const { sim, partyOf } = await scene(t, { jobs: ['hub'], nodes: ['hub', 'a', 'b', 'c'], store: true })
+    const client = await partyOf('client')
+    const { id } = await sim.settle(client.jobs.add('mail', 0, { delay: 300_000 }))
+    const result = client.jobs.result('mail', id)
+    for (const end of ['stop', 'crash']) {
+      await sim.run(20_000)
+      const { node } = client
+      await sim[end](node)
+      await sim.run(10_000)
+      t.not(client.node, node)
+      await sim.restart(node)
+    }
+    for (const name of sim.names) sim.cutStore(name)
+    await sim.run(90_000)
+    sim.heal()
+    sim.node('b').handle('mail', () => 'sent')
+    t.is(await sim.settle(result, 300_000), 'sent')
+  },
+)
 
 test('a member with "jobs" in a mesh without a store reports that', async (t) => {
   const { sim, failure } = await scene(t, { jobs: ['a'], store: [] })
