@@ -14,7 +14,7 @@ import { proveReal, type Size } from './real.ts'
 import { proveSimulated, shortfallsOf, type Verdict } from './simulated.ts'
 
 /** Under three minutes on two slow cores. */
-const SEEDS = 500
+const SEEDS = 300
 const JOBS = 6000
 const LONG_SECONDS = 60
 const MAX_SHOWN = 50

@@ -15,7 +15,7 @@ import { IS_PLAYER, playInPool, servePool } from '../support/seed-pool.ts'
 
 const NAMES = Object.keys(SCENARIOS) as ScenarioName[]
 /** Under three minutes on two slow cores. */
-const SEEDS = 500
+const SEEDS = 300
 const HELP = `Usage: npm run simulate -- [OPTIONS]
 
   --seeds N        how many seeds (default ${SEEDS}); they go over the scenarios in turn

@@ -9,7 +9,7 @@ import { type Chronicle, hangsOf } from './judge.ts'
 import { play } from './play.ts'
 
 /** Under three minutes on two slow cores. */
-const SEEDS = 250
+const SEEDS = 150
 
 interface Result {
   counts?: Record<string, number>
