@@ -69,7 +69,9 @@ function wasRecorded({ to }: Run, at: number, faults: readonly Fault[]): boolean
 function mayTakeOutcome(stop: Fault, endedAt: number, faults: readonly Fault[]): boolean {
   const givesUpAt = endedAt + UNREAD_MS
   const hinders = (each: Fault) =>
-    !isPlanned(each) && each.from <= stop.to && each.to + RECOVERY_MS >= givesUpAt
+    (!isPlanned(each) || (each.isOutage && each !== stop)) &&
+    each.from <= stop.to &&
+    each.to + RECOVERY_MS >= givesUpAt
   return stop.to >= givesUpAt && faults.some(hinders)
 }
 

@@ -13,6 +13,8 @@ export interface Layout {
 
 /** The last two outlast the lock of the runner, and its patience with a dead worker. */
 const FAULT_MS = [200, 2500, 6000, 14_000, 22_000]
+/** The ttl of the runner's lock. */
+const LOCK_MS = 10_000
 /** The longer one outlasts each handler. */
 const DRAIN_MS = [1000, 45_000, 45_000, 45_000]
 const HARMS = ['crash', 'crash', 'freeze', 'stall', 'cut', 'outage'] as const
@@ -98,6 +100,7 @@ export class Faults {
     await (sim.isUp(name) ? sim.stop(name, { drain }) : party.close({ drain }))
     fault.to = sim.now
     fault.isCutShort = fault.to - fault.from >= drain
+    fault.isOutage = fault.to - fault.from >= LOCK_MS && this.#layout.store.every((each) => each === name)
     count(this.#history, 'stops that used up their drain', fault.isCutShort)
     await sim.sleep(this.#random.below(500))
     await this.#restart(name)

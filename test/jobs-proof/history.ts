@@ -70,6 +70,8 @@ export interface Fault {
   to: number
   /** A stop that lasted until the end of its drain. */
   isCutShort?: boolean
+  /** A stop of the only member that serves the store, which lasted so long that the runner lost its lock. */
+  isOutage?: boolean
 }
 
 export interface History {
