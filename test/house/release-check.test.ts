@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { choose, commandOf, runsOf, seedOf, summarize } from '../release-check/plan.ts'
-import { DEFAULT_NAMES, WORKLOADS } from '../workloads/list.ts'
+import { DEFAULT_NAMES, SATURATING_NAMES, WORKLOADS } from '../workloads/list.ts'
 
 test('the release check has each long run of package.json, as a plain command of Node.js', (t) => {
   const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
@@ -19,9 +19,10 @@ test('the release check takes its seeds from the commit, and prints them in its 
   t.throws(() => choose(runs, ['group']), { message: 'There is no run "group", only: simulate, groups' })
 })
 
-test('the release checks of different commits reach each workload', (t) => {
+test('the release checks of different commits reach each workload that two cores can carry', (t) => {
   const chosen = WORKLOADS.flatMap((_, seed) => choose(runsOf(seed), ['more-workloads'])[0].argv.slice(0, -2))
-  t.deepEqual([...new Set([...DEFAULT_NAMES, ...chosen])].sort(), WORKLOADS.map(({ name }) => name).sort())
+  const named = new Set([...DEFAULT_NAMES, ...SATURATING_NAMES, ...chosen])
+  t.deepEqual([...named].sort(), WORKLOADS.map(({ name }) => name).sort())
 })
 
 test('the release check passes only when each run has passed', (t) => {

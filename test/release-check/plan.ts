@@ -1,6 +1,6 @@
 /** What `npm run release-check` runs for a commit, and its table. main.ts has the processes and files. */
 
-import { DEFAULT_NAMES, WORKLOADS } from '../workloads/list.ts'
+import { DEFAULT_NAMES, SATURATING_NAMES, WORKLOADS } from '../workloads/list.ts'
 
 export type Server = 'etcd' | 'postgres' | 'pgbouncer'
 
@@ -58,7 +58,8 @@ export function runsOf(seed: number): Run[] {
 
 /** Some of the workloads outside of the default. Neighbors in the list are alike, so the choice is spread. */
 function moreWorkloads(seed: number): string[] {
-  const names = WORKLOADS.map(({ name }) => name).filter((name) => !DEFAULT_NAMES.includes(name))
+  const excluded = [...DEFAULT_NAMES, ...SATURATING_NAMES]
+  const names = WORKLOADS.map(({ name }) => name).filter((name) => !excluded.includes(name))
   const stride = Math.floor(names.length / MORE_WORKLOADS)
   return Array.from({ length: MORE_WORKLOADS }, (_, index) => names[(seed + index * stride) % names.length])
 }

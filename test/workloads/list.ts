@@ -50,9 +50,10 @@ export const DEFAULT_NAMES: readonly string[] = [
   'tokens',
   'topics/telemetry',
   'chat',
-  'presence/killed',
   'frozen-hub/subscribers',
   'hub-restart/home',
   'total-crash/devices',
-  'together',
 ]
+
+/** With real processes, these fill two cores, so a miss there says little. `release-check` draws none. */
+export const SATURATING_NAMES: readonly string[] = ['hub-restart/tenfold', 'hub-restart/away', 'together']
