@@ -35,8 +35,8 @@ function refuse(text: string): never {
 function readArguments() {
   const text = (value: string) => ({ type: 'string', default: value }) as const
   const sizes = {
-    subscribers: text('10000'),
-    clients: text('3000'),
+    subscribers: text('4000'),
+    clients: text('1200'),
     processes: text('4'),
     calls: text('100'),
   }
