@@ -56,3 +56,10 @@ export function decodeHeaders(bytes: Uint8Array): MessageHeaders {
   const entries: [string, string][] = Object.entries(map)
   return Object.freeze(Object.fromEntries(entries.filter(([, value]) => typeof value === 'string')))
 }
+
+/** What a client gives, without the header by which members tell each other the name of a client. */
+export function withoutClientName(headers: MessageHeaders): MessageHeaders {
+  if (headers[CLIENT_HEADER] === undefined) return headers
+  const { [CLIENT_HEADER]: _, ...others } = headers
+  return Object.freeze(others)
+}

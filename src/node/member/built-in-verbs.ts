@@ -17,7 +17,6 @@ import {
   SINK_VERB,
   STATUS_VERB,
 } from '../../core/wire/built-in-verbs.ts'
-import { CLIENT_HEADER } from '../../core/wire/headers.ts'
 import type { BodyValue, BroadcastResult, Handler } from '../api/messages.ts'
 import type { NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
 import { OwnGroups } from '../report/stats.ts'
@@ -137,10 +136,8 @@ async function fanOut(
 ): Promise<TallyBody> {
   const reserveMs = Math.max(WAY_BACK_MIN_MS, context.remainingMs * WAY_BACK)
   const timeout = Math.max(1, Math.min(FAN_OUT_MS, context.remainingMs - reserveMs))
-  // The others believe this header, so it must not come from a client.
-  const { [CLIENT_HEADER]: _, ...headers } = context.headers
   return context.broadcast(verb, body, {
-    headers,
+    headers: context.headers,
     timeout,
     deadline: timeout,
     ...(to && { to }),

@@ -17,6 +17,7 @@ import {
   NO_HEADERS,
   STREAM_HEADER,
   TURN_HEADER,
+  withoutClientName,
 } from '../../core/wire/headers.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type {
@@ -108,6 +109,7 @@ export class Context implements InnerContext {
   #readHeaders(): MessageHeaders {
     const { headers } = this.#call.message
     this.#headers = headers === undefined ? NO_HEADERS : decodeHeaders(headers)
+    if (this.isFromClient) this.#headers = withoutClientName(this.#headers)
     const all = this.#headers
     if ((all[STREAM_HEADER] ?? all[TURN_HEADER] ?? all[JOB_HEADER]) === undefined) return all
     const { [STREAM_HEADER]: ofStream, [TURN_HEADER]: turn, [JOB_HEADER]: _, ...others } = all
@@ -131,8 +133,7 @@ export class Context implements InnerContext {
   }
 
   get client(): string | undefined {
-    // A client could write anything there.
-    return this.#call.caller.isClient ? undefined : this.headers[CLIENT_HEADER]
+    return this.headers[CLIENT_HEADER]
   }
 
   get isCutOff(): boolean {

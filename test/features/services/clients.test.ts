@@ -36,6 +36,25 @@ test('V2: a client reaches any member through its node', async (t) => {
   t.regex(String(await fateOf(client.call('who', [new Map()]))), / at \[0\]$/)
 })
 
+test('a client cannot choose context.client through a handler that passes its headers on', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['hub'] })
+  const seen = []
+  sim.node('hub').handle('inner', (_, { client, headers }) => void seen.push([client, headers]))
+  sim
+    .node('hub')
+    .handle('outer', (body, context) => context.call('inner', body, { headers: context.headers }))
+  const client = await sim.client('hub')
+  await sim.settle(client.ping())
+  const options = { to: 'hub', headers: { 'zmqnet.client': 'boss', 'zmqnet.other': 'a', tenant: '7' } }
+  await sim.settle(client.call('outer', 1, options))
+  await sim.settle(client.send('outer', 1, options))
+  const hub = sim.node('hub')
+  await sim.settle(hub.subscribe('t', (body, { headers }) => hub.call('inner', body, { headers })))
+  await sim.settle(client.publish('t', 1, { headers: options.headers }))
+  await sim.runUntil(() => seen.length === 3)
+  t.deepEqual(seen, Array(3).fill([undefined, { 'zmqnet.other': 'a', tenant: '7' }]))
+})
+
 test('V2: a client calls only verbs that its node allows', async (t) => {
   const { authority, peers, invite } = await secureFiles(t, ['alpha', 'bravo'])
   const start = (name: string): Promise<Node> => startNode(t, { name, peers, invite: invite(name) })

@@ -6,6 +6,7 @@
 import {
   answer,
   bodyAs,
+  CLIENT_HEADER,
   type ClientSession,
   closedError,
   type Host,
@@ -13,6 +14,7 @@ import {
   RETAINED_VERB,
   type ReservedHandler,
   SUBSCRIBE_VERB,
+  withoutClientName,
 } from '../../../node/host.ts'
 import type { OnMessage, TopicsBackend } from '../api.ts'
 import { ClientPublish, ClientSubscribe } from '../protocol/verbs.ts'
@@ -45,7 +47,12 @@ export class ServedClients {
       return answer(() => {
         // The client keeps the message for its next node.
         if (topics.refuses(String(topic))) throw closedError(`publish on "${topic}"`, host.name)
-        return topics.publish(topic, value, options, remainingMs / 2)
+        const { headers } = options ?? {}
+        const trusted =
+          headers?.[CLIENT_HEADER] === undefined
+            ? options
+            : { ...options, headers: withoutClientName(headers) }
+        return topics.publish(topic, value, trusted, remainingMs / 2)
       })
     }
     const subscribe: ReservedHandler = (body, { session }) =>
