@@ -99,6 +99,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     ...BASE,
     'core/',
     'transport/transport.ts',
+    'transport/connections/inbound.ts',
+    'transport/settings.ts',
     'keys/',
     'config/',
     'type lan/',

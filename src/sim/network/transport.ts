@@ -9,6 +9,8 @@
 import { assert } from '../../base/assert.ts'
 import type { ConnectionId } from '../../base/ids.ts'
 import type { PublicKey } from '../../base/keys.ts'
+import { InboundTable } from '../../transport/connections/inbound.ts'
+import { TRANSPORT_SETTINGS } from '../../transport/settings.ts'
 import type { SendResult, Transport, TransportKeys, TransportListener } from '../../transport/transport.ts'
 import type { SimProcess } from '../time/process.ts'
 import type { Connection, ConnectionSide } from './connection.ts'
@@ -16,18 +18,20 @@ import { copyOf } from './copies.ts'
 import { describeLater } from './describe.ts'
 import { Dial, type DialListener } from './dial.ts'
 import type { Acceptor, Network } from './network.ts'
-import type { Packet } from './stream.ts'
+import type { Packet, Stream } from './stream.ts'
 
-/** The accepting side of a connection. Its first message gives it a name. */
+/** The accepting side of a connection. Its first message gives it an id. */
 class Inbound implements ConnectionSide {
   readonly process: SimProcess
+  readonly routingId: Buffer
   id: ConnectionId | undefined
   connection: Connection | undefined
   open = true
   readonly #transport: SimTransport
 
-  constructor(transport: SimTransport, process: SimProcess) {
+  constructor(transport: SimTransport, process: SimProcess, routingId: Buffer) {
     this.#transport = transport
+    this.routingId = routingId
     this.process = process
   }
 
@@ -58,12 +62,20 @@ export class SimTransport implements Transport, Acceptor {
   readonly #dials = new Map<ConnectionId, Dial>()
   /** The configured addresses of all links that were ever dialed, for the trace. */
   readonly #endpoints = new Map<ConnectionId, string>()
-  /** Inbound connections that have a name and can get replies. */
+  /** The same table as with real sockets, which gives inbound connections their ids. */
+  readonly #table = new InboundTable({
+    limit: TRANSPORT_SETTINGS.maxInbound,
+    newConnection: () => this.#nextId(),
+    judge: () => 'gone',
+    isMember: (connection) => this.#listener.isMember?.(connection) === true,
+  })
+  /** The open inbound connections that have an id. */
   readonly #inbound = new Map<ConnectionId, Inbound>()
   /** All open inbound connections, to close them when the process ends. */
   readonly #accepted = new Set<Inbound>()
   readonly #sending = new Set<ConnectionId>()
   #lastId = 0
+  #acceptedCount = 0
   #closed = false
 
   constructor(
@@ -146,7 +158,7 @@ export class SimTransport implements Transport, Acceptor {
 
   hangUp(connection: ConnectionId): void {
     this.#note(connection, 'hang up')
-    this.#inbound.delete(connection)
+    this.#table.letGo(connection)
     this.#dials.get(connection)?.hangUp()
     this.#dials.delete(connection)
   }
@@ -203,16 +215,17 @@ export class SimTransport implements Transport, Acceptor {
   }
 
   accept(): Inbound {
-    const inbound = new Inbound(this, this.process)
+    this.#acceptedCount += 1
+    const inbound = new Inbound(this, this.process, Buffer.from(String(this.#acceptedCount)))
     this.#accepted.add(inbound)
     return inbound
   }
 
   /** A message arrived on an inbound connection. */
   receiveInbound(inbound: Inbound, packet: Packet): void {
-    const id = inbound.id ?? this.#nextId()
+    const id = this.#table.hear(inbound.routingId).connection
+    if (inbound.id !== undefined && inbound.id !== id) this.#inbound.delete(inbound.id)
     inbound.id = id
-    // The first time, and again after `hangUp`.
     if (inbound.open) this.#inbound.set(id, inbound)
     this.#receive(id, packet)
   }
@@ -226,15 +239,19 @@ export class SimTransport implements Transport, Acceptor {
   }
 
   #isFull(connection: ConnectionId, frames: readonly Uint8Array[]): boolean {
-    const inFlightBytes = this.#inbound.get(connection)?.connection?.toDialer.inFlightBytes ?? 0
+    const inFlightBytes = this.#streamTo(connection)?.inFlightBytes ?? 0
     return inFlightBytes > 0 && inFlightBytes + bytesOf(frames) > this.#network.queueBytes
   }
 
   #answer(connection: ConnectionId, packet: Packet): SendResult {
-    const stream = this.#inbound.get(connection)?.connection?.toDialer
-    if (stream === undefined) return 'gone'
-    stream.send(packet)
-    return 'sent'
+    const stream = this.#streamTo(connection)
+    stream?.send(packet)
+    if (stream === undefined) this.#table.letGo(connection)
+    return stream === undefined ? 'gone' : 'sent'
+  }
+
+  #streamTo(connection: ConnectionId): Stream | undefined {
+    return this.#table.get(connection) && this.#inbound.get(connection)?.connection?.toDialer
   }
 
   #receive(connection: ConnectionId, packet: Packet): void {

@@ -114,12 +114,6 @@ export class InboundTable {
     if (this.#released.size > MAX_RELEASED && first !== undefined) this.#remove(first)
   }
 
-  /** Forgets a connection that has ended. */
-  forget(connection: ConnectionId): void {
-    const inbound = this.#byConnection.get(connection)
-    if (inbound !== undefined) this.#remove(inbound)
-  }
-
   #create(routingId: Buffer): Inbound {
     const { newConnection, judge } = this.#settings
     const inbound = new Inbound(newConnection(), ownCopy(routingId), judge)

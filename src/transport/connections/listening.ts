@@ -167,7 +167,8 @@ export class Listening {
   #judge(inbound: Inbound, error: unknown): SendResult {
     const code = codeOf(error)
     if (code === 'EAGAIN') return 'full'
-    this.#inbounds.forget(inbound.connection)
+    // Its messages may still wait in the socket. They must keep its id, on which the nonce depends (J5).
+    this.#inbounds.letGo(inbound.connection)
     if (code !== 'EHOSTUNREACH' && !this.#isClosed) {
       this.#fault(`Sending failed: ${describeError(error)}`, inbound.connection)
     }

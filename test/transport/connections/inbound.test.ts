@@ -50,18 +50,6 @@ test('equal routing ids are one connection, different ones never, whatever their
   t.notThrows(() => fc.assert(property, { seed: 7, numRuns: 500 }))
 })
 
-test('a forgotten connection is unknown, and its routing id makes a new one', (t) => {
-  const inbounds = table(10)
-  for (const id of IDS) {
-    const { connection } = inbounds.hear(id)
-    inbounds.forget(connection)
-    inbounds.forget(connection)
-    t.is(inbounds.get(connection), undefined)
-    t.not(inbounds.hear(id).connection, connection)
-  }
-  t.is(inbounds.size, 3)
-})
-
 test('a connection that was let go cannot be answered, and is the same one when it speaks again', (t) => {
   const inbounds = table(10)
   for (const id of IDS) {
@@ -72,10 +60,7 @@ test('a connection that was let go cannot be answered, and is the same one when 
     t.is(inbounds.size, 0)
     t.is(inbounds.hear(id).connection, connection)
     t.is(inbounds.get(connection)?.connection, connection)
-    inbounds.forget(connection)
-    const next = inbounds.hear(id).connection
-    t.not(next, connection)
-    inbounds.forget(next)
+    inbounds.letGo(connection)
   }
 })
 

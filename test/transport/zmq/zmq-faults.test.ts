@@ -65,6 +65,26 @@ async function guest(t: ExecutionContext, { listening, recorder }: Scene): Promi
   return listening.get(connection as ConnectionId) as Inbound
 }
 
+test('J5: a message that arrives after a failed send has the same connection, and so the same nonce', async (t) => {
+  const { listening, sockets, recorder } = scene(t)
+  const client = open(t)
+  const link = client.transport.dial([await listening.listen(TCP)])
+  await client.recorder.first(({ kind }) => kind === 'up')
+  const greet = (count) => {
+    client.transport.send(link, [Buffer.from('hello')], () => undefined)
+    return recorder.until(() => recorder.count('receive') === count)
+  }
+  await greet(1)
+  const { connection } = await recorder.first(({ kind }) => kind === 'receive')
+  sockets.failures.set('send', thrower('EHOSTUNREACH'))
+  t.is(
+    await new Promise((done) => listening.send(listening.get(connection), [Buffer.from('x')], done)),
+    'gone',
+  )
+  await greet(2)
+  t.is(recorder.seen.findLast(({ kind }) => kind === 'receive').connection, connection)
+})
+
 test('a port of a range that the system forbids is passed over, and is not tried without IPv6', async (t) => {
   for (const host of ['127.0.0.1', '*']) {
     const tried = []
