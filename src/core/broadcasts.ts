@@ -63,6 +63,7 @@ export function startBroadcast(
 export function missingBecause(failure: Failure): Omit<Missing, 'peer'> {
   switch (failure.kind) {
     case 'not-sent':
+    case 'congested':
       return { reason: 'not-sent', text: 'It could not be reached in time' }
     case 'full':
       return { reason: 'not-sent', text: 'Too much waits for it already' }

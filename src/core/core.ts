@@ -185,7 +185,7 @@ export class Core {
   /** Whether an operation of the user waits for its outcome. */
   get hasOperations(): boolean {
     return [...this.peers.values()].some(({ operations }) =>
-      operations.pending.first(({ order }) => isUsersVerb(order.verb)),
+      operations.has(({ order }) => isUsersVerb(order.verb)),
     )
   }
 

@@ -311,7 +311,8 @@ export class Outbound {
   /** Sends GOODBYE on every link, also on those that open later. */
   drain(): void {
     this.links.isDraining = true
-    for (const { link } of this.peers.values()) {
+    for (const { link, operations } of this.peers.values()) {
+      operations.window.close()
       this.heartbeats.stop(link.connection)
       this.links.sayGoodbye(link)
     }
@@ -339,6 +340,7 @@ export class Outbound {
         return
       case 'heartbeat-reply':
         this.heartbeats.replied(now, link.connection, message)
+        this.caller.heartbeatReplied(now, operations, message.number, this.heartbeats.rttMs(link.connection))
         detector.load(now, life, message.loopDelayMs)
         return
       case 'heartbeat':
@@ -488,10 +490,12 @@ export class Outbound {
     peer.operations.answeredAs = link.name
     this.#settings.transfers.open(connection, link.maxBodyBytes, link.takesSingleChunks)
     this.caller.linkOpened(now, peer.operations, session)
+    if (!this.links.isDraining)
+      peer.operations.window.open(now, (at, number) => this.heartbeats.mark(at, connection, number))
   }
 
   #maySleep(now: number, { operations, link, life }: Peer): boolean {
-    if (operations.pending.size > 0 || life.isSilent || this.#settings.staysAwake?.() !== false) return false
+    if (!operations.isIdle || life.isSilent || this.#settings.staysAwake?.() !== false) return false
     return now - Math.max(operations.settledAt, link.openedAt) >= SLEEP_AFTER_MS
   }
 
@@ -520,7 +524,7 @@ export class Outbound {
    * otherwise become suspect. Silence for 2.5 ticks is suspicious, and a reply may take a quarter of a tick.
    */
   #wantsReply(now: number, { operations, life }: Peer, nextAt: number): boolean {
-    if (operations.pending.size > 0) return true
+    if (!operations.isIdle) return true
     // While its own heartbeats arrive, the next one comes in time.
     if (now - life.beatAt < life.times.askMs) return false
     return nextAt - life.quietSince >= life.times.suspectMs * 0.9
@@ -540,5 +544,5 @@ export function isFromPeer({ reason }: Refuse): boolean {
 
 /** The request of a subscription is always open, and says nothing about how urgent an answer is. */
 export function onlyListens({ operations }: Peer): boolean {
-  return operations.pending.first(({ order }) => order.verb !== SUBSCRIBE_VERB) === undefined
+  return !operations.has(({ order }) => order.verb !== SUBSCRIBE_VERB)
 }

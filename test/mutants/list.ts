@@ -101,8 +101,15 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a request that left and got no answer counts as not sent',
     file: 'src/core/rpc/caller.ts',
-    find: "kind: operation.sentCount > 0 ? 'timeout' : 'not-sent'",
-    replace: "kind: 'not-sent'",
+    find: "kind: operation.sentCount > 0 ? 'timeout' : unsent",
+    replace: 'kind: unsent',
+  },
+  {
+    name: 'the oldest calls leave first under overload',
+    clause: 'R19',
+    file: 'src/core/rpc/congestion.ts',
+    find: 'usedPart(one) - usedPart(other)',
+    replace: 'usedPart(other) - usedPart(one)',
   },
   {
     name: 'retries cost no budget',

@@ -49,7 +49,7 @@ export interface HeartbeatSettings {
   readonly hash: () => number
 }
 
-type Flags = Pick<Heartbeat, 'wantsReply' | 'hearsNothing'>
+type Flags = Pick<Heartbeat, 'wantsReply' | 'hearsNothing'> & { readonly isMark?: true }
 
 /** The heartbeats on one open link. */
 class OpenLink {
@@ -137,15 +137,26 @@ export class Heartbeats {
       this.#send(now, link, 0, { wantsReply: true, hearsNothing: link.owner.hearsNothing(now) })
   }
 
-  replied(now: number, connection: ConnectionId, reply: HeartbeatReply): void {
+  /** Sends a mark for congestion control on an open link, or repeats one. Returns its number. */
+  mark(now: number, connection: ConnectionId, repeated?: number): number | undefined {
+    const link = this.#links.get(connection)
+    if (link === undefined) return undefined
+    const number = repeated ?? ++link.number
+    this.#send(now, link, number, { wantsReply: true, hearsNothing: link.hearsNothing, isMark: true })
+    return number
+  }
+
+  /** Returns the round trip, if this reply measures one. */
+  replied(now: number, connection: ConnectionId, reply: HeartbeatReply): number | undefined {
     const link = this.#links.get(connection)
     // Until the report is taken back, one failed probe makes this node dead for the peer.
     if (link?.hearsNothing === true) this.#send(now, link, 0, { wantsReply: false, hearsNothing: false })
     if (link?.sleep === 'waking' && reply.number > link.sleptUntil) this.#setSleep(now, link, 'awake')
-    if (link === undefined || link.askedNumber !== reply.number) return
+    if (link === undefined || link.askedNumber !== reply.number) return undefined
     link.rttMs = now - link.askedAt
     link.isAnswered = true
     if (link === this.#sleeper) this.#schedule(link.askedAt, SLEEPING_TICK_MS)
+    return link.rttMs
   }
 
   /** The node has sent a heartbeat to this resting client. With a longer tick, they are too rare. */
@@ -209,14 +220,13 @@ export class Heartbeats {
     this.#send(now, link, link.number, { wantsReply, hearsNothing: link.owner.hearsNothing(now) })
   }
 
-  #send(now: number, link: OpenLink, number: number, { wantsReply, hearsNothing }: Flags): void {
-    link.hearsNothing = hearsNothing
+  #send(now: number, link: OpenLink, number: number, flags: Flags): void {
+    link.hearsNothing = flags.hearsNothing
     const { loopDelayMs, tickMs, hash } = this.#settings
     this.#out.send(link.connection, {
       kind: 'heartbeat',
       number,
-      wantsReply,
-      hearsNothing,
+      ...flags,
       loopDelayMs: loopDelayMs(now),
       tickMs: link === this.#sleeper ? SLEEPING_TICK_MS : link.isResting ? RESTING_TICK_MS : tickMs(),
       hash: hash(),

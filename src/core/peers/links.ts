@@ -97,6 +97,8 @@ export class Link implements Timed {
   refusals = 0
   /** The last refusal was for lack of room. A client hangs up then, and its pauses still grow. */
   isPeerFull = false
+  /** When the last Hello was sent, and when the Welcome came. */
+  greetedAt = 0
   openedAt = 0
   /** The key that the other end of the present connection has proved, in secure mode. */
   serverKey: PublicKey | undefined
@@ -308,6 +310,7 @@ export class Links {
   #hello(now: number, link: Link, hellos: number): void {
     link.state = 'greeting'
     link.hellos = hellos
+    link.greetedAt = now
     this.#deadlines.set(link, now + HELLO_AGAIN_MS * 2 ** (hellos - 1))
     const isSecure = this.#credentials !== undefined
     this.#out.send(link.connection, isSecure ? { kind: 'say-hello' } : helloOf(this.#self, link.expects))

@@ -11,6 +11,7 @@
  *
  * Small messages pass the chunks of a large body. So a large one-way message holds back the later ones of its
  * verb until it has settled. They get their numbers only then, because the peer remembers few missing ones.
+ * Calls that the link cannot carry in time wait without a number, too (congestion.ts).
  */
 
 import { assert } from '../../base/assert.ts'
@@ -20,10 +21,11 @@ import { type Fullness, Quota } from '../../base/quota.ts'
 import type { Random } from '../../base/random.ts'
 import { MAX_HOLES, mayHave, type SequenceReport } from '../../base/sequence-set.ts'
 import { TimeBudget } from '../../base/time-budget.ts'
-import { RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
-import { MAX_ENVELOPES_PER_FRAME } from '../wire/limits.ts'
+import { isCallVerb, isUsersVerb, RESERVED_PREFIX } from '../wire/built-in-verbs.ts'
+import { MAX_ENVELOPES_PER_FRAME, TRANSFER_BODY_BYTES } from '../wire/limits.ts'
 import type { Ack, Body, Reject, RejectReason, Reply, Request, RequestKind, Send } from '../wire/messages.ts'
 import type { Out, UnsentCause } from '../wire/out.ts'
+import { CongestionWindow } from './congestion.ts'
 import { VerbQuotas } from './quotas.ts'
 import { SequenceMap } from './sequence-map.ts'
 
@@ -116,6 +118,8 @@ export interface OutgoingRequest {
   readonly onProgress?: unknown
   /** Asked when a closing peer rejects it: whether it waits for the next incarnation. Default: no. */
   awaitsRestart?(): boolean
+  /** The frames of a stream must not pass its request, so congestion control does not hold that back. */
+  readonly isStream?: boolean
   /** For a one-way message: its time behind a large one does not count. */
   readonly hasDefaultTimeout?: boolean
   /** Called exactly once for each operation. It must not call the caller again. */
@@ -125,6 +129,8 @@ export interface OutgoingRequest {
 /** Why there is no answer. The owner turns it into an error. `sent`: the peer may have handled it. */
 export type Failure =
   | { readonly kind: 'not-sent' }
+  /** The call has waited until its deadline for the peer to read earlier ones. Nothing was sent. */
+  | { readonly kind: 'congested' }
   /** The limit for this peer is reached. */
   | { readonly kind: 'full'; readonly fullness: Fullness }
   | { readonly kind: 'timeout' }
@@ -170,8 +176,8 @@ export interface CallerOut extends Out<CallerEvent> {
 }
 
 /**
- * `held`: behind a large message. `waiting`: for the link. `sent`: handed to the link. `pausing`: between two
- * attempts.
+ * `held`: behind a large message, or by the congestion window. `waiting`: for the link. `sent`: handed to the
+ * link. `pausing`: between two attempts.
  */
 type Phase = 'held' | 'waiting' | 'sent' | 'pausing' | 'settled'
 
@@ -230,6 +236,7 @@ export class PeerOperations {
   readonly pending = new SequenceMap<Operation>()
   /** For each verb with a large one-way message on its way, the messages behind that one. */
   readonly held = new Map<string, Set<Operation>>()
+  readonly window = new CongestionWindow<Operation>()
   readonly budget = new RetryBudget()
   nextSequence: number
   /** The largest body that the peer accepts; known when the link has opened. */
@@ -272,7 +279,19 @@ export class PeerOperations {
 
   /** The held operations come first, so that a loop which ends them all releases none. */
   all(): Operation[] {
-    return [...[...this.held.values()].flatMap((line) => [...line]), ...this.pending.all()]
+    const held = [...this.held.values(), this.window.waiting].flatMap((line) => [...line])
+    return [...held, ...this.pending.all()]
+  }
+
+  /** Whether no operation awaits its outcome. */
+  get isIdle(): boolean {
+    return this.pending.size === 0 && this.window.waiting.size === 0
+  }
+
+  /** Whether an operation that awaits its outcome passes this test. Only one of the held calls is tested. */
+  has(test: (operation: Operation) => boolean): boolean {
+    const [held] = this.window.waiting
+    return (held !== undefined && test(held)) || this.pending.first(test) !== undefined
   }
 }
 
@@ -311,10 +330,47 @@ export class Caller {
       quota.add(operation.sizeBytes)
       to.budget.offered()
       const line = order.kind === 'send' && to.held.size > 0 ? to.held.get(order.verb) : undefined
-      if (line === undefined) this.#begin(now, operation)
-      else this.#hold(operation, line)
+      if (line !== undefined) this.#hold(operation, line)
+      else if (isCongestible(order) && absence === undefined) this.#offer(now, operation)
+      else {
+        // On a healthy link, the work of users leaves in the order in which it was started.
+        if (to.window.waiting.size > 0 && isUsersVerb(order.verb)) this.flush(now, to)
+        this.#begin(now, operation)
+      }
     }
     return operation
+  }
+
+  #offer(now: number, call: Operation): void {
+    const { window } = call.to
+    if (window.waiting.size > 0 && !window.isNearFor(call)) this.flush(now, call.to)
+    if (window.admit(now, call)) this.#begin(now, call)
+    else {
+      call.phase = 'held'
+      this.#deadlines.set(call, call.time.deadlineAt)
+    }
+  }
+
+  /** The reply to a heartbeat may show that the link has room for calls that the window holds. */
+  heartbeatReplied(now: number, to: PeerOperations, number: number, rttMs: number | undefined): void {
+    to.window.replied(now, number, rttMs, (call) => this.#beginHeld(now, call))
+  }
+
+  /** Begins the calls that the window holds, unless the link is known to be behind. */
+  flush(now: number, to: PeerOperations): void {
+    if (!to.window.isCongested) this.#beginAllHeld(now, to)
+  }
+
+  #beginAllHeld(now: number, to: PeerOperations): void {
+    for (const call of to.window.waiting) if (now < call.time.deadlineAt) this.#beginHeld(now, call)
+  }
+
+  #beginHeld(now: number, call: Operation): void {
+    const { window } = call.to
+    window.waiting.delete(call)
+    window.count(call)
+    call.phase = 'waiting'
+    this.#begin(now, call)
   }
 
   #begin(now: number, operation: Operation): void {
@@ -463,10 +519,12 @@ export class Caller {
     if (isInDoubt) return
     for (const operation of to.pending.all())
       if (operation.phase === 'waiting') this.#sendOrWait(now, operation)
+    to.window.open(now)
   }
 
   linkClosed(now: number, to: PeerOperations): void {
     to.session = undefined
+    to.window.close()
     const { absence } = to
     if (absence?.state !== 'left') return
     // No answer can come any more. Only what may run again waits for another start of the peer.
@@ -502,6 +560,8 @@ export class Caller {
       if (operation.order.whenDown === 'fail' && !mayBeAnswered)
         this.#fail(now, operation, { kind: 'down', sent, absence })
     }
+    // From now on, the held calls wait for the peer like all others.
+    this.#beginAllHeld(now, to)
   }
 
   /** The peer is not known to be down any more. */
@@ -524,6 +584,7 @@ export class Caller {
   /** A client has moved to another node, which can do what waits for this one. */
   movedOn(now: number, to: PeerOperations): void {
     to.mayRestart = false
+    for (const call of to.window.waiting) this.#fail(now, call, { kind: 'not-sent' })
     this.peerGone(now, to)
     for (const operation of to.pending.all()) {
       const isUnsent = operation.phase === 'waiting' && operation.sentCount === 0
@@ -568,6 +629,7 @@ export class Caller {
   remove(now: number, to: PeerOperations): void {
     to.absence = { state: 'left', since: now - RETURN_MS, text: 'it was removed' }
     to.session = undefined
+    this.#beginAllHeld(now, to)
     this.peerGone(now, to)
   }
 
@@ -711,7 +773,8 @@ export class Caller {
   }
 
   #expire(now: number, operation: Operation): void {
-    this.#fail(now, operation, { kind: operation.sentCount > 0 ? 'timeout' : 'not-sent' })
+    const unsent = operation.to.window.waiting.has(operation) ? 'congested' : 'not-sent'
+    this.#fail(now, operation, { kind: operation.sentCount > 0 ? 'timeout' : unsent })
   }
 
   #fail(now: number, operation: Operation, failure: Failure): void {
@@ -730,7 +793,7 @@ export class Caller {
     to.settledAt = outcome.now
     this.#deadlines.remove(operation)
     const hasBegun = to.pending.take(sequence) !== undefined
-    if (phase === 'held') to.held.get(order.verb)?.delete(operation)
+    if (phase === 'held' && !to.window.waiting.delete(operation)) to.held.get(order.verb)?.delete(operation)
     if (hasBegun || phase === 'held') operation.quota.remove(operation.sizeBytes)
     const unsentCount = this.#out.withdraw(
       to.connection,
@@ -741,6 +804,13 @@ export class Caller {
     order.settle(isUnsent ? { ...outcome, failure: asUnsent(outcome.failure) } : outcome)
     if (hasBegun && holdsOthers(operation)) this.#release(outcome.now, operation)
   }
+}
+
+/** Calls have no promised order. Large bodies wait in the queue of transfers, which small ones pass. */
+function isCongestible({ kind, verb, body, isStream }: OutgoingRequest): boolean {
+  return (
+    kind === 'request' && isStream !== true && body.bytes.length < TRANSFER_BODY_BYTES && isCallVerb(verb)
+  )
 }
 
 /** The features of zmqnet keep the order of their own messages. */

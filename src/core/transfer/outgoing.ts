@@ -12,6 +12,7 @@
 import { assert } from '../../base/assert.ts'
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
 import type { ConnectionId } from '../../base/ids.ts'
+import { isCallVerb } from '../wire/built-in-verbs.ts'
 import {
   FAST_BYTES_PER_MS,
   FAST_CHUNK_BYTES,
@@ -33,6 +34,9 @@ import type { SingleChunks } from './single-chunks.ts'
 
 /** The most open transfers of one connection. The others wait. */
 export const MAX_OPEN_PER_CONNECTION = 4
+
+/** The same under overload (R19). Transfers share the link, so more of them would all be late. */
+const MAX_OPEN_IN_OVERLOAD = 2
 
 /** The longest pause between two repeats, as a multiple of `againMs`. */
 const MAX_PAUSES = 8
@@ -302,13 +306,16 @@ export class OutgoingTransfers {
     const { connection } = queue
     for (const leaving of queue.open) if (leaving.mustRepeatOffer) this.#repeat(now, leaving)
     let isFull = false
-    for (const leaving of [...queue.waiting]) {
+    const waiting = [...queue.waiting]
+    const isOverloaded = putFreshCallsFirst(now, waiting)
+    for (const leaving of waiting) {
       const { message } = leaving
       // The receiver has probably seen an earlier attempt. So a later attempt sends only the Offer first, and
       // the body when the receiver wants it.
       const isLater = message.kind === 'request' && message.attempt > 1
       isFull ||= queue.open.length >= MAX_OPEN_PER_CONNECTION
       isFull ||= windowBytesOf(queue) + FAST_WINDOW_BYTES > SINGLE_CHUNKS_WINDOW_BYTES
+      isFull ||= isOverloaded && isCall(leaving) && queue.open.filter(isCall).length >= MAX_OPEN_IN_OVERLOAD
       if (isFull) {
         if (!this.#deadlines.has(leaving)) this.#deadlines.set(leaving, leaving.expiresAt)
         continue
@@ -434,6 +441,25 @@ export class OutgoingTransfers {
   }
 }
 
+function isCall({ message }: Leaving): boolean {
+  return message.kind === 'request' && message.requestKind === 'request' && isCallVerb(message.verb)
+}
+
+/**
+ * Adaptive LIFO: when a call has waited for half of its time, the calls with the most time left go first,
+ * behind all other messages. Otherwise each would begin just before its deadline. Returns whether it sorted.
+ */
+function putFreshCallsFirst(now: number, waiting: Leaving[]): boolean {
+  const isStale = (leaving: Leaving): boolean => {
+    leaving.addedAt ??= now
+    return isCall(leaving) && now - leaving.addedAt >= leaving.expiresAt - now
+  }
+  if (waiting.filter(isStale).length === 0) return false
+  const rankOf = (leaving: Leaving): number => (isCall(leaving) ? leaving.expiresAt : Number.MAX_SAFE_INTEGER)
+  waiting.sort((one, other) => rankOf(other) - rankOf(one))
+  return true
+}
+
 /** What the open transfers have on their way, or may have without a wide window. */
 function windowBytesOf({ open }: Queue): number {
   let bytes = 0
@@ -465,6 +491,7 @@ class Leaving implements Timed {
   /** The position when the Offer was last repeated; undefined after its answer. */
   repeatedAtBytes: number | undefined
   repeats = 0
+  addedAt: number | undefined
   openedAt = 0
   heardAt = 0
   message: BodyMessage

@@ -109,3 +109,8 @@ const CLIENT_WORK: ReadonlySet<string> = new Set([RELAY_VERB, CALL_VERB, SEND_VE
 export function isUsersVerb(verb: string): boolean {
   return !verb.startsWith(RESERVED_PREFIX) || CLIENT_WORK.has(verb)
 }
+
+/** Whether a request is a call of a user, also one that a client gives to its node. */
+export function isCallVerb(verb: string): boolean {
+  return verb === CALL_VERB || !verb.startsWith(RESERVED_PREFIX)
+}

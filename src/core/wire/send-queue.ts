@@ -41,7 +41,10 @@ export class SendQueue {
   }
 
   /** Adds a message at the end of its lane. Returns false, and changes nothing, when there is no room. */
-  push(message: Message, isLimited = !isAsking(message) && message.kind !== 'chunk'): boolean {
+  push(
+    message: Message,
+    isLimited = !isAsking(message) && message.kind !== 'chunk' && !isMark(message),
+  ): boolean {
     const lane = this.#lanes[laneOf(message)]
     const sizeBytes = sizeOf(message)
     const { maxBytes, maxItems } = this.#limits
@@ -76,6 +79,8 @@ export class SendQueue {
         lane.bytes -= sizeBytes
         this.bytes -= sizeBytes
         count += 1
+        // A frame is read as a whole, so the messages behind a mark would delay its reply.
+        if (isMark(message)) roomBytes = -1
       }
       messages.splice(0, count)
       sizes.splice(0, count)
@@ -113,6 +118,11 @@ export function isAsking(message: Message | undefined): message is Request | Sen
   return message?.kind === 'request' || message?.kind === 'send'
 }
 
+/** A heartbeat that keeps its place among the requests (R19). The property is not on the wire. */
+function isMark(message: Message): boolean {
+  return message.kind === 'heartbeat' && 'isMark' in message
+}
+
 function laneOf(message: Message): 0 | 1 | 2 {
   switch (message.kind) {
     case 'request':
@@ -133,6 +143,6 @@ function laneOf(message: Message): 0 | 1 | 2 {
     case 'offer':
       return message.isRepeat ? 2 : 1
     default:
-      return 0
+      return isMark(message) ? 1 : 0
   }
 }

@@ -482,6 +482,7 @@ class Ticket implements OutgoingRequest {
   idempotent = false
   lastsUntilDeadline = false
   isQueued = false
+  isStream = false
   wantsItems = false
   whenDown: WhenDown | undefined
   onlyAt: string | undefined
@@ -544,7 +545,8 @@ class Ticket implements OutgoingRequest {
   }
 
   setInner({ routed, isQueued, onlyAt, behind, servedCall, workMs, stream }: AttemptOptions): void {
-    if (stream === undefined) this.workMs ??= workMs
+    this.isStream = stream !== undefined
+    if (!this.isStream) this.workMs ??= workMs
     this.idempotent = this.isRepeatable && routed?.isPinned !== false
     this.isQueued = routed !== undefined || isQueued === true
     this.onlyAt = onlyAt

@@ -47,6 +47,10 @@ function detailsOf(attempted: Attempted, failure: Failure): Details {
         : `not reached with the whole body within ${ms} ms, so nothing was handled`
       return { code: 'NOT_SENT', why }
     }
+    case 'congested': {
+      const cause = `"${peer}" or the link to it is overloaded; make fewer calls at a time`
+      return { code: 'NOT_SENT', why: `nothing was sent within ${ms} ms, because ${cause}` }
+    }
     case 'full':
       return { code: 'QUEUE_FULL', why: `${textOfQuota(failure.fullness)}; make fewer at a time` }
     case 'timeout': {

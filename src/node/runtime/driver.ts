@@ -388,8 +388,10 @@ export class Driver implements TransportListener {
    * and closes. The signal ends both waits. Returns how many handlers were still running.
    */
   async shutDown(dueAt: number, lastAt: number, signal: AbortSignal): Promise<number> {
-    for (const { connection } of this.core.peers.values())
+    for (const { connection, operations } of this.core.peers.values()) {
       this.core.outbound.heartbeats.endSleep(this.now, connection)
+      this.core.outbound.caller.flush(this.now, operations)
+    }
     this.core.drain()
     this.afterCommand()
     await this.#whenIdle(dueAt, signal)
