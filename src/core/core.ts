@@ -9,7 +9,7 @@
 
 import { Timers } from '../base/deadlines.ts'
 import type { ConnectionId, Incarnation } from '../base/ids.ts'
-import type { PublicKey } from '../base/keys.ts'
+import { type PublicKey, splitKey } from '../base/keys.ts'
 import type { Random } from '../base/random.ts'
 import type { ProblemReason } from '../errors.ts'
 import { Inbound, type InboundEvent, type InboundSettings } from './inbound.ts'
@@ -91,7 +91,7 @@ export class Core {
     this.outbound = new Outbound(this.#timers, this.#outboundSettings(random), {
       send,
       emit: (event) => {
-        if (event.kind === 'link-opened') this.mesh?.membership.linkOpened(event.link.peer)
+        if (event.kind === 'link-opened') this.#linkOpened(event.link.peer)
         out.emit(event)
       },
     })
@@ -236,6 +236,9 @@ export class Core {
     this.outbound.links.down(now, peer.link, cause, reason)
     this.inbound.sessions.unlinked(now, peer.name)
     if (cause !== 'reset') {
+      const { end, heardAt } = peer.life
+      if ((reason ?? cause) === 'refused') end.vacant()
+      else if (cause !== 'closed') end.silent(this.#endpointsOf(peer.name).length, heardAt !== undefined)
       this.detector.turned(now, this.#timers.next)
       const hearsNothing = this.detector.linkDown(now, peer.life, cause, reason)
       this.inbound.sessions.question(peer.name, hearsNothing)
@@ -345,6 +348,22 @@ export class Core {
     this.outbound.removePeer(now, peer)
     this.inbound.sessions.remove(now, peer.name)
     this.#out.net.hangUp(peer.connection)
+  }
+
+  /** A secure node with another key does not say who it is. So its address shows whom it has replaced. */
+  #linkOpened(name: string): void {
+    if (this.mesh === undefined) return
+    this.mesh.membership.linkOpened(name)
+    const taken = this.#endpointsOf(name)
+    for (const { name: other, link, life } of this.peers.values()) {
+      if (link.state === 'open' || life.heardAt === undefined) continue
+      const endpoints = this.#endpointsOf(other)
+      if (endpoints.length > 0 && endpoints.every((each) => taken.includes(each))) life.end.hasEnded = true
+    }
+  }
+
+  #endpointsOf(name: string): string[] {
+    return this.mesh?.membership.members.get(name)?.addresses.map((each) => splitKey(each).endpoint) ?? []
   }
 
   #addressOf(name: string): string | undefined {

@@ -32,6 +32,7 @@ import { LARGE_BODIES_PER_PEER, TRANSFER_BODY_BYTES } from './wire/limits.ts'
 import type {
   BodyMessage,
   Heartbeat,
+  HeartbeatReply,
   Hello,
   Message,
   Push,
@@ -69,6 +70,8 @@ const MAX_AWAITED = 1024
 /** A client sleeps after this time without an operation. So one that calls steadily never has to wake. */
 const SLEEP_AFTER_MS = 5000
 const NO_CONNECTION = -2 as ConnectionId
+/** The refusals that show another node at the address of a peer. */
+const ANOTHER_NODE: readonly (string | undefined)[] = ['wrong-node', 'network', 'itself']
 
 type ResetCause = 'lifeless' | 'half-open' | 'mute' | 'peer-is-back'
 
@@ -339,9 +342,7 @@ export class Outbound {
         this.#pushed(link, message)
         return
       case 'heartbeat-reply':
-        this.heartbeats.replied(now, link.connection, message)
-        this.caller.heartbeatReplied(now, operations, message.number, this.heartbeats.rttMs(link.connection))
-        detector.load(now, life, message.loopDelayMs)
+        this.#heartbeatReplied(now, peer, message)
         return
       case 'heartbeat':
         if (this.#settings.self.role === 'client' && !message.wantsReply) this.#relieved(now, peer, message)
@@ -383,6 +384,12 @@ export class Outbound {
       default:
         this.#violation(link, `a ${message.kind} on a link that this node dialled`)
     }
+  }
+
+  #heartbeatReplied(now: number, { connection, life, operations }: Peer, reply: HeartbeatReply): void {
+    const rttMs = this.heartbeats.replied(now, connection, reply)
+    this.caller.heartbeatReplied(now, operations, reply.number, rttMs)
+    this.#settings.detector.load(now, life, reply.loopDelayMs)
   }
 
   #pushed(link: Link, push: Push): void {
@@ -463,6 +470,7 @@ export class Outbound {
       default:
         unreachable(event)
     }
+    if (link.state === 'refused' && ANOTHER_NODE.includes(link.problem?.reason)) life.end.vacant()
     this.#out.emit(event)
   }
 
@@ -490,8 +498,8 @@ export class Outbound {
     peer.operations.answeredAs = link.name
     this.#settings.transfers.open(connection, link.maxBodyBytes, link.takesSingleChunks)
     this.caller.linkOpened(now, peer.operations, session)
-    if (!this.links.isDraining)
-      peer.operations.window.open(now, (at, number) => this.heartbeats.mark(at, connection, number))
+    const sendMark = (at: number, number?: number) => this.heartbeats.mark(at, connection, number)
+    if (!this.links.isDraining) peer.operations.window.open(now, sendMark, now - link.greetedAt)
   }
 
   #maySleep(now: number, { operations, link, life }: Peer): boolean {

@@ -15,6 +15,15 @@ test('no files of src import each other in a circle, not even for types', (t) =>
   t.deepEqual(findCircles(sources), [])
 })
 
+test('L28: no feature decides from the last problem of a link whether a process has ended', (t) => {
+  const isAboveNode = ({ path }) => /^src\/(features|integrations)\//.test(path)
+  const readers = sources.filter(isAboveNode).filter(({ code }) => /\bproblem\??\.reason\b/.test(code))
+  t.deepEqual(
+    readers.map(({ path }) => path),
+    [],
+  )
+})
+
 test('the subfolders of a part import each other in no circle', (t) => {
   const parts = [
     'node',

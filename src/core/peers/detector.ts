@@ -9,6 +9,7 @@
 
 import type { Deadlines, Timed, Timers } from '../../base/deadlines.ts'
 import type { Incarnation } from '../../base/ids.ts'
+import { EndEvidence } from './end-evidence.ts'
 import { Flow } from './flow.ts'
 import { newStrain, type OwnHealth } from './own-health.ts'
 import {
@@ -81,6 +82,7 @@ export class Life implements Timed {
   /** The loop delay that it reported in the last seconds. */
   readonly strain = newStrain()
   readonly flow = new Flow()
+  readonly end = new EndEvidence()
   /** When its last silence on a link that was up ended. */
   silenceEndedAt = Number.NEGATIVE_INFINITY
   incarnation: Incarnation | undefined
@@ -128,6 +130,11 @@ export class Life implements Timed {
   get busy(): boolean {
     return this.isSilent || this.isLagging
   }
+
+  /** A peer that is alive runs, even if a firewall refuses the connections of this node. */
+  get hasEnded(): boolean {
+    return this.end.hasEnded && this.state !== 'alive'
+  }
 }
 
 /** The states of all peers of one node. */
@@ -167,6 +174,7 @@ export class Detector {
     life.heardAt = now
     life.quietSince = now
     life.wasHeardSince = true
+    life.end.heard()
     life.isRefused = false
     if (!this.#isDeaf(now, life)) life.isCutOff = false
     if (life.isSilent) life.silenceEndedAt = now

@@ -32,6 +32,11 @@ export interface PeerView {
   readonly busy: boolean
   /** Whether it has been silent for 20 ticks (10 s) while its process still responds. It is busy as well. */
   readonly hung: boolean
+  /**
+   * Whether its process is known to have ended: its address refused a connection, or another node answered
+   * there. It stays so until the member is heard again. Absent in the status of a node before 0.7.
+   */
+  readonly ended?: boolean
   /** The state of our own link to it: open, in the handshake, down, or refused by the peer. */
   readonly link: 'open' | 'greeting' | 'down' | 'refused'
   /**

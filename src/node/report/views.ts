@@ -36,6 +36,7 @@ export function peerView(core: Core, now: number, name: string): PeerView | unde
     state: life.state,
     busy: life.busy,
     hung: life.isHung,
+    ended: life.hasEnded,
     link: link.state,
     problem: link.problem && {
       reason: link.problem.reason,

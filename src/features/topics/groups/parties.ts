@@ -81,11 +81,11 @@ export function isSame(one: Party | undefined, other: Party | undefined): boolea
   return one?.member === other?.member && one?.incarnation === other?.incarnation && one?.rank === other?.rank
 }
 
-/** Only a process that has ended refuses connections, or has a successor. A partition does neither. */
+/** Whether this incarnation has ended without a goodbye. One behind a partition has not. */
 export function hasCrashed(mesh: Pick<Host, 'peer'>, name: string, incarnation: number | undefined): boolean {
   const peer = mesh.peer(name)
   if (peer === undefined || peer.state === 'left') return false
-  return peer.incarnation !== incarnation || (peer.state === 'dead' && peer.problem?.reason === 'refused')
+  return peer.incarnation !== incarnation || (peer.state === 'dead' && peer.ended === true)
 }
 
 /** Whether the clients of a node that closes may find another one. */

@@ -28,10 +28,9 @@ export function isOld(peer: PeerView | undefined): boolean {
   return isBefore06(peer?.version)
 }
 
-/** Whether its process may still run. Only one that has ended refuses connections. */
+/** Whether the process of a member may still run. */
 export function mayRun(peer: PeerView | undefined): peer is PeerView {
-  if (peer === undefined || peer.state === 'left') return false
-  return peer.state === 'alive' || peer.problem?.reason !== 'refused'
+  return peer !== undefined && peer.state !== 'left' && peer.ended !== true
 }
 
 export function stays(peer: PeerView): boolean {

@@ -11,7 +11,7 @@ import { type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import { EFFORT, SUBSCRIBES, WISHES, Wishes } from '../protocol/verbs.ts'
 import type { Listeners } from './listeners.ts'
 
-/** With these problems, the process is no longer at its address. */
+/** With these problems, a node that is no member is not at its address. For members, the core knows (L28). */
 const GONE: readonly (ProblemReason | undefined)[] = ['refused', 'left', 'wrong-node', 'itself']
 const ASK_AGAIN_MS = 1000
 
@@ -86,10 +86,10 @@ export class UnknownFilters {
     this.#members = undefined
   }
 
-  #isUnknown({ name, state, incarnation, version, announced, problem }: PeerView): boolean {
+  #isUnknown({ name, state, incarnation, version, announced, ended }: PeerView): boolean {
     const known = this.#listeners.get(name)?.incarnation
     if (state === 'dead' || state === 'left' || (known !== undefined && known === incarnation)) return false
-    if (version === undefined) return !GONE.includes(problem?.reason)
+    if (version === undefined) return ended !== true
     return announced[SUBSCRIBES] === true || this.#silent.has(name)
   }
 }

@@ -200,8 +200,7 @@ export class MeshView {
         status === undefined
           ? (silent ?? (isFine ? 'no answer' : (problem?.text ?? reasonOf(state, undefined))))
           : '',
-      hasEnded:
-        state === 'dead' && status === undefined && (silent === REPLACED || problem?.reason === 'refused'),
+      hasEnded: state === 'dead' && status === undefined && view.ended === true,
       calls: rateOf(status, before, 'handled'),
       messages: rateOf(status, before, 'published'),
     }
@@ -237,11 +236,12 @@ function isStatus(reply: unknown): reply is NodeStatus {
 }
 
 /**
- * Whether a member that `status` has once heard is dead, and another node answers at its address: then its
- * process has ended. A secure node with another key tells no name, so addresses of live members count too.
+ * Whether another node answers at the address of a member that has ended. A secure node with another key
+ * tells no name, so addresses of live members count too. For a node before 0.7, that alone shows the end.
  */
-export function isReplaced({ state, lastSeenMs, problem, address }: PeerView, status: NodeStatus): boolean {
-  if (state !== 'dead' || lastSeenMs === undefined) return false
+export function isReplaced(peer: PeerView, status: NodeStatus): boolean {
+  const { state, ended = true, lastSeenMs, problem, address } = peer
+  if (!ended || state !== 'dead' || lastSeenMs === undefined) return false
   const reason = reasonOfProblem(problem?.text)
   if (reason === 'wrong-node' || reason === 'network') return true
   const live = [status, ...status.peers.filter((peer) => peer.state === 'alive')]

@@ -104,9 +104,9 @@ export class Takeover {
 
   /** Whether an endpoint that cannot be asked now may answer in a moment. */
   get expectsMore(): boolean {
-    return this.#host.peers().some(({ announced, state, link, problem, lastSeenMs = PAUSE_MS }) => {
+    return this.#host.peers().some(({ announced, state, link, ended, lastSeenMs = PAUSE_MS }) => {
       if (announced[CARD_KEY] === undefined || state === 'left' || lastSeenMs >= PAUSE_MS) return false
-      return (state === 'dead' || link !== 'open') && problem?.reason !== 'refused'
+      return (state === 'dead' || link !== 'open') && ended !== true
     })
   }
 
