@@ -26,6 +26,7 @@ export interface Run {
 /** A party whose process can be started again. */
 export class Member implements RevocationStore {
   readonly name: string
+  readonly host: string
   /** For its retained values. */
   readonly disk = new MemoryStore()
   process: SimProcess
@@ -39,15 +40,16 @@ export class Member implements RevocationStore {
   #revocations: readonly Uint8Array[] = []
 
   /** `skew` is the initial state of the host's clocks. */
-  constructor(network: Network, seed: number, name: string, skew: ClockSkew = {}) {
+  constructor(network: Network, seed: number, name: string, skew: ClockSkew = {}, host = name) {
     this.#network = network
     this.#seed = seed
     this.name = name
-    this.process = new SimProcess(network.scheduler, name, name)
+    this.host = host
+    this.process = new SimProcess(network.scheduler, host, name)
     this.process.kill()
     const { rate = 1, wallAheadMs: wallMs = 0 } = skew
     this.#clock = new SimClock(network.scheduler, this.process, { monotonicMs: 0, wallMs, rate })
-    network.addHost(name)
+    network.addHost(host)
   }
 
   get alive(): boolean {
@@ -65,7 +67,7 @@ export class Member implements RevocationStore {
   /** Starts a new process. */
   boot(): Run {
     this.#runs += 1
-    const process = new SimProcess(this.#network.scheduler, this.name, this.name)
+    const process = new SimProcess(this.#network.scheduler, this.host, this.name)
     this.process = process
     const random = randomFor(this.#seed, `${this.name} ${this.#runs}`)
     const nonces = randomFor(this.#seed, `nonces of ${this.name} ${this.#runs}`)

@@ -179,11 +179,15 @@ export class Simulation implements AsyncDisposable {
     return withClientFeatures(await startClient({ ...shared, security, target, log, timeoutMs: 0 }, world))
   }
 
-  /** Starts one more node, which joins the others. It takes no time, so the node is not connected yet. */
-  async add(name: string): Promise<Node> {
+  /**
+   * Starts one more node, which joins the others. It takes no time, so the node is not connected yet. With
+   * `replaces`, it takes the host and port of that node, which must have ended.
+   */
+  async add(name: string, replaces?: string): Promise<Node> {
     refuse(`add "${name}"`, nodesFaults([...this.#names, name]))
+    const host = replaces === undefined ? name : this.#member(replaces).host
     this.#names.push(name)
-    this.#members.set(name, new Member(this.#network, this.seed, name))
+    this.#members.set(name, new Member(this.#network, this.seed, name, {}, host))
     await this.settle(this.#begin(name))
     return this.node(name)
   }
@@ -258,19 +262,19 @@ export class Simulation implements AsyncDisposable {
 
   #cut(from: string, to: string): void {
     this.#note(`cut ${from} -> ${to}`)
-    this.#network.conditions.cut(this.#member(from).name, this.#member(to).name)
+    this.#network.conditions.cut(this.#member(from).host, this.#member(to).host)
   }
 
   /** @internal Makes the connections that this party has dialed half-open. New ones work. */
   forgetConnections(name: string): void {
     this.#note(`forget the connections of ${name}`)
-    this.#network.forgetConnections(this.#member(name).name)
+    this.#network.forgetConnections(this.#member(name).host)
   }
 
   /** Removes one cut of that direction. */
   mend(from: string, to: string): void {
     this.#note(`mend ${from} -> ${to}`)
-    this.#network.conditions.mend(from, to)
+    this.#network.conditions.mend(this.#hostOf(from), this.#hostOf(to))
   }
 
   /** Removes one cut between the nodes of these two groups, as made by `partition`. */
@@ -304,9 +308,11 @@ export class Simulation implements AsyncDisposable {
 
   /** Changes the behavior of the network from now on, everywhere or in one direction. */
   setFaults(faults: Partial<LinkFaults>, direction: Direction = {}): void {
-    for (const name of [direction.from, direction.to]) if (name !== undefined) this.#member(name)
+    const [from, to] = [direction.from, direction.to].map((name) =>
+      name === undefined ? '' : this.#member(name).host,
+    )
     this.#note(`faults ${JSON.stringify(faults)} ${JSON.stringify(direction)}`)
-    this.#network.conditions.set(faults, direction)
+    this.#network.conditions.set(faults, { from: from ?? '', to: to ?? '' })
     this.#network.injections.add('faults')
     this.#chronicle.order(this.now, this.#network.conditions.reorders)
   }
@@ -451,7 +457,7 @@ export class Simulation implements AsyncDisposable {
         seeds === undefined ? this.names.map((peer) => ({ name: peer, address: this.#addressOf(peer) })) : [],
       seeds: seeds?.map((seed) => this.#addressOf(seed)),
       forgetMs: forget,
-      bind: endpointOf(name),
+      bind: endpointOf(this.#hostOf(name)),
       statusEveryMs: 180_000,
       log: this.#logger(name, note),
     }
@@ -470,7 +476,12 @@ export class Simulation implements AsyncDisposable {
   /** Where others dial a node. In secure mode, this contains its key. */
   #addressOf(name: string): string {
     const security = this.#securityOf(name)
-    return security === undefined ? endpointOf(name) : `${security.certificate.curveKey}@${endpointOf(name)}`
+    const endpoint = endpointOf(this.#hostOf(name))
+    return security === undefined ? endpoint : `${security.certificate.curveKey}@${endpoint}`
+  }
+
+  #hostOf(name: string): string {
+    return this.#members.get(name)?.host ?? name
   }
 
   /** What the invitation of a party gives; undefined in plain mode. */
@@ -518,6 +529,6 @@ export async function simulate(options: SimOptions): Promise<Simulation> {
   return simulation
 }
 
-function endpointOf(name: string): string {
-  return `tcp://${name}:7000`
+function endpointOf(host: string): string {
+  return `tcp://${host}:7000`
 }

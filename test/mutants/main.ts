@@ -27,7 +27,7 @@ import { type Outcome, runInGroup } from '../support/process-group.ts'
 import { MUTANTS, type Mutant } from './list.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const SEEDS = 18
+const SEEDS = 22
 const JOB_SEEDS = 30
 /** A fault may make an endless loop of a test. */
 const LIMITS_MS = { seeds: 120_000, tests: 240_000 }

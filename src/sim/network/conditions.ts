@@ -21,6 +21,8 @@ export interface LinkFaults {
    * to 1.
    */
   readonly reorder: number
+  /** What each connection carries in that direction. Default: Infinity. */
+  readonly bytesPerSecond?: number
 }
 
 /** A good local network: 1 to 10 ms and no faults. */
@@ -113,6 +115,8 @@ export function linkFaultsFaults(change: Partial<LinkFaults>): string[] {
         ? []
         : [`delayMs is a range of whole milliseconds, not [${shortest}, ${longest}]`]
     }
+    if (name === 'bytesPerSecond')
+      return typeof value === 'number' && value > 0 ? [] : [`bytesPerSecond is above 0, not ${value}`]
     if (!Object.hasOwn(CALM, name)) return [`"${name}" is not a property of a network`]
     const isShare = typeof value === 'number' && value >= 0 && value <= 1
     return isShare ? [] : [`${name} is a probability, not ${value}`]

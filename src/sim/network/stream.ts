@@ -61,6 +61,8 @@ export class Stream {
   readonly #waiting: Item[] = []
   #releasing = false
   #lastArrivalMs = 0
+  /** When a link with limited bandwidth will have carried all messages so far. */
+  #freeAtMs = 0
   #inFlightBytes = 0
   #broken = false
   #isReset = false
@@ -123,8 +125,9 @@ export class Stream {
 
   #launch(packet: Packet): void {
     const { random, scheduler, injections } = this.#world
-    const { reorder, delayMs } = this.#faults()
+    const { reorder, delayMs, bytesPerSecond = Number.POSITIVE_INFINITY } = this.#faults()
     this.#inFlightBytes += packet.sizeBytes
+    this.#freeAtMs = Math.max(this.#freeAtMs, scheduler.nowMs) + (1000 * packet.sizeBytes) / bytesPerSecond
     if (reorder > 0 && random.next() < reorder) {
       injections.add('reordered')
       this.#travel(packet, scheduler.nowMs + random.below(delayMs[1] * REORDER_FACTOR + 1))
@@ -184,7 +187,8 @@ export class Stream {
     const { scheduler, random } = this.#world
     const [shortest, longest] = this.#faults().delayMs
     const delayMs = shortest + random.below(longest - shortest + 1)
-    this.#lastArrivalMs = Math.max(this.#lastArrivalMs, scheduler.nowMs + delayMs)
+    const sentAtMs = Math.max(scheduler.nowMs, Math.ceil(this.#freeAtMs))
+    this.#lastArrivalMs = Math.max(this.#lastArrivalMs, sentAtMs + delayMs)
     return this.#lastArrivalMs
   }
 

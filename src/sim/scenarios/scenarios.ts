@@ -12,6 +12,7 @@ import type { SimOptions } from '../options.ts'
 import { randomFor } from '../seeds.ts'
 import { Simulation } from '../simulate.ts'
 import { drill } from './drills.ts'
+import { overload, replace } from './exercises.ts'
 import { type FaultKind, planFaults, unleash } from './faults.ts'
 import { Workload, type WorkloadOptions } from './workload.ts'
 
@@ -35,6 +36,10 @@ export interface Scenario {
   readonly secure?: boolean
   /** Nothing goes wrong, so that every operation must come to a good end. Default: not so. */
   readonly isPeaceful?: boolean
+  /** The nodes whose addresses all know. Default: all know all others from a list. */
+  readonly seeds?: readonly string[]
+  /** The last phase, on a calm network. It returns its faults. Default: the drills. */
+  readonly exercise?: (simulation: Simulation) => Promise<string[]>
   /** @deprecated It has no effect. */
   readonly machines?: SimOptions['machines']
 }
@@ -187,6 +192,27 @@ export const SCENARIOS = {
     workload: { everyMs: 300, timeoutMs: 800 },
     healMs: 15_000,
   },
+  /** A short time without trouble, and then more calls than a link carries. The goodput is judged. */
+  overload: {
+    nodes: THREE,
+    network: CALM,
+    fireMs: 8000,
+    faultKinds: [],
+    workload: {},
+    healMs: 3000,
+    exercise: overload,
+  },
+  /** Some trouble, and then a node with a new name on the port of a killed one. */
+  replaced: {
+    nodes: [...THREE, 'delta'],
+    seeds: THREE,
+    network: CALM,
+    fireMs: 10_000,
+    faultKinds: ['partition', 'pause', 'stall'],
+    workload: {},
+    healMs: 10_000,
+    exercise: replace,
+  },
 } satisfies { readonly [name: string]: Scenario }
 
 export type ScenarioName = keyof typeof SCENARIOS
@@ -213,7 +239,7 @@ export async function runScenario(
 ): Promise<Verdict> {
   const scenario: Scenario = SCENARIOS[name]
   const { nodes, workload: options, queueBytes = DEFAULT_QUEUE_BYTES } = scenario
-  const { pace = LITTLE_PACE, secure = false } = scenario
+  const { pace = LITTLE_PACE, secure = false, seeds, exercise = drill } = scenario
   const network =
     typeof scenario.network === 'function'
       ? scenario.network(randomFor(seed, 'conditions'))
@@ -224,6 +250,7 @@ export async function runScenario(
     ...parts,
     seed,
     nodes,
+    ...(seeds && { seeds }),
     network,
     queueBytes,
     pace,
@@ -233,11 +260,14 @@ export async function runScenario(
   const faults: string[] = []
   try {
     await simulation.start()
+    // The users name their peers, which nodes with seeds have to find first.
+    if (seeds !== undefined) await simulation.run(2000)
     await play({ ...scenario, network }, simulation, workload)
     // Drills ask for more than the promises, so that they are for nodes that kept all of them.
-    const drilled = judge(workload.history(simulation)).length === 0 ? await drill(simulation) : []
+    const drilled = judge(workload.history(simulation)).length === 0 ? await exercise(simulation) : []
     await simulation.close()
-    const history = workload.history(simulation)
+    // A node that an exercise adds has no part in the history.
+    const history = { ...workload.history(simulation), names: nodes }
     faults.push(...judge(history), ...(scenario.isPeaceful ? allEndWell(history) : []), ...drilled)
   } catch (error) {
     faults.push(textOfThrown(error))

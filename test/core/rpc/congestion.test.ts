@@ -1,0 +1,179 @@
+/**
+ * R19: calls on a link that cannot carry them, and on links that only look so. Real nodes run in the simulator.
+ */
+
+import test from 'ava'
+import { simulate } from '../../../src/sim/index.ts'
+import { longTest } from '../../support/long.ts'
+
+const DEADLINE_MS = 2000
+
+/** `perDeadline` calls fit into the link within one deadline. */
+async function scene(
+  t,
+  { perDeadline = Number.POSITIVE_INFINITY, bytes = 2400, isClient = false, delay = 1 },
+) {
+  const sim = await simulate({ seed: 1, nodes: ['shop', 'hub'], network: { delayMs: [delay, delay] } })
+  t.teardown(() => sim.close())
+  const caller = isClient ? await sim.client('hub') : sim.node('shop')
+  const [ran, ends, body] = [[], [], new Uint8Array(bytes)]
+  sim.node('hub').handle('work', ([id]) => void ran.push(id))
+  sim.setFaults({ bytesPerSecond: (1000 * perDeadline * bytes) / DEADLINE_MS }, { to: 'hub' })
+  await sim.run(2000 + 10 * delay)
+  const startedAt = sim.now
+  let count = 0
+  const call = (options = {}) => {
+    const [id, madeMs] = [count++, sim.now - startedAt]
+    const end = (outcome, message?) => void ends.push({ id, madeMs, outcome, message })
+    return caller.call('work', [id, body], { deadline: DEADLINE_MS, ...options }).then(
+      () => end('ok'),
+      ({ outcome, message }) => end(outcome, message),
+    )
+  }
+  /** Makes `size` calls after each pause, for so many deadlines, and waits for their outcomes. */
+  const steadily = async (pauseMs, deadlines, size = 1) => {
+    for (let ms = 0; ms < deadlines * DEADLINE_MS; ms += pauseMs) {
+      for (let index = 0; index < size; index += 1) void call()
+      await sim.run(pauseMs)
+    }
+    await sim.runUntil(() => ends.length === count)
+  }
+  /** The outcomes of the calls that were made from the third deadline on. */
+  const later = (outcome) => ends.filter((end) => end.madeMs >= 2 * DEADLINE_MS && end.outcome === outcome)
+  const failures = () => ends.filter(({ outcome }) => outcome !== 'ok')
+  return { sim, caller, call, steadily, ran, ends, later, failures }
+}
+
+for (const [load, pauseMs, size, options, declare = test] of [
+  ['twice the load', 25, 1, {}],
+  ['ten times the load of a client', 5, 1, { isClient: true }],
+  ['bursts of ten deadlines each', 2000, 400, {}, longTest],
+  ['a tenth too much', 45, 1, {}, longTest],
+  ['twice the load on a distant link', 25, 1, { delay: 200 }, longTest],
+  ['calls that take a fifth of their deadline', 100, 1, { perDeadline: 5 }, longTest],
+  ['large bodies', 100, 1, { perDeadline: 6, bytes: 600_000 }, longTest],
+])
+  declare(`R19: with ${load}, at least half of the capacity goes into calls that succeed`, async (t) => {
+    const { perDeadline = 40 } = options
+    const { steadily, ran, ends, later } = await scene(t, { perDeadline, ...options })
+    await steadily(pauseMs, 6, size)
+    t.true(later('ok').length >= (4 * perDeadline) / 2, `${later('ok').length} succeeded`)
+    t.true(later('not-sent').length > later('unknown').length)
+    t.is(new Set(ran).size, ran.length)
+    t.false(ends.some(({ id, outcome }) => outcome === 'not-sent' && ran.includes(id)))
+  })
+
+for (const [kind, delay, sendsPerCall] of [
+  ['on a distant link', 40, 0],
+  ['beside sends', 1, 1],
+])
+  longTest(`R19: a slight overload ${kind} does not build up`, async (t) => {
+    const { sim, caller, call, ends } = await scene(t, { perDeadline: 40, delay })
+    sim.node('hub').handle('note', () => {})
+    for (let ms = 0; ms < 16 * DEADLINE_MS; ms += 45) {
+      void call({ to: 'hub' })
+      if (sendsPerCall > 0) caller.send('note', 0, { to: 'hub' }).catch(() => {})
+      await sim.run(45)
+    }
+    const late = ends.filter(({ madeMs, outcome }) => madeMs >= 12 * DEADLINE_MS && outcome === 'ok')
+    t.true(late.length >= (4 * 40) / 2, `${late.length} succeeded`)
+  })
+
+longTest('R19: a node that reads only in short bursts still gets its work done', async (t) => {
+  const { sim, steadily, later } = await scene(t, { perDeadline: 60, isClient: true })
+  // Each stall hides what the link has carried meanwhile.
+  for (let ms = 0; ms < 8 * DEADLINE_MS; ms += 700) sim.after(ms, () => sim.stall('hub', 100 + (ms % 500)))
+  await steadily(5, 8)
+  t.true(later('ok').length >= (6 * 60) / 2, `${later('ok').length} succeeded`)
+})
+
+test('R19: a burst far beyond the link leaves it free for the next call, and its errors say why', async (t) => {
+  const { sim, call, ends, failures } = await scene(t, { perDeadline: 40 })
+  await sim.settle(Promise.all(Array.from({ length: 400 }, () => call())))
+  t.regex(
+    failures().find(({ outcome }) => outcome === 'not-sent').message,
+    /nothing was sent within 2000 ms, because "hub" or the link to it is overl/,
+  )
+  await sim.settle(call())
+  t.like(ends.at(-1), { outcome: 'ok' })
+})
+
+for (const [link, options, size] of [
+  ['a slow link', { perDeadline: 200 }, 90],
+  ['a distant link', { delay: 450, bytes: 10 }, 1000],
+  ['a link of medium distance', { delay: 100, bytes: 10 }, 1000],
+])
+  test(`R19: a burst that needs half of its deadline succeeds whole and in order on ${link}`, async (t) => {
+    const { sim, call, ran, failures } = await scene(t, options)
+    await sim.settle(Promise.all(Array.from({ length: size }, () => call({ to: 'hub' }))))
+    t.deepEqual(failures(), [])
+    t.true(ran.every((id, index) => id === index))
+  })
+
+test('R19: on a distant link, a burst whose handlers need most of the deadline does not wait', async (t) => {
+  const { sim, call, failures } = await scene(t, { delay: 40, bytes: 20_000 })
+  sim.node('hub').handle('work', () => sim.sleep(DEADLINE_MS - 100, 'hub'))
+  await sim.settle(Promise.all(Array.from({ length: 100 }, () => call())))
+  t.deepEqual(failures(), [])
+})
+
+test('R19: a call with a short deadline does not wait for the measurement of a healthy link', async (t) => {
+  const { sim, call, failures } = await scene(t, { delay: 10, bytes: 20_000 })
+  const burst = Array.from({ length: 200 }, () => call({ to: 'hub', deadline: 10_000 }))
+  await sim.settle(Promise.all([...burst, call({ to: 'hub', deadline: 30 })]))
+  t.deepEqual(failures(), [])
+})
+
+for (const [event, begin] of Object.entries({
+  'a stall of the caller': (sim) => sim.stall('shop', 1200),
+  'a stall of the worker': (sim) => sim.stall('hub', 1200),
+  'a round trip that jumps to 900 ms': (sim) => sim.setFaults({ delayMs: [450, 450] }),
+}))
+  test(`R19: ${event} fails no call`, async (t) => {
+    const { sim, steadily, failures } = await scene(t, { bytes: 10 })
+    sim.after(500, () => begin(sim))
+    await steadily(10, 2)
+    t.deepEqual(failures(), [])
+  })
+
+test('R19: on a healthy link, a send does not pass a burst of calls, and close() waits for them', async (t) => {
+  const { sim, caller, call, ran, failures } = await scene(t, {})
+  for (let count = 0; count < 100; count += 1) void call({ to: 'hub' })
+  await sim.settle(caller.send('work', ['sent'], { to: 'hub' }))
+  t.is(ran.indexOf('sent'), 100)
+  for (let count = 0; count < 100; count += 1) void call({ to: 'hub' })
+  await sim.stop('shop')
+  t.deepEqual([ran.length, failures()], [201, []])
+})
+
+test('R19: calls that are held back wait for the restart of their peer, or fail as they ask', async (t) => {
+  const { sim, call, ends } = await scene(t, { perDeadline: 40 })
+  for (let count = 0; count < 40; count += 1) void call({ to: 'hub' })
+  const last = Promise.all([call({ to: 'hub', whenDown: 'fail' }), call({ to: 'hub', deadline: 9000 })])
+  sim.crash('hub')
+  await sim.run(500)
+  t.like(
+    ends.find(({ id }) => id === 40),
+    { outcome: 'not-sent' },
+  )
+  await sim.restart('hub')
+  sim.node('hub').handle('work', () => {})
+  await sim.settle(last)
+  t.like(
+    ends.find(({ id }) => id === 41),
+    { outcome: 'ok' },
+  )
+})
+
+test('R19: a lost mark holds calls back only until the next heartbeat', async (t) => {
+  const { sim, call, ends } = await scene(t, {})
+  sim.setFaults({ loss: 1 }, { to: 'hub' })
+  const calls = Promise.all(Array.from({ length: 100 }, () => call({ to: 'hub' })))
+  await sim.run(50)
+  sim.setFaults({ loss: 0 }, { to: 'hub' })
+  await sim.settle(calls)
+  t.like(
+    ends.find(({ id }) => id === 99),
+    { outcome: 'ok' },
+  )
+})
