@@ -65,6 +65,7 @@ export {
   JOB_HEADER,
   NO_HEADERS,
   STREAM_HEADER,
+  withoutClientName,
 } from '../core/wire/headers.ts'
 export { HEADER_BLOCK_BYTES, MAX_BODY_DEPTH, MAX_BODY_VALUES, MAX_PUSH_BYTES } from '../core/wire/limits.ts'
 export type { Body, Push } from '../core/wire/messages.ts'
@@ -219,6 +220,8 @@ export interface Host
   peers(): readonly PeerView[]
   /** One entry of `peers()`, without the cost of all others. */
   peer(name: string): PeerView | undefined
+  /** When a message last came on the connection that this member has dialed; -Infinity without one. */
+  sessionHeardAt(name: string): number
   /** Emits an event and logs it. */
   report(event: NodeEvent): void
   /** Like `report`, for a loss. Without a listener and a log, the process gets one warning for each cure. */

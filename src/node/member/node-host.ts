@@ -113,6 +113,10 @@ export class NodeHost implements Host {
     return this.#parts.readiness.discovery.state
   }
 
+  sessionHeardAt(name: string): number {
+    return this.#parts.driver.core.inbound.sessions.ofNode(name)?.heardAt ?? Number.NEGATIVE_INFINITY
+  }
+
   seeds(): ReturnType<Host['seeds']> {
     return this.#givenSeeds().flatMap(({ answeredBy }) => this.peer(answeredBy) ?? [])
   }

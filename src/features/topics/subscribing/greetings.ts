@@ -77,12 +77,14 @@ export class Greetings {
     const { filter, isKeeper } = subscription.settings
     this.#wanted.set(filter, (this.#wanted.get(filter) ?? new Set()).add(subscription))
     this.#isKeeper ||= isKeeper
+    subscription.announcedAt = this.#host.now
     this.#changed(filter)
   }
 
   delete(subscription: Subscription): void {
     const { filter } = subscription.settings
     const others = this.#wanted.get(filter)
+    subscription.announcedAt = Number.POSITIVE_INFINITY
     if (others?.delete(subscription) !== true || others.size > 0) return
     this.#wanted.delete(filter)
     this.#changed(filter)

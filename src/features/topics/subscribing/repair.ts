@@ -10,6 +10,7 @@ import { ownCopy, unpackMessages } from '../protocol/message.ts'
 import { EFFORT, FETCH, Fetch, Fetched } from '../protocol/verbs.ts'
 import type { Listeners } from '../publishing/listeners.ts'
 import { compareClocks, type Greetings, type PeerClock } from './greetings.ts'
+import { timeOf } from './horizon.ts'
 import { awakeTime, PATIENCE_MS, type Source } from './source.ts'
 import type { Feed } from './subscription.ts'
 
@@ -45,6 +46,17 @@ export class Repair {
       if (!hasChanged) break
     }
     source.isFetching = false
+  }
+
+  /** The time on the clock of a publisher, which each answer to a fetch has; undefined without an answer. */
+  async readClock({ publisher, incarnation }: Source): Promise<number | undefined> {
+    const { host } = this.#parts
+    if (publisher === host.name) return host.now
+    const body = Fetch.encode({ publisher, incarnation, wishes: [], clock: incarnation })
+    const reply = await host
+      .call(FETCH, body, { to: publisher, ...EFFORT })
+      .then(Fetched.decode, () => undefined)
+    return reply?.clock === incarnation ? reply.now : undefined
   }
 
   /** Fetches a part of what is lacking. Gives whether that changed anything. */
@@ -102,12 +114,16 @@ export class Repair {
     const { name, isHandedOver } = provider
     const isSelf = name === host.name
     const known = isSelf ? { aheadMs: 0, clock: host.incarnation } : (learned ?? greetings.clockOf(name))
-    const wishes = feeds.map(({ reader, subscription }) => ({
+    const isPublisher = name === publisher && known.clock === incarnation
+    const wishes = feeds.map(({ reader, subscription, horizon }) => ({
       topic: reader.topic,
       first: Math.min(reader.next, Number.MAX_SAFE_INTEGER),
       to: reader.lacksUpTo,
-      since: Math.max(subscription.startFor(source), endedAt) + known.aheadMs,
-      history: subscription.since > endedAt ? subscription.settings.history : 0,
+      since:
+        isPublisher && horizon !== undefined && horizon.at > endedAt
+          ? horizon.publisherAt
+          : Math.max(subscription.startFor(source), endedAt, timeOf(horizon, host)) + known.aheadMs,
+      history: subscription.since > endedAt && horizon === undefined ? subscription.settings.history : 0,
       reportsCut: !subscription.settings.isKeeper,
     }))
     const body = { publisher, incarnation, wishes, clock: known.clock, isHandedOver }

@@ -5,6 +5,7 @@
 import type { Host } from '../../../node/host.ts'
 import type { GapReason } from '../gap.ts'
 import { TopicMap } from '../protocol/topic-map.ts'
+import type { Horizon } from './horizon.ts'
 import type { Feed, Subscription } from './subscription.ts'
 
 /** A gap is reported after this time, even if somebody who may have the messages has not answered. */
@@ -45,6 +46,13 @@ export class Source {
   hasEnded = false
   /** When its streams were forgotten. Earlier messages are only for later subscriptions. */
   endedAt = Number.NEGATIVE_INFINITY
+  /** For each subscription that has forgotten idle streams, where these begin when they come back (T23). */
+  readonly horizons = new WeakMap<Subscription, Horizon>()
+  /** Since when its publisher has reached this node without a break. */
+  inTouchSince = 0
+  /** When that was last checked, and since when the checks have had no long pause. */
+  checkedAt = Number.NEGATIVE_INFINITY
+  checkedSince = 0
 
   constructor(publisher: string, incarnation: number) {
     this.publisher = publisher
@@ -81,6 +89,16 @@ export class Source {
   detach({ reader, subscription }: Feed): void {
     const feeds = this.streams.get(reader.topic)?.feeds
     if (feeds?.delete(subscription) === true && feeds.size === 0) this.streams.delete(reader.topic)
+  }
+
+  forget(feeds: readonly Feed[], horizon: Horizon): void {
+    for (const { reader, subscription } of feeds) {
+      this.horizons.set(subscription, horizon)
+      // A stream that stays for another subscription must look for this one again.
+      const stream = this.streams.get(reader.topic)
+      if (stream !== undefined) stream.serial = 0
+    }
+    this.close(feeds)
   }
 
   close(feeds: readonly Feed[] = this.feeds): void {

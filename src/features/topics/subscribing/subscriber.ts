@@ -11,6 +11,8 @@ import { MAX_TOPICS } from '../history/origins.ts'
 import { Filters, matcherOf, matching, topicFault } from '../protocol/filters.ts'
 import { type Message, ownCopy } from '../protocol/message.ts'
 import type { AskProgress, Head, Heads, Progress } from '../protocol/verbs.ts'
+import { timeOf } from './horizon.ts'
+import { IdleStreams } from './idle-streams.ts'
 import { answerProgress } from './progress.ts'
 import { Reader, Room } from './reader.ts'
 import { Repair, type RepairParts } from './repair.ts'
@@ -46,6 +48,7 @@ export class Subscriber {
   readonly #host: Host
   readonly #parts: RepairParts & SubscriptionParts
   readonly #repair: Repair
+  readonly #idleStreams: IdleStreams
   readonly #peers: ReadonlyMap<string, PeerView>
   readonly #subscriptions = new Set<Subscription>()
   readonly #filters = new Filters<Subscription>()
@@ -62,6 +65,11 @@ export class Subscriber {
     this.#host = parts.host
     this.#parts = { ...parts, room: new Room(MAX_WAITING_BYTES), onRoom: () => this.refresh() }
     this.#repair = new Repair(parts)
+    this.#idleStreams = new IdleStreams({
+      host: parts.host,
+      readClock: (source) => this.#repair.readClock(source),
+      onForgotten: () => this.#filters.forget(),
+    })
     this.#peers = peers
     this.#host.meter.add(() => ({ subscriptions: this.#figures(this.#host.now) }))
   }
@@ -266,6 +274,7 @@ export class Subscriber {
   refresh(): void {
     for (const source of this.#sources.values()) {
       this.#followPublisher(source)
+      this.#idleStreams.check(source, this.#peers.get(source.publisher))
       void this.#repair.catchUp(source)
     }
   }
@@ -286,8 +295,9 @@ export class Subscriber {
     stream.last = last
     for (const feed of uninformed) {
       const { settings } = feed.subscription
-      const since = feed.subscription.startFor(source)
-      if (feed.reader.last === 0 && settings.history === 0 && lastAt + 1 < since) feed.reader.begin(last + 1)
+      const start = settings.history === 0 ? feed.subscription.startFor(source) : Number.NEGATIVE_INFINITY
+      const since = Math.max(start, timeOf(feed.horizon, this.#host))
+      if (feed.reader.last === 0 && lastAt + 1 < since) feed.reader.begin(last + 1)
       const isNew = feed.reader.last === 0
       feed.reader.last = Math.max(feed.reader.last, last)
       if (feed.reader.lacks) noteLack(source, feed, isNew)
@@ -337,7 +347,7 @@ export class Subscriber {
     const stream = known ?? { serial: 0, last: 0, feeds: new Map() }
     for (const subscription of this.#filtersFor(stream).match(topic)) {
       if (stream.feeds.has(subscription) || !this.#wants(subscription, source)) continue
-      const feed = newFeed(source, subscription, new Reader(topic, next, subscription.room))
+      const feed = newFeed(source, subscription, topic, next)
       stream.feeds.set(subscription, feed)
       added?.push(feed)
     }
@@ -389,12 +399,17 @@ export class Subscriber {
   }
 }
 
-function newFeed({ publisher: from, incarnation }: Source, subscription: Subscription, reader: Reader): Feed {
+/** `next` is the start for a new subscription. One that has forgotten streams has to ask for its own. */
+function newFeed(source: Source, subscription: Subscription, topic: string, next: number): Feed {
+  const { publisher: from, incarnation, horizons } = source
+  const horizon = horizons.get(subscription)
+  const reader = new Reader(topic, horizon === undefined ? next : 0, subscription.room)
   const feed = {
     from,
     incarnation,
     subscription,
     reader,
+    horizon,
     taken: 0,
     queued: 0,
     takenAt: Number.NEGATIVE_INFINITY,

@@ -11,6 +11,7 @@ import type { Message } from '../protocol/message.ts'
 import { sizeOf } from '../protocol/message.ts'
 import { STUCK_MS } from '../protocol/verbs.ts'
 import { Delivery } from './delivery.ts'
+import { type Horizon, timeOf } from './horizon.ts'
 import type { Reader } from './reader.ts'
 import { Room } from './reader.ts'
 
@@ -28,6 +29,8 @@ export interface Feed {
   readonly incarnation: number
   readonly subscription: Subscription
   readonly reader: Reader
+  /** Set when the stream may be one that the subscription has forgotten. It has had all before this time. */
+  readonly horizon: Horizon | undefined
   /** The number of the last message that the handler got, and how many wait for it. */
   taken: number
   queued: number
@@ -105,6 +108,8 @@ export class Subscription {
   readonly settings: SubscriptionSettings
   readonly since: number
   earlier: EarlierStart | undefined
+  /** Since when the publishers have had its filter without a break; Infinity while it is withdrawn. */
+  announcedAt = Number.POSITIVE_INFINITY
   readonly room: Room
   readonly feeds = new Set<Feed>()
   /** When the handler last took a message. */
@@ -298,6 +303,8 @@ export class Subscription {
   }
 
   #push(feed: Feed, message: Message, arrival: number | undefined): void {
+    // A log knows old times only roughly, so a fetch may begin before the horizon.
+    if (arrival === undefined && message.at < timeOf(feed.horizon, this.#host)) return
     feed.rank = Math.max(feed.rank, arrival === undefined ? message.at : LIVE_RANK + arrival)
     feed.queued += 1
     this.room.add(sizeOf(message))
