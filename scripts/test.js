@@ -47,7 +47,7 @@ say(`all in ${seconds(startedAt)} s${isQuick ? '; "npm test -- --all" adds serve
 process.stdout.write(`${counter.passed} passed, ${failed} failed\n`)
 process.exitCode = failed === 0 ? 0 : 1
 
-/** Biome takes a tenth of the quick gate, which therefore checks only what differs from the upstream branch. */
+/** Biome is slow for the whole tree, so the quick gate checks only what differs from the upstream branch. */
 function lint() {
   const changed = isQuick ? changedFiles() : undefined
   if (changed?.length === 0) return true
