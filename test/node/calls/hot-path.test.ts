@@ -36,7 +36,12 @@ for (const kind of ['at once', 'later'] as const) {
     if (alpha === undefined || bravo === undefined) return t.fail('not started')
     bravo.handle('echo', kind === 'at once' ? (body) => body : async (body) => body)
     const body = Buffer.alloc(64)
-    const replies = Promise.all(Array.from({ length: 1000 }, () => alpha.call('echo', body, { to: 'bravo' })))
+    const burst = () =>
+      Promise.all(Array.from({ length: 1000 }, () => alpha.call('echo', body, { to: 'bravo' })))
+    // The first burst also has the heartbeats that measure the link (R19).
+    await Promise.all([burst(), mesh.settle()])
+    mesh.takeSent()
+    const replies = burst()
     await mesh.settle()
     t.is((await replies).length, 1000)
     const sent = mesh.takeSent()
