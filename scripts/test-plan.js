@@ -77,7 +77,7 @@ export const MULTICAST = ['docs/pages/', 'lan/sockets.', 'processes/doctor']
 export const SOLO = ['hostile/flood.', 'processes/overload.', 'processes/rolling-restart.']
 
 /**
- * Only `npm test -- --all` runs these, so that `npm test` takes about three minutes on two slow cores, with
+ * Only `npm test -- --all` runs these, so that `npm test` takes three or four minutes on two slow cores, with
  * its install. Each of their features and promises has quicker tests too (test/support/long.ts).
  */
 export const LONG = [
