@@ -885,11 +885,12 @@ function isFreeRetry({ sentCount, order }: Operation): boolean {
 }
 
 /**
- * Whether an operation only waits for its turn: the peer is still serving earlier ones. On a slow link, a
- * copy would take the time that the others need.
+ * Whether an operation only waits for its turn: the peer is still serving earlier ones, or the link is so
+ * congested that calls wait for it. On a slow link, a copy would take the time that the others need.
  */
 function isInLine(now: number, { to, sequence, order }: Operation): boolean {
-  return to.servedSequence < sequence && now - to.servedAt < order.timeoutMs / 2
+  const isCongested = to.window.isCongested && to.window.waiting.size > 0
+  return to.servedSequence < sequence && (isCongested || now - to.servedAt < order.timeoutMs / 2)
 }
 
 /** The failure of an operation of whose large body no complete copy has left. No handler can have run. */

@@ -63,6 +63,17 @@ for (const [load, pauseMs, size, options, declare = test] of [
     t.false(ends.some(({ id, outcome }) => outcome === 'not-sent' && ran.includes(id)))
   })
 
+test('R19: retries do not fill a congested link on which one call takes more than a second', async (t) => {
+  // Seven calls fit into a deadline of 10 s, and ten times as many are made.
+  const { sim, call, ends } = await scene(t, { perDeadline: 1.4 })
+  for (let ms = 0; ms < 70_000; ms += 140) {
+    void call({ deadline: 10_000 })
+    await sim.run(140)
+  }
+  const succeeded = ends.filter(({ madeMs, outcome }) => madeMs >= 20_000 && outcome === 'ok').length
+  t.true(succeeded >= (5 * 7) / 2, `${succeeded} succeeded`)
+})
+
 for (const [kind, delay, sendsPerCall] of [
   ['on a distant link', 40, 0],
   ['beside sends', 1, 1],
