@@ -806,7 +806,7 @@ export class Caller {
   }
 }
 
-/** Calls have no promised order. Large bodies wait in the queue of transfers, which small ones pass. */
+/** The window holds only calls, which have no promised order. Large bodies wait in the transfer queue. */
 function isCongestible({ kind, verb, body, isStream }: OutgoingRequest): boolean {
   return (
     kind === 'request' && isStream !== true && body.bytes.length < TRANSFER_BODY_BYTES && isCallVerb(verb)

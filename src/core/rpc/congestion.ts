@@ -140,7 +140,7 @@ export class CongestionWindow<Call extends Congestible> {
   #firstArrived(now: number, mark: Mark): void {
     mark.tookMs ??= now - mark.sentAt
     if (mark.isAlone) this.#rttMs = mark.tookMs
-    // Without calls between the two marks, the last one measures those before them.
+    // The last mark measures the earlier calls if no call was sent between the two marks.
     if (this.#last?.sentBytes === mark.sentBytes) this.#first = undefined
     else if (this.#last !== undefined) this.#readBytes = mark.sentBytes
     else {

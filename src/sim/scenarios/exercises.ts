@@ -64,7 +64,7 @@ export async function replace(simulation: Simulation): Promise<string[]> {
     }
   }
   simulation.crash(victim)
-  // Without a pause, no dial is refused before the port is taken again.
+  // The successor starts at once in half of the seeds, so that no connection is refused in between.
   await simulation.run(random.below(2) * random.below(3000))
   await simulation.add('successor', victim)
   await simulation.run(6000)

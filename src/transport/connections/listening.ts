@@ -167,7 +167,7 @@ export class Listening {
   #judge(inbound: Inbound, error: unknown): SendResult {
     const code = codeOf(error)
     if (code === 'EAGAIN') return 'full'
-    // Its messages may still wait in the socket. They must keep its id, on which the nonce depends (J5).
+    // The connection keeps its id: the socket may hold its messages, whose nonce depends on the id (J5).
     this.#inbounds.letGo(inbound.connection)
     if (code !== 'EHOSTUNREACH' && !this.#isClosed) {
       this.#fault(`Sending failed: ${describeError(error)}`, inbound.connection)
