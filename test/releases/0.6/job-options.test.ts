@@ -1,21 +1,13 @@
 /** The options and methods of jobs that came after 0.6, beside a runner, a worker or a node of 0.6. */
 
-import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import { HANGS_MS, signal, temporaryFolder } from '../../support/mesh.ts'
 import { today } from '../../support/release.ts'
 import { start } from '../shared/data.ts'
+import { eventually, WAIT } from '../shared/roles.ts'
 import { withRelease } from './release.ts'
 
 const HOUR = 3_600_000
-const POLL_MS = 20
-const WAIT = { deadline: HANGS_MS }
-
-/** Asks the mesh until it gives true. */
-async function eventually(ask) {
-  for (const giveUpAt = performance.now() + HANGS_MS; !(await ask()); await pause(POLL_MS))
-    if (performance.now() > giveUpAt) throw new Error(`Not so in time: ${ask}`)
-}
 
 async function meshOf(t, hubVersion = today) {
   const warnings = []

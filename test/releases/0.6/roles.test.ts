@@ -4,32 +4,12 @@
  */
 
 import { once } from 'node:events'
-import test from 'ava'
-import { HANGS_MS, signal, temporaryFolder, until, within } from '../../support/mesh.ts'
-import { today } from '../../support/release.ts'
-import { start } from '../shared/data.ts'
+import { HANGS_MS, signal, until, within } from '../../support/mesh.ts'
 import { BODY, bothWays, PATIENT } from '../shared/mesh.ts'
+import { meshOf, testRoles, WAIT } from '../shared/roles.ts'
 import { RELEASE } from './release.ts'
 
 const HOUR = 3_600_000
-const WAIT = { deadline: HANGS_MS }
-
-/** The hub serves the store, and is the node of the client. */
-async function meshOf(t, versionOf) {
-  const hub = await start(t, versionOf('hub'), { name: 'hub', store: { dir: temporaryFolder(t) } })
-  const seeds = [hub.address]
-  const join = async (name, options = {}) => {
-    const node = await start(t, versionOf(name), { name, seeds, ...options })
-    await node.ready(HANGS_MS)
-    await node.store.get('opened', WAIT)
-    return node
-  }
-  const [worker, producer] = [await join('worker'), await join('producer')]
-  const runner = await join('runner', { jobs: true })
-  const client = await versionOf('client').library.connect('hub', { seeds, timeout: HANGS_MS })
-  t.teardown(() => client.close({ drain: 0 }))
-  return { worker, producer, runner, client, join }
-}
 
 async function addsAndRetries(t, { worker, client }, user, verb) {
   const { jobs, store } = user
@@ -105,20 +85,7 @@ async function waitsForGroup(t, { worker }, user, group) {
   t.deepEqual(heard, [[BODY, false]])
 }
 
-async function runsPrograms(t, versionOf) {
-  const mesh = await meshOf(t, versionOf)
-  const runs = [addsAndRetries, pausesAndCancels, counts, waitsForGroup].flatMap((program) =>
-    ['producer', 'client'].map((user) => program(t, mesh, mesh[user], `${program.name}.${user}`)),
-  )
-  await Promise.all(runs)
-}
-
-test.serial('the programs of 0.6 for jobs, counters and groups run', (t) => runsPrograms(t, () => today))
-
-// The runner and the hub have one version, and the producer, the worker and the client have the other.
-bothWays(RELEASE)('jobs, counters and groups work in a mixed mesh', (t, { versions }) =>
-  runsPrograms(t, (name) => versions[Number(name === 'runner' || name === 'hub')]),
-)
+testRoles(RELEASE, 'jobs, counters and groups', [addsAndRetries, pausesAndCancels, counts, waitsForGroup])
 
 bothWays(RELEASE)('a running job and a schedule outlive a change of the runner', async (t, { versions }) => {
   const { worker, producer, runner, join } = await meshOf(t, (name) => versions[Number(name === 'next')])

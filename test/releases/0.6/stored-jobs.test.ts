@@ -4,16 +4,15 @@
  */
 
 import { once } from 'node:events'
-import test from 'ava'
-import { HANGS_MS, temporaryFolder, until } from '../../support/mesh.ts'
-import { PostgresServer, skipsWithoutPostgres } from '../../support/postgres.ts'
-import { Project, postgresOf, today } from '../../support/release.ts'
+import { HANGS_MS, until } from '../../support/mesh.ts'
+import { today } from '../../support/release.ts'
 import { start } from '../shared/data.ts'
-import { all, BODY } from '../shared/mesh.ts'
-import { withRelease } from './release.ts'
+import { BODY } from '../shared/mesh.ts'
+import { WAIT } from '../shared/roles.ts'
+import { testStoredJobs } from '../shared/stored-jobs.ts'
+import { RELEASE } from './release.ts'
 
 const HOUR = 3_600_000
-const WAIT = { deadline: HANGS_MS }
 const TICK = { id: 'tick', cron: '* * * * * *' }
 const YEARLY = {
   id: 'yearly',
@@ -69,9 +68,8 @@ async function runSome(t, release, { jobs, address }) {
   await worker.close({ drain: 0 })
 }
 
-/** Lets the release fill a store, and gives what it showed of it, and its export. */
-async function fill(t, release, options) {
-  const node = await start(t, release, options)
+/** Lets the release fill a store, and gives what it showed of it. */
+async function fill(t, release, node) {
   const { jobs, store } = node
   await store.increment('visits', 7, { ttl: HOUR })
   await runSome(t, release, node)
@@ -82,12 +80,11 @@ async function fill(t, release, options) {
   await jobs.add('idle', BODY, YEARLY)
   // Without a runner, the second add stays in the store as a pending change.
   for (const body of ['replaced', 'changed']) await jobs.add('clock', body, TICK)
-  const [shown, lines] = [await shownBy(node), await all(store.export())]
-  await node.close()
+  const shown = await shownBy(node)
   for (const [verb, states] of Object.entries(STATES))
     for (const [id, state] of Object.entries(states)) t.like(shown[verb].jobs[id], { id, state })
   t.like(shown.paused.jobs.retrying, { attempt: 1, error: 'busy' })
-  return { shown, lines }
+  return shown
 }
 
 async function worksOff(t, node, shown) {
@@ -129,44 +126,10 @@ async function worksOff(t, node, shown) {
 
 const wordsOf = (text) => text.split(' ')
 
-test('the jobs of 0.6 on LMDB', withRelease, async (t, release) => {
-  const options = { store: { dir: temporaryFolder(t) } }
-  const { shown } = await fill(t, release, options)
-  await worksOff(t, await start(t, today, options), shown)
-})
-
-test('the jobs of 0.6 in an export', withRelease, async (t, release) => {
-  const { shown, lines } = await fill(t, release, { store: { dir: temporaryFolder(t) } })
-  const node = await start(t, today, { store: { dir: temporaryFolder(t) } })
-  await node.store.import(lines)
-  await worksOff(t, node, shown)
-})
-
-/** Afterwards, a member of 0.6 must still be able to use the schema, as during a rolling update. */
-async function opensSchema(t, release, settings) {
-  const optionsOf = (version) => ({ store: postgresOf(version).postgresStore(settings) })
-  const { shown } = await fill(t, release, optionsOf(release))
-  const node = await start(t, today, optionsOf(today))
-  await worksOff(t, node, shown)
-  const old = await start(t, release, optionsOf(release))
+async function usesAgain(t, old, node) {
   t.like(await old.store.increment('visits'), { value: 9 })
   t.like(await old.jobs.get('mail', 'running'), { state: 'done', attempt: 2 })
   t.like(await node.store.get('visits'), { value: 9 })
 }
 
-test(
-  'the jobs of 0.6 in PostgreSQL, also in the schema of an administrator',
-  withRelease,
-  async (t, release) => {
-    if (skipsWithoutPostgres(t)) return
-    const server = await PostgresServer.start(t)
-    // This role can create nothing, so today's engine has only the tables and functions of 0.6.
-    const sql = await new Project(t).run([
-      release.command,
-      ...wordsOf('store sql --network made --role clerk'),
-    ])
-    await server.sql(`create role clerk login;\n${sql}`)
-    const clerk = { url: server.url.replace('//shop', '//clerk'), schema: 'zmqnet_made' }
-    await Promise.all([{ url: server.url }, clerk].map((settings) => opensSchema(t, release, settings)))
-  },
-)
+testStoredJobs(RELEASE, { fill, worksOff, usesAgain })

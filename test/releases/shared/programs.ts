@@ -15,8 +15,8 @@ import type { Release } from './release.ts'
 
 const require = createRequire(import.meta.url)
 
-/** The entries, each with its source and the values that it exported. They are the same from 0.3 to 0.6. */
-const ENTRIES = {
+/** The entries of 0.3, each with its source and the values that it exported. */
+export const ENTRIES = {
   zmqnet: [
     'index',
     'Authority ZmqnetError browse connect createNode formatDuration keyPathFor loadPeers newKeyPair ' +
