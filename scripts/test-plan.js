@@ -123,6 +123,7 @@ export const LONG = [
   'releases/0.4/',
   'releases/0.5/',
   'releases/0.6/',
+  'releases/0.7/',
   ...filesOf('sim', 'callbacks discovery distant joining names outage restart scenarios/scenarios'),
   ...filesOf('store-proof', 'real simulated.restores'),
   'transport/process.',
