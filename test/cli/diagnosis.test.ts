@@ -118,6 +118,8 @@ test('a seed that was down at the last dial is no finding once its node has join
   t.deepEqual(findingsOf({ ...nodeStatus('alpha', [bravo]), seeds }), [])
   const charlie = peerView('charlie', { address: '10.0.0.3:1' })
   t.like(findingsOf({ ...nodeStatus('alpha', [charlie]), seeds }), [{ cause: 'port-closed' }])
+  const withTwoAddresses = { ...charlie, addresses: [charlie.address, bravo.address] }
+  t.deepEqual(findingsOf({ ...nodeStatus('alpha', [withTwoAddresses]), seeds }), [])
 })
 
 test('who was refused a short time ago is reported, and a mesh of another network is not', (t) => {
