@@ -1,4 +1,4 @@
-/** Jobs that a release has stored are worked off by today's package: on LMDB, from an export, in PostgreSQL. */
+/** Today's package works off the jobs that a release has stored: on LMDB, in an export, in PostgreSQL. */
 
 import test, { type ExecutionContext } from 'ava'
 import { temporaryFolder } from '../../support/mesh.ts'
