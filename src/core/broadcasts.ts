@@ -5,7 +5,7 @@
 import { unreachable } from '../base/assert.ts'
 import { BroadcastCollector, type Missing, type StopRule } from './broadcast.ts'
 import type { ProtocolCore } from './core.ts'
-import type { Failure, OutgoingRequest, PendingRequest } from './rpc/caller.ts'
+import type { Failure, OutgoingRequest, PendingRequest } from './rpc/pending-request.ts'
 import { isUsersVerb } from './wire/built-in-verbs.ts'
 import type { Body } from './wire/messages.ts'
 

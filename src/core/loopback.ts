@@ -6,7 +6,9 @@
 import type { ConnectionId } from '../base/ids.ts'
 import type { Quota } from '../base/quota.ts'
 import type { Identity } from './peers/identity.ts'
-import { PeerOperations, type RpcCaller } from './rpc/caller.ts'
+import type { RpcCaller } from './rpc/caller.ts'
+import { OperationTable } from './rpc/operation-table.ts'
+import type { PeerOperations, PendingRequest } from './rpc/pending-request.ts'
 import type { RemoteCaller, RpcResponder } from './rpc/responder.ts'
 import type { Body, Message } from './wire/messages.ts'
 
@@ -29,7 +31,7 @@ export class Loopback {
 
   constructor({ name, incarnation }: Identity, ends: LoopbackEnds) {
     this.#ends = ends
-    this.operations = new PeerOperations(name, LOOPBACK, ends.quota)
+    this.operations = new OperationTable<PendingRequest>(name, LOOPBACK, ends.quota)
     this.operations.session = { incarnation, window: 1 }
     this.operations.mayRestart = false
     // The local node must never count as unresponsive.

@@ -4,7 +4,7 @@
  * basis. If a deadlock goes undetected, the program waits for itself until the drain ends.
  */
 
-import type { PeerOperations, PendingRequest } from '../core/rpc/caller.ts'
+import type { PeerOperations, PendingRequest } from '../core/rpc/pending-request.ts'
 import type { IncomingCall } from '../core/rpc/responder.ts'
 import type { PeerView } from './api/views.ts'
 import type { CallOperations } from './calls/operations.ts'

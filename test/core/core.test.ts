@@ -6,7 +6,7 @@
 import test from 'ava'
 import type { Incarnation } from '../../src/base/ids.ts'
 import { CALLER_KEPT_MS } from '../../src/core/peers/callers.ts'
-import type { PendingRequest } from '../../src/core/rpc/caller.ts'
+import type { PendingRequest } from '../../src/core/rpc/pending-request.ts'
 import { CoreMesh, type Member, type Pair, startPair } from '../support/core-mesh.ts'
 import { bodyOf, hello, incarnation, order, reject, reply, request, send } from '../support/samples.ts'
 

@@ -1,7 +1,7 @@
 /** What becomes of a failure when it turns out that nothing arrived. */
 
 import test from 'ava'
-import { asUnsent } from '../../src/core/rpc/caller.ts'
+import { asUnsent } from '../../src/core/rpc/pending-request.ts'
 import { reject } from '../support/samples.ts'
 
 test('an operation of which a part never left was not sent, whatever ended it', (t) => {

@@ -113,7 +113,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'retries cost no budget',
-    file: 'src/core/rpc/caller.ts',
+    file: 'src/core/rpc/retry-budget.ts',
     find: '    this.#tokens -= 1\n',
     replace: '',
   },
@@ -278,8 +278,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a peer that is added again gets numbers that it had before',
     clause: 'R1',
     file: 'src/core/outbound.ts',
-    find: 'this.newQuota(), this.#firstSequence)',
-    replace: 'this.newQuota(), 1)',
+    find: '      this.#firstSequence,\n',
+    replace: '      1,\n',
   },
   {
     name: 'the link and the session of a name belong to two incarnations',

@@ -1,7 +1,8 @@
 /** Lets a test name a peer where a state machine wants what it keeps for that peer. */
 
 import type { Quota } from '../../src/base/quota.ts'
-import { DEFAULT_PEER_BYTES, PeerOperations, peerQuota } from '../../src/core/rpc/caller.ts'
+import { DEFAULT_PEER_BYTES, OperationTable, peerQuota } from '../../src/core/rpc/operation-table.ts'
+import type { PeerOperations } from '../../src/core/rpc/pending-request.ts'
 import { TRANSFER_BODY_BYTES } from '../../src/core/wire/limits.ts'
 import { connection } from './samples.ts'
 
@@ -34,5 +35,5 @@ export function roomForPeer(maxBytes = DEFAULT_PEER_BYTES): Quota {
 
 /** What a Caller keeps for a peer. */
 export function callee(name: string, at = 1, quota = roomForPeer()): PeerOperations {
-  return new PeerOperations(name, connection(at), quota)
+  return new OperationTable(name, connection(at), quota)
 }

@@ -6,7 +6,8 @@
  */
 
 import type { ConnectionId } from '../../src/base/ids.ts'
-import type { OperationOutcome, RpcCaller } from '../../src/core/rpc/caller.ts'
+import type { RpcCaller } from '../../src/core/rpc/caller.ts'
+import type { OperationOutcome } from '../../src/core/rpc/pending-request.ts'
 import type { Message } from '../../src/core/wire/messages.ts'
 import type { Out } from '../../src/core/wire/out.ts'
 

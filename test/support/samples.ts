@@ -6,7 +6,7 @@
 import type { ConnectionId, Incarnation } from '../../src/base/ids.ts'
 import { encodeMetadata, type NodeMetadata } from '../../src/core/membership/metadata.ts'
 import type { Identity } from '../../src/core/peers/identity.ts'
-import type { OutgoingRequest } from '../../src/core/rpc/caller.ts'
+import type { OutgoingRequest } from '../../src/core/rpc/pending-request.ts'
 import type { Body, Hello, Reject, Reply, Request, Send, Welcome } from '../../src/core/wire/messages.ts'
 
 export const NO_BODY: Body = { type: 'none', bytes: new Uint8Array(0) }

@@ -4,7 +4,7 @@
  * its own outgoing calls is about to fail.
  */
 
-import type { PeerOperations, PendingRequest } from '../../core/rpc/caller.ts'
+import type { PeerOperations, PendingRequest } from '../../core/rpc/pending-request.ts'
 import { isUsersVerb } from '../../core/wire/built-in-verbs.ts'
 import { CLIENT_HEADER, decodeHeaders, STREAM_HEADER } from '../../core/wire/headers.ts'
 import type { HeuristicsDeps } from '../../node/heuristics.ts'

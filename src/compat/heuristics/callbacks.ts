@@ -4,7 +4,7 @@
  */
 
 import type { ProtocolCore } from '../../core/core.ts'
-import type { PendingRequest } from '../../core/rpc/caller.ts'
+import type { PendingRequest } from '../../core/rpc/pending-request.ts'
 import type { IncomingCall } from '../../core/rpc/responder.ts'
 import { interpose } from '../../node/calls/pending-operation.ts'
 import type { CallContext } from '../../node/member/context.ts'

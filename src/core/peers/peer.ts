@@ -5,7 +5,7 @@
 
 import type { Timed } from '../../base/deadlines.ts'
 import type { ConnectionId } from '../../base/ids.ts'
-import type { PeerOperations } from '../rpc/caller.ts'
+import type { PeerOperations } from '../rpc/pending-request.ts'
 import type { PeerLiveness } from './detector.ts'
 import { LinkHealth } from './link-health.ts'
 import type { OutboundLink } from './links.ts'

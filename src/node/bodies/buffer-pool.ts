@@ -7,7 +7,7 @@
  */
 
 import { TimerTask } from '../../base/deadlines.ts'
-import type { PendingRequest } from '../../core/rpc/caller.ts'
+import type { PendingRequest } from '../../core/rpc/pending-request.ts'
 import type { Body } from '../../core/wire/messages.ts'
 import type { CoreDriver } from '../runtime/driver.ts'
 

@@ -4,7 +4,7 @@
 
 import test from 'ava'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
-import { backoffMs } from '../../../src/core/rpc/caller.ts'
+import { backoffMs } from '../../../src/core/rpc/backoff.ts'
 
 const options = { baseMs: 50, capMs: 1000 }
 

@@ -3,7 +3,7 @@
  */
 
 import test from 'ava'
-import { RetryBudget } from '../../../src/core/rpc/caller.ts'
+import { RetryBudget } from '../../../src/core/rpc/retry-budget.ts'
 
 function takeAll(budget: RetryBudget): number {
   let taken = 0

@@ -5,13 +5,8 @@
 
 import test from 'ava'
 import type { Random } from '../../../src/base/random.ts'
-import {
-  type CallerEvent,
-  type OperationOutcome,
-  type PeerOperations,
-  RETURN_MS,
-  RpcCaller,
-} from '../../../src/core/rpc/caller.ts'
+import { type CallerEvent, RETURN_MS, RpcCaller } from '../../../src/core/rpc/caller.ts'
+import type { OperationOutcome, PeerOperations } from '../../../src/core/rpc/pending-request.ts'
 import type { Request } from '../../../src/core/wire/messages.ts'
 import { type ByName, byName, callee } from '../../support/by-name.ts'
 import { Recorder, withOutcomes } from '../../support/recorder.ts'

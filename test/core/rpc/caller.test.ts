@@ -5,13 +5,9 @@
 
 import test from 'ava'
 import type { Random } from '../../../src/base/random.ts'
-import {
-  type CallerEvent,
-  type OperationOutcome,
-  type PeerOperations,
-  RECORD_BYTES,
-  RpcCaller,
-} from '../../../src/core/rpc/caller.ts'
+import { type CallerEvent, RpcCaller } from '../../../src/core/rpc/caller.ts'
+import type { PeerOperations } from '../../../src/core/rpc/pending-request.ts'
+import { type OperationOutcome, RECORD_BYTES } from '../../../src/core/rpc/pending-request.ts'
 import { type ByName, byName, callee, roomForPeer } from '../../support/by-name.ts'
 import { Recorder, withOutcomes } from '../../support/recorder.ts'
 import { bodyOf, connection, incarnation, order, reject, reply } from '../../support/samples.ts'

@@ -9,13 +9,9 @@ import fc from 'fast-check'
 import { Quota } from '../../../src/base/quota.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { callerLimits, replyLimits } from '../../../src/core/peers/callers.ts'
-import {
-  type CallerEvent,
-  type PeerOperations as Kept,
-  type OperationOutcome,
-  type PendingRequest,
-  RpcCaller,
-} from '../../../src/core/rpc/caller.ts'
+import { type CallerEvent, RpcCaller } from '../../../src/core/rpc/caller.ts'
+import type { PeerOperations as Kept } from '../../../src/core/rpc/operation-table.ts'
+import type { OperationOutcome, PendingRequest } from '../../../src/core/rpc/pending-request.ts'
 import {
   type IncomingCall,
   RemoteCaller,

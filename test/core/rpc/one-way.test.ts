@@ -2,7 +2,8 @@
 
 import test from 'ava'
 import { seededRandom } from '../../../src/base/random.ts'
-import { type OperationOutcome, RpcCaller } from '../../../src/core/rpc/caller.ts'
+import { RpcCaller } from '../../../src/core/rpc/caller.ts'
+import type { OperationOutcome } from '../../../src/core/rpc/pending-request.ts'
 import type { Ack } from '../../../src/core/wire/messages.ts'
 import { byName, callee } from '../../support/by-name.ts'
 import { Recorder, withOutcomes } from '../../support/recorder.ts'

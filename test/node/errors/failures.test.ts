@@ -6,7 +6,7 @@
 import test from 'ava'
 import type { Fullness } from '../../../src/base/quota.ts'
 import { missingBecause } from '../../../src/core/broadcasts.ts'
-import type { Failure } from '../../../src/core/rpc/caller.ts'
+import type { Failure } from '../../../src/core/rpc/pending-request.ts'
 import { REJECT_REASONS, type RejectReason } from '../../../src/core/wire/messages.ts'
 import type { ErrorCode, Outcome } from '../../../src/errors.ts'
 import { errorOf } from '../../../src/node/errors/failures.ts'
