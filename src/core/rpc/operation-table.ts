@@ -3,6 +3,7 @@
  * rules that change this state are in caller.ts.
  */
 
+import type { Timed } from '../../base/deadlines.ts'
 import type { ConnectionId, Incarnation, WindowId } from '../../base/ids.ts'
 import { Quota } from '../../base/quota.ts'
 import { type Congestible, CongestionWindow } from './congestion.ts'
@@ -42,7 +43,10 @@ export interface Absence {
 export const NEVER_MET: Absence = { state: 'left', since: Number.NEGATIVE_INFINITY, text: 'it is unknown' }
 
 /** The requests and one-way messages to one peer. They share one sequence and are sent in its order. */
-export class OperationTable<Operation extends Congestible> {
+export class OperationTable<Operation extends Congestible> implements Timed {
+  /** The tick of the congestion window. */
+  dueAt = 0
+  dueIndex = -1
   readonly peer: string
   connection: ConnectionId
   /** The quota for user verbs. */

@@ -118,6 +118,9 @@ export class PendingRequest implements Timed {
   admittedBy: Incarnation | undefined = undefined
   /** 0 while the operation is held, or if it failed before getting a number. */
   sequence = 0
+  /** The position among the calls that the congestion window has let through, or 0, and when it did. */
+  position = 0
+  admittedAt = 0
   readonly to: PeerOperations
   readonly startedAt: number
   readonly request: OutgoingRequest

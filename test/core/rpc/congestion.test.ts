@@ -48,16 +48,16 @@ for (const [load, pauseMs, size, options, declare = test] of [
   ['twice the load', 25, 1, {}],
   ['ten times the load of a client', 5, 1, { isClient: true }],
   ['bursts of ten deadlines each', 2000, 400, {}, longTest],
-  ['a tenth too much', 45, 1, {}, longTest],
+  ['a tenth too much', 45, 1, { deadlines: 20 }, longTest],
   ['twice the load on a distant link', 25, 1, { delay: 200 }, longTest],
   ['calls that take a fifth of their deadline', 100, 1, { perDeadline: 5 }, longTest],
   ['large bodies', 100, 1, { perDeadline: 6, bytes: 600_000 }, longTest],
 ])
   declare(`R19: with ${load}, at least half of the capacity goes into calls that succeed`, async (t) => {
-    const { perDeadline = 40 } = options
+    const { perDeadline = 40, deadlines = 6 } = options
     const { steadily, ran, ends, later } = await scene(t, { perDeadline, ...options })
-    await steadily(pauseMs, 6, size)
-    t.true(later('ok').length >= (4 * perDeadline) / 2, `${later('ok').length} succeeded`)
+    await steadily(pauseMs, deadlines, size)
+    t.true(later('ok').length >= ((deadlines - 2) * perDeadline) / 2, `${later('ok').length} succeeded`)
     t.true(later('not-sent').length > later('unknown').length)
     t.is(new Set(ran).size, ran.length)
     t.false(ends.some(({ id, outcome }) => outcome === 'not-sent' && ran.includes(id)))
@@ -187,4 +187,74 @@ test('R19: a lost mark holds calls back only until the next heartbeat', async (t
     ends.find(({ id }) => id === 99),
     { outcome: 'ok' },
   )
+})
+
+test('R19: a caller that computes between its bursts loses no call', async (t) => {
+  const { sim, call, ends, failures } = await scene(t, { bytes: 20_000 })
+  const burst = () => Array.from({ length: 10 }, () => call({ deadline: 1000 }))
+  await sim.settle(Promise.all(burst()))
+  for (let round = 0; round < 12; round += 1) {
+    burst()
+    await sim.run(1)
+    sim.stall('shop', 300)
+    await sim.run(300)
+  }
+  await sim.runUntil(() => ends.length === 130)
+  t.deepEqual(failures(), [])
+})
+
+for (const [link, bytes, size, prepare] of [
+  [
+    'that has carried it before a pause',
+    50_000,
+    20,
+    (burst, sim) => sim.settle(burst()).then(() => sim.run(3000)),
+  ],
+  ['that is new, if it has 311 tiny calls', 10, 311, () => {}],
+])
+  for (const deadline of [10_000, 60_000])
+    test(`R19: a burst with a deadline of ${deadline} ms leaves at once on a link ${link}`, async (t) => {
+      const { sim, call, ran } = await scene(t, { bytes })
+      const burst = () => Promise.all(Array.from({ length: size }, () => call({ to: 'hub', deadline })))
+      await prepare(burst, sim)
+      ran.length = 0
+      void burst()
+      await sim.run(0)
+      sim.stall('shop', 1000)
+      await sim.run(500)
+      t.is(ran.length, size)
+    })
+
+for (const stallMs of [2500, 7500])
+  test(`R19: calls and sends keep their order during and after a worker's stall of ${stallMs} ms`, async (t) => {
+    const { sim, caller, call, steadily, ran, failures } = await scene(t, { bytes: 10 })
+    const send = () => caller.send('work', ['sent'], { to: 'hub' })
+    sim.stall('hub', stallMs)
+    for (let ms = 0; ms < stallMs; ms += 250) sim.after(ms, () => void call({ to: 'hub', deadline: 10_000 }))
+    await sim.run(stallMs - 100)
+    await sim.settle(send())
+    const count = stallMs / 250
+    await sim.run(10)
+    t.deepEqual(
+      ran.filter((id) => id !== 'sent'),
+      [...Array(count).keys()],
+    )
+    t.not(ran[0], 'sent')
+    await steadily(5000, 10)
+    await sim.settle(Promise.all([...Array.from({ length: 2000 }, () => call({ to: 'hub' })), send()]))
+    t.deepEqual([ran.at(-1), failures()], ['sent', []])
+  })
+
+test('R19: a burst that needs nine tenths of its deadline succeeds whole and in order', async (t) => {
+  const { sim, call, ran, failures } = await scene(t, { perDeadline: 200 })
+  await sim.settle(Promise.all(Array.from({ length: 175 }, () => call({ to: 'hub' }))))
+  t.deepEqual([ran, failures()], [[...Array(175).keys()], []])
+})
+
+longTest('R19: a caller that computes nearly all the time still fills an overloaded link', async (t) => {
+  const { sim, call, later } = await scene(t, { perDeadline: 40 })
+  for (let ms = 0; ms < 12 * DEADLINE_MS; ms += 302) sim.after(ms, () => sim.stall('shop', 300))
+  for (let ms = 0; ms < 12 * DEADLINE_MS; ms += 25) sim.after(ms, call, 'shop')
+  await sim.run(13 * DEADLINE_MS)
+  t.true(later('ok').length >= (10 * 40) / 2, `${later('ok').length} succeeded`)
 })
