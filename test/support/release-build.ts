@@ -60,6 +60,7 @@ function build(commit: string, folder: string): void {
       command: 'src/cli/main.ts',
       adapter: `${adapters}/socket.io/adapter.ts`,
       yjs: `${adapters}/yjs/provider.ts`,
+      ...(is02 ? {} : { sim: 'src/sim/index.ts' }),
     },
     outExtension: { '.js': '.cjs' },
     alias: is02 ? {} : { 'msgpackr/pack': 'msgpackr/index-no-eval' },

@@ -57,6 +57,11 @@ export function yjsOf(version: Version) {
   return require(version === today ? 'zmqnet/yjs' : join(version.folder, 'yjs.cjs'))
 }
 
+/** The entry `zmqnet/sim` of a version from 0.3 on. */
+export function simOf(version: Version): typeof import('../../src/sim/index.ts') {
+  return require(version === today ? 'zmqnet/sim' : join(version.folder, 'sim.cjs'))
+}
+
 /** The entry `zmqnet/mqtt` of a version from 0.3 on. */
 export function mqttOf(version: Version) {
   return version === today ? require('zmqnet/mqtt') : version.library.mqtt
