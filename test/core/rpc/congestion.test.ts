@@ -258,3 +258,16 @@ longTest('R19: a caller that computes nearly all the time still fills an overloa
   await sim.run(13 * DEADLINE_MS)
   t.true(later('ok').length >= (10 * 40) / 2, `${later('ok').length} succeeded`)
 })
+
+test('L19: a peer that does not read is slow, although the window keeps its socket from filling', async (t) => {
+  const { sim, caller, call } = await scene(t, {})
+  const seen = []
+  caller.on('peer:slow', ({ slow, queuedBytes }) => seen.push([slow, queuedBytes > 0]))
+  sim.stall('hub', 2000)
+  await sim.settle(Promise.all(Array.from({ length: 200 }, () => call({ to: 'hub', deadline: 60_000 }))))
+  await sim.run(2000)
+  t.deepEqual(seen, [
+    [true, true],
+    [false, false],
+  ])
+})
