@@ -49,12 +49,12 @@ for (const load of [2, 10])
       t.true(succeeded >= 0.7 * 4 * perDeadline, `${succeeded} of ${4 * perDeadline} succeeded`)
     })
 
-test('R19: slow calls are not held for long after replies have filled the link', async (t) => {
+test('R19: slow calls are not held after a burst of replies that the link has carried', async (t) => {
   const { sim, caller, call } = await scene(t, READS)
-  const thinkMs = 6000
+  const thinkMs = 9800
   sim.node('hub').handle('think', () => sim.sleep(thinkMs))
   await sim.settle(Promise.all(Array.from({ length: 50 }, () => call())))
-  const calls = Array.from({ length: 300 }, () => caller.call('think'))
+  const calls = Array.from({ length: 300 }, () => caller.call('think', 0, { to: 'hub' }))
   t.is((await sim.settle(Promise.all(calls))).length, 300)
 })
 
