@@ -21,6 +21,7 @@ export class ReplyWindow {
   /** When replies last filled the link. */
   fullAt = Number.NEGATIVE_INFINITY
   #measuredAt = 0
+  #resetAt = 0
   #sentCount = 0
   #settledCount = 0
   /** The latency of a call without its time in queues: the round trip and its handler. */
@@ -66,6 +67,12 @@ export class ReplyWindow {
     return isClosed
   }
 
+  /** Forgets that the link was full, and the marks that were sent until now. The rate stays known. */
+  reset(now: number): void {
+    this.fullAt = Number.NEGATIVE_INFINITY
+    this.#resetAt = now
+  }
+
   /** Called when no call waits any longer. */
   opened(): void {
     this.#closedAt = undefined
@@ -74,6 +81,7 @@ export class ReplyWindow {
   /** `wasFull` is true if the link was recently full, so that a single reply is evidence enough. */
   measure(now: number, sample: Sample, targetMs: number, wasFull: boolean): void {
     const { mark, delayMs, elapsedMs, replyingMs } = sample
+    if (mark.sentAt < this.#resetAt) return
     const isBehindReplies = mark.replyBytes > mark.aheadBytes
     const isFull = isBehindReplies && mark.replies >= MIN_REPLIES && replyingMs > targetMs / 2
     // Of the marks in one frame, only the oldest has waited for the whole frame.
