@@ -74,7 +74,8 @@ export function withFormerClient<C extends RunningClient>(client: C): FormerClie
     message: async (body, options) => {
       messageCount += 1
       // A 0.2 node does not report `attempts`.
-      return { id: `${client.name}/${messageCount}`, attempts: 1, ...(await message(body, options)) }
+      const defaults = { id: `${client.name}/${messageCount}`, attempts: 1, handlerError: '' }
+      return { ...defaults, ...(await message(body, options)) }
     },
     status: async (options) => withFormerStatus(await status(options)),
   }

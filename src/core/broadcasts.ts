@@ -50,7 +50,10 @@ export function startBroadcast(
       const isOver =
         outcome.kind === 'done'
           ? broadcast.ack(outcome.now, peer, outcome.body as Body)
-          : broadcast.miss({ peer, ...missingBecause(outcome.failure) })
+          : broadcast.miss({
+              peer,
+              ...missingBecause(outcome.failure, outcome.operation.sentTo !== undefined),
+            })
       if (isOver) onOver(outcome.now, broadcast)
     },
   }
@@ -60,10 +63,11 @@ export function startBroadcast(
 }
 
 /** Maps a request failure to the reason and human-readable text in a broadcast result. */
-export function missingBecause(failure: Failure): Omit<Missing, 'peer'> {
+export function missingBecause(failure: Failure, wasReached = false): Omit<Missing, 'peer'> {
   switch (failure.kind) {
     case 'not-sent':
     case 'congested':
+      if (wasReached) return { reason: 'not-sent', text: 'The whole body did not get there in time' }
       return { reason: 'not-sent', text: 'It could not be reached in time' }
     case 'full':
       return { reason: 'not-sent', text: 'Too much waits for it already' }

@@ -18,17 +18,19 @@ import {
 } from '../../core/wire/built-in-verbs.ts'
 import type { BodyValue, BroadcastResult, Handler } from '../api/messages.ts'
 import type { NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
+import { packError } from '../errors/remote-error.ts'
 import { OwnGroups } from '../report/stats.ts'
 import { trySavingRevocations } from './certificates.ts'
 import type { CallContext } from './context.ts'
 import type { NodeDeps } from './deps.ts'
 import { forget, forgetHere } from './forgetting.ts'
 
-/** Maximum duration of a broadcast made on behalf of a caller. */
+/** Duration of a broadcast made on behalf of a caller, unless the caller allows more. */
 const FAN_OUT_MS = 2000
 /** Share of the caller's remaining time that is reserved for sending the result back. */
 const REPLY_RESERVE_SHARE = 0.2
-const MIN_REPLY_RESERVE_MS = 20
+const REPLY_RESERVE_MS = { min: 20, max: 1000 }
+const MAX_LOGGED_LENGTH = 200
 
 /** The broadcast result that is sent to a client. */
 export type BroadcastReply = Pick<BroadcastResult, 'ok' | 'expected' | 'acked' | 'missing' | 'ms'>
@@ -115,13 +117,14 @@ function applyRevocation(deps: Deps, body: BodyValue): RevokeAnswer['connected']
 async function relay(deps: Deps, body: BodyValue, context: CallContext): Promise<BroadcastReply> {
   const result = fanOut(context, MESSAGE_VERB, body)
   const own = context.as(MESSAGE_VERB, 'message')
+  let failure: { readonly handlerError: string } | undefined
   try {
     await deps.messageHandler()?.(body, own)
   } catch (error) {
-    // The result covers the other nodes only, so the client does not get this error.
     own.failed(error)
+    failure = { handlerError: packError(error).text || 'Error' }
   }
-  return Object.assign(await result, { attempts: context.attempt })
+  return Object.assign(await result, { attempts: context.attempt }, failure)
 }
 
 async function fanOut(
@@ -130,8 +133,8 @@ async function fanOut(
   body: BodyValue,
   to?: readonly string[],
 ): Promise<BroadcastReply> {
-  const reserveMs = Math.max(MIN_REPLY_RESERVE_MS, context.remainingMs * REPLY_RESERVE_SHARE)
-  const timeout = Math.max(1, Math.min(FAN_OUT_MS, context.remainingMs - reserveMs))
+  const allowedMs = Math.max(FAN_OUT_MS, withoutReserve(Number(context.allowedHeader) || 0))
+  const timeout = Math.max(1, Math.min(allowedMs, withoutReserve(context.remainingMs)))
   return context.broadcast(verb, body, {
     headers: context.headers,
     timeout,
@@ -140,8 +143,14 @@ async function fanOut(
   })
 }
 
+function withoutReserve(ms: number): number {
+  return ms - Math.min(REPLY_RESERVE_MS.max, Math.max(REPLY_RESERVE_MS.min, ms * REPLY_RESERVE_SHARE))
+}
+
 /** Formats and truncates a body for logging. The logger escapes control characters. */
 function shorten(body: BodyValue): string {
   const text = typeof body === 'string' ? body : showBody(body)
-  return text.length <= 200 ? text : `${text.slice(0, 200)}…`
+  if (text.length <= MAX_LOGGED_LENGTH) return text
+  // Half of a surrogate pair is invalid in a JSON log.
+  return `${text.slice(0, MAX_LOGGED_LENGTH).replace(/\p{Cs}$/u, '')}…`
 }

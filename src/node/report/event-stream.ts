@@ -43,6 +43,11 @@ export class EventStream {
       else reader.lost += 1
       reader.wake()
     }
+    this.notify(event)
+  }
+
+  /** Passes an event only to the listeners. */
+  notify(event: NodeEvent): void {
     for (const { kind, call } of this.#listeners) {
       if (kind !== event.kind) continue
       try {

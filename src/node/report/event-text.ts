@@ -134,6 +134,7 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
     const line = `the MQTT bridge to ${url}: ${text}`
     return connected ? ['info', line] : ['warn', line, `${url} ${text}`]
   },
+  message: ({ from }) => ['debug', `message from ${from}`],
   'events:lost': ({ count }) => ['warn', `${count} events are not shown`],
 }
 

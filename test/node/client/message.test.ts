@@ -1,0 +1,64 @@
+/** A client's message, in the simulator: the time that the peers get, and what the result and the nodes show. */
+
+import test from 'ava'
+import { simulate } from '../../../src/sim/index.ts'
+
+async function scene(t) {
+  const sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'], network: { delayMs: [1, 2] } })
+  t.teardown(() => sim.close())
+  const client = await sim.client('alpha')
+  await sim.run(2000)
+  return { sim, send: (body, options?) => sim.settle(client.message(body, options)) }
+}
+
+test('the peers get 2 s, or nearly all of the time that the sender allows', async (t) => {
+  const { sim, send } = await scene(t)
+  const seen = []
+  sim.node('bravo').handle('message', (ms, { headers }) => {
+    seen.push(headers)
+    return sim.sleep(ms)
+  })
+  for (const options of [undefined, { timeout: 2500, retries: 20 }])
+    t.like(await send(2100, options), { ok: false, ms: 2000 })
+  for (const options of [{ timeout: 20_000 }, { timeout: 20_000, retries: 0 }, { deadline: 20_000 }]) {
+    t.like(await send(18_500, { ...options, headers: { a: 'b' } }), { ok: true, handlerError: '' })
+    t.deepEqual(seen.at(-1), { a: 'b' })
+    t.like(await send(20_000, options), { ok: false, missing: [{ reason: 'timeout' }] })
+  }
+})
+
+test('a dead peer is reported at once, whatever the timeout', async (t) => {
+  const { sim, send } = await scene(t)
+  sim.crash('bravo')
+  await sim.run(1000)
+  t.like(await send('x', { timeout: 20_000 }), { ms: 0, missing: [{ reason: 'dead' }] })
+})
+
+test('a peer whose link is too slow for the body is not called unreachable', async (t) => {
+  const { sim, send } = await scene(t)
+  sim.setFaults({ bytesPerSecond: 500_000 }, { to: 'bravo' })
+  const text = 'x'.repeat(2_000_000)
+  t.like(await send(text), {
+    missing: [{ reason: 'not-sent', text: 'The whole body did not get there in time' }],
+  })
+  t.like(await send(text, { timeout: 20_000 }), { ok: true })
+})
+
+test('the result has the error of the handler of the node itself', async (t) => {
+  const { sim, send } = await scene(t)
+  sim.node('alpha').handle('message', () => Promise.reject(new Error('disk full')))
+  t.like(await send('x'), { ok: true, handlerError: 'disk full' })
+})
+
+test('listeners get the whole text, with or without a handler, and the log has whole characters', async (t) => {
+  const { sim, send } = await scene(t)
+  const heard = {}
+  for (const name of sim.names)
+    sim.node(name).on('message', (event) => Object.assign(heard, { [name]: event }))
+  sim.node('alpha').handle('message', () => {})
+  const body = `${'x'.repeat(199)}😀 and more`
+  await send(body)
+  t.like(heard, { alpha: { body }, bravo: { from: 'alpha', body } })
+  t.regex(heard.alpha.from, /^client-/)
+  t.regex(sim.trace.join('\n'), /message from alpha: x{199}…/)
+})
