@@ -19,7 +19,10 @@ export async function listen(deps: NodeDeps, metadata: LocalMetadata): Promise<s
   const listed = listedAddress(settings)
   let bound: string
   try {
-    bound = await driver.transport.listen(withLocalPorts(settings), listed && splitKey(listed).endpoint)
+    bound = await driver.transport.listen(
+      settings.bind.endsWith(`:${PORT_RANGE}`) ? await withPortChoice(deps) : settings.bind,
+      listed && splitKey(listed).endpoint,
+    )
   } catch (cause) {
     throw listenError(settings.name, settings.bind, cause)
   }
@@ -29,10 +32,25 @@ export async function listen(deps: NodeDeps, metadata: LocalMetadata): Promise<s
   return bound
 }
 
-/** In single-machine discovery, a node prefers the ports that the nodes of its network scan (D4). */
-function withLocalPorts({ bind, network, isOnOneMachine }: NodeSettings): string {
-  if (isOnOneMachine !== true && !isLocal(bind)) return bind
-  return bind.replace(new RegExp(`(?<=^tcp:.*:)${PORT_RANGE}$`), [...localPorts(network), PORT_RANGE].join())
+/**
+ * Returns the endpoint with the ports to try. In single-machine discovery, a node prefers those that the
+ * nodes of its network scan (D4). It skips those that the peers list gives to nodes of this machine.
+ */
+async function withPortChoice({ settings, world }: NodeDeps): Promise<string> {
+  const { bind, network, isOnOneMachine, peers } = settings
+  if (!bind.startsWith('tcp:')) return bind
+  const [first = 0, last = 0] = PORT_RANGE.split('-').map(Number)
+  const listed = peers.map(async ({ address }) => {
+    const port = Number(/:(\d+)$/.exec(address)?.[1])
+    return port >= first && port <= last && (await world.isOwnAddress?.(address)) ? port : 0
+  })
+  const taken = await Promise.all(listed)
+  // An endpoint can list ports only before its range.
+  const from = Math.max(first, ...taken.map((port) => port + 1))
+  const below = Array.from({ length: from - first }, (_, index) => first + index)
+  const preferred = isOnOneMachine === true || isLocal(bind) ? localPorts(network) : []
+  const ports = [...preferred, ...below].filter((port) => !taken.includes(port))
+  return bind.slice(0, -PORT_RANGE.length) + [...ports, `${from}-${last}`].join()
 }
 
 export function joinLan(

@@ -25,6 +25,8 @@ export interface World {
   readonly addressesOf?:
     | ((bound: string, seeds: readonly string[], withLinkLocal: boolean) => Promise<readonly string[]>)
     | undefined
+  /** Resolves with true if an address leads to this machine. Absent in the simulator. */
+  readonly isOwnAddress?: (address: string) => Promise<boolean>
   /** Returns the machine's current IP addresses. Absent in the simulator, where they never change. */
   readonly machineAddresses?: (() => readonly string[] | undefined) | undefined
   /** The open nodes of this process. Absent in the simulator, where node names are unique. */
