@@ -10,9 +10,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { painter } from '../dist/src/cli/cluster/prefixed-log.js'
+import { ClusterError, STEP_TIMEOUT_MS, tooSlow } from '../dist/src/cli/cluster/processes.js'
 import { freePort } from '../examples/free-port.js'
-import { ClusterError, STEP_TIMEOUT_MS, tooSlow } from './cluster-processes.js'
-import { painter } from './prefixed-log.js'
 
 const PROGRAM = fileURLToPath(new URL('../bin/zmqnet.js', import.meta.url))
 const NAMES = ['alpha', 'bravo', 'charlie']

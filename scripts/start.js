@@ -11,16 +11,17 @@
 import { spawn } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { fileURLToPath } from 'node:url'
+import { describeExit } from '../dist/src/cli/cluster/node-process.js'
+import { painter, prefixedLog } from '../dist/src/cli/cluster/prefixed-log.js'
 import {
   before,
+  Cluster,
   ClusterError,
-  describeExit,
+  planCluster,
   STEP_TIMEOUT_MS,
-  startCluster,
-  stopOnSignals,
+  STOPPED,
   tooSlow,
-} from './cluster-processes.js'
-import { painter, prefixedLog } from './prefixed-log.js'
+} from '../dist/src/cli/cluster/processes.js'
 import { startSecure } from './start-secure.js'
 
 const PROGRAM = fileURLToPath(new URL('../bin/zmqnet.js', import.meta.url))
@@ -29,10 +30,10 @@ const TEXT = 'this is a test message'
 /** The node that joins and leaves. */
 const NEWCOMER = 'newcomer'
 const STOP_AT_DISCONNECT = new URL('./stop-at-disconnect.js', import.meta.url).href
-/** The exit code when a signal came before the work was done. */
-const STOPPED = 130
 
 const paint = painter(process.stdout)
+// Reading these certificates costs a tenth of a second at each start, and no node here needs them.
+delete process.env.NODE_EXTRA_CA_CERTS
 
 const options = process.argv.slice(2)
 if (options.some((option) => option !== '--once' && option !== '--secure')) {
@@ -56,23 +57,19 @@ async function main(peersPath, once) {
   // What the nodes log while they start is of interest only if something goes wrong; afterwards it is the
   // show.
   let write = () => undefined
-  let names = []
+  const plan = await planCluster(peersPath)
+  const { names } = plan
   const news = new EventEmitter()
   let isUp = false
-  const cluster = await startCluster({
-    peersPath,
-    listener: {
-      start: (all) => {
-        names = all
-        say(`Starting ${listOf(names)} from ${peersPath}`)
-      },
-      log: (name, line) => write(name, line),
-      event: (name, { event, member }) => member === NEWCOMER && news.emit(event, name),
-      // A node that cannot even start is told about by the error that ends everything.
-      exit: (name, result) => result.expected || !isUp || say(paint('red', describeExit(name, result))),
-    },
-    onMade: (made) => stopOnSignals(made, (text) => say(`${text.charAt(0).toUpperCase()}${text.slice(1)}`)),
+  say(`Starting ${listOf(names)} from ${peersPath}`)
+  const cluster = new Cluster(plan, [PROGRAM], {
+    log: (name, line) => write(name, line),
+    event: (name, { event, member }) => member === NEWCOMER && news.emit(event, name),
+    // A node that cannot even start is told about by the error that ends everything.
+    exit: (name, result) => result.expected || !isUp || say(paint('red', describeExit(name, result))),
   })
+  stopOnSignals(cluster)
+  await cluster.listening()
   isUp = true
   for (const { name, address, pid } of cluster.members) {
     say(`  ${paint('bold', name.padEnd(longest(names)))}  ${address}  ${paint('dim', `process ${pid}`)}`)
@@ -82,9 +79,9 @@ async function main(peersPath, once) {
     say(`All see each other alive, ${Math.round(performance.now() - startedAt)} ms after the start`)
     const target = names.includes('bravo') ? 'bravo' : names[0]
     let sent = await zmqnet(peersPath, 'send', '-n', target, TEXT)
-    if (!cluster.stopping) await zmqnet(peersPath, 'status')
-    if (!cluster.stopping) sent ||= await showNewcomer(cluster, peersPath, news)
-    if (cluster.stopping) return STOPPED
+    if (!cluster.isStopping) await zmqnet(peersPath, 'status')
+    if (!cluster.isStopping) sent ||= await showNewcomer(cluster, plan, news)
+    if (cluster.isStopping) return STOPPED
     if (once) return sent
     say('')
     say('The cluster runs on, and its log follows. Send more from another terminal, such as:')
@@ -95,19 +92,30 @@ async function main(peersPath, once) {
     const results = await cluster.ended
     return results.every((result) => result.expected) ? 0 : 1
   } finally {
-    if (!cluster.stopping) await cluster.stop()
-    await cluster.ended
+    await cluster.stop()
+  }
+}
+
+/** Stops the cluster at the first signal, and kills it at the second. */
+function stopOnSignals(cluster) {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
+    process.on(signal, () => {
+      say(cluster.isStopping ? `Killing what is left (${signal} again)` : `Stopping all nodes (${signal})`)
+      if (cluster.isStopping) cluster.kill()
+      else void cluster.stop()
+    })
   }
 }
 
 /**
  * A node that is not in the peers file joins by the address of one member, and leaves. Gives the exit code.
  */
-async function showNewcomer(cluster, peersPath, news) {
+async function showNewcomer(cluster, { path: peersPath, peers, names }, news) {
   const [{ address }] = cluster.members
   say(`\nThe address of one member is enough to join. The peers file does not have ${NEWCOMER}:`)
   const how = { stdio: ['ignore', 'ignore', 'ignore', 'ipc'], nodeArgs: ['--import', STOP_AT_DISCONNECT] }
-  const serve = run(['serve', '-n', NEWCOMER, '--seed', address], how)
+  const network = (peers.network ?? 'zmqnet') === 'zmqnet' ? [] : ['--network', peers.network]
+  const serve = run(['serve', '-n', NEWCOMER, '--seed', address, ...network], how)
   const fail = (what) => {
     throw new ClusterError(`${NEWCOMER} ${what}`, 3)
   }
@@ -116,17 +124,17 @@ async function showNewcomer(cluster, peersPath, news) {
     (await before(Promise.race([...ends, cluster.ended]), STEP_TIMEOUT_MS)) ?? fail(tooSlow(fault))
   const heardByAll = (event) =>
     new Promise((resolve) => {
-      const missing = new Set(cluster.names)
+      const missing = new Set(names)
       news.on(event, (name) => missing.delete(name) && missing.size === 0 && resolve(true))
     })
   const forgotten = heardByAll('member:forgotten')
   try {
     await inTime('has not joined', heardByAll('member:joined'), ended)
-    if (cluster.stopping) return STOPPED
+    if (cluster.isStopping) return STOPPED
     const sent = await zmqnet(peersPath, 'send', '-n', NEWCOMER, 'hello from me')
     if (serve.connected) serve.disconnect()
     await inTime('has not left', forgotten)
-    if (!cluster.stopping) say(`\n${NEWCOMER} has left, and nobody expects it any more`)
+    if (!cluster.isStopping) say(`\n${NEWCOMER} has left, and nobody expects it any more`)
     return sent
   } finally {
     serve.kill('SIGKILL')
@@ -146,7 +154,7 @@ async function zmqnet(peersPath, ...args) {
 function run(args, { stdio, variables = {}, nodeArgs = [] }) {
   say('')
   say(paint('dim', `$ zmqnet ${args.map((arg) => (arg.includes(' ') ? `"${arg}"` : arg)).join(' ')}`))
-  const { NODE_EXTRA_CA_CERTS, PEERS_PATH, ...env } = process.env
+  const { PEERS_PATH, ...env } = process.env
   return spawn(process.execPath, [...nodeArgs, PROGRAM, ...args], { env: { ...env, ...variables }, stdio })
 }
 

@@ -115,7 +115,7 @@ export const LONG = [
   ...filesOf('processes', 'overload process-io recipes rolling-restart settings shop slow store-commands'),
   ...filesOf(
     'processes',
-    'call-stream job-commands postgres-commands tokens transfer tutorial worker-thread',
+    'call-stream job-commands postgres-commands shell tokens transfer tutorial worker-thread',
   ),
   'releases/0.1/programs.',
   ...filesOf('releases/0.2', 'command mesh page programs socket-io store-status'),

@@ -3,6 +3,7 @@
  * and changes nothing.
  */
 
+import { statSync } from 'node:fs'
 import type { LoadedPeer } from './api.ts'
 import { loadPeers } from './config.ts'
 import { followFiles } from './file-watch.ts'
@@ -17,6 +18,8 @@ export interface FollowedFile {
 
 /** Returns a function that stops watching. */
 export function followPeersFile({ path, current, apply, onInvalid }: FollowedFile): () => void {
+  // A pipe, as from `-p <(jq ...)`, can be read only once.
+  if (isPipe(path)) return () => {}
   let isInvalid = false
   return followFiles([path], () => {
     try {
@@ -29,4 +32,13 @@ export function followPeersFile({ path, current, apply, onInvalid }: FollowedFil
       onInvalid((error as Error).message)
     }
   })
+}
+
+function isPipe(path: string): boolean {
+  try {
+    const stats = statSync(path)
+    return stats.isFIFO() || stats.isSocket()
+  } catch {
+    return false
+  }
 }

@@ -3,8 +3,20 @@
  */
 
 import test from 'ava'
+import { cannot } from '../../src/base/wording.ts'
+import { run } from '../../src/cli/run.ts'
 import type { BodyValue, CallOptions } from '../../src/node/api/messages.ts'
-import { type FakeSettings, jsonOf, libraryOf, messageResult, runFake } from './fake-io.ts'
+import {
+  CONFIG,
+  createFakeIo,
+  type FakeSettings,
+  jsonOf,
+  libraryOf,
+  messageResult,
+  nodeStatus,
+  peerView,
+  runFake,
+} from './fake-io.ts'
 
 /** Sends and keeps what reached the library. */
 async function send(argv: readonly string[], result = messageResult(), settings: FakeSettings = {}) {
@@ -102,4 +114,72 @@ test('when all others have left, nobody is said to have it', async (t) => {
 
 test('a result that is not ok is never a success', async (t) => {
   t.is((await send(['x'], messageResult({ ok: false }))).exitCode, 4)
+})
+
+test('a failure of the node itself is shown, and only --strict counts it', async (t) => {
+  const failed = messageResult({ handlerError: 'disk full' })
+  const plain = await send(['x'], failed)
+  t.is(plain.exitCode, 0)
+  t.regex(plain.out, /^ {2}bravo +failed to handle it \(disk full\)$/m)
+  t.like(jsonOf((await send(['--json', 'x'], failed)).out), { ok: true, handlerError: 'disk full' })
+  const strict = await send(['--strict', '--json', 'x'], failed)
+  t.is(strict.exitCode, 4)
+  t.like(jsonOf(strict.out), { ok: false, missing: [{ peer: 'bravo', reason: 'refused' }] })
+  const alone = await send(['x'], { ...failed, expected: 0, acked: [] })
+  t.regex(alone.out, /disk full/)
+})
+
+test('a text that is not UTF-8 gets a warning', async (t) => {
+  const errOf = async (word, input?) => (await send([word], messageResult(), { input })).err
+  t.regex(await errOf('-', Buffer.from('Café', 'latin1')), /^Warning: the input is not UTF-8/)
+  t.regex(await errOf('Caf\ufffd'), /^Warning: the text is not UTF-8/)
+  t.is(await errOf('-', Buffer.from('\ufeffCafé', 'utf16le')), '')
+  t.is(await errOf('-', 'Café \ufffd'), '')
+})
+
+test('an error says that peers may have the text, unless nothing was sent', async (t) => {
+  const errOf = async (code, outcome) => {
+    const error = cannot('call "zmqnet.message" on "bravo"', 'it died', { code, outcome, peer: 'bravo' })
+    const library = libraryOf({ message: () => Promise.reject(error) })
+    return (await runFake(['send', '-n', 'bravo', 'x'], { library })).err
+  }
+  t.regex(await errOf('PEER_DOWN', 'unknown'), /it died; the node and its peers may have the text/)
+  t.notRegex(await errOf('NOT_SENT', 'not-sent'), /may have/)
+})
+
+test('a terminal shows each retry, and a pipe none', async (t) => {
+  const answerMs = 6000
+  for (const isTTY of [true, false]) {
+    const library = libraryOf({ message: () => io.sleep(answerMs).then(() => messageResult()) })
+    const io = createFakeIo(['send', '-n', 'bravo', 'x'], { library, isTTY })
+    t.is(await run(io), 0)
+    t.deepEqual(io.err().match(/attempt \d of 4/g), isTTY ? ['attempt 2 of 4', 'attempt 3 of 4'] : null)
+  }
+})
+
+test('an unknown name is asked for again only while the mesh is forming', async (t) => {
+  const exitCodeOf = async (state, joinsAfter) => {
+    let asked = 0
+    const status = async () => ({
+      ...nodeStatus('alpha', ++asked > joinsAfter ? [peerView('delta')] : []),
+      ...state,
+    })
+    const library = libraryOf({ status, message: async () => messageResult() })
+    return (await runFake(['send', '--seed', 'a:1', '-n', 'delta', 'x'], { library })).exitCode
+  }
+  t.is(await exitCodeOf({ uptimeMs: 50 }, 80), 0)
+  t.is(await exitCodeOf({ seeds: [{ answeredBy: '' }] }, 80), 0)
+  t.is(await exitCodeOf({ uptimeMs: 50 }, 120), 2)
+  t.is(await exitCodeOf({}, 1), 2)
+})
+
+test('--strict reads the peers file once, because it may be a pipe', async (t) => {
+  let reads = 0
+  const loadPeers = () => {
+    reads += 1
+    return CONFIG
+  }
+  const library = { ...libraryOf({ message: async () => messageResult() }), loadPeers }
+  t.like(await runFake(['send', '--strict', '-n', 'bravo', 'x'], { library }), { exitCode: 0 })
+  t.is(reads, 1)
 })

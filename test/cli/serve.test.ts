@@ -231,7 +231,8 @@ async function logWith(
 
 test('the log is on stderr, with time and level', async (t) => {
   const { out, err } = await logWith([], 'info')
-  t.regex(err, /^\d\d:\d\d:\d\d\.\d{3} info {2}bravo is alive\n/)
+  t.regex(err, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3} info {2}bravo is alive\n/)
+  t.regex((await logWith([], 'info', { isTTY: true })).err, /^\S{0,4}\d\d:\d\d:\d\d\.\d{3}/)
   t.regex(err, /info {2}Stopping: uptime is over\n$/)
   t.notRegex(out, /alive/)
 })
@@ -297,4 +298,22 @@ test('when it cannot be that entry, it runs without it and says why', async (t) 
   })
   t.is(exitCode, 0)
   t.regex(err, /does not run as "bravo" of the peers file: the address is in use/)
+})
+
+test('a node without a peers file points out a config.json that lists peers', async (t) => {
+  const errWith = async (config) => {
+    const loadPeers = (path) => {
+      if (path === 'config.json') return config
+      throw new ZmqnetError({
+        code: 'CONFIG',
+        message: 'none',
+        cause: Object.assign(new Error(), { code: 'ENOENT' }),
+      })
+    }
+    const library = { loadPeers, createNode: async () => createFakeNode({}) }
+    return (await runFake(['serve', '-n', 'alpha', '-u', '1s'], { library, files: { 'config.json': '' } }))
+      .err
+  }
+  t.regex(await errWith(CONFIG), /config\.json lists peers, but is not read; to use it, add -p config\.json/)
+  t.notRegex(await errWith({ peers: [] }), /config\.json/)
 })

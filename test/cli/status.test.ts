@@ -253,3 +253,24 @@ test('--watch shows what each node offers and does, who cannot reach whom, and w
   t.regex(out, /^alpha, bravo do not see delta \(dead: refused\)$/m)
   t.regex(out, /^2s ago {2}alpha, bravo: peer delta is dead: refused$/m)
 })
+
+test('--wait asks until all nodes see each other, and fails when its time is over', async (t) => {
+  const names = CONFIG.peers.map(({ name }) => name)
+  const viewOf = (name, state) =>
+    nodeStatus(
+      name,
+      names.filter((each) => each !== name).map((each) => peerView(each, { state })),
+    )
+  const waited = (states, ...argv) => {
+    const statuses = []
+    const onSleep = () => states.length > 0 && statuses.splice(0, 3, ...states.shift())
+    return runFake(['status', '--wait', '2s', '--json', ...argv], { library: nodes(statuses), onSleep })
+  }
+  const all = (state) => names.map((name) => viewOf(name, state))
+  for (const argv of [[], ['-n', 'bravo']]) {
+    const ready = await waited([all('alive').slice(2), all('suspect'), all('left'), all('alive')], ...argv)
+    t.deepEqual([ready.exitCode, ready.io.sleeps.length, jsonLinesOf(ready.out).length], [0, 4, 1])
+    t.like(await waited([all('suspect')], ...argv), { exitCode: 4 })
+    t.like(await waited([], ...argv), { exitCode: 3 })
+  }
+})

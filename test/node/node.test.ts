@@ -179,7 +179,8 @@ test('the status line comes at the start and on each change, and a restart is to
   await startNode(t, { name: 'alpha', peers, log })
   const port = portOf(peers, 'alpha')
   t.is(log.lines[0], `info alpha listens on 127.0.0.1:${port} in network zmqnet, 1 peers`)
-  const alone = /^info 0 of 1 peers online: bravo suspect; sent \d+, received \d+, dropped 0; no outages$/
+  const alone =
+    /^info 0 of 1 peers online: bravo not seen yet; sent \d+, received \d+, dropped 0; no outages$/
   await log.first(alone)
   const bravo = await startNode(t, { name: 'bravo', peers })
   await log.first(/^info 1 of 1 peers online: bravo alive; .* no outages$/)

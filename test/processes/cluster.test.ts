@@ -1,12 +1,13 @@
 /**
- * scripts/cluster and `npm start` with real processes: all start and see each other, and all end together.
+ * `zmqnet cluster` and `npm start` with real processes: all start and see each other, and all end together.
  */
 
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { hasEvent } from '../cli/processes.ts'
+import { planCluster } from '../../src/cli/cluster/processes.ts'
+import { hasEvent, programPath } from '../cli/processes.ts'
 import { Running, startProgram } from '../support/child.ts'
 import { freePorts } from '../support/mesh.ts'
 
@@ -24,13 +25,13 @@ interface Event {
 }
 
 /** The path of a peers file with three ports that were free just now. */
-async function peersFile(t: ExecutionContext): Promise<string> {
+async function peersFile(t: ExecutionContext, { more = [], network } = {}): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), 'zmqnet-cluster-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   const ports = await freePorts(NAMES.length)
   const peers = NAMES.map((name, index) => ({ name, ip_address: '127.0.0.1', port: ports[index] }))
   const path = join(folder, 'peers.json')
-  writeFileSync(path, JSON.stringify({ tick: '100ms', peers }))
+  writeFileSync(path, JSON.stringify({ tick: '100ms', network, peers: [...peers, ...more] }))
   return path
 }
 
@@ -57,7 +58,7 @@ class Run extends Running {
 
 /** Runs scripts/start.js to its end, with a peers file of its own. */
 async function startOnce(t: ExecutionContext, variables: NodeJS.ProcessEnv, ...args: readonly string[]) {
-  const path = await peersFile(t)
+  const path = await peersFile(t, { network: variables.NETWORK })
   const env = { ...variables, PEERS_PATH: path, NO_COLOR: '1' }
   const child = startProgram(t, process.execPath, ['scripts/start.js', ...args], { ...SCRIPT, env })
   const { code } = await child.ended()
@@ -165,5 +166,50 @@ test.serial('a wrong peers file and a wrong option end with code 2 and one clear
   t.regex(wrong.err, /^cluster: The peers file "no-such-file\.json" does not exist; looked in /)
   const option = new Run(t, 'peers.json', '--fast')
   t.is((await option.ended()).code, 2)
-  t.regex(option.err, /^cluster: Unknown option '--fast'/)
+  t.regex(option.out, /Unknown argument: fast; options of serve go after --/)
+})
+
+test.serial('npm start works with another network name', async (t) => {
+  const { out, code } = await startOnce(t, { NETWORK: 'farm' }, '--once')
+  t.is(code, 0, out)
+  t.regex(out, /--network farm\n(.*\n)*newcomer passed it on to 3 of 3 peers/)
+})
+
+test.serial('a cluster starts only the nodes of this machine', async (t) => {
+  // The file is only planned, so nothing dials this address, which is reserved for documentation.
+  const more = [{ name: 'delta', ip_address: '192.0.2.1', port: 7001 }]
+  t.deepEqual((await planCluster(await peersFile(t, { more }))).names, NAMES)
+})
+
+test.serial('the example script starts a cluster, waits, sends, kills a node and stops', async (t) => {
+  const cwd = dirname(await peersFile(t))
+  symlinkSync(programPath, join(cwd, 'zmqnet'))
+  const env = { PATH: `${cwd}:${dirname(process.execPath)}:${process.env.PATH}` }
+  const script = startProgram(t, 'sh', [resolve('examples/cluster.sh')], { ...SCRIPT, cwd, env })
+  const { code, out, err } = await script.ended()
+  t.is(code, 0, out + err)
+  t.regex(
+    out,
+    /all see each other\n\{"ok":true.*\n\{"ok":false.*"missing":\[\{"peer":"charlie".*\nexit code 4\n$/,
+  )
+  const events = readFileSync(join(cwd, 'events.jsonl'), 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+  const namesOf = (isWanted) =>
+    events
+      .filter(isWanted)
+      .map(({ node }) => node)
+      .sort()
+  t.deepEqual(
+    namesOf(({ text }) => text === 'to all three'),
+    NAMES,
+  )
+  t.deepEqual(
+    namesOf(({ event }) => event === 'closed'),
+    ['alpha', 'bravo'],
+  )
+  t.true(
+    readFileSync('docs/operate/connect.md', 'utf8').includes(readFileSync('examples/cluster.sh', 'utf8')),
+  )
 })

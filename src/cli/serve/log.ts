@@ -14,7 +14,7 @@ const STYLES = { error: 'red', warn: 'yellow', info: 'cyan', debug: 'dim' } as c
 
 /**
  * Creates the logger of a node. Only the JSON lines contain the node's name. A terminal shows one node, and
- * tools that show several, such as scripts/cluster, add the name themselves.
+ * tools that show several, such as `zmqnet cluster`, add the name themselves.
  */
 export function createServeLog(
   io: Io,
@@ -35,6 +35,8 @@ export function createServeLog(
       done()
     },
   })
+  // A file is read days later. The date and the time form one word, so that the columns are the same.
+  const format = io.stderr.isTTY ? 'HH:mm:ss.SSS' : 'YYYY-MM-DD[T]HH:mm:ss.SSS'
   return winston.createLogger({
     level,
     // A getter, because the name of a node without -n is unknown until it has started.
@@ -43,7 +45,7 @@ export function createServeLog(
         return name()
       },
     },
-    format: asJson ? combine(timestamp(), json()) : combine(timestamp({ format: 'HH:mm:ss.SSS' }), line),
+    format: asJson ? combine(timestamp(), json()) : combine(timestamp({ format }), line),
     transports: [new winston.transports.Stream({ stream, eol: '\n' })],
   })
 }

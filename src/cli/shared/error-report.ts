@@ -135,7 +135,9 @@ function userMessageOf(error: ZmqnetError, { argv }: Io): string {
   const { reason } = wordingOf(error)
   const short =
     error.code === 'HANDLER_FAILED' ? reason : reason.replaceAll(verb, verb.slice('zmqnet.'.length))
-  return `Cannot ${ACTIONS[verb] ?? 'ask'} "${peer}": ${short}`
+  const mayHaveSpread = verb === 'zmqnet.message' && error.outcome === 'unknown'
+  const note = mayHaveSpread ? '; the node and its peers may have the text' : ''
+  return `Cannot ${ACTIONS[verb] ?? 'ask'} "${peer}": ${short}${note}`
 }
 
 /** Returns the code and message of any error, for a single line of output. */

@@ -1,0 +1,66 @@
+/**
+ * `zmqnet cluster`: starts the nodes of the peers file that belong to this machine, each as a process, with
+ * one prefixed log. The first Ctrl-C lets them drain, and a second one kills them.
+ */
+
+import { EXIT } from '../shared/exit-code.ts'
+import { type Context, FLAG, withoutUndefined } from '../shared/options.ts'
+import { plural } from '../shared/output.ts'
+import { describeExit } from './node-process.ts'
+import { prefixedLog } from './prefixed-log.ts'
+import { Cluster, ClusterError, planCluster } from './processes.ts'
+
+const READY_MS = 15_000
+
+export const options = {
+  ready: { ...FLAG, describe: 'Say when each node sees all others; exit with 3 if that takes over 15 s' },
+  quiet: { ...FLAG, describe: 'Print no log' },
+} as const
+
+export async function run(context: Context<typeof options>): Promise<number> {
+  try {
+    return await runCluster(context)
+  } catch (error) {
+    if (!(error instanceof ClusterError)) throw error
+    context.io.stderr.write(`cluster: ${error.message}\n`)
+    return error.exitCode
+  }
+}
+
+async function runCluster({ io, out, values, words }: Context<typeof options>): Promise<number> {
+  const { json, quiet, network, sockets } = values
+  const startedAt = io.nowMs()
+  const plan = await planCluster(values.peers ?? (io.env.PEERS_PATH || './peers.json'))
+  const { names } = plan
+  const sink = json ? io.stderr : io.stdout
+  const say = (text: string): unknown => sink.write(`cluster: ${text}\n`)
+  const write = prefixedLog(names, sink)
+  const others = plan.peers.peers.map(({ name }) => name).filter((name) => !names.includes(name))
+  if (others.length > 0 && !quiet) say(`not on this machine: ${others.join(', ')}`)
+  const shared = withoutUndefined({ network, sockets })
+  const flags = Object.entries(shared).map(([name, value]) => `--${name}=${value}`)
+  io.interrupt.throwIfAborted()
+  const cluster = new Cluster(plan, [io.program, ...flags, ...words], {
+    log: (name, line) => quiet || write(name, line),
+    event: (node, event) => json && out.json({ node, ...event }),
+    exit(node, exit) {
+      if (json) out.json({ node, event: 'exited', ...exit })
+      else if (!quiet || !exit.expected) say(describeExit(node, exit))
+    },
+  })
+  io.interrupt.addEventListener('abort', () => {
+    say(`stopping all nodes (${io.interrupt.reason})`)
+    void cluster.stop()
+  })
+  await cluster.listening()
+  if (values.ready) {
+    await cluster.ready(READY_MS, shared).catch(async (error: unknown) => {
+      await cluster.stop()
+      throw error
+    })
+    const ms = Math.round(io.nowMs() - startedAt)
+    if (json) out.json({ event: 'ready', nodes: names, ms })
+    else say(`ready: ${plural(names.length, 'node')} see each other after ${ms} ms`)
+  }
+  return (await cluster.ended).every(({ expected }) => expected) ? EXIT.done : EXIT.unexpected
+}

@@ -1,0 +1,77 @@
+/** `serve` as a shell starts it: under nohup, with a peers file from a pipe, and with a log that nobody reads. */
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+import { hasEvent, Mesh, programPath } from '../cli/processes.ts'
+import { probe, startProgram } from '../support/child.ts'
+import { until } from '../support/mesh.ts'
+
+const ZMQNET = `'${process.execPath}' '${programPath}'`
+/** No test can end a process that has left its terminal, so each ends by itself. */
+const SERVE = `${ZMQNET} -p peers.json serve -n alpha -u 2m --json`
+
+function lacks(t, program, mark): boolean {
+  if (process.platform === 'linux' && probe(program, ['--version']).out?.includes(mark)) return false
+  t.log(`skipped: it needs Linux and ${program}`)
+  t.pass()
+  return true
+}
+
+function eventsIn(folder) {
+  try {
+    return readFileSync(join(folder, 'out'), 'utf8')
+  } catch {
+    return ''
+  }
+}
+
+for (const [how, line, cause] of [
+  ['under nohup', `nohup ${SERVE} >out 2>log`, 'SIGTERM'],
+  ['under nohup with redirected input', `nohup ${SERVE} </dev/null >out 2>log`, 'SIGTERM'],
+  ['in a script under nohup', 'nohup sh start.sh >log 2>&1', 'SIGTERM'],
+  ['with redirected streams only', `${SERVE} </dev/null >out 2>log`, 'SIGHUP'],
+  ['as a service', `setsid -w ${SERVE} </dev/null >out 2>log`, 'SIGHUP'],
+])
+  test.serial(`a node ${how} ${cause === 'SIGHUP' ? 'stops at' : 'outlives'} SIGHUP`, async (t) => {
+    if (lacks(t, 'script', 'util-linux')) return
+    const mesh = await Mesh.create(t, ['alpha'])
+    const { folder } = mesh
+    writeFileSync(join(folder, 'start.sh'), `${SERVE} >out &\nwait\n`)
+    writeFileSync(join(folder, 'line.sh'), `${line}\nexit\n`)
+    const terminal = startProgram(t, 'script', ['-qec', 'bash line.sh', '/dev/null'], { cwd: folder })
+    await until(() => hasEvent('listening')(eventsIn(folder)), 'listening')
+    const { pid } = JSON.parse(eventsIn(folder).split('\n')[0])
+    process.kill(pid, 'SIGHUP')
+    if (cause === 'SIGTERM') {
+      t.like(await mesh.run(['send', '-n', 'alpha', 'still there?']), { code: 0 })
+      process.kill(pid, 'SIGTERM')
+    }
+    await terminal.ended()
+    t.regex(eventsIn(folder), new RegExp(`"event":"closed","node":"alpha","cause":"${cause}"`))
+  })
+
+test.serial('a peers file can be a pipe, and --json has the whole text at every log level', async (t) => {
+  if (lacks(t, 'bash', 'GNU')) return
+  const { folder: cwd } = await Mesh.create(t, ['alpha'])
+  const start = (words) =>
+    startProgram(t, 'bash', ['-c', `exec ${ZMQNET} -p <(cat peers.json) ${words}`], { cwd })
+  const alpha = start('serve -n alpha --json --log-level error')
+  await alpha.until(hasEvent('listening'), 'listening')
+  const text = 'long '.repeat(100).trim()
+  // The delay outlasts the first reload of the file.
+  t.like(await start(`send --strict --delay 500ms -n alpha ${text}`).ended(), { code: 0 })
+  const { out, err } = await alpha.end('SIGTERM')
+  t.regex(out, new RegExp(`^\\{"event":"message","from":"client-\\w+","text":"${text}"\\}$`, 'm'))
+  t.is(err, '')
+})
+
+test.serial('a log that nobody reads does not keep a stopped node alive', async (t) => {
+  if (lacks(t, 'bash', 'GNU')) return
+  const { folder: cwd } = await Mesh.create(t, ['alpha'])
+  writeFileSync(join(cwd, 'app.mjs'), `export default () => process.stderr.write('x'.repeat(1_000_000))`)
+  const line = `mkfifo log; exec ${SERVE} --load app.mjs 2<>log`
+  const alpha = startProgram(t, 'bash', ['-c', line], { cwd })
+  await alpha.until(hasEvent('listening'), 'listening')
+  t.like(await alpha.end('SIGTERM'), { code: 0 })
+})
