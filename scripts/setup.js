@@ -140,6 +140,9 @@ function prepare() {
   // `npm ci --omit=dev` keeps an earlier build.
   if (BUNDLES.every((path) => existsSync(path))) return true
   say('Cannot build without the development packages: run "npm run build" or "npm pack" in a clone')
+  // npm passes --global on to its install in the clone of a git URL, and then links that temporary clone.
+  if (process.env.npm_config_global === 'true')
+    say('npm cannot install a git URL with --global: run "npm pack URL", and install that file instead')
   return false
 }
 

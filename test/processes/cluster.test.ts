@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { planCluster } from '../../src/cli/cluster/processes.ts'
+import { Authority } from '../../src/keys/authority.ts'
 import { hasEvent, programPath } from '../cli/processes.ts'
 import { Running, startProgram } from '../support/child.ts'
 import { freePorts } from '../support/mesh.ts'
@@ -86,6 +87,20 @@ test.serial('all nodes start, see each other, and end together at one signal', a
   t.is((await run.end('SIGTERM')).code, 0, run.err)
   t.deepEqual(run.exits(), { alpha: '0 true', bravo: '0 true', charlie: '0 true' })
   t.false(pids.some(isAlive))
+})
+
+test.serial('--ready asks the nodes of a secure mesh with the invitation of a client', async (t) => {
+  const path = await peersFile(t)
+  const { peers } = JSON.parse(readFileSync(path, 'utf8'))
+  const authority = Authority.create('zmqnet')
+  const shared = authority.invite('*', { address: `127.0.0.1:${peers[0].port}` }).line
+  const [key] = authority.seeds[0].split('@')
+  const keyed = peers.map(({ name, port }) => ({ name, address: `${key}@127.0.0.1:${port}` }))
+  writeFileSync(path, JSON.stringify({ peers: keyed }))
+  const client = authority.invite('ops', { client: true }).line
+  const run = new Run(t, path, '--ready', '--invite', client, '--', '--invite', shared)
+  await run.until(hasEvent('ready'), 'ready')
+  t.is((await run.end('SIGTERM')).code, 0, run.err)
 })
 
 test.serial('npm start shows a message, a node that joins by a seed, and one that leaves', async (t) => {

@@ -22,7 +22,7 @@ const WORKER = /worker-[a-z0-9]{6}/g
 const plain = (text: string): string =>
   text
     .replace(WORKER, 'worker-*')
-    .replace(/\d\d:\d\d:\d\d\.\d+/g, 'TIME')
+    .replace(/(?:\d{4}-\d\d-\d\dT)?\d\d:\d\d:\d\d\.\d+/g, 'TIME')
     .replace(/(?<=: )\S+(?:, [^\s,]+)+/g, (list) => list.split(', ').sort().join(', '))
     .replace(/ +/g, ' ')
     .replace(/ $/gm, '')

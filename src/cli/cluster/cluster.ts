@@ -4,7 +4,7 @@
  */
 
 import { EXIT } from '../shared/exit-code.ts'
-import { type Context, FLAG, withoutUndefined } from '../shared/options.ts'
+import { type Context, FLAG, invite, withoutUndefined } from '../shared/options.ts'
 import { plural } from '../shared/output.ts'
 import { describeExit } from './node-process.ts'
 import { prefixedLog } from './prefixed-log.ts'
@@ -14,6 +14,7 @@ const READY_MS = 15_000
 
 export const options = {
   ready: { ...FLAG, describe: 'Say when each node sees all others; exit with 3 if that takes over 15 s' },
+  invite: { ...invite, describe: 'In a secure mesh, the client invitation with which --ready asks' },
   quiet: { ...FLAG, describe: 'Print no log' },
 } as const
 
@@ -54,7 +55,8 @@ async function runCluster({ io, out, values, words }: Context<typeof options>): 
   })
   await cluster.listening()
   if (values.ready) {
-    await cluster.ready(READY_MS, shared).catch(async (error: unknown) => {
+    const asClient = { ...shared, ...withoutUndefined({ invite: values.invite }) }
+    await cluster.ready(READY_MS, asClient).catch(async (error: unknown) => {
       await cluster.stop()
       throw error
     })

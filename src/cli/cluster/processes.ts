@@ -18,6 +18,8 @@ const POLL_EVERY_MS = 50
 const STATUS_TIMEOUT_MS = 3000
 const IN_USE_HINT =
   'Is this cluster running in another terminal? Stop it there, or change the ports in the peers file.'
+const SECURE_HINT =
+  'To ask secure nodes, give cluster a client invitation with --invite, and put their keys into the peers file.'
 
 /** The cluster did not come up. */
 export class ClusterError extends Error {
@@ -97,6 +99,7 @@ export class Cluster {
     const views = await Promise.all(this.members.map((member) => this.#missing(member, deadline, options)))
     if (this.isStopping) throw new ClusterError('Stopped before all nodes saw each other', STOPPED)
     const problems = views.filter((view) => view !== undefined)
+    if (problems.some((problem) => problem.includes('no handshake'))) problems.push(SECURE_HINT)
     if (problems.length > 0) throw new ClusterError(problems.join('\n'), EXIT.unreachable)
   }
 
