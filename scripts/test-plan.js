@@ -107,7 +107,7 @@ export const LONG = [
   ...filesOf('integrations/yjs', 'promise provider'),
   'jobs-proof/real.',
   'lan/multicast.',
-  ...filesOf('node', 'client/failover client/sleep group-scopes scopes surroundings'),
+  ...filesOf('node', 'client/failover client/sleep group-scopes scopes surroundings tampered-frames'),
   ...filesOf('node/calls', 'hot-path large-bodies many-answers received request-faults'),
   ...filesOf('node/runtime', 'foreign-client half-open'),
   ...filesOf('processes', 'bench chat cluster crash crowd deploy descriptor-limit doctor ending'),

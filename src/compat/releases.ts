@@ -14,3 +14,8 @@ export function isBefore06(version = ''): boolean {
 export function isBefore07(version = ''): boolean {
   return /^0\.[0-6]\./.test(version)
 }
+
+/** True for releases before 0.8, which do not seal their frames in a secure mesh. */
+export function isBefore08(version = ''): boolean {
+  return /^0\.[0-7]\./.test(version)
+}

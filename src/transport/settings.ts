@@ -38,10 +38,12 @@ export const TRANSPORT_SETTINGS = {
 export type TransportSettings = Readonly<typeof TRANSPORT_SETTINGS>
 
 /**
- * High-water marks count messages, not bytes. A message has at most two frames (64 KiB + 1 MiB = 1.06 MiB),
- * so 8 messages buffer at most 8.5 MiB per connection and direction. Under load a message is a full 64 KiB
- * batch, and 8 of them keep the I/O thread busy. In measurements, 2 and 4 reduced throughput, and 16 or more
- * hardly increased it.
+ * High-water marks count messages, not bytes. A valid message has at most 64 KiB + 1 MiB, so 8 of them buffer
+ * 8.5 MiB per connection and direction. That is no bound against a hostile peer: libzmq counts only finished
+ * messages, and keeps any number of frames of an unfinished one.
+ *
+ * Under load a message is a full 64 KiB batch, and 8 of them keep the I/O thread busy. In measurements, 2 and
+ * 4 reduced throughput, and 16 or more hardly increased it.
  */
 export const HIGH_WATER_MARK = 8
 

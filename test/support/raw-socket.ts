@@ -63,9 +63,9 @@ export class RawDealer {
   readonly #socket: Dealer
   #sending: Promise<void> = Promise.resolve()
 
-  constructor(t: ExecutionContext, address: string, { reads = true } = {}) {
+  constructor(t: ExecutionContext, address: string, { reads = true, ...options } = {}) {
     // One that does not read must not let ZeroMQ read a thousand messages in its place.
-    this.#socket = new Dealer({ linger: 0, receiveHighWaterMark: reads ? 1000 : 1 })
+    this.#socket = new Dealer({ linger: 0, receiveHighWaterMark: reads ? 1000 : 1, ...options })
     this.#socket.connect(`tcp://${address}`)
     t.teardown(() => this.close())
     if (reads) void this.#read()

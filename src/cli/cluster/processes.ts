@@ -19,7 +19,7 @@ const STATUS_TIMEOUT_MS = 3000
 const IN_USE_HINT =
   'Is this cluster running in another terminal? Stop it there, or change the ports in the peers file.'
 const SECURE_HINT =
-  'To ask secure nodes, give cluster a client invitation with --invite, and put their keys into the peers file.'
+  'For secure nodes, give cluster a client invitation with --invite, and put their keys in the peers file.'
 
 /** The cluster did not come up. */
 export class ClusterError extends Error {

@@ -38,6 +38,7 @@ type JsonMessage = Readonly<Record<string, unknown>> & { readonly kind: string }
 
 interface JsonFile {
   readonly vectors: readonly JsonVector[]
+  readonly sealed: readonly { name: string; number: number; frames: string[]; frame: string }[]
   readonly malformed: readonly (Omit<JsonVector, 'messages'> & {
     readonly messages?: number
     readonly error: string
@@ -66,6 +67,12 @@ export const malformedVectors: readonly MalformedVector[] = file.malformed.map((
   frames: vector.frames.map(bytesOf),
   error: vector.error,
   messages: vector.messages ?? 0,
+}))
+
+export const sealedVectors = file.sealed.map((vector) => ({
+  ...vector,
+  frames: vector.frames.map(bytesOf),
+  frame: bytesOf(vector.frame),
 }))
 
 /** "7a01 61*3" is 7a 01 61 61 61. */

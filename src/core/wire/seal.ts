@@ -1,0 +1,72 @@
+/**
+ * Sealed frames, the form of ZeroMQ messages on a secure link (J8 to J10).
+ *
+ * CURVE authenticates each frame by itself. libzmq accepts a gap between frames, and obeys the flags MORE and
+ * COMMAND, which travel in the clear. So whoever is on the path could remove frames, or pair an envelope with
+ * another body. A sealed frame holds both frames of a message, and a sequence number. That turns any such
+ * change into a broken connection, from which every layer above already recovers in order.
+ */
+
+import { FRAME_MAGIC } from './limits.ts'
+import { asBuffer } from './reader.ts'
+
+const SEALED_FORMAT = 2
+/** FRAME_MAGIC, SEALED_FORMAT, the sequence number, and the size of the inner frame 1. */
+const HEADER = { numberAt: 2, sizeAt: 6, bytes: 10 }
+
+type Frames = readonly Uint8Array[]
+
+/** The sequence numbers of one connection. They wrap at 2^32. */
+export class FrameSeal {
+  /** True once both ends have announced CAPABILITY_SEALED_FRAMES. */
+  isAgreed: boolean
+  #sent = 0
+  #received = 0
+
+  constructor(isAgreed = false) {
+    this.isAgreed = isAgreed
+  }
+
+  /** Returns what to send for the output of `pack`. */
+  seal(frames: Frames): Frames {
+    if (!this.isAgreed) return frames
+    const header = Buffer.from([FRAME_MAGIC, SEALED_FORMAT, 0, 0, 0, 0, 0, 0, 0, 0])
+    header.writeUInt32BE(this.#sent, HEADER.numberAt)
+    header.writeUInt32BE(frames[0]?.length ?? 0, HEADER.sizeAt)
+    this.#sent = (this.#sent + 1) >>> 0
+    return [Buffer.concat([header, ...frames])]
+  }
+
+  /**
+   * Checks a received message, and returns why the connection must end, if so. A single frame that is not
+   * sealed passes: the other end sends those while it has no session.
+   */
+  check(frames: Frames): string | undefined {
+    const sealed = sealedOf(frames)
+    if (frames.length > 1 && (this.isAgreed || sealed !== undefined))
+      return `A message has ${frames.length} frames instead of one, so it was changed on the network`
+    if (sealed === undefined) return undefined
+    const number = sealed.readUInt32BE(HEADER.numberAt)
+    if (number !== this.#received)
+      return `Frame ${number} arrived instead of frame ${this.#received}, so frames were lost on the network`
+    this.#received = (number + 1) >>> 0
+    return undefined
+  }
+}
+
+/** Returns the frames inside a sealed frame, and any other message unchanged. Never throws. */
+export function unseal(frames: Frames): Frames {
+  const sealed = sealedOf(frames)
+  if (sealed === undefined) return frames
+  const bodyAt = HEADER.bytes + sealed.readUInt32BE(HEADER.sizeAt)
+  const first = sealed.subarray(HEADER.bytes, bodyAt)
+  if (bodyAt === sealed.length) return [first]
+  // The body is copied, so that it fills its own ArrayBuffer like a second frame does.
+  return [first, Buffer.from(sealed.subarray(bodyAt))]
+}
+
+function sealedOf([first]: Frames): Buffer | undefined {
+  if (first?.[0] !== FRAME_MAGIC || first[1] !== SEALED_FORMAT || first.length < HEADER.bytes)
+    return undefined
+  return asBuffer(first)
+}

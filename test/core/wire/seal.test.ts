@@ -1,0 +1,62 @@
+/** Sealed frames without sockets: their bytes, and what a receiver makes of frames that were tampered with. */
+
+import test from 'ava'
+import fc from 'fast-check'
+import { decodeFrames } from '../../../src/core/wire/batch.ts'
+import { FrameSeal, unseal } from '../../../src/core/wire/seal.ts'
+import { sealedVectors, vectors } from './vectors.ts'
+
+const SEEDED = { seed: 1, numRuns: 300 }
+const SAY_HELLO = Buffer.from('7a01000104', 'hex')
+
+for (const { name, number, frames, frame } of sealedVectors)
+  test(`J9: ${name} is sealed to its bytes, and back`, (t) => {
+    const sender = new FrameSeal(true)
+    for (let before = 0; before < number; before += 1) sender.seal([SAY_HELLO])
+    t.deepEqual(sender.seal(frames), [frame])
+    t.deepEqual(unseal([frame]), frames)
+    t.like(decodeFrames(frames, 0), { malformed: undefined, unknown: 0 })
+  })
+
+test('J9: every message passes as one frame, and its body fills a buffer of its own', (t) => {
+  const [sender, receiver] = [new FrameSeal(true), new FrameSeal(true)]
+  for (const { frames } of [...vectors, ...sealedVectors]) {
+    const sealed = sender.seal(frames)
+    t.is(sealed.length, 1)
+    t.is(receiver.check(sealed), undefined)
+    t.deepEqual(unseal(sealed), frames)
+  }
+  t.is(unseal([sealedVectors[1].frame])[1].buffer.byteLength, 8192)
+})
+
+test('J8: without agreement, messages keep their frames', (t) => {
+  const { frames } = sealedVectors[1]
+  t.is(new FrameSeal().seal(frames), frames)
+  t.is(new FrameSeal().check(frames), undefined)
+  t.is(unseal(frames), frames)
+})
+
+test('J10: a receiver accepts only an unbroken run of single frames', (t) => {
+  const messages = fc.array(fc.array(fc.nat(3), { minLength: 1, maxLength: 2 }), { maxLength: 4 })
+  const property = fc.property(messages, (picks) => {
+    const [sender, receiver] = [new FrameSeal(true), new FrameSeal(true)]
+    const sent = [0, 1, 2, 3].flatMap(() => sender.seal([SAY_HELLO]))
+    const refusedAt = picks.findIndex((pick) => receiver.check(pick.map((at) => sent[at])) !== undefined)
+    return refusedAt === picks.findIndex((pick, at) => pick.length > 1 || pick[0] !== at)
+  })
+  t.notThrows(() => fc.assert(property, SEEDED))
+})
+
+test('J10: a single frame that is not sealed passes, but two do not', (t) => {
+  t.is(new FrameSeal(true).check([SAY_HELLO]), undefined)
+  t.regex(new FrameSeal(true).check(sealedVectors[1].frames), /2 frames instead of one/)
+})
+
+test('J9: any bytes behind the format give a defined answer', (t) => {
+  const property = fc.property(fc.uint8Array({ maxLength: 24 }), (rest) => {
+    const frames = [Buffer.concat([Buffer.of(0x7a, 2), rest])]
+    new FrameSeal(true).check(frames)
+    return decodeFrames(unseal(frames), 0).malformed !== undefined
+  })
+  t.notThrows(() => fc.assert(property, SEEDED))
+})

@@ -1,0 +1,193 @@
+/**
+ * A secure mesh over real libzmq, behind relays that drop frames and flip their clear flags. Each workload
+ * runs until its faults have happened. The seed chooses the frames, though their batching depends on timing.
+ * SEEDS=20 tries more seeds.
+ */
+
+import test from 'ava'
+import { Authority, connect, createNode } from '../../src/index.ts'
+import { behindRelay, FAULTS, Saboteur } from '../support/frame-relay.ts'
+import { HANGS_MS, LogLines, temporaryFolder, until } from '../support/mesh.ts'
+
+const SEEDS = Number(process.env.SEEDS ?? 1)
+const FAULT_COUNT = 12
+const MAX_ROUNDS = 2000
+/** Time is not the subject here, but an operation that waits for ever must fail its test. */
+const PATIENT = { deadline: 2 * HANGS_MS }
+/** Bodies that are batched, and bodies that have a frame of their own on a plain link. */
+const SIZES = [10, 20_000, 20_000, 100, 30_000]
+
+async function tamperedMesh(t, options = {}) {
+  const saboteur = new Saboteur()
+  const authority = Authority.create('plant')
+  const log = new LogLines()
+  const start = async (name, more) => {
+    const where = await behindRelay(t, saboteur)
+    const invite = authority.invite(name, { address: where.advertise }).line
+    const node = await createNode({ invite, log, ...where, ...more })
+    t.teardown(() => node.close({ drain: 0 }))
+    return node
+  }
+  const worker = await start('worker', options)
+  const member = await start('member', {})
+  await member.ready(HANGS_MS)
+  const invite = authority.invite('guest', { client: true, allow: ['*'] }).line
+  const client = await connect('worker', { invite, move: false, timeout: HANGS_MS })
+  t.teardown(() => client.close({ drain: 0 }))
+  // A new link sends small fragments until it is measured.
+  worker.handle('echo', (body) => body)
+  for (const user of [member, client])
+    for (let turn = 0; turn < 20; turn += 1) await user.call('echo', Buffer.alloc(20_000), PATIENT)
+  return { saboteur, log, worker, member, client }
+}
+
+/** A body whose every byte belongs to its id. */
+function bodyOf(id, bytes = SIZES[id % SIZES.length]) {
+  return { id, filling: Buffer.alloc(bytes, `${id} `) }
+}
+
+/** Returns the id of a body, or NaN if it is not whole. */
+function idOf(body) {
+  return body?.filling?.equals(bodyOf(body.id, body.filling.length).filling) ? body.id : Number.NaN
+}
+
+const range = (from, count) => Array.from({ length: count }, (_, index) => from + index)
+
+/**
+ * Registers a test for a member and one for a client. `workload` calls `run` with a round, which gets its ten
+ * ids. `run` returns the ids of all rounds.
+ */
+function underFaults(title, workload, { oneIn = 8, users = ['member', 'client'], hasStore = false } = {}) {
+  for (const seed of range(1, SEEDS))
+    for (const role of users)
+      test(`J10: ${title} (${role}, seed ${seed})`, async (t) => {
+        t.timeout(4 * HANGS_MS)
+        const mesh = await tamperedMesh(t, hasStore ? { store: { dir: temporaryFolder(t) } } : {})
+        const run = async (round) => {
+          mesh.saboteur.atRandom(seed, oneIn, FAULT_COUNT)
+          let rounds = 0
+          for (; rounds < MAX_ROUNDS && mesh.saboteur.count < FAULT_COUNT; rounds += 1)
+            await round(range(10 * rounds, 10))
+          t.is(mesh.saboteur.count, FAULT_COUNT)
+          return range(0, 10 * rounds)
+        }
+        await workload(t, { ...mesh, user: mesh[role], run })
+      })
+}
+
+async function echoes(t, { worker, user, run }, bytes) {
+  const ran = []
+  worker.handle('work', (body, { headers }) => {
+    ran.push(headers.id === String(idOf(body)) ? body.id : Number.NaN)
+    return body
+  })
+  const call = async (id) => {
+    const reply = await user.call('work', bodyOf(id, bytes?.(id)), { ...PATIENT, headers: { id: `${id}` } })
+    t.is(idOf(reply), id)
+  }
+  const ids = await run((round) => Promise.all(round.map(call)))
+  t.deepEqual(
+    ran.toSorted((one, other) => one - other),
+    ids,
+  )
+}
+
+underFaults('each call runs once with its own body, and gets its own reply', echoes)
+
+underFaults(
+  'chunked bodies arrive whole',
+  (t, mesh) => echoes(t, mesh, (id) => 600_000 + (id % 3) * 500_000),
+  {
+    oneIn: 25,
+  },
+)
+
+underFaults(
+  'calls survive faults in the handshakes too',
+  (t, mesh) => {
+    mesh.saboteur.hitsHandshakes = true
+    return echoes(t, mesh)
+  },
+  { users: ['member'] },
+)
+
+underFaults('sends arrive once and in order', async (t, { worker, user, run }) => {
+  const got = []
+  worker.handle('note', (body) => void got.push(idOf(body)))
+  const send = (id) => user.send('note', bodyOf(id), { to: 'worker', timeout: PATIENT.deadline })
+  const ids = await run((round) => Promise.all(round.map(send)))
+  await until(() => got.length >= ids.length, 'all sends are handled')
+  t.deepEqual(got, ids)
+})
+
+underFaults(
+  'a broadcast runs once, or reports the member as missing',
+  async (t, { worker, user, run }) => {
+    const got = []
+    worker.handle('poll', (body) => got.push(idOf(body)) && body)
+    const broadcast = async (id) => {
+      const { acked, missing } = await user.broadcast('poll', bodyOf(id), { timeout: PATIENT.deadline })
+      t.deepEqual([...acked.map(({ reply }) => idOf(reply)), ...missing.map(() => id)], [id])
+    }
+    const ids = await run((round) => Promise.all(round.map(broadcast)))
+    t.deepEqual(
+      got.toSorted((one, other) => one - other),
+      ids.filter((id) => got.includes(id)),
+    )
+  },
+  { users: ['member'] },
+)
+
+underFaults('a stream and its upload keep every item in order', async (t, { worker, user, run }) => {
+  let runs = 0
+  worker.handle('mirror', async function* (_, { input }) {
+    runs += 1
+    yield* input
+  })
+  const ids = await run(async (round) => {
+    const got = []
+    const input = round.map((id) => bodyOf(id))
+    for await (const item of user.stream('mirror', undefined, { input, ...PATIENT })) got.push(idOf(item))
+    t.deepEqual(got, round)
+  })
+  t.is(runs, ids.length / 10)
+})
+
+for (const [what, options] of [
+  ['a subscriber', {}],
+  ['a group', { group: 'all', orderBy: 'topic' }],
+])
+  underFaults(`${what} gets each message once and in order`, async (t, { worker, user, run }) => {
+    const got = []
+    await user.subscribe('news', (body) => void got.push(idOf(body)), options)
+    const ids = await run(async (round) => {
+      await Promise.all(round.map((id) => worker.publish('news', bodyOf(id))))
+      await until(() => got.length > round.at(-1), 'the round has arrived')
+    })
+    t.deepEqual(got, ids)
+  })
+
+underFaults(
+  'the store keeps each value under its key, and counts each increment once',
+  async (t, { worker, user: { store }, run }) => {
+    const patient = { timeout: PATIENT.deadline }
+    const use = async (id) => {
+      await store.put(`values/${id}`, bodyOf(id), patient)
+      await store.increment('count', 1, patient)
+      t.is(idOf((await store.get(`values/${id}`, patient)).value), id)
+    }
+    await store.put('count', 0, patient)
+    const ids = await run((round) => Promise.all(round.map(use)))
+    t.is((await worker.store.get('count')).value, ids.length)
+  },
+  { hasStore: true },
+)
+
+for (const fault of FAULTS)
+  test(`J10: "${fault}" counts as a violation, and costs only a new connection`, async (t) => {
+    const { saboteur, log, worker, member } = await tamperedMesh(t)
+    saboteur.once(fault, 5000)
+    t.is(idOf(await member.call('echo', bodyOf(1, 5000), PATIENT)), 1)
+    t.is((await worker.status()).counters.violations, 1)
+    t.is(log.matching(/on the network; the connection is replaced/).length, 1)
+  })
