@@ -159,12 +159,7 @@ export const SCENARIOS = [
     ...{ ...ORDER, group: 'secure', isSecure: true },
   },
   { ...request('', 64, 1), title: 'secure mesh, 64 B, 1 in flight', group: 'secure', isSecure: true },
-  {
-    ...request('', 1024 * 1024, 4),
-    title: 'secure mesh, 1 MiB, 4 in flight',
-    group: 'secure',
-    isSecure: true,
-  },
+  { ...large(1), title: 'secure mesh, 1 MiB, 2 in flight', group: 'secure large', isSecure: true },
   {
     title: 'HTTP gateway to 4 workers, 64 connections',
     ...{ kind: 'service', ...ORDER, inFlight: 64, servers: 4, isBehindGateway: true, warmUp: 1.5 * WARM },

@@ -7,7 +7,7 @@
  * change into a broken connection, from which every layer above already recovers in order.
  */
 
-import { FRAME_MAGIC } from './limits.ts'
+import { FRAME_MAGIC, TRANSFER_BODY_BYTES } from './limits.ts'
 import { asBuffer } from './reader.ts'
 
 const SEALED_FORMAT = 2
@@ -61,8 +61,9 @@ export function unseal(frames: Frames): Frames {
   const bodyAt = HEADER.bytes + sealed.readUInt32BE(HEADER.sizeAt)
   const first = sealed.subarray(HEADER.bytes, bodyAt)
   if (bodyAt === sealed.length) return [first]
-  // The body is copied, so that it fills its own ArrayBuffer like a second frame does.
-  return [first, Buffer.from(sealed.subarray(bodyAt))]
+  const body = sealed.subarray(bodyAt)
+  // A body must fill its own ArrayBuffer, like a second frame. The largest ones are copied later anyway.
+  return [first, body.length < TRANSFER_BODY_BYTES ? Buffer.from(body) : body]
 }
 
 function sealedOf([first]: Frames): Buffer | undefined {
