@@ -1,15 +1,16 @@
 /**
  * A secure mesh over real libzmq, behind relays that drop frames and flip their clear flags. Each workload
  * runs until its faults have happened. The seed chooses the frames, though their batching depends on timing.
- * SEEDS=20 tries more seeds.
+ * ZMQNET_SEEDS=20 tries more seeds.
  */
 
 import test from 'ava'
 import { Authority, connect, createNode } from '../../src/index.ts'
 import { behindRelay, FAULTS, Saboteur } from '../support/frame-relay.ts'
+import { seedCount } from '../support/long.ts'
 import { HANGS_MS, LogLines, temporaryFolder, until } from '../support/mesh.ts'
 
-const SEEDS = Number(process.env.SEEDS ?? 1)
+const SEEDS = seedCount(2)
 const FAULT_COUNT = 12
 const MAX_ROUNDS = 2000
 /** Time is not the subject here, but an operation that waits for ever must fail its test. */

@@ -11,8 +11,8 @@ import { FRAME_MAGIC, TRANSFER_BODY_BYTES } from './limits.ts'
 import { asBuffer } from './reader.ts'
 
 const SEALED_FORMAT = 2
-/** FRAME_MAGIC, SEALED_FORMAT, the sequence number, and the size of the inner frame 1. */
-const HEADER = { numberAt: 2, sizeAt: 6, bytes: 10 }
+/** FRAME_MAGIC, SEALED_FORMAT, the sequence number, the next expected one, and the size of frame 1. */
+const HEADER = { numberAt: 2, expectedAt: 6, sizeAt: 10, bytes: 14 }
 
 type Frames = readonly Uint8Array[]
 
@@ -20,21 +20,35 @@ type Frames = readonly Uint8Array[]
 export class FrameSeal {
   /** True once both ends have announced CAPABILITY_SEALED_FRAMES. */
   isAgreed: boolean
-  #sent = 0
+  /** The number of the next frame to send. */
+  sent = 0
   #received = 0
+  /** The peer has received all frames before this number. */
+  #confirmed = 0
 
   constructor(isAgreed = false) {
     this.isAgreed = isAgreed
   }
 
   /** Returns what to send for the output of `pack`. */
-  seal(frames: Frames): Frames {
-    if (!this.isAgreed) return frames
-    const header = Buffer.from([FRAME_MAGIC, SEALED_FORMAT, 0, 0, 0, 0, 0, 0, 0, 0])
-    header.writeUInt32BE(this.#sent, HEADER.numberAt)
-    header.writeUInt32BE(frames[0]?.length ?? 0, HEADER.sizeAt)
-    this.#sent = (this.#sent + 1) >>> 0
-    return [Buffer.concat([header, ...frames])]
+  seal(frames: Frames, allocate: (bytes: number, seal: FrameSeal) => Buffer): Frames {
+    const [first, body] = frames
+    if (!this.isAgreed || first === undefined) return frames
+    const sealed = allocate(HEADER.bytes + first.length + (body?.length ?? 0), this)
+    sealed[0] = FRAME_MAGIC
+    sealed[1] = SEALED_FORMAT
+    sealed.writeUInt32BE(this.sent, HEADER.numberAt)
+    sealed.writeUInt32BE(this.#received, HEADER.expectedAt)
+    sealed.writeUInt32BE(first.length, HEADER.sizeAt)
+    sealed.set(first, HEADER.bytes)
+    if (body !== undefined) sealed.set(body, HEADER.bytes + first.length)
+    this.sent = (this.sent + 1) >>> 0
+    return [sealed]
+  }
+
+  /** True if the peer has received the frame with this number. */
+  isConfirmed(number: number): boolean {
+    return ((this.#confirmed - number) | 0) > 0
   }
 
   /**
@@ -50,6 +64,7 @@ export class FrameSeal {
     if (number !== this.#received)
       return `Frame ${number} arrived instead of frame ${this.#received}, so frames were lost on the network`
     this.#received = (number + 1) >>> 0
+    this.#confirmed = sealed.readUInt32BE(HEADER.expectedAt)
     return undefined
   }
 }

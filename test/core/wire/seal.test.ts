@@ -4,6 +4,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { decodeFrames } from '../../../src/core/wire/batch.ts'
 import { FrameSeal, unseal } from '../../../src/core/wire/seal.ts'
+import { allocateFrame } from '../../../src/node/runtime/frame-buffers.ts'
 import { sealedVectors, vectors } from './vectors.ts'
 
 const SEEDED = { seed: 1, numRuns: 300 }
@@ -12,8 +13,8 @@ const SAY_HELLO = Buffer.from('7a01000104', 'hex')
 for (const { name, number, frames, frame } of sealedVectors)
   test(`J9: ${name} is sealed to its bytes, and back`, (t) => {
     const sender = new FrameSeal(true)
-    for (let before = 0; before < number; before += 1) sender.seal([SAY_HELLO])
-    t.deepEqual(sender.seal(frames), [frame])
+    for (let before = 0; before < number; before += 1) sender.seal([SAY_HELLO], allocateFrame)
+    t.deepEqual(sender.seal(frames, allocateFrame), [frame])
     t.deepEqual(unseal([frame]), frames)
     t.like(decodeFrames(frames, 0), { malformed: undefined, unknown: 0 })
   })
@@ -21,7 +22,7 @@ for (const { name, number, frames, frame } of sealedVectors)
 test('J9: every message passes as one frame, and its body fills a buffer of its own', (t) => {
   const [sender, receiver] = [new FrameSeal(true), new FrameSeal(true)]
   for (const { frames } of [...vectors, ...sealedVectors]) {
-    const sealed = sender.seal(frames)
+    const sealed = sender.seal(frames, allocateFrame)
     t.is(sealed.length, 1)
     t.is(receiver.check(sealed), undefined)
     t.deepEqual(unseal(sealed), frames)
@@ -29,9 +30,23 @@ test('J9: every message passes as one frame, and its body fills a buffer of its 
   t.is(unseal([sealedVectors[1].frame])[1].buffer.byteLength, 8192)
 })
 
+test('J9: the buffer of a large frame is reused only after the peer has confirmed it', (t) => {
+  const [sender, receiver] = [new FrameSeal(true), new FrameSeal(true)]
+  const large = (filling) => sender.seal([SAY_HELLO, Buffer.alloc(600_000, filling)], allocateFrame)[0]
+  const first = large(1)
+  sender.check(receiver.seal([SAY_HELLO], allocateFrame))
+  const second = large(2)
+  t.deepEqual([first.at(-1), second.at(-1)], [1, 2])
+  receiver.check([first])
+  sender.check(receiver.seal([SAY_HELLO], allocateFrame))
+  t.true(large(3).buffer === first.buffer)
+  large(4)
+  t.is(second.at(-1), 2)
+})
+
 test('J8: without agreement, messages keep their frames', (t) => {
   const { frames } = sealedVectors[1]
-  t.is(new FrameSeal().seal(frames), frames)
+  t.is(new FrameSeal().seal(frames, allocateFrame), frames)
   t.is(new FrameSeal().check(frames), undefined)
   t.is(unseal(frames), frames)
 })
@@ -40,7 +55,7 @@ test('J10: a receiver accepts only an unbroken run of single frames', (t) => {
   const messages = fc.array(fc.array(fc.nat(3), { minLength: 1, maxLength: 2 }), { maxLength: 4 })
   const property = fc.property(messages, (picks) => {
     const [sender, receiver] = [new FrameSeal(true), new FrameSeal(true)]
-    const sent = [0, 1, 2, 3].flatMap(() => sender.seal([SAY_HELLO]))
+    const sent = [0, 1, 2, 3].flatMap(() => sender.seal([SAY_HELLO], allocateFrame))
     const refusedAt = picks.findIndex((pick) => receiver.check(pick.map((at) => sent[at])) !== undefined)
     return refusedAt === picks.findIndex((pick, at) => pick.length > 1 || pick[0] !== at)
   })
