@@ -9,6 +9,8 @@ export class TapCounter {
   passed = 0
   failed = 0
   skipped = 0
+  /** For each failure: its title, and the lines that say where it is and how to run it alone. */
+  failures = []
   #rest = ''
   #title = ''
   #inFailure = false
@@ -45,7 +47,9 @@ export class TapCounter {
     if (obstacle !== null) this.skip(this.#title, obstacle[1])
     if (result !== null) this.#inFailure = this.#count(line, result[1] !== undefined)
     else if (/^(\d+\.\.\d+|# \S|Bail out!)/.test(line)) this.#inFailure = false
-    if (this.#inFailure) this.#write(`${line}\n`)
+    const followUp = /^#\s+((?:in|alone): .*)/.exec(line)
+    if (this.#inFailure && followUp !== null) this.failures.at(-1).push(followUp[1])
+    else if (this.#inFailure) this.#write(`${line}\n`)
   }
 
   /** Gives whether it is a failure. What is skipped or still to do neither passed nor failed. */
@@ -54,7 +58,7 @@ export class TapCounter {
       this.skip(this.#title, 'it is marked so')
       return false
     }
-    if (not) this.failed += 1
+    if (not) this.failed = this.failures.push([this.#title])
     else this.passed += 1
     return not
   }

@@ -2,41 +2,48 @@
  * The gate: `npm test`. It builds (types), lints, checks the format and the imports (Biome), and runs the
  * tests (ava). Every step runs, also after one that failed, so that one run shows every fault. The last line
  * is always `N passed, N failed`: the tests of ava, plus each other step that failed.
- *
- * Usage: npm test                          the quick gate, without servers and long runs (test-plan.js)
- *        npm test -- --all                 the whole gate. With CI in the environment, a skipped test fails
- *        npm test -- test/core/wire ...    all tests below these paths, without lint
  */
 
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
-import { join, posix, relative, sep } from 'node:path'
+import { join, posix, relative, resolve, sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, filesUnder, ROOT } from './setup.js'
 import { TapCounter } from './tap-counter.js'
 import { DISK_HEAVY, isIn, LONG, MULTICAST, SIMULATED, SOLO, sharedProcessOf } from './test-plan.js'
 
+const HELP = `Usage: npm test                     the quick gate: types, lint of changed files, and tests without servers
+       npm test -- --all            the whole gate. With CI in the environment, a skipped test fails
+       npm test -- test/core ...    all tests in these files and folders, without lint
+       npm test -- FILE --match "*part of a title*"
+
+Other flags, such as --fail-fast and --concurrency 8, go to ava; see npx ava --help.
+`
 const STDERR_KEPT = 64 * 1024
 const COSTLIEST_SHOWN = 10
-const REPEATED_CHARS = 6000
 /** More names might not fit into a command line of Windows. */
 const MAX_LINTED_BY_NAME = 200
 const TESTS = join(ROOT, 'dist', 'test')
 
-const paths = process.argv.slice(2).filter((word) => word !== '--all')
-const isGate = paths.length === 0
+const words = process.argv.slice(2).filter((word) => word !== '--all')
+const takesValue = (word) => /^(-[mcT]|--(match|concurrency|timeout|node-arguments))$/.test(word)
+const flags = words.filter((word, index) => word.startsWith('-') || takesValue(words[index - 1]))
+const paths = words.filter((word) => !flags.includes(word))
+if (flags.includes('--help') || flags.includes('-h')) {
+  process.stdout.write(HELP)
+  process.exit(0)
+}
+const isMatching = flags.some((flag) => /^(-m|--match)/.test(flag))
+const isGate = paths.length === 0 && !isMatching
 const isAll = process.argv.includes('--all')
-const isQuick = isGate && !isAll
+const isQuick = paths.length === 0 && !isAll
 const startedAt = performance.now()
 const scratch = mkdtempSync(join(tmpdir(), 'zmqnet-gate-'))
 const timesPath = join(scratch, 'times')
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))
-/** The beginning of all that was printed about failures. */
-let failures = ''
-const counter = new TapCounter(report)
-
-let failedSteps = 0
+const counter = new TapCounter((text) => process.stdout.write(text))
+const failedSteps = []
 
 step('build', build())
 if (isGate) step('biome check', lint())
@@ -45,17 +52,18 @@ step('no test ran', counter.passed + counter.failed > 0)
 if (isAll && process.env.CI) step(`${counter.skipped} tests or files were skipped`, counter.skipped === 0)
 if (isGate || isAll) showTimes()
 
-const failed = counter.failed + failedSteps
-if (isAll && failed > 0) repeatFailures()
 say(`all in ${seconds(startedAt)} s${isQuick ? '; "npm test -- --all" adds servers and long runs' : ''}`)
-process.stdout.write(`${counter.passed} passed, ${failed} failed\n`)
-process.exitCode = failed === 0 ? 0 : 1
+const failures = [...failedSteps, ...counter.failures]
+for (const lines of failures) say(`FAILED ${lines.join('\n        ')}`)
+process.stdout.write(`${counter.passed} passed, ${failures.length} failed\n`)
+process.exitCode = failures.length === 0 ? 0 : 1
 
 /** Biome is slow for the whole tree, so the quick gate checks only what differs from the upstream branch. */
 function lint() {
   const changed = isQuick ? changedFiles() : undefined
-  if (changed?.length === 0) return true
   const isPartial = changed?.length <= MAX_LINTED_BY_NAME && !changed.includes('biome.json')
+  if (isPartial) say(`linting the ${changed.length} changed files; "npm run lint" checks all`)
+  if (changed?.length === 0) return true
   const only = isPartial ? ['--no-errors-on-unmatched', ...changed] : []
   return run('@biomejs/biome/bin/biome', ['check', '--error-on-warnings', ...only])
 }
@@ -75,9 +83,10 @@ function chosenFiles() {
   const all = filesUnder(TESTS)
     .filter((path) => path.endsWith('.test.js'))
     .map(belowTests)
-  if (isGate) return all.filter((file) => isAll || !isIn(LONG, file))
+  if (paths.length === 0) return all.filter((file) => isAll || !isIn(LONG, file))
   const chosen = paths.flatMap((path) => {
-    const wanted = belowTests(join(ROOT, 'dist', path)).replace(/\.ts$/, '.js')
+    const source = relative(ROOT, resolve(process.env.INIT_CWD ?? '.', path))
+    const wanted = belowTests(join(ROOT, 'dist', source)).replace(/\.ts$/, '.js')
     const found = all.filter((file) => wanted === '' || file === wanted || file.startsWith(`${wanted}/`))
     step(`there are no tests at ${path}`, found.length > 0)
     return found
@@ -142,8 +151,9 @@ async function runAva(files, { env, prefix = [], extra = 0 }) {
   const options = ['--tap', `--concurrency=${availableParallelism() + extra}`]
   const program = [process.execPath, modulePath('ava/entrypoints/cli.mjs'), ...options]
   const [command, ...args] = [...prefix, ...program, ...files.map((file) => posix.join('dist/test', file))]
-  const ava = spawn(command, args, { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] })
-  const failedBefore = counter.failed
+  // The flags come last, or an unknown one would take the first file as its value.
+  const ava = spawn(command, [...args, ...flags], { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] })
+  const { passed, failed } = counter
   let stderr = ''
   ava.stdout.setEncoding('utf8').on('data', (text) => counter.push(text))
   ava.stderr.setEncoding('utf8').on('data', (text) => {
@@ -153,8 +163,10 @@ async function runAva(files, { env, prefix = [], extra = 0 }) {
   const [code, signal] = await new Promise((resolve) => ava.on('close', (...how) => resolve(how)))
   stopShowing()
   counter.end()
-  step(`ava ended with ${signal ?? `code ${code}`}`, code === 0 || counter.failed > failedBefore)
-  if (code !== 0 && stderr !== '') report(`--- what the tests wrote to stderr ---\n${stderr}\n`)
+  // ava also fails when --match selects none of this phase's tests.
+  const isExplained = counter.failed > failed || (isMatching && counter.passed === passed)
+  step(`ava ended with ${signal ?? `code ${code}`}`, code === 0 || isExplained)
+  if (code !== 0 && stderr !== '') process.stdout.write(`--- what the tests wrote to stderr ---\n${stderr}\n`)
 }
 
 /** The whole gate shows each file. */
@@ -181,18 +193,16 @@ function showProgress() {
   }
 }
 
+/** ava.config.js removes the rest of the user's settings. A seed to replay applies only to chosen tests. */
 function testEnvironment() {
-  const env = {
+  const own = { NODE_ENV: 'test', ZMQNET_TEST_BUILT: '1', ZMQNET_TEST_TIMES: timesPath }
+  const phase = { ZMQNET_QUICK: isQuick ? '1' : undefined, ZMQNET_VIRTUAL_TIME: undefined }
+  return {
     ...process.env,
-    NODE_ENV: 'test',
-    ZMQNET_TEST_TIMES: timesPath,
-    ...(isQuick && { ZMQNET_QUICK: '1' }),
+    ...own,
+    ...phase,
+    ...(isGate && { ZMQNET_SEED: undefined, ZMQNET_TRACE: undefined }),
   }
-  // Node.js reads these certificates at every start, which costs each of our processes a tenth of a second.
-  delete env.NODE_EXTRA_CA_CERTS
-  // The environment of the user must not decide what a test sees.
-  for (const name of ['PEERS_PATH', 'NO_COLOR', 'FORCE_COLOR']) delete env[name]
-  return env
 }
 
 function run(module, moduleArgs) {
@@ -208,20 +218,7 @@ function modulePath(module) {
 }
 
 function step(name, passed) {
-  if (passed) return
-  failedSteps += 1
-  report(`test: FAILED ${name}\n`)
-}
-
-function report(text) {
-  process.stdout.write(text)
-  if (failures.length < REPEATED_CHARS) failures += text
-}
-
-/** A CI service may keep only the end of the log, which the table of times would fill. */
-function repeatFailures() {
-  say('the first failures again:')
-  process.stdout.write(`${failures.slice(0, REPEATED_CHARS).trimEnd()}\n`)
+  if (!passed) failedSteps.push([name])
 }
 
 function say(text) {

@@ -78,7 +78,12 @@ function checksOf(file: string): Check[] {
 }
 
 function run(cwd: string, { by, argv }: Check): Promise<Outcome> {
-  return runInGroup(argv, { cwd, deadlineMs: LIMITS_MS[by], stdio: 'ignore' })
+  return runInGroup(argv, {
+    cwd,
+    env: { ZMQNET_TEST_BUILT: '1' },
+    deadlineMs: LIMITS_MS[by],
+    stdio: 'ignore',
+  })
 }
 
 /** The outcomes of checks without a fault, by their command. A timeout says nothing about a later run. */

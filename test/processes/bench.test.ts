@@ -9,6 +9,7 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { runOk } from '../support/child.ts'
+import { skip } from '../support/skip.ts'
 
 const load = (file: string) => import(pathToFileURL(resolve('bench', file)).href)
 const run = (file: string, ...args: string[]) =>
@@ -34,7 +35,7 @@ test.serial('the benchmark of a late node ends when it has all values', async (t
 })
 
 test.serial('the benchmark of clients gives each cost as a ratio to another build', async (t) => {
-  if (process.platform !== 'linux') return t.pass('only Linux shows the CPU time of another process')
+  if (process.platform !== 'linux') return skip(t, 'only Linux shows the CPU time of another process')
   const short = '--clients 3 --idle-ms 40 --laps 1 --without NATS'.split(' ')
   const { out } = await run('client-cost.js', '--against', process.cwd(), ...short)
   t.regex(out, /\| an idle client with a subscription +\| this build \| +[\d,.]+ µs\/s \|/)
@@ -54,7 +55,7 @@ test.serial('the benchmark of groups gives its rates, and loses nothing with a k
 })
 
 test.serial('a build that ignores the wish for direct sockets is not measured as direct', async (t) => {
-  if (process.platform !== 'linux') return t.pass('only Linux shows the threads of libzmq')
+  if (process.platform !== 'linux') return skip(t, 'only Linux shows the threads of libzmq')
   const build = mkdtempSync(join(tmpdir(), 'zmqnet-bench-'))
   t.teardown(() => rmSync(build, { recursive: true }))
   mkdirSync(join(build, 'dist', 'library'), { recursive: true })

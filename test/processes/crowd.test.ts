@@ -4,6 +4,7 @@
 
 import test from 'ava'
 import { runToEnd } from '../support/child.ts'
+import { skip } from '../support/skip.ts'
 import { type Entry, faultsOf } from '../workloads/crowd/check.ts'
 
 const run = (args: string, prefix: string[] = []) =>
@@ -17,7 +18,7 @@ test('a small crowd gets each publication, and goes through a rolling restart', 
 })
 
 test('the crowd does not begin when ulimit -n is too low', async (t) => {
-  if (process.platform === 'win32') return t.pass('Windows has no ulimit')
+  if (process.platform === 'win32') return skip(t, 'Windows has no ulimit')
   const { code, err } = await run('--subscribers 100 --clients 0', [
     'sh',
     '-c',

@@ -5,12 +5,13 @@ import { type Client, connect } from '../../src/index.ts'
 import { socketsOf, test } from '../support/both-sockets.ts'
 import { HANGS_MS, peersOf, startNode, until } from '../support/mesh.ts'
 import { limited, NodeProcess } from '../support/node-processes.ts'
+import { skip } from '../support/skip.ts'
 
 const LIMIT = 120
 const RESERVED = 48
 
 test('surplus clients are refused with the cure and hang up, so a member can join, and they get free places', async (t) => {
-  if (!existsSync('/proc/self/limits')) return t.pass('Only Linux tells the limit')
+  if (!existsSync('/proc/self/limits')) return skip(t, 'Only Linux tells the limit')
   const peers = await peersOf(['alpha', 'bravo'])
   const bravo = await NodeProcess.start(t, { name: 'bravo', peers }, limited(LIMIT))
   const options = { ...socketsOf(t), peers, timeout: 2 * HANGS_MS }

@@ -11,6 +11,7 @@ import test, { type ExecutionContext } from 'ava'
 import { Mesh, makeFolder } from '../cli/processes.ts'
 import { probe, type Running, type StartOptions, startProgram } from '../support/child.ts'
 import { until } from '../support/mesh.ts'
+import { skip } from '../support/skip.ts'
 
 const MAIN = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url))
 
@@ -103,7 +104,7 @@ function has(command: string, make: string): boolean {
 
 test('stdout that cannot be written is a fault', async (t) => {
   if (!existsSync('/dev/full')) {
-    t.pass('this system has no full disk to offer')
+    skip(t, 'this system has no full disk to offer')
     return
   }
   const running = startProgram(t, 'sh', [
@@ -186,7 +187,7 @@ test('what keeps the process alive after its end does not matter', async (t) => 
 
 test('a terminal that is closed ends it in good order, by the signal that says so', async (t) => {
   if (!has('script', 'util-linux')) {
-    t.pass('this system cannot make a terminal')
+    skip(t, 'this system cannot make a terminal')
     return
   }
   const { path } = await Mesh.create(t, ['alpha'])

@@ -164,11 +164,13 @@ export function until<T>(
   deadlineMs = HANGS_MS,
 ): Promise<T> {
   const giveUpAt = performance.now() + deadlineMs
+  // Created now, because a timer's stack does not name the test.
+  const late = new Error(`Not so within ${deadlineMs} ms: ${what}`)
   return new Promise((resolve, reject) => {
     const look = (): void => {
       const found = condition()
       if (found !== undefined && found !== false) resolve(found)
-      else if (performance.now() > giveUpAt) reject(new Error(`Not so within ${deadlineMs} ms: ${what}`))
+      else if (performance.now() > giveUpAt) reject(late)
       else setTimeout(look, POLL_MS)
     }
     look()
@@ -178,8 +180,9 @@ export function until<T>(
 /** What a promise gives, or an error when it takes too long: for promises that might never settle. */
 export function within<T>(deadlineMs: number, promise: Promise<T>, what: string): Promise<T> {
   let timer: NodeJS.Timeout | undefined
+  const error = new Error(`Not settled within ${deadlineMs} ms: ${what}`)
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`Not settled within ${deadlineMs} ms: ${what}`)), deadlineMs)
+    timer = setTimeout(() => reject(error), deadlineMs)
   })
   return Promise.race([promise, late]).finally(() => clearTimeout(timer))
 }
