@@ -15,7 +15,8 @@ test('a wait fails at the end of the process, and at the deadline, which kills i
 test('a program that fails or is missing is no success', async (t) => {
   await t.throwsAsync(runOk(process.execPath, ['-e', 'process.exit(1)']), { message: /ended with 1/ })
   t.throws(() => runSync(process.execPath, ['-e', 'process.exit(1)']))
-  t.regex((await runToEnd('no-such-program', [])).err, /ENOENT/)
+  // A search of the PATH would end in EACCES if the user cannot read one of its folders.
+  t.regex((await runToEnd('/no/such/program', [])).err, /ENOENT/)
   t.is(probe('no-such-program', []).code, null)
 })
 
