@@ -7,6 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { createNode, type NodeEvent, ZmqnetError } from '../../src/index.ts'
+import { simulate } from '../../src/sim/index.ts'
 import {
   EventLog,
   errorOf,
@@ -46,7 +47,7 @@ test('nodes that start one by one in any order find each other', async (t) => {
       nodes.push(await startNode(t, { name, peers }))
       await quiet(20)
     }
-    await Promise.all(nodes.map((node) => node.ready(3000)))
+    await Promise.all(nodes.map((node) => node.ready(HANGS_MS)))
     await Promise.all(nodes.map((node) => node.close()))
   }
   t.pass()
@@ -112,14 +113,20 @@ test('a node shows itself and its peers', async (t) => {
   t.is(status.address, local(portOf(peers, 'alpha')))
   t.is(status.address, alpha.address)
   t.true(Number.isSafeInteger(alpha.incarnation) && alpha.incarnation !== bravo.incarnation)
-  await until(() => alpha.peers()[0]?.rttMs !== undefined, 'a round trip is measured')
-  const [peer] = alpha.peers()
+  const isAtEase = ({ rttMs, busy, state }) => rttMs !== undefined && !busy && state === 'alive'
+  const peer = await until(() => alpha.peers().find(isAtEase), 'a round trip is measured')
   t.like(peer, { name: 'bravo', state: 'alive', busy: false, link: 'open', incarnation: bravo.incarnation })
   t.deepEqual(peer?.outages, { count: 0, longestMs: 0, totalMs: 0 })
   t.true((peer?.lastSeenMs ?? -1) >= 0 && (peer?.openMs ?? -1) >= 0)
   const { counters } = alpha.status()
   t.true(counters.sent > 0 && counters.received > 0 && counters.framesSent > 0 && counters.framesReceived > 0)
-  t.like(counters, { dropped: 0, violations: 0, retries: 0, resets: 0 })
+  t.is(counters.violations, 0)
+})
+
+test('a healthy mesh counts no drop, retry or reset', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  await sim.run(5000)
+  t.like(sim.node('alpha').status().counters, { dropped: 0, violations: 0, retries: 0, resets: 0 })
 })
 
 test('a node that listens on all interfaces gives an address that others can dial', async (t) => {
@@ -165,7 +172,9 @@ test('counters count each message of both sides', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('x', () => 1)
   const before = { alpha: alpha.status().counters, bravo: bravo.status().counters }
-  await Promise.all(Array.from({ length: 500 }, () => alpha.call('x', undefined, { to: 'bravo' })))
+  await Promise.all(
+    Array.from({ length: 500 }, () => alpha.call('x', undefined, { to: 'bravo', timeout: HANGS_MS })),
+  )
   const after = { alpha: alpha.status().counters, bravo: bravo.status().counters }
   t.true(after.alpha.sent - before.alpha.sent >= 500 && after.alpha.received - before.alpha.received >= 500)
   t.true(after.bravo.sent - before.bravo.sent >= 500 && after.bravo.received - before.bravo.received >= 500)

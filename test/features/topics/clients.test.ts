@@ -6,6 +6,7 @@ import { simulate } from '../../../src/sim/index.ts'
 import { authorityOf } from '../../../src/sim/keys.ts'
 import {
   errorOf,
+  HANGS_MS,
   LogLines,
   peersOf,
   portOf,
@@ -275,8 +276,20 @@ test('T5: a client that only subscribes, and cannot move, replaces a half-open c
   await client.subscribe('x', (value) => values.push(value))
   proxy.stallPresent()
   await alpha.publish('x', 1)
-  // The node counts as hung after 1 s. The request of the subscription takes 20 s to fail.
-  await until(() => values.length > 0, 'the message arrives', 15_000)
+  await until(() => values.length > 0, 'the message arrives', 3 * HANGS_MS)
+  t.deepEqual(values, [1])
+})
+
+test('T5: such a client replaces it when its node counts as hung, before its subscription times out', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
+  const client = await sim.client('alpha')
+  const values: unknown[] = []
+  await sim.settle(client.subscribe('x', (value) => values.push(value)))
+  await sim.run(1000)
+  sim.forgetConnections('client-1')
+  await sim.node('alpha').publish('x', 1)
+  // The request of the subscription takes 20 s to fail.
+  await sim.runUntil(() => values.length > 0, 15_000)
   t.deepEqual(values, [1])
 })
 

@@ -255,7 +255,8 @@ test('a value that does not match the schema of its topic is refused, and the er
 })
 
 test('the messages that were evicted are reported as a gap, to the subscription and as an event', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  const [alpha, bravo] = [sim.node('alpha'), sim.node('bravo')]
   const [gaps, events, seen] = [collector<Gap>(), collector<unknown>(), collector<number>()]
   bravo.on('topic:gap', events.add)
   // It is kept back until the publisher has evicted what it lacks.
@@ -263,22 +264,21 @@ test('the messages that were evicted are reported as a gap, to the subscription 
   const held = new Promise<void>((resolve) => {
     release = resolve
   })
-  await bravo.subscribe(
-    'x',
-    async (value: Buffer) => {
-      seen.add(value[0] ?? 0)
-      await held
-    },
-    { onGap: gaps.add },
-  )
+  const handle = async (value: Buffer) => {
+    seen.add(value[0] ?? 0)
+    await held
+  }
+  await sim.settle(bravo.subscribe('x', handle, { onGap: gaps.add }))
+  await sim.run(1000)
   const count = 100
   for (let index = 1; index <= count; index += 1)
-    await alpha.publish('x', Buffer.alloc(300_000, index), { keep: 2, until: 'all', whenSlow: 'skip' })
+    await sim.settle(
+      alpha.publish('x', Buffer.alloc(300_000, index), { keep: 2, until: 'all', whenSlow: 'skip' }),
+    )
   release()
-  await gaps.reach(1)
+  await sim.runUntil(() => seen.values.includes(count))
   const [{ first = 0, last = 0, reason, from, topic } = {} as Gap] = gaps.values
   t.deepEqual({ reason, from, topic, last }, { reason: 'slow', from: 'alpha', topic: 'x', last: count - 2 })
-  await seen.reach(first + 1)
   const expected = [...Array.from({ length: first - 1 }, (_, index) => index + 1), count - 1, count]
   t.deepEqual(seen.values, expected)
   t.like(events.values[0], { kind: 'topic:gap', filter: 'x', from: 'alpha', first, last, reason: 'slow' })

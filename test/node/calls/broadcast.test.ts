@@ -5,9 +5,11 @@
 
 import test from 'ava'
 import type { BroadcastResult } from '../../../src/index.ts'
+import { simulate } from '../../../src/sim/index.ts'
 import {
   EventLog,
   errorOf,
+  HANGS_MS,
   HeldHandler,
   peersOf,
   portOf,
@@ -46,13 +48,12 @@ test('a broadcast asks every other member once and gives their replies', async (
 test.serial(
   'a peer without the handler, one that fails and one that is too slow are missing, each for its reason',
   async (t) => {
-    const mesh = await startMesh(t, names)
-    mesh.charlie.handle('who', () => {
+    await using sim = await simulate({ nodes: names, seed: 1 })
+    sim.node('charlie').handle('who', () => {
       throw new Error('It broke')
     })
-    mesh.delta.handle('who', () => new Promise(() => {}))
-    const elapsedMs = stopwatch(t)
-    const result = await mesh.alpha.broadcast('who', 1, { timeout: 800 })
+    sim.node('delta').handle('who', () => new Promise(() => {}))
+    const result = await sim.settle(sim.node('alpha').broadcast('who', 1, { timeout: 800 }), 1000)
     t.like(result, { ok: false, expected: 3, acked: [] })
     t.deepEqual(missingOf(result), ['bravo refused', 'charlie refused', 'delta timeout'])
     t.deepEqual(result.missing.map((each) => each.text).sort(), [
@@ -60,7 +61,7 @@ test.serial(
       'It did not answer in time',
       'No handler for "who"',
     ])
-    t.true(result.ms >= 799 && elapsedMs() < 2000)
+    t.true(result.ms >= 799)
   },
 )
 
@@ -198,7 +199,7 @@ test('a hundred broadcasts at once from each of four nodes are all answered by a
   for (const name of names) mesh[name].handle('echo', (body) => ({ name, body }))
   const casts = names.flatMap((name) =>
     Array.from({ length: 100 }, async (_, index) => {
-      const result = await mesh[name].broadcast('echo', index)
+      const result = await mesh[name].broadcast('echo', index, { timeout: HANGS_MS })
       return result.ok && result.acked.length === 3 && result.acked.every((each) => each.reply.body === index)
     }),
   )

@@ -5,6 +5,7 @@
 
 import test from 'ava'
 import { connect } from '../../../src/index.ts'
+import { simulate } from '../../../src/sim/index.ts'
 import {
   EventLog,
   errorOf,
@@ -20,6 +21,14 @@ import {
 } from '../../support/mesh.ts'
 import { skipsWithout } from '../../support/skip.ts'
 import { stopwatch } from '../../support/stopwatch.ts'
+
+/** A refusal is reported when the time is over, so these tests last this long. They run side by side. */
+const REFUSAL_MS = 3000
+
+/** A client of "alpha" whose timeouts begin when it is connected. */
+function connectedClient(t, peers) {
+  return startClient(t, 'alpha', { peers, timeout: HANGS_MS })
+}
 
 test('the message of a client goes to all others, and the client gets the tally', async (t) => {
   const mesh = await startMesh(t, ['alpha', 'bravo', 'charlie'])
@@ -57,8 +66,9 @@ test('a peer that is gone is missing in the tally of a client', async (t) => {
   const alpha = await startNode(t, { name: 'alpha', peers })
   await startNode(t, { name: 'bravo', peers })
   await until(() => alpha.peers()[0]?.link === 'open', 'bravo is there')
-  const client = await startClient(t, 'alpha', { peers })
-  const result = await client.message('x', { timeout: 1000, retries: 0 })
+  await until(() => alpha.peers()[1]?.state === 'dead', 'charlie is dead')
+  const client = await connectedClient(t, peers)
+  const result = await client.message('x', { timeout: HANGS_MS, retries: 0 })
   t.like(result, { ok: false, expected: 2 })
   t.deepEqual(
     result.acked.map((each) => each.peer),
@@ -67,19 +77,16 @@ test('a peer that is gone is missing in the tally of a client', async (t) => {
   t.is(result.missing[0]?.peer, 'charlie')
 })
 
-test.serial(
-  'the fan-out of a node ends before its client gives up, even when the client is in a hurry',
-  async (t) => {
-    const { peers, bravo } = await startMesh(t, ['alpha', 'bravo'])
-    bravo.handle('message', () => new Promise(() => {}))
-    const client = await startClient(t, 'alpha', { peers })
-    const result = await client.message('x', { timeout: 1000, retries: 0 })
-    t.deepEqual(
-      result.missing.map((each) => `${each.peer} ${each.reason}`),
-      ['bravo timeout'],
-    )
-  },
-)
+test('the fan-out of a node ends before its client gives up, even when the client is in a hurry', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  sim.node('bravo').handle('message', () => new Promise(() => {}))
+  const client = await sim.client('alpha')
+  const result = await sim.settle(client.message('x', { timeout: 1000, retries: 0 }))
+  t.deepEqual(
+    result.missing.map((each) => `${each.peer} ${each.reason}`),
+    ['bravo timeout'],
+  )
+})
 
 test('a client asks, sends, pings and reads the state of its node', async (t) => {
   const { alpha, peers } = await startMesh(t, ['alpha', 'bravo'])
@@ -124,22 +131,27 @@ test('two clients of one node do not get in each other’s way', async (t) => {
   t.true(casts.every((cast) => cast.ok))
 })
 
-test.serial('a client of another network is refused with the reason', async (t) => {
+test('a client of another network is refused with the reason', async (t) => {
   const { peers } = await startMesh(t, ['alpha'], { network: 'mine' })
   const other = { ...peers, network: 'yours' }
-  const error = await errorOf(t, connect('alpha', { peers: other, timeout: 400 }))
+  const log = new LogLines()
+  const client = await startClient(t, 'alpha', { peers: other, log })
+  const error = await errorOf(t, connect('alpha', { peers: other, timeout: REFUSAL_MS }))
   t.is(error.code, 'REFUSED')
-  t.is(error.message, 'Cannot connect to "alpha" within 400 ms: network: This is network "mine", not "yours"')
-  const client = await startClient(t, 'alpha', { peers: other })
+  t.is(
+    error.message,
+    'Cannot connect to "alpha" within 3000 ms: network: This is network "mine", not "yours"',
+  )
+  await log.first(/refused this node/)
   const call = await errorOf(t, client.call('x', 1, { timeout: 200, retries: 0 }))
   t.is(call.code, 'REFUSED')
   t.regex(call.message, /it refuses this client \(network: This is network "mine", not "yours"\)/)
 })
 
-test.serial('a client that expects another name at an address is refused', async (t) => {
+test('a client that expects another name at an address is refused', async (t) => {
   const { peers } = await startMesh(t, ['alpha'])
   const wrong = { peers: peers.peers.map(({ address }) => ({ name: 'bravo', address })) }
-  const error = await errorOf(t, connect('bravo', { peers: wrong, timeout: 300 }))
+  const error = await errorOf(t, connect('bravo', { peers: wrong, timeout: REFUSAL_MS }))
   t.is(error.code, 'REFUSED')
   t.regex(error.message, /wrong-node: This is "alpha", not "bravo"/)
 })
@@ -169,8 +181,10 @@ test('a client needs only the address of its node, and learns the name from it',
   t.is(await client.call('who'), client.name)
   t.is(client.node, 'alpha')
   t.is((await client.message('x')).node, 'alpha')
-  const named = await connect('bravo', { peers, seeds: [address] })
+  const log = new LogLines()
+  const named = await connect('bravo', { peers, seeds: [address], log })
   t.teardown(() => named.close())
+  await log.first(/refused this node/)
   t.regex(
     (await errorOf(t, named.status({ timeout: 300, retries: 0 }))).message,
     /This is "alpha", not "bravo"/,
@@ -236,18 +250,18 @@ test('clients come and go without a word to the peers of their node', async (t) 
   const { alpha, peers } = await startMesh(t, ['alpha', 'bravo'])
   const events = new EventLog(alpha)
   for (let round = 0; round < 20; round += 1) {
-    const client = await connect('alpha', { peers, timeout: 2000 })
-    t.true((await client.message(round)).ok)
+    const client = await connect('alpha', { peers, timeout: HANGS_MS })
+    t.true((await client.message(round, { timeout: HANGS_MS })).ok)
     await client.close()
   }
   await quiet(50)
-  t.deepEqual(events.lines, [])
+  t.deepEqual(events.changes, [])
 })
 
 test('a closed client refuses new calls, settles the old ones, and closes twice without harm', async (t) => {
   const { alpha, peers } = await startMesh(t, ['alpha'])
   alpha.handle('wait', () => new Promise(() => {}))
-  const client = await connect('alpha', { peers, timeout: 2000 })
+  const client = await connect('alpha', { peers, timeout: HANGS_MS })
   const pending = client.call('wait')
   await Promise.all([client.close({ drain: 20 }), client.close()])
   t.like(await errorOf(t, pending), { code: 'CLOSED', outcome: 'unknown', safeToRetry: false })

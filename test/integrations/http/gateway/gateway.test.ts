@@ -199,12 +199,17 @@ for (const what of ['gateway', 'server'] as const) {
     t.is(later.headers.connection, 'close')
     const whole = `data: "first"\n\ndata: "second"\n\n${END}`
     steps[0].second.resolve('second')
-    t.is(await text(earlier), whole)
+    t.is(withoutComments(await text(earlier)), whole)
     await untilRefused(parts.server.url)
     steps[1].second.resolve('second')
-    t.is(await text(later), whole)
+    t.is(withoutComments(await text(later)), whole)
     await closed
   })
+}
+
+/** An event stream that lasts 15 s gets a keep-alive comment. */
+function withoutComments(stream: string): string {
+  return stream.replace(/^:\n\n/gm, '')
 }
 
 async function untilRefused(url: string): Promise<void> {
