@@ -137,10 +137,11 @@ export function open(
   keys?: TransportKeys,
 ): Opened {
   const recorder = new Recorder()
-  const transport = (socketsOf(t).sockets === 'direct' ? directTransport : zmqTransport)(settings)(
-    recorder,
-    keys,
-  )
+  // A slow machine must not make a dial `silent`, unless the test is about the times of a dial.
+  const setsTimes = 'silentAfterMs' in settings || 'dialTimeoutMs' in settings
+  const patience = setsTimes ? {} : { silentAfterMs: 10_000, dialTimeoutMs: 16_000 }
+  const factory = socketsOf(t).sockets === 'direct' ? directTransport : zmqTransport
+  const transport = factory({ ...patience, ...settings })(recorder, keys)
   t.teardown(() => transport.close())
   return { transport, recorder }
 }

@@ -276,20 +276,8 @@ test('T5: a client that only subscribes, and cannot move, replaces a half-open c
   await client.subscribe('x', (value) => values.push(value))
   proxy.stallPresent()
   await alpha.publish('x', 1)
+  // How soon is checked on virtual time, in sim/silent-node.test.ts.
   await until(() => values.length > 0, 'the message arrives', 3 * HANGS_MS)
-  t.deepEqual(values, [1])
-})
-
-test('T5: such a client replaces it when its node counts as hung, before its subscription times out', async (t) => {
-  await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
-  const client = await sim.client('alpha')
-  const values: unknown[] = []
-  await sim.settle(client.subscribe('x', (value) => values.push(value)))
-  await sim.run(1000)
-  sim.forgetConnections('client-1')
-  await sim.node('alpha').publish('x', 1)
-  // The request of the subscription takes 20 s to fail.
-  await sim.runUntil(() => values.length > 0, 15_000)
   t.deepEqual(values, [1])
 })
 

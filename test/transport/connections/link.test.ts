@@ -206,18 +206,17 @@ test('each reason why a dial fails is reported', async (t) => {
 })
 
 test('a dial without an answer is followed by one with more time, until a connection is there', async (t) => {
+  // The test may notice an attempt late, so it measures from before the first one.
+  const beganAt = performance.now()
   const { link, recorder, attempt } = linked(t, { silentAfterMs: 10, dialTimeoutMs: 40 })
-  const startedAt: number[] = []
-  for (let number = 0; number < 4; number += 1) {
+  for (const [number, leastMs] of [0, 40, 40 + 80, 40 + 80 + 160].entries()) {
     await attempt(number)
-    startedAt.push(performance.now())
+    t.true(performance.now() - beganAt >= leastMs, `attempt ${number}`)
   }
-  const [first = 0, second = 0, third = 0, fourth = 0] = startedAt
-  t.true(third - second >= 80 && fourth - third >= 160, `${startedAt.map((at) => at - first)}`)
   ;(await attempt(3)).emit('connect:delay', 'connect', 'handshake')
   await recorder.until(() => recorder.count('up') === 1)
-  link.reset()
   const from = performance.now()
+  link.reset()
   await attempt(4)
   await attempt(5)
   t.true(performance.now() - from >= 40)
