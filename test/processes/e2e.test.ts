@@ -56,14 +56,14 @@ longTest('a request takes a large body from standard input, and prints a large r
 test.serial('status shows the matrix, and one node as a table', async (t) => {
   const all = await mesh.run(['status'], t)
   t.is(all.code, 0, all.err)
-  t.regex(all.out, /\nalpha +self +alive .* alive .*\n/)
+  t.regex(all.out, /\nalpha +self +alive(, busy)? .* alive(, busy)? .*\n/)
   t.regex(all.out, /3 of 3 nodes answered, and all see each other\n$/)
   t.false(all.out.includes('\u001b'))
   const json = await mesh.run(['status', '--json'], t)
   t.is(jsonOf(json.out).ok, true)
   const one = await mesh.run(['status', '-n', 'bravo'], t)
   t.regex(one.out, /^bravo at 127\.0\.0\.1:\d+, up /)
-  t.regex(one.out, /\nalpha +127\S+ +alive +open /)
+  t.regex(one.out, /\nalpha +127\S+ +alive(, busy)? +open /)
 })
 
 longTest('ping shows all nodes, or one many times', async (t) => {
