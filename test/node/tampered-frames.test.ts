@@ -14,7 +14,9 @@ const SEEDS = seedCount(2)
 const FAULT_COUNT = 12
 const MAX_ROUNDS = 2000
 /** Time is not the subject here, but an operation that waits for ever must fail its test. */
-const PATIENT = { deadline: 2 * HANGS_MS }
+const PATIENT = { wait: HANGS_MS, deadline: 2 * HANGS_MS }
+/** Several faults in a row can cut a link for seconds. Then operations end as in any such outage. */
+const OUTAGE_CODES = ['PEER_DOWN', 'NOT_SENT', 'ABORTED', 'STORE_UNAVAILABLE']
 /** Bodies that are batched, and bodies that have a frame of their own on a plain link. */
 const SIZES = [10, 20_000, 20_000, 100, 30_000]
 
@@ -55,24 +57,48 @@ function idOf(body) {
 const range = (from, count) => Array.from({ length: count }, (_, index) => from + index)
 
 /**
- * Registers a test for a member and one for a client. `workload` calls `run` with a round, which gets its ten
- * ids. `run` returns the ids of all rounds.
+ * Runs rounds of ten ids until all faults have happened. A round returns its operations. Returns the ids of
+ * the rounds that succeeded, and of those that reported an outage.
  */
+async function runRounds(t, { saboteur, user }, round) {
+  const [ids, reported] = [[], []]
+  const isReported = (error) => OUTAGE_CODES.includes(error.code) || Promise.reject(error)
+  const fails = (operation) => operation.then(() => false, isReported)
+  for (let index = 0; index < MAX_ROUNDS && saboteur.count < FAULT_COUNT; index += 1) {
+    const own = range(10 * index, 10)
+    let isCut = (await Promise.all(round(own).map(fails))).includes(true)
+    ;(isCut ? reported : ids).push(...own)
+    for (let left = FAULT_COUNT; isCut && left > 0; left -= 1)
+      isCut = await fails(user.call('echo', 1, PATIENT))
+    t.false(isCut, 'the link recovers')
+  }
+  t.is(saboteur.count, FAULT_COUNT)
+  t.true(reported.length <= (10 * FAULT_COUNT) / 3, 'an outage takes several faults')
+  return { ids, reported }
+}
+
+/** Checks that all bodies were whole and none ran twice. Returns the ids without those of an outage. */
+function ranOnce(t, ran, reported) {
+  t.false(ran.includes(Number.NaN), 'every body is whole')
+  t.is(new Set(ran).size, ran.length, 'nothing runs twice')
+  return ran.filter((id) => !reported.includes(id))
+}
+
+const ascending = (ids) => ids.toSorted((one, other) => one - other)
+
+/** Registers a test for a member and one for a client. `workload` calls `run` with a round. */
 function underFaults(title, workload, { oneIn = 8, users = ['member', 'client'], hasStore = false } = {}) {
   for (const seed of range(1, SEEDS))
     for (const role of users)
-      test(`J10: ${title} (${role}, seed ${seed})`, async (t) => {
+      test.serial(`J10: ${title} (${role}, seed ${seed})`, async (t) => {
         t.timeout(4 * HANGS_MS)
         const mesh = await tamperedMesh(t, hasStore ? { store: { dir: temporaryFolder(t) } } : {})
-        const run = async (round) => {
+        const scene = { ...mesh, user: mesh[role] }
+        const run = (round) => {
           mesh.saboteur.atRandom(seed, oneIn, FAULT_COUNT)
-          let rounds = 0
-          for (; rounds < MAX_ROUNDS && mesh.saboteur.count < FAULT_COUNT; rounds += 1)
-            await round(range(10 * rounds, 10))
-          t.is(mesh.saboteur.count, FAULT_COUNT)
-          return range(0, 10 * rounds)
+          return runRounds(t, scene, round)
         }
-        await workload(t, { ...mesh, user: mesh[role], run })
+        await workload(t, { ...scene, run })
       })
 }
 
@@ -86,11 +112,8 @@ async function echoes(t, { worker, user, run }, bytes) {
     const reply = await user.call('work', bodyOf(id, bytes?.(id)), { ...PATIENT, headers: { id: `${id}` } })
     t.is(idOf(reply), id)
   }
-  const ids = await run((round) => Promise.all(round.map(call)))
-  t.deepEqual(
-    ran.toSorted((one, other) => one - other),
-    ids,
-  )
+  const { ids, reported } = await run((round) => round.map(call))
+  t.deepEqual(ascending(ranOnce(t, ran, reported)), ids)
 }
 
 underFaults('each call runs once with its own body, and gets its own reply', echoes)
@@ -116,9 +139,9 @@ underFaults('sends arrive once and in order', async (t, { worker, user, run }) =
   const got = []
   worker.handle('note', (body) => void got.push(idOf(body)))
   const send = (id) => user.send('note', bodyOf(id), { to: 'worker', timeout: PATIENT.deadline })
-  const ids = await run((round) => Promise.all(round.map(send)))
-  await until(() => got.length >= ids.length, 'all sends are handled')
-  t.deepEqual(got, ids)
+  const { ids, reported } = await run((round) => round.map(send))
+  await until(() => ids.every((id) => got.includes(id)), 'all sends are handled')
+  t.deepEqual(ranOnce(t, got, reported), ids)
 })
 
 underFaults(
@@ -129,29 +152,29 @@ underFaults(
     const broadcast = async (id) => {
       const { acked, missing } = await user.broadcast('poll', bodyOf(id), { timeout: PATIENT.deadline })
       t.deepEqual([...acked.map(({ reply }) => idOf(reply)), ...missing.map(() => id)], [id])
+      if (missing.length > 0) throw Object.assign(new Error(missing[0].text), { code: 'PEER_DOWN' })
     }
-    const ids = await run((round) => Promise.all(round.map(broadcast)))
-    t.deepEqual(
-      got.toSorted((one, other) => one - other),
-      ids.filter((id) => got.includes(id)),
-    )
+    const { ids, reported } = await run((round) => round.map(broadcast))
+    t.deepEqual(ascending(ranOnce(t, got, reported)), ids)
   },
   { users: ['member'] },
 )
 
 underFaults('a stream and its upload keep every item in order', async (t, { worker, user, run }) => {
-  let runs = 0
-  worker.handle('mirror', async function* (_, { input }) {
-    runs += 1
+  const ran = []
+  worker.handle('mirror', async function* (first, { input }) {
+    ran.push(first)
     yield* input
   })
-  const ids = await run(async (round) => {
-    const got = []
+  const mirror = async (round) => {
+    const expected = [...round]
     const input = round.map((id) => bodyOf(id))
-    for await (const item of user.stream('mirror', undefined, { input, ...PATIENT })) got.push(idOf(item))
-    t.deepEqual(got, round)
-  })
-  t.is(runs, ids.length / 10)
+    for await (const item of user.stream('mirror', round[0], { input, ...PATIENT }))
+      t.is(idOf(item), expected.shift())
+    t.deepEqual(expected, [])
+  }
+  const { ids, reported } = await run((round) => [mirror(round)])
+  t.is(ranOnce(t, ran, reported).length, ids.length / 10)
 })
 
 for (const [what, options] of [
@@ -161,10 +184,10 @@ for (const [what, options] of [
   underFaults(`${what} gets each message once and in order`, async (t, { worker, user, run }) => {
     const got = []
     await user.subscribe('news', (body) => void got.push(idOf(body)), options)
-    const ids = await run(async (round) => {
-      await Promise.all(round.map((id) => worker.publish('news', bodyOf(id))))
-      await until(() => got.length > round.at(-1), 'the round has arrived')
-    })
+    const { ids } = await run((round) => [
+      ...round.map((id) => worker.publish('news', bodyOf(id))),
+      until(() => got.length > round.at(-1), 'the round has arrived'),
+    ])
     t.deepEqual(got, ids)
   })
 
@@ -178,14 +201,15 @@ underFaults(
       t.is(idOf((await store.get(`values/${id}`, patient)).value), id)
     }
     await store.put('count', 0, patient)
-    const ids = await run((round) => Promise.all(round.map(use)))
-    t.is((await worker.store.get('count')).value, ids.length)
+    const { ids, reported } = await run((round) => round.map(use))
+    const { value } = await worker.store.get('count')
+    t.true(value >= ids.length && value <= ids.length + reported.length, `${value} of ${ids.length}`)
   },
   { hasStore: true },
 )
 
 for (const fault of FAULTS)
-  test(`J10: "${fault}" counts as a violation, and costs only a new connection`, async (t) => {
+  test.serial(`J10: "${fault}" counts as a violation, and costs only a new connection`, async (t) => {
     const { saboteur, log, worker, member } = await tamperedMesh(t)
     saboteur.once(fault, 5000)
     t.is(idOf(await member.call('echo', bodyOf(1, 5000), PATIENT)), 1)
