@@ -7,7 +7,6 @@
 import { decodeFrames } from '../../core/wire/batch.ts'
 import { decodeBody, showBody } from '../../core/wire/body.ts'
 import type { Body, Message } from '../../core/wire/messages.ts'
-import { unseal } from '../../core/wire/seal.ts'
 
 /** Longer bodies are truncated. */
 const MAX_BODY_CHARACTERS = 60
@@ -27,7 +26,7 @@ export function describeLater(frames: readonly Uint8Array[]): () => string {
 
 /** Describes all envelopes in the frames of one message. */
 function describeFrames(frames: readonly Uint8Array[]): string {
-  const { messages, unknown, malformed } = decodeFrames(unseal(frames), 0)
+  const { messages, unknown, malformed } = decodeFrames(frames, 0)
   const parts = messages.map(describeMessage)
   if (unknown > 0) parts.push(`${unknown} unknown`)
   if (malformed !== undefined) parts.push(`malformed (${malformed})`)
