@@ -1,7 +1,12 @@
 /** Sessions and wills that move between endpoints (Q8): with their device, and in a planned stop. */
 
 import test from 'ava'
-import { MESSAGES } from '../../../../src/features/topics/protocol/verbs.ts'
+import {
+  FETCH,
+  HIGH_WATER_MARKS,
+  HighWaterMarks,
+  MESSAGES,
+} from '../../../../src/features/topics/protocol/verbs.ts'
 import { WILLS } from '../../../../src/features/topics/wills/messages.ts'
 import { ZmqnetError } from '../../../../src/index.ts'
 import { hashPassword } from '../../../../src/integrations/mqtt/auth/passwords.ts'
@@ -339,3 +344,20 @@ test('E6: the signal of close() ends a handover that hangs, and the lost queue i
   await within(HANGS_MS, alpha.node.close({ drain: 10 * HANGS_MS, signal: controller.signal }), 'close()')
   t.like(dropped, [{ count: 1 }])
 })
+
+for (const hasSession of [false, true])
+  test(`Q8: a message that a stop cuts off is ${hasSession ? 'a gap for a session' : 'no gap without sessions'}`, async (t) => {
+    const [node, publisher] = await nodesOf(t, ['alpha', 'bravo'])
+    const alpha = await serve(node)
+    if (hasSession) await sleeper(t, alpha)
+    await publisher.publish('t', 'first', { until: 'all' })
+    const host = hostOf(node)
+    const call = host.call.bind(host)
+    host.call = (verb, ...rest) => (verb === FETCH ? signal().promise : call(verb, ...rest))
+    const { name, incarnation } = publisher
+    const heads = [{ topic: 't', last: 2 }]
+    const marks = { publisher: name, incarnation, heads, isForgotten: false, isEnd: false }
+    await hostOf(publisher).call(HIGH_WATER_MARKS, HighWaterMarks.encode(marks), { to: 'alpha', ...PATIENT })
+    await node.close({ drain: 1 })
+    t.is(alpha.reasons.filter((text) => text.includes('(closed)')).length, Number(hasSession))
+  })
