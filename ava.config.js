@@ -7,13 +7,14 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import './scripts/tap-reporter.js'
 import { build } from './scripts/setup.js'
 import { MULTICAST } from './scripts/test-plan.js'
+import { replaceTapReporter } from './scripts/test-reporter.js'
 
 /** The gate and `npm run mutants` have built already, and name files in dist/. */
 const isBuilt = process.env.ZMQNET_TEST_BUILT !== undefined
-if (!isBuilt && !build()) throw new Error('The tests are not run, because the build has failed')
+if (isBuilt) replaceTapReporter()
+else if (!build()) throw new Error('The tests are not run, because the build has failed')
 
 // The user's environment must not decide what a test sees. Only the settings of the tests themselves stay.
 // Node.js would read the extra certificates at every start, which costs a tenth of a second.

@@ -8,9 +8,9 @@ import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join, posix, relative, resolve, sep } from 'node:path'
+import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
 import { build, filesUnder, ROOT } from './setup.js'
-import { TapCounter } from './tap-counter.js'
 import { DISK_HEAVY, isIn, LONG, MULTICAST, SIMULATED, SOLO, sharedProcessOf } from './test-plan.js'
 
 const HELP = `Usage: npm test                     the quick gate: types, lint of changed files, and tests without servers
@@ -38,24 +38,24 @@ const isMatching = flags.some((flag) => /^(-m|--match)/.test(flag))
 const isGate = paths.length === 0 && !isMatching
 const isAll = process.argv.includes('--all')
 const isQuick = paths.length === 0 && !isAll
-const startedAt = performance.now()
 const scratch = mkdtempSync(join(tmpdir(), 'zmqnet-gate-'))
 const timesPath = join(scratch, 'times')
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))
-const counter = new TapCounter((text) => process.stdout.write(text))
-const failedSteps = []
+const counts = { passed: 0, skipped: 0 }
+/** For each failed test or step: its title, its place, and the command that runs it alone. */
+const failures = []
 
 step('build', build())
 if (isGate) step('biome check', lint())
 await runTests(chosenFiles())
-step('no test ran', counter.passed + counter.failed > 0)
-if (isAll && process.env.CI) step(`${counter.skipped} tests or files were skipped`, counter.skipped === 0)
+step('no test ran', counts.passed + failures.length > 0)
+if (isAll && process.env.CI) step(`${counts.skipped} tests or files were skipped`, counts.skipped === 0)
 if (isGate || isAll) showTimes()
 
-say(`all in ${seconds(startedAt)} s${isQuick ? '; "npm test -- --all" adds servers and long runs' : ''}`)
-const failures = [...failedSteps, ...counter.failures]
+const hint = isQuick ? '; "npm test -- --all" adds servers and long runs' : ''
+say(`all in ${process.uptime().toFixed(1)} s${hint}`)
 for (const lines of failures) say(`FAILED ${lines.join('\n        ')}`)
-process.stdout.write(`${counter.passed} passed, ${failures.length} failed\n`)
+process.stdout.write(`${counts.passed} passed, ${failures.length} failed\n`)
 process.exitCode = failures.length === 0 ? 0 : 1
 
 /** Biome is slow for the whole tree, so the quick gate checks only what differs from the upstream branch. */
@@ -65,7 +65,8 @@ function lint() {
   if (isPartial) say(`linting the ${changed.length} changed files; "npm run lint" checks all`)
   if (changed?.length === 0) return true
   const only = isPartial ? ['--no-errors-on-unmatched', ...changed] : []
-  return run('@biomejs/biome/bin/biome', ['check', '--error-on-warnings', ...only])
+  const args = ['node_modules/@biomejs/biome/bin/biome', 'check', '--error-on-warnings', ...only]
+  return spawnSync(process.execPath, args, { cwd: ROOT, stdio: 'inherit' }).status === 0
 }
 
 /** Undefined without git or an upstream branch. */
@@ -113,7 +114,7 @@ async function runTests(files) {
   if (multicast.length === 0) return
   const prefix = ownNetwork()
   if (prefix !== undefined) await runAva(multicast, { env, prefix, extra: 1 })
-  else for (const file of multicast) counter.skip(file, 'it sends multicast, and needs a network namespace')
+  else for (const file of multicast) take({ title: file, skipped: 'multicast needs a network namespace' })
 }
 
 /** What ava starts for these files. In the gate, that is one generated module for each shared process. */
@@ -149,22 +150,19 @@ function ownNetwork() {
 async function runAva(files, { env, prefix = [], extra = 0 }) {
   if (files.length === 0) return
   const options = ['--tap', `--concurrency=${availableParallelism() + extra}`]
-  const program = [process.execPath, modulePath('ava/entrypoints/cli.mjs'), ...options]
+  const program = [process.execPath, 'node_modules/ava/entrypoints/cli.mjs', ...options]
   const [command, ...args] = [...prefix, ...program, ...files.map((file) => posix.join('dist/test', file))]
   // The flags come last, or an unknown one would take the first file as its value.
   const ava = spawn(command, [...args, ...flags], { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] })
-  const { passed, failed } = counter
+  const [passed, failed] = [counts.passed, failures.length]
   let stderr = ''
-  ava.stdout.setEncoding('utf8').on('data', (text) => counter.push(text))
+  createInterface(ava.stdout).on('line', (line) => (line[0] === '{' ? take(JSON.parse(line)) : say(line)))
   ava.stderr.setEncoding('utf8').on('data', (text) => {
     stderr = (stderr + text).slice(-STDERR_KEPT)
   })
-  const stopShowing = showProgress()
   const [code, signal] = await new Promise((resolve) => ava.on('close', (...how) => resolve(how)))
-  stopShowing()
-  counter.end()
   // ava also fails when --match selects none of this phase's tests.
-  const isExplained = counter.failed > failed || (isMatching && counter.passed === passed)
+  const isExplained = failures.length > failed || (isMatching && counts.passed === passed)
   step(`ava ended with ${signal ?? `code ${code}`}`, code === 0 || isExplained)
   if (code !== 0 && stderr !== '') process.stdout.write(`--- what the tests wrote to stderr ---\n${stderr}\n`)
 }
@@ -180,51 +178,27 @@ function showTimes() {
   say(`${column(times.reduce((sum, { cpu }) => sum + cpu, 0))} of CPU time in ${times.length} files`)
 }
 
-/** A line that counts, for somebody who waits at a terminal. Gives a function that takes it away. */
-function showProgress() {
-  if (!process.stdout.isTTY) return () => undefined
-  const clear = '\r\u001b[K'
-  const show = () =>
-    process.stdout.write(`${clear}test: ava: ${counter.passed} passed, ${counter.failed} failed\r`)
-  const timer = setInterval(show, 250)
-  return () => {
-    clearInterval(timer)
-    process.stdout.write(clear)
-  }
+/** Counts a result of test-reporter.js. A terminal shows the counts meanwhile. */
+function take({ title, skipped, details, followUp }) {
+  if (details === undefined) counts[skipped === undefined ? 'passed' : 'skipped'] += 1
+  else failures.push([title, ...followUp])
+  if (details !== undefined) say(`failed "${title}":\n${details.replace(/^/gm, '    ')}`)
+  if (skipped !== undefined) say(`skipped "${title}": ${skipped}`)
+  if (process.stdout.isTTY) process.stdout.write(`test: ${counts.passed} passed, ${failures.length} failed\r`)
 }
 
 /** ava.config.js removes the rest of the user's settings. A seed to replay applies only to chosen tests. */
 function testEnvironment() {
   const own = { NODE_ENV: 'test', ZMQNET_TEST_BUILT: '1', ZMQNET_TEST_TIMES: timesPath }
   const phase = { ZMQNET_QUICK: isQuick ? '1' : undefined, ZMQNET_VIRTUAL_TIME: undefined }
-  return {
-    ...process.env,
-    ...own,
-    ...phase,
-    ...(isGate && { ZMQNET_SEED: undefined, ZMQNET_TRACE: undefined }),
-  }
-}
-
-function run(module, moduleArgs) {
-  const result = spawnSync(process.execPath, [modulePath(module), ...moduleArgs], {
-    cwd: ROOT,
-    stdio: 'inherit',
-  })
-  return result.status === 0
-}
-
-function modulePath(module) {
-  return join(ROOT, 'node_modules', ...module.split('/'))
+  const replay = isGate && { ZMQNET_SEED: undefined, ZMQNET_TRACE: undefined }
+  return { ...process.env, ...own, ...phase, ...replay }
 }
 
 function step(name, passed) {
-  if (!passed) failedSteps.push([name])
+  if (!passed) failures.push([name])
 }
 
 function say(text) {
-  process.stdout.write(`test: ${text}\n`)
-}
-
-function seconds(since) {
-  return ((performance.now() - since) / 1000).toFixed(1)
+  process.stdout.write(`${process.stdout.isTTY ? '\u001b[K' : ''}test: ${text}\n`)
 }

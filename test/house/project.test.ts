@@ -82,16 +82,30 @@ test('one file starts the processes of all tests', (t) => {
 })
 
 test('the gate names a test that cannot run on this machine, and does not count it as passed', async (t) => {
-  const { TapCounter } = await import(pathToFileURL('scripts/tap-counter.js').href)
-  const lines: string[] = []
-  const counter = new TapCounter((line: string) => lines.push(line))
-  counter.push('ok 1 - the page\n#   skipped: no browser\nok 2 - a call\n#   took 3 ms\n')
-  t.deepEqual([counter.passed, lines], [1, ['test: skipped "the page": no browser\n']])
-  counter.push('ok 3 - etcd\n#   left to --all\nok 4 - later # SKIP\n')
-  t.like(counter, { passed: 1, failed: 0, skipped: 2 })
-  counter.push('ok 5 - on Windows\r\n#   left to --all\r')
-  counter.push('\n')
-  t.like(counter, { passed: 1, failed: 0, skipped: 2 })
+  const { resultsOf } = await import(pathToFileURL('scripts/test-reporter.js').href)
+  const passed = (log) => resultsOf({ type: 'test-passed', title: 'a', logs: [log] })
+  t.deepEqual(passed('skipped: no browser'), [{ title: 'a', skipped: 'no browser' }])
+  t.deepEqual(passed('took 3 ms'), [{ title: 'a', skipped: undefined }])
+  t.deepEqual(passed('left to --all'), [])
+  t.like(resultsOf({ type: 'selected-test', title: 'a', skip: true }), [{ skipped: 'it is marked so' }])
+})
+
+test(`the gate locates a ${'computed'} title that hangs, and a crash of a shared process`, async (t) => {
+  const { resultsOf } = await import(pathToFileURL('scripts/test-reporter.js').href)
+  const [testFile, file] = ['dist/shared/pure.js', 'test/house/project.test.ts']
+  const title = t.title.split(' › ').at(-1)
+  const pendingTests = new Map([[testFile, [`house/project.test.ts › ${title}`]]])
+  const lines = readFileSync(file, 'utf8').split('\n')
+  const line = lines.findIndex((each) => each.startsWith('test(`the gate locates')) + 1
+  t.like(resultsOf({ type: 'timeout', period: 5, pendingTests }), [
+    { title, followUp: [`in: ${file}:${line}`, `alone: npm test -- ${file} --match "${title}"`] },
+  ])
+  const err = { stack: `Error: aborted\n    at Socket (/a b/${file}:7:1)` }
+  t.like(resultsOf({ type: 'uncaught-exception', testFile, err }), [
+    { title: 'Error: aborted', followUp: [`in: ${file}:7`, `alone: npm test -- ${file}`] },
+  ])
+  t.is(resultsOf({ type: 'worker-finished', testFile, forcedExit: true }).length, 1)
+  t.is(resultsOf({ type: 'worker-finished', testFile, forcedExit: false }).length, 0)
 })
 
 test('each entry of the plan of the gate names a test, and no file runs in two places', async (t) => {

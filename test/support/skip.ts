@@ -1,5 +1,5 @@
 /**
- * Tests that cannot run here. scripts/tap-counter.js reads these lines, and does not count them as passed.
+ * Tests that cannot run here. scripts/test-reporter.js reads these lines, so they do not count as passed.
  */
 
 /** This machine lacks something. In CI, that is a failure. */
