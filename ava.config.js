@@ -22,6 +22,8 @@ const UNWANTED = /^(ZMQNET_|PEERS_PATH$|NO_COLOR$|FORCE_COLOR$|NODE_EXTRA_CA_CER
 const OF_TESTS = /^ZMQNET_(SEEDS?|TRACE|QUICK|VIRTUAL_TIME|TEST_TIMES)$/
 for (const name of Object.keys(process.env))
   if (UNWANTED.test(name) && !OF_TESTS.test(name)) delete process.env[name]
+// The name also suggests addresses, which are no number of seeds.
+if (!/^\d+$/.test(process.env.ZMQNET_SEEDS)) delete process.env.ZMQNET_SEEDS
 
 // No test may write into the state folder of the user.
 const stateDir = mkdtempSync(join(tmpdir(), 'zmqnet-state-'))
