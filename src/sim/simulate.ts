@@ -133,7 +133,7 @@ export class Simulation implements AsyncDisposable {
     return this.#incidentLog.disorders
   }
 
-  /** The resources that each node still held after `stop` or `close` closed it; normally none. */
+  /** One entry for each node that `stop` or `close` closed, with the resources it held; normally zeros. */
   get remains(): readonly Remains[] {
     return this.#incidentLog.remains
   }

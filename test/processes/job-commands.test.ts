@@ -1,8 +1,8 @@
 /** `zmqnet serve --jobs` and `zmqnet jobs` in real processes, and the quoting of an id for bash. */
 
 import test from 'ava'
-import { jobsCommand } from '../../src/features/monitor/job-problems.ts'
 import { connect } from '../../src/index.ts'
+import { jobsCommand } from '../../src/monitor/job-problems.ts'
 import { jsonLinesOf } from '../cli/fake-io.ts'
 import { hasEvent, makeFolder, programPath, start, zmqnet } from '../cli/processes.ts'
 import { startProgram } from '../support/child.ts'

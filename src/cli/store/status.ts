@@ -3,8 +3,8 @@
  */
 
 import { styleText } from 'node:util'
-import { storeProblems } from '../../features/monitor/store-problems.ts'
 import { type CallOptions, type Client, formatDuration, type StoreStatus } from '../../index.ts'
+import { storeProblems } from '../../monitor/store-problems.ts'
 import { withoutUndefined } from '../shared/options.ts'
 import { layOut, plural } from '../shared/output.ts'
 

@@ -1,7 +1,7 @@
 /** Stalled verbs in `jobs.status()`, and the warning of the runner (W28). */
 
 import test from 'ava'
-import { jobNotes, jobProblems } from '../../../src/features/monitor/job-problems.ts'
+import { jobNotes, jobProblems } from '../../../src/monitor/job-problems.ts'
 import { HOUR, scene } from './runner/scene.ts'
 
 const SMALL = { nodes: ['store', 'w'], jobs: ['store'] }

@@ -1,8 +1,8 @@
 /** The live page of today in a mesh with a node of release 0.2, which has no figures. */
 
 import test from 'ava'
-import type { Mesh } from '../../../src/features/monitor/mesh.ts'
-import { MeshView } from '../../../src/features/monitor/mesh-view.ts'
+import type { Mesh } from '../../../src/monitor/mesh.ts'
+import { MeshView } from '../../../src/monitor/mesh-view.ts'
 import { HANGS_MS, local, startNode } from '../../support/mesh.ts'
 import { loadRelease } from '../../support/release.ts'
 

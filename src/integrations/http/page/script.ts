@@ -3,8 +3,8 @@
  * updates do not disturb readers, screen readers or slow phones.
  */
 
-import { byName, duration, groupedList, list, rate } from '../../../features/monitor/format.ts'
-import type { Finding, Member, Mesh, Rates } from '../../../features/monitor/mesh.ts'
+import { byName, duration, groupedList, list, rate } from '../../../monitor/format.ts'
+import type { Finding, Member, Mesh, Rates } from '../../../monitor/mesh.ts'
 import { fill, find, make, opened, opener } from './elements.ts'
 import { showTables } from './tables.ts'
 

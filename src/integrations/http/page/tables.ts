@@ -13,7 +13,7 @@ import {
   list,
   percent,
   rate,
-} from '../../../features/monitor/format.ts'
+} from '../../../monitor/format.ts'
 import type {
   Endpoint,
   FailedJob,
@@ -28,7 +28,7 @@ import type {
   Subscription,
   Task,
   Verb,
-} from '../../../features/monitor/mesh.ts'
+} from '../../../monitor/mesh.ts'
 import { type Child, fill, find, make, opened, opener } from './elements.ts'
 
 const MAX_SHOWN_OFFERS = 4

@@ -2,8 +2,8 @@
 
 import test from 'ava'
 import { ZmqnetError } from '../../../../src/errors.ts'
-import { ReadinessCheck } from '../../../../src/features/monitor/health.ts'
 import { WriteHealth } from '../../../../src/features/store/server/write-health.ts'
+import { ReadinessCheck } from '../../../../src/monitor/health.ts'
 import { simulate } from '../../../../src/sim/index.ts'
 import { changed } from '../../../store-proof/plants.ts'
 

@@ -4,8 +4,8 @@ import dns from 'node:dns/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { setInterval } from 'node:timers/promises'
 import test from 'ava'
-import { ReadinessCheck } from '../../../../src/features/monitor/health.ts'
 import { Authority } from '../../../../src/index.ts'
+import { ReadinessCheck } from '../../../../src/monitor/health.ts'
 import { startNode } from '../../../support/mesh.ts'
 
 dns.lookup = async () => ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }))

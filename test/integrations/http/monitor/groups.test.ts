@@ -1,10 +1,10 @@
 /** Subscription groups in the view of the mesh and in the metrics, in the simulator. */
 
 import test from 'ava'
-import { groupProblems } from '../../../../src/features/monitor/group-problems.ts'
-import type { Group, Mesh } from '../../../../src/features/monitor/mesh.ts'
-import { MeshView } from '../../../../src/features/monitor/mesh-view.ts'
 import { createMetrics } from '../../../../src/integrations/http/monitor/metrics.ts'
+import { groupProblems } from '../../../../src/monitor/group-problems.ts'
+import type { Group, Mesh } from '../../../../src/monitor/mesh.ts'
+import { MeshView } from '../../../../src/monitor/mesh-view.ts'
 import { scene } from '../../../features/topics/groups/scene.ts'
 
 async function look(sim): Promise<Mesh> {

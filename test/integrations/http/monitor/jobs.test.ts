@@ -1,8 +1,8 @@
 /** Durable jobs in the view of the mesh and in the metrics, in the simulator. */
 
 import test from 'ava'
-import { MeshView } from '../../../../src/features/monitor/mesh-view.ts'
 import { createMetrics } from '../../../../src/integrations/http/monitor/metrics.ts'
+import { MeshView } from '../../../../src/monitor/mesh-view.ts'
 import { simulate } from '../../../../src/sim/index.ts'
 
 async function scene(t, options = {}) {

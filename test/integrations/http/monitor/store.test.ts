@@ -1,9 +1,9 @@
 /** The store on the live page and in the metrics. */
 
 import test from 'ava'
-import { MeshView } from '../../../../src/features/monitor/mesh-view.ts'
 import { createNode } from '../../../../src/index.ts'
 import { createMetrics } from '../../../../src/integrations/http/monitor/metrics.ts'
+import { MeshView } from '../../../../src/monitor/mesh-view.ts'
 import { makeFolder } from '../../../cli/processes.ts'
 import { freePorts, HANGS_MS, until } from '../../../support/mesh.ts'
 

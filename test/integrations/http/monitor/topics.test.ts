@@ -1,9 +1,9 @@
 /** Subscriptions and MQTT endpoints in the metrics and on the live page, in the simulator. */
 
 import test from 'ava'
-import type { Mesh } from '../../../../src/features/monitor/mesh.ts'
-import { MeshView } from '../../../../src/features/monitor/mesh-view.ts'
 import { createMetrics } from '../../../../src/integrations/http/monitor/metrics.ts'
+import type { Mesh } from '../../../../src/monitor/mesh.ts'
+import { MeshView } from '../../../../src/monitor/mesh-view.ts'
 import { hostOf } from '../../../../src/node/host.ts'
 import { farm } from '../../../support/farm.ts'
 

@@ -1,9 +1,9 @@
 /** What the view of the mesh says about calls, subscriptions and tasks, in the simulator. */
 
 import test from 'ava'
-import { groupOf } from '../../../../src/features/monitor/format.ts'
-import type { Mesh } from '../../../../src/features/monitor/mesh.ts'
-import { MeshView } from '../../../../src/features/monitor/mesh-view.ts'
+import { groupOf } from '../../../../src/monitor/format.ts'
+import type { Mesh } from '../../../../src/monitor/mesh.ts'
+import { MeshView } from '../../../../src/monitor/mesh-view.ts'
 import { hostOf, NodeStats } from '../../../../src/node/host.ts'
 import { VerbStatsWindow } from '../../../../src/node/report/stats-window.ts'
 import { farm } from '../../../support/farm.ts'

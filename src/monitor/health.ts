@@ -3,10 +3,10 @@
  * node that cannot reach the others must not be ready. The first node of a mesh is the exception.
  */
 
-import type { Node } from '../../assembly.ts'
-import { saysRevoked } from '../../base/peer-texts.ts'
-import { hostOf } from '../../node/host.ts'
-import { STORE_KEY, StoreMetadata } from '../store/protocol/messages.ts'
+import type { Node } from '../assembly.ts'
+import { saysRevoked } from '../base/peer-texts.ts'
+import { STORE_KEY, StoreMetadata } from '../features/store/protocol/messages.ts'
+import { hostOf } from '../node/host.ts'
 
 /** A call to the node itself settles immediately, unless its event loop is blocked. */
 const SELF_CALL = { timeout: 1000, retries: 0 }

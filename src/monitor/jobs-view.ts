@@ -3,11 +3,11 @@
  * follows each reading, so that viewers cannot overload the store.
  */
 
-import type { Node } from '../../assembly.ts'
-import { isShellWord, printable } from '../../base/text.ts'
-import { hostOf } from '../../node/host.ts'
-import type { JobsStatus } from '../jobs/api.ts'
-import type { StoreStatus } from '../store/api.ts'
+import type { Node } from '../assembly.ts'
+import { isShellWord, printable } from '../base/text.ts'
+import type { JobsStatus } from '../features/jobs/api.ts'
+import type { StoreStatus } from '../features/store/api.ts'
+import { hostOf } from '../node/host.ts'
 import { isPaused, jobsCommand } from './job-problems.ts'
 import type { Jobs } from './mesh.ts'
 

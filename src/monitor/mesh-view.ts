@@ -3,11 +3,11 @@
  * share one view. Members are polled only on demand, and at most once per `everyMs`.
  */
 
-import type { Node } from '../../assembly.ts'
-import { splitKey } from '../../base/keys.ts'
-import { reasonOfProblem, saysHandlerFailed } from '../../base/peer-texts.ts'
-import type { NodeStatus, PeerView } from '../../node/api/views.ts'
-import { hostOf, NodeStats, STATS_VERB } from '../../node/host.ts'
+import type { Node } from '../assembly.ts'
+import { splitKey } from '../base/keys.ts'
+import { reasonOfProblem, saysHandlerFailed } from '../base/peer-texts.ts'
+import type { NodeStatus, PeerView } from '../node/api/views.ts'
+import { hostOf, NodeStats, STATS_VERB } from '../node/host.ts'
 import { MqttLossTracker } from './endpoint-losses.ts'
 import { findingsOf } from './findings.ts'
 import { REPLACED } from './format.ts'

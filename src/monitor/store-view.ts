@@ -3,9 +3,9 @@
  * that the mesh has no store.
  */
 
-import type { Node } from '../../assembly.ts'
-import { hostOf } from '../../node/host.ts'
-import type { StoreStatus } from '../store/api.ts'
+import type { Node } from '../assembly.ts'
+import type { StoreStatus } from '../features/store/api.ts'
+import { hostOf } from '../node/host.ts'
 
 /** Returns undefined if the mesh has no store, or the node is closing. */
 export async function storeStatusOf(node: Node): Promise<StoreStatus | undefined> {

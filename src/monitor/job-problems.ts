@@ -2,8 +2,8 @@
  * Describes job problems and their remedies, for the dashboard and `zmqnet doctor`.
  */
 
-import { exactShellWord } from '../../base/text.ts'
-import type { JobQueueStatus, JobsStatus } from '../jobs/api.ts'
+import { exactShellWord } from '../base/text.ts'
+import type { JobQueueStatus, JobsStatus } from '../features/jobs/api.ts'
 import { counted, duration, list } from './format.ts'
 
 export type JobCause =

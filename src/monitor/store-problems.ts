@@ -2,8 +2,8 @@
  * Describes store problems and their remedies, for the dashboard, `zmqnet status` and `zmqnet doctor`.
  */
 
-import type { ErrorCode } from '../../errors.ts'
-import type { StoreServer, StoreStatus } from '../store/api.ts'
+import type { ErrorCode } from '../errors.ts'
+import type { StoreServer, StoreStatus } from '../features/store/api.ts'
 
 export type StoreCause =
   | 'two-stores'

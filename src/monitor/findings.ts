@@ -3,9 +3,9 @@
  * lists the rules.
  */
 
-import { groupBy } from '../../base/group-by.ts'
-import type { JobsStatus } from '../jobs/api.ts'
-import type { StoreStatus } from '../store/api.ts'
+import { groupBy } from '../base/group-by.ts'
+import type { JobsStatus } from '../features/jobs/api.ts'
+import type { StoreStatus } from '../features/store/api.ts'
 import type { Loss } from './endpoint-losses.ts'
 import { byName, duration, groupedList, list, percent } from './format.ts'
 import { groupProblems, LONG_WAIT_MS } from './group-problems.ts'

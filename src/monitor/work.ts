@@ -3,9 +3,9 @@
  * metadata is also shown for members that report no statistics, such as those of 0.2.
  */
 
-import { groupBy } from '../../base/group-by.ts'
-import type { PeerView } from '../../node/api/views.ts'
-import { type NodeStats, OTHER_VERBS, type VerbCounts } from '../../node/host.ts'
+import { groupBy } from '../base/group-by.ts'
+import type { PeerView } from '../node/api/views.ts'
+import { type NodeStats, OTHER_VERBS, type VerbCounts } from '../node/host.ts'
 import type { Endpoint, Group, Subscription, Task, Verb, Worker } from './mesh.ts'
 
 /** Errors of calls that never reached a handler, so only the caller counted them. */
