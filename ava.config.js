@@ -11,7 +11,7 @@ import { build } from './scripts/setup.js'
 import { MULTICAST } from './scripts/test-plan.js'
 import { replaceTapReporter } from './scripts/test-reporter.js'
 
-/** The gate and `npm run mutants` have built already, and name files in dist/. */
+/** The gate and the run `mutants` have built already, and name files in dist/. */
 const isBuilt = process.env.ZMQNET_TEST_BUILT !== undefined
 if (isBuilt) replaceTapReporter()
 else if (!build()) throw new Error('The tests are not run, because the build has failed')

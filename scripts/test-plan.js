@@ -5,7 +5,9 @@
 
 /** Tests of pure code. They open no sockets, so they share a process even when they are long. */
 export const PURE = [
-  ...['base', 'cli', 'core', 'features/services', 'house', 'keys'].map((folder) => `${folder}/`),
+  ...['base', 'cli', 'core', 'features/services', 'house', 'keys', 'soak/services'].map(
+    (folder) => `${folder}/`,
+  ),
   ...filesOf('docs', 'guides links reference'),
   ...['config/duration.', 'config/peers-file.', 'config/schema.', 'lan/packet.', 'lan/search.'],
   ...filesOf('node', 'checks/options client/retry errors/failures errors/remote-error'),
@@ -19,12 +21,12 @@ export const PURE = [
  */
 export const SHARED = {
   pure: PURE,
-  topics: ['features/topics/', 'sim/', 'workloads/'],
-  features: ['features/', 'jobs-proof/', 'store-proof/'],
+  topics: ['features/topics/', 'sim/', 'soak/groups/', 'soak/topics/', 'soak/workloads/'],
+  features: ['features/', 'soak/jobs/', 'soak/store/'],
   node: ['node/', 'compat/', 'config/', 'state/'],
   transport: ['transport/'],
   http: ['integrations/http/'],
-  integrations: ['integrations/'],
+  integrations: ['integrations/', 'soak/yjs/'],
   processes: ['processes/', 'releases/'],
 }
 
@@ -40,10 +42,10 @@ export const OWN_PROCESS = [
 /** They use no real time, and get a phase of their own on all cores. */
 export const SIMULATED = [
   'sim/',
-  'workloads/',
-  'jobs-proof/simulated.',
-  'store-proof/check.',
-  'store-proof/simulated.',
+  'soak/workloads/',
+  'soak/jobs/simulated.',
+  'soak/store/check.',
+  'soak/store/simulated.',
   'features/channel/',
   'features/jobs/runner/',
   'features/jobs/worker.',
@@ -51,14 +53,15 @@ export const SIMULATED = [
   'features/store/simulated/',
   'features/streams/',
   'features/topics/closing.',
-  ...filesOf('features/topics/groups', 'handover ledger members promise rolling-restart until'),
+  ...filesOf('features/topics/groups', 'handover ledger members rolling-restart until'),
   'features/topics/protocol/filters.',
   'features/topics/history/keeping.',
   'features/topics/pace.',
-  'features/topics/promise.',
+  'soak/groups/',
+  'soak/topics/',
   'features/topics/retained/',
   'features/topics/until.',
-  'integrations/yjs/promise.',
+  'soak/yjs/',
 ]
 
 /**
@@ -104,13 +107,13 @@ export const LONG = [
   ...filesOf('integrations/mqtt/cluster', 'handover heirs merge presence'),
   ...filesOf('integrations/postgres', 'access engine failures schema'),
   ...filesOf('integrations/socket.io', 'adapter servers'),
-  ...filesOf('integrations/yjs', 'promise provider'),
-  'jobs-proof/real.',
+  'integrations/yjs/provider.',
+  'soak/jobs/real.',
   'lan/multicast.',
   ...filesOf('node', 'client/failover client/sleep group-scopes scopes surroundings tampered-frames'),
   ...filesOf('node/calls', 'hot-path large-bodies many-answers received request-faults'),
   ...filesOf('node/runtime', 'foreign-client half-open'),
-  ...filesOf('processes', 'bench chat cluster crash crowd deploy descriptor-limit doctor ending'),
+  ...filesOf('processes', 'bench chat cluster crash deploy descriptor-limit doctor ending'),
   ...filesOf('processes', 'group-commands install invited joining launch mqtt-commands new-address one-way'),
   ...filesOf('processes', 'overload process-io recipes rolling-restart settings shop slow store-commands'),
   ...filesOf(
@@ -125,9 +128,10 @@ export const LONG = [
   'releases/0.6/',
   'releases/0.7/',
   ...filesOf('sim', 'callbacks discovery distant joining names outage restart scenarios/scenarios'),
-  ...filesOf('store-proof', 'real simulated.restores'),
+  ...filesOf('soak/store', 'real simulated.restores'),
+  ...['calls/', 'crowd/', 'soak.', 'yjs/'].map((start) => `soak/${start}`),
   'transport/process.',
-  'workloads/',
+  'soak/workloads/',
 ]
 
 function filesOf(folder, names) {

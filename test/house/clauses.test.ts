@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { malformedVectors, vectors } from '../core/wire/vectors.ts'
-import { MUTANTS } from '../mutants/list.ts'
+import { MUTANTS } from '../soak/mutants/list.ts'
 import { pathsUnder } from './source-file.ts'
 
 const page = readFileSync('docs/reference/protocol.md', 'utf8')

@@ -1,8 +1,8 @@
-/** A planted fault (test/mutants) is worth something only while its place is still in the source. */
+/** A planted fault (test/soak/mutants) is worth something only while its place is still in the source. */
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { MUTANTS } from '../mutants/list.ts'
+import { MUTANTS } from '../soak/mutants/list.ts'
 
 test('each planted fault has exactly one place in the source', (t) => {
   const lost = MUTANTS.filter(({ file, find }) => readFileSync(file, 'utf8').split(find).length !== 2)

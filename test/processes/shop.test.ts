@@ -1,4 +1,4 @@
-/** examples/shop starts with one command, and does what it prints. `npm run workloads -- shop` kills it. */
+/** examples/shop starts with one command, and does what it prints. `npm run soak -- shop` kills it. */
 
 import { existsSync, readFileSync } from 'node:fs'
 import test from 'ava'

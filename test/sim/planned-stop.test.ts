@@ -7,7 +7,7 @@ import { ZmqnetError } from '../../src/errors.ts'
 import type { Node } from '../../src/node/api/node.ts'
 import { simulate } from '../../src/sim/index.ts'
 
-/** `npm run simulate` plays the whole range, the gate a few of them. */
+/** `npm run soak` plays the whole range, the gate a few of them. */
 const SEEDS = Number(process.env.PLANNED_STOP_SEEDS ?? 5)
 /** With this seed, a node that closed at once after its last reply would lose it. */
 const FIRST_SEED = 17

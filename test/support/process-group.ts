@@ -11,10 +11,7 @@ const GRACE_MS = 10_000
 export type Outcome = 'passed' | 'failed' | 'timed out'
 
 /** `stdio` must have no pipes. The caller turns SIGINT into `process.exit()`, which ends the group. */
-export async function runInGroup(
-  argv: readonly string[],
-  options: StartOptions & { readonly deadlineMs: number },
-): Promise<Outcome> {
+export function startInGroup(argv: readonly string[], options: StartOptions) {
   const child = startProgram(undefined, process.execPath, argv, {
     ...options,
     detached: true,
@@ -28,20 +25,32 @@ export async function runInGroup(
       child.kill(name)
     }
   }
-  const stop = (): void => signal('SIGTERM')
+  const terminate = (): void => signal('SIGTERM')
+  process.setMaxListeners(0).once('exit', terminate)
+  const closed = new Promise((resolve) => child.once('close', resolve)).finally(() => {
+    process.off('exit', terminate)
+    signal('SIGKILL')
+  })
+  const stop = (): Promise<unknown> => {
+    terminate()
+    const timer = setTimeout(() => signal('SIGKILL'), GRACE_MS)
+    return closed.finally(() => clearTimeout(timer))
+  }
+  return { child, closed, stop }
+}
+
+export async function runInGroup(
+  argv: readonly string[],
+  options: StartOptions & { readonly deadlineMs: number },
+): Promise<Outcome> {
+  const { closed, stop } = startInGroup(argv, options)
   let isLate = false
-  const timers = [
-    setTimeout(() => {
-      isLate = true
-      stop()
-    }, options.deadlineMs),
-    setTimeout(() => signal('SIGKILL'), options.deadlineMs + GRACE_MS),
-  ]
-  process.once('exit', stop)
-  const code = await new Promise((resolve) => child.once('close', resolve))
-  process.off('exit', stop)
-  for (const timer of timers) clearTimeout(timer)
-  signal('SIGKILL')
+  const timer = setTimeout(() => {
+    isLate = true
+    void stop()
+  }, options.deadlineMs)
+  const code = await closed
+  clearTimeout(timer)
   if (isLate) return 'timed out'
   return code === 0 ? 'passed' : 'failed'
 }

@@ -1,6 +1,6 @@
 /**
  * Named stress scenarios for real nodes, each determined by a seed: a random workload with faults for up to a
- * minute, then recovery, then the checks. CI runs each with a few seeds, `npm run simulate` with hundreds.
+ * minute, then recovery, then the checks. CI runs each with a few seeds, `npm run soak` with hundreds.
  */
 
 import type { Random } from '../../base/random.ts'
@@ -292,7 +292,7 @@ export function describeVerdict(verdict: Verdict): string {
   return [
     `Scenario "${scenario}" failed with seed ${seed}:`,
     ...lines,
-    `Replay it: npm run simulate -- --scenario ${scenario} --from ${seed} --trace`,
+    `Replay it: npm run soak -- simulator --only ${scenario} --seed ${seed} --trace`,
   ].join('\n')
 }
 

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events'
 import test from 'ava'
-import { changed } from '../../store-proof/plants.ts'
+import { changed } from '../../soak/store/plants.ts'
 import { longTest } from '../../support/long.ts'
 import { scene, times } from './producer-scene.ts'
 

@@ -6,7 +6,7 @@
 import test from 'ava'
 import { StreamLog } from '../../../src/features/topics/history/log.ts'
 import { forEachSeed } from '../../../src/sim/index.ts'
-import { play } from './promise.ts'
+import { play } from '../../soak/topics/promise.ts'
 
 async function failures(): Promise<number> {
   let failed = 0

@@ -1,5 +1,5 @@
 /**
- * Each scenario with five seeds, and the seeds that once found a fault. `npm run simulate` plays hundreds.
+ * Each scenario with five seeds, and the seeds that once found a fault. `npm run soak` plays hundreds.
  */
 
 import test from 'ava'

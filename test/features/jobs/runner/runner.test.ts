@@ -1,7 +1,7 @@
 /** The runner of jobs in the simulator: outcomes, limits, stops, and sick parts. */
 
 import test from 'ava'
-import { changed } from '../../../store-proof/plants.ts'
+import { changed } from '../../../soak/store/plants.ts'
 import { HOUR, scene } from './scene.ts'
 
 const attemptsOf = (starts) => starts.map(({ attempt }) => attempt)

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import type { Simulation } from '../../../../src/sim/index.ts'
-import { changed } from '../../../store-proof/plants.ts'
+import { changed } from '../../../soak/store/plants.ts'
 import { scene } from './scene.ts'
 
 /** Longer than a worker keeps a slot for an ordinary caller. */

@@ -5,7 +5,7 @@
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { Restorable } from '../../../store-proof/restorable.ts'
+import { Restorable } from '../../../soak/store/restorable.ts'
 import { HOUR, scene } from './scene.ts'
 
 const EXPORT = 'test/features/jobs/runner/format-1.jsonl'

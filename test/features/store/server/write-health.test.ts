@@ -5,7 +5,7 @@ import { ZmqnetError } from '../../../../src/errors.ts'
 import { WriteHealth } from '../../../../src/features/store/server/write-health.ts'
 import { ReadinessCheck } from '../../../../src/monitor/health.ts'
 import { simulate } from '../../../../src/sim/index.ts'
-import { changed } from '../../../store-proof/plants.ts'
+import { changed } from '../../../soak/store/plants.ts'
 
 /** `faults` has, by member, the code with which its reads or commits fail. */
 async function scene(t, faults, options = {}) {

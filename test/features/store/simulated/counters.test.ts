@@ -3,8 +3,8 @@
 import test from 'ava'
 import { unavailable } from '../../../../src/features/store/protocol/failures.ts'
 import { sealValue } from '../../../../src/features/store/protocol/values.ts'
-import { changed } from '../../../store-proof/plants.ts'
-import { Restorable } from '../../../store-proof/restorable.ts'
+import { changed } from '../../../soak/store/plants.ts'
+import { Restorable } from '../../../soak/store/restorable.ts'
 import { holder, scene, times, watcher } from './scene.ts'
 
 const HOUR = 3_600_000

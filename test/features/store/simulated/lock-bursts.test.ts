@@ -1,7 +1,7 @@
 /** Bursts of locks, on an engine that commits one transaction after the other (P8). */
 
 import test from 'ava'
-import { changed } from '../../../store-proof/plants.ts'
+import { changed } from '../../../soak/store/plants.ts'
 import { holder, scene, times } from './scene.ts'
 
 const WORK_MS = 4000

@@ -3,7 +3,7 @@
  */
 
 import test from 'ava'
-import { changed } from '../../../store-proof/plants.ts'
+import { changed } from '../../../soak/store/plants.ts'
 import { holder, scene, times } from './scene.ts'
 
 const COMMIT_MS = 5

@@ -5,8 +5,8 @@
 
 import test from 'ava'
 import { unavailable } from '../../../../src/features/store/protocol/failures.ts'
-import { changed } from '../../../store-proof/plants.ts'
-import { Restorable } from '../../../store-proof/restorable.ts'
+import { changed } from '../../../soak/store/plants.ts'
+import { Restorable } from '../../../soak/store/restorable.ts'
 import { scene, times, watcher } from './scene.ts'
 
 /** In virtual time. */

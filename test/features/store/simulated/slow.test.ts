@@ -2,8 +2,8 @@
 
 import test from 'ava'
 import { META } from '../../../../src/features/store/server/records.ts'
-import { changed } from '../../../store-proof/plants.ts'
-import { Restorable } from '../../../store-proof/restorable.ts'
+import { changed } from '../../../soak/store/plants.ts'
+import { Restorable } from '../../../soak/store/restorable.ts'
 import { scene } from './scene.ts'
 
 for (const delayMs of [1100, 2100])

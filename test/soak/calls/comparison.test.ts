@@ -1,0 +1,39 @@
+/**
+ * On a link with room to spare, calls behave as in release 0.6, which had no congestion control.
+ */
+
+import test from 'ava'
+import { withRelease } from '../../releases/0.6/release.ts'
+import { RELEASE as SEVEN } from '../../releases/0.7/release.ts'
+import { seedCount } from '../../support/long.ts'
+import { simOf, today } from '../../support/release.ts'
+import { compare } from './checker.ts'
+import { planOf, play } from './workload.ts'
+
+async function compared(seed, old, version) {
+  const plan = planOf(seed)
+  return compare(plan, await play(simOf(old), plan), await play(simOf(version), plan))
+}
+
+test.serial('what succeeded in 0.6 succeeds today, in the same order', withRelease, async (t, old) => {
+  const total = { succeeded: 0, firstBurst: 0 }
+  for (let seed = 1; seed <= seedCount(10); seed += 1) {
+    const { findings, counts } = await compared(seed, old, today)
+    t.deepEqual(findings.slice(0, 3), [], `seed ${seed}`)
+    t.true(counts.succeeded >= 50, `seed ${seed}`)
+    for (const key of Object.keys(total)) total[key] += counts[key]
+  }
+  t.log(`${total.succeeded} operations succeeded in both, ${total.firstBurst} failed in a first burst`)
+})
+
+for (const [regression, seed, expected] of [
+  ['a caller that computes loses calls', 133, { code: 'NOT_SENT' }],
+  ['a burst waits after a pause', 192, { code: 'TIMEOUT' }],
+  ['an old stall lets a send pass calls', 126, { kind: 'overtook' }],
+])
+  test.serial(`the comparison finds that in 0.7 ${regression}`, withRelease, (t, old) =>
+    SEVEN.withRelease.exec(t, async (_, seven) => {
+      t.like((await compared(seed, old, seven)).findings[0], expected)
+      t.deepEqual((await compared(seed, old, today)).findings, [])
+    }),
+  )

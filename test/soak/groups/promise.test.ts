@@ -1,0 +1,184 @@
+/**
+ * Some seeds of the promise of groups, and planted faults that the judge has to notice. `npm run soak` plays
+ * hundreds. The faults change classes, so each test is alone.
+ */
+
+import test from 'ava'
+import { CompletedRanges } from '../../../src/features/topics/groups/completed-ranges.ts'
+import { PublishConfirmations } from '../../../src/features/topics/groups/confirmations.ts'
+import { GroupLedger } from '../../../src/features/topics/groups/ledger.ts'
+import { GroupDispatcher } from '../../../src/features/topics/groups/machine/dispatcher.ts'
+import { FollowerReplicator } from '../../../src/features/topics/groups/machine/follower-replicator.ts'
+import { HandoverSender } from '../../../src/features/topics/handover/sender.ts'
+import { OrderedStreamReader } from '../../../src/features/topics/subscribing/reader.ts'
+import { Subscriber } from '../../../src/features/topics/subscribing/subscriber.ts'
+import { forEachSeed } from '../../../src/sim/index.ts'
+import { longTest, seedCount } from '../../support/long.ts'
+import { judge, newChronicle } from './judge.ts'
+import { play } from './play.ts'
+
+test.serial(
+  'a group loses nothing without a gap, and only a fault repeats or overlaps messages',
+  async (t) => {
+    await forEachSeed({ count: seedCount(12), report: t.log }, async (run) =>
+      t.deepEqual((await play(run)).faults, []),
+    )
+  },
+)
+
+/** Judges runs of one message, each given as its start and its flag `repeated`. */
+function judgeFlags(crashes: readonly number[], runs: readonly [number, boolean][]): string[] {
+  const chronicle = newChronicle(false)
+  for (const from of crashes) chronicle.faults.push({ from, to: from + 100, isOnlyCrash: true })
+  for (const [startedAt, isRepeated] of runs)
+    chronicle.runs.push({ value: 1, by: 'a', since: 0, isRepeated, startedAt, endedAt: startedAt })
+  return judge(chronicle, { incidents: [], trace: [], errors: [] })
+}
+
+test.serial('the judge accepts a needless `repeated` at any time after a fault, and never before', (t) => {
+  t.deepEqual(judgeFlags([1000], [[600_000, true]]), [])
+  t.deepEqual(judgeFlags([1000], [[500, true]]), ['1 is repeated at 500 without a fault'])
+  t.deepEqual(judgeFlags([], [[500, true]]), ['1 is repeated at 500 without a fault'])
+})
+
+test.serial('the judge rejects a second run without `repeated`, also after a crash', (t) => {
+  const first: [number, boolean] = [500, false]
+  t.deepEqual(judgeFlags([1000], [first, [2000, true]]), [])
+  t.deepEqual(judgeFlags([1000], [first, [2000, false]]), ['1 ran again at 2000 without the flag repeated'])
+})
+
+const { take, remove, deal } = GroupDispatcher.prototype
+const { merge } = GroupLedger.prototype
+const { learn } = Subscriber.prototype
+const { add } = OrderedStreamReader.prototype
+const NO_HANDOVER = { handOver() {}, end() {} }
+const PLANTED = [
+  ['a leader that tells no holder what is done', /ran twice/, FollowerReplicator, { notify() {} }],
+  [
+    'a leader that takes the messages of a crashed worker for done',
+    /lost without a gap/,
+    GroupDispatcher,
+    {
+      remove(seat, hasCrashed) {
+        take.call(this, 0, seat.via, { ...seat.report, kind: 'news', done: [...seat.running.keys()] })
+        remove.call(this, seat, hasCrashed)
+      },
+    },
+  ],
+  [
+    'a copy without its entries',
+    /lost without a gap/,
+    GroupLedger,
+    {
+      merge(pages, now) {
+        merge.call(
+          this,
+          pages.map((page) => ({ ...page, items: [] })),
+          now,
+        )
+      },
+    },
+  ],
+  [
+    'a leader that ignores the order',
+    /ran beside/,
+    GroupDispatcher,
+    {
+      take(now, via, report) {
+        return take.call(this, now, via, { ...report, order: '' })
+      },
+    },
+  ],
+  [
+    'a ledger that takes each early number for done',
+    /lost without a gap/,
+    CompletedRanges,
+    { has: (_, first) => first === 7 },
+  ],
+  [
+    'a script that leaves a busy group in silence',
+    /of script.* without a gap for the group/,
+    HandoverSender,
+    NO_HANDOVER,
+  ],
+  [
+    'a script that leaves a busy subscriber in silence',
+    /of script.* without a gap for \w\b/,
+    HandoverSender,
+    NO_HANDOVER,
+  ],
+  [
+    'a script that warns instead of its handover',
+    /warning of script.* had no fault/,
+    HandoverSender,
+    { handOver() {} },
+  ],
+  [
+    'a subscriber that ignores the end mark of a publisher',
+    /gap publisher-gone .* had no fault/,
+    Subscriber,
+    {
+      learn(heads, signal) {
+        return learn.call(this, { ...heads, isEnd: false }, signal)
+      },
+    },
+  ],
+  [
+    'a subscriber that passes old messages on',
+    /twice or out of order/,
+    OrderedStreamReader,
+    {
+      add(message, arrival) {
+        return add.call(this, message, arrival) || message.seq < this.next
+      },
+    },
+  ],
+  [
+    'a member that hides repeats',
+    /without the flag repeated/,
+    GroupDispatcher,
+    {
+      deal(now, sparesProcess) {
+        const seats = deal.call(this, now, sparesProcess)
+        for (const seat of seats) seat.batch = seat.batch.map((item) => ({ ...item, repeated: false }))
+        return seats
+      },
+    },
+  ],
+  [
+    'a published message whose rejection says that a retry is safe',
+    /was safe to retry/,
+    PublishConfirmations,
+    { awaitReplica: () => Promise.reject({ code: 'NO_PROVIDER', safeToRetry: true }) },
+  ],
+  [
+    'a ledger that drops a confirmed message',
+    /although it was confirmed/,
+    CompletedRanges,
+    { has: (_, first) => first === 3 },
+  ],
+] as const
+
+/** The rarest fault shows in one seed of 50. New timing moves it, and the search then goes on from here. */
+const FIRST_FINDS = {
+  'a leader that tells no holder what is done': 6,
+  'a leader that takes the messages of a crashed worker for done': 7,
+  'a copy without its entries': 6,
+  'a script that leaves a busy group in silence': 28,
+  'a script that leaves a busy subscriber in silence': 8,
+  'a member that hides repeats': 49,
+}
+
+for (const [title, expected, { prototype }, methods] of PLANTED) {
+  longTest(`the judge notices ${title}`, async (t) => {
+    const before = Object.fromEntries(Object.keys(methods).map((name) => [name, prototype[name]]))
+    t.teardown(() => void Object.assign(prototype, before))
+    Object.assign(prototype, methods)
+    const scenario = async (run) => {
+      const found = (await play(run)).faults.find((fault) => expected.test(fault))
+      if (found !== undefined) throw new Error(found)
+    }
+    const from = FIRST_FINDS[title] ?? 0
+    await t.throwsAsync(forEachSeed({ from, count: 400 }, scenario), { message: expected })
+  })
+}

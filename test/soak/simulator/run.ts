@@ -1,0 +1,15 @@
+/** The scenarios of `zmqnet/sim`: faults, recovery, and then the checkers of the core. */
+
+import { writeFileSync } from 'node:fs'
+import { runScenario, SCENARIOS } from '../../../src/sim/scenarios/scenarios.ts'
+import { below, scenarioOf } from '../subject.ts'
+
+export async function play(plan) {
+  const { name } = scenarioOf(SCENARIOS, plan)
+  const { faults, simulation, operations, executions } = await runScenario(name, plan.seed)
+  if (process.env.ZMQNET_TRACE) writeFileSync(process.env.ZMQNET_TRACE, simulation.trace.join('\n'))
+  const counts = { operations, 'runs of handlers': executions }
+  return { findings: faults.map((text) => `${name}: ${text}`), counts }
+}
+
+export const shortfalls = (counts) => below(counts, { 'runs of handlers': 100 })

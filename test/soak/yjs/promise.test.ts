@@ -1,0 +1,30 @@
+/**
+ * Shared documents in the simulator, with loss, partitions, crashes and nodes that join late.
+ */
+
+import test from 'ava'
+import { forEachSeed } from '../../../src/sim/index.ts'
+import { broadcasted, play, type Scenario, type Share } from './promise.ts'
+import { SCENARIOS } from './run.ts'
+
+const SEEDS = Number(process.env.ZMQNET_SEEDS ?? 5)
+
+async function failures(scenario: Scenario, share?: Share, count = SEEDS): Promise<readonly string[]> {
+  const faults: string[] = []
+  await forEachSeed({ from: 1, count }, async (run) => {
+    const [fault] = await play(run, scenario, share)
+    if (fault !== undefined) faults.push(`seed ${run.seed}: ${fault}`)
+  })
+  return faults
+}
+
+for (const [title, scenario] of Object.entries(SCENARIOS)) {
+  test(`all documents are equal and confirmed changes are there after ${title}`, async (t) => {
+    t.deepEqual(await failures(scenario), [])
+  })
+}
+
+test('documents that only broadcast their changes differ after each scenario', async (t) => {
+  for (const [title, scenario] of Object.entries(SCENARIOS))
+    t.is((await failures(scenario, broadcasted, 1)).length, 1, title)
+})
