@@ -150,7 +150,7 @@ export class OrderedChannels {
   #scheduleLossReport(peer: string): void {
     const last = this.#sources.get(peer)
     if (last === undefined || last.waiting === 0) return
-    this.#host.after(RETRY_WINDOW_MS, () => {
+    this.#host.awake.after(RETRY_WINDOW_MS, () => {
       if (this.#sources.get(peer) === last) this.#reportUndelivered(peer)
     })
   }

@@ -90,7 +90,8 @@ export class FinalUpdateOutbox {
     const host = this.#host
     if (this.#isEnded) return false
     const state = host.peer(this.#peer)?.state
-    const isLate = !host.isClosing && host.now - (this.#failingSince ?? host.now) > RETRY_WINDOW_MS
+    const isLate =
+      !host.isClosing && host.awake.now - (this.#failingSince ?? host.awake.now) > RETRY_WINDOW_MS
     if (state === undefined || state === 'dead' || isLate) return this.#countLoss('unreachable')
     try {
       await send()
@@ -101,7 +102,7 @@ export class FinalUpdateOutbox {
       // The member shares no documents.
       if (code === 'UNKNOWN_VERB') return false
       if (code === 'TOO_LARGE' || code === 'HANDLER_FAILED') return this.#countLoss('unsendable')
-      this.#failingSince ??= host.now
+      this.#failingSince ??= host.awake.now
       return true
     }
   }

@@ -24,6 +24,36 @@ export const REAL_TIME = {
 }
 
 /**
+ * A clock that stands still while the process does. Timers that judge another process use it, because that
+ * process cannot be heard during a stall of this one.
+ */
+export class AwakeClock {
+  readonly #timers: Timers
+  readonly #read: () => number
+
+  constructor(timers: Timers, read: () => number) {
+    this.#timers = timers
+    this.#read = read
+  }
+
+  get now(): number {
+    return this.#read()
+  }
+
+  after(ms: number, task: () => void): () => void {
+    const dueAt = this.now + ms
+    const check = (): void => {
+      if (this.now >= dueAt) task()
+      else cancel = this.#timers.after(dueAt - this.now, check)
+    }
+    let cancel = this.#timers.after(ms, check)
+    return () => cancel()
+  }
+
+  readonly pause = (ms: number, ...signals: (AbortSignal | undefined)[]) => pause(this, ms, ...signals)
+}
+
+/**
  * Resolves after `ms`, or as soon as one of the signals aborts. Never rejects. A node's timers stop when it
  * closes, so code that must continue after `close()` needs a signal.
  */

@@ -44,7 +44,7 @@ export class ClientSession {
 export class ClientSessions {
   readonly #driver: CoreDriver
   readonly #sessions = new WeakMap<RemoteCaller, ClientSession>()
-  /** When each client in state `there` or `disconnected` was last known to have a connection. */
+  /** When each client in state `there` or `disconnected` was last known to have a connection, in awake time. */
   readonly #connectedAt = new Map<RemoteCaller, number>()
   readonly #check = new TimerTask(() => this.#checkAll())
 
@@ -66,7 +66,7 @@ export class ClientSessions {
     if (session.isGone) this.#connectedAt.delete(caller)
     else if (state === 'there') {
       if (this.#connectedAt.size === 0) driver.schedule(this.#check, driver.now + CHECK_MS)
-      this.#connectedAt.set(caller, driver.now)
+      this.#connectedAt.set(caller, driver.awake.now)
     }
     for (const listener of session.listeners) listener(state)
     // As with members, being unresponsive is not enough to end a call (V12).
@@ -82,13 +82,14 @@ export class ClientSessions {
   #checkAll(): void {
     const driver = this.#driver
     const { now, core } = driver
+    const awakeAt = driver.awake.now
     for (const [caller, connectedAt] of this.#connectedAt) {
       const { connection, pending } = caller
       if (connection === undefined) {
-        if (now - connectedAt >= RECONNECT_GRACE_MS) this.change(caller, 'gone')
+        if (awakeAt - connectedAt >= RECONNECT_GRACE_MS) this.change(caller, 'gone')
         continue
       }
-      this.#connectedAt.set(caller, now)
+      this.#connectedAt.set(caller, awakeAt)
       if (pending.size > 0 || this.of(caller).listeners.size > 0) core.probeClient(now - CHECK_MS, connection)
     }
     if (this.#connectedAt.size > 0) driver.schedule(this.#check, now + CHECK_MS)

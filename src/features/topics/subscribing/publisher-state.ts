@@ -2,7 +2,6 @@
  * The state that a subscribing node keeps for one incarnation of a publisher.
  */
 
-import type { Host } from '../../../node/host.ts'
 import type { GapReason } from '../gap.ts'
 import { TopicMap } from '../protocol/topic-map.ts'
 import type { Horizon } from './horizon.ts'
@@ -10,12 +9,6 @@ import type { Feed, Subscription } from './subscription.ts'
 
 /** Missing messages become a gap after this long, even if a node that may have them has not replied. */
 export const REPAIR_TIMEOUT_MS = 10_000
-
-/** Returns the monotonic time minus event-loop stalls, during which this node cannot receive replies. */
-export function awakeTime(host: Pick<Host, 'now' | 'stalledMs'>): number {
-  const { now } = host
-  return now - host.stalledMs(now)
-}
 
 /** The local feeds of one stream, one per subscription. */
 export interface Stream {
@@ -37,7 +30,7 @@ export class PublisherState {
   isFetching = false
   /** The members that hold this publisher's handover, most recent first (T22). */
   takers: readonly string[] = []
-  /** The `awakeTime` at which the publisher became unreachable. */
+  /** The awake time at which the publisher became unreachable. */
   goneSince: number | undefined
   isGoneReported = false
   /** False while this node knows the publisher only through keepers. */

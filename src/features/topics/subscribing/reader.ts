@@ -40,7 +40,7 @@ export class OrderedStreamReader {
   isLate = false
   /** The highest sequence number known to exist. */
   last = 0
-  /** The `awakeTime` of the first failed fetch of the missing messages. Cleared on progress. */
+  /** The awake time of the first failed fetch of the missing messages. Cleared on progress. */
   lacksSince: number | undefined
   /** True if messages were dropped because the buffer was full, and have not been refetched yet. */
   #wasFull = false

@@ -10,7 +10,7 @@ import { ownCopy, unpackMessages } from '../protocol/message.ts'
 import { FETCH, Fetch, Fetched, RETRY_OPTIONS } from '../protocol/verbs.ts'
 import type { SubscriberRegistry } from '../publishing/subscriber-registry.ts'
 import { timeOf } from './horizon.ts'
-import { awakeTime, type PublisherState, REPAIR_TIMEOUT_MS } from './publisher-state.ts'
+import { type PublisherState, REPAIR_TIMEOUT_MS } from './publisher-state.ts'
 import type { Feed } from './subscription.ts'
 import { compareClocks, type PeerClock, type SubscriptionSync } from './subscription-sync.ts'
 
@@ -75,7 +75,7 @@ export class GapRepair {
       this.#applyReply(reply, feeds, reasons)
       if (feeds.some(hasMoved)) return true
     }
-    const now = awakeTime(this.#deps.host)
+    const now = this.#deps.host.awake.now
     // If no node knows a stream, its publisher may still return, or a member may start serving it.
     const isFinal = source.goneSince === undefined || source.isOver(now)
     let hasChanged = false

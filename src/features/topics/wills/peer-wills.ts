@@ -116,7 +116,7 @@ export class PeerWills {
       const waitMs = Math.min(rank, MAX_SLOTS) * SLOT_MS + Math.min(rank, 20) * 20
       death.cancel = host.after(waitMs, () => void this.#publish(owner, lastSeenAt))
     }
-    death.cancel = host.after(isSame && peer.state === 'left' ? 0 : GRACE_MS, awaitSlot)
+    death.cancel = host.awake.after(isSame && peer.state === 'left' ? 0 : GRACE_MS, awaitSlot)
     owner.death = death
   }
 

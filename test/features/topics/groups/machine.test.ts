@@ -97,7 +97,7 @@ test('G19: the old notice of a leader that answers the survey puts no entry in d
 test('G19: a holder that has crashed during a stall of the leader may have run the backlog', (t) => {
   const doubts = (hasStalled) => {
     const { group, mesh, step, look } = leading()
-    if (hasStalled) step({ kind: 'stalled' })
+    if (hasStalled) step({ kind: 'stalled', ms: 500 })
     mesh.peer = () => ({ state: 'alive', incarnation: 2 })
     look('me')
     return group.view.partitions.mayHaveRun({ heldAt: 0, item: MESSAGE })

@@ -87,7 +87,7 @@ export type GroupEvent =
   /** An unreachable member is reachable again. */
   | { readonly kind: 'peer-returned' }
   /** This process was frozen or blocked. */
-  | { readonly kind: 'stalled' }
+  | { readonly kind: 'stalled'; readonly ms: number }
   /** The node's drain period has ended. */
   | { readonly kind: 'hurry' }
   /** Leave the group immediately, because the node is exiting or has evicted the group. */

@@ -88,6 +88,11 @@ export class GroupLeader {
     return successors.filter((successor) => copied.some(({ member }) => member === successor))
   }
 
+  /** Extends the leases by a stall of this node, in which no poll could arrive. */
+  forgive(stalledMs: number): void {
+    for (const lease of this.#polls.leases.values()) lease.endsAt += stalledMs
+  }
+
   add(entry: Entry): void {
     this.dispatcher.add(entry)
     this.#dealSoon()
