@@ -104,7 +104,7 @@ export const LONG = [
   ...filesOf('integrations/mqtt', 'codec/packets endpoint-limits endpoint-version5 guide'),
   ...filesOf('integrations/mqtt/auth', 'certificate users'),
   ...filesOf('integrations/mqtt/bridge', 'crash faults load start'),
-  ...filesOf('integrations/mqtt/cluster', 'handover heirs merge presence'),
+  ...filesOf('integrations/mqtt/cluster', 'handover heirs merge presence slow-handover'),
   ...filesOf('integrations/postgres', 'access engine failures schema'),
   ...filesOf('integrations/socket.io', 'adapter servers'),
   'integrations/yjs/provider.',

@@ -3,7 +3,7 @@
  * soon as a successor can serve it. Whatever one successor refuses is offered to the next.
  */
 
-import { type Host, REAL_TIME, unlessAborted, until, withTimeout } from '../../node/host.ts'
+import { CLOSING, type Host, REAL_TIME, unlessAborted, until, withTimeout } from '../../node/host.ts'
 import type { MqttBroker } from './broker.ts'
 import { findSuccessor, type Successor } from './cluster/handover/successors.ts'
 import type { DeviceConnection } from './connection/device.ts'
@@ -13,8 +13,10 @@ import type { EndpointReporter } from './reports.ts'
 const SETTLE_MS = 500
 const CHECK_MS = 2
 const WITHDRAW_TIMEOUT_MS = 2000
-/** Maximum failed handovers. One can fail because the successor is closing too. */
+/** Maximum handovers to one successor that fail without moving a session. */
 const MAX_FAILURES = 3
+/** The other state of a closing node waits at most this long behind the sessions. */
+const CHECKPOINT_MS = 1000
 
 export interface ShutdownDeps {
   readonly host: Host
@@ -26,8 +28,8 @@ export interface ShutdownDeps {
 
 export class EndpointShutdown {
   readonly #deps: ShutdownDeps
-  /** Successors that did not confirm a handover. */
-  readonly #failedSuccessors = new Set<string>()
+  /** By successor. */
+  readonly #failures = new Map<string, number>()
 
   constructor(deps: ShutdownDeps) {
     this.#deps = deps
@@ -44,10 +46,15 @@ export class EndpointShutdown {
   }
 
   #handOver(isDue: (device: DeviceConnection, successor: Successor) => boolean): Promise<void> | undefined {
-    const { takeover } = this.#deps.broker.presence
-    const names = new Set(takeover.endpoints().map(({ name }) => name))
-    for (const name of this.#failedSuccessors) names.delete(name)
-    return names.size > 0 && this.#users().size > 0 ? this.#trySuccessors(names, isDue) : undefined
+    const { host, broker } = this.#deps
+    const staying = broker.presence.takeover
+      .endpoints()
+      .filter(({ announced }) => announced[CLOSING] !== true)
+    if (staying.length === 0 || this.#users().size === 0) return undefined
+    const cancel = host.after(CHECKPOINT_MS, () => {
+      if (host.isClosing) for (const checkpoint of host.handovers.checkpoints.splice(0)) checkpoint()
+    })
+    return this.#trySuccessors(new Set(staying.map(({ name }) => name)), isDue).finally(cancel)
   }
 
   async #trySuccessors(
@@ -55,17 +62,21 @@ export class EndpointShutdown {
     isDue: (device: DeviceConnection, successor: Successor) => boolean,
   ): Promise<void> {
     const { host, broker, topics } = this.#deps
-    while (
-      this.#failedSuccessors.size < MAX_FAILURES &&
-      this.#users().size > 0 &&
-      !host.closeSignal.aborted
-    ) {
-      const successor = await findSuccessor(host, [...names], { topics, users: this.#users() })
-      if (successor === undefined) return
-      names.delete(successor.name)
+    const failuresOf = (name: string): number => this.#failures.get(name) ?? 0
+    while (this.#users().size > 0 && !host.closeSignal.aborted) {
+      const fewest = Math.min(...Array.from(names, failuresOf))
+      if (fewest >= MAX_FAILURES) return
+      const asked = [...names].filter((name) => failuresOf(name) === fewest)
+      const successor = await findSuccessor(host, asked, { topics, users: this.#users() })
+      if (successor === undefined) {
+        for (const name of asked) names.delete(name)
+        continue
+      }
+      const { name, fits } = successor
       await this.#disconnect((device) => isDue(device, successor))
-      if (!(await broker.handovers.giveAll(successor.name, successor.fits)))
-        this.#failedSuccessors.add(successor.name)
+      const { size } = broker.sessions
+      if (await broker.handovers.giveAll(name, fits)) names.delete(name)
+      else if (broker.sessions.size >= size) this.#failures.set(name, fewest + 1)
       const withdrawn = unlessAborted(broker.presence.wills.withdrawn(), host.closeSignal)
       await withTimeout(REAL_TIME, withdrawn, WITHDRAW_TIMEOUT_MS)
     }

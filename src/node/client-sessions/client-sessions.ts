@@ -44,7 +44,7 @@ export class ClientSession {
 export class ClientSessions {
   readonly #driver: CoreDriver
   readonly #sessions = new WeakMap<RemoteCaller, ClientSession>()
-  /** When each client in state `there` or `disconnected` was last known to have a connection, in awake time. */
+  /** The awake time at which each client that is `there` or `disconnected` last had a connection. */
   readonly #connectedAt = new Map<RemoteCaller, number>()
   readonly #check = new TimerTask(() => this.#checkAll())
 

@@ -3,6 +3,7 @@
 import test from 'ava'
 import { simulate } from '../../../src/sim/index.ts'
 
+const WORK_MS = 100
 const numbers = (count) => Array.from({ length: count }, (_, index) => index)
 
 function pauseAll(sim, names, ms) {
@@ -17,7 +18,7 @@ for (const group of [undefined, 'mail'])
     await using sim = await simulate({ seed: 1, nodes: ['hub', 'shop'] })
     const web = await sim.client('hub')
     const got = []
-    const handle = (id) => got.push(id) && sim.sleep(100, 'client-1')
+    const handle = (id) => got.push(id) && sim.sleep(WORK_MS, 'client-1')
     await sim.settle(web.subscribe('orders', handle, { group, onGap: ({ reason }) => got.push(reason) }))
     await sim.run(2000)
     for (const id of numbers(20)) {
@@ -42,10 +43,10 @@ for (const [holdup, strike] of Object.entries(HOLDUPS))
       const client = await sim.client('hub')
       const [reader, name] = role === 'client' ? [client, 'client-1'] : [sim.node('hub'), 'hub']
       sim.node('worker').handle('echo', async function* (_, { input }) {
-        for await (const row of input) yield await sim.sleep(300, 'worker').then(() => row)
+        for await (const row of input) yield await sim.sleep(WORK_MS * 3, 'worker').then(() => row)
       })
       async function* rows() {
-        for (const row of numbers(20)) yield await sim.sleep(200, name).then(() => row)
+        for (const row of numbers(20)) yield await sim.sleep(WORK_MS * 2, name).then(() => row)
       }
       await sim.run(2000)
       sim.after(1500, () => strike(sim))

@@ -43,7 +43,7 @@ export function positionsOf(
         pending = pending.filter(isBefore)
         return pending.length === 0
       }
-      return await until(host, isReached, { withinMs: ms, everyMs: CHECK_MS })
+      return await until(host.awake, isReached, { withinMs: ms, everyMs: CHECK_MS })
     },
   }
 }

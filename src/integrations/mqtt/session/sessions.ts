@@ -66,6 +66,10 @@ export class SessionRegistry {
     this.#shared = { limits, counts, queuedBytes: 0, onSent, onDropped }
   }
 
+  get size(): number {
+    return this.#all.size
+  }
+
   get(id: string): MqttSession | undefined {
     return this.#all.get(id)
   }

@@ -34,7 +34,7 @@ async function loserWith(delaysMs: number[]) {
     })
   })
   alpha.refresh()
-  await alpha.claim('valve')
+  await alpha.claim('valve', 30_000, () => false)
   return losers
 }
 
