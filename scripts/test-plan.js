@@ -22,7 +22,7 @@ export const PURE = [
 export const SHARED = {
   pure: PURE,
   topics: ['features/topics/', 'sim/', 'soak/groups/', 'soak/topics/', 'soak/workloads/'],
-  features: ['features/', 'soak/jobs/', 'soak/store/'],
+  features: ['features/', 'soak/jobs/', 'soak/slowness/', 'soak/store/'],
   node: ['node/', 'compat/', 'config/', 'state/'],
   transport: ['transport/'],
   http: ['integrations/http/'],
@@ -58,6 +58,7 @@ export const SIMULATED = [
   'features/topics/history/keeping.',
   'features/topics/pace.',
   'soak/groups/',
+  'soak/slowness/',
   'soak/topics/',
   'features/topics/retained/',
   'features/topics/until.',

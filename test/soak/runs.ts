@@ -29,6 +29,7 @@ export function runsOf(seed: number): Run[] {
     { name: 'services', seeds: 100, options: { only } },
     { name: 'topics', seeds: 100, options: { only } },
     { name: 'groups', seeds: 150 },
+    { name: 'slowness', seeds: 120, options: { only } },
     { name: 'yjs', seeds: 100, options: { only } },
     { name: 'jobs', seeds: 300, options: { plant } },
     ...engines.map(([engine, needs]) => ({

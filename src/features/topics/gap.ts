@@ -55,7 +55,7 @@ export const GROUP_REMEDIES: Readonly<Partial<Record<GroupGap['reason'], string>
   ...REMEDIES,
   slow: "add members or slots, publish with whenSlow: 'wait', or accept it with onGap",
   closed: 'let a node keepFor() the group, give close() a longer "drain", or accept it with onGap',
-  'group-lost': 'let a node on another machine keepFor() the group, or accept it with onGap',
+  'group-lost': 'call keepFor({ group }) on a member that stays up, or accept it with onGap',
 }
 
 export const ABANDONED_REMEDY = 'read them before you await close(), or accept it with onGap'

@@ -89,9 +89,9 @@ export class GroupAdvertiser {
     }
   }
 
-  /** Returns false if the listings do not fit in the node metadata. */
-  #announce(slots: readonly Slot[]): boolean {
-    const listings = listingsOf(slots)
+  /** Returns false if the listings do not fit in the node metadata, not even without their epochs. */
+  #announce(slots: readonly Slot[], hasEpochs = true): boolean {
+    const listings = listingsOf(slots, hasEpochs)
     const text = JSON.stringify(listings ?? [])
     if (text === this.#announced) return true
     const onShrunk = (): void => {
@@ -99,11 +99,11 @@ export class GroupAdvertiser {
       this.update()
     }
     const shared = slots.filter(({ isReserve }) => !isReserve)
-    const fallback = shared.length < slots.length ? { value: listingsOf(shared), onShrunk } : undefined
+    const fallback = { value: listingsOf(shared, false), onShrunk }
     try {
       this.#host.announce(GROUPS, listings, fallback)
     } catch {
-      return false
+      return hasEpochs && this.#announce(slots, false)
     }
     this.#announced = text
     this.#onChange()
@@ -111,7 +111,9 @@ export class GroupAdvertiser {
   }
 }
 
-function listingsOf(slots: readonly Slot[]): unknown[] | undefined {
-  const listings = slots.flatMap(({ group }) => (group.hasEnded ? [] : [Listing.encode(group.listing)]))
+function listingsOf(slots: readonly Slot[], hasEpochs: boolean): unknown[] | undefined {
+  const listings = slots.flatMap(({ group }) =>
+    group.hasEnded ? [] : [Listing.encode({ ...group.listing, ...(!hasEpochs && { epoch: undefined }) })],
+  )
   return listings.length === 0 ? undefined : listings
 }

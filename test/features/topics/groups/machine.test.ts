@@ -15,6 +15,8 @@ function machine() {
   const group = new GroupStateMachine({
     mesh,
     roster,
+    lostEpoch: () => 0,
+    expectsSuccessor: () => false,
     isSettled: () => true,
     isFull: () => false,
     isComplete: () => true,

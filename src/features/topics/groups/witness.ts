@@ -1,0 +1,112 @@
+/**
+ * Remembers the replicas of each group in the mesh, so that any member that outlives them all can report the
+ * loss of their backlog (G21).
+ */
+
+import { trim } from '../../../base/trim.ts'
+import { coalesce, type Host, MEMBER_CHANGES } from '../../../node/host.ts'
+import { FilterIndex } from '../protocol/filters.ts'
+import { DEAD_MS } from '../publishing/backpressure.ts'
+import { GROUPS } from './messages.ts'
+import { groupIdOf, hasCrashed, type Participant, participantsOf } from './participants.ts'
+
+const MAX_GROUPS = 4096
+
+interface SeenGroup {
+  /** The key of the group. */
+  readonly name: string
+  readonly group: string
+  readonly filter: string
+  epoch: number
+  /** The last replicas with a complete copy. Empty once one of them has ended the epoch on purpose. */
+  replicas: readonly Participant[]
+  /** The awake time since which the group has no participant. */
+  vanishedAt?: number | undefined
+}
+
+export class GroupWitness {
+  readonly #host: Host
+  readonly #seen = new Map<string, SeenGroup>()
+  /** The vanished groups that have had no warning. Undefined before the first, to keep publishing fast. */
+  #vanished: FilterIndex<SeenGroup> | undefined
+
+  constructor(host: Host) {
+    this.#host = host
+    const lookSoon = coalesce(
+      (run) => queueMicrotask(run),
+      () => this.look(participantsOf(host)),
+    )
+    for (const kind of MEMBER_CHANGES)
+      host.on(kind, (event) => {
+        const name = 'peer' in event ? event.peer : event.member
+        if (this.#seen.size > 0 || host.peer(name)?.announced[GROUPS] !== undefined) lookSoon()
+      })
+  }
+
+  /** Returns the epoch whose replicas have all failed, or 0. A new leader then reports `group-lost`. */
+  lostEpoch(key: string): number {
+    const { epoch = 0, replicas = [] } = this.#seen.get(key) ?? {}
+    return replicas.length > 0 && replicas.every((each) => this.#hasFailed(each)) ? epoch : 0
+  }
+
+  look(all: ReadonlyMap<string, readonly Participant[]>): void {
+    if (this.#host.nameTaken) return
+    for (const name of all.keys()) {
+      const { name: group, filter } = groupIdOf(name)
+      if (!this.#seen.has(name)) this.#seen.set(name, { name, group, filter, epoch: 0, replicas: [] })
+    }
+    for (const [key, seen] of this.#seen) {
+      this.#follow(key, seen, all.get(key) ?? [])
+      if (all.has(key) === (seen.vanishedAt === undefined)) continue
+      seen.vanishedAt = all.has(key) ? undefined : this.#host.awake.now
+      this.#vanished ??= new FilterIndex()
+      // A group of MQTT devices ends with their sessions, and no program can keep it.
+      if (!seen.group.startsWith('$')) this.#vanished[all.has(key) ? 'delete' : 'add'](seen.filter, seen)
+    }
+    trim(this.#seen, MAX_GROUPS, (seen) => this.#vanished?.delete(seen.filter, seen))
+  }
+
+  /** Warns once about each vanished group that would have got this message. */
+  published(topic: string): void {
+    if (this.#vanished === undefined) return
+    const host = this.#host
+    for (const seen of this.#vanished.match(topic)) {
+      const { group: name, filter, replicas, vanishedAt = 0 } = seen
+      // The publisher still holds its messages for a replica that is only unreachable (T10).
+      const mayReturn = replicas.some(({ member, incarnation }) => !hasCrashed(host, member, incarnation))
+      if (mayReturn && host.awake.now - vanishedAt < DEAD_MS) continue
+      this.#vanished.delete(filter, seen)
+      const text = `The group "${name}" has no worker, and misses the messages on "${filter}"`
+      host.lost(
+        `no worker ${name}`,
+        `${text}; that is harmless if it was retired. Otherwise ${remedyOf(name)}`,
+      )
+    }
+  }
+
+  #follow(key: string, seen: SeenGroup, participants: readonly Participant[]): void {
+    // A replica that lists no epoch, such as one of 0.7, is taken to have the known one.
+    const holdersOf = (wanted: number): Participant[] =>
+      participants.filter(({ holds, epoch = wanted }) => holds && epoch === wanted && wanted !== 0)
+    const next = participants.find(({ epoch }) => epoch)?.epoch
+    if (next !== undefined && holdersOf(seen.epoch).length === 0) {
+      // A leader that learns of a lost epoch continues it. So this leader has not heard from any witness.
+      const text = `All replicas of the group "${seen.group}" have failed, so its backlog may be lost`
+      if (this.lostEpoch(key) !== 0)
+        this.#host.lost(`backlog ${seen.group}`, `${text}; ${remedyOf(seen.group)}`)
+      seen.epoch = next
+    }
+    const replicas = holdersOf(seen.epoch)
+    if (replicas.length > 0 || this.lostEpoch(key) === 0) seen.replicas = replicas
+  }
+
+  #hasFailed({ member, incarnation }: Participant): boolean {
+    if (member === this.#host.name) return false
+    const peer = this.#host.peer(member)
+    return peer?.incarnation !== incarnation || peer?.state === 'dead' || peer?.hung === true
+  }
+}
+
+function remedyOf(name: string): string {
+  return `call keepFor({ group: '${name}' }) on a member that stays up`
+}
