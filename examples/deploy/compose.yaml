@@ -11,7 +11,7 @@ services:
     volumes: ['state:/var/lib/zmqnet'] # the state folder, which nodes may share
     cap_drop: [ALL]
     security_opt: ['no-new-privileges:true']
-    stop_grace_period: 30s # longer than the drain time of worker.mjs
+    stop_grace_period: 45s # longer than the drain time of worker.mjs
   dashboard: # http://localhost:9464
     build: .
     command: node node_modules/zmqnet/bin/zmqnet.js serve --bind *:7001 --http 0.0.0.0:9464

@@ -29,7 +29,7 @@ spec:
       labels: { app: runners, mesh: farm }
       annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '9464' }
     spec:
-      terminationGracePeriodSeconds: 30 # longer than --drain; long jobs need a longer one only at workers
+      terminationGracePeriodSeconds: 45 # longer than --drain; long jobs need a longer one only at workers
       automountServiceAccountToken: false
       topologySpreadConstraints: # prefer different machines, so that one pod survives the loss of a machine
         - maxSkew: 1

@@ -30,7 +30,7 @@ spec:
       labels: { app: workers, mesh: farm }
       annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '9464' }
     spec:
-      terminationGracePeriodSeconds: 30 # longer than the drain time of worker.mjs
+      terminationGracePeriodSeconds: 45 # longer than the drain time of worker.mjs
       automountServiceAccountToken: false # the nodes find each other by DNS alone
       securityContext:
         runAsNonRoot: true
