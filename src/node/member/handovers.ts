@@ -19,7 +19,7 @@ const SKIP_MS = 1000
 const CALL_DEADLINE_MS = 600_000
 const CHECK_MS = 100
 
-interface Deps extends Pick<Node, 'on'>, Pick<CallOperations, 'call'> {
+interface Deps extends Pick<Node, 'on' | 'peers'>, Pick<CallOperations, 'call'> {
   readonly awake: AwakeClock
   readonly closeSignal: AbortSignal
   peer(name: string): PeerView | undefined
@@ -48,6 +48,10 @@ export class HandoverMonitor implements ShutdownHooks {
 
   isHandingOver(): boolean {
     return this.#calls.size > 0 || this.#deps.awake.now - this.progressAt < CHECK_MS
+  }
+
+  hasSkipped(): boolean {
+    return this.#deps.peers().some(({ name }) => this.isSilent(name))
   }
 
   end(): void {

@@ -59,7 +59,7 @@ test('E7: blocked members get 15 s once, over all handovers, and the loss is cou
   for (const name of ['a', 'b', 'c']) sim.stall(name, 60_000)
   await sim.settle(sim.node('old').publish('orders', 1))
   const ms = await msToStop(sim)
-  t.true(ms >= 15_000 && ms <= 21_000, `${ms} ms`)
+  t.true(ms >= 15_000 && ms <= 19_000, `${ms} ms`)
   t.is(warningsOf(sim, /Retained values .*: 5;/).length, 1)
 })
 

@@ -34,6 +34,11 @@ export class RenewalLoadMonitor {
     return this.#lateCount > 0 || (this.#leases.size > FEW_LOCKS && this.#host.now < this.#lateUntil)
   }
 
+  /** True if renewals are slow although few locks are held, so that the cause is the store itself. */
+  isStoreSlow(ttl: number): boolean {
+    return this.#leases.size <= FEW_LOCKS && this.#latestMs >= ttl * ATTEMPT_SHARE
+  }
+
   /** Runs and times a renewal that was due at `plannedAt`. `renew` receives its first attempt's timeout. */
   async run<Result>(
     ttl: number,
