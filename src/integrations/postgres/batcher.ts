@@ -27,6 +27,8 @@ export interface BatchHandler<Request, Answer> {
     batch: readonly Request[],
   ): Promise<readonly (Answer | EngineFailure)[]>
   onSilence(): void
+  /** Returns the failure for a late request, if the server has recently reported a lock. */
+  locked(): EngineFailure | undefined
   /** Returns a failure if the request must no longer be sent. */
   refusal?(request: Request): EngineFailure | undefined
 }
@@ -45,8 +47,8 @@ export class BatchSender<Request, Answer extends object> {
     this.#work = work
     const remedy = 'check the network, its load, and whether a synchronous standby is missing'
     const silent = `${work.location} did not answer in time; ${remedy}`
-    this.#batcher = new RequestBatcher(() =>
-      unavailable(connection.awaitsPassword ? NO_PASSWORD_YET : silent),
+    this.#batcher = new RequestBatcher(
+      () => work.locked() ?? unavailable(connection.awaitsPassword ? NO_PASSWORD_YET : silent),
     )
   }
 

@@ -43,6 +43,10 @@ interface Commit {
   readonly sendBy: number
 }
 
+const LOCKED =
+  'waits for a lock that another session holds, such as a migration, or a commit whose synchronous ' +
+  'standby is missing; find it in pg_stat_activity'
+
 interface Answer {
   readonly rows: readonly Row[]
   /** The revision of the store. */
@@ -62,6 +66,8 @@ export class PostgresEngine implements Engine {
   /** The server's start time and the log table's file. A restart, failover or restore changes it. */
   #storeIdentity = ''
   #lastAnswer: { readonly primary: string; readonly at: number } | undefined
+  /** A lock that lasts times out again before this time. */
+  #lockedUntil = 0
   #isClosed = false
 
   constructor(settings: Settings, schema: string) {
@@ -71,19 +77,23 @@ export class PostgresEngine implements Engine {
       for (const sender of this.#senders) if (sender.isIdle) sender.connection.drop()
     }
     const stale = unavailable(`${location} was out of reach, or was restarted or restored`)
+    const lock = unavailable(`${location} ${LOCKED}`)
+    const locked = (): EngineFailure | undefined => (performance.now() < this.#lockedUntil ? lock : undefined)
     this.#schema = schema
     this.#durability = new DurabilityMonitor(settings.accepted)
     this.#commits = new BatchSender(new PostgresConnection(settings), {
       location,
       onSilence,
+      locked,
       isWrite: true,
       send: (connection, batch) => this.#commitAll(connection, batch, stale),
       refusal: ({ transaction: { epoch = this.epoch }, sendBy }) =>
-        epoch !== this.epoch || performance.now() >= sendBy ? stale : undefined,
+        epoch !== this.epoch ? stale : performance.now() >= sendBy ? (locked() ?? stale) : undefined,
     })
     this.#reads = new BatchSender(new PostgresConnection(settings), {
       location,
       onSilence,
+      locked,
       send: async (connection, ranges) => {
         const answer = await this.#call(connection, readCall(ranges))
         if (answer === 'empty') return ranges.map(() => ({ entries: [], revision: 0, more: false }))
@@ -94,6 +104,7 @@ export class PostgresEngine implements Engine {
     this.#polls = new BatchSender(new PostgresConnection(settings, listener), {
       location,
       onSilence,
+      locked,
       send: async (connection, [after]) => {
         if (after === 'facts') return [{ rows: await connection.query(FACTS_SQL), head: 0 }]
         const answer = await this.#call(connection, changesCall(Number(after)))
@@ -210,7 +221,10 @@ export class PostgresEngine implements Engine {
       this.#storeIdentity = `${primary} ${file}`
       return { rows, head: Number(head) }
     } catch (error) {
-      if ((error as Thrown).code === LOCK_TIMEOUT) return 'again'
+      if ((error as Thrown).code === LOCK_TIMEOUT) {
+        this.#lockedUntil = performance.now() + 2 * connection.silenceMs
+        return 'again'
+      }
       if (!isMissing(error as Thrown)) throw error
     }
     const stateSql = `select ${STARTED}, pg_is_in_recovery(), ${hasTablesSql(schema)}`

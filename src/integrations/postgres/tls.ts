@@ -35,13 +35,17 @@ export function attemptsOf(
   const { host = '', sslrootcert, sslcert, sslkey } = given
   // "no-verify" is specific to pg, but Heroku's documentation uses it.
   const sslmode = given.sslmode === 'no-verify' ? 'require' : given.sslmode
-  const requiresTls = given.channel_binding === 'require'
+  const requiresBinding = given.channel_binding === 'require'
+  // A server that takes direct TLS also takes the usual request for it, which every version of pg can send.
+  const isDirect = given.sslnegotiation === 'direct'
   const tlsOptions = typeof tls === 'object' ? tls : {}
   const isLoopback = /^localhost$/i.test(host) || (isIP(host) !== 0 && /^(?:127\.|::1$)/.test(host))
   const defaultMode = isLoopback && !tls && sslrootcert === undefined ? 'allow' : 'verify-full'
   const mode = sslmode ?? (tls === false ? 'disable' : defaultMode)
-  const attempts = ATTEMPTS.get(mode)?.filter((hasTls) => hasTls || !requiresTls)
-  if (requiresTls && (mode === 'disable' || isAbsolute(host)))
+  const attempts = ATTEMPTS.get(mode)?.filter((hasTls) => hasTls || !(requiresBinding || isDirect))
+  if (isDirect && (tls === false || isAbsolute(host) || ATTEMPTS.get(sslmode ?? '')?.includes(false)))
+    report('sslnegotiation', 'direct needs TLS, and so sslmode=require or stricter, and no Unix socket')
+  if (requiresBinding && (mode === 'disable' || isAbsolute(host)))
     report('channel_binding', 'require needs TLS, and so neither sslmode=disable nor a Unix socket')
   if (attempts === undefined) report('sslmode', `expected one of ${[...ATTEMPTS.keys()].join(', ')}`)
   else if (tls !== undefined && (tls === false) !== (mode === 'disable'))

@@ -35,6 +35,15 @@ test('a connection limit and a certificate for another host name have cures of t
   t.regex(messageOf('ERR_TLS_CERT_ALTNAME_INVALID'), /sslmode=verify-ca/)
 })
 
+check('a commit behind the lock of a migration names that lock', async (t) => {
+  const engine = scene.engine(t, 'migrated')
+  await put(engine, 'first')
+  const migration = await scene.client()
+  t.teardown(() => migration.end())
+  await migration.query('begin; lock zmqnet_migrated.log in share mode')
+  t.regex((await errorOf(t, putWithin(engine, 5000))).message, /a lock that another session holds/)
+})
+
 check('a member that freezes in a commit keeps no lock, and its outcome is unknown', async (t) => {
   const { proxy, engine } = await behindProxy(t, 'frozen')
   await put(engine, 'first')

@@ -142,3 +142,20 @@ test('postgresSql needs a network or a schema, and a role whose name fits', (t) 
   for (const role of ['', 'a\nb', 'ä'.repeat(32), 7])
     t.throws(() => postgresSql({ network: 'shop', role }), { code: 'CONFIG', message: /role: expected/ })
 })
+
+test('the parameters that providers add are accepted only with values that hold', (t) => {
+  const accepted = 'uselibpqcompat=true&gssencmode=prefer&target_session_attrs=read-write&keepalives=1'
+  t.is(waysOf(`postgres://db?sslmode=require&${accepted}`), 'encrypted')
+  t.is(waysOf('postgres://localhost?sslnegotiation=postgres'), 'plain encrypted')
+  t.is(waysOf('postgres://localhost?sslnegotiation=direct'), 'encrypted')
+  t.is(waysOf('postgres://db?sslnegotiation=direct'), 'full')
+  for (const query of [
+    'uselibpqcompat=false',
+    'gssencmode=require',
+    'target_session_attrs=standby',
+    'sslnegotiation=x',
+  ])
+    t.throws(() => read(`postgres://db?${query}`), { message: /is supported only as/ })
+  for (const query of ['sslmode=disable', 'sslmode=allow', 'sslmode=prefer', 'ssl=false', 'host=/run/pg'])
+    t.throws(() => read(`postgres://db?sslnegotiation=direct&${query}`), { message: /direct needs TLS/ })
+})
