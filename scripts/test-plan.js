@@ -27,7 +27,7 @@ export const SHARED = {
   transport: ['transport/'],
   http: ['integrations/http/'],
   integrations: ['integrations/', 'soak/yjs/'],
-  processes: ['processes/', 'releases/'],
+  processes: ['processes/', 'releases/', 'soak/alerts/'],
 }
 
 /** Files that change or measure something global in their process, and so share it with no other file. */

@@ -9,7 +9,7 @@ import type { StoreStatus } from '../features/store/api.ts'
 import type { Loss } from './endpoint-losses.ts'
 import { byName, duration, groupedList, list, percent } from './format.ts'
 import { groupProblems, LONG_WAIT_MS } from './group-problems.ts'
-import { type JobCause, jobProblems } from './job-problems.ts'
+import { type JobCause, type JobProblem, jobNotes, jobProblems } from './job-problems.ts'
 import type { Finding, Group, Member, Mesh, Subscription, Task, Verb } from './mesh.ts'
 import { storeProblems } from './store-problems.ts'
 
@@ -58,7 +58,8 @@ type View = Pick<Mesh, 'members' | 'problems' | 'missing' | 'verbs' | 'subscript
   readonly jobs?: JobsStatus | undefined
 }
 
-const JOB_KINDS: Readonly<Record<JobCause, RawFinding['kind']>> = {
+const JOB_KINDS: Readonly<Record<JobCause | 'backlog', RawFinding['kind']>> = {
+  backlog: 'slow',
   stalled: 'jobs stalled',
   'no-runner': 'jobs wait',
   'no-worker': 'jobs wait',
@@ -211,7 +212,8 @@ function ofGroup(group: Group, _: number, all: readonly Group[]): RawFinding[] {
 }
 
 function ofJobs(status: JobsStatus): RawFinding[] {
-  return jobProblems(status).map(({ cause, subject, text, fix }) => {
+  const backlogs = jobNotes(status).filter((note): note is JobProblem<'backlog'> => note.cause === 'backlog')
+  return [...jobProblems(status), ...backlogs].map(({ cause, subject, text, fix }) => {
     return { kind: JOB_KINDS[cause], jobs: subject, text, detail: `To fix it: ${fix}` }
   })
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Node } from '../assembly.ts'
-import { saysRevoked } from '../base/peer-texts.ts'
+import { saysInvalid } from '../base/peer-texts.ts'
 import { STORE_KEY, StoreMetadata } from '../features/store/protocol/messages.ts'
 import { hostOf } from '../node/host.ts'
 
@@ -28,7 +28,7 @@ export class ReadinessCheck {
       .filter(({ missing, neededBy }) => missing !== undefined && neededBy.includes(node.name))
       .map(({ verb, missing }) => `"${verb}" is missing: ${missing}`)
     reasons.push(
-      ...(wanted === undefined ? [...this.whyOutside(), ...this.#whyWithoutStore()] : this.#whyRevoked()),
+      ...(wanted === undefined ? [...this.whyOutside(), ...this.#whyWithoutStore()] : this.#whyRefused()),
     )
     if (wanted !== undefined && peers < wanted)
       reasons.push(`it sees ${peers} peers, and ${wanted} are wanted`)
@@ -56,12 +56,12 @@ export class ReadinessCheck {
     return [`it has not opened its store yet${metadata.problem === undefined ? '' : `: ${metadata.problem}`}`]
   }
 
-  #whyRevoked(): readonly string[] {
+  #whyRefused(): readonly string[] {
     const peers = this.#node.peers()
     if (peers.some(({ link }) => link === 'open')) return []
-    // A revoked peer has a similar problem text, so check that the text names this node.
+    // A revoked or expired peer has a similar problem text, so check that the text names this node.
     const { name } = this.#node
-    const refusal = peers.find(({ problem, state }) => state === 'alive' && saysRevoked(problem?.text, name))
+    const refusal = peers.find(({ problem, state }) => state === 'alive' && saysInvalid(problem?.text, name))
     return refusal === undefined ? [] : [`it is refused by ${refusal.name}: ${refusal.problem?.text}`]
   }
 
@@ -69,7 +69,7 @@ export class ReadinessCheck {
   whyOutside(): readonly string[] {
     const { firstLinkAt, isFirst } = hostOf(this.#node)
     // After its first link, a node stays ready even if it is the last one: stopping it would not help.
-    if (Number.isFinite(firstLinkAt)) return this.#whyRevoked()
+    if (Number.isFinite(firstLinkAt)) return this.#whyRefused()
     if (isFirst) return []
     const { seeds, peers } = this.#node.status()
     const given = seeds.filter(({ source }) => source === 'settings')

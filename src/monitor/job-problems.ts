@@ -58,9 +58,12 @@ export function unreadableJobs(reason: string): JobProblem {
   return { cause: 'jobs-unreadable', subject: 'jobs', text, fix }
 }
 
-export type JobNote = JobProblem<'retrying' | 'paused'>
+export type JobNote = JobProblem<'retrying' | 'paused' | 'backlog'>
 
-/** Retries and pauses are normal in a healthy mesh, so they are reported as notes rather than findings. */
+/** The threshold of the alert ZmqnetJobsBehind. */
+const OLD_BACKLOG_MS = 600_000
+
+/** Retries, pauses and backlogs occur in a healthy mesh, so they are notes rather than findings. */
 export function jobNotes({ verbs }: JobsStatus): JobNote[] {
   return verbs.flatMap((own) => {
     const { verb, due, retrying = 0, isRetryingCapped, retryingError } = own
@@ -68,6 +71,14 @@ export function jobNotes({ verbs }: JobsStatus): JobNote[] {
     if (due > 0 && isPaused(own)) {
       const text = `Jobs of "${verb}" are paused: ${counted(due, own.isDueCapped)} due`
       notes.push({ cause: 'paused', subject: verb, text, fix: `run ${jobsCommand('resume', [verb])}` })
+    } else if (own.oldestDueMs > OLD_BACKLOG_MS && !own.isStalled) {
+      const fix = 'add workers, raise the limits, or look for handlers that hang'
+      notes.push({
+        cause: 'backlog',
+        subject: verb,
+        text: `Jobs of "${verb}" are behind: ${backlogOf(own)}`,
+        fix,
+      })
     }
     if (retrying > 0) {
       const count = counted(retrying, isRetryingCapped)
@@ -85,7 +96,7 @@ function problemsOf(own: JobQueueStatus, { runner, candidates }: JobsStatus): Jo
   const add = (cause: JobCause, text: string, fix: string): void => {
     found.push({ cause, subject: verb, text: `Jobs of "${verb}" ${text}`, fix })
   }
-  const backlog = `${counted(due, own.isDueCapped)} due, the oldest for ${duration(own.oldestDueMs)}`
+  const backlog = backlogOf(own)
   const shouldRun = due > 0 && !isPaused(own)
   const [fact, remedy] = STALLS[own.stallCause ?? 'unknown'] ?? STALLS.unknown
   if (own.isStalled) add('stalled', `are stalled, and ${fact}: ${backlog}`, remedy)
@@ -103,6 +114,10 @@ function problemsOf(own: JobQueueStatus, { runner, candidates }: JobsStatus): Jo
     add('failed-jobs', `have failed: ${counted(failed)}`, `read their errors (${show}), then run ${retry}`)
   }
   return found
+}
+
+function backlogOf({ due, isDueCapped, oldestDueMs }: JobQueueStatus): string {
+  return `${counted(due, isDueCapped)} due, the oldest for ${duration(oldestDueMs)}`
 }
 
 export function isPaused({ limits }: JobQueueStatus): boolean {

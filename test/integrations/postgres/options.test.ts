@@ -155,7 +155,7 @@ test('the parameters that providers add are accepted only with values that hold'
     'target_session_attrs=standby',
     'sslnegotiation=x',
   ])
-    t.throws(() => read(`postgres://db?${query}`), { message: /is supported only as/ })
+    t.throws(() => read(`postgres://db?${query}`), { message: /remove it, or set it to/ })
   for (const query of ['sslmode=disable', 'sslmode=allow', 'sslmode=prefer', 'ssl=false', 'host=/run/pg'])
     t.throws(() => read(`postgres://db?sslnegotiation=direct&${query}`), { message: /direct needs TLS/ })
 })

@@ -5,11 +5,11 @@ import { HANGS_MS, temporaryFolder } from '../../support/mesh.ts'
 import { today } from '../../support/release.ts'
 import { start } from '../shared/data.ts'
 import { eventually, WAIT } from '../shared/roles.ts'
-import { withRelease } from './release.ts'
+import { RELEASE } from './release.ts'
 
 test(
   'a node of 0.7 refuses keepPause, and resumes what a newer one has stored',
-  withRelease,
+  RELEASE.withRelease,
   async (t, old) => {
     const hub = await start(t, old, { name: 'hub', store: { dir: temporaryFolder(t) } })
     const client = await today.library.connect({ seeds: [hub.address], timeout: HANGS_MS })

@@ -28,8 +28,17 @@ const ROLES = {
       await Promise.all(Array.from({ length: BURST }, one).flat())
     })
   },
+  /** The drill shortens durations, but not ages. So this producer adds its jobs a quarter of an hour ago. */
+  async past(node: Node) {
+    node.handle('backlog', async () => {
+      const { now } = Date
+      Date.now = () => now() - 900_000
+      await Promise.all([1, 2, 3].map((id) => node.jobs.add('pdf', id)))
+      Date.now = now
+    })
+  },
   async sound(node: Node) {
-    for (const verb of ['invoice', 'price', 'mail', 'charge', 'render']) node.handle(verb, works)
+    for (const verb of ['invoice', 'price', 'mail', 'charge', 'render', 'pdf']) node.handle(verb, works)
     for (const group of ['ship', 'audit']) await node.subscribe(`${group}/+`, works, { group })
   },
   /** The faulty release lacks "invoice", "mail" and the group "ship", and its other handlers are broken. */
@@ -37,6 +46,7 @@ const ROLES = {
     node.handle('price', throws('no price list'))
     node.handle('charge', throws('the bank refuses'))
     node.handle('render', hangs, { concurrency: 1 })
+    node.handle('pdf', hangs, { concurrency: 1 })
     await node.subscribe('audit/+', hangs, { group: 'audit' })
   },
 }

@@ -7,7 +7,7 @@ import { PostgresServer } from '../../support/postgres.ts'
 import { below, withEvidence } from '../subject.ts'
 import { Judge } from './judge.ts'
 import { Prometheus } from './prometheus.ts'
-import { faultyRelease, readOnlyDatabase, routine } from './scenes.ts'
+import { faultyRelease, readOnlyDatabase, routine, vanishedStore } from './scenes.ts'
 import { Site } from './site.ts'
 
 const cleanups: (() => unknown)[] = []
@@ -15,7 +15,7 @@ const t = { teardown: (clean: () => unknown) => cleanups.unshift(clean) }
 
 async function drill(folder: string) {
   const sites = await Promise.all(
-    ['release', 'database', 'routine'].map((name) => Site.plan(t, name, folder)),
+    ['release', 'database', 'routine', 'vanished'].map((name) => Site.plan(t, name, folder)),
   )
   const targets = Object.fromEntries(sites.map(({ name, httpPorts }) => [name, httpPorts]))
   const judge = new Judge(await Prometheus.start(t, folder, targets))
@@ -26,6 +26,7 @@ async function drill(folder: string) {
   const incidents = Promise.all([
     toEnd(faultyRelease(judge, sites[0])),
     toEnd(readOnlyDatabase(judge, sites[1], database)),
+    toEnd(vanishedStore(judge, sites[3])),
   ])
   await Promise.all([incidents, toEnd(routine(judge, sites[2], incidents))])
   return { findings: judge.misses, counts: { incidents: judge.incidents } }
@@ -38,4 +39,4 @@ export const play = () =>
     }),
   )
 
-export const shortfalls = (counts) => below(counts, { incidents: 8 })
+export const shortfalls = (counts) => below(counts, { incidents: 10 })

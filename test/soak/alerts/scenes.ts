@@ -1,4 +1,4 @@
-/** What happens in the three meshes of the drill. They run side by side, since a stall takes a minute. */
+/** What happens in the four meshes of the drill. They run side by side, since a stall takes a minute. */
 
 import { join } from 'node:path'
 import type { PostgresServer } from '../../support/postgres.ts'
@@ -31,13 +31,15 @@ const OF_RELEASE: readonly Incident[] = [
     title: 'hung handlers hold all slots',
     alert: 'ZmqnetJobsStalled render',
     cause: /stalled: .*"render".*no free slot/,
-    besides: ['ZmqnetJobsRetrying render'],
+    besides: ['ZmqnetJobsRetrying render', 'ZmqnetJobAttemptsFail render'],
   },
   {
     title: 'jobs keep failing',
     alert: 'ZmqnetJobsRetrying charge',
     cause: /note retrying: .*"charge".*the bank refuses/,
+    besides: ['ZmqnetJobAttemptsFail charge'],
   },
+  { title: 'jobs wait behind a slow handler', alert: 'ZmqnetJobsBehind pdf', cause: /note backlog: .*"pdf"/ },
 ]
 
 const OF_DATABASE: Incident = {
@@ -49,14 +51,15 @@ const OF_DATABASE: Incident = {
 const serving = (store: string) => ['--store', store, '--jobs', '--need', 'invoice']
 const doneIn = ({ name }: Site) => `zmqnet_jobs_done_total{job="${name}",verb="mail"}`
 
-/** A faulty release of the worker causes seven incidents, and its rollback repairs them. */
+/** A faulty release of the worker causes eight incidents, and its rollback repairs them. */
 export async function faultyRelease(judge: Judge, site: Site): Promise<void> {
   await site.start(1, ['sound'])
   await site.start(0, ['shop'], serving(join(site.folder, 'store')))
   await judge.sees(`${site.name}: jobs get done`, `${doneIn(site)} > 0`)
   const release = async () => {
-    await site.start(2, ['faulty'])
+    await site.start(2, ['faulty', 'past'])
     await site.stop(1)
+    await site.run('call', 'backlog')
   }
   const rollBack = async () => {
     await site.start(1, ['sound'])
@@ -75,6 +78,16 @@ export async function readOnlyDatabase(judge: Judge, site: Site, database: Postg
   await judge.drill(site, [OF_DATABASE], setReadOnly('on'), setReadOnly('off'))
   await judge.sees(`${site.name}: jobs get done again`, `increase(${doneIn(site)}[10s]) > 0`)
   await site.stop(0)
+}
+
+export async function vanishedStore(judge: Judge, site: Site): Promise<void> {
+  const startServer = () => site.start(1, ['sound'], serving(join(site.folder, 'store')))
+  await site.start(0, ['sound'])
+  await startServer()
+  await judge.sees(`${site.name}: the store is usable`, `zmqnet_store_usable{job="${site.name}"} == 1`)
+  const incident = { title: 'the store has vanished', alert: 'ZmqnetStoreGone', cause: /^no store$/m }
+  await judge.drill(site, [incident], () => site.stop(1), startServer)
+  for (const place of [1, 0]) await site.stop(place)
 }
 
 /** Routine work must fire nothing. `until` keeps the mesh under watch for as long as the incidents take. */

@@ -55,9 +55,10 @@ export class Site {
 
   /** What `doctor` and `status` say, a line for each finding, note, problem of a group, and event. */
   async diagnosis(): Promise<string> {
-    const { findings, notes = [] } = await this.#ask('doctor')
+    const { findings, notes = [], store } = await this.#ask('doctor')
     const { nodes, groups = [] } = await this.#ask('status', '--all')
     return [
+      ...(store === undefined ? ['no store'] : []),
       ...findings.map(({ cause, text }) => `finding ${cause}: ${text}`),
       ...notes.map(({ cause, text }) => `note ${cause}: ${text}`),
       ...groups.flatMap(({ problems }) => problems.map(({ text }) => `group: ${text}`)),

@@ -41,17 +41,27 @@ export function countGaps(node: Node, registry: client.Registry): void {
     new client.Counter({ name: `zmqnet_${name}_total`, help, labelNames: ['filter'], registers: [registry] })
   const gaps = counter('subscription_gaps', 'Gaps that the subscriptions of this node have had')
   const missed = counter('subscription_missed_messages', 'Messages in those gaps, as far as that is known')
+  const losses = counter(
+    'subscription_losses',
+    'Gaps since the first scrape, without those of expired messages',
+  )
   const filters = new Set<string>()
-  const add = (filter: string, counts: { readonly gaps: number; readonly missed: number }): void => {
+  const add = (
+    filter: string,
+    counts: { readonly gaps: number; readonly missed: number },
+    isLoss = false,
+  ): void => {
     if (filters.size < MAX_FILTERS) filters.add(filter)
     const labels = { filter: filters.has(filter) ? filter : OTHER_FILTER }
     gaps.inc(labels, counts.gaps)
+    losses.inc(labels, Number(isLoss))
     missed.inc(labels, counts.missed)
   }
   for (const subscription of hostOf(node).meter.figures().subscriptions)
     add(subscription.filter, subscription)
-  node.on('topic:gap', ({ filter, first, last = first }) => {
-    add(filter, { gaps: 1, missed: first === undefined || last === undefined ? 0 : last - first + 1 })
+  node.on('topic:gap', ({ filter, first, last = first, reason }) => {
+    const count = first === undefined || last === undefined ? 0 : last - first + 1
+    add(filter, { gaps: 1, missed: count }, reason !== 'expired')
   })
 }
 
