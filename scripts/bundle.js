@@ -3,10 +3,11 @@
  * of a hundred small modules. The command becomes dist/command/zmqnet.cjs. The library becomes dist/library/,
  * with a copy of its types.
  *
- * Only our own code is bundled: npm installs all other packages, so that users can audit and update them.
+ * npm installs other packages, so that users can audit and update them. Only one module of @noble/ciphers is
+ * bundled, because it is an ES module, which Jest and some releases of Node.js cannot `require`.
  */
 
-import { copyFileSync, cpSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
@@ -14,6 +15,11 @@ import { ROOT } from './setup.js'
 
 const FOLDER = join(ROOT, 'dist', 'command')
 const LIBRARY = join(ROOT, 'dist', 'library')
+const NOBLE = 'node_modules/@noble/ciphers'
+const ofNoble = (file) => readFileSync(join(ROOT, NOBLE, file), 'utf8')
+const LICENSE = {
+  js: `/*! Contains @noble/ciphers ${JSON.parse(ofNoble('package.json')).version}.\n\n${ofNoble('LICENSE')}\n*/`,
+}
 const COMMON = {
   absWorkingDir: ROOT,
   bundle: true,
@@ -21,7 +27,7 @@ const COMMON = {
   packages: 'external',
   // With `require`, msgpackr/pack loads a native decoder, and shares its extensions with the user's program.
   // This entry is the plain JavaScript that `import` gives to our tests.
-  alias: { 'msgpackr/pack': 'msgpackr/index-no-eval' },
+  alias: { 'msgpackr/pack': 'msgpackr/index-no-eval', '@noble/ciphers/salsa.js': `./${NOBLE}/salsa.js` },
   target: 'node20.19',
   charset: 'ascii',
   legalComments: 'none',
@@ -43,6 +49,7 @@ async function bundleCommand() {
     ...COMMON,
     entryPoints: ['dist/src/cli/main.js'],
     outfile: join(FOLDER, 'zmqnet.cjs'),
+    footer: LICENSE,
     format: 'cjs',
     define: { ...PLACES, 'import.meta.url': 'originalUrl' },
     banner: {
@@ -68,6 +75,7 @@ async function bundleLibrary() {
       resolveDir: ROOT,
     },
     outfile: join(LIBRARY, 'zmqnet.js'),
+    footer: LICENSE,
     format: 'cjs',
     define: PLACES,
     // Jest does not know `import()` in CommonJS.

@@ -149,7 +149,7 @@ test('the main entry loads no package that is optional', (t) => {
   t.notRegex(readFileSync('dist/library/zmqnet.js', 'utf8'), /require\("(yjs|y-protocols|socket\.io)/)
 })
 
-test('the bundles hold only our own code, and load only packages that package.json declares', (t) => {
+test('the bundles hold our code and @noble/ciphers with its license, and load only declared packages', (t) => {
   const { dependencies, optionalDependencies, peerDependencies } = readJson('package.json') as Manifest
   const text = ['dist/command', 'dist/library']
     .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
@@ -158,7 +158,12 @@ test('the bundles hold only our own code, and load only packages that package.js
     .join('\n')
   const found = (pattern: RegExp) => new Set([...text.matchAll(pattern)].map(([, name]) => name))
   // esbuild writes the path of each file above its code.
-  t.deepEqual(found(/^\/\/ ([^/\s]+)\/\S+$/gm), new Set(['dist']))
+  t.deepEqual(
+    found(/^\/\/ (?:\S*node_modules\/)?((?:@\w+\/)?[^/\s]+)\/\S+$/gm),
+    new Set(['dist', '@noble/ciphers']),
+  )
+  const license = readFileSync('node_modules/@noble/ciphers/LICENSE', 'utf8')
+  t.is(text.split(license).length, text.split('function hsalsa(').length)
   t.deepEqual(
     [...found(/(?:\brequire|\(__filename\))\("(?!node:|\.)((?:@[^/]+\/)?[^/"]+)/g)].sort(),
     Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies }).sort(),

@@ -106,8 +106,8 @@ function canBeName(value: unknown): boolean {
 }
 
 function withFormerStatus(status: NodeStatus): Required<NodeStatus> {
-  const { sockets = 'libzmq' } = status
-  return { ...status, sockets, endpoint: endpointOf(status.address), peers: status.peers.map(withTransport) }
+  const { sockets = 'libzmq', cipher = null, address, peers } = status
+  return { ...status, sockets, cipher, endpoint: endpointOf(address), peers: peers.map(withTransport) }
 }
 
 /** Mutates `view`, which is safe because each view is a new object. */

@@ -5,7 +5,7 @@
 
 import { readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
-import test, { type ExecutionContext } from 'ava'
+import type { ExecutionContext } from 'ava'
 import { connect, createNode, type Node, type NodeOptions } from '../../src/index.ts'
 import { derive } from '../../src/keys/keys.ts'
 import {
@@ -20,6 +20,8 @@ import {
   until,
 } from '../support/mesh.ts'
 import { type SecureFiles, secureFiles } from '../support/secure-mesh.ts'
+import { socketsOf } from '../support/socket-kind.ts'
+import { test } from '../support/socket-pairs.ts'
 
 const NAMES = ['alpha', 'bravo', 'charlie'] as const
 
@@ -56,7 +58,7 @@ test('three nodes and a client, each with its invitation, talk encrypted and by 
   const client = await startClient(t, 'alpha', {
     peers: files.peers,
     invite: files.invite('ops'),
-    timeout: 5000,
+    timeout: HANGS_MS,
   })
   t.is(client.name, 'ops')
   t.like(await client.message('a text'), { ok: true, expected: 2, missing: [] })
@@ -83,7 +85,7 @@ test('J3: somebody with an invitation to another mesh gets nothing, and the node
   const [files, others] = [await secureFiles(t, ['alpha']), await secureFiles(t, ['alpha'], ['ops'])]
   const alpha = await startNode(t, { name: 'alpha', peers: files.peers, invite: files.invite('alpha') })
   const events = new EventLog(alpha)
-  const options = { peers: files.peers, invite: others.invite('ops'), timeout: 1500 }
+  const options = { peers: files.peers, invite: others.invite('ops'), timeout: 1500, ...socketsOf(t) }
   const error = await errorOf(t, connect('alpha', options))
   t.is(error.outcome, 'not-sent')
   t.regex(error.message, /^Cannot connect to "alpha" within 1500 ms/)

@@ -1,7 +1,7 @@
 /**
- * A secure mesh over real libzmq, behind relays that drop frames and flip their clear flags. Each workload
+ * A secure mesh over real sockets, behind relays that drop frames and flip their clear flags. Each workload
  * runs until its faults have happened. The seed chooses the frames, though their batching depends on timing.
- * ZMQNET_SEEDS=20 tries more seeds.
+ * ZMQNET_SEEDS=20 tries more seeds. The even ones use direct sockets.
  */
 
 import test from 'ava'
@@ -20,14 +20,14 @@ const OUTAGE_CODES = ['PEER_DOWN', 'NOT_SENT', 'ABORTED', 'STORE_UNAVAILABLE']
 /** Bodies that are batched, and bodies that have a frame of their own on a plain link. */
 const SIZES = [10, 20_000, 20_000, 100, 30_000]
 
-async function tamperedMesh(t, options = {}) {
+async function tamperedMesh(t, options = {}, sockets = 'libzmq') {
   const saboteur = new Saboteur()
   const authority = Authority.create('plant')
   const log = new LogLines()
   const start = async (name, more) => {
     const where = await behindRelay(t, saboteur)
     const invite = authority.invite(name, { address: where.advertise }).line
-    const node = await createNode({ invite, log, ...where, ...more })
+    const node = await createNode({ invite, log, sockets, ...where, ...more })
     t.teardown(() => node.close({ drain: 0 }))
     return node
   }
@@ -35,7 +35,7 @@ async function tamperedMesh(t, options = {}) {
   const member = await start('member', {})
   await member.ready(HANGS_MS)
   const invite = authority.invite('guest', { client: true, allow: ['*'] }).line
-  const client = await connect('worker', { invite, move: false, timeout: HANGS_MS })
+  const client = await connect('worker', { invite, sockets, move: false, timeout: HANGS_MS })
   t.teardown(() => client.close({ drain: 0 }))
   // A new link sends small fragments until it is measured.
   worker.handle('echo', (body) => body)
@@ -92,7 +92,11 @@ function underFaults(title, workload, { oneIn = 8, users = ['member', 'client'],
     for (const role of users)
       test.serial(`J10: ${title} (${role}, seed ${seed})`, async (t) => {
         t.timeout(4 * HANGS_MS)
-        const mesh = await tamperedMesh(t, hasStore ? { store: { dir: temporaryFolder(t) } } : {})
+        const mesh = await tamperedMesh(
+          t,
+          hasStore ? { store: { dir: temporaryFolder(t) } } : {},
+          seed % 2 === 0 ? 'direct' : 'libzmq',
+        )
         const scene = { ...mesh, user: mesh[role] }
         const run = (round) => {
           mesh.saboteur.atRandom(seed, oneIn, FAULT_COUNT)

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { truncateSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { createNode } from '../../src/index.ts'
+import { Authority, createNode } from '../../src/index.ts'
 import { type Running, type StartOptions, startProgram } from '../support/child.ts'
 import { CHECKOUT, EMULATED_NODE, SYSTEMS } from './systems.ts'
 
@@ -123,6 +123,15 @@ await step('keys, an invitation in UTF-16, and a secure mesh with a native node'
   writeFileSync('hub.invite', `\ufeff${hub}\r\n`, { encoding: 'utf16le', mode: 0o600 })
   const jobs = await outputOf(zmqnet('keys', 'invite', 'jobs'))
   await mixedMesh({ invite: 'hub.invite' }, { invite: jobs, bind: '127.0.0.1:26603' })
+})
+
+await step('a secure mesh of direct sockets with a native node on libzmq', ALL, async () => {
+  const authority = Authority.create('direct')
+  const { line: invite } = authority.invite('there', { address: '127.0.0.1:26608' })
+  await mixedMesh(
+    { invite, sockets: 'direct' },
+    { invite: authority.invite('here').line, bind: '127.0.0.1:26609' },
+  )
 })
 
 // Windows gives the second node EACCES for the first port of its range.

@@ -47,7 +47,8 @@ export function runsOf(seed: number): Run[] {
     })),
     { name: 'alerts', needs: ['postgres', 'prometheus'] },
     // Seven rounds, of which the last three count for growth.
-    { name: 'torture', options: { seconds: 210, size: 200, plant } },
+    { name: 'torture', options: { seconds: 210, size: 200, plant, sockets } },
+    { name: 'torture/secure', options: { seconds: 210, size: 200, sockets: 'direct', isSecure: true } },
     { name: 'workloads', seeds: 50, options: { only }, when: 'named' },
     ...WORKLOADS.map(({ name }) => ({
       name: `workloads/${name}`,

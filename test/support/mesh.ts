@@ -126,7 +126,7 @@ export function portOf(peers: LoadedPeers, name: string): number {
 
 /** Starts one node, which is closed when the test ends. */
 export async function startNode(t: ExecutionContext, options: NodeOptions): Promise<Node> {
-  const node = await createNode({ ...socketsOf(t), ...options })
+  const node = await createNode({ ...socketsOf(t, options?.name), ...options })
   t.teardown(() => node.close({ drain: 0 }))
   return node
 }

@@ -7,12 +7,13 @@
  */
 
 import type { ConnectionId } from '../../src/base/ids.ts'
-import { directTransport } from '../../src/transport/direct/direct.ts'
+import { directTransport, nullMechanisms } from '../../src/transport/direct/direct.ts'
 import type { Transport } from '../../src/transport/transport.ts'
 import { zmqTransport } from '../../src/transport/zmq/zmq.ts'
 
 const [role, endpoint = 'tcp://127.0.0.1:0', sockets] = process.argv.slice(2)
-const transportOf = sockets === 'direct' ? directTransport : zmqTransport
+const transportOf =
+  sockets === 'direct' ? (changes) => directTransport(changes, nullMechanisms) : zmqTransport
 
 const quiet = { up: () => undefined, down: () => undefined, receive: () => undefined, fault: console.error }
 

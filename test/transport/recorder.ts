@@ -10,7 +10,8 @@ import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import { Context } from 'zeromq'
 import type { ConnectionId } from '../../src/base/ids.ts'
-import { directTransport } from '../../src/transport/direct/direct.ts'
+import { curveMechanisms, loadPrimitives } from '../../src/transport/curve/curve.ts'
+import { directTransport, nullMechanisms } from '../../src/transport/direct/direct.ts'
 import type { TransportSettings } from '../../src/transport/settings.ts'
 import type {
   DownCause,
@@ -90,7 +91,7 @@ export class Recorder implements TransportListener {
   }
 
   /** The first thing from number `from` on that fits, when it comes. */
-  async first(fits: (seen: Seen) => boolean, from = 0, deadlineMs = 5000): Promise<Seen> {
+  async first(fits: (seen: Seen) => boolean, from = 0, deadlineMs = 30_000): Promise<Seen> {
     await this.until(() => this.seen.slice(from).some(fits), deadlineMs)
     return this.seen.slice(from).find(fits) as Seen
   }
@@ -135,13 +136,15 @@ export function open(
   t: ExecutionContext,
   settings: Partial<TransportSettings> = {},
   keys?: TransportKeys,
+  sockets = socketsOf(t).sockets,
 ): Opened {
   const recorder = new Recorder()
   // A slow machine must not make a dial `silent`, unless the test is about the times of a dial.
   const setsTimes = 'silentAfterMs' in settings || 'dialTimeoutMs' in settings
   const patience = setsTimes ? {} : { silentAfterMs: 10_000, dialTimeoutMs: 16_000 }
-  const factory = socketsOf(t).sockets === 'direct' ? directTransport : zmqTransport
-  const transport = factory({ ...patience, ...settings })(recorder, keys)
+  const mechanisms = keys === undefined ? nullMechanisms : curveMechanisms(loadPrimitives())
+  const factory = sockets === 'direct' ? directTransport : zmqTransport
+  const transport = factory({ ...patience, ...settings }, mechanisms)(recorder, keys)
   t.teardown(() => transport.close())
   return { transport, recorder }
 }

@@ -67,7 +67,13 @@ export async function withStore<R>(
   const { creates, deletes } = PERMISSIONS[mode]
   if (!creates) await checkExists(context, location, { ...options, network })
   const guard = deletes ? {} : { store: withoutDeletions(engineOf(io, location, options)) }
-  const node = await io.library.createNode({ ...isolatedNodeOptions(network), ...options, ...guard })
+  const sockets = values.sockets && { sockets: values.sockets }
+  const node = await io.library.createNode({
+    ...isolatedNodeOptions(network),
+    ...sockets,
+    ...options,
+    ...guard,
+  })
   try {
     const result = await work(node.store)
     // Without a mesh, neither `status` nor `doctor` can report an unfinished import.
@@ -133,7 +139,6 @@ function isolatedNodeOptions(network: string): NodeOptions {
     bind: '127.0.0.1:0',
     seeds: [],
     peers: { peers: [] },
-    sockets: 'libzmq',
     log,
   }
 }

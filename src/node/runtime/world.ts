@@ -10,6 +10,7 @@ import type { NodeMetadata } from '../../core/membership/metadata.ts'
 import type { Entropy } from '../../keys/invite.ts'
 import type { LanDeps, LanDiscovery } from '../../lan/sockets.ts'
 import type { TransportFactory } from '../../transport/transport.ts'
+import type { NodeStatus } from '../api/views.ts'
 
 /** The environment of a node. */
 export interface World {
@@ -18,6 +19,7 @@ export interface World {
   readonly transport: TransportFactory
   /** The kind of sockets of `transport`. Default: libzmq, which the simulator imitates. */
   readonly sockets?: SocketKind | undefined
+  readonly cipher?: NodeStatus['cipher']
   /**
    * Returns the addresses of a node that listens on `bound`. Needed only if `bound` means all interfaces.
    * Default: `bound` itself.

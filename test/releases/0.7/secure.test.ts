@@ -15,8 +15,8 @@ async function oldMesh(t, release) {
   const addresses = (await freePorts(NAMES.length)).map(local)
   const invites = NAMES.map((name, index) => authority.invite(name, { address: addresses[index] }).line)
   const ran = []
-  const start = async ({ library }, index) => {
-    const options = { invite: invites[index], bind: addresses[index], seeds: authority.seeds }
+  const start = async ({ library }, index, sockets) => {
+    const options = { invite: invites[index], bind: addresses[index], seeds: authority.seeds, sockets }
     const node = await library.createNode(options)
     t.teardown(() => node.close({ drain: 0 }))
     node.handle('work', (body) => ran.push(body.id) && body)
@@ -28,15 +28,15 @@ async function oldMesh(t, release) {
 }
 
 test.serial(
-  'J8: a rolling upgrade of a secure mesh loses no call',
+  'J8: a rolling upgrade of a secure mesh, to libzmq and direct sockets, loses no call',
   RELEASE.withRelease,
   async (t, release) => {
     const { authority, nodes, start, ran } = await oldMesh(t, release)
     const { line: invite } = authority.invite('user-*')
     const answered = []
     let [nextId, isOver] = [0, false]
-    const load = async ({ library }, name) => {
-      const user = await library.createNode({ name, invite, bind: local(0) })
+    const load = async ({ library }, name, sockets) => {
+      const user = await library.createNode({ name, invite, sockets, bind: local(0) })
       t.teardown(() => user.close({ drain: 0 }))
       while (!isOver) {
         nextId += 1
@@ -48,17 +48,25 @@ test.serial(
     const someCalls = (from = answered.length) =>
       until(() => answered.length >= from + CALLS_PER_STEP, 'calls are answered')
     const upgrade = async () => {
-      for (const [index, node] of nodes.entries()) {
+      // In the second round, each node changes its kind of socket.
+      for (let step = 0; step < 2 * nodes.length; step += 1) {
+        const index = step % nodes.length
         await someCalls()
-        await node.close({ drain: HANGS_MS })
-        await (await start(today, index)).ready(HANGS_MS)
+        await nodes[index].close({ drain: HANGS_MS })
+        nodes[index] = await start(today, index, step % 2 === 0 ? 'direct' : 'libzmq')
+        await nodes[index].ready(HANGS_MS)
       }
       await someCalls()
     }
     const ended = upgrade().finally(() => {
       isOver = true
     })
-    await Promise.all([ended, load(release, 'user-old'), load(today, 'user-new')])
+    await Promise.all([
+      ended,
+      load(release, 'user-old'),
+      load(today, 'user-new'),
+      load(today, 'user-direct', 'direct'),
+    ])
     t.deepEqual(ran.toSorted(), answered.toSorted())
   },
 )

@@ -12,12 +12,12 @@ export interface Task {
   readonly takeMs: number
 }
 
-const { name, peers, recordPath } = JSON.parse(process.argv[2] ?? '') as {
+const { recordPath, ...options } = JSON.parse(process.argv[2] ?? '') as {
   readonly name: string
   readonly peers: PeersConfig
   readonly recordPath: string
 }
-const node = await createNode({ name, peers })
+const node = await createNode(options)
 
 node.handle('work', async ({ id, takeMs }: Task) => {
   appendFileSync(recordPath, `${id} ${node.incarnation}\n`)

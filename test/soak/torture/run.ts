@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { seededRandom } from '../../../src/base/random.ts'
-import { createNode, type LoadedPeers, type Node, ZmqnetError } from '../../../src/index.ts'
+import { Authority, createNode, type LoadedPeers, type Node, ZmqnetError } from '../../../src/index.ts'
 import { type Running, startScript } from '../../support/child.ts'
 import { peersOf, portOf, rerouted } from '../../support/mesh.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
@@ -53,8 +53,11 @@ class Torture {
   #peers: LoadedPeers = { peers: [] }
   readonly #random: () => number
   readonly #verb: string
+  readonly #options: object
 
-  constructor({ seed, plant }) {
+  constructor({ seed, plant, sockets, isSecure }) {
+    // With one invitation for all, addresses need no keys.
+    this.#options = { sockets, invite: isSecure ? Authority.create('zmqnet').invite('*').line : undefined }
     this.#random = seededRandom(seed).next
     this.#verb = plant === undefined ? 'work' : named({ 'wrong-verb': 'wrok' }, plant)
   }
@@ -68,7 +71,11 @@ class Torture {
       addresses[name] = proxy.address
       await this.#startCallee(name)
     }
-    this.#node = await createNode({ name: 'alpha', peers: rerouted(this.#peers, addresses) })
+    this.#node = await createNode({
+      ...this.#options,
+      name: 'alpha',
+      peers: rerouted(this.#peers, addresses),
+    })
   }
 
   async close(): Promise<void> {
@@ -154,7 +161,7 @@ class Torture {
   }
 
   async #startCallee(name: string): Promise<void> {
-    const order = { name, peers: this.#peers, recordPath: this.#recordOf(name) }
+    const order = { ...this.#options, name, peers: this.#peers, recordPath: this.#recordOf(name) }
     const child = startScript(undefined, new URL('./callee.js', import.meta.url), [JSON.stringify(order)])
     this.#children.set(name, child)
     await child.message()

@@ -1,7 +1,7 @@
 /**
  * What is said of a failed handshake, for each thing that libzmq can tell of it. Which one it tells is a
  * matter of who comes first, the other's greeting or the end of its connection; so the real handshakes of
- * zmq-curve.test.ts do not reach all of them in each run.
+ * curve/links.test.ts do not reach all of them in each run.
  */
 
 import test from 'ava'

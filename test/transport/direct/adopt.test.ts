@@ -5,7 +5,13 @@ import { connect, createServer } from 'node:net'
 import test from 'ava'
 import { adopt } from '../../../src/transport/direct/adopt.ts'
 import { readingOf } from '../../../src/transport/direct/direct-reading.ts'
-import { encodeHandshake, headerBytes, MORE, writeHeader } from '../../../src/transport/direct/zmtp.ts'
+import {
+  encodeHandshake,
+  headerBytes,
+  MORE,
+  nullMechanism,
+  writeHeader,
+} from '../../../src/transport/direct/zmtp.ts'
 import { ZmtpReader } from '../../../src/transport/direct/zmtp-reader.ts'
 
 const BODY = Buffer.alloc(700_001, 'a body')
@@ -29,7 +35,7 @@ for (const hasInternals of [true, false]) {
     if (!hasInternals) Object.defineProperty(accepted._handle, 'useUserBuffer', { value: undefined })
 
     const place = Buffer.alloc(BODY.length)
-    const reader = new ZmtpReader('ROUTER', BODY.length, () => place)
+    const reader = new ZmtpReader(nullMechanism('ROUTER'), BODY.length, () => place)
     const items = []
     const deliver = (): void => {
       for (let item = reader.next(); item !== undefined; item = reader.next()) items.push(item)

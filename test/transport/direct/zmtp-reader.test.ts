@@ -6,16 +6,13 @@ import {
   COMMAND,
   encodeHandshake,
   headerBytes,
+  MAX_COMMAND_BYTES,
   MORE,
+  nullMechanism,
   pongFor,
   writeHeader,
 } from '../../../src/transport/direct/zmtp.ts'
-import {
-  MAX_COMMAND_BYTES,
-  MAX_FRAMES,
-  type ZmtpItem,
-  ZmtpReader,
-} from '../../../src/transport/direct/zmtp-reader.ts'
+import { MAX_FRAMES, type ZmtpItem, ZmtpReader } from '../../../src/transport/direct/zmtp-reader.ts'
 
 const LIMIT = 600
 const OPENING = encodeHandshake('DEALER')
@@ -38,7 +35,7 @@ function command(text: string): Buffer {
 
 /** Feeds chunks of these sizes in turn. Those of even size go into their place where the reader has one. */
 function read(bytes: Buffer, sizes: readonly number[] = [bytes.length]): ZmtpItem[] {
-  const reader = new ZmtpReader('ROUTER', LIMIT)
+  const reader = new ZmtpReader(nullMechanism('ROUTER'), LIMIT)
   const items: ZmtpItem[] = []
   for (let at = 0, turn = 0; at < bytes.length; turn += 1) {
     const size = sizes[turn % sizes.length] as number
@@ -125,7 +122,7 @@ test('a PONG repeats at most 16 bytes of the context of its PING, and nothing el
 test('a small frame does not keep a large chunk in memory, and a frame that fills one is not copied', (t) => {
   const [small, large] = [Buffer.alloc(10, 1), Buffer.alloc(60_000, 2)]
   const chunk = Buffer.concat([OPENING, encode([small, large])])
-  const reader = new ZmtpReader('ROUTER', large.length)
+  const reader = new ZmtpReader(nullMechanism('ROUTER'), large.length)
   reader.push(chunk)
   t.deepEqual(reader.next(), { kind: 'ready' })
   const frames = reader.next() as [Buffer, Buffer]

@@ -6,19 +6,22 @@
 
 import { connect, createServer, type Socket } from 'node:net'
 import { inspect } from 'node:util'
-import test, { type ExecutionContext } from 'ava'
+import type { ExecutionContext } from 'ava'
 import { curveKeyPair, Dealer, Router } from 'zeromq'
 import type { ConnectionId } from '../../../src/base/ids.ts'
 import type { TransportSettings } from '../../../src/transport/settings.ts'
 import type { TransportKeys } from '../../../src/transport/transport.ts'
 import { keyBytes } from '../../../src/transport/zmq/zmq-sockets.ts'
 import { skipsWithout } from '../../support/skip.ts'
+import { socketsOf } from '../../support/socket-kind.ts'
+import { test } from '../../support/socket-pairs.ts'
 import { memberKeys, strangerKeys } from '../keys.ts'
 import { ipcEndpoint, newContext, type Opened, open, send, tcpEndpoint } from '../recorder.ts'
 
 const isUp = (seen: { kind: string }): boolean => seen.kind === 'up'
 const isDown = (seen: { kind: string }): boolean => seen.kind === 'down'
 const isFault = (seen: { kind: string }): boolean => seen.kind === 'fault'
+const openServer = (t, settings, keys) => open(t, settings, keys, socketsOf(t, 'alpha').sockets)
 
 interface Pair {
   readonly server: Opened
@@ -33,7 +36,7 @@ interface Pair {
 
 async function secure(t: ExecutionContext, settings: Partial<TransportSettings> = {}): Promise<Pair> {
   const serverKeys = memberKeys()
-  const [server, client] = [open(t, settings, serverKeys), open(t, settings, memberKeys())]
+  const [server, client] = [openServer(t, settings, serverKeys), open(t, settings, memberKeys())]
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
   const address = `${serverKeys.own.publicKey}@${endpoint}`
   return { server, client, serverKeys, endpoint, address, dial: () => client.transport.dial([address]) }
@@ -57,7 +60,7 @@ test('J3: two members talk both ways, and the dialer knows which key the other e
 test('J3: a path is as secure as a port', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const serverKeys = memberKeys()
-  const server = open(t, {}, serverKeys)
+  const server = openServer(t, {}, serverKeys)
   const address = `${serverKeys.own.publicKey}@${await server.transport.listen(ipcEndpoint(t))}`
   const client = open(t, {}, memberKeys())
   const link = client.transport.dial([address])
@@ -210,7 +213,7 @@ test('J3: who says nothing is cut off after the time of a handshake, also in the
 })
 
 test('J3: an impostor with another key at the address of a peer gets no message, and no up', async (t) => {
-  const impostor = open(t, {}, memberKeys())
+  const impostor = openServer(t, {}, memberKeys())
   const endpoint = await impostor.transport.listen('tcp://127.0.0.1:0')
   const client = open(t, { redialMs: 20 }, memberKeys())
   const link = client.transport.dial([`${memberKeys().own.publicKey}@${endpoint}`])
@@ -268,7 +271,7 @@ test('J3: a plain node that dials a secure one is told what is the matter', asyn
 
 test('J4: an address without a key leads to a node with the same invitation, and a plain node dials no key', async (t) => {
   const keys = memberKeys()
-  const [server, client, plain] = [open(t, {}, keys), open(t, {}, keys), open(t)]
+  const [server, client, plain] = [openServer(t, {}, keys), open(t, {}, keys), open(t)]
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
   client.transport.dial([endpoint])
   t.like(await client.recorder.first(isUp), { serverKey: keys.own.publicKey })

@@ -1,0 +1,84 @@
+/** What a secure direct listener spends on peers that are not proven, and its PONG for libzmq. */
+
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import test from 'ava'
+import { Dealer } from 'zeromq'
+import { curveMechanisms } from '../../../src/transport/curve/curve.ts'
+import { directTransport, nullMechanisms } from '../../../src/transport/direct/direct.ts'
+import { TURN_STEPS } from '../../../src/transport/direct/pending-io.ts'
+import { encodeGreeting } from '../../../src/transport/direct/zmtp.ts'
+import { keyBytes } from '../../../src/transport/zmq/zmq-sockets.ts'
+import { HANGS_MS, until } from '../../support/mesh.ts'
+import { newContext, open, Recorder, send } from '../recorder.ts'
+import { FAST, KEYS, SLOW, shakeHands } from './wire.ts'
+
+async function listen(t, settings, crypto = FAST) {
+  const recorder = new Recorder()
+  const transport = directTransport({ handshakeMs: 10 * HANGS_MS, ...settings }, curveMechanisms(crypto))(
+    recorder,
+    KEYS,
+  )
+  t.teardown(() => transport.close())
+  const endpoint = await transport.listen('tcp://127.0.0.1:0')
+  const greeted = async () => {
+    const socket = connect(Number(endpoint.split(':')[2]), '127.0.0.1').on('error', () => {})
+    t.teardown(() => socket.destroy())
+    await once(socket, 'data')
+    return socket
+  }
+  return { transport, recorder, endpoint, greeted }
+}
+
+test('a transport with keys cannot be made with NULL', (t) => {
+  t.throws(() => directTransport({}, nullMechanisms)(new Recorder(), KEYS), { message: /never speaks NULL/ })
+})
+
+test('at the limit, a probe is greeted, the oldest unproven connection ends, and links stay', async (t) => {
+  const { recorder, endpoint, greeted } = await listen(t, { maxUnproven: 2 })
+  const member = open(t, {}, KEYS)
+  const link = member.transport.dial([endpoint])
+  await member.recorder.until(() => member.recorder.count('up') > 0)
+  const sockets = [await greeted(), await greeted(), await greeted()]
+  await until(() => sockets[0].closed, 'the oldest is closed')
+  await send(member.transport, link, ['hi'])
+  await recorder.until(() => recorder.texts.length > 0)
+  t.deepEqual([sockets[1].closed, sockets[2].closed, member.recorder.downs], [false, false, []])
+})
+
+test.serial('a burst of HELLOs is spread over turns of the event loop, and each is answered', async (t) => {
+  let steps = 0
+  const { greeted } = await listen(t, {}, { ...FAST, newPair: () => ++steps && FAST.newPair() })
+  const sockets = await Promise.all(Array.from({ length: 6 * TURN_STEPS }, greeted))
+  const hello = Buffer.concat([encodeGreeting('CURVE'), shakeHands().sent.HELLO])
+  for (const socket of sockets) socket.write(hello)
+  for (const endsAt = Date.now() + HANGS_MS; steps < sockets.length && Date.now() < endsAt; ) {
+    const before = steps
+    await nextTurn()
+    t.true(steps - before <= 2 * TURN_STEPS)
+  }
+  await until(() => sockets.every(({ bytesRead }) => bytesRead === 64 + 170), 'each has its WELCOME')
+})
+
+for (const [library, crypto] of Object.entries({ 'sodium-native': FAST, '@noble/ciphers': SLOW }))
+  test(`libzmq accepts a PONG and the next message from ${library}`, async (t) => {
+    let pongs = 0
+    const seal = (box, ...rest) => {
+      if (box.includes('\x02\x04PONG')) pongs += 1
+      crypto.seal(box, ...rest)
+    }
+    const { transport, recorder, endpoint } = await listen(t, {}, { ...crypto, seal })
+    const dealer = new Dealer({
+      ...{ context: newContext(), linger: 0, heartbeatInterval: 10, heartbeatTimeout: HANGS_MS },
+      curveServerKey: keyBytes(KEYS.own.publicKey),
+      curvePublicKey: keyBytes(KEYS.gate.publicKey),
+      curveSecretKey: keyBytes(KEYS.gate.secretKey),
+    })
+    t.teardown(() => dealer.close())
+    dealer.connect(endpoint)
+    await dealer.send('hi')
+    await until(() => pongs > 1 && recorder.seen.length > 0, 'PINGs are answered')
+    t.is(await send(transport, recorder.seen[0].connection, ['head', 'body']), 'sent')
+    t.is(String(await dealer.receive()), 'head,body')
+  })
