@@ -2,14 +2,18 @@
 # the labels `job`, `namespace` and `mesh`; the last two may be absent. `runbook` is a path in the zmqnet
 # package. Each node reports the jobs of the whole mesh, hence `max`. An alert on what is gone ends with its
 # window.
-# A rule on a rate waits longer than its window, so that a single error fires nothing.
+# A rule on a rate waits longer than its window, so that a single error fires nothing. A second, longer
+# window catches rare work that fails every time.
 groups:
   - name: zmqnet-members
     rules:
+      # The last part is for targets that have only gained the label `mesh`.
       - alert: ZmqnetMeshGone
         expr: >-
           count by (job, namespace, mesh) (last_over_time(zmqnet_peers[1d]))
           unless count by (job, namespace, mesh) (zmqnet_peers)
+          unless count by (job, namespace, mesh) (
+            last_over_time(zmqnet_peers{mesh=""}[1d]) and on (job, instance) zmqnet_peers)
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -59,17 +63,19 @@ groups:
         annotations:
           summary: No member handles a verb that is needed
           runbook: docs/operate/troubleshoot.md#a-call-finds-no-worker
-      # The second half is for nodes of 0.7. They lack zmqnet_replaced_peers, and count jobs as calls.
+      # The histogram is for nodes of 0.7. They lack zmqnet_replaced_peers, and count jobs as calls.
       - alert: ZmqnetCallsFail
         expr: >-
-          sum by (job, namespace, mesh, verb) (rate(zmqnet_calls_total{result="failed"}[2m]))
-          / sum by (job, namespace, mesh, verb) (rate(zmqnet_calls_total{result!="aborted"}[2m])) > 0.05
-          or
-          sum by (job, namespace, mesh, verb) (
-            rate(zmqnet_call_duration_seconds_count{outcome!~"handled|delivered"}[2m])
-            unless on (job, instance) last_over_time(zmqnet_replaced_peers[2m]))
-          / sum by (job, namespace, mesh, verb) (rate(zmqnet_call_duration_seconds_count[2m])) > 0.05
-          unless on (job, namespace, mesh, verb) last_over_time(zmqnet_jobs_due[5m])
+          sum by (job, namespace, mesh, verb) (rate(zmqnet_calls_total{result="failed"}[2m])
+            or rate(zmqnet_call_duration_seconds_count{outcome!~"handled|delivered"}[2m])
+            unless on (job, instance) last_over_time(zmqnet_replaced_peers[2m])
+            unless on (job, namespace, mesh, verb) last_over_time(zmqnet_jobs_due[5m]))
+          / sum by (job, namespace, mesh, verb) (rate(zmqnet_calls_total{result!="aborted"}[2m])
+            or rate(zmqnet_call_duration_seconds_count[2m])
+            unless on (job, instance) last_over_time(zmqnet_replaced_peers[2m])
+            unless on (job, namespace, mesh, verb) last_over_time(zmqnet_jobs_due[5m])) > 0.05
+          or sum by (job, namespace, mesh, verb) (increase(zmqnet_calls_total{result="failed"}[1h])) > 2.5
+          unless sum by (job, namespace, mesh, verb) (increase(zmqnet_calls_total{result="done"}[1h])) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -117,6 +123,10 @@ groups:
         expr: >-
           sum by (job, namespace, mesh, group, filter) (rate(zmqnet_group_failed_messages_total[2m]))
           > 0.05 * sum by (job, namespace, mesh, group, filter) (rate(zmqnet_group_handled_messages_total[2m]))
+          or sum by (job, namespace, mesh, group, filter) (
+            increase(zmqnet_group_failed_messages_total[1h])) > 2.5
+          and sum by (job, namespace, mesh, group, filter) (
+            increase(zmqnet_group_handled_messages_total[1h])) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -143,7 +153,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Jobs of {{ $labels.verb }} have been due for over ten minutes
+          summary: Jobs of {{ $labels.verb }} have been due for over ten minutes, or are paused
           runbook: docs/operate/troubleshoot.md#a-job-waits-forever-or-fails
       - alert: ZmqnetJobsRetrying
         expr: >-
@@ -159,12 +169,14 @@ groups:
         expr: >-
           sum by (job, namespace, mesh, verb) (increase(zmqnet_job_attempts_total{result="failed"}[5m]))
           > max by (job, namespace, mesh, verb) (increase(zmqnet_jobs_done_total[5m]))
+          or sum by (job, namespace, mesh, verb) (increase(zmqnet_job_attempts_total{result="failed"}[30m]))
+          > 3.5 and max by (job, namespace, mesh, verb) (increase(zmqnet_jobs_done_total[30m])) == 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: More attempts of {{ $labels.verb }} fail than succeed
           runbook: docs/operate/troubleshoot.md#a-job-waits-forever-or-fails
-      # A few jobs that poll get about six hours.
+      # Up to two postponements a minute count as polling, which gets about six hours.
       - alert: ZmqnetJobsPostponed
         expr: >-
           sum by (job, namespace, mesh, verb) (increase(zmqnet_job_attempts_total{result="postponed"}[15m]))
@@ -179,8 +191,12 @@ groups:
         annotations:
           summary: Jobs of {{ $labels.verb }} keep throwing retryLater, and none gets done
           runbook: docs/operate/troubleshoot.md#a-job-waits-forever-or-fails
+      # The series of a new verb or runner may begin above zero.
       - alert: ZmqnetJobsDiscarded
-        expr: sum by (job, namespace, mesh, verb) (increase(zmqnet_discarded_jobs_total[10m])) > 0
+        expr: >-
+          sum by (job, namespace, mesh, verb) (increase(zmqnet_discarded_jobs_total[10m]) > 0
+            or zmqnet_discarded_jobs_total
+            unless last_over_time(zmqnet_discarded_jobs_total[1h] offset 10m)) > 0
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -61,7 +61,12 @@ export class ReadinessCheck {
     if (peers.some(({ link }) => link === 'open')) return []
     // A revoked or expired peer has a similar problem text, so check that the text names this node.
     const { name } = this.#node
-    const refusal = peers.find(({ problem, state }) => state === 'alive' && saysInvalid(problem?.text, name))
+    // Members that share an invitation expire together, and then count each other as dead.
+    const host = hostOf(this.#node)
+    const hasExpired = (host.certificates()[0]?.until ?? Number.POSITIVE_INFINITY) <= host.wallNow
+    const refusal = peers.find(
+      ({ problem, state }) => (state === 'alive' || hasExpired) && saysInvalid(problem?.text, name),
+    )
     return refusal === undefined ? [] : [`it is refused by ${refusal.name}: ${refusal.problem?.text}`]
   }
 

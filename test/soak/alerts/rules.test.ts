@@ -13,6 +13,7 @@ const DAY = 86_400
 /** A series has one sample a minute. */
 const flat = (value) => `${value}+0x400`
 const rising = (step) => `0+${step}x400`
+const RARE = `0+0x9 1+0x9 2+0x9 ${flat(3)}`
 const GONE = '1 stale'
 const ALIVE = { 'peers state=alive': flat(0) }
 /** Without this series, an input is that of a node of 0.7. */
@@ -35,6 +36,7 @@ const gauge = (name, minutes, bad = 1, good = 0) => [
 const CASES = {
   MeshGone: [
     [3, { peers: GONE }],
+    [false, { peers: GONE, 'peers mesh=m': `_ ${flat(0)}` }],
     [false, { peers: GONE, 'peers instance=b': flat(0) }],
   ],
   MeshSplit: [
@@ -58,6 +60,7 @@ const CASES = {
   ServiceMissing: gauge('missing_services', 2),
   CallsFail: [
     [6, FAILING],
+    [35, { 'calls_total result=failed': RARE }],
     [6, { ...FAILING, 'replaced_peers instance=b': flat(0) }],
     [6, { ...NEW, ...FAILING, 'calls_total verb=v result=failed': rising(9), 'jobs_due verb=v': flat(0) }],
     [false, { ...NEW, ...FAILING, 'calls_total verb=v result=aborted': rising(9) }],
@@ -76,6 +79,7 @@ const CASES = {
   ],
   GroupWithoutMembers: gauge('group_members', 2, 0, 1),
   GroupFails: [
+    [35, { group_failed_messages_total: RARE, group_handled_messages_total: flat(0) }],
     [6, { group_failed_messages_total: rising(1), group_handled_messages_total: flat(0) }],
     [false, { group_failed_messages_total: rising(1), group_handled_messages_total: rising(50) }],
   ],
@@ -98,7 +102,8 @@ const CASES = {
   ],
   JobsDiscarded: [
     [2, { discarded_jobs_total: `0 ${flat(1)}` }],
-    [false, { discarded_jobs_total: flat(1) }],
+    [1, { discarded_jobs_total: flat(20) }],
+    [false, { discarded_jobs_total: flat(0) }],
   ],
   JobsFailed: gauge('jobs_failed', 1),
   JobsIncomplete: gauge('jobs_incomplete', 5),

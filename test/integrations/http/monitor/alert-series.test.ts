@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import test from 'ava'
-import { retryLater } from '../../../../src/index.ts'
+import { Authority, retryLater } from '../../../../src/index.ts'
 import { createMetrics } from '../../../../src/integrations/http/monitor/metrics.ts'
 import { ReadinessCheck } from '../../../../src/monitor/health.ts'
 import { jobNotes } from '../../../../src/monitor/job-problems.ts'
@@ -21,9 +21,10 @@ test('aborted calls, expired messages and attempts of jobs have series of their 
   await using sim = await simulate({ seed: 1, nodes: ['hub'], store: true, jobs: true })
   const node = sim.node('hub')
   const metrics = createMetrics(node)
-  const typing = new AbortController()
+  const [typing, timeout] = [new AbortController(), new AbortController()]
   const ends = {
     abort: () => typing.abort(),
+    late: () => timeout.abort(new DOMException('late', 'TimeoutError')),
     fail: () => Promise.reject(new Error('no')),
     later: () => Promise.reject(retryLater(DAY)),
   }
@@ -33,6 +34,7 @@ test('aborted calls, expired messages and attempts of jobs have series of their 
     Promise.allSettled([
       node.call('v', 'abort', { signal: typing.signal }),
       node.call('v', 'fail'),
+      node.call('v', 'late', { signal: timeout.signal }),
       node.jobs.add('v', 'fail', { attempts: 1, keepFailed: 0 }),
       node.jobs.add('v', 'fail', { attempts: 1 }),
       node.jobs.add('v', 'later'),
@@ -47,7 +49,7 @@ test('aborted calls, expired messages and attempts of jobs have series of their 
       .sort(),
     [
       'calls_total{verb="v",result="aborted"} 1',
-      'calls_total{verb="v",result="failed"} 1',
+      'calls_total{verb="v",result="failed"} 2',
       'discarded_jobs_total{verb="v"} 1',
       'job_attempts_total{verb="v",result="failed"} 2',
       'job_attempts_total{verb="v",result="postponed"} 1',
@@ -119,7 +121,7 @@ test('an expired member is ready while it is alone, and not when a peer refuses 
   t.deepEqual(await new ReadinessCheck(alpha).whyNotReady(0), [])
 })
 
-test('the metrics include the default registry of @prometheus-io/client', async (t) => {
+test('the metrics include the default registry of @prometheus-io/client, without what is broken', async (t) => {
   const folder = join(temporaryFolder(t), '@prometheus-io', 'client')
   const require = createRequire(import.meta.url)
   mkdirSync(folder, { recursive: true })
@@ -127,6 +129,18 @@ test('the metrics include the default registry of @prometheus-io/client', async 
   const { Counter, Registry } = require('prom-client')
   const { register } = Object.assign(require(folder), { register: new Registry() })
   t.teardown(() => register.clear())
+  register.setContentType(Registry.OPENMETRICS_CONTENT_TYPE)
+  new Counter({ name: 'broken', help: 'Broken', registers: [register], collect: () => Promise.reject('no') })
   new Counter({ name: 'parcels_total', help: 'Parcels', registers: [register] }).inc()
   t.regex(await createMetrics((await startMesh(t, ['alpha'])).alpha)(), /^parcels_total 1$/m)
+})
+
+test('members whose shared invitation has expired are not ready', async (t) => {
+  const { line: invite } = Authority.create('plant').invite('w-*', { until: Date.now() + 6000 })
+  const options = { invite, bind: '127.0.0.1:0', log: new LogLines() }
+  const one = await startNode(t, { ...options, name: 'w-1', seeds: [] })
+  await startNode(t, { ...options, name: 'w-2', seeds: [one.address] })
+  const isOut = ({ state, link }) => state === 'dead' && link === 'refused'
+  await until(() => one.peers().some(isOut), 'both have expired')
+  t.regex(String(await new ReadinessCheck(one).whyNotReady(0)), /refused by w-2: expired/)
 })

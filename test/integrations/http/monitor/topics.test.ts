@@ -64,7 +64,7 @@ test('the metrics have stuck subscriptions, and gaps that outlast their subscrip
   stop.abort()
   for (const metrics of [early, late])
     t.deepEqual(
-      (await measure(metrics)).filter((line) => line.includes('"old"')),
+      (await measure(metrics)).filter((line) => line.includes('"old"') && !line.includes('losses')),
       ['subscription_gaps_total{filter="old"} 1', 'subscription_missed_messages_total{filter="old"} 4'],
     )
 })
