@@ -67,7 +67,7 @@ function publisherAt(shop, steps) {
   const publish = async (count) => {
     for (const end = next + count; next < end; next += 1) await shop.publish(`orders/${next % 50}`, next)
   }
-  /** Each burst is a hundredth of what is left, so the share lasts also on a slow machine. */
+  /** Each burst is a hundredth of what is left, and the last come slowly, so a share lasts on any machine. */
   return async function during(work) {
     step += 1
     const end = Math.round((EVENTS * step) / steps)
@@ -77,7 +77,7 @@ function publisherAt(shop, steps) {
     })
     while (!isOver && next < end) {
       await publish(Math.ceil((end - next) / 100))
-      await Promise.race([working, quiet(20)])
+      await Promise.race([working, quiet(Math.max(20, 8000 / (end - next + 1)))])
     }
     const left = end - next
     await working
