@@ -3,14 +3,15 @@
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import test from 'ava'
+import { readInvite } from '../../../src/keys/invite.ts'
 import { DirectIo } from '../../../src/transport/direct/pending-io.ts'
 import { HANGS_MS, startNode, until } from '../../support/mesh.ts'
 import { secureFiles } from '../../support/secure-mesh.ts'
 import { skipsWithout } from '../../support/skip.ts'
-import { ipcEndpoint } from '../../transport/recorder.ts'
+import { ipcEndpoint, open } from '../../transport/recorder.ts'
 
 const PATIENT = { to: 'worker', deadline: HANGS_MS }
-const compute = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250)
+const compute = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400)
 
 test.serial('a large reply is written before the next slow handler begins', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
@@ -32,17 +33,28 @@ test.serial('a large reply is written before the next slow handler begins', asyn
   t.true(Math.max(...behind) <= 2, `unanswered calls at the start of each handler: ${behind}`)
 })
 
-test.serial('a secure node with slow handlers completes handshakes in both directions', async (t) => {
-  const { peers, invite } = await secureFiles(t, ['worker', 'caller'])
-  const start = (name) => startNode(t, { name, peers, invite: invite(name), sockets: 'direct' })
-  const nodes = [await start('worker')]
-  const isLinked = () => nodes.every((node) => node.peers()[0].link === 'open')
-  nodes[0].handle('job', () => isLinked() || compute())
-  const calls = Array.from({ length: 12 }, () => nodes[0].call('job', 0, PATIENT))
-  nodes.push(await start('caller'))
-  const results = await Promise.all(calls)
-  t.is(results.at(-1), true)
-})
+for (const [when, handler] of Object.entries({
+  'at once': compute,
+  'after an await': async () => compute(await 0),
+}))
+  test.serial(`a secure node whose handlers compute ${when} completes handshakes between them`, async (t) => {
+    const { peers, invite } = await secureFiles(t, ['worker'])
+    const node = await startNode(t, { name: 'worker', peers, invite: invite('worker'), sockets: 'direct' })
+    const { recorder, transport } = open(
+      t,
+      {},
+      readInvite('node', { invite: invite('worker') }, {}).transportKeys(),
+      'direct',
+    )
+    const [dials, most] = [8, 7]
+    for (let count = 0; count < dials; count += 1)
+      transport.dial([peers.peers[0].address.replace('@', '@tcp://')])
+    node.handle('job', handler)
+    // With a handler in every turn, the accepts alone would take one for each dial.
+    for (let count = 0; count < most && recorder.count('up') < dials; count += 1)
+      await node.call('job', 0, PATIENT)
+    t.is(recorder.count('up'), dials)
+  })
 
 test('more writes to a stuck reader are no progress, but its reading is', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return

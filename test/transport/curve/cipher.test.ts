@@ -113,11 +113,14 @@ test('CURVE check M6 counts nonces past 2^32, and stops before 2^53', (t) => {
     const body = bodyOf(from.encrypt(HI))
     t.deepEqual([body.readBigUInt64BE(8), to.decrypt(body)], [BigInt(count + 1), 0])
     t.is(from.encrypt(HI) === undefined, count > 2 ** 32)
+    body.writeBigUInt64BE(2n ** 53n, 8)
+    t.regex(to.decrypt(body), /out of sequence/)
   }
 })
 
 test('a body in a second frame fills its own ArrayBuffer', (t) => {
   const { dialer, listener } = shakeHands()
-  listener.read(dialer.cipher.encrypt([...HI, Buffer.alloc(LIMIT)]))
+  const bytes = dialer.cipher.encrypt([...HI, Buffer.alloc(LIMIT)])
+  for (const part of [bytes.subarray(0, 500), bytes.subarray(500)]) listener.read(part)
   t.is(listener.messages[0][1].byteOffset + listener.messages[0][1].buffer.byteLength, LIMIT)
 })

@@ -19,7 +19,7 @@ const inCommand = (name, change) => inFrame(name, (frame) => framed(change(bodyO
 const inBox = (name, change) => [name, { boxes: { [name]: change } }]
 
 const CASES = [
-  ['A1', /no ZeroMQ peer/, inFrame('greeting', flip(0))],
+  ...[0, 9].map((at) => ['A1', /no ZeroMQ peer/, inFrame('greeting', flip(at))]),
   ['A1', /before 3\.0/, inFrame('greeting', flip(10))],
   ...['NULL\0', 'PLAIN', 'CURVE2'].map((name) => [
     'A1',
@@ -127,4 +127,20 @@ test('no handshake succeeds with a command that is cut, changed, repeated, refle
     t.deepEqual([...dialer.messages, ...listener.messages], [])
   })
   fc.assert(property, { seed: 26, numRuns: 200 })
+})
+
+test('CURVE check A5 counts from the nonce that HELLO or READY really has', (t) => {
+  const withNonce = (name, at) => {
+    const seal = (box, nonce, key) => FAST.seal(box, nonce.includes(name) ? flip(23)(nonce) : nonce, key)
+    return shakeHands({ ...inCommand(name, flip(at))[1], libraries: Array(2).fill({ ...FAST, seal }) })
+  }
+  t.regex(withNonce('HELLO', 119).listener.fault, /INITIATE is out of sequence/)
+  const { dialer, listener } = withNonce('READY', 13)
+  dialer.read(listener.cipher.encrypt([Buffer.of(1)]))
+  t.regex(dialer.fault, /MESSAGE is out of sequence/)
+})
+
+test('CURVE check L2 comes before the cost of a transient key', (t) => {
+  const libraries = [FAST, { ...FAST, newPair: undefined }]
+  t.regex(shakeHands({ ...inBox('HELLO', flip(0))[1], libraries }).listener.fault, /signature/)
 })

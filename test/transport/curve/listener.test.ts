@@ -2,17 +2,19 @@
 
 import { once } from 'node:events'
 import { connect } from 'node:net'
+import { PassThrough } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import { Dealer } from 'zeromq'
 import { curveMechanisms } from '../../../src/transport/curve/curve.ts'
 import { directTransport, nullMechanisms } from '../../../src/transport/direct/direct.ts'
-import { TURN_STEPS } from '../../../src/transport/direct/pending-io.ts'
-import { encodeGreeting } from '../../../src/transport/direct/zmtp.ts'
+import { DirectConnection } from '../../../src/transport/direct/direct-connection.ts'
+import { DirectIo, TURN_STEPS } from '../../../src/transport/direct/pending-io.ts'
+import { COMMAND, encodeGreeting } from '../../../src/transport/direct/zmtp.ts'
 import { keyBytes } from '../../../src/transport/zmq/zmq-sockets.ts'
 import { HANGS_MS, until } from '../../support/mesh.ts'
 import { newContext, open, Recorder, send } from '../recorder.ts'
-import { FAST, KEYS, SLOW, shakeHands } from './wire.ts'
+import { FAST, framed, KEYS, SLOW, shakeHands } from './wire.ts'
 
 async function listen(t, settings, crypto = FAST) {
   const recorder = new Recorder()
@@ -82,3 +84,22 @@ for (const [library, crypto] of Object.entries({ 'sodium-native': FAST, '@noble/
     t.is(await send(transport, recorder.seen[0].connection, ['head', 'body']), 'sent')
     t.is(String(await dealer.receive()), 'head,body')
   })
+
+test('progress does not extend the time for a handshake', async (t) => {
+  const socket = await (await listen(t, { handshakeMs: 1000 })).greeted()
+  socket.write(Buffer.concat([encodeGreeting('CURVE'), framed(Buffer.alloc(8192), COMMAND).subarray(0, 9)]))
+  await until(() => socket.closed || void socket.write('x'), 'it is closed')
+  t.true(socket.bytesWritten < 8192)
+})
+
+test('a connection sends nothing before its handshake, and ends when its nonces are used up', (t) => {
+  const items = [{ kind: 'ready', cipher: { encrypt: () => undefined } }]
+  const [socket, reader] = [new PassThrough(), { mechanism: { name: 'CURVE' }, next: () => items.pop() }]
+  return new Promise((ended) => {
+    const send = () => connection.send([Buffer.of(1)])
+    const connection = new DirectConnection(socket, reader, new DirectIo(), { ready: send, ended })
+    t.false(connection.isWritable)
+    t.throws(send, { message: /unproven/ })
+    connection.deliver()
+  }).then((error) => t.regex(error.message, /used up/))
+})

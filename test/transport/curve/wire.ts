@@ -1,5 +1,6 @@
 /** A dialer and a listener with CURVE, joined without sockets, so that a test can change any frame or box. */
 
+import assert from 'node:assert'
 import { curveMechanisms, loadPrimitives } from '../../../src/transport/curve/curve.ts'
 import { headerBytes, LONG, writeHeader } from '../../../src/transport/direct/zmtp.ts'
 import { ZmtpReader } from '../../../src/transport/direct/zmtp-reader.ts'
@@ -21,7 +22,7 @@ class End {
   items = []
 
   constructor(mechanism) {
-    this.reader = new ZmtpReader(mechanism, LIMIT)
+    this.reader = new ZmtpReader(mechanism, LIMIT, () => assert.fail('unchecked bytes get no place'))
   }
 
   /** Returns the replies. */
