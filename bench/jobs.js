@@ -27,7 +27,7 @@ import { install, OWN_SIDES } from './sides.js'
 import { intervalOf, median, round, withRange } from './table.js'
 import { freeAddress } from './team.js'
 
-const OWN = { ...OWN_SIDES[0], name: 'zmqnet' }
+const OWN = { ...OWN_SIDES[0], name: 'zmqnet', sockets: process.env.ZMQNET_SOCKETS }
 const BULLMQ = { name: 'BullMQ', file: 'bullmq' }
 const OWN_ON_POSTGRES = { ...OWN, isOnPostgres: true }
 const PG_BOSS = { name: 'pg-boss', file: 'pgBoss', isOnPostgres: true }

@@ -19,7 +19,7 @@ export async function runSet(results, sides, { scenarios, plan }) {
   const [{ servers, isSecure, coldCalls, isIdle }] = scenarios
   const able = sides
     .filter(({ maxServers = servers }) => maxServers >= servers)
-    .filter(({ canEncrypt }) => canEncrypt || !isSecure)
+    .filter(({ canEncrypt, lacksSodium }) => (isSecure ? canEncrypt : !lacksSodium))
   if (isIdle) return await runIdle(results, able, { scenario: scenarios[0], plan })
   for (let starts = coldCalls ? Math.min(plan.laps, MAX_COLD_LAPS) : 1; starts > 0; starts -= 1) {
     const teams = await startAll(able, scenarios[0], plan)

@@ -1,6 +1,7 @@
 /** zmqnet from any checkout that is built, with the kind of socket that was asked for and no other. */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
@@ -14,7 +15,9 @@ export function builtAt(folder) {
 }
 
 /** Without `sockets`, the build takes its default. */
-export async function libraryOf({ build, sockets }) {
+export async function libraryOf({ build, sockets, lacksSodium = false }) {
+  const require = createRequire(entryOf(build))
+  if (lacksSodium) require.cache[require.resolve('sodium-native')] = { loaded: true, exports: {} }
   const library = await import(pathToFileURL(entryOf(build)).href)
   if (sockets === undefined) return library
   const checked = async (opening) => {
@@ -24,7 +27,13 @@ export async function libraryOf({ build, sockets }) {
     throw new Error(`${build} runs libzmq, although direct sockets were asked for`)
   }
   return {
-    createNode: (options) => checked(library.createNode({ ...options, sockets })),
+    async createNode(options) {
+      const node = await checked(library.createNode({ ...options, sockets }))
+      const { cipher } = node.status()
+      if (!cipher || lacksSodium === (cipher.problem !== undefined)) return node
+      await node.close()
+      throw new Error(`${build} encrypts with ${cipher.library}, although the other library was asked for`)
+    },
     // The options come last, after a name or alone.
     connect: (...args) => checked(library.connect(...args.with(-1, { ...args.at(-1), sockets }))),
   }

@@ -9,7 +9,7 @@ import { runSet } from './laps.js'
 import { choose, wholeNumber } from './options.js'
 import { recorder } from './record.js'
 import { SCENARIOS } from './scenarios.js'
-import { chooseAdapters, chooseOthers, install, OWN_SIDES, otherBuild } from './sides.js'
+import { chooseAdapters, chooseOthers, install, NOBLE_SIDE, OWN_SIDES, otherBuild } from './sides.js'
 import { Results } from './table.js'
 
 const HELP = `Usage: npm run bench -- [options]
@@ -48,13 +48,17 @@ const OPTIONS = {
 
 const say = (text) => void process.stderr.write(`${text}\n`)
 
-function sidesOf({ against, without }) {
-  const all = [...OWN_SIDES, ...(against === undefined ? chooseOthers(say) : [otherBuild(against)])]
+function sidesOf({ against, without }, hasSecureRows) {
+  const all = [
+    ...OWN_SIDES,
+    NOBLE_SIDE,
+    ...(against === undefined ? chooseOthers(say) : [otherBuild(against)]),
+  ]
   const leftOut = choose(
     all.map(({ name }) => name),
     without,
   )
-  return all.filter(({ name }) => !leftOut.includes(name))
+  return all.filter(({ name, lacksSodium }) => !leftOut.includes(name) && (hasSecureRows || !lacksSodium))
 }
 
 /** The chosen scenarios, in groups that share their processes. */
@@ -65,7 +69,10 @@ function groupsOf(values) {
     values.only,
   )
   for (const { title, after } of all) if (after && titles.includes(title)) titles.push(after)
-  const sides = sidesOf(values)
+  const sides = sidesOf(
+    values,
+    all.some(({ title, isSecure }) => isSecure && titles.includes(title)),
+  )
   const results = new Results(sides)
   const groups = new Map()
   for (const { sides: pair, ...scenario } of all.filter(({ title }) => titles.includes(title))) {

@@ -29,8 +29,6 @@ const ROWS = [
   'request 64 B, 100 in flight, with options',
   'request 64 B, 100 in flight, to any of 7',
   'request 1 KB object, 100 in flight',
-  'secure mesh, 1 KB object, 100 in flight',
-  'secure mesh, 64 B, 1 in flight',
   'request 100 KB of records, 8 in flight',
   'request 1 MiB, 2 in flight',
   'request 4 MiB, 2 in flight',

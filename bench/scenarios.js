@@ -159,6 +159,12 @@ export const SCENARIOS = [
     ...{ ...ORDER, group: 'secure', isSecure: true },
   },
   { ...request('', 64, 1), title: 'secure mesh, 64 B, 1 in flight', group: 'secure', isSecure: true },
+  {
+    ...request('', undefined, 1, WARM / 2),
+    title: 'secure mesh, open loop of 1,000 calls/s, 1 KB object',
+    ...{ ...ORDER, perSecond: 1000, leastMs: 500, group: 'secure', isSecure: true },
+  },
+  { ...broadcast(7, 1), title: 'secure mesh, broadcast 64 B to 7', group: 'secure', isSecure: true },
   { ...large(1), title: 'secure mesh, 1 MiB, 2 in flight', group: 'secure large', isSecure: true },
   {
     title: 'HTTP gateway to 4 workers, 64 connections',

@@ -12,11 +12,14 @@ const HERE = new URL('./', import.meta.url)
 
 const OWN = { file: 'zmqnet', build: fileURLToPath(new URL('..', HERE)), isOwn: true }
 
-/** This checkout, with each kind of socket. Only libzmq encrypts. */
+/** This checkout, with each kind of socket. */
 export const OWN_SIDES = [
   { ...OWN, name: 'libzmq', canEncrypt: true },
-  { ...OWN, name: 'direct', sockets: 'direct' },
+  { ...OWN, name: 'direct', sockets: 'direct', canEncrypt: true },
 ]
+
+/** Direct sockets without sodium-native, which makes a difference only in a secure mesh. */
+export const NOBLE_SIDE = { ...OWN_SIDES[1], name: 'noble', lacksSodium: true }
 
 export function otherBuild(folder) {
   return { name: 'the other build', file: 'zmqnet', build: builtAt(folder), canEncrypt: true }
