@@ -83,7 +83,7 @@ export interface AuthorityDeps {
   readonly now: () => number
 }
 
-const REAL: AuthorityDeps = { secret: newSecret, now: Date.now }
+const REAL: AuthorityDeps = { secret: newSecret, now: () => Date.now() }
 
 /** With more seeds, an invitation would not fit into an environment variable. */
 const MAX_SEEDS = 64
