@@ -26,7 +26,7 @@ export async function zmqnet(side) {
       return {
         add: (body, retries) => node.jobs.add(VERB, body, retries),
         result: ({ id }) => node.jobs.result(VERB, id),
-        pause: (isPaused) => node.jobs.limit(VERB, isPaused ? { concurrency: 0 } : {}),
+        pause: (isPaused) => (isPaused ? node.jobs.pause(VERB) : node.jobs.resume(VERB)),
         status: () => node.jobs.status(),
       }
     },
