@@ -123,3 +123,12 @@ test('the LMDB process outlasts signals, ignores NODE_OPTIONS, and is replaced a
   t.regex(await interrupt(), /^3$|^STORE_UNAVAILABLE unknown .* ended with SIGKILL/)
   t.regex(await interrupt(), /^[34]$/)
 })
+
+test('a store that is still opening says so, and does not blame the disk', async (t) => {
+  await refusal(
+    t,
+    put(new Scene(t).connect(), 'a', '1', 1),
+    'STORE_UNAVAILABLE',
+    /is still opening; (?!.*disk)/,
+  )
+})
