@@ -11,16 +11,14 @@ import { fileURLToPath } from 'node:url'
 import { ROOT } from './setup.js'
 
 const linksIn = (text) => text.match(/\[[^\]]+\]\([^)]+\)/g) ?? []
+const titleOf = (link) => /^# (.*)/m.exec(readFileSync(join(ROOT, /\(([^)#]+)/.exec(link)[1]), 'utf8'))[1]
 
 /** The text of llms.txt. */
 export function describeManual() {
   const readme = readFileSync(join(ROOT, 'README.md'), 'utf8').replaceAll('\r\n', '\n')
   const [title, introduction] = readme.split('\n\n')
   const [table, reference] = readme.split('## Documentation\n\n')[1].split('\n\n')
-  const guides = table.split('\n').flatMap((row) => {
-    const [, task, pages = ''] = row.split('|')
-    return linksIn(pages).map((link) => `- ${link}: ${task.trim()}`)
-  })
+  const guides = linksIn(table).map((link) => `- ${link}: ${titleOf(link)}`)
   const sections = [
     title,
     `> ${introduction.split('. ', 1)[0]}.`,

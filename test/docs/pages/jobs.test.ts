@@ -100,6 +100,9 @@ testPage(
       t.deepEqual(await rows(), [])
       t.like(await node.jobs.get('mail', id), { state: 'done' })
       t.deepEqual(mailed, ['ann'])
+      for (const to of ['x'.repeat(300_000), 'eve']) await mailLater(connection, { to })
+      await relay()
+      t.deepEqual((await pool.query('SELECT error IS NULL AS waits FROM outbox')).rows, [{ waits: false }])
     },
     'replace: true': async (t, code) => {
       const { node } = await shop(t)
