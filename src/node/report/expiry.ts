@@ -33,6 +33,7 @@ export function watchExpiry(name: string, deps: Deps): void {
   driver.after(waitMs > 0 ? Math.min(DAY_MS, waitMs) : DAY_MS, () => watchExpiry(name, deps))
   if (waitMs > 0) return
   const when = own.until > now ? `expires in ${formatDuration(own.until - now)}` : 'has expired'
-  const command = `zmqnet keys invite '${own.name}'${own.role === 'client' ? ' --client, and the same permissions' : ''}`
+  const flags = own.role === 'client' ? ' --client, and the same permissions' : ''
+  const command = `zmqnet keys invite '${own.name}'${flags}`
   reporter.lost('expiry', `the invitation of ${name} ${when}: make a new one with ${command}`)
 }

@@ -40,7 +40,7 @@ const COUNTS = { HELLO: 1, INITIATE: 2, READY: 1, WELCOME: undefined, vouch: und
 type BoxName = keyof typeof NONCE_PREFIXES
 type Layout = Readonly<Record<string, number | { readonly least: number }>>
 
-/** One end, with the long-term keys. `peerKey` is the dialed key, or for a listener the only one it admits. */
+/** The long-term keys of one end. `peerKey` is the dialed key, or for a listener the only one it admits. */
 export interface End {
   readonly crypto: Primitives
   readonly own: Pair

@@ -5,13 +5,17 @@
 
 import type { OnReadOpts } from 'node:net'
 import { otherRuntime } from '../os/systems.ts'
-import type { DirectConnection } from './direct-connection.ts'
 import type { ZmtpReader } from './zmtp-reader.ts'
 
 /** Read buffer shared by all sockets. Each socket copies its bytes out before the next read. */
 const SHARED = Buffer.allocUnsafeSlow(64 * 1024)
 /** If at least this much of a frame is missing, the socket reads directly into the frame's buffer. */
 const IN_PLACE_BYTES = 16 * 1024
+
+interface Consumer {
+  readonly isReading: boolean
+  deliver(): void
+}
 
 export interface Reading {
   /** The `data` listener, for sockets without `onread`. */
@@ -21,7 +25,7 @@ export interface Reading {
 }
 
 /** `connectionOf` returns undefined if the connection does not exist yet or has been removed. */
-export function readingOf(reader: ZmtpReader, connectionOf: () => DirectConnection | undefined): Reading {
+export function readingOf(reader: ZmtpReader, connectionOf: () => Consumer | undefined): Reading {
   const onData = (chunk: Buffer): void => {
     if (connectionOf()?.isReading !== true) return
     reader.push(chunk)
