@@ -1,65 +1,69 @@
-/** The heartbeats between a node and a crowd of idle clients (L24, L29). */
+/**
+ * How a node tells its clients that the members have changed.
+ */
 
 import test from 'ava'
 import { TimerQueue } from '../../../src/base/deadlines.ts'
-import { seededRandom } from '../../../src/base/random.ts'
-import { HeartbeatScheduler, IDLE_TICK_MS } from '../../../src/core/peers/heartbeats.ts'
+import { SLEEPING_TICK_MS } from '../../../src/core/peers/heartbeats.ts'
 import { IdleClientHeartbeats } from '../../../src/core/peers/idle-clients.ts'
+import { connection } from '../../support/samples.ts'
 
-const TICK_MS = 500
-const SETTINGS = { loopDelayMs: () => 0, hash: () => 0 }
+const HEARTBEAT = {
+  kind: 'heartbeat',
+  number: 1,
+  wantsReply: true,
+  hearsNothing: false,
+  loopDelayMs: 0,
+  tickMs: SLEEPING_TICK_MS,
+} as const
 
-/** A node with `size` idle clients, of which the first is real. An old one ignores a stretched tick. */
-function crowd(size, isOld = false) {
+/** Sleeping clients that know the hash 1. `toldIn` runs for a time, and counts the heartbeats to them. */
+function scene(count: number) {
   const timers = new TimerQueue()
-  const seen = { now: 0, toClient: 0, toNode: 0, expectedMs: TICK_MS, onlyListens: true }
-  const toClient = (connection, beat) => {
-    if (connection !== 0) return
-    seen.toClient += 1
-    if (!isOld || beat.tickMs === TICK_MS) client.relieved(seen.now, 0, beat)
+  const state = { now: 0, hash: 1, sent: 0 }
+  const send = (): boolean => ++state.sent > 0
+  const settings = { tickMs: 500, loopDelayMs: () => 0, hash: () => state.hash }
+  const clients = new IdleClientHeartbeats(timers, settings, { send })
+  const states = (id: number, hash: number) =>
+    clients.heard(state.now, connection(id), { ...HEARTBEAT, hash })
+  for (let id = 1; id <= count; id += 1) states(id, 1)
+  const toldIn = (ms: number): number => {
+    state.sent = 0
+    state.now += ms
+    while (timers.next <= state.now) timers.wake(timers.next)
+    return state.sent
   }
-  const toNode = (_, beat) => {
-    seen.toNode += 1
-    node.heard(seen.now, 0, beat)
-    client.replied(seen.now, 0, beat)
-  }
-  const node = new IdleClientHeartbeats(timers, { ...SETTINGS, tickMs: TICK_MS }, { send: toClient })
-  const own = { ...SETTINGS, tickMs: () => TICK_MS, random: seededRandom(1) }
-  const client = new HeartbeatScheduler(timers, own, { send: toNode })
-  client.start(0, 0, {
-    wantsReply: () => true,
-    mayRest: () => seen.onlyListens,
-    hearsNothing: () => false,
-    missesReply: () => {},
-    tickChanged: (_, expectedMs) => Object.assign(seen, { expectedMs }),
-  })
-  for (let other = 1; other < size; other += 1) node.heard(0, other, { tickMs: IDLE_TICK_MS, hash: 0 })
-  const run = (ms, stallMs = 0) => {
-    Object.assign(seen, { toClient: 0, toNode: 0, now: seen.now + stallMs })
-    for (const endsAt = seen.now + ms; seen.now < endsAt; seen.now += 10) timers.wake(seen.now)
-    return seen
-  }
-  run(5000)
-  return { seen, run }
+  return { clients, timers, state, states, toldIn }
 }
 
-test('L29: a node that falls behind stretches the tick of a crowd for a minute', (t) => {
-  const { run } = crowd(4000)
-  t.true(run(40_000).toClient > 40)
-  const { toClient, toNode, expectedMs } = run(40_000, 1500)
-  t.true(toClient + toNode <= 11, `${toClient} and ${toNode}`)
-  t.is(expectedMs, 10 * TICK_MS)
-  t.is(run(40_000).expectedMs, TICK_MS)
+test('L27: 10,000 clients are told of a change once, spread over 30 s', (t) => {
+  const { state, toldIn } = scene(10_000)
+  t.is(toldIn(5000), 0)
+  state.hash = 2
+  const seconds = Array.from({ length: 31 }, () => toldIn(1000))
+  t.true(Math.max(...seconds) <= 340)
+  t.is(
+    seconds.reduce((sum, told) => sum + told),
+    10_000,
+  )
+  t.is(toldIn(60_000), 0)
 })
 
-test('L29: a few clients, and a client that calls, keep the usual tick', (t) => {
-  t.is(crowd(700).run(20_000, 1500).expectedMs, TICK_MS)
-  const { seen, run } = crowd(4000)
-  run(3000, 1500)
-  seen.onlyListens = false
-  t.is(run(1100).expectedMs, TICK_MS)
+test('L27: a client that still states an old hash is told again, and one without a hash never', (t) => {
+  const { state, states, toldIn } = scene(1)
+  states(2, 0)
+  state.hash = 2
+  t.is(toldIn(1000), 1)
+  states(1, 1)
+  t.is(toldIn(1000), 1)
+  states(1, 2)
+  t.is(toldIn(1000), 0)
 })
 
-test('L29: a client that ignores a stretched tick gets usual heartbeats again', (t) => {
-  t.true(crowd(4000, true).run(35_000, 1500).toNode < 20)
+test('L27: nothing is left of a client whose session has ended', (t) => {
+  const { clients, timers, state, toldIn } = scene(1)
+  clients.remove(connection(1))
+  state.hash = 2
+  t.is(toldIn(1000), 0)
+  t.is(timers.next, Number.POSITIVE_INFINITY)
 })
