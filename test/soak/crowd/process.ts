@@ -11,12 +11,9 @@ const TOPIC = 'news'
 /** How many clients of one process connect or subscribe at the same time. */
 const AT_A_TIME = 10
 const POLL_MS = 20
-/** An operation that fails after this time has nearly used up its default deadline. */
-const LATE_MS = 9000
 
 const subscribers: { readonly client: Client; readonly entries: Entry[]; newest: number }[] = []
 const failures: string[] = []
-const late: string[] = []
 let node: Node
 /** What `stop` waits for. */
 let loops: Promise<void>[] = []
@@ -41,9 +38,7 @@ async function until(isDone: () => boolean, patienceMs = Number.POSITIVE_INFINIT
 async function repeat(what: string, everyMs: number, work: () => Promise<unknown>): Promise<void> {
   await sleep(Math.random() * everyMs)
   while (!isStopped) {
-    const startedAt = performance.now()
-    const failed = ({ code, message }) =>
-      (performance.now() - startedAt >= LATE_MS ? late : failures).push(`${what} failed: ${code ?? message}`)
+    const failed = ({ code, message }) => failures.push(`${what} failed: ${code ?? message}`)
     await Promise.all([work().catch(failed), sleep(everyMs)])
   }
 }
@@ -114,7 +109,6 @@ const orders = {
   },
   report: (total: number) => ({
     calls,
-    late,
     messages: subscribers.reduce(
       (sum, { entries }) => sum + entries.filter((one) => 'number' in one).length,
       0,

@@ -23,7 +23,7 @@ const ORDER_MS = 300_000
 const HOSTS = 4
 const CALLS_PER_SECOND = 100
 
-let settings: { readonly folder: string; readonly isLarge: boolean; readonly sockets: SocketKind | undefined }
+let settings: { readonly folder: string; readonly sockets: SocketKind | undefined }
 const network = `crowd-${randomUUID().slice(0, 8)}`
 const children: Running[] = []
 
@@ -92,18 +92,11 @@ async function startSubscribers(total: number, options: ConnectOptions): Promise
 async function judge(hosts: readonly Running[], total: number, mayHaveGaps: boolean): Promise<Result> {
   const reports = await askAll(hosts, 'report', total)
   const sum = (key: 'calls' | 'messages'): number => reports.reduce((all, each) => all + each[key], 0)
-  const list = (key: 'gaps' | 'faults' | 'late' | 'places'): string[] => reports.flatMap((each) => each[key])
+  const list = (key: 'gaps' | 'faults' | 'places'): string[] => reports.flatMap((each) => each[key])
   const faults = [...list('faults'), ...(mayHaveGaps ? [] : list('gaps').map(() => 'a gap'))]
-  // The large crowd overloads two cores, and a failure at the deadline is no lost work.
-  if (settings.isLarge) say(`  at their deadline: ${tally(list('late'))}`)
-  else faults.push(...list('late'))
   say(`  clients: ${tally(list('places'))}`)
   say(`  gaps: ${tally(list('gaps'))}`)
-  const counts = {
-    publications: total,
-    deliveries: sum('messages'),
-    calls: sum('calls') - list('late').length,
-  }
+  const counts = { publications: total, deliveries: sum('messages'), calls: sum('calls') }
   return { findings: faults.length === 0 ? [] : [tally(faults)], counts }
 }
 
@@ -165,7 +158,7 @@ export async function play({ part, size, sockets }): Promise<Result> {
   if (limit < needed)
     throw new Error(`ulimit -n is ${limit}, but a member needs ${needed}: raise it, or take fewer clients`)
   return await withEvidence((folder) => {
-    settings = { folder, sockets, isLarge: part.endsWith('large') }
+    settings = { folder, sockets }
     const played = part.startsWith('restart') ? rollingRestart(size) : fanOut(size)
     return played.finally(() => Promise.all(children.splice(0).map((child) => child.end())))
   })
