@@ -17,6 +17,9 @@ export class StallRecovery {
   readonly #host: Host
   readonly #onLinked: () => Promise<unknown> | undefined
   #recovery: Promise<void> | undefined
+  /** The total length of the stalls that the current recovery covers. */
+  #stalledMs = 0
+  #mustRestart = false
 
   /** Recovery ends when the promise returned by `onLinked` resolves. */
   constructor(host: Host, onLinked: () => Promise<unknown> | undefined = () => undefined) {
@@ -24,10 +27,16 @@ export class StallRecovery {
     this.#onLinked = onLinked
   }
 
-  /** A second stall does not extend recovery. Otherwise a node that keeps stalling would never read. */
+  /**
+   * A stall during recovery outdates what the members have reported. It restarts the recovery only if it is
+   * longer than the earlier stalls together, because a node that keeps stalling would otherwise never read.
+   */
   watch(): () => void {
-    return this.#host.onStall(STALL_MS, () => {
-      if (this.#host.peers().length > 0) this.#recovery ??= this.#recover()
+    return this.#host.onStall(STALL_MS, (ms) => {
+      if (this.#host.peers().length === 0) return
+      this.#mustRestart ||= ms > this.#stalledMs
+      this.#stalledMs += ms
+      this.#recovery ??= this.#recover()
     })
   }
 
@@ -38,6 +47,16 @@ export class StallRecovery {
   }
 
   async #recover(): Promise<void> {
+    while (this.#mustRestart) {
+      this.#mustRestart = false
+      await this.#catchUp()
+      this.#host.stalledMs(this.#host.now)
+    }
+    this.#stalledMs = 0
+    this.#recovery = undefined
+  }
+
+  async #catchUp(): Promise<void> {
     const host = this.#host
     const isLinked = (): boolean =>
       host.peers().every(({ state, link }) => state === 'left' || (state === 'alive' && link === 'open'))
@@ -48,7 +67,5 @@ export class StallRecovery {
       await host.pause(CHECK_MS)
     await host.pause(SETTLE_MS)
     await this.#onLinked()
-    host.stalledMs(host.now)
-    this.#recovery = undefined
   }
 }

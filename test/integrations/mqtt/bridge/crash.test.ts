@@ -90,6 +90,7 @@ brokerTest('Q7 a bridge that was frozen does not repeat what its successor has c
   await both('frozen')
   runner.kill('SIGCONT')
   const hasGivenUp = () => runners().length === 1 && runners()[0].name !== name
+  t.teardown(() => t.passed || t.log(name, runners(), broker.log, ...copies.map(({ output }) => output)))
   await until(() => connections() > before || hasGivenUp(), 'it runs the bridge again, or has given it up')
   await both('last')
   t.deepEqual([count(heard, 'up frozen'), count(device.lines, 'down frozen')], [1, 1])
