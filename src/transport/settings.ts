@@ -50,13 +50,6 @@ export type TransportSettings = Readonly<typeof TRANSPORT_SETTINGS>
 export const HIGH_WATER_MARK = 8
 
 /**
- * Read budget per event-loop turn. A reader yields after 8 ms of message handling, so that it delays timers
- * by little more than that, or after 256 messages, which take a few milliseconds if they are small.
- */
-export const TURN_MESSAGES = 256
-export const TURN_MS = 8
-
-/**
  * Listen backlog. It is large because connections pile up while a process is stopped, and all clients of
  * another member may fail over together. When the backlog is full, the OS drops connections like a firewall,
  * and `zmqnet doctor` cannot distinguish the two. The OS may cap the value (`somaxconn`).
