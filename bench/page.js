@@ -15,8 +15,8 @@ const PAGE = join(import.meta.dirname, '..', 'docs', 'reference', 'performance.m
 const CHART = join(import.meta.dirname, '..', 'docs', 'reference', 'performance.svg')
 const BETWEEN_MARKS = /(?<=<!-- figures: begin -->\n).*(?=<!-- figures: end -->)/s
 const SOCKETS = ['libzmq', 'direct']
-/** On a slow machine, some rows get fewer sets, so that the run ends within twenty minutes. */
-const SECONDS = 1100
+/** The laps are fixed before a run, so that its results cannot decide when it ends. */
+const LAPS = ['--sets', '2', '--laps', '4']
 
 /** The rows of the page, in their order. */
 const ROWS = [
@@ -43,7 +43,7 @@ function measure(options) {
   const only = (texts.length > 0 ? choose(ROWS, texts) : ROWS).flatMap((title) => ['--only', title])
   const output = ['--json', RESULTS, ...(texts.length > 0 ? ['--merge'] : [])]
   const rest = options.filter((_, index) => !isOnly(index))
-  const args = [...only, '--without', 'raw', '--seconds', `${SECONDS}`, ...rest, ...output]
+  const args = [...only, '--without', 'raw', ...LAPS, ...rest, ...output]
   const main = join(import.meta.dirname, 'main.js')
   const { status } = spawnSync(process.execPath, [main, ...args], { stdio: 'inherit' })
   // Without a peer that has failed, zmqnet could look better than it is.
@@ -72,18 +72,6 @@ function tableOf(shown, compared) {
   return [first, `|---|${'---:|'.repeat(head.length - 1)}`, ...rest].join('\n')
 }
 
-function lossesOf(rows) {
-  const lost = rows.filter(({ best }) => best.middle < 1)
-  if (lost.length === 0) return 'No peer was better in any row.'
-  const textOf = ({ side, best }) =>
-    `${side} ${best.middle.toFixed(2)}${best.highest >= 1 ? '†' : ''} of ${best.name}`
-  const lines = [...new Set(lost.map(({ title }) => title))].map((title) => {
-    const sides = lost.filter((row) => row.title === title)
-    return `- ${title}: ${sides.map(textOf).join(', ')}`
-  })
-  return `The rows that zmqnet loses († where the interval includes 1):\n\n${lines.join('\n')}`
-}
-
 function originOf({ hardware, versions }, shown) {
   const { system, processor, cores, memoryGiB } = hardware
   const all = (key) => [...new Set(shown.map((figure) => figure[key]))].join(' and ')
@@ -104,7 +92,7 @@ function write() {
   const [{ sides, figures }] = run.tables
   const shown = shownOf(figures)
   const rows = compare({ sides, figures: shown }).filter(({ best }) => best !== undefined)
-  const parts = [tableOf(shown, compare({ sides, figures })), lossesOf(rows), originOf(run, shown)]
+  const parts = [tableOf(shown, compare({ sides, figures })), originOf(run, shown)]
   const page = readFileSync(PAGE, 'utf8')
   if (!BETWEEN_MARKS.test(page)) throw new Error(`${PAGE} lacks "figures: begin" and "figures: end"`)
   writeFileSync(
