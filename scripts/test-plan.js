@@ -76,9 +76,15 @@ export const MULTICAST = ['docs/pages/', 'lan/sockets.', 'processes/doctor']
 
 /**
  * Nothing runs beside these. Two overload a node on purpose, and judge what it still gets done. In a rolling
- * restart, a process must be up within the 5 s for which calls wait by default.
+ * restart, a process must be up within the 5 s for which calls wait by default. The proof of the store needs
+ * confirmed writes within 600 ms, because its deadlines must be shorter than its faults.
  */
-export const SOLO = ['hostile/flood.', 'processes/overload.', 'processes/rolling-restart.']
+export const SOLO = [
+  'soak/store/real.test',
+  'hostile/flood.',
+  'processes/overload.',
+  'processes/rolling-restart.',
+]
 
 /**
  * Only `npm test -- --all` runs these, so that `npm test` takes three or four minutes on two slow cores, with

@@ -252,6 +252,7 @@ test.serial('thousands of random answers leave no call open and the node at work
   })
   const settled = await Promise.allSettled(calls)
   t.is(settled.length, 300)
-  t.true(alpha.status().counters.violations > 50)
+  // On a slow machine, the calls time out before the answers are read.
+  await until(() => alpha.status().counters.violations > 50, 'over 50 violations are counted')
   await works()
 })
