@@ -78,7 +78,8 @@ export function unseal(frames: Frames): Frames {
   if (bodyAt === sealed.length) return [first]
   const body = sealed.subarray(bodyAt)
   // A body must fill its own ArrayBuffer, like a second frame. The largest ones are copied later anyway.
-  return [first, body.length < TRANSFER_BODY_BYTES ? Buffer.from(body) : body]
+  // `Buffer.from` would not do: on Node.js 26, it takes up to 32 KiB from a shared pool.
+  return [first, body.length < TRANSFER_BODY_BYTES ? asBuffer(new Uint8Array(body)) : body]
 }
 
 function sealedOf([first]: Frames): Buffer | undefined {
