@@ -58,7 +58,8 @@ test('slow handling makes the event loop turn earlier', async (t) => {
     const until = performance.now() + 9
     while (performance.now() < until);
   }
-  await receiveAll(socketOf(10), block, t.fail)
+  // Only the first budget of a reader is fixed. Later ones grow with slow turns (read-budget.test.ts).
+  for (let count = 0; count < 10; count += 1) await receiveAll(socketOf(1), block, t.fail)
   t.true(turns >= 9, `${turns} turns for ten messages of 9 ms`)
 })
 
