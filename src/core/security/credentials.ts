@@ -46,10 +46,10 @@ export interface AuthFailure {
   readonly text: string
 }
 
-/** The certificate that authenticated a name, or the reason why authentication failed. */
+/** The certificate that authenticated a name, or why authentication failed, with a void certificate. */
 export type AuthResult =
   | { readonly ok: true; readonly certificate: Certificate }
-  | ({ readonly ok: false } & AuthFailure)
+  | ({ readonly ok: false; readonly certificate?: Certificate } & AuthFailure)
 
 /** The cache of verified certificates is cleared when it reaches this size. */
 const MAX_CACHED_CERTIFICATES = 1024
@@ -84,7 +84,8 @@ export class PeerAuthenticator {
   /** Verifies the callee's certificate. The dialer does this before it reveals its own identity. */
   verifyCallee(dialed: PublicKey, name: string, certificate: Statement): AuthResult {
     const result = this.#checkCertificate('node', name, certificate)
-    if (!result.ok || result.certificate.curveKey === dialed) return result
+    // Certificates are public, so even a void one says nothing about a callee with another key.
+    if (result.certificate === undefined || result.certificate.curveKey === dialed) return result
     return refused(`the certificate of "${name}" has another key than the one that was dialed`)
   }
 
@@ -124,7 +125,7 @@ export class PeerAuthenticator {
     if (this.#verified.size >= MAX_CACHED_CERTIFICATES) this.#verified.clear()
     this.#verified.set(bytes, certificate)
     const why = this.whyVoid(certificate)
-    if (why !== undefined) return { ok: false, ...why }
+    if (why !== undefined) return { ok: false, certificate, ...why }
     if (certificate.role !== role)
       return refused(`its invitation is for a ${certificate.role}, and it came as a ${role}`)
     if (isName(name) && covers(certificate.name, name)) return { ok: true, certificate }

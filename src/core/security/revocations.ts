@@ -41,14 +41,30 @@ export class RevocationList {
 
   /** Adds a revocation. Returns false if it is invalid or redundant, or if the list is full. */
   learn(statement: Statement): boolean {
-    if (this.#known.some((known) => Buffer.compare(known.statement, statement) === 0)) return false
-    const revocation = readRevocation(statement, this.#issuer)
-    if (revocation === undefined || this.#known.some((known) => subsumes(known, revocation))) return false
+    return this.learnAll([statement])
+  }
+
+  /**
+   * Returns true if any revocation was added. Anybody may send revocations, so the first forged one ends the
+   * list, which then costs one signature check instead of hundreds.
+   */
+  learnAll(statements: readonly Statement[]): boolean {
+    const { revision } = this
+    for (const statement of statements) {
+      if (this.#known.some((known) => Buffer.compare(known.statement, statement) === 0)) continue
+      const revocation = readRevocation(statement, this.#issuer)
+      if (revocation === undefined) break
+      this.#add({ ...revocation, statement })
+    }
+    return this.revision !== revision
+  }
+
+  #add(revocation: KnownRevocation): void {
+    if (this.#known.some((known) => subsumes(known, revocation))) return
     const others = this.#known.filter((known) => !subsumes(revocation, known))
-    if (others.length >= MAX_REVOCATIONS) return false
-    this.#known = [...others, { ...revocation, statement }].sort((a, b) => (a.name < b.name ? -1 : 1))
+    if (others.length >= MAX_REVOCATIONS) return
+    this.#known = [...others, revocation].sort((a, b) => (a.name < b.name ? -1 : 1))
     this.revision += 1
-    return true
   }
 
   /** True if the revocation is valid and a known one subsumes it. */

@@ -49,7 +49,7 @@ const contentOf = (signed: SignedHello | undefined): Hello =>
 test('J5: the dialer says nothing about itself before the callee has shown the right certificate', (t) => {
   const { out, links, link } = dialed(bravo)
   t.deepEqual(out.sent(), [{ kind: 'say-hello' }])
-  t.is(links.challenge(1, link, challengeOf(bravo)), undefined)
+  links.challenge(1, link, challengeOf(bravo))
   const [said] = out.sentOf('signed-hello')
   t.like(contentOf(said), { kind: 'hello', name: 'alpha', expects: 'bravo' })
   links.welcome(2, link, welcome({ name: 'bravo' }))
@@ -68,13 +68,14 @@ test('J5: a callee with another key, another name or a certificate of somebody e
   ] as const) {
     const { out, links, link } = dialed(callee)
     out.sent()
-    t.regex(links.challenge(1, link, challenge) ?? '', expected)
+    links.challenge(1, link, challenge)
+    t.regex(link.problem?.text ?? '', expected)
     t.deepEqual(out.sent(), [])
     t.deepEqual(
       out.told().map(({ kind }) => kind),
       ['link-distrusted'],
     )
-    links.welcome(2, link, welcome({ name: 'bravo' }))
+    t.false(links.admits(2, link, welcome({ name: 'bravo' })))
     t.is(link.state, 'refused')
   }
 })

@@ -257,7 +257,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a session outlives its certificate',
     clause: 'J6',
     file: 'src/core/peers/sessions.ts',
-    find: 'credentials.whyVoid(session.certificate) !== undefined',
+    find: 'credentials.whyVoid(certificate) !== undefined',
     replace: 'credentials === undefined',
   },
   {
