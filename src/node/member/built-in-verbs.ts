@@ -16,6 +16,7 @@ import {
   SINK_VERB,
   STATUS_VERB,
 } from '../../core/wire/built-in-verbs.ts'
+import { CLIENT_HEADER } from '../../core/wire/headers.ts'
 import type { BodyValue, BroadcastResult, Handler } from '../api/messages.ts'
 import type { NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
 import { packError } from '../errors/remote-error.ts'
@@ -135,8 +136,10 @@ async function fanOut(
 ): Promise<BroadcastReply> {
   const allowedMs = Math.max(FAN_OUT_MS, withoutReserve(Number(context.allowedHeader) || 0))
   const timeout = Math.max(1, Math.min(allowedMs, withoutReserve(context.remainingMs)))
+  // Without the client's name, the other members would take its message for one of this node.
+  const client = context.isFromClient && { [CLIENT_HEADER]: context.from }
   return context.broadcast(verb, body, {
-    headers: context.headers,
+    headers: { ...context.headers, ...client },
     timeout,
     deadline: timeout,
     ...(to && { to }),

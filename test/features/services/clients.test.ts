@@ -88,7 +88,7 @@ test('a client cannot send a message to all members in the name of another clien
   const client = await sim.client('alpha')
   await sim.run(2000)
   const { acked } = await sim.settle(client.message('hello', { headers: { 'zmqnet.client': 'admin' } }))
-  t.like(acked, [{ peer: 'bravo', reply: 'nobody' }])
+  t.like(acked, [{ peer: 'bravo', reply: client.name }])
 })
 
 test('the calls of a client outlast a planned restart of its node', async (t) => {

@@ -19,10 +19,10 @@ test('the handler finds the headers of every operation in its context', async (t
   await alpha.send('note', 1, { to: 'bravo', headers })
   const client = await startClient(t, 'alpha', { peers })
   await client.message('text', { headers })
-  t.deepEqual(
-    seen,
-    ['call', 'call', 'broadcast', 'send', 'broadcast'].map((kind) => [kind, headers]),
-  )
+  t.deepEqual(seen, [
+    ...['call', 'call', 'broadcast', 'send'].map((kind) => [kind, headers]),
+    ['broadcast', { ...headers, 'zmqnet.client': client.name }],
+  ])
 })
 
 test('without headers, a handler finds an empty object that nobody can change', async (t) => {

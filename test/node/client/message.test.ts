@@ -8,11 +8,11 @@ async function scene(t) {
   t.teardown(() => sim.close())
   const client = await sim.client('alpha')
   await sim.run(2000)
-  return { sim, send: (body, options?) => sim.settle(client.message(body, options)) }
+  return { sim, client, send: (body, options?) => sim.settle(client.message(body, options)) }
 }
 
 test('the peers get 2 s, or nearly all of the time that the sender allows', async (t) => {
-  const { sim, send } = await scene(t)
+  const { sim, client, send } = await scene(t)
   const seen = []
   sim.node('bravo').handle('message', (ms, { headers }) => {
     seen.push(headers)
@@ -22,9 +22,22 @@ test('the peers get 2 s, or nearly all of the time that the sender allows', asyn
     t.like(await send(2100, options), { ok: false, ms: 2000 })
   for (const options of [{ timeout: 20_000 }, { timeout: 20_000, retries: 0 }, { deadline: 20_000 }]) {
     t.like(await send(18_500, { ...options, headers: { a: 'b' } }), { ok: true, handlerError: '' })
-    t.deepEqual(seen.at(-1), { a: 'b' })
+    t.deepEqual(seen.at(-1), { a: 'b', 'zmqnet.client': client.name })
     t.like(await send(20_000, options), { ok: false, missing: [{ reason: 'timeout' }] })
   }
+})
+
+test('handlers and listeners at every member can tell which client has sent a message', async (t) => {
+  const { sim, client, send } = await scene(t)
+  const [handled, heard] = [{}, {}]
+  for (const name of sim.names) {
+    const note = (seen) => (sender) => Object.assign(seen, { [name]: [sender.from, sender.client] })
+    sim.node(name).handle('message', (_, context) => void note(handled)(context))
+    sim.node(name).on('message', note(heard))
+  }
+  await send('x')
+  const expected = { alpha: [client.name, undefined], bravo: ['alpha', client.name] }
+  t.deepEqual([handled, heard], [expected, expected])
 })
 
 test('a dead peer is reported at once, whatever the timeout', async (t) => {
