@@ -27,6 +27,18 @@ test('L25: with direct sockets, only a recent message of the peer shows that a n
   t.is(health.unanswered(20_000), 'wait')
 })
 
+test('the link to a hung peer of a secure mesh stays, until the peer shows that it is half-open', (t) => {
+  const { health, life, link, probe } = silent()
+  link.serverKey = 'key'
+  t.deepEqual([health.unanswered(1000), health.unanswered(2400)], ['replace', 'wait'])
+  life.isHung = true
+  t.is(health.unanswered(20_000), 'wait')
+  t.deepEqual(
+    [probe(), health.greeted('bravo'), probe(), health.greeted('bravo')],
+    ['dial', 'wait', 'ask', 'replace'],
+  )
+})
+
 test('H7: a link is replaced when its peer greets twice, a probe apart', (t) => {
   const { health, probe } = silent()
   t.deepEqual(

@@ -2,7 +2,7 @@
 
 import { createServer } from 'node:net'
 import ava, { type ExecutionContext } from 'ava'
-import { type Client, connect } from '../../../src/index.ts'
+import { Authority, type Client, connect } from '../../../src/index.ts'
 import { socketsOf, test } from '../../support/both-sockets.ts'
 import { errorOf, HANGS_MS, peersOf, portOf, startClient, startNode, until } from '../../support/mesh.ts'
 import { secureFiles } from '../../support/secure-mesh.ts'
@@ -28,6 +28,21 @@ ava('H7: a client of a secure mesh replaces a half-open connection', async (t) =
   const proxy = await TcpProxy.start(t, portOf(peers, 'alpha'))
   const seeds = [`${peers.peers[0]?.address.split('@')[0]}@127.0.0.1:${proxy.port}`]
   await callThroughStall(t, await startClient(t, 'alpha', { seeds, invite: invite('tool') }), proxy)
+})
+
+ava('a member of a secure mesh replaces a half-open link', async (t) => {
+  const authority = Authority.create('plant')
+  const peers = await peersOf(['alpha'])
+  const proxy = await TcpProxy.start(t, portOf(peers, 'alpha'))
+  const { address } = proxy
+  const invite = authority.invite('alpha', { address }).line
+  const alpha = await startNode(t, { invite, bind: peers.peers[0].address, advertise: address })
+  alpha.handle('echo', (body) => body)
+  const bravo = await startNode(t, { invite: authority.invite('bravo').line, bind: '127.0.0.1:0' })
+  const echo = () => bravo.call('echo', 'hi', { wait: HANGS_MS, deadline: 2 * HANGS_MS })
+  await echo()
+  proxy.stallPresent()
+  t.is(await echo(), 'hi')
 })
 
 test('H7: behind a balancer, the answer of another node does not make a silent link half-open', async (t) => {
