@@ -84,6 +84,21 @@ for (const [sender, receiver] of [
   })
 }
 
+for (const [library, crypto] of Object.entries({ 'sodium-native': FAST, '@noble/ciphers': SLOW }))
+  test(`CURVE check M3 refuses a changed tag, changed data and the wrong direction with ${library}`, (t) => {
+    t.is(crypto.cipher.library, library)
+    const session = { key: Buffer.alloc(32, 1), sent: 1, received: 1 }
+    const cipherOf = (isDialer) => new CurveCipher(crypto, { ...session, isDialer })
+    const sealed = () => bodyOf(cipherOf(true).encrypt(HI))
+    t.is(cipherOf(false).decrypt(sealed()), 0)
+    t.is(cipherOf(true).decrypt(sealed()), 'its MESSAGE is not authentic')
+    for (let at = 16; at < sealed().length; at += 1) {
+      const changed = sealed()
+      changed[at] ^= 1
+      t.is(cipherOf(false).decrypt(changed), 'its MESSAGE is not authentic', `byte ${at}`)
+    }
+  })
+
 test('CURVE checks M1 to M5 refuse clear commands, wrong sizes and unknown flags', (t) => {
   const command = (text) => (cipher) => cipher.encrypt([Buffer.from(text)], true)
   for (const [fault, make, boxes] of [
