@@ -46,7 +46,7 @@ async function serve(options) {
 /** Each greeting has a valid certificate and the signature for another connection. That costs the most. */
 async function attack({ invite, address, isRedialing }) {
   const security = readInvite('node', { invite }, {})
-  const world = await realWorld()
+  const world = await realWorld({ security, isClient: true })
   const self = { name: 'attacker', role: 'node', incarnation: 1, network: 'bench', maxBodyBytes: 2 ** 20 }
   const proof = security.credentials(world).greet(address.split('@')[0], BODY, contentOf(helloOf(self, '')))
   const frames = pack(0, [{ kind: 'signed-hello', ...proof }])

@@ -120,7 +120,7 @@ export const LONG = [
   ...filesOf('node', 'client/failover client/sleep group-scopes scopes surroundings tampered-frames'),
   ...filesOf('node/calls', 'hot-path large-bodies many-answers received request-faults'),
   ...filesOf('node/runtime', 'foreign-client half-open'),
-  ...filesOf('processes', 'bench chat cluster crash deploy descriptor-limit doctor ending'),
+  ...filesOf('processes', 'bench chat cluster computing crash deploy descriptor-limit doctor ending'),
   ...filesOf('processes', 'group-commands install invited joining launch mqtt-commands new-address one-way'),
   ...filesOf('processes', 'overload process-io recipes rolling-restart settings shop slow store-commands'),
   ...filesOf(

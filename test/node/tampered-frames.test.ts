@@ -212,12 +212,26 @@ underFaults(
   { hasStore: true },
 )
 
-for (const fault of FAULTS)
-  test.serial(`J10: "${fault}" counts as a violation, and costs only a new connection`, async (t) => {
-    const { saboteur, log, worker, member } = await tamperedMesh(t)
-    saboteur.once(fault, 5000)
-    t.is(idOf(await member.call('echo', bodyOf(1, 5000), PATIENT)), 1)
-    t.is((await worker.status()).counters.violations, 1)
-    t.is((await member.status()).counters.resets, 1)
-    t.is(log.matching(/on the network; the connection with "member" is replaced/).length, 1)
-  })
+for (const sockets of ['libzmq', 'direct'])
+  for (const fault of FAULTS) {
+    const title = `J10: "${fault}" counts as a violation, and costs only a new connection`
+
+    test.serial(`${title} (in a request, ${sockets})`, async (t) => {
+      const { saboteur, log, worker, member } = await tamperedMesh(t, {}, sockets)
+      saboteur.once(fault, 5000)
+      t.is(idOf(await member.call('echo', bodyOf(1, 5000), PATIENT)), 1)
+      t.is((await worker.status()).counters.violations, 1)
+      // A direct listener closes the connection itself, so the dialer has nothing to reset.
+      t.is((await member.status()).counters.resets, sockets === 'direct' ? 0 : 1)
+      t.is(log.matching(/on the network; the connection with "member" is replaced/).length, 1)
+    })
+
+    test.serial(`${title} (in a reply, ${sockets})`, async (t) => {
+      const { saboteur, log, worker, member } = await tamperedMesh(t, {}, sockets)
+      worker.handle('fetch', () => bodyOf(1, 5000))
+      saboteur.once(fault, 5000)
+      t.is(idOf(await member.call('fetch', undefined, PATIENT)), 1)
+      t.like((await member.status()).counters, { violations: 1, resets: 1 })
+      t.is(log.matching(/on the network; the connection with "worker" is replaced/).length, 1)
+    })
+  }

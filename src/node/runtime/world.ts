@@ -17,7 +17,7 @@ export interface World {
   readonly clock: Clock
   readonly random: Random
   readonly transport: TransportFactory
-  /** The kind of sockets of `transport`. Default: libzmq, which the simulator imitates. */
+  /** The kind of socket that `transport` listens with. Default: libzmq, which the simulator imitates. */
   readonly sockets?: SocketKind | undefined
   readonly cipher?: NodeStatus['cipher']
   /**

@@ -55,7 +55,7 @@ interface Welcomed {
   readonly helloCount: number
 }
 
-export function dial(end: End): Step {
+export function dial(end: End): Step & { readonly reply: Buffer } {
   const transient = end.crypto.newPair() // D1
   const helloKey = boxKey(end, end.peerKey, transient)
   const box = seal(end, 'HELLO', helloKey, [Buffer.alloc(HELLO.box - TAG_BYTES)])

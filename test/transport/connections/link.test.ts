@@ -2,6 +2,7 @@
 
 import test from 'ava'
 import { zmqTransport } from '../../../src/transport/zmq/zmq.ts'
+import { until } from '../../support/mesh.ts'
 import { Recorder } from '../recorder.ts'
 import { linked } from './fake-link.ts'
 
@@ -221,4 +222,33 @@ test('a dial without an answer is followed by one with more time, until a connec
   await attempt(5)
   t.true(performance.now() - from >= 40)
   t.deepEqual([...new Set(recorder.reasons)], ['no answer'])
+})
+
+/** A link whose sockets do nothing. The test calls the events of each dial itself. */
+function scripted(t, parts = {}) {
+  const dials = []
+  const dial = (_endpoint, _key, events) => dials.push(events) && { close() {} }
+  const times = { silentAfterMs: 60_000, dialTimeoutMs: 120_000 }
+  return { dials, ...linked(t, times, undefined, { sockets: { hasThread: false, dial }, ...parts }) }
+}
+
+test('an attempt that our stall has interrupted is repeated at once, but only once', async (t) => {
+  const { dials, recorder } = scripted(t)
+  await until(() => dials.length > 0, 'the link dials')
+  dials[0].interrupted()
+  t.deepEqual([dials.length, recorder.seen], [2, []])
+  dials[1].interrupted()
+  t.deepEqual([dials.length, recorder.reasons, recorder.faults], [2, ['no answer'], []])
+})
+
+test.serial('a stall during the handshake does not lengthen the probes of its connection', async (t) => {
+  const timeouts = []
+  const { dials, link } = scripted(t, { openProbe: (_, ms) => timeouts.push(ms) && { end() {} } })
+  await until(() => dials.length > 0, 'the link dials')
+  dials[0].connected()
+  const stalledAt = performance.now()
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600)
+  dials[0].ready(performance.now() - stalledAt)
+  link.probe(false)
+  t.deepEqual(timeouts, [400])
 })

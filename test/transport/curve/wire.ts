@@ -2,7 +2,7 @@
 
 import assert from 'node:assert'
 import { curveMechanisms, loadPrimitives } from '../../../src/transport/curve/curve.ts'
-import { headerBytes, LONG, writeHeader } from '../../../src/transport/direct/zmtp.ts'
+import { GREETING_BYTES, headerBytes, LONG, writeHeader } from '../../../src/transport/direct/zmtp.ts'
 import { ZmtpReader } from '../../../src/transport/direct/zmtp-reader.ts'
 import { memberKeys } from '../keys.ts'
 
@@ -63,9 +63,10 @@ export function shakeHands({ frames = {}, boxes = {}, dialerKeys = KEYS, librari
   const dialer = new End(ofDialer(dialerKeys).dialer(KEYS.own.publicKey))
   const listener = new End(ofListener(KEYS).listener)
   const sent = {}
-  const greeting = Buffer.from(dialer.reader.mechanism.opening)
+  const greeting = Buffer.from(listener.reader.mechanism.opening)
   listener.read(frames.greeting?.(Buffer.from(greeting)) ?? greeting)
-  let bytes = dialer.read(greeting)
+  dialer.read(greeting)
+  let bytes = dialer.reader.mechanism.opening.subarray(GREETING_BYTES)
   for (const [index, name] of ['HELLO', 'WELCOME', 'INITIATE', 'READY'].entries()) {
     if (bytes.length === 0) break
     sent[name] = bytes

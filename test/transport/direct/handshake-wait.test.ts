@@ -1,0 +1,106 @@
+/** The synchronous wait of a dial after a stall, with sockets that speak no ZMTP. */
+
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { Worker } from 'node:worker_threads'
+import test from 'ava'
+import { HandshakeWatch, WAIT, writeNow } from '../../../src/transport/direct/handshake-wait.ts'
+import { freePorts, until } from '../../support/mesh.ts'
+
+/** Long enough to earn the longest wait. */
+const STALL_MS = WAIT.maxMs / WAIT.shareOfStall + 100
+const block = (ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+
+/** Starts a server in a thread, which answers while this one is blocked. Returns its port. */
+async function serve(t, onSocket: string) {
+  const script = `const server = require('node:net').createServer((socket) => {
+    socket.on('error', () => {})
+    ${onSocket}
+  })
+  const { parentPort } = require('node:worker_threads')
+  server.listen(0, '127.0.0.1', () => parentPort.postMessage(server.address().port))`
+  const thread = new Worker(script, { eval: true, execArgv: [] })
+  t.teardown(() => thread.terminate())
+  return (await once(thread, 'message'))[0]
+}
+
+function watch(t, socket, onBytes = () => {}) {
+  const seen = { reads: 0, text: '', ends: [] }
+  const watch = new HandshakeWatch(socket, {
+    received(bytes) {
+      seen.reads += 1
+      seen.text += bytes
+      if (bytes.length > 0) onBytes(watch, seen)
+    },
+    ended(error) {
+      seen.ends.push(error?.code)
+      watch.end()
+    },
+  })
+  t.teardown(() => watch.end())
+  return { watch, seen }
+}
+
+/** The socket is paused, so that only the wait reads from it. */
+function dial(t, port, onBytes = () => {}) {
+  const socket = connect(port, '127.0.0.1').pause()
+  socket.on('error', () => {})
+  t.teardown(() => socket.destroy())
+  return watch(t, socket, (...rest) => onBytes(socket, ...rest))
+}
+
+test.serial('a dial reads nothing synchronously unless the event loop was blocked', async (t) => {
+  const socket = connect(await serve(t, `socket.write('>')`), '127.0.0.1')
+  t.teardown(() => socket.destroy())
+  const { seen, watch: watched } = watch(t, socket)
+  socket.resume()
+  await until(() => socket.bytesRead > 0 || seen.text !== '', 'the server has greeted')
+  t.true(seen.reads === 0 || watched.stalledMs > 0)
+})
+
+test.serial('after a stall, several round trips finish before the event loop turns', async (t) => {
+  const port = await serve(t, `socket.write('>'); socket.pipe(socket)`)
+  const { seen } = dial(t, port, (socket, watch, { text }) => {
+    if (text.length === 4) watch.end()
+    else writeNow(socket, Buffer.from(String(text.length)))
+  })
+  block(STALL_MS)
+  t.is(await new Promise((resolve) => setImmediate(() => resolve(seen.text))), '>123')
+})
+
+test.serial('the wait for a peer that stays silent ends, and the next stall earns it no other', async (t) => {
+  const { seen, watch } = dial(t, await serve(t, ''))
+  block(STALL_MS)
+  await nextTurn()
+  const { reads } = seen
+  t.true(reads > 1)
+  const { stalledMs } = watch
+  block(1000)
+  await until(() => watch.stalledMs >= stalledMs + 900 && seen.reads > reads, 'the stall is noticed')
+  // Each stall has one read, and a slow machine may add stalls of 100 ms.
+  t.true(seen.reads - reads <= 1 + (watch.stalledMs - stalledMs - 900) / 100)
+})
+
+test.serial('the wait reports a closed connection and a refused one', async (t) => {
+  const ports = [await serve(t, `socket.end('bye')`), ...(await freePorts(1))]
+  const [closed, refused] = ports.map((port) => dial(t, port).seen)
+  block(STALL_MS)
+  await nextTurn()
+  t.like([closed, refused], [{ text: 'bye', ends: [undefined] }, { ends: ['ECONNREFUSED'] }])
+})
+
+for (const [what, handle] of [
+  ['no handle', undefined],
+  ['the handle of Windows', { fd: -1 }],
+])
+  test.serial(`a socket with ${what} is left to Node.js, and its stall is still measured`, async (t) => {
+    const written = []
+    const socket = { _handle: handle, connecting: true, bytesRead: 0, write: (bytes) => written.push(bytes) }
+    const { seen, watch: watched } = watch(t, socket)
+    block(500)
+    await nextTurn()
+    writeNow(socket, Buffer.of(1))
+    t.deepEqual([seen.reads, seen.ends, written], [0, [], [Buffer.of(1)]])
+    t.true(watched.stalledMs >= 400)
+  })
