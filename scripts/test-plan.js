@@ -134,6 +134,7 @@ export const LONG = [
   'releases/0.5/',
   'releases/0.6/',
   'releases/0.7/',
+  'releases/0.8/',
   ...filesOf('sim', 'callbacks discovery distant joining names outage restart scenarios/scenarios'),
   ...filesOf('soak/store', 'real simulated.restores'),
   ...['calls/', 'crowd/', 'soak.', 'yjs/'].map((start) => `soak/${start}`),

@@ -70,4 +70,7 @@ function build(commit: string, folder: string): void {
       'import.meta.dirname': '__dirname',
     },
   })
+  // `zmqnet cluster` starts its nodes with this file of its own package, whose modules are ES modules.
+  mkdirSync(join(folder, 'bin'))
+  writeFileSync(join(folder, 'bin/zmqnet.js'), "import '../command.cjs'\n")
 }

@@ -99,6 +99,14 @@ async function routesAt(address) {
   return [...shown, ...bodies.map((body) => JSON.stringify(body)), ...keysIn(failures[0], 'failure')]
 }
 
+/** The exit code of a command, and the keys of the JSON that it has printed. */
+export function describeEnd(line: string, { code, out }): string[] {
+  const title = `${line}, exit code ${code}`
+  // What has happened to the node so far depends on the moment.
+  const keys = out === '' ? [] : keysIn(out, title).filter((key) => !/\.(rttMs|events\[|recent)/.test(key))
+  return [title, ...keys]
+}
+
 async function outputOf(t, { command }, additions: Additions) {
   const { lines = [], files = {}, setUp = '', serveFlags = [] } = additions
   const project = new Project(t)
@@ -114,13 +122,8 @@ async function outputOf(t, { command }, additions: Additions) {
   )
   await alpha.until(hasEvent('listening'), 'start')
   const shown = []
-  for (const line of additions.isOnlyNew ? lines : [...JSON_LINES, ...lines]) {
-    const { code, out } = await start(line).ended()
-    const title = `${line}, exit code ${code}`
-    // What has happened to the node so far depends on the moment.
-    const keys = out === '' ? [] : keysIn(out, title).filter((key) => !/\.(rttMs|events\[|recent)/.test(key))
-    shown.push(title, ...keys)
-  }
+  for (const line of additions.isOnlyNew ? lines : [...JSON_LINES, ...lines])
+    shown.push(...describeEnd(line, await start(line).ended()))
   const locked = project.start([command, 'lock', 'job', '--', process.execPath, '-e', 'process.exit(7)'], env)
   shown.push(`lock, exit code ${(await locked.ended()).code}`, ...(await routesAt(http)))
   shown.push(...((await additions.routesAt?.(http)) ?? []))
@@ -128,13 +131,25 @@ async function outputOf(t, { command }, additions: Additions) {
   return [...shown, `serve, exit code ${(await alpha.ended()).code}`]
 }
 
-export function testCommand({ name, withRelease, recorded }: Release, additions: Additions = {}): void {
-  /** Asserts that today's command shows each line that was recorded of the release. */
-  const compare = (file, observe) => async (t, release) => {
-    const record = async () => `${[...new Set(await observe(t, release, additions))].join('\n')}\n`
+/** Asserts that today's command shows each line that was recorded of the release. */
+function compareWith({ recorded }: Release, file: string, observe) {
+  return async (t, release) => {
+    const record = async () => `${[...new Set(await observe(t, release))].join('\n')}\n`
     const before = await recorded(file, record)
-    assertKept(t, before.trimEnd().split('\n'), await observe(t, today, additions))
+    assertKept(t, before.trimEnd().split('\n'), await observe(t, today))
   }
+}
+
+/** For commands that need another mesh than the one node of `testCommand`. */
+export function testRecorded(release: Release, subject: string, file: string, observe): void {
+  const title = `${subject} have the JSON keys and exit codes of ${release.name}`
+  test.serial(title, release.withRelease, compareWith(release, file, observe))
+}
+
+export function testCommand(release: Release, additions: Additions = {}): void {
+  const { name, withRelease } = release
+  const compare = (file, observe) =>
+    compareWith(release, file, (t, version) => observe(t, version, additions))
   test.serial(`each command has the flags of ${name}`, withRelease, compare('flags.txt', flagsOf))
   test.serial(
     `the JSON keys, exit codes, routes and metrics of ${name} are there`,
