@@ -183,7 +183,9 @@ export class Simulation implements AsyncDisposable {
     const security = this.#securityOf(CLIENT_NAME)
     const { spread = false, move = true } = typeof node === 'string' ? {} : node
     const shared = { ...sharedSettings(this.#options), spread, move }
-    return withClientFeatures(await startClient({ ...shared, security, target, log, timeoutMs: 0 }, world))
+    const settings = { ...shared, security, target, log, timeoutMs: 0 }
+    const args = this.#options.wrapProcess?.(member.name, settings, world) ?? ([settings, world] as const)
+    return withClientFeatures(await startClient(...args))
   }
 
   /**
@@ -362,16 +364,17 @@ export class Simulation implements AsyncDisposable {
     this.#note(`start ${name}`)
     const { process, world, note } = member.boot()
     const settings = this.#settings(name, note)
-    const { startNode: start, jobs } = this.#options
+    const { startNode: start, wrapProcess, jobs } = this.#options
+    const args = wrapProcess?.(name, settings, world) ?? ([settings, world] as const)
     const node =
       start === undefined
-        ? withFeatures(await startNode(settings, world), {
+        ? withFeatures(await startNode(...args), {
             needs: this.#options.needs?.[name],
             store: this.#storeOf(name, process),
             jobs: jobs === true || (Array.isArray(jobs) && jobs.includes(name)),
             disk: () => member.disk.sourceFor(this.#accessOf(process, () => false)),
           })
-        : ((await start(settings, world)) as Node)
+        : ((await start(...args)) as Node)
     if (!process.alive) return
     this.#incidentLog.incidents.push({ atMs: this.now, kind: 'up', name })
     note(`up as incarnation ${node.incarnation} at ${node.address}`)

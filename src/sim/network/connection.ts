@@ -67,6 +67,10 @@ export class SimConnection {
     this.#acceptor = open(acceptor, dialer)
   }
 
+  get dialerHost(): string {
+    return this.#dialer.side.process.host
+  }
+
   get toAcceptor(): SimStream {
     return this.#dialer.outgoing
   }
