@@ -22,7 +22,7 @@ export const PURE = [
 export const SHARED = {
   pure: PURE,
   topics: ['features/topics/', 'sim/', 'soak/groups/', 'soak/topics/', 'soak/workloads/'],
-  features: ['features/', 'soak/jobs/', 'soak/slowness/', 'soak/store/'],
+  features: ['features/', 'soak/former-member/', 'soak/jobs/', 'soak/slowness/', 'soak/store/'],
   node: ['node/', 'compat/', 'config/', 'state/'],
   transport: ['transport/'],
   http: ['integrations/http/'],
@@ -57,6 +57,7 @@ export const SIMULATED = [
   'features/topics/protocol/filters.',
   'features/topics/history/keeping.',
   'features/topics/pace.',
+  'soak/former-member/',
   'soak/groups/',
   'soak/slowness/',
   'soak/topics/',

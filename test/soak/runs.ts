@@ -31,6 +31,7 @@ export function runsOf(seed: number): Run[] {
     { name: 'groups', seeds: 150 },
     { name: 'slowness', seeds: 120, options: { only } },
     { name: 'yjs', seeds: 100, options: { only } },
+    { name: 'former-member', seeds: 280, options: { only, plant } },
     { name: 'jobs', seeds: 300, options: { plant } },
     ...engines.map(([engine, needs]) => ({
       name: `jobs/${engine}`,

@@ -1,0 +1,41 @@
+/** The run of the former member with a few seeds, and the planted faults that show that it can fail. */
+
+import test from 'ava'
+import { IS_QUICK, longTest } from '../../support/long.ts'
+import { PLANTS } from './plants.ts'
+import { play, shortfalls } from './run.ts'
+import { SCENES } from './scenes.ts'
+
+/** Seeds take the scenes in turn. */
+const SEEDS = Object.keys(SCENES).length * (IS_QUICK ? 1 : 4)
+/** A seed may lack the message that shows a fault, such as a REFUSE with one certain reason. */
+const MAX_SEEDS_PER_PLANT = 30
+
+test.serial(
+  'a void peer gets nothing and changes nothing, and the valid ones finish their work',
+  async (t) => {
+    const sums = { seeds: SEEDS }
+    for (let seed = 0; seed < SEEDS; seed += 1) {
+      const { findings, counts } = await play({ seed })
+      t.deepEqual(findings, [], `npm run soak -- former-member --seed ${seed} --trace`)
+      for (const [name, count] of Object.entries(counts)) sums[name] = (sums[name] ?? 0) + count
+    }
+    t.deepEqual(shortfalls(sums), [])
+  },
+)
+
+for (const [plant, { scene, finds }] of Object.entries(PLANTS))
+  longTest(`the run of the former member fails when ${plant}`, async (t) => {
+    let missed = finds
+    for (let seed = 0; seed < MAX_SEEDS_PER_PLANT && missed.length > 0; seed += 1) {
+      const { findings } = await play({ seed, only: scene, plant })
+      missed = missed.filter((pattern) => !findings.some((text) => pattern.test(text)))
+    }
+    t.deepEqual(missed, [])
+  })
+
+test('a run of the former member fails if a kind of message has not reached one of the ends', (t) => {
+  const lacks = shortfalls({ seeds: 1, 'goodbye at a listener': 1 })
+  t.true(lacks.includes('no goodbye at a dialer'))
+  t.false(lacks.includes('no goodbye at a listener'))
+})
