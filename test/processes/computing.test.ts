@@ -37,7 +37,7 @@ async function startWorker(t) {
   const bind = worker.address.split('@')[1]
   const started = await startNode(t, { name: 'worker', peers: proxied, bind, invite: invite('worker') })
   started.handle('echo', (body) => body)
-  return { proxy, optionsOf: (name) => ({ peers: proxied, invite: invite(name) }) }
+  return { proxy, address, optionsOf: (name) => ({ peers: proxied, invite: invite(name) }) }
 }
 
 const START = { client: `zmqnet.connect('worker', options)`, node: 'zmqnet.createNode(options)' }
@@ -70,8 +70,23 @@ for (const role of ['client', 'node'])
           program.write('go')
         }
         t.is(await program.line(), 'a reply', program.err)
-        t.notRegex(program.err, /handshake/)
+        t.notRegex(program.err, /handshake|no answer/)
       })
+
+test('a node that knows only a seed joins while it computes in steps of 5000 ms', async (t) => {
+  const { address, optionsOf } = await startWorker(t)
+  const body = `const self = await ${START.node}
+    let outcome
+    ${ECHO}.catch(String).then((result) => (outcome = result))
+    for (let step = 0; step < ${MAX_STEPS} && outcome === undefined; step += 1) {
+      compute(5000)
+      await nextTurn()
+    }
+    console.log(outcome)`
+  const program = run(t, { invite: optionsOf('node').invite, seeds: [address] }, body)
+  t.is(await program.line(), 'a reply', program.err)
+  t.notRegex(program.err, /handshake|no answer/)
+})
 
 test('a client that loads its data for 10 s before its first call blames no key', async (t) => {
   const { optionsOf } = await startWorker(t)
