@@ -1,10 +1,9 @@
 /**
  * Sealed frames, the form of ZeroMQ messages on a secure link (J8 to J10).
  *
- * CURVE authenticates each frame by itself. libzmq accepts a gap between frames, and obeys the flags MORE and
- * COMMAND, which travel in the clear. So whoever is on the path could remove frames, or pair an envelope with
- * another body. A sealed frame holds both frames of a message, and a sequence number. That turns any such
- * change into a broken connection, from which every layer above already recovers in order.
+ * CURVE authenticates each frame by itself, but a message may have two. A sealed frame holds both frames of a
+ * message, and a sequence number. So a frame that is removed on the path, or paired with another, breaks the
+ * connection on any kind of socket, and every layer above already recovers from that in order.
  */
 
 import { FRAME_MAGIC, TRANSFER_BODY_BYTES } from './limits.ts'
