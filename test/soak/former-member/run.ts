@@ -5,11 +5,11 @@ import { below, type Counts, named, scenarioOf, withSeed } from '../subject.ts'
 import { ALL_KINDS } from './forgeries.ts'
 import { FORMER } from './invitations.ts'
 import { PLANTS, withPlant } from './plants.ts'
-import { OPEN_SCENES, SCENES } from './scenes.ts'
+import { SCENES } from './scenes.ts'
 import { Stage } from './stage.ts'
 
 export function play(plan) {
-  const { scenario } = scenarioOf(plan.only ? { ...SCENES, ...OPEN_SCENES } : SCENES, plan)
+  const { scenario } = scenarioOf(SCENES, plan)
   const playSeed = () => withSeed(plan.seed, (run) => playScene(new Stage(run), scenario))
   return plan.plant ? withPlant(named(PLANTS, plan.plant), playSeed) : playSeed()
 }

@@ -35,16 +35,11 @@ export const SCENES: Readonly<Record<string, Scene>> = {
     await stage.sim.runUntil(() => stage.checker.knows('alpha'))
     stage.takeOver()
   },
-  'revoked and unmodified': revokeMember,
-}
-
-/** The product fails these, so they run only with `--only`. Each belongs into SCENES once it passes. */
-export const OPEN_SCENES: Readonly<Record<string, Scene>> = {
-  // A link whose handshake gets no answer is reset to the same address, and never tries the member's own.
   'stalls at an outdated address': (stage) => {
     stage.variant = { stalls: true, listed: [FORMER, NEWCOMER] }
     return SCENES.revoked(stage)
   },
+  'revoked and unmodified': revokeMember,
 }
 
 function voidFromStart(invite: (invitations: Stage['invitations']) => void): Scene {

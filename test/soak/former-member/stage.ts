@@ -19,14 +19,13 @@ interface Variant {
   readonly stalls: boolean
 }
 
-/** A script that stalls at the newcomer's address is the scene in OPEN_SCENES. */
 const VARIANTS: readonly Variant[] = [
   { stalls: false },
   { stalls: false },
   { stalls: true },
   { stalls: false, listed: [FORMER, ABSENT, NEWCOMER] },
   { stalls: false, listed: [FORMER, ABSENT, NEWCOMER] },
-  { stalls: true, listed: [FORMER, ABSENT] },
+  { stalls: true, listed: [FORMER, ABSENT, NEWCOMER] },
 ]
 
 export class Stage {
