@@ -8,7 +8,7 @@ import type { Client, Node } from '../../src/node/api/node.ts'
 import type { RevokeResult } from '../../src/node/api/views.ts'
 import { startNode } from '../../src/node/member/node.ts'
 import { type SimOptions, type Simulation, simulate } from '../../src/sim/index.ts'
-import { authorityOf } from '../../src/sim/keys.ts'
+import { authorityOf, securityOf } from '../../src/sim/keys.ts'
 
 const SEED = 3
 const NAMES = ['alpha', 'bravo', 'charlie']
@@ -121,4 +121,18 @@ test('J6: a member that was cut off learns a revocation when the partition heals
   await sim.runUntil(() => openPeers(sim, 'charlie').includes('alpha'), 10_000)
   await sim.runUntil(() => !openPeers(sim, 'charlie').includes('bravo'), 2000)
   t.pass()
+})
+
+test('J12: a client names the seed that it distrusts, and not the next one', async (t) => {
+  const wrapProcess = (name, settings, world) => {
+    if (name !== 'client-1') return [settings, world]
+    const authority = authorityOf(SEED, 'sim')
+    authority.revoke('bravo', 0)
+    return [{ ...settings, security: securityOf(authority, 'client') }, world]
+  }
+  await using sim = await mesh({ wrapProcess })
+  const client = await sim.client({ seeds: ['bravo', 'alpha'] })
+  await sim.settle(client.ping())
+  t.regex(sim.trace.find((line) => line.includes('refused as')) ?? '', /: bravo:\d+: refused as .*revoked/)
+  await sim.settle(client.close())
 })
