@@ -136,3 +136,21 @@ test('J12: a client names the seed that it distrusts, and not the next one', asy
   t.regex(sim.trace.find((line) => line.includes('refused as')) ?? '', /: bravo:\d+: refused as .*revoked/)
   await sim.settle(client.close())
 })
+
+test('two dials that reach one member at the same time do not end the session of its link', async (t) => {
+  const nodes = ['alpha', 'bravo']
+  for (let seed = 0; seed < 40; seed += 1) {
+    await using sim = await simulate({ seed, nodes, seeds: nodes, secure: true })
+    await sim.run(seed % 20)
+    // In long turns, bravo is greeted by alpha before its own dial of alpha as a seed has an answer.
+    for (let turn = 0; turn < 6; turn += 1) {
+      sim.stall('bravo', 1500)
+      await sim.run(1501)
+    }
+    await sim.run(5000)
+    for (const { peers, seeds } of nodes.map((name) => sim.node(name).status())) {
+      t.like(peers, [{ link: 'open', outages: { count: 0 } }], `seed ${seed}`)
+      t.deepEqual(seeds.map(({ answeredBy }) => answeredBy).sort(), nodes, `seed ${seed}`)
+    }
+  }
+})
