@@ -5,9 +5,9 @@
  * no locks and defines no formats: each caller decides how processes share its data.
  */
 
-import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
+import { replaceFile, syncFolder } from './file-draft.ts'
 
 /** Names that Windows reserves for devices, even with an extension. */
 const WINDOWS_DEVICE = /^(con|prn|aux|nul|com\d|lpt\d)(\.|$)/
@@ -57,16 +57,7 @@ export class StateFolder {
   /** Writes a file atomically. Readers see either the old or the new text, even after a power failure. */
   write(file: string, text: string): void {
     this.create()
-    // A random suffix, because containers that share a volume may have the same process id.
-    const tempPath = join(this.path, `.${file}.${randomBytes(6).toString('hex')}`)
-    try {
-      fs.writeFileSync(tempPath, text, { flag: 'wx', mode: 0o600, flush: true })
-      fs.renameSync(tempPath, join(this.path, file))
-    } catch (error) {
-      if (fs.existsSync(tempPath)) fs.rmSync(tempPath)
-      throw error
-    }
-    syncFolder(this.path)
+    replaceFile(join(this.path, file), text)
   }
 
   remove(file: string): void {
@@ -87,19 +78,5 @@ function unlessMissing<T>(read: () => T): T | undefined {
     const { code } = error as NodeJS.ErrnoException
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined
     throw error
-  }
-}
-
-/** A new directory entry survives a power failure only after its folder has been synced. */
-function syncFolder(path: string): void {
-  let descriptor: number | undefined
-  try {
-    descriptor = fs.openSync(path, 'r')
-    fs.fsyncSync(descriptor)
-  } catch (error) {
-    // Windows and some network file systems cannot sync a folder.
-    if ((error as NodeJS.ErrnoException).code === 'EIO') throw error
-  } finally {
-    if (descriptor !== undefined) fs.closeSync(descriptor)
   }
 }

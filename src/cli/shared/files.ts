@@ -3,25 +3,12 @@
  * after a power failure, sees either the old or the new content.
  */
 
-import { randomBytes } from 'node:crypto'
-import { createReadStream, createWriteStream } from 'node:fs'
-import {
-  access,
-  chmod,
-  constants,
-  open,
-  readFile,
-  realpath,
-  rename,
-  rm,
-  stat,
-  writeFile,
-} from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
-import { pipeline } from 'node:stream/promises'
+import { createReadStream } from 'node:fs'
+import { access, constants, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 import { decodeSettings } from '../../base/text.ts'
 import { ZmqnetError } from '../../errors.ts'
+import { FileDraft } from '../../state/file-draft.ts'
 import { configError } from './error-report.ts'
 import type { Source } from './io.ts'
 
@@ -71,45 +58,36 @@ export async function isPublic(path: string): Promise<boolean> {
   return found !== undefined && process.platform !== 'win32' && (found.mode & 0o004) !== 0
 }
 
-/**
- * Replaces a file by writing a temporary file next to it and renaming that. Keeps the mode of an existing
- * file; a new file is readable only by its owner. For a symbolic link, replaces the target, not the link.
- */
-export async function replaceFile(path: string, text: string): Promise<void> {
-  const target = await realpath(path).catch(() => path)
-  const tempPath = tempPathOf(target)
-  try {
-    const old = await stat(target).catch(() => undefined)
-    await writeFile(tempPath, text, { flag: 'wx', mode: 0o600, flush: true })
-    if (old !== undefined) await chmod(tempPath, old.mode & 0o777)
-    await rename(tempPath, target)
-  } catch (error) {
-    await rm(tempPath, { force: true })
-    fail('written', path, error)
-  }
+/** Keeps the mode of an existing file; a new file is readable only by its owner. */
+export function replaceFile(path: string, text: string): Promise<void> {
+  return write(path, [text], true)
 }
 
 /** Like `replaceFile`, but streaming and always owner-only. Rethrows a ZmqnetError from `lines`. */
 export async function writeBackup(path: string, lines: AsyncIterable<string>): Promise<void> {
-  const target = await realpath(path).catch(() => path)
-  const old = await stat(target).catch(() => undefined)
   // The rename would replace a device or a pipe with a regular file.
-  if (old?.isFile() === false)
+  if ((await stat(path).catch(() => undefined))?.isFile() === false)
     throw configError(`${path} cannot be written: it is not a file; name one, or - for standard output`)
-  const tempPath = tempPathOf(target)
+  await write(path, lines, false)
+}
+
+/** For a symbolic link, replaces the target, not the link. */
+async function write(
+  path: string,
+  texts: AsyncIterable<string> | string[],
+  keepsMode: boolean,
+): Promise<void> {
+  let draft: FileDraft | undefined
   try {
-    const file = await open(tempPath, 'wx', 0o600)
-    await pipeline(lines, createWriteStream(tempPath, { fd: file, flush: true }))
-    await rename(tempPath, target)
+    draft = new FileDraft(await realpath(path).catch(() => path), { keepsMode })
+    for await (const text of texts) draft.append(text)
+    draft.commit()
   } catch (error) {
-    await rm(tempPath, { force: true }).catch(() => {})
     if (error instanceof ZmqnetError) throw error
     fail('written', path, error)
+  } finally {
+    draft?.end()
   }
-  // The rename is durable only after a directory sync, which Windows and some file systems do not support.
-  const folder = await open(dirname(target)).catch(() => undefined)
-  await folder?.sync().catch(() => {})
-  await folder?.close()
 }
 
 /** True if the path does not exist. Other errors yield false and surface when the path is opened. */
@@ -118,10 +96,6 @@ export async function isMissing(path: string): Promise<boolean> {
     () => false,
     ({ code }: NodeJS.ErrnoException) => code === 'ENOENT' || code === 'ENOTDIR',
   )
-}
-
-function tempPathOf(target: string): string {
-  return join(dirname(target), `.${basename(target)}.${randomBytes(6).toString('hex')}`)
 }
 
 const REASONS: Readonly<Record<string, string>> = {
