@@ -21,7 +21,9 @@ export class ReadinessCheck {
   /** Returns why the node is not ready. A `wanted` peer count, even 0, replaces the first-contact rule. */
   async whyNotReady(wanted: number | undefined): Promise<readonly string[]> {
     const node = this.#node
-    if (hostOf(node).isClosing) return [`"${node.name}" is closing or closed`]
+    const { isClosing, stoodDown } = hostOf(node)
+    if (isClosing) return [`"${node.name}" is closing or closed`]
+    if (stoodDown !== undefined) return [stoodDown]
     const peers = node.peers().filter(({ state, link }) => state === 'alive' && link === 'open').length
     const reasons = node
       .services()
@@ -72,7 +74,8 @@ export class ReadinessCheck {
 
   /** Returns why the node is not part of its mesh, or an empty list if it is. */
   whyOutside(): readonly string[] {
-    const { firstLinkAt, isFirst } = hostOf(this.#node)
+    const { firstLinkAt, isFirst, stoodDown } = hostOf(this.#node)
+    if (stoodDown !== undefined) return [stoodDown]
     // After its first link, a node stays ready even if it is the last one: stopping it would not help.
     if (Number.isFinite(firstLinkAt)) return this.#whyRefused()
     if (isFirst) return []

@@ -44,6 +44,8 @@ export interface Proof {
 export interface AuthFailure {
   readonly reason: 'not-proven' | 'revoked' | 'expired'
   readonly text: string
+  /** With `revoked`: the signed proof of that, which is all that a revoked party is given (J13). */
+  readonly revocation?: Statement
 }
 
 /** The certificate that authenticated a name, or why authentication failed, with a void certificate. */
@@ -58,6 +60,8 @@ export class PeerAuthenticator {
   /** Our own certificate. */
   readonly own: Certificate
   readonly revocations: RevocationList
+  /** True if a proven member has refused our certificate as expired, and none has accepted it since. */
+  isRefusedAsExpired = false
   readonly #identity: LocalCredentials
   /** Certificates with a valid signature, keyed by their bytes. Every handshake presents one again. */
   readonly #verified = new Map<string, Certificate>()
@@ -74,6 +78,16 @@ export class PeerAuthenticator {
   /** The wall clock, by which certificates expire. */
   get now(): number {
     return this.#identity.now()
+  }
+
+  /**
+   * Why this member stands down (J13), if it does. Expiry needs two clocks that agree, so that one wrong
+   * clock evicts nobody. A client does not stand down: it ends when its node refuses it (H3).
+   */
+  get whyStoodDown(): AuthFailure | undefined {
+    const { own } = this
+    const isProven = this.isRefusedAsExpired || this.revocations.voiding(own) !== undefined
+    return own.role === 'node' && isProven ? this.whyVoid(own) : undefined
   }
 
   /** Returns the nonce that a dialer must sign, and the local certificate. */
@@ -108,11 +122,12 @@ export class PeerAuthenticator {
 
   /** Returns the failure if the certificate is revoked or expired, or undefined if it is valid. */
   whyVoid(certificate: Certificate): AuthFailure | undefined {
-    const { name, role, issued, until = Number.POSITIVE_INFINITY } = certificate
+    const { name, role, until = Number.POSITIVE_INFINITY } = certificate
     const now = this.#identity.now()
     const help = `invite it again: zmqnet keys invite '${name}'${role === 'client' ? ' --client' : ''}`
-    if (issued <= this.revocations.voidUntil(name))
-      return { reason: 'revoked', text: `the certificate of "${name}" was revoked; ${help}` }
+    const revocation = this.revocations.voiding(certificate)
+    if (revocation !== undefined)
+      return { reason: 'revoked', text: `the certificate of "${name}" was revoked; ${help}`, revocation }
     if (now < until) return undefined
     const text = `the certificate of "${name}" expired at ${iso(until)}, and the time here is ${iso(now)}`
     return { reason: 'expired', text: `${text}; ${help}` }

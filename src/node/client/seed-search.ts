@@ -128,5 +128,6 @@ export class SeedSearch {
 /** A broken link alone does not count, because the same node can still answer the requests it received. */
 function isLost({ link, liveness }: Peer): boolean {
   if (link.state === 'open') return false
+  if (link.trust === 'void') return true
   return link.openedAt === 0 || liveness.isHung || liveness.state === 'dead' || liveness.state === 'left'
 }

@@ -3,6 +3,7 @@
  * that the CLI uses to inspect a node. All except `message` begin with "zmqnet." and cannot be replaced.
  */
 
+import { saysInvalid } from '../../base/peer-texts.ts'
 import { isBytes } from '../../base/realm.ts'
 import { showBody } from '../../core/wire/body.ts'
 import {
@@ -89,14 +90,23 @@ function forgetMember(deps: Deps, name: string, isLocalOnly: boolean): BodyValue
   )
 }
 
-/** Applies a revocation locally, then broadcasts it to all connected members. */
+/** Applies a revocation locally, then broadcasts it to all members that have not left and are not void. */
 async function revoke(deps: Deps, body: BodyValue, context: CallContext): Promise<RevokeAnswer> {
   const connected = applyRevocation(deps, body)
-  const { name, peers } = deps.status()
-  const to = peers.filter(({ link }) => link === 'open').map((peer) => peer.name)
+  const { name, peers, introduced } = deps.status()
+  const isVoid = (peer: string): boolean => deps.driver.core.peers.get(peer)?.link.trust === 'void'
+  const to = peers.filter((peer) => peer.state !== 'left' && !isVoid(peer.name)).map((peer) => peer.name)
   const { acked, missing } = await fanOut(context, REVOKED_VERB, body, to)
   const others = acked.flatMap(({ reply }) => reply as RevokeAnswer['connected'])
-  return { told: [name, ...acked.map(({ peer }) => peer)], missing, connected: [...connected, ...others] }
+  // An introduced node is a member for others, and has no link here for a broadcast.
+  const unmet = introduced.flatMap(({ name: peer, problem: text }) =>
+    text === '' || saysInvalid(text, peer) || to.includes(peer) ? [] : { peer, text },
+  )
+  return {
+    told: [name, ...acked.map(({ peer }) => peer)],
+    missing: [...missing, ...unmet],
+    connected: [...connected, ...others],
+  }
 }
 
 /**

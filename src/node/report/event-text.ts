@@ -64,6 +64,7 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
     const who = party === undefined ? '' : ` as "${party}"`
     return ['warn', `${connection}: refused${who}: ${text}`, `${party}`]
   },
+  'security:stood-down': ({ text }) => ['error', text],
   'peers:applied': () => ['info', 'the peers file was read again, and is now in effect'],
   'peers:invalid': ({ text }) => [
     'error',

@@ -135,7 +135,7 @@ test('J6: a revoked member is refused until it is invited again, and both ends l
   t.true(other.revocations.learn(statement))
   const text = `the certificate of "alpha" was revoked; invite it again: zmqnet keys invite 'alpha'`
   t.is(judge(one, other), text)
-  t.deepEqual(other.whyVoid(one.own), { reason: 'revoked', text })
+  t.deepEqual(other.whyVoid(one.own), { reason: 'revoked', text, revocation: statement })
   t.regex(judged(other, { ...greeting(one, other), certificate: statement }), /of another authority/)
   t.is(judge(invited(authority, 'alpha'), other), 'admitted')
 })

@@ -149,7 +149,11 @@ const TABLE = {
   challenge: [['>signed-hello', 'heard', DISTRUSTED], askedAgain(WRONG_END)],
   'signed-hello': [
     ignored(WRONG_END),
-    ['>welcome member-changed peer-state session-opened heard', '>welcome session-opened heard', IMPOSTOR],
+    [
+      '>welcome member-changed peer-state session-opened heard',
+      '>welcome session-opened heard',
+      `>revocations ${IMPOSTOR}`,
+    ],
   ],
   revocations: [
     [LEARNED, `${LEARNED} heard`, LEARNED],
@@ -212,7 +216,8 @@ for (const [kind, [dialer, listener]] of Object.entries(TABLE))
       [dialer, listener],
     )
     t.is(effectOf(kind, LINK, atDialer('void', 'listed', 'expire')), dialer[2], 'expired, at a dialer')
-    t.is(effectOf(kind, SESSION, atListener('void', 'expire')), listener[2], 'expired, at a listener')
+    const withoutProof = listener[2].replace('>revocations ', '')
+    t.is(effectOf(kind, SESSION, atListener('void', 'expire')), withoutProof, 'expired, at a listener')
     for (const column of [0, 2]) {
       t.is(effectOf(kind, LINK, atDialer(STATES[column], 'target')), dialer[column], 'at a client')
       // The problem of a seed is reported when all its addresses have failed.

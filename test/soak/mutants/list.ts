@@ -257,8 +257,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a session outlives its certificate',
     clause: 'J6',
     file: 'src/core/peers/sessions.ts',
-    find: 'credentials.whyVoid(certificate) !== undefined',
-    replace: 'credentials === undefined',
+    find: '(certificate && credentials.whyVoid(certificate)) ?? whyStoodDown',
+    replace: 'certificate && whyStoodDown',
   },
   {
     name: 'the rules are not asked',
