@@ -126,7 +126,7 @@ function ofStore(store: StoreStatus): RawFinding[] {
 }
 
 function ofMembers({ members, problems }: View): RawFinding[] {
-  const present = members.filter((member) => member.state !== 'left' && !member.hasEnded)
+  const present = members.filter((member) => member.state !== 'left' && !member.hasEnded && !member.isRevoked)
   const answering = present.filter(({ silent }) => !silent).length
   return present.flatMap(({ name, silent, load, failure }: Member): RawFinding[] => {
     const unseenBy = problems.filter(({ to }) => to === name).map(({ from }) => from)

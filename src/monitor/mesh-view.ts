@@ -197,6 +197,7 @@ export class MeshView {
           ? (silent ?? (isFine ? 'no answer' : (problem?.text ?? reasonOf(state, undefined))))
           : '',
       hasEnded: state === 'dead' && status === undefined && view.ended === true,
+      isRevoked: view.revoked === true,
       calls: rateOf(status, before, 'handled'),
       messages: rateOf(status, before, 'published'),
     }
@@ -249,12 +250,12 @@ export function isReplaced(peer: PeerView, status: NodeStatus): boolean {
 export function problemsOf(
   from: string,
   status: NodeStatus,
-  members: readonly Pick<PeerView, 'name' | 'state'>[],
+  members: readonly Pick<PeerView, 'name' | 'state' | 'revoked'>[],
 ): readonly Problem[] {
   const seen = new Map(status.peers.map((peer) => [peer.name, peer]))
-  return members.flatMap(({ name: to, state }) => {
+  return members.flatMap(({ name: to, state, revoked }) => {
     const peer = seen.get(to)
-    if (to === from || state === 'left' || peer?.state === 'left') return []
+    if (to === from || state === 'left' || revoked || peer?.state === 'left') return []
     if (peer?.state === 'alive' && peer.link === 'open') return []
     return [
       { from, to, text: peer === undefined ? 'unknown to it' : reasonOf(peer.state, peer.problem?.text) },

@@ -232,6 +232,8 @@ export interface Member extends Rates {
   readonly silent: string
   /** True if the process was killed and its address is unused or reused. This is routine, so no finding. */
   readonly hasEnded: boolean
+  /** True if its invitation was revoked. That is the operator's will, so no finding. */
+  readonly isRevoked: boolean
   /** True if statistics are available. False for a 0.2 member or one that did not respond. */
   readonly hasFigures: boolean
   /** For a member without statistics: the last handler failure found in its events. */

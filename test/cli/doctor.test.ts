@@ -170,3 +170,33 @@ test('a secure node of this machine is listed, and is a problem when no other on
   t.is(beside.exitCode, 0)
   t.regex(beside.out, /3264 .*a secure node needs --invite/)
 })
+
+test('a revoked member is a note and no problem, whether it still runs or not', async (t) => {
+  const revoked = `revoked: the certificate of "bravo" was revoked; invite it again: zmqnet keys invite 'bravo'`
+  for (const text of [revoked, 'refused']) {
+    const gone = peerView('bravo', {
+      state: 'dead',
+      link: 'down',
+      revoked: true,
+      problem: { text, agoMs: 0 },
+    })
+    const status = {
+      ...nodeStatus('alpha', [gone]),
+      refused: [{ name: 'bravo', connection: 'inbound 1', text: revoked, agoMs: 0 }],
+      seeds: [{ address: 'bravo:1', source: 'settings', answeredBy: '', problem: text }],
+    }
+    const argv = ['doctor', '--json', '--seed', 'alpha:1', '--seed', 'bravo:1']
+    const { out, exitCode } = await runFake(argv, { library: mesh(status) })
+    t.is(exitCode, 0, out)
+    t.like(jsonOf(out), { ok: true, notes: [{ cause: 'revoked', subject: 'bravo' }] })
+  }
+})
+
+test('after a failed handshake, it asks for an invitation only if it has none', async (t) => {
+  const library = { connect: () => Promise.reject(unreachable('alpha:1', 'no handshake')) }
+  const doctor = async (...flags) => (await runFake(['doctor', ...flags], { library })).out
+  t.regex(await doctor('--seed', 'alpha:1'), /needs --invite[\s\S]*run doctor with --invite/)
+  const out = await doctor('--seed', `${'A'.repeat(43)}@alpha:1`, '--invite', 'ops.invite')
+  t.regex(out, /To fix it: the node there has another key .* or belongs to another mesh/)
+  t.notRegex(out, /--invite|KEY@/)
+})

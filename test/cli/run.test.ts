@@ -214,8 +214,13 @@ test('a command is told that a secure mesh needs an invitation, and the key of t
   t.is((await runFake(['send', '-n', 'bravo', 'x'], { library })).err, text)
   t.true((await runFake(['ping', '-n', 'bravo', '-c', '1'], { library })).out.includes(text))
   const key = /^Not reached; the address needs the key of the node: KEY@HOST:PORT\. "zmqnet status --json"/
-  t.regex((await runFake(['send', 'x', '--invite', 'ops.invite'], { library })).err, key)
-  t.regex((await runFake(['send', 'x'], { library, env: { ZMQNET_INVITE: 'ops.invite' } })).err, key)
+  const send = ['send', 'x', '--seed', '10.0.0.1:7001']
+  t.regex((await runFake([...send, '--invite', 'ops.invite'], { library })).err, key)
+  t.regex((await runFake(send, { library, env: { ZMQNET_INVITE: 'ops.invite' } })).err, key)
+  for (const seed of [[], ['--seed', `${'A'.repeat(43)}@10.0.0.1:7001`]]) {
+    const { err } = await runFake(['send', 'x', '--invite', 'ops.invite', ...seed], { library })
+    t.regex(err, /^Not reached; the node there has another key .* or belongs to another mesh: /)
+  }
 })
 
 test('a duration without a unit is answered with the two that may be meant', async (t) => {

@@ -274,3 +274,18 @@ test('--wait asks until all nodes see each other, and fails when its time is ove
     t.like(await waited([], ...argv), { exitCode: 3 })
   }
 })
+
+test('a revoked member is shown as revoked, is not asked, and fails no wait', async (t) => {
+  const gone = peerView('charlie', { state: 'dead', link: 'refused', revoked: true })
+  const library = nodes([
+    nodeStatus('alpha', [peerView('bravo'), gone]),
+    nodeStatus('bravo', [peerView('alpha'), gone]),
+  ])
+  const all = await runFake(['status', '--wait', '1s'], { library })
+  t.is(all.exitCode, 0)
+  t.regex(all.out, /^charlie is revoked.*\n2 of 2 nodes answered, and all see each other$/m)
+  const one = await runFake(['status', '-n', 'alpha', '--wait', '1s'], { library })
+  t.is(one.exitCode, 0)
+  t.regex(one.out, /^charlie +\S+ +revoked /m)
+  t.like(jsonOf((await runFake(['status', '--json'], { library })).out), { ok: true, revoked: ['charlie'] })
+})

@@ -113,12 +113,17 @@ function stackOf(error: Error): string {
   return isError(error.cause) ? `${own}\ncaused by ${stackOf(error.cause)}` : own
 }
 
-/** Explains a failed handshake. A secure node silently drops a client without an invitation or its key. */
-function handshakeHint(io: Io): string {
-  if (!hasOption('--invite', io) && io.env.ZMQNET_INVITE === undefined)
-    return 'a secure mesh needs an invitation: --invite FILE'
+/**
+ * Explains a failed handshake, unless the user has given no invitation. A secure node silently drops a client
+ * that dials another key than its own, so a wrong key and a wrong mesh look the same.
+ */
+export function keyHintOf(io: Io): string | undefined {
+  if (!hasOption('--invite', io) && io.env.ZMQNET_INVITE === undefined) return undefined
   const where = '"zmqnet status --json" of another member shows it, and so does "zmqnet serve --json"'
-  return `the address needs the key of the node: KEY@HOST:PORT. ${where}`
+  if (hasOption('--seed', io) && !io.argv.some((word) => /[\w-]{43}@/.test(word)))
+    return `the address needs the key of the node: KEY@HOST:PORT. ${where}`
+  const cause = 'the node there has another key than the one that was dialed, or belongs to another mesh'
+  return `${cause}: use an invitation of its authority, and its current address with the key. ${where}`
 }
 
 /** Describes each built-in verb as the user's action, for error messages. */
@@ -150,9 +155,10 @@ export function codeAndMessageOf(
     // CONFIG messages keep their line breaks (one error per line). Others may quote a peer, so escape them.
     const text = userMessageOf(error, io)
     const message = code === 'CONFIG' || hasOption('--json', io) ? text : printable(text)
+    if (reasonOfProblem(problem) !== 'no handshake') return { code, message }
     return {
       code,
-      message: reasonOfProblem(problem) === 'no handshake' ? `${message}; ${handshakeHint(io)}` : message,
+      message: `${message}; ${keyHintOf(io) ?? 'a secure mesh needs an invitation: --invite FILE'}`,
     }
   }
   return { code: 'UNEXPECTED', message: textOfThrown(error) }

@@ -25,7 +25,7 @@ function showSummary({ members, findings, findingCount }: Mesh): void {
   const lines = (isOpen ? findings : findings.slice(0, TOP_FINDINGS)).map(findingLine)
   const note = (text: string) => lines.push(make('p', { class: 'soft' }, text))
   const ended = members.filter(({ hasEnded }) => hasEnded).map(({ name }) => name)
-  const present = members.filter((member) => member.state !== 'left' && !member.hasEnded)
+  const present = members.filter((member) => member.state !== 'left' && !member.hasEnded && !member.isRevoked)
   if (findings.length === 0) {
     const text =
       present.length === 1
