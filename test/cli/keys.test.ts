@@ -9,6 +9,7 @@ import test from 'ava'
 import type { RevokeAnswer } from '../../src/index.ts'
 import { Authority, type Client } from '../../src/index.ts'
 import { readInvite } from '../../src/keys/invite.ts'
+import { newSecret } from '../../src/keys/keys.ts'
 import { folderFor } from '../support/secure-mesh.ts'
 import { createFakeClient, createFakeIo, jsonOf, nodeStatus, peerView, runFake } from './fake-io.ts'
 
@@ -84,7 +85,8 @@ test('a client is invited for its verbs', async (t) => {
 })
 
 /** Runs revoke. `answer` is what a member says; without it, nobody answers. */
-async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>) {
+async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>, mesh = {}) {
+  const { plant = authority(), servers = [] } = mesh
   const asked: string[] = []
   const library = {
     connect: async (
@@ -100,11 +102,12 @@ async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>) {
             ['bravo', 'charlie', 'worker-7'].map((name) => peerView(name)),
           ),
         call: async () => ({ told: ['alpha'], missing: [], connected: [], ...answer }),
+        store: { status: async () => ({ servers }) },
       })
     },
   }
   const result = await runFake(['keys', 'revoke', ...argv], {
-    files: { [PATH]: authority().toFile() },
+    files: { [PATH]: plant.toFile() },
     library,
   })
   return { ...result, asked }
@@ -113,7 +116,7 @@ async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>) {
 test('revoke tells a member that the authority knows, which tells the others', async (t) => {
   const { exitCode, out, asked, io } = await revoke(['bravo'], { told: ['alpha', 'charlie'] })
   t.deepEqual([exitCode, out], [0, 'bravo is out: alpha, charlie will not admit it\n'])
-  t.deepEqual(asked, ['10.0.0.1:7001', '10.0.0.2:7001'])
+  t.deepEqual(asked, ['10.0.0.1:7001'])
   const text = io.files.get(PATH) ?? ''
   t.is((JSON.parse(text) as { revocations: unknown[] }).revocations.length, 1)
 })
@@ -153,6 +156,73 @@ test('revoke says when members do not know it yet', async (t) => {
   const none = await revoke(['bravo'])
   t.is(none.exitCode, 3)
   t.regex(none.err, /^bravo is revoked in zmqnet\.authority, but no member knows it yet: Cannot reach/)
+})
+
+/** An authority whose clock advances with each use, and has not reached NOW. */
+function earlierAuthority() {
+  let now = NOW - 1000
+  const plant = Authority.parse(Authority.create('plant').toFile(), { secret: newSecret, now: () => now++ })
+  plant.invite('alpha', { address: '10.0.0.1:7001' })
+  return plant
+}
+
+test('revoke never says "is out" while a member does not know it, unless that one is void', async (t) => {
+  const plant = earlierAuthority()
+  for (const name of ['charlie', 'old']) plant.invite(name)
+  plant.invite('over', { until: NOW - 1 })
+  plant.revoke('old')
+  const missing = ['charlie', 'old', 'over'].map((peer) => ({ peer, text: 'dead' }))
+  const { exitCode, out } = await revoke(['bravo'], { missing }, { plant })
+  t.is(exitCode, 4)
+  t.notRegex(out, /is out|^old|^over/m)
+  t.is((await revoke(['charlie'], { missing }, { plant })).exitCode, 0)
+})
+
+test('revoke names a valid invitation that covers the name, also if nobody uses it now', async (t) => {
+  const plant = earlierAuthority()
+  const { issued } = plant.invite('field-*')
+  const { exitCode, out } = await revoke(['field-7'], {}, { plant })
+  t.is(exitCode, 4)
+  t.regex(out, /^field-7 can come back: .* zmqnet keys revoke 'field-\*'$/m)
+  t.notRegex(out, /is out/)
+  const report = jsonOf((await revoke(['field-7', '--json'], {}, { plant })).out)
+  t.like(report, { isOut: false, stillValid: [{ name: 'field-*', issued }] })
+  const codeWith = async (before) =>
+    (await revoke(['field-7', '--before', new Date(before).toISOString()], {}, { plant })).exitCode
+  t.deepEqual([await codeWith(issued), await codeWith(issued - 1)], [4, 0])
+  t.is((await revoke(['field-*'], {}, { plant })).exitCode, 0)
+})
+
+test('revoke also ends an invitation that is dated in the future', async (t) => {
+  const plant = earlierAuthority()
+  plant.revoke('bravo', NOW + 1_000_000)
+  plant.invite('bravo')
+  const { exitCode, io } = await revoke(['bravo'], {}, { plant })
+  t.is(exitCode, 0)
+  t.like(Authority.parse(io.files.get(PATH)).list().invited.at(-1), { name: 'bravo', state: 'revoked' })
+})
+
+test('revoke says what only the operator can do, where that applies', async (t) => {
+  const plant = earlierAuthority()
+  plant.invite('bravo', { address: '10.0.0.2:7001' })
+  for (const name of ['charlie', 'laptop']) plant.invite(name)
+  plant.invite('ops', { client: true })
+  const todoOf = async (name, engine, server, told = ['alpha']) => {
+    const servers = [{ name: server, engine, location: 'there' }]
+    const { exitCode, out } = await revoke([name, '--json'], { told }, { plant, servers })
+    t.is(exitCode, 0)
+    return jsonOf(out).todo.map(({ cause }) => cause)
+  }
+  t.deepEqual(await todoOf('bravo', 'etcd', 'bravo'), ['password', 'seed'])
+  t.deepEqual(await todoOf('charlie', 'lmdb', 'charlie'), ['store'])
+  t.deepEqual(await todoOf('charlie', 'lmdb', 'charlie', ['alpha', 'charlie']), [], 'it has a new key')
+  t.deepEqual(await todoOf('charlie', 'postgres', 'alpha'), [], 'it did not serve the store')
+  t.deepEqual(await todoOf('laptop', 'postgres', 'alpha'), ['password'], 'it is off, and may have')
+  t.deepEqual(await todoOf('ops', 'postgres', 'alpha'), [])
+  t.regex(
+    (await revoke(['bravo'], {}, { plant })).out,
+    /^Replace the invitations .* seed: charlie, laptop, ops$/m,
+  )
 })
 
 test('revoke does not report success when only the revoked node has heard of it', async (t) => {
