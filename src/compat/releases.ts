@@ -19,3 +19,8 @@ export function isBefore07(version = ''): boolean {
 export function isBefore08(version = ''): boolean {
   return /^0\.[0-7]\./.test(version)
 }
+
+/** True for releases before 0.9, whose members do not stand down when they are revoked. */
+export function isBefore09(version = ''): boolean {
+  return /^0\.[0-8]\./.test(version)
+}

@@ -172,3 +172,33 @@ test('nodes of one network that know nothing of each other are separate meshes',
   t.deepEqual(findingsOf({ ...lonely, network: 'other' }, ...pair), [])
   t.deepEqual(findingsOf(pair[0], nodeStatus('charlie', [peerView('bravo')])), [])
 })
+
+test('the refusal of a revoked member is no finding once it is back with a new invitation', (t) => {
+  const refused = [{ name: 'bravo', connection: 'inbound 1', text: 'revoked: it was revoked', agoMs: 0 }]
+  t.deepEqual(findingsOf({ ...nodeStatus('alpha', [peerView('bravo')]), refused }), [])
+})
+
+test('a seed with the former key of a running member gets that hint', (t) => {
+  const [former, current] = ['A', 'B'].map((letter) => `${letter.repeat(43)}@10.0.0.2:7001`)
+  const seeds = [{ address: former, source: 'settings', answeredBy: '', problem: 'no handshake' }]
+  const [{ fix }] = findingsOf({ ...nodeStatus('alpha', [peerView('bravo', { address: current })]), seeds })
+  t.regex(fix, /has a new key; replace the invitations/)
+})
+
+test('the locks and the store of a revoked member are findings', (t) => {
+  const fixesOf = (version, store) => {
+    const status = nodeStatus('alpha', [peerView('bravo', { state: 'dead', revoked: true, version })])
+    const answers = [
+      { name: 'alpha', address: 'alpha:1', status, store: { servers: [], locks: [], ...store } },
+    ]
+    return diagnose({ answers, lan: [] }).map(({ fix }) => fix)
+  }
+  const locks = [{ name: 'leader', holder: 'bravo' }]
+  t.deepEqual(fixesOf('0.8.0', { locks }), ['stop it: it runs zmqnet 0.8.0, which does not stand down'])
+  t.deepEqual(fixesOf('0.9.0', { locks }), [])
+  const problem = { code: 'STORE_UNAVAILABLE', message: '"bravo" is dead' }
+  t.regex(
+    fixesOf('0.9.0', { problem, servers: [{ name: 'bravo' }] })[0],
+    /of the revoked "bravo" from a valid/,
+  )
+})

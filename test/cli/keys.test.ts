@@ -86,7 +86,7 @@ test('a client is invited for its verbs', async (t) => {
 
 /** Runs revoke. `answer` is what a member says; without it, nobody answers. */
 async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>, mesh = {}) {
-  const { plant = authority(), servers = [] } = mesh
+  const { plant = authority(), servers = [], version = '0.9.0' } = mesh
   const asked: string[] = []
   const library = {
     connect: async (
@@ -99,7 +99,7 @@ async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>, m
         status: async () =>
           nodeStatus(
             'alpha',
-            ['bravo', 'charlie', 'worker-7'].map((name) => peerView(name)),
+            ['bravo', 'charlie', 'worker-7'].map((name) => peerView(name, { version })),
           ),
         call: async () => ({ told: ['alpha'], missing: [], connected: [], ...answer }),
         store: { status: async () => ({ servers }) },
@@ -193,6 +193,15 @@ test('revoke names a valid invitation that covers the name, also if nobody uses 
   t.is((await revoke(['field-*'], {}, { plant })).exitCode, 0)
 })
 
+test('a pattern for nodes does not cover a client that has its own invitation', async (t) => {
+  const plant = earlierAuthority()
+  plant.invite('field-*')
+  plant.invite('field-admin', { client: true })
+  plant.invite('field-7')
+  t.is((await revoke(['field-admin'], {}, { plant })).exitCode, 0)
+  t.is((await revoke(['field-7'], {}, { plant })).exitCode, 4)
+})
+
 test('revoke also ends an invitation that is dated in the future', async (t) => {
   const plant = earlierAuthority()
   plant.revoke('bravo', NOW + 1_000_000)
@@ -219,6 +228,10 @@ test('revoke says what only the operator can do, where that applies', async (t) 
   t.deepEqual(await todoOf('charlie', 'postgres', 'alpha'), [], 'it did not serve the store')
   t.deepEqual(await todoOf('laptop', 'postgres', 'alpha'), ['password'], 'it is off, and may have')
   t.deepEqual(await todoOf('ops', 'postgres', 'alpha'), [])
+  t.regex(
+    (await revoke(['charlie'], {}, { plant, version: '0.8.0' })).out,
+    /^Stop charlie: it runs zmqnet 0.8/m,
+  )
   t.regex(
     (await revoke(['bravo'], {}, { plant })).out,
     /^Replace the invitations .* seed: charlie, laptop, ops$/m,

@@ -5,6 +5,7 @@
 
 import { styleText } from 'node:util'
 import { printable } from '../../base/text.ts'
+import { isBefore09 } from '../../compat/releases.ts'
 import type { NodeStatus, RevokeAnswer, RevokeResult, Roster, StoreServer } from '../../index.ts'
 import { isReplaced } from '../../monitor/mesh-view.ts'
 
@@ -36,7 +37,7 @@ interface Verdict extends RevokeResult {
 }
 
 interface Step {
-  readonly cause: 'password' | 'store' | 'seed'
+  readonly cause: 'stop' | 'password' | 'store' | 'seed'
   readonly text: string
 }
 
@@ -55,17 +56,21 @@ export function judgeRevocation(revocation: Revocation, answer: MeshAnswer): Ver
   const unconfirmed = staying.filter((member) => receipts.every(({ peer }) => peer !== member))
   const replaced = status.peers.filter((peer) => isReplaced(peer, status)).map((peer) => peer.name)
   const missing = answer.missing.filter(({ peer }) => !replaced.includes(peer) && !isVoid(peer, invited))
+  const wasMember = [status, ...status.peers].some((member) => isFor(name, member.name))
+  // Nodes and clients have separate names, so "worker-*" of the nodes is nothing to a client "worker-admin".
+  const roles = invited.filter((each) => isFor(name, each.name)).map(({ role }) => role)
+  const hasRole = (role: (typeof roles)[number]): boolean =>
+    roles.length === 0 || roles.includes(role) || (wasMember && role === 'node')
   // The authority may lack the record of an invitation that a connected party has.
   const candidates = [
     ...connected.map(({ invitation, issued }) => ({ name: invitation, issued })),
-    ...invited.filter((each) => each.state === 'valid' && overlaps(each.name, name)),
+    ...invited.filter((each) => each.state === 'valid' && overlaps(each.name, name) && hasRole(each.role)),
   ].filter(({ issued }) => issued <= (before ?? issued))
   const latest = new Map(candidates.toSorted((a, b) => a.issued - b.issued).map((each) => [each.name, each]))
   const stillValid = [...latest.values()].map((each) => ({ name: each.name, issued: each.issued }))
   // A node with a new key may be cut off from its mesh, which then still accepts the old key.
   const isOut = stillValid.length + missing.length + unsaved.length === 0 && !isAlone(name, told)
-  const wasMember = [status, ...status.peers].some((member) => isFor(name, member.name))
-  const todo = [...storeSteps(revocation, answer), ...seedSteps(revocation)]
+  const todo = [...stopSteps(revocation, answer), ...storeSteps(revocation, answer), ...seedSteps(revocation)]
   return { name, isOut, wasMember, told, missing, connected, unsaved, unconfirmed, stillValid, todo }
 }
 
@@ -82,6 +87,16 @@ function isVoid(member: string, invited: Roster['invited']): boolean {
 
 function revokedNodes({ name, invited }: Revocation): Roster['invited'] {
   return invited.filter((each) => each.role === 'node' && each.state === 'revoked' && isFor(name, each.name))
+}
+
+function stopSteps({ name, before }: Revocation, { status, told }: MeshAnswer): Step[] {
+  return status.peers
+    .filter((peer) => isFor(name, peer.name) && peer.state !== 'left' && isBefore09(peer.version))
+    .filter((peer) => before === undefined || !told.includes(peer.name))
+    .map((peer) => ({
+      cause: 'stop',
+      text: `Stop ${peer.name}: it runs zmqnet ${peer.version}, so it keeps its clients, locks and jobs`,
+    }))
 }
 
 /** A member that was told has a valid invitation, as after a change of its key, and keeps its store. */
@@ -128,6 +143,7 @@ export function formatVerdict(verdict: Verdict, before: number | undefined): str
     ...missing.map(({ peer, text }) =>
       styleText('yellow', `${peer} does not know it yet (${printable(text)}), and learns it from the others`),
     ),
+    ...(missing.length > 0 ? ['For a member that is gone for good, run: zmqnet forget NAME'] : []),
     ...unsaved.map(({ peer, text }) =>
       styleText('red', `${peer} could not save it, and forgets it at a restart: ${printable(text)}`),
     ),
@@ -151,11 +167,11 @@ function linesOnValid(invitation: Verdict['stillValid'][number], { name, connect
   // An invitation that this revocation covers by name survives only if it is unrecorded and postdated.
   const flag = isFor(name, invitation.name) ? ` --before ${new Date(invitation.issued).toISOString()}` : ''
   const command = `zmqnet keys revoke '${invitation.name}'${flag}`
-  const advice = `its invitation is for "${invitation.name}"; revoke that: ${command}`
   const inside = connected.filter((each) => each.invitation === invitation.name)
-  const facts =
-    inside.length > 0 ? inside.map((each) => `${each.name} is still in`) : [`${name} can come back`]
-  return facts.map((fact) => styleText('red', `${fact}: ${advice}`))
+  const facts = inside.map((each) => `${each.name} is still in: its invitation is for "${invitation.name}"`)
+  if (facts.length === 0)
+    facts.push(`${name} can come back: the invitation for "${invitation.name}" covers it`)
+  return facts.map((fact) => styleText('red', `${fact}; revoke that: ${command}`))
 }
 
 function isAlone(name: string, told: readonly string[]): boolean {
