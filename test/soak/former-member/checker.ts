@@ -8,17 +8,25 @@ import { decodeFrames } from '../../../src/core/wire/batch.ts'
 import type { Message } from '../../../src/core/wire/messages.ts'
 import type { RevocationStore } from '../../../src/keys/invite.ts'
 import type { World } from '../../../src/node/runtime/world.ts'
-import type { Node } from '../../../src/sim/index.ts'
+import type { Client, Node } from '../../../src/sim/index.ts'
 import type { Counts } from '../subject.ts'
 import { intercept } from './intercept.ts'
 import { FORMER, FOUNDERS, INVENTED, type Invitations, NEWCOMER } from './invitations.ts'
 
-/** `gave`: it sent something. `changed`: it believed something. `work`: its own work was not done. */
-export type FindingKind = 'gave' | 'changed' | 'work' | 'error'
+/**
+ * `gave`: a valid process sent something. `changed`: it believed something. `work`: its own work was not
+ * done. `kept`: an unmodified former member did not stand down.
+ */
+export type FindingKind = 'gave' | 'changed' | 'work' | 'kept' | 'error'
+
+/** A running process tests the certificates of its peers every 500 ms. */
+export const EXPIRY_CHECK_MS = 500
 
 const HANDSHAKE = { dialer: ['say-hello'], listener: ['say-hello', 'challenge', 'refuse'] }
 /** The failure detector may take this long to give up a peer that was alive. */
 const DETECTION_MS = 3000
+/** A client has this long to get from a void node to a valid one. */
+const MOVE_MS = 1000
 /** The network has no faults and no valid member stops, so only the former member can cause these. */
 const LOSSES = ['member:forgotten', 'peer:left', 'peer:restarted']
 const OUTAGES = ['peer:suspect', 'peer:dead', 'link:down', 'link:refused', 'link:reset']
@@ -60,15 +68,21 @@ export class Checker {
     return this.now() - forMs > Math.min(this.voidAt, this.#learnedAt.get(name) ?? Number.POSITIVE_INFINITY)
   }
 
+  /** Judges a process as knowing the revocation from this time on. A client has no disk that shows it. */
+  expectKnown(name: string, at: number): void {
+    if (!this.#learnedAt.has(name)) this.#learnedAt.set(name, at)
+  }
+
   /** The disk of a process that starts now. It shows when the process learns the revocation. */
   diskOf(name: string): RevocationStore {
     let saved: readonly Uint8Array[] = []
     // Its invitation has each revocation so far.
-    if (this.#invitations.revocation !== undefined) this.#learnedAt.set(name, Number.NEGATIVE_INFINITY)
+    const { revocation, areOld } = this.#invitations
+    if (revocation !== undefined && !areOld && name !== FORMER)
+      this.expectKnown(name, Number.NEGATIVE_INFINITY)
     const save = (statements) => {
       saved = statements
-      if (!this.#learnedAt.has(name) && saved.some((each) => this.#isItsRevocation(each)))
-        this.#learnedAt.set(name, this.now())
+      if (saved.some((each) => this.#isItsRevocation(each))) this.expectKnown(name, this.now())
     }
     return { load: () => saved, save }
   }
@@ -140,6 +154,12 @@ export class Checker {
     const names = [...peers, ...introduced].map((each) => each.name)
     if ([...names, ...seeds.map(({ answeredBy }) => answeredBy)].includes(INVENTED))
       this.find('changed', `${name} shows a member that the former member has invented`)
+  }
+
+  /** Judges where a client is now. */
+  inspectClient(name: string, client: Client): void {
+    if (client.node === FORMER && this.knows(name, MOVE_MS))
+      this.find('changed', `${name} has the former member as its node`)
   }
 
   #isOutsider(name: string): boolean {

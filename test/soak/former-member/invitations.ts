@@ -26,6 +26,10 @@ export class Invitations {
   readonly otherNetwork: Authority
   /** The revocation that voids the former member, once there is one. */
   revocation: Uint8Array | undefined
+  /** Whether the invitations of valid processes were issued before the revocation, and so lack it. */
+  areOld = false
+  /** The authority as it was before the revocation. */
+  readonly #earlier: Authority
   #formerLine = ''
   readonly #keys = new Map<string, string>()
 
@@ -35,13 +39,15 @@ export class Invitations {
     this.otherNetwork = authorityOf(seed, 'other')
     // Each member knows this revocation, and must not show it to the former member.
     this.authority.revoke('retired')
+    this.#earlier = authorityOf(seed, NETWORK)
+    this.#earlier.revoke('retired')
   }
 
   inviteFormer(authority: Authority, options?: Invitee): void {
     this.#formerLine = authority.invite(FORMER, options).line
   }
 
-  /** Each invitation that is issued from now on has the revocation. */
+  /** Each invitation that is issued from now on has the revocation, unless `areOld` is set. */
   revokeFormer(): Uint8Array {
     this.revocation = this.authority.revoke(FORMER)
     return this.revocation
@@ -67,6 +73,7 @@ export class Invitations {
   }
 
   #lineOf(name: string, options?: Invitee): string {
-    return name === FORMER ? this.#formerLine : this.authority.invite(name, options).line
+    if (name === FORMER) return this.#formerLine
+    return (this.areOld ? this.#earlier : this.authority).invite(name, options).line
   }
 }

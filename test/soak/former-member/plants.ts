@@ -1,5 +1,6 @@
 /** Faults in what a node believes, which the checker is not told of. They show that the run can fail. */
 
+import { InboundRouter } from '../../../src/core/inbound.ts'
 import { OutboundLinks } from '../../../src/core/peers/links.ts'
 import { PeerAuthenticator } from '../../../src/core/security/credentials.ts'
 import { SIGNATURE_BYTES } from '../../../src/core/wire/limits.ts'
@@ -12,7 +13,7 @@ export interface Plant {
   readonly finds: readonly RegExp[]
   readonly prototype: object
   readonly method: string
-  /** Replaces the method. `real` calls the original with the same arguments. */
+  /** Replaces the method or getter. `real` calls the original with the same arguments. */
   readonly replace: (real: () => unknown, ...args) => unknown
 }
 
@@ -54,18 +55,38 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
       return result.reason === 'expired' ? { ok: true, certificate: result.certificate } : result
     },
   },
+  'a revoked member does not stand down': {
+    scene: 'revoked runner',
+    finds: [
+      /^kept: the former member is still ready/,
+      /^kept: the former member handled a job/,
+      /^work: a job of \S+ did not start on a valid member/,
+    ],
+    prototype: PeerAuthenticator.prototype,
+    method: 'whyStoodDown',
+    replace: () => undefined,
+  },
+  'a node does not tell its clients of a revocation': {
+    scene: 'revoked and unmodified',
+    finds: [/^gave: client-\d sent a signed-hello/],
+    prototype: InboundRouter.prototype,
+    method: 'tellClients',
+    replace: () => {},
+  },
 }
 
 /** Changes a class for all its users, so nothing else may run in this process meanwhile. */
 export async function withPlant<Value>({ prototype, method, replace }: Plant, play: () => Promise<Value>) {
-  const original = prototype[method]
-  if (original === undefined) throw new Error(`The plant has lost its place: there is no method ${method}`)
-  prototype[method] = function (...args) {
-    return replace(() => original.apply(this, args), ...args)
+  const descriptor = Object.getOwnPropertyDescriptor(prototype, method)
+  if (descriptor === undefined) throw new Error(`The plant has lost its place: there is no method ${method}`)
+  const slot = descriptor.get === undefined ? 'value' : 'get'
+  function planted(...args) {
+    return replace(() => descriptor[slot].apply(this, args), ...args)
   }
+  Object.defineProperty(prototype, method, { ...descriptor, [slot]: planted })
   try {
     return await play()
   } finally {
-    prototype[method] = original
+    Object.defineProperty(prototype, method, descriptor)
   }
 }

@@ -6,8 +6,9 @@ import { PLANTS } from './plants.ts'
 import { play, shortfalls } from './run.ts'
 import { SCENES } from './scenes.ts'
 
-/** Seeds take the scenes in turn. */
-const SEEDS = Object.keys(SCENES).length * (IS_QUICK ? 1 : 4)
+const NAMES = Object.keys(SCENES)
+/** Seeds take the scenes in turn. Those with a workload are long, so the quick gate ends with the first. */
+const SEEDS = IS_QUICK ? NAMES.indexOf('revoked runner') + 1 : 4 * NAMES.length
 /** A seed may lack the message that shows a fault, such as a REFUSE with one certain reason. */
 const MAX_SEEDS_PER_PLANT = 30
 

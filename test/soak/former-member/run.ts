@@ -3,10 +3,10 @@
 import { REFUSE_REASONS } from '../../../src/core/wire/messages.ts'
 import { below, type Counts, named, scenarioOf, withSeed } from '../subject.ts'
 import { ALL_KINDS } from './forgeries.ts'
-import { FORMER } from './invitations.ts'
+import { FORMER, NEWCOMER } from './invitations.ts'
 import { PLANTS, withPlant } from './plants.ts'
 import { SCENES } from './scenes.ts'
-import { Stage } from './stage.ts'
+import { AFTERMATH_MS, Stage } from './stage.ts'
 
 export function play(plan) {
   const { scenario } = scenarioOf(SCENES, plan)
@@ -18,8 +18,8 @@ export function play(plan) {
 async function playScene(stage: Stage, scene) {
   await scene(stage)
   const { sim, checker } = stage
-  await sim.run(2000)
-  await stage.addNewcomer()
+  await sim.run(AFTERMATH_MS)
+  await stage.addNode(NEWCOMER)
   await stage.addClient([FORMER, 'bravo'])
   await stage.addClient([FORMER, 'charlie'], 'charlie')
   await stage.addStrandedClient()
@@ -35,6 +35,11 @@ const ATTEMPTS = [
   ...['dialer', 'client'].flatMap((end) => REFUSE_REASONS.map((reason) => `refuse "${reason}" at a ${end}`)),
   'links of a valid member',
   'calls that were open at the former member',
+  'failed calls of a cornered client',
+  ...['calls', 'messages', 'jobs'].flatMap((kind) => [
+    `${kind} at the former member`,
+    `${kind} after the transition`,
+  ]),
 ]
 
 export function shortfalls(counts: Counts, { only } = {}): string[] {

@@ -4,15 +4,15 @@
  */
 
 import { SIM_EPOCH_MS } from '../../../src/sim/time/clock.ts'
+import { EXPIRY_CHECK_MS } from './checker.ts'
 import { FORMER, NEWCOMER } from './invitations.ts'
+import { ROLES } from './roles.ts'
 import type { Stage } from './stage.ts'
 
 export type Scene = (stage: Stage) => Promise<void>
 
 /** The time for which the former member is valid. The mesh has formed long before. */
 const MEMBERSHIP_MS = 3000
-/** A running process tests the certificates of its peers every 500 ms. */
-const EXPIRY_CHECK_MS = 500
 
 export const SCENES: Readonly<Record<string, Scene>> = {
   revoked: voidFromStart((invitations) => {
@@ -23,8 +23,7 @@ export const SCENES: Readonly<Record<string, Scene>> = {
   'another authority': voidFromStart((invitations) => invitations.inviteFormer(invitations.otherAuthority)),
   'another network': voidFromStart((invitations) => invitations.inviteFormer(invitations.otherNetwork)),
   'revoked while linked': async (stage) => {
-    await revokeMember(stage)
-    stage.takeOver()
+    await revokeMember(stage, () => stage.takeOver())
   },
   'expired while linked': async (stage) => {
     await startAsMember(stage, { until: SIM_EPOCH_MS + MEMBERSHIP_MS })
@@ -40,6 +39,7 @@ export const SCENES: Readonly<Record<string, Scene>> = {
     return SCENES.revoked(stage)
   },
   'revoked and unmodified': revokeMember,
+  ...ROLES,
 }
 
 function voidFromStart(invite: (invitations: Stage['invitations']) => void): Scene {
@@ -63,9 +63,13 @@ async function runMembership({ sim, checker }: Stage): Promise<void> {
     if (proven) checker.count('links of a valid member')
 }
 
-async function revokeMember(stage: Stage): Promise<void> {
+async function revokeMember(stage: Stage, onceRevoked = () => {}): Promise<void> {
   await startAsMember(stage)
   const operator = await stage.addClient(['alpha'])
+  const corner = await stage.addCorneredClient()
   await runMembership(stage)
   await stage.revoke(operator)
+  onceRevoked()
+  await stage.notifyClients()
+  corner()
 }

@@ -7,16 +7,24 @@ import { Checker } from './checker.ts'
 import { FORGED } from './forgeries.ts'
 import { ABSENT, FORMER, FOUNDERS, Invitations, NEWCOMER } from './invitations.ts'
 import { Script } from './script.ts'
+import { JOB_RERUN_MS, Workload } from './workload.ts'
 
-const PAUSE_MS = { calls: 300, views: 250, script: 15 }
+/** From the end of a scene to the start of the newcomer. */
+export const AFTERMATH_MS = 2000
+
+const PAUSE_MS = { calls: 300, joins: 100, views: 250, script: 15 }
 /** Longer than the default deadline of a call. */
 const WIND_DOWN_MS = 15_000
+/** A client has this long to hear of a revocation from its node. */
+const NOTICE_MS = 50
 
 interface Variant {
   /** The members that the founders' peers file lists at the former member's address. Default: no file. */
   readonly listed?: readonly string[]
   /** Whether the script keeps each dialer in its handshake. */
   readonly stalls: boolean
+  /** Whether the former member is the only seed of the founders. */
+  readonly isOnlySeed?: boolean
 }
 
 const VARIANTS: readonly Variant[] = [
@@ -34,9 +42,13 @@ export class Stage {
   /** Drawn from the seed. A scene may replace it before it begins. */
   variant: Variant
   sim: Simulation
+  /** Set by `addWorkload`. */
+  workload: Workload | undefined
   readonly #run: SeedRun
   readonly #script: Script
   #clientCount = 0
+  /** The clients that can reach a valid node. */
+  readonly #clients = new Map<string, Client>()
   /** The seeds of the client that starts next, and the name of its node if it wants a certain one. */
   #target: { readonly seeds: readonly string[]; readonly node?: string }
   /** How often each call has run. */
@@ -53,6 +65,12 @@ export class Stage {
     this.#script = new Script(run.random, this.invitations)
   }
 
+  /** Gives each node that starts from now on the handlers of a workload. */
+  addWorkload(): Workload {
+    this.workload = new Workload(this.checker, this.#run.random)
+    return this.workload
+  }
+
   /** Starts the founders and the former member, which must have its invitation. All begin to work. */
   async start(options: Partial<SimOptions> = {}): Promise<void> {
     this.sim = await this.#run.simulate({
@@ -63,9 +81,11 @@ export class Stage {
       ...options,
     })
     this.checker.now = () => this.sim.now
+    if (this.workload !== undefined) this.workload.sim = this.sim
     for (const name of this.sim.names) this.#work(name, this.sim.node(name))
     this.#every(PAUSE_MS.views, () => {
       for (const node of this.#validNodes) this.checker.inspect(node)
+      for (const [name, client] of this.#clients) this.checker.inspectClient(name, client)
     })
     this.#every(PAUSE_MS.script, () => this.#isScripted && this.#script.step(), FORMER)
   }
@@ -81,15 +101,51 @@ export class Stage {
     for (const { name } of this.#validNodes) this.#script.dial(name)
   }
 
-  /** Starts a node whose first seed is the former member. */
-  async addNewcomer(): Promise<void> {
-    this.#work(NEWCOMER, await this.sim.add(NEWCOMER))
+  /** Starts a valid node whose first seed is the former member. */
+  async addNode(name: string): Promise<void> {
+    this.#work(name, await this.sim.add(name))
   }
 
   async addClient(seeds: readonly string[], node?: string): Promise<Client> {
     const [name, client] = await this.#startClient(seeds, node)
+    this.#clients.set(name, client)
     this.#work(name, client)
     return client
+  }
+
+  /** Has each valid node and client so far produce for the workload. All of them work in its group. */
+  async startWorkload(): Promise<void> {
+    const { sim, workload } = this
+    const valid = [...this.#validNodes.map((node) => [node.name, node] as const), ...this.#clients]
+    // The place of the former member decides whether it is the leader, a replica, or only a worker.
+    const workers = valid.toSpliced(this.#run.random.below(FOUNDERS.length + 1), 0, [
+      FORMER,
+      sim.node(FORMER),
+    ])
+    workload.isLedByFormer = workers[0][0] === FORMER
+    for (const [index, [name, party]] of workers.entries())
+      sim.after(index * PAUSE_MS.joins, () => workload.subscribe(name, party), name)
+    await sim.run(workers.length * PAUSE_MS.joins)
+    for (const [name, party] of valid) this.#every(PAUSE_MS.calls, () => workload.produce(name, party), name)
+  }
+
+  /**
+   * Starts a client of alpha whose second seed is the former member. Returns a function that cuts it off from
+   * the valid nodes, so that only its knowledge of the revocation keeps it from moving there.
+   */
+  async addCorneredClient(): Promise<() => void> {
+    const { sim, checker } = this
+    const [name, client] = await this.#startClient(['alpha', FORMER])
+    const call = () =>
+      client.call('work', 'secret', { deadline: 1000 }).then(
+        () => checker.find('changed', `a reply of the former member settled a call of ${name}`),
+        () => checker.count('failed calls of a cornered client'),
+      )
+    return () => {
+      if (client.node !== 'alpha') checker.find('error', `${name} was at ${client.node}, and not at alpha`)
+      sim.partition([name], FOUNDERS)
+      this.#every(PAUSE_MS.calls, call, name)
+    }
   }
 
   /** Starts a client whose only seed is the former member. It stays there, and so hears the whole script. */
@@ -118,6 +174,13 @@ export class Stage {
     const body = { name: FORMER, statement: this.invitations.revokeFormer() }
     operator.call(REVOKE_VERB, body).catch(({ message }) => this.checker.find('work', message))
     await this.sim.runUntil(() => this.#validNodes.every(({ name }) => this.checker.knows(name)))
+    for (let number = 1; number <= this.#clientCount; number += 1)
+      this.checker.expectKnown(`client-${number}`, this.sim.now + NOTICE_MS)
+  }
+
+  /** Runs until each client must have heard what its node knows. */
+  async notifyClients(): Promise<void> {
+    await this.sim.run(NOTICE_MS + 1)
   }
 
   /** Lets the open calls end, and checks that the valid nodes are one mesh. */
@@ -128,6 +191,8 @@ export class Stage {
     await sim.runUntil(() => this.#openCalls === 0, WIND_DOWN_MS)
     while (this.#missingLinks.length > 0 && sim.now < endsAt) await sim.run(PAUSE_MS.views)
     for (const text of this.#missingLinks) checker.find('work', text)
+    while (this.workload?.isDone === false && sim.now < endsAt + JOB_RERUN_MS) await sim.run(PAUSE_MS.views)
+    this.workload?.judge()
     for (const line of sim.errors) if (!line.includes(` ms ${FORMER}: `)) checker.find('error', line)
     // A node that the script has cut off could not close.
     sim.crash(FORMER)
@@ -149,7 +214,7 @@ export class Stage {
   #wrap(name: string, settings, world) {
     const { invitations, checker } = this
     const role = 'target' in settings ? 'client' : 'node'
-    const security = invitations.securityOf(name, role, name === FORMER ? undefined : checker.diskOf(name))
+    const security = invitations.securityOf(name, role, checker.diskOf(name))
     const own = {
       ...settings,
       security,
@@ -160,7 +225,8 @@ export class Stage {
 
   #contactsOf(name: string) {
     const addressOf = (host) => this.invitations.addressOf(host)
-    const { listed } = this.variant
+    const { listed, isOnlySeed } = this.variant
+    if (isOnlySeed && name !== NEWCOMER) return { peers: [], seeds: [addressOf(FORMER)] }
     if (!listed || !FOUNDERS.includes(name)) return { peers: [], seeds: [FORMER, 'alpha'].map(addressOf) }
     const entryOf = (peer) => ({ name: peer, address: addressOf(listed.includes(peer) ? FORMER : peer) })
     return { peers: [...FOUNDERS, ...listed].map(entryOf) }
@@ -172,6 +238,7 @@ export class Stage {
   }
 
   #setUp(node: Node, name: string): void {
+    this.workload?.handle(node)
     if (name === FORMER) {
       // These calls are still open when the former member becomes void.
       node.handle('hold', () => new Promise(() => {}))
