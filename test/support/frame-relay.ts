@@ -1,6 +1,6 @@
 /**
  * A relay that knows ZMTP framing, like somebody on the path of a secure link. It cannot read a frame, but it
- * drops frames and changes the flags that travel in the clear. It never ends a connection by itself.
+ * records, drops, repeats and changes frames and their clear flags. It never ends a connection by itself.
  */
 
 import { connect, createServer, type Socket } from 'node:net'
@@ -13,13 +13,16 @@ const GREETING_BYTES = 64
 const HANDSHAKE_FRAMES = 4
 const FLAG = { more: 1, long: 2, command: 4 }
 export const FAULTS = ['drop', 'drop two', 'flip MORE', 'flip COMMAND'] as const
-export type Fault = (typeof FAULTS)[number]
+/** The last two change the ciphertext of a connection, so they only happen on request. */
+export type Fault = (typeof FAULTS)[number] | 'flip data' | 'repeat'
 
 /** Chooses the fault of each frame. All relays of a test share one. */
 export class Saboteur {
   /** Faults so far. */
   count = 0
   hitsHandshakes = false
+  /** If set, it gets a list for each connection, with the frames of both directions. */
+  recordings: Buffer[][] | undefined
   #choose: (frame: Buffer) => Fault | undefined = () => undefined
 
   /** From now on, about every `oneIn`th frame gets a fault, until there were `count` of them. */
@@ -51,13 +54,15 @@ export async function behindRelay(t: ExecutionContext, saboteur: Saboteur) {
   const sockets = new Set<Socket>()
   const server = createServer({ noDelay: true }, (dialer) => {
     const node = connect({ port: back, host: '127.0.0.1', noDelay: true })
+    const recording = saboteur.recordings && []
+    saboteur.recordings?.push(recording)
     for (const [from, to] of [
       [dialer, node],
       [node, dialer],
     ]) {
       sockets.add(from)
       from.on('error', () => {}).on('close', () => to.end())
-      from.on('data', forwarder(to, saboteur))
+      from.on('data', forwarder(to, saboteur, recording))
     }
   })
   await new Promise<void>((resolve) => server.listen(front, '127.0.0.1', resolve))
@@ -68,7 +73,7 @@ export async function behindRelay(t: ExecutionContext, saboteur: Saboteur) {
   return { bind: local(back), advertise: local(front) }
 }
 
-function forwarder(to: Socket, saboteur: Saboteur): (data: Buffer) => void {
+function forwarder(to: Socket, saboteur: Saboteur, recording?: Buffer[]): (data: Buffer) => void {
   let unread = Buffer.alloc(0)
   let greetingLeft = GREETING_BYTES
   let index = 0
@@ -76,9 +81,12 @@ function forwarder(to: Socket, saboteur: Saboteur): (data: Buffer) => void {
   const forward = (frame: Buffer): void => {
     const fault = dropsNext ? 'drop' : saboteur.faultOf(frame, index)
     index += 1
+    recording?.push(Buffer.from(frame))
     dropsNext = fault === 'drop two'
     if (fault === 'flip MORE') frame[0] ^= FLAG.more
     if (fault === 'flip COMMAND') frame[0] ^= FLAG.command
+    if (fault === 'flip data') frame[frame.length - 1] ^= 1
+    if (fault === 'repeat') to.write(frame)
     if (fault?.startsWith('drop') !== true) to.write(frame)
   }
   return (data) => {
