@@ -7,7 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { Authority, connect, type NodeEvent } from '../../src/index.ts'
-import { freePorts, HANGS_MS, until } from '../support/mesh.ts'
+import { hasEvent as hasLine, makeFolder, start as startCommand, zmqnet } from '../cli/processes.ts'
+import { freePorts, HANGS_MS, local, until } from '../support/mesh.ts'
 import { Namespaces } from '../support/namespaces.ts'
 import { NodeProcess } from '../support/node-processes.ts'
 
@@ -54,6 +55,49 @@ test('J6: an invited node joins and works; once revoked it is out, also after al
   const stranger = await start('bravo')
   await until(() => hasEvent(stranger, 'link:refused', address), 'alpha refuses it', PATIENCE_MS)
   t.deepEqual((await again.status()).peers, [])
+})
+
+test('J13: after keys revoke, a member is shown as revoked and is not ready, also after a restart', async (t) => {
+  const options = { cwd: await makeFolder(t), deadlineMs: PATIENCE_MS }
+  const run = async (...argv) => {
+    const { code, out, err } = await zmqnet(t, argv, options)
+    t.is(code, 0, `${argv.join(' ')}\n${out}${err}`)
+    return out
+  }
+  const [ofAlpha, ofBravo, http] = (await freePorts(3)).map(local)
+  await run('keys', 'authority', '--network', 'plant')
+  const invite = async (...argv) => fileFor(t, await run('keys', 'invite', ...argv))
+  const invites = {
+    alpha: await invite('alpha', '--address', ofAlpha),
+    bravo: await invite('bravo', '--address', ofBravo),
+    ops: await invite('ops', '--client'),
+  }
+  const serve = (name, ...flags) =>
+    startCommand(t, ['serve', '--json', '--invite', invites[name], '--state-dir', name, ...flags], options)
+  const readiness = async () => {
+    const response = await fetch(`http://${http}/readyz`)
+    return `${response.status} ${await response.text()}`
+  }
+  const [alpha, bravo] = [serve('alpha'), serve('bravo', '--http', http)]
+  await alpha.until(hasLine('link:up', 'bravo'), 'link to bravo')
+  await bravo.until(hasLine('link:up', 'alpha'), 'link to alpha')
+  await bravo.until(hasLine('http'), 'HTTP server')
+  t.regex(await readiness(), /^200/)
+
+  const patient = ['--timeout', `${HANGS_MS}ms`]
+  t.regex(await run('keys', 'revoke', 'bravo', ...patient), /is out/)
+  await bravo.until(hasLine('security:stood-down'), 'stand-down')
+  t.regex(await run('status', '--invite', invites.ops, ...patient), /bravo.* revoked/)
+  // Doctor waits for a revoked seed until its timeout.
+  t.regex(await run('doctor', '--invite', invites.ops, '--timeout', '8s'), /bravo.* revoked/)
+  t.regex(await readiness(), /^503 .*was revoked/s)
+  t.false(bravo.isOver)
+
+  // Without alpha, only the state folder can tell bravo.
+  await Promise.all([alpha.end(), bravo.end()])
+  const again = serve('bravo', '--http', http)
+  await again.until(hasLine('http'), 'HTTP server')
+  t.regex(await readiness(), /^503 .*was revoked/s)
 })
 
 test('J1: three hosts with one invitation, which names all of them by one host name, form a mesh', async (t) => {
