@@ -60,8 +60,11 @@ export class Workload {
 
   /** Makes a node or client a worker of the group. The first one leads it. */
   subscribe(name: string, party: Node | Client): void {
-    const onGap = ({ reason }) =>
-      name === FORMER || this.#checker.find('work', `${name} got a gap: ${reason}`)
+    const onGap = ({ reason, from }) => {
+      // The former member has published for its clients, and nobody can ask it whether there was more.
+      if (reason === 'publisher-gone' && from === FORMER) this.#checker.count('gaps of the former member')
+      else if (name !== FORMER) this.#checker.find('work', `${name} got the gap ${reason} of ${from}`)
+    }
     party
       .subscribe('message', (id, { repeated }) => this.#run(name, id, repeated), {
         group: GROUP,
