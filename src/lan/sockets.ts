@@ -8,6 +8,7 @@ import { addressOf } from '../base/endpoint.ts'
 import type { Random } from '../base/random.ts'
 import type { ProtocolCore } from '../core/core.ts'
 import type { Membership } from '../core/membership/membership.ts'
+import { delay } from '../transport/os/real-timers.ts'
 import type { LanNode, LanView as LanStatus } from './api.ts'
 import { MulticastSockets } from './multicast.ts'
 import {
@@ -63,7 +64,7 @@ export async function browseLan(waitMs: number): Promise<readonly LanNode[]> {
   // Query twice, because a packet may be lost.
   for (let round = 0; round < 2; round += 1) {
     await sockets.send(encodeBrowse)
-    await new Promise((resolve) => setTimeout(resolve, waitMs / 2))
+    await delay(waitMs / 2)
   }
   sockets.close()
   return [...found.values()]

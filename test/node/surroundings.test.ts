@@ -71,6 +71,26 @@ test.serial('a node keeps its deadlines while the program fakes the timers', asy
   t.is(error.code, 'NO_PROVIDER')
 })
 
+test.serial('dials, streams and groups work while the program fakes queueMicrotask', async (t) => {
+  // The test runner shares this global, so the fake holds back only what src/ gives it.
+  const real = queueMicrotask
+  globalThis.queueMicrotask = (run) => /[\\/]src[\\/]/.test(new Error().stack.split('\n')[2]) || real(run)
+  t.teardown(() => Object.assign(globalThis, { queueMicrotask: real }))
+  await using worker = await createNode({ name: 'worker', bind: '127.0.0.1:0' })
+  await using web = await createNode({ name: 'web', bind: '127.0.0.1:0', seeds: [worker.address] })
+  await using client = await connect({ seeds: [web.address] })
+  worker.handle('count', async function* () {
+    yield* [1, 2, 3]
+  })
+  const got = []
+  await worker.subscribe('orders', (body) => got.push(body), { group: 'mail' })
+  await web.ready()
+  for await (const item of client.stream('count'))
+    await web.publish('orders', item, { until: { group: 'mail' } })
+  await until(() => got.length === 3, 'the group has all')
+  t.deepEqual(got.sort(), [1, 2, 3])
+})
+
 test.serial('a burst that waits in the send queue for longer than an attempt is done, once', async (t) => {
   await using worker = await createNode({ name: 'worker', bind: '127.0.0.1:0' })
   await using web = await createNode({ name: 'web', bind: '127.0.0.1:0', seeds: [worker.address] })

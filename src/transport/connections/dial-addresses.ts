@@ -54,7 +54,7 @@ export class DialAddresses {
   next(callback: (found: string | Error) => void): void {
     const known = this.#untriedAddresses.pop()
     if (known !== undefined) {
-      queueMicrotask(() => callback(known))
+      void Promise.resolve().then(() => callback(known))
       return
     }
     if (this.#untriedEndpoints.length === 0) this.#untriedEndpoints = [...this.#endpoints]

@@ -1,6 +1,7 @@
 /**
  * The Node.js timer functions, captured when zmqnet is loaded. A user's test may temporarily fake the global
- * timers, and a node that had set its single wake-up timer on a fake one would never wake again.
+ * timers, and a node that had set its single wake-up timer on a fake one would never wake again. Jest
+ * fakes `queueMicrotask` too, so a resolved promise takes its place.
  */
 
 import timers from 'node:timers'
@@ -9,3 +10,4 @@ import promises from 'node:timers/promises'
 export { performance } from 'node:perf_hooks'
 export const { setTimeout, clearTimeout, setImmediate, clearImmediate } = timers
 export const { setTimeout: delay, setImmediate: nextTurn } = promises
+export const { nextTick } = process

@@ -33,7 +33,7 @@ export class GroupWitness {
   constructor(host: Host) {
     this.#host = host
     const lookSoon = coalesce(
-      (run) => queueMicrotask(run),
+      (run) => void Promise.resolve().then(run),
       () => this.look(participantsOf(host)),
     )
     for (const kind of MEMBER_CHANGES)
