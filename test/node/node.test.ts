@@ -196,10 +196,10 @@ test('the status line comes at the start and on each change, and a restart is to
   t.is(log.matching(/^info peer bravo is alive$/).length, 1)
   await bravo.close()
   await log.first(/^info peer bravo has left$/)
-  await log.first(/^info 0 of 1 peers online: bravo left; .*; bravo 1 outage, longest .*, total .*$/)
+  await log.first(/^info 0 of 1 peers online: bravo left; .*; no outages$/)
   await startNode(t, { name: 'bravo', peers })
   await log.first(/^info peer bravo restarted$/)
-  await log.first(/^info 1 of 1 peers online: bravo alive; .*; bravo 1 outage, longest .*, total .*$/)
+  await log.first(/^info 1 of 1 peers online: bravo alive; .*; no outages$/)
   t.deepEqual(log.matching(/^(warn|error)/), [])
 })
 

@@ -42,3 +42,19 @@ test('what is told twice counts once', (t) => {
   outages.closed(150)
   t.deepEqual(outages.summary(200), { count: 1, longestMs: 100, totalMs: 100 })
 })
+
+test('a link that ends with a GOODBYE has no outage, whichever is noticed first', (t) => {
+  for (const steps of [
+    ['leaving', 'closed'],
+    ['closed', 'leaving'],
+  ]) {
+    const outages = new LinkOutageStats()
+    outages.opened(0)
+    for (const step of steps) outages[step](100)
+    outages.opened(500)
+    t.deepEqual(outages.summary(600), { count: 0, longestMs: 0, totalMs: 0 })
+    outages.closed(700)
+    outages.leaving(5000)
+    t.like(outages.summary(5000), { count: 1 }, 'a GOODBYE does not excuse an earlier outage')
+  }
+})
