@@ -16,6 +16,10 @@ export function runnerOf(host: Pick<Host, 'members'>): string | undefined {
   return host.members().find((member) => runsTask(member) === true)?.name
 }
 
+export function isCandidate(member: PeerView | undefined): boolean {
+  return member !== undefined && runsTask(member) !== undefined
+}
+
 /** A dead candidate may have crashed, or may still be running behind a partition. */
 export function isDeadCandidate({ state, announced }: PeerView): boolean {
   return state === 'dead' && Object(announced.tasks)[RUNNER] !== undefined

@@ -242,6 +242,25 @@ test('without a member with "jobs", add warns once, and cancel names the cure', 
   t.is(sim.trace.filter((line) => line.includes('no member has the option "jobs"')).length, 2)
 })
 
+test('while the only runner is away, cancel names it, and does not advise the option "jobs"', async (t) => {
+  await using sim = await simulate({
+    seed: 1,
+    nodes: ['alpha', 'runner'],
+    store: ['alpha'],
+    jobs: ['runner'],
+  })
+  await sim.run(5000)
+  await sim.stop('runner')
+  const error = await sim.settle(
+    sim
+      .node('alpha')
+      .jobs.cancel('mail', '1')
+      .catch((error) => error),
+  )
+  t.is(error.code, 'NO_PROVIDER')
+  t.regex(error.message, /no runner is up; "runner" had the option "jobs", so retry when it is back$/)
+})
+
 test('each wrong argument is refused with its cure, and nothing is written', async (t) => {
   const { sim, keys, failure } = await scene(t)
   const { jobs } = sim.node('a')
