@@ -147,13 +147,17 @@ test('an error says that peers may have the text, unless nothing was sent', asyn
   t.notRegex(await errOf('NOT_SENT', 'not-sent'), /may have/)
 })
 
-test('a terminal shows each retry, and a pipe none', async (t) => {
-  const answerMs = 6000
-  for (const isTTY of [true, false]) {
+test('a wait of over 3 s is explained once, on a terminal and in a pipe', async (t) => {
+  const line = 'Still waiting for "bravo" to take the text and pass it on (up to 4 attempts of 2.5s)\n'
+  for (const [answerMs, isTTY, expected] of [
+    [9000, true, line],
+    [9000, false, line],
+    [2900, true, ''],
+  ]) {
     const library = libraryOf({ message: () => io.sleep(answerMs).then(() => messageResult()) })
     const io = createFakeIo(['send', '-n', 'bravo', 'x'], { library, isTTY })
     t.is(await run(io), 0)
-    t.deepEqual(io.err().match(/attempt \d of 4/g), isTTY ? ['attempt 2 of 4', 'attempt 3 of 4'] : null)
+    t.is(io.err(), expected)
   }
 })
 
