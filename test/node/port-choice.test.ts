@@ -23,3 +23,10 @@ for (const insecure of [false, true])
     t.deepEqual(ports.slice(0, 2), [3265, 3267])
     t.deepEqual([new Set(ports).size, Math.max(...ports)], [1021, 4286])
   })
+
+test('an address of this machine is recognized in every spelling of IPv6', async (t) => {
+  for (const host of ['::1', '0:0:0:0:0:0:0:1', '0000::0001', '::ffff:127.0.0.1', '::FFFF:7f00:1'])
+    t.true(await isOwnAddress(`[${host}]:7001`), host)
+  for (const host of ['2001:db8::1', '::ffff:192.0.2.1', '::2'])
+    t.false(await isOwnAddress(`[${host}]:7001`), host)
+})
