@@ -22,6 +22,7 @@ import {
   STOPPED,
   tooSlow,
 } from '../dist/src/cli/cluster/processes.js'
+import { StopSignals } from '../dist/src/node/runtime/stop-signals.js'
 import { startSecure } from './start-secure.js'
 
 const PROGRAM = fileURLToPath(new URL('../bin/zmqnet.js', import.meta.url))
@@ -98,10 +99,13 @@ async function main(peersPath, once) {
 
 /** Stops the cluster at the first signal, and kills it at the second. */
 function stopOnSignals(cluster) {
+  const signals = new StopSignals()
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
     process.on(signal, () => {
-      say(cluster.isStopping ? `Killing what is left (${signal} again)` : `Stopping all nodes (${signal})`)
-      if (cluster.isStopping) cluster.kill()
+      const meaning = signals.classify(signal)
+      if (meaning === 'duplicate') return
+      say(meaning === 'force' ? `Killing what is left (${signal} again)` : `Stopping all nodes (${signal})`)
+      if (meaning === 'force') cluster.kill()
       else void cluster.stop()
     })
   }

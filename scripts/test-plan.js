@@ -36,6 +36,7 @@ export const OWN_PROCESS = [
   'integrations/etcd/gone-back.',
   'integrations/traces/',
   'processes/e2e.',
+  'releases/0.7/scripts.',
   'sim/garbage.',
 ]
 
@@ -126,7 +127,7 @@ export const LONG = [
   ...filesOf('processes', 'overload process-io recipes rolling-restart settings shop slow store-commands'),
   ...filesOf(
     'processes',
-    'call-stream job-commands postgres-commands shell tokens transfer tutorial worker-thread',
+    'call-stream cluster-modules job-commands postgres-commands shell signals tokens transfer tutorial worker-thread',
   ),
   'releases/0.1/programs.',
   ...filesOf('releases/0.2', 'command mesh page programs socket-io store-status'),

@@ -5,25 +5,38 @@
  */
 
 import { once } from 'node:events'
+import { closeSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isatty } from 'node:tty'
+import { commandIn } from './command-name.ts'
 import { createProcessIo } from './process-io.ts'
 import { run } from './run.ts'
 import { wrapAppError } from './serve/load.ts'
 import { reportError } from './shared/error-report.ts'
+import type { Sink } from './shared/io.ts'
 
-const LOG_FLUSH_MS = 5000
+const FLUSH_MS = 5000
+/** Their stdout is a log too. That of the other commands is their result, so all of it must be written. */
+const NODE_COMMANDS = ['serve', 'handle', 'cluster']
 
 const io = createProcessIo()
+const terminals = [0, 1, 2].filter(isatty)
+// At its exit, Node.js restores the state of each terminal that is still open here, and aborts if that fails.
+process.on('exit', () => {
+  for (const descriptor of terminals) if (!isatty(descriptor)) closeQuietly(descriptor)
+})
 process.on('uncaughtException', (error) => process.exit(reportError(wrapAppError(error), io)))
 void run(io).then(end)
 
 async function end(exitCode: number): Promise<void> {
   const { reason } = io.interrupt
-  // Once its terminal has closed, Node.js aborts on a normal exit because it cannot restore terminal state.
-  if (reason === 'SIGHUP') endBySignal(reason)
+  const [command = ''] = commandIn(io.argv).path
+  // The exit code of `cluster` says how its nodes have ended.
+  if (reason === 'SIGHUP' && command !== 'cluster') endBySignal(reason)
+  const output = Promise.all([flushed(io.stdout), flushed(process.stdout)])
   // A log that nobody reads must not keep a process that was told to stop.
-  const logFlushed = Promise.race([flushed(process.stderr), afterInterrupt(LOG_FLUSH_MS)])
-  await Promise.all([flushed(process.stdout), logFlushed])
+  await Promise.race([Promise.all([output, flushed(process.stderr)]), afterInterrupt(FLUSH_MS)])
+  if (!NODE_COMMANDS.includes(command)) await output
   // process.exit() waits for a running DNS lookup, which may take a minute.
   const isLookingUp = process.getActiveResourcesInfo().includes('GetAddrInfoReqWrap')
   if (isLookingUp && (reason === 'SIGINT' || reason === 'SIGTERM')) endBySignal(reason)
@@ -35,12 +48,20 @@ async function afterInterrupt(ms: number): Promise<void> {
   await sleep(ms)
 }
 
+function closeQuietly(descriptor: number): void {
+  try {
+    closeSync(descriptor)
+  } catch {
+    // The module of `serve --load` has closed it.
+  }
+}
+
 function endBySignal(name: NodeJS.Signals): void {
   process.removeAllListeners(name)
   process.kill(process.pid, name)
 }
 
 /** Resolves when all output was written, also to a slow reader, or when the reader has closed the pipe. */
-function flushed(stream: NodeJS.WriteStream): Promise<void> {
+function flushed(stream: Sink): Promise<void> {
   return new Promise((resolve) => stream.write('', () => resolve()))
 }

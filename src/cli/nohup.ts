@@ -8,7 +8,8 @@ import { isatty } from 'node:tty'
 
 /** Must be called at the start, while the terminal and the parent process still exist. */
 export function isUnderNohup(): boolean {
-  if (process.platform === 'win32' || [0, 1, 2].some(isatty)) return false
+  // The nohup of BSD leaves standard input on the terminal.
+  if (process.platform === 'win32' || [1, 2].some(isatty)) return false
   if (holds(hasWriteOnlyInput)) return true
   // Shells put the program that they start into `_`.
   const isStarted = /(^|\/)nohup$/.test(process.env._ ?? '')

@@ -30,6 +30,7 @@ for (const [how, line, cause] of [
   ['under nohup', `nohup ${SERVE} >out 2>log`, 'SIGTERM'],
   ['under nohup with redirected input', `nohup ${SERVE} </dev/null >out 2>log`, 'SIGTERM'],
   ['in a script under nohup', 'nohup sh start.sh >log 2>&1', 'SIGTERM'],
+  ['under the nohup of BSD', `./nohup ${SERVE} >out 2>log`, 'SIGTERM'],
   ['with redirected streams only', `${SERVE} </dev/null >out 2>log`, 'SIGHUP'],
   ['as a service', `setsid -w ${SERVE} </dev/null >out 2>log`, 'SIGHUP'],
 ])
@@ -38,6 +39,8 @@ for (const [how, line, cause] of [
     const mesh = await Mesh.create(t, ['alpha'])
     const { folder } = mesh
     writeFileSync(join(folder, 'start.sh'), `${SERVE} >out &\nwait\n`)
+    // Unlike that of GNU, it leaves standard input on the terminal.
+    writeFileSync(join(folder, 'nohup'), '#!/bin/sh\ntrap "" HUP\nexec env _="$0" "$@"\n', { mode: 0o755 })
     writeFileSync(join(folder, 'line.sh'), `${line}\nexit\n`)
     const terminal = startProgram(t, 'script', ['-qec', 'bash line.sh', '/dev/null'], { cwd: folder })
     await until(() => hasEvent('listening')(eventsIn(folder)), 'listening')
@@ -50,6 +53,21 @@ for (const [how, line, cause] of [
     await terminal.ended()
     t.regex(eventsIn(folder), new RegExp(`"event":"closed","node":"alpha","cause":"${cause}"`))
   })
+
+test.serial('under nohup, lock does not pass SIGHUP on to its command', async (t) => {
+  if (lacks(t, 'script', 'util-linux')) return
+  const mesh = await Mesh.create(t, ['alpha'])
+  const { folder: cwd } = mesh
+  mesh.serveArgs = ['--store', join(cwd, 'store')]
+  await mesh.serve('alpha')
+  // Signals are passed on in order, so a SIGHUP would come before the SIGUSR2.
+  const job = `process.on('SIGUSR2', () => process.exit(7))
+    setInterval(() => {}, 1000)
+    for (const name of ['SIGHUP', 'SIGUSR2']) process.kill(process.ppid, name)`
+  writeFileSync(join(cwd, 'job.cjs'), job)
+  const line = `nohup ${ZMQNET} lock job -- '${process.execPath}' job.cjs >out 2>log`
+  t.like(await startProgram(t, 'script', ['-qec', line, '/dev/null'], { cwd }).ended(), { code: 7 })
+})
 
 test.serial('a peers file can be a pipe, and --json has the whole text at every log level', async (t) => {
   if (lacks(t, 'bash', 'GNU')) return

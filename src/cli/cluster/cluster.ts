@@ -4,11 +4,12 @@
  */
 
 import { EXIT } from '../shared/exit-code.ts'
+import type { Sink } from '../shared/io.ts'
 import { type Context, FLAG, invite, withoutUndefined } from '../shared/options.ts'
-import { plural } from '../shared/output.ts'
-import { describeExit } from './node-process.ts'
+import { MAX_UNREAD_BYTES, plural } from '../shared/output.ts'
+import { describeExit, type ProcessListener } from './node-process.ts'
 import { prefixedLog } from './prefixed-log.ts'
-import { Cluster, ClusterError, planCluster } from './processes.ts'
+import { Cluster, ClusterError, planCluster, serveArguments } from './processes.ts'
 
 const READY_MS = 15_000
 
@@ -28,26 +29,32 @@ export async function run(context: Context<typeof options>): Promise<number> {
   }
 }
 
-async function runCluster({ io, out, values, words }: Context<typeof options>): Promise<number> {
+async function runCluster(context: Context<typeof options>): Promise<number> {
+  const { io, out, values, words } = context
   const { json, quiet, network, sockets } = values
   const startedAt = io.nowMs()
   const plan = await planCluster(values.peers ?? (io.env.PEERS_PATH || './peers.json'))
   const { names } = plan
   const sink = json ? io.stderr : io.stdout
   const say = (text: string): unknown => sink.write(`cluster: ${text}\n`)
-  const write = prefixedLog(names, sink)
   const others = plan.peers.peers.map(({ name }) => name).filter((name) => !names.includes(name))
   if (others.length > 0 && !quiet) say(`not on this machine: ${others.join(', ')}`)
   const shared = withoutUndefined({ network, sockets })
   const flags = Object.entries(shared).map(([name, value]) => `--${name}=${value}`)
+  await context.check(serveArguments(plan, 'name', [...flags, ...words])).catch((error: Error) => {
+    throw new ClusterError(`${error.message}\nSee: zmqnet serve --help`, EXIT.usage)
+  })
   io.interrupt.throwIfAborted()
   const cluster = new Cluster(plan, [io.program, ...flags, ...words], {
-    log: (name, line) => quiet || write(name, line),
-    event: (node, event) => json && out.json({ node, ...event }),
-    exit(node, exit) {
+    ...printerOf(context, prefixedLog(names, sink)),
+    exit(node, exit, error) {
       if (json) out.json({ node, event: 'exited', ...exit })
-      else if (!quiet || !exit.expected) say(describeExit(node, exit))
+      if (error !== undefined || !(json || (quiet && exit.expected))) say(describeExit(node, exit, error))
     },
+  })
+  io.onSecondSignal((signal) => {
+    say(`killing what is left (${signal} again)`)
+    cluster.kill()
   })
   io.interrupt.addEventListener('abort', () => {
     say(`stopping all nodes (${io.interrupt.reason})`)
@@ -65,4 +72,23 @@ async function runCluster({ io, out, values, words }: Context<typeof options>): 
     else say(`ready: ${plural(names.length, 'node')} see each other after ${ms} ms`)
   }
   return (await cluster.ended).every(({ expected }) => expected) ? EXIT.done : EXIT.unexpected
+}
+
+/** Prints what the nodes write. Nothing that a module prints may end the cluster. */
+function printerOf(
+  { io, out, values: { json, quiet } }: Context<typeof options>,
+  write: ProcessListener['log'],
+): Pick<ProcessListener, 'log' | 'event'> {
+  const hasRoom = ({ writableLength = 0 }: Sink): boolean => writableLength < MAX_UNREAD_BYTES
+  return {
+    log: (name, line) => quiet || (hasRoom(json ? io.stderr : io.stdout) && write(name, line)),
+    event(node, event) {
+      if (!json || !hasRoom(io.stdout)) return
+      try {
+        out[event.event === 'message' ? 'optionalJson' : 'json']({ node, ...event })
+      } catch {
+        // The module's JSON is nested too deeply to be written again. The log has its line.
+      }
+    },
+  }
 }

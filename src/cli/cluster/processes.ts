@@ -4,6 +4,7 @@
  * listener what happens.
  */
 
+import { statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isOwnAddress } from '../../config/own-addresses.ts'
 import { type ConnectOptions, connect, type LoadedPeers, loadPeers } from '../../index.ts'
@@ -41,9 +42,19 @@ export interface ClusterPlan {
 
 /** Reads a peers file. Throws a ClusterError if it is invalid, or has no node for this machine. */
 export async function planCluster(path: string): Promise<ClusterPlan> {
+  // Bun and Deno lack node:sea, so it cannot be imported.
+  if (process.getBuiltinModule?.('node:sea')?.isSea?.())
+    throw new ClusterError('A single executable cannot start nodes; run the command with Node.js', EXIT.usage)
   let peers: LoadedPeers
   try {
     peers = loadPeers(path)
+    if (
+      /^\/(?:dev\/(?:fd|stdin)|proc\/self)\b/.test(path) ||
+      statSync(path, { throwIfNoEntry: false })?.isFIFO()
+    )
+      throw new Error(
+        `Each node reads the peers file itself, but "${path}" is open only here; save it as a file`,
+      )
   } catch (error) {
     throw new ClusterError((error as Error).message, EXIT.usage)
   }
@@ -51,6 +62,10 @@ export async function planCluster(path: string): Promise<ClusterPlan> {
   const names = peers.peers.filter((_, index) => isOwn[index]).map(({ name }) => name)
   if (names.length > 0) return { path, peers, names }
   throw new ClusterError(`No node in the peers file "${path}" has an address of this machine`, EXIT.usage)
+}
+
+export function serveArguments(plan: ClusterPlan, name: string, more: readonly string[]): readonly string[] {
+  return ['--peers', plan.path, 'serve', '--name', name, '--json', ...more]
 }
 
 export class Cluster {
@@ -65,13 +80,10 @@ export class Cluster {
   constructor(plan: ClusterPlan, command: readonly [string, ...string[]], listener: ProcessListener) {
     const [program, ...more] = command
     this.#peers = plan.peers
-    this.members = plan.names.map((name) => {
-      const args = [program, '--peers', plan.path, 'serve', '--name', name, '--json', ...more]
-      return new NodeProcess(name, args, listener)
-    })
+    this.members = plan.names.map(
+      (name) => new NodeProcess(name, [program, ...serveArguments(plan, name, more)], listener),
+    )
     this.ended = Promise.all(this.members.map((member) => member.exited))
-    // If this process ends in any other way than by `stop`, nothing is left behind.
-    process.once('exit', () => this.kill())
   }
 
   /** Resolves when every member listens. Otherwise stops all, and throws a ClusterError. */
@@ -81,7 +93,7 @@ export class Cluster {
     const late = this.members.filter((member) => member.address === undefined)
     const lost = late.filter((member) => member.exit !== undefined)
     const wasStopped = this.isStopping
-    // After the stop, the reason of a slow member would be our own signal.
+    // After the stop, the reason of a slow member would be that stop.
     const reasons = (lost.length > 0 ? lost : late).map((member) =>
       member.exit === undefined ? tooSlow(`${member.name} does not listen`) : member.explain(member.exit),
     )
@@ -131,8 +143,7 @@ export class Cluster {
 
   /** Asks all members to end, waits for them, and kills those that do not. */
   async stop(): Promise<void> {
-    // A second SIGTERM would cut the drain short.
-    if (!this.isStopping) for (const member of this.members) member.kill('SIGTERM')
+    if (!this.isStopping) for (const member of this.members) member.stop()
     this.isStopping = true
     if ((await before(this.ended, STEP_TIMEOUT_MS)) === undefined) this.kill()
     await this.ended
@@ -140,7 +151,7 @@ export class Cluster {
 
   kill(): void {
     this.isStopping = true
-    for (const member of this.members) member.kill('SIGKILL')
+    for (const member of this.members) member.kill()
   }
 }
 

@@ -35,6 +35,8 @@ export async function loadApp(path: string): Promise<App> {
     if (code === 'ERR_MODULE_NOT_FOUND') throw new UsageError(`Cannot load "${path}": ${message}`)
     throw wrapAppError(error)
   }
-  if (typeof loaded.default === 'function') return loaded.default as App
+  // In a module that was compiled to CommonJS, the default export is a property of the exports.
+  for (const app of [loaded.default, Object(loaded.default).default])
+    if (typeof app === 'function') return app as App
   throw new UsageError(`Cannot use "${path}": it needs a function, such as export default (node) => {...}`)
 }

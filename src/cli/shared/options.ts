@@ -118,6 +118,8 @@ export interface Context<T extends OptionTable> {
   readonly words: readonly string[]
   /** Reads the peers file. Throws a ZmqnetError with code CONFIG that lists all validation errors. */
   loadPeers(): LoadedPeers
+  /** Rejects with a UsageError if these arguments are no valid command line. Runs nothing. */
+  check(argv: readonly string[]): Promise<unknown>
 }
 
 /** Parses key=value pairs such as "zone=a". */

@@ -14,14 +14,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { cannot } from '../../base/wording.ts'
 import { HAS_GROUPS, ProcessGroup } from '../../integrations/http/workers/command/process-group.ts'
 import { spawnArguments } from '../../integrations/http/workers/command/program.ts'
+import { StopSignals } from '../../node/runtime/stop-signals.ts'
 import type { LockedCommand } from '../shared/io.ts'
 
 /** Polling interval. No event signals that a process group is empty. */
 const POLL_MS = 20
 /** Interval for polling `lock.held`, because timers do not advance while the machine sleeps. */
 const CHECK_MS = 250
-/** A signal often arrives twice: sent to our process group, and forwarded by a parent such as npm. */
-const DUPLICATE_SIGNAL_MS = 250
 /** A second stop signal kills the command. SIGHUP is excluded, because many programs reload on it. */
 const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
 const END_SIGNALS: readonly NodeJS.Signals[] = [...STOP_SIGNALS, 'SIGHUP']
@@ -32,7 +31,7 @@ const GUARD_SCRIPT =
   'kill -s TERM -- "-$group" && sleep "$1"; kill -s KILL -- "-$group"'
 
 /** Resolves with the command's exit code, or with 128 plus the number of the signal that ended it. */
-export async function runLocked(command: LockedCommand): Promise<number> {
+export async function runLocked(command: LockedCommand, { ignoresHangup = false } = {}): Promise<number> {
   const { program, env, graceMs } = command
   const guard = startGuard(graceMs)
   // Without a listener, a signal during startup would be lost or end this process. Ctrl-Z would stop only
@@ -47,7 +46,7 @@ export async function runLocked(command: LockedCommand): Promise<number> {
     // The guard misses a kill of this process before this line. Wrapping the command in a shell would close
     // that gap, but would drop environment variables with unusual names.
     guard?.stdin?.write(`${child.pid}\n`)
-    const exitCode = await supervise(child, command)
+    const exitCode = await supervise(child, command, ignoresHangup)
     guard?.stdin?.write('\n')
     return exitCode
   } catch (cause) {
@@ -70,20 +69,24 @@ function startGuard(graceMs: number): ChildProcess | undefined {
   return guard
 }
 
-async function supervise(child: ChildProcess, { lock, graceMs }: LockedCommand): Promise<number> {
+async function supervise(
+  child: ChildProcess,
+  { lock, graceMs }: LockedCommand,
+  ignoresHangup: boolean,
+): Promise<number> {
   const group = new ProcessGroup(child)
   let stopping: Promise<void> | undefined
   let hasEndSignal = false
-  let firstStopAt: number | undefined
+  const signals = new StopSignals()
   const stop = (): void => {
     stopping ??= stopGroup(group, graceMs)
   }
   const forward = (name: NodeJS.Signals): void => {
+    const meaning = STOP_SIGNALS.includes(name) ? signals.classify(name) : undefined
+    if (meaning === 'duplicate' || (name === 'SIGHUP' && ignoresHangup)) return
     hasEndSignal ||= END_SIGNALS.includes(name)
-    if (STOP_SIGNALS.includes(name)) {
-      firstStopAt ??= performance.now()
-      if (performance.now() - firstStopAt > DUPLICATE_SIGNAL_MS) group.signal('SIGKILL')
-    }
+    // If a launcher adds another signal to the first, the command decides what that means.
+    if (meaning === 'force' && !signals.isRecent) group.signal('SIGKILL')
     // On Windows, the console itself delivers Ctrl-C to the command.
     if (HAS_GROUPS) group.signal(name)
   }

@@ -34,7 +34,12 @@ export class LmdbChildProcess {
 
   /** The last report is "broken", unless `kill` was called. Throws an EngineFailure or a `spawn` error. */
   constructor(settings: Settings, onReport: (report: Report, descriptor: number) => void) {
-    if (process.versions.bun !== undefined || process.versions.deno !== undefined)
+    // In a single executable, `execPath` is the user's program.
+    if (
+      process.versions.bun !== undefined ||
+      process.versions.deno !== undefined ||
+      process.getBuiltinModule?.('node:sea').isSea()
+    )
       throw failed(`only Node.js can open ${settings.dir}; give this folder to a member that runs on Node.js`)
     const program = join(import.meta.dirname, 'lmdb-process.js')
     if (!existsSync(program))

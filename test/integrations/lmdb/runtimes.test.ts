@@ -1,6 +1,7 @@
 /** On Bun the process of LMDB does not start, and on Deno it spoils a new folder. So neither starts it. */
 
 import test from 'ava'
+import { planCluster } from '../../../src/cli/cluster/processes.ts'
 import { LmdbChildProcess } from '../../../src/integrations/lmdb/child.ts'
 
 test('another runtime is refused before anything is written', (t) => {
@@ -9,5 +10,18 @@ test('another runtime is refused before anything is written', (t) => {
     const fault = t.throws(() => new LmdbChildProcess({ dir: 'shop' }, () => {}), { any: true })
     delete process.versions[name]
     t.regex(fault.message, /only Node.js can open shop; give this folder to a member/)
+  }
+})
+
+test.serial('a single executable is refused too, because it would start itself', async (t) => {
+  const sea = process.getBuiltinModule('node:sea')
+  const { isSea } = sea
+  sea.isSea = () => true
+  try {
+    const start = () => new LmdbChildProcess({ dir: 'shop', history: { revisions: 1, bytes: 1 } }, () => {})
+    t.regex(t.throws(start, { any: true }).message, /only Node.js can open shop/)
+    await t.throwsAsync(planCluster('peers.json'), { message: /single executable cannot start nodes/ })
+  } finally {
+    sea.isSea = isSea
   }
 })
