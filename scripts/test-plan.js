@@ -38,6 +38,7 @@ export const OWN_PROCESS = [
   'processes/e2e.',
   'releases/0.7/scripts.',
   'sim/garbage.',
+  'transport/direct/handshake-wait.',
 ]
 
 /** They use no real time, and get a phase of their own on all cores. */
