@@ -23,7 +23,7 @@ export class ReadinessCheck {
     const node = this.#node
     const { isClosing, stoodDown } = hostOf(node)
     if (isClosing) return [`"${node.name}" is closing or closed`]
-    if (stoodDown !== undefined) return [stoodDown]
+    if (stoodDown !== undefined) return this.whyOutside()
     const peers = node.peers().filter(({ state, link }) => state === 'alive' && link === 'open').length
     const reasons = node
       .services()
@@ -75,7 +75,7 @@ export class ReadinessCheck {
   /** Returns why the node is not part of its mesh, or an empty list if it is. */
   whyOutside(): readonly string[] {
     const { firstLinkAt, isFirst, stoodDown } = hostOf(this.#node)
-    if (stoodDown !== undefined) return [stoodDown]
+    if (stoodDown !== undefined) return [...this.#whyRefused(), stoodDown]
     // After its first link, a node stays ready even if it is the last one: stopping it would not help.
     if (Number.isFinite(firstLinkAt)) return this.#whyRefused()
     if (isFirst) return []
