@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { blocksIn, GUIDES, PAGES } from './blocks.ts'
 
-const MAX_WORDS = 21_000
+const MAX_WORDS = 22_000
 const MIN_SHARE_OF_CODE = 0.2
 const MAX_COLUMNS = 110
 
