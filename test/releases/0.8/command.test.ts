@@ -83,7 +83,8 @@ async function observeSecureMesh(t, version) {
   await patient('status --invite ops -n alpha', 'status after a revocation')
   await run('keys list')
   // It depends on the moment who was refused so far, and whether the session of an ended command lingers.
-  return shown.filter((line) => !/\.refused\[\]\.|exit code 0 \.connected\[\]\./.test(line))
+  // `cipher` was null on libzmq and an object on direct sockets, and every secure node now has that object.
+  return shown.filter((line) => !/\.refused\[\]\.|exit code 0 \.connected\[\]\.|\.cipher\b/.test(line))
 }
 
 testCommand(RELEASE, {
