@@ -48,7 +48,8 @@ test.serial("with --json, a module's own events also reach stdout", async (t) =>
 test.serial('a death is reported while a child of the node keeps its output open', async (t) => {
   const body = `const { spawn } = await import('node:child_process')
     const child = spawn(process.execPath, ['-e', 'setTimeout(() => {}, 60_000)'], { stdio: 'inherit' })
-    console.log(JSON.stringify({ event: 'child', pid: child.pid }))`
+    console.log(JSON.stringify({ event: 'child', pid: child.pid }))
+    process.stdout.write('last words')`
   const cluster = await clusterOf(t, body, { options: ['--json'], runsOn: true })
   const pidOf = async (kind) => {
     await cluster.until(hasEvent(kind), kind)
@@ -57,8 +58,9 @@ test.serial('a death is reported while a child of the node keeps its output open
   const child = await pidOf('child')
   t.teardown(() => process.kill(child))
   process.kill(await pidOf('listening'), 'SIGKILL')
-  const { code, out } = await cluster.ended()
+  const { code, out, err } = await cluster.ended()
   t.is(code, 1)
+  t.regex(err, /^alpha \| last words$/m)
   t.regex(out, /"event":"exited".*"expected":false/)
 })
 

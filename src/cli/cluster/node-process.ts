@@ -59,6 +59,7 @@ export class NodeProcess {
     child.on('error', (error) => this.#keep(error.message))
     this.exited = this.#end().then((exit) => {
       this.exit = exit
+      for (const flush of flushes) flush()
       listener.exit(name, exit, this.address === undefined ? undefined : this.#error)
       return exit
     })
@@ -76,12 +77,12 @@ export class NodeProcess {
       })
       void this.exited.then(() => resolve(false))
     })
-    readLines(child.stderr, log)
-    readLines(child.stdout, (line) => {
+    const onOutput = (line: string): void => {
       log(line)
       const entry = parsed(line)
       if (entry?.event !== undefined) listener.event(name, entry)
-    })
+    }
+    const flushes = [readLines(child.stderr, log), readLines(child.stdout, onOutput)]
   }
 
   get pid(): number | undefined {
@@ -141,8 +142,11 @@ export function inheritedFlags(flags: readonly string[]): readonly string[] {
   })
 }
 
-/** Unlike node:readline, limits the length of a line, and leaves a lone carriage return in it. */
-function readLines(stream: Readable | null | undefined, onLine: (line: string) => void): void {
+/**
+ * Unlike node:readline, limits the length of a line, and leaves a lone carriage return in it. Returns a
+ * function that passes on an unfinished line.
+ */
+function readLines(stream: Readable | null | undefined, onLine: (line: string) => void): () => void {
   let rest = ''
   const flush = (): void => {
     if (rest !== '') onLine(rest)
@@ -156,6 +160,7 @@ function readLines(stream: Readable | null | undefined, onLine: (line: string) =
     for (const line of lines) onLine(line.endsWith('\r') ? line.slice(0, -1) : line)
     if (rest.length > MAX_LINE_LENGTH) flush()
   })
+  return flush
 }
 
 function parsed(line: string): { event?: string; address?: string; error?: { message: string } } | undefined {
