@@ -36,6 +36,11 @@ export class GroupWitness {
       (run) => void Promise.resolve().then(run),
       () => this.look(participantsOf(host)),
     )
+    // A GOODBYE may overtake the last listing, which would have shown that the replica ended on purpose.
+    host.on('peer:left', ({ peer }) => {
+      for (const seen of this.#seen.values())
+        seen.replicas = seen.replicas.filter(({ member, drops }) => member !== peer || drops)
+    })
     for (const kind of MEMBER_CHANGES)
       host.on(kind, (event) => {
         const name = 'peer' in event ? event.peer : event.member
@@ -100,7 +105,8 @@ export class GroupWitness {
     if (replicas.length > 0 || this.lostEpoch(key) === 0) seen.replicas = replicas
   }
 
-  #hasFailed({ member, incarnation }: Participant): boolean {
+  #hasFailed({ member, incarnation, drops }: Participant): boolean {
+    if (drops) return true
     if (member === this.#host.name) return false
     const peer = this.#host.peer(member)
     return peer?.incarnation !== incarnation || peer?.state === 'dead' || peer?.hung === true

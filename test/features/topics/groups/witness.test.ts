@@ -1,6 +1,7 @@
 /** A member that outlives all replicas of a group reports their loss (G21). */
 
 import test from 'ava'
+import { simulate } from '../../../../src/sim/index.ts'
 import { scene } from './scene.ts'
 
 const warningsOf = (sim, pattern) => sim.trace.filter((line) => / log warn/.test(line) && pattern.test(line))
@@ -61,4 +62,51 @@ test('G21: the epochs give way when other metadata needs their space', async (t)
     for (let size = 16_000; size < 17_000; size += 1) sim.node('a').announce('filler', 'x'.repeat(size))
   })
   t.is(fieldCount(), 4)
+})
+
+test('G21: a reported loss is not reported again after a planned stop', async (t) => {
+  // In some seeds, the GOODBYE overtakes the last listing of the replica.
+  for (let seed = 0; seed < 12; seed += 1) {
+    await using sim = await simulate({ seed, nodes: ['hub', 'first', 'second'], seeds: ['hub'] })
+    const gaps = []
+    const options = { group: 'mail', onGap: ({ reason }) => gaps.push(reason) }
+    const work = async (name) => {
+      await sim.settle(sim.node(name).subscribe('orders', () => {}, options))
+      await sim.run(12_000)
+    }
+    await work('first')
+    sim.crash('first')
+    await sim.run(5000)
+    await work('second')
+    await sim.stop('second')
+    await sim.run(1000)
+    await sim.restart('second')
+    await work('second')
+    t.deepEqual(gaps, ['group-lost'], `seed ${seed}`)
+  }
+})
+
+test('G21: a backlog that ends beside a blocked keeper without a copy is a gap', async (t) => {
+  for (const count of [20, 0]) {
+    await using sim = await simulate({ seed: 0, nodes: ['shop', 'old', 'new', 'mailer'] })
+    const gaps = []
+    const options = { group: 'mail', onGap: ({ reason }) => gaps.push(reason) }
+    const work = () => sim.settle(sim.node('mailer').subscribe('orders', () => {}, options))
+    await sim.run(2000)
+    sim.node('old').keepFor('orders', { group: 'mail' })
+    ;(await work()).close()
+    await sim.run(1000)
+    for (let id = 0; id < count; id += 1)
+      await sim.settle(sim.node('shop').publish('orders', id, { until: { group: 'mail' } }))
+    sim.node('new').keepFor('orders', { group: 'mail' })
+    await sim.run(3)
+    sim.stall('new', 25_000)
+    await sim.stop('old', { drain: 5000 })
+    await sim.run(15_000)
+    await work()
+    await sim.run(12_000)
+    t.deepEqual(gaps, count > 0 ? ['group-lost'] : [])
+    t.is(/may be missing: no other member has confirmed a copy/.test(sim.trace.join()), count > 0)
+    t.notRegex(sim.trace.join(), /no member is left/)
+  }
 })
