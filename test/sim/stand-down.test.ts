@@ -270,3 +270,22 @@ test('J6: a revocation that does not fit is an error for its sender, and a warni
   await revoke('old-*')
   t.deepEqual((await revoke('kim')).told, sim.names)
 })
+
+test('J13: a revoked leader of a group leaves its backlog to the valid members', async (t) => {
+  const { sim, revoke } = await mesh(t)
+  const runs = []
+  for (const name of ['bravo', 'charlie']) {
+    const handle = (id) => runs.push({ id, name, isDown: isDown(sim, name) }) && sim.sleep(500, name)
+    await sim.settle(sim.node(name).subscribe('orders', handle, { group: 'mail' }))
+    await sim.run(1000)
+  }
+  for (let id = 0; id < 20; id += 1) await sim.settle(sim.node('alpha').publish('orders', id))
+  await sim.run(1000)
+  await revoke('bravo')
+  await sim.run(30_000)
+  t.deepEqual(
+    runs.filter(({ isDown }) => isDown),
+    [],
+  )
+  t.is(new Set(runs.map(({ id }) => id)).size, 20)
+})

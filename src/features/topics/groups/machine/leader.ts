@@ -134,6 +134,8 @@ export class GroupLeader {
     this.#notifyFollowers(now)
     if (now >= this.#moving.dueAt) this.#moving.clients.clear()
     if (this.#moving.clients.size > 0 || !this.#mayDeal(now) || !this.#context.view.isSettled()) return
+    // The valid members run the backlog of a member that stands down.
+    if (this.#context.view.mesh.stoodDown !== undefined) return
     if (this.#unclaimed.size > 0) this.#blameUnclaimed()
     if (now - this.#crashedAt < RECOVER_MS && !this.#isCopied) return
     for (const worker of this.dispatcher.deal(now, this.#isLastReplica(now))) this.#polls.answer(now, worker)
