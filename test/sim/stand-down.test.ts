@@ -11,6 +11,7 @@ import { SIM_EPOCH_MS } from '../../src/sim/time/clock.ts'
 const SEED = 5
 const NAMES = ['alpha', 'bravo', 'charlie']
 const HOUR_MS = 3_600_000
+const WORK_MS = 500
 const NO_DISK = { load: () => [], save() {} }
 
 const statementFor = (name) => authorityOf(SEED, 'sim').revoke(name, 0)
@@ -275,7 +276,7 @@ test('J13: a revoked leader of a group leaves its backlog to the valid members',
   const { sim, revoke } = await mesh(t)
   const runs = []
   for (const name of ['bravo', 'charlie']) {
-    const handle = (id) => runs.push({ id, name, isDown: isDown(sim, name) }) && sim.sleep(500, name)
+    const handle = (id) => runs.push({ id, name, isDown: isDown(sim, name) }) && sim.sleep(WORK_MS, name)
     await sim.settle(sim.node(name).subscribe('orders', handle, { group: 'mail' }))
     await sim.run(1000)
   }
