@@ -35,6 +35,27 @@ test('the turn of the node itself, which calls for its clients, lasts as long as
   )
 })
 
+test('callers take turns by time: quick calls do not each wait for a slow one of another caller', (t) => {
+  const scene = new Scene()
+  const [quick, slow] = [scene.meet(), scene.meet()]
+  const run = (from, stepsMs) => {
+    const names = []
+    for (let now = from, name = next(scene, now); name !== undefined; name = next(scene, now)) {
+      names.push(name.split(' ')[0])
+      now += stepsMs[names.at(-1)]
+    }
+    return names.map((name) => name.at(-1)).join('')
+  }
+  const far = { deadlineAt: 600_000 }
+  scene.receive(1, 3, far)
+  scene.receive(1, 12, { ...far, caller: quick })
+  t.is(run(0, { 'caller-0': 400, 'caller-1': 50 }), '011111110111110')
+  // The slowest caller so far has no more calls, and must not hide the next one.
+  scene.receive(1, 2, { ...far, caller: slow })
+  scene.receive(13, 18, { ...far, caller: quick })
+  t.regex(run(10_000, { 'caller-2': 200, 'caller-1': 10 }), /^21{6}2$/)
+})
+
 test('after a long stall, the turn of the node itself ends after 500 ms', (t) => {
   const scene = new Scene()
   const own = scene.meet()
