@@ -16,7 +16,7 @@ import { reportError } from './shared/error-report.ts'
 import type { Sink } from './shared/io.ts'
 
 const FLUSH_MS = 5000
-/** Their stdout is a log too. That of the other commands is their result, so all of it must be written. */
+/** The commands whose stdout is a log. That of the others is their result, so all of it must be written. */
 const NODE_COMMANDS = ['serve', 'handle', 'cluster']
 
 const io = createProcessIo()
