@@ -130,6 +130,7 @@ export const LONG = [
     'processes',
     'call-stream cluster-modules job-commands postgres-commands shell signals tokens transfer tutorial worker-thread',
   ),
+  'processes/long-turns.',
   'releases/0.1/programs.',
   ...filesOf('releases/0.2', 'command mesh page programs socket-io store-status'),
   ...filesOf('releases/0.3', 'command mesh programs retained'),

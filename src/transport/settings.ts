@@ -41,13 +41,19 @@ export type TransportSettings = Readonly<typeof TRANSPORT_SETTINGS>
 
 /**
  * High-water marks count messages, not bytes. A valid message has at most 64 KiB + 1 MiB, so 8 of them buffer
- * 8.5 MiB per connection and direction. That is no bound against a hostile peer: libzmq counts only finished
+ * 8.5 MiB per connection for sending. That is no bound against a hostile peer: libzmq counts only finished
  * messages, and keeps any number of frames of an unfinished one.
  *
  * Under load a message is a full 64 KiB batch, and 8 of them keep the I/O thread busy. In measurements, 2 and
  * 4 reduced throughput, and 16 or more hardly increased it.
  */
 export const HIGH_WATER_MARK = 8
+/**
+ * The messages that libzmq receives ahead on each connection. A reader that finds that queue empty waits for
+ * the next turn, and on a busy machine the I/O thread refills it too late. So this may be all that a
+ * connection delivers in one turn, however long. A lower mark at the ROUTER delays calls beside long turns.
+ */
+export const RECEIVE_MARKS = { router: 64, dealer: 32 } as const
 
 /**
  * Listen backlog. It is large because connections pile up while a process is stopped, and all clients of

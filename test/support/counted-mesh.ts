@@ -142,6 +142,8 @@ export class CountedMesh {
         this.turnEnds.set(name, (this.turnEnds.get(name) ?? 0) + 1)
         this.#tasks.push(task)
       },
+      isBehind: () => false,
+      backlog: (_, slice) => () => void this.#tasks.push(slice),
     }
   }
 }

@@ -8,7 +8,7 @@ import { setImmediate } from '../os/real-timers.ts'
 import type { PendingIo } from '../transport.ts'
 import { flushedBytes } from './adopt.ts'
 
-/** A step of CURVE takes up to a millisecond, so this matches the read budget of one established link. */
+/** A step of CURVE takes up to a millisecond, so this matches the slice of one established link. */
 export const TURN_STEPS = 8
 /** The steps in this turn. All transports share the budget, because they share the event loop. */
 let steps = 0

@@ -2,6 +2,7 @@
 
 import test from 'ava'
 import { describeError } from '../../../src/transport/os/error-text.ts'
+import { ReadSlice } from '../../../src/transport/read-slice.ts'
 import { receiveAll } from '../../../src/transport/zmq/zmq-receive.ts'
 
 /** A socket that has `count` messages at once, and is closed when they are read. */
@@ -27,40 +28,23 @@ test('all messages are delivered in order, and the end of the socket is no fault
   )
 })
 
-test('the event loop turns after 256 messages at the latest', async (t) => {
-  let delivered = 0
-  let atLastTurn = 0
-  let longest = 0
-  const count = (): void => {
-    longest = Math.max(longest, delivered - atLastTurn)
-    atLastTurn = delivered
-    if (delivered < 5000) setImmediate(count)
-  }
-  setImmediate(count)
-  await receiveAll(
-    socketOf(5000),
-    () => {
-      delivered += 1
-    },
-    t.fail,
-  )
-  t.true(longest > 0 && longest <= 256, `${longest} messages without a turn`)
+test('the event loop turns although the messages never run out', async (t) => {
+  const socket = socketOf(Number.POSITIVE_INFINITY)
+  let [delivered, beforeTurn] = [0, 0]
+  setImmediate(() => {
+    beforeTurn = delivered
+    socket.closed = true
+  })
+  await receiveAll(socket, () => ++delivered, t.fail)
+  t.true(beforeTurn > 0 && beforeTurn <= 256, `${beforeTurn} messages without a turn`)
 })
 
-test('slow handling makes the event loop turn earlier', async (t) => {
-  let turns = 0
-  const immediate = (): void => {
-    turns += 1
-    if (turns < 100) setImmediate(immediate)
-  }
-  setImmediate(immediate)
-  const block = (): void => {
-    const until = performance.now() + 9
-    while (performance.now() < until);
-  }
-  // Only the first budget of a reader is fixed. Later ones grow with slow turns (read-budget.test.ts).
-  for (let count = 0; count < 10; count += 1) await receiveAll(socketOf(1), block, t.fail)
-  t.true(turns >= 9, `${turns} turns for ten messages of 9 ms`)
+test('slow handling ends a slice earlier', (t) => {
+  const slice = new ReadSlice(() => {})
+  slice.spend(7)
+  t.false(slice.isSpent)
+  slice.spend(2)
+  t.true(slice.isSpent)
 })
 
 test('a listener that throws is reported and loses nothing', async (t) => {

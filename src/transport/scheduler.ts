@@ -1,0 +1,149 @@
+/**
+ * Shares the event loop between the program and all backlogs of the process: unread sockets, queued calls,
+ * subscriptions and streams.
+ *
+ * A backlog runs for one slice at a time, and the one that has had the least of its share goes next
+ * (start-time fair queueing: Goyal, Vin, Cheng, SIGCOMM 1996). The longer the program takes in a turn, the
+ * more slices follow. Otherwise a program that computes in long turns would leave them almost no time.
+ */
+
+import { type Lane, SLICE_MS } from '../base/clock.ts'
+import { DeadlineQueue, type Timed, TimerTask } from '../base/deadlines.ts'
+import { nextTick, performance, setImmediate } from './os/real-timers.ts'
+import { TurnBudget } from './turn-budget.ts'
+
+/** Data has backpressure, but calls expire. A lane's share does not depend on its number of backlogs. */
+const WEIGHTS: Readonly<Record<Lane, number>> = { reading: 4, calls: 4, data: 1 }
+
+export interface EventLoop {
+  now(): number
+  /** Calls `task` in the next turn, after timers and I/O. */
+  inNextTurn(task: () => void): void
+  /** Calls `task` in this turn, when no microtask is left. */
+  afterMicrotasks(task: () => void): void
+}
+
+/** Orders its items by the time that they have had, which is their `dueAt`. An idle one saves none up. */
+class FairQueue<Item extends Timed> {
+  readonly #waiting = new DeadlineQueue<Item>()
+  #virtualMs = 0
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0
+  }
+
+  add(item: Item): void {
+    if (!this.#waiting.has(item)) this.#waiting.set(item, Math.max(this.#virtualMs, item.dueAt))
+  }
+
+  take(): Item | undefined {
+    const item = this.#waiting.due(Number.POSITIVE_INFINITY)
+    this.#virtualMs = item?.dueAt ?? this.#virtualMs
+    return item
+  }
+
+  /** Charges the item that was taken last. */
+  charge(item: Item, ms: number): void {
+    if (this.#waiting.has(item)) this.#waiting.set(item, this.#virtualMs + ms)
+    else item.dueAt = this.#virtualMs + ms
+  }
+}
+
+interface LaneQueue extends Timed {
+  readonly weight: number
+  readonly backlogs: FairQueue<TimerTask>
+}
+
+export class Scheduler {
+  readonly #loop: EventLoop
+  readonly #lanes = new Map<Lane, LaneQueue>()
+  readonly #waiting = new FairQueue<LaneQueue>()
+  #slice: { readonly lane: LaneQueue; readonly task: TimerTask; readonly startedAt: number } | undefined
+  readonly #budget = new TurnBudget()
+  #isTurnScheduled = false
+  #turnEndsAt = 0
+
+  constructor(loop: EventLoop) {
+    this.#loop = loop
+  }
+
+  /** True while a backlog waits or runs. */
+  get isBehind(): boolean {
+    return this.#slice !== undefined || !this.#waiting.isEmpty
+  }
+
+  /** Returns a function that asks for one more run of `slice`, which must end after about SLICE_MS. */
+  backlog(name: Lane, slice: () => void): () => void {
+    const lane = this.#lanes.get(name) ?? {
+      weight: WEIGHTS[name],
+      dueAt: 0,
+      dueIndex: -1,
+      backlogs: new FairQueue(),
+    }
+    this.#lanes.set(name, lane)
+    const task = new TimerTask(slice)
+    return () => {
+      lane.backlogs.add(task)
+      this.#waiting.add(lane)
+      if (this.#isTurnScheduled) return
+      this.#isTurnScheduled = true
+      this.#budget.yield(this.#loop.now())
+      this.#loop.inNextTurn(this.#beginTurn)
+    }
+  }
+
+  /** Notes that a handler has returned a promise, or that this has settled. */
+  noteAsyncHandler(event: 'began' | 'ended'): void {
+    if (!this.#isTurnScheduled) return
+    if (event === 'began') this.#budget.handlerBegan()
+    else this.#budget.handlerEnded(this.#loop.now())
+  }
+
+  readonly #beginTurn = (): void => {
+    const now = this.#loop.now()
+    // A slice is still open only if a test had faked the ticks before zmqnet was loaded.
+    this.#endSlice()
+    this.#isTurnScheduled = !this.#waiting.isEmpty
+    if (!this.#isTurnScheduled) return
+    this.#turnEndsAt = now + this.#budget.begin(now)
+    this.#loop.inNextTurn(this.#beginTurn)
+    this.#runSlice()
+  }
+
+  #runSlice(): void {
+    const lane = this.#waiting.take()
+    const task = lane?.backlogs.take()
+    if (lane === undefined || task === undefined) return
+    if (!lane.backlogs.isEmpty) this.#waiting.add(lane)
+    const slice = { lane, task, startedAt: this.#loop.now() }
+    this.#slice = slice
+    // A slice includes its microtasks, in which async handlers compute.
+    this.#loop.afterMicrotasks(() => {
+      if (this.#slice !== slice) return
+      this.#endSlice()
+      // A slice may end a little early, and another would then double the turn.
+      if (this.#loop.now() + SLICE_MS / 2 < this.#turnEndsAt) this.#runSlice()
+    })
+    task.run()
+  }
+
+  #endSlice(): void {
+    if (this.#slice === undefined) return
+    const { lane, task, startedAt } = this.#slice
+    this.#slice = undefined
+    const now = this.#loop.now()
+    this.#budget.yield(now, now - startedAt)
+    lane.backlogs.charge(task, now - startedAt)
+    this.#waiting.charge(lane, (now - startedAt) / lane.weight)
+  }
+}
+
+const SETTLED = Promise.resolve()
+
+/** The nodes of a process share its event loop, and so one scheduler. */
+export const scheduler: Scheduler = new Scheduler({
+  now: () => performance.now(),
+  inNextTurn: (task) => setImmediate(task),
+  // A tick that a microtask has queued runs after the last microtask.
+  afterMicrotasks: (task) => void SETTLED.then(() => nextTick(task)),
+})

@@ -1,0 +1,61 @@
+/** A burst of calls whose handlers go on after an `await`. */
+
+import test from 'ava'
+import { startMesh } from '../../support/mesh.ts'
+
+const compute = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+const OPTIONS = { to: 'bravo', deadline: 60_000 }
+
+for (const [when, wait] of [
+  ['a settled promise', () => undefined],
+  ['I/O', (gate) => gate],
+])
+  test.serial(`a finished reply leaves before the next handler computes after ${when}`, async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    const sentBefore = []
+    let [begun, open] = [0, undefined]
+    const gate = new Promise((resolve) => {
+      open = resolve
+    })
+    bravo.handle('render', async (number) => {
+      if (++begun === 3) setImmediate(open)
+      await wait(gate)
+      // Each continuation gets a task of its own, as after real I/O.
+      if (wait(gate)) await new Promise((resolve) => setImmediate(resolve))
+      sentBefore.push(bravo.status().counters.framesSent)
+      compute(20)
+      return number
+    })
+    t.deepEqual(
+      await Promise.all([0, 1, 2].map((number) => alpha.call('render', number, OPTIONS))),
+      [0, 1, 2],
+    )
+    t.true(sentBefore[0] < sentBefore[1] && sentBefore[1] < sentBefore[2], `frames sent: ${sentBefore}`)
+  })
+
+for (const [how, later] of [
+  ['nextTick', (task) => process.nextTick(task)],
+  ['a promise and nextTick', (task) => Promise.resolve().then(() => process.nextTick(task))],
+])
+  test.serial(`a batcher that collects with ${how} gets a burst in batches, and in order`, async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    const batches = []
+    let batch: { keys: number[]; done: Promise<unknown> } | undefined
+    const load = (key) => {
+      batch ??= {
+        keys: [],
+        done: new Promise(later).then(() => {
+          batches.push(batch.keys)
+          batch = undefined
+        }),
+      }
+      batch.keys.push(key)
+      return batch.done
+    }
+    bravo.handle('load', async (key) => await load(key))
+    const keys = Array.from({ length: 1000 }, (_, key) => key)
+    await Promise.all(keys.map((key) => alpha.call('load', key, OPTIONS)))
+    t.deepEqual(batches.flat(), keys)
+    // A stall ends a slice, and so a batch. It would take hundreds of them to fail this.
+    t.true(batches.length < 250, `${batches.length} batches`)
+  })

@@ -1,0 +1,184 @@
+/** How the scheduler shares out the turns of an event loop that the test runs by hand. */
+
+import test from 'ava'
+import { SLICE_MS } from '../../src/base/clock.ts'
+import { Scheduler } from '../../src/transport/scheduler.ts'
+import { TURN } from '../../src/transport/turn-budget.ts'
+
+class Loop {
+  time = 0
+  readonly spent = {}
+  readonly #next = []
+  readonly #ticks = []
+  readonly #handlers = []
+  readonly scheduler = new Scheduler({
+    now: () => this.time,
+    inNextTurn: (task) => this.#next.push(task),
+    afterMicrotasks: (task) => this.#ticks.push(task),
+  })
+
+  /** A backlog of `slices` slices, whose time is counted under `name`. */
+  flood(lane, name = lane, { sliceMs = SLICE_MS, slices = Number.POSITIVE_INFINITY } = {}) {
+    let left = slices
+    const ask = this.scheduler.backlog(lane, () => {
+      this.time += sliceMs
+      this.spent[name] = (this.spent[name] ?? 0) + sliceMs
+      left -= 1
+      if (left > 0) ask()
+    })
+    ask()
+  }
+
+  /**
+   * An endless backlog of async handlers, which compute for `firstMs`, and then for each of `steps` in a turn
+   * of its own.
+   */
+  floodAsync(firstMs, steps) {
+    const ask = this.scheduler.backlog('calls', () => {
+      for (let ms = 0; ms < SLICE_MS; ms += firstMs) {
+        this.time += firstMs
+        this.scheduler.noteAsyncHandler('began')
+        this.#handlers.push([...steps])
+      }
+      ask()
+    })
+    ask()
+  }
+
+  /** The longest of `count` turns in which the program takes `programMs`. */
+  longestTurn(programMs, count) {
+    const lengths = Array.from({ length: count }, () => {
+      const startedAt = this.time
+      this.turn(programMs)
+      return this.time - startedAt
+    })
+    return Math.max(...lengths)
+  }
+
+  /** Runs turns in which the program takes `programMs`. Returns how long the slices of the last one took. */
+  turn(programMs, count = 1) {
+    let startedAt = 0
+    for (let left = count; left > 0; left -= 1) {
+      this.time += programMs
+      for (const steps of this.#handlers.splice(0)) {
+        this.time += steps.shift()
+        if (steps.length > 0) this.#handlers.push(steps)
+        else this.scheduler.noteAsyncHandler('ended')
+      }
+      startedAt = this.time
+      for (const task of this.#next.splice(0)) task()
+      while (this.#ticks.length > 0) this.#ticks.shift()()
+    }
+    return this.time - startedAt
+  }
+
+  get isAwake() {
+    return this.#next.length > 0
+  }
+}
+
+test('a backlog gets time in proportion to the rest of the turn, within limits', (t) => {
+  const times = [0, 10, 30, 100, 60_000].map((ms) => {
+    const loop = new Loop()
+    loop.flood('calls')
+    return loop.turn(ms, 10)
+  })
+  t.deepEqual(times, [SLICE_MS, SLICE_MS, 90, 300, TURN.maxMs])
+})
+
+test('slow start doubles the budget in each long turn, also with short turns between them', (t) => {
+  const loop = new Loop()
+  loop.flood('calls')
+  const times = Array.from({ length: 9 }, () => loop.turn(0, 3) && loop.turn(250))
+  t.deepEqual(times, [5, 10, 20, 40, 80, 160, 320, 500, 500])
+})
+
+test('slow start begins anew after a second without a long turn', (t) => {
+  const loop = new Loop()
+  loop.flood('calls')
+  t.is(loop.turn(250, 10), TURN.maxMs)
+  loop.turn(0, 201)
+  t.is(loop.turn(250), SLICE_MS)
+})
+
+test('async handlers beside long turns get the whole budget, however often they await', (t) => {
+  for (const steps of [[0], [0.1], [0, 0, 0.1]]) {
+    const loop = new Loop()
+    loop.floodAsync(1, steps)
+    t.is(loop.turn(250, 30), TURN.maxMs, `${steps}`)
+  }
+})
+
+test('what handlers compute after their last await earns no longer turn, also after a stall', (t) => {
+  for (const steps of [[1], [10], [0, 0, 0, 10]]) {
+    const loop = new Loop()
+    loop.floodAsync(1, steps)
+    const withOneSlice = SLICE_MS * (1 + steps.at(-1))
+    t.is(loop.longestTurn(0, 100), withOneSlice, `${steps}`)
+    loop.turn(1000)
+    t.is(loop.longestTurn(0, 100), withOneSlice, `${steps}, after a stall`)
+  }
+})
+
+test('handlers that make long turns themselves at most double them', (t) => {
+  for (const steps of [[100], [10, 0], [0, 0, 10, 0]]) {
+    const loop = new Loop()
+    loop.floodAsync(1, steps)
+    const withOneSlice = SLICE_MS * (1 + Math.max(...steps))
+    t.true(loop.longestTurn(0, 200) <= 2 * withOneSlice, `${steps}: ${loop.longestTurn(0, 200)} ms`)
+  }
+})
+
+test('without long turns, any number of backlogs delays timers by one slice', (t) => {
+  const loop = new Loop()
+  for (const lane of ['reading', 'calls', ...Array(100).fill('data')]) loop.flood(lane)
+  for (let count = 0; count < 200; count += 1) t.is(loop.turn(0), SLICE_MS)
+})
+
+test('no lane starves: they share the time by weight, however many backlogs each has', (t) => {
+  const loop = new Loop()
+  for (const lane of ['reading', 'calls', ...Array(150).fill('data')]) loop.flood(lane)
+  loop.turn(0, 900)
+  t.deepEqual(loop.spent, { reading: 2000, calls: 2000, data: 500 })
+})
+
+test('the backlogs of a lane get equal time, and not an equal number of slices', (t) => {
+  const loop = new Loop()
+  loop.flood('data', 'quick')
+  loop.flood('data', 'slow', { sliceMs: 100 })
+  loop.turn(0, 210)
+  t.deepEqual(loop.spent, { quick: 1000, slow: 1000 })
+})
+
+test('a backlog that was idle has saved up no time, and waits for at most one slice', (t) => {
+  const loop = new Loop()
+  loop.flood('data', 'old')
+  loop.turn(0, 1000)
+  loop.flood('data', 'new')
+  loop.turn(0, 2)
+  t.true(loop.spent.new > 0)
+  loop.turn(0, 98)
+  t.true(Math.abs(loop.spent.new - 250) <= SLICE_MS, `${loop.spent.new} of 500 ms`)
+})
+
+test('when the backlogs are done, it is not behind and keeps no process awake', (t) => {
+  const loop = new Loop()
+  loop.flood('calls', 'calls', { slices: 3 })
+  t.true(loop.scheduler.isBehind)
+  loop.turn(0, 4)
+  t.deepEqual([loop.spent.calls, loop.scheduler.isBehind, loop.isAwake], [3 * SLICE_MS, false, false])
+})
+
+test('if its ticks never run, each turn still has one slice', (t) => {
+  const turns = []
+  const scheduler = new Scheduler({
+    now: () => 0,
+    inNextTurn: (task) => turns.push(task),
+    afterMicrotasks() {},
+  })
+  let slices = 0
+  const ask = scheduler.backlog('calls', () => ++slices < 3 && ask())
+  ask()
+  while (turns.length > 0) turns.shift()()
+  t.is(slices, 3)
+})
