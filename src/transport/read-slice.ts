@@ -32,5 +32,6 @@ export class ReadSlice {
   spend(ms: number): void {
     this.#messages += 1
     this.#ms += ms
+    scheduler.noteRead(ms)
   }
 }

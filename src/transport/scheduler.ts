@@ -99,6 +99,11 @@ export class Scheduler {
     else this.#budget.handlerEnded(this.#loop.now())
   }
 
+  /** Notes that a message was read. As the program's time, a flood would earn itself long turns. */
+  noteRead(ms: number): void {
+    if (this.#isTurnScheduled && this.#slice === undefined) this.#budget.endStretch(this.#loop.now(), ms)
+  }
+
   readonly #beginTurn = (): void => {
     const now = this.#loop.now()
     // A slice is still open only if a test had faked the ticks before zmqnet was loaded.

@@ -3,8 +3,9 @@
  *
  * What handlers compute after an `await` looks like the program's time. If it earned a longer budget, that
  * would start more handlers, and so on. Two rules break that feedback. Only the longest stretch in which no
- * handler ended counts as the program's. And the budget grows by slow start, as TCP's window does (RFC 5681):
- * it doubles while the rest of the turn stays as long as it was, and begins anew when that grows too.
+ * handler ended and no message was read counts as the program's. And the budget grows by slow start, as TCP's
+ * window does (RFC 5681): it doubles while the rest of the turn stays as long as it was, and begins anew when
+ * that grows too.
  */
 
 import { SLICE_MS } from '../base/clock.ts'
@@ -15,7 +16,7 @@ export const TURN = {
   /** Bounds a timer's added delay. */
   maxMs: 500,
   /** A shorter turn gets one slice. */
-  longMs: 20,
+  longMs: 10,
   /** After this time without a long turn, slow start begins anew. */
   idleMs: 1000,
 }
@@ -46,12 +47,12 @@ export class TurnBudget {
 
   handlerEnded(now: number): void {
     this.#handlers.ended += 1
-    this.#endStretch(now)
+    this.endStretch(now)
   }
 
   /** Returns the milliseconds for the slices of the turn that begins. */
   begin(now: number): number {
-    this.#endStretch(now)
+    this.endStretch(now)
     const { since, longestMs } = this.#rest
     this.#isLong = longestMs >= TURN.longMs
     if (!this.#isLong) return SLICE_MS
@@ -70,9 +71,10 @@ export class TurnBudget {
     return Math.min(this.#limitMs, TURN.share * longestMs, TURN.maxMs)
   }
 
-  #endStretch(now: number): void {
+  /** Called when work of our own has ended, of which `ownMs` is known. */
+  endStretch(now: number, ownMs = 0): void {
     const rest = this.#rest
-    rest.longestMs = Math.max(rest.longestMs, now - rest.stretchSince)
+    rest.longestMs = Math.max(rest.longestMs, now - ownMs - rest.stretchSince)
     rest.stretchSince = now
   }
 }

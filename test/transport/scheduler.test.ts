@@ -78,12 +78,12 @@ class Loop {
 }
 
 test('a backlog gets time in proportion to the rest of the turn, within limits', (t) => {
-  const times = [0, 10, 30, 100, 60_000].map((ms) => {
+  const times = [0, 9, 15, 100, 60_000].map((ms) => {
     const loop = new Loop()
     loop.flood('calls')
     return loop.turn(ms, 10)
   })
-  t.deepEqual(times, [SLICE_MS, SLICE_MS, 90, 300, TURN.maxMs])
+  t.deepEqual(times, [SLICE_MS, SLICE_MS, 45, 300, TURN.maxMs])
 })
 
 test('slow start doubles the budget in each long turn, also with short turns between them', (t) => {
@@ -110,7 +110,7 @@ test('async handlers beside long turns get the whole budget, however often they 
 })
 
 test('what handlers compute after their last await earns no longer turn, also after a stall', (t) => {
-  for (const steps of [[1], [10], [0, 0, 0, 10]]) {
+  for (const steps of [[1], [8], [0, 0, 0, 8]]) {
     const loop = new Loop()
     loop.floodAsync(1, steps)
     const withOneSlice = SLICE_MS * (1 + steps.at(-1))
@@ -133,6 +133,16 @@ test('without long turns, any number of backlogs delays timers by one slice', (t
   const loop = new Loop()
   for (const lane of ['reading', 'calls', ...Array(100).fill('data')]) loop.flood(lane)
   for (let count = 0; count < 200; count += 1) t.is(loop.turn(0), SLICE_MS)
+})
+
+test('reading outside a slice earns no longer turn', (t) => {
+  const loop = new Loop()
+  loop.flood('calls')
+  for (let count = 0; count < 10; count += 1) {
+    loop.time += 80
+    loop.scheduler.noteRead(80)
+    t.is(loop.turn(0), SLICE_MS)
+  }
 })
 
 test('no lane starves: they share the time by weight, however many backlogs each has', (t) => {

@@ -1,6 +1,7 @@
 /** A burst of calls whose handlers go on after an `await`. */
 
 import test from 'ava'
+import { CountedMesh } from '../../support/counted-mesh.ts'
 import { startMesh } from '../../support/mesh.ts'
 
 const compute = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
@@ -59,3 +60,18 @@ for (const [how, later] of [
     // A stall ends a slice, and so a batch. It would take hundreds of them to fail this.
     t.true(batches.length < 250, `${batches.length} batches`)
   })
+
+test('handlers that compute a little after an await start in few turns, as a batcher needs', async (t) => {
+  const mesh = new CountedMesh()
+  const [alpha, bravo] = await mesh.start('alpha', 'bravo')
+  const turns = new Set()
+  bravo.handle('load', async () => {
+    await undefined
+    mesh.nowMs += 1
+    turns.add(mesh.turns)
+  })
+  const calls = Array.from({ length: 100 }, () => alpha.call('load', 0, OPTIONS))
+  await mesh.settle()
+  await Promise.all(calls)
+  t.true(turns.size <= 3, `${turns.size} turns`)
+})
