@@ -61,7 +61,6 @@ export class Scheduler {
   #slice: { readonly lane: LaneQueue; readonly task: TimerTask; readonly startedAt: number } | undefined
   readonly #budget = new TurnBudget()
   #isTurnScheduled = false
-  #turnEndsAt = 0
 
   constructor(loop: EventLoop) {
     this.#loop = loop
@@ -83,11 +82,13 @@ export class Scheduler {
     this.#lanes.set(name, lane)
     const task = new TimerTask(slice)
     return () => {
+      // Beside long turns, what is left of the budget saves the wait for the program's next one.
+      if (!this.isBehind && this.#budget.leftMs > SLICE_MS) this.#loop.afterMicrotasks(this.#continue)
       lane.backlogs.add(task)
       this.#waiting.add(lane)
       if (this.#isTurnScheduled) return
       this.#isTurnScheduled = true
-      this.#budget.yield(this.#loop.now())
+      this.#budget.restart(this.#loop.now())
       this.#loop.inNextTurn(this.#beginTurn)
     }
   }
@@ -105,17 +106,17 @@ export class Scheduler {
   }
 
   readonly #beginTurn = (): void => {
-    const now = this.#loop.now()
     // A slice is still open only if a test had faked the ticks before zmqnet was loaded.
     this.#endSlice()
-    this.#isTurnScheduled = !this.#waiting.isEmpty
-    if (!this.#isTurnScheduled) return
-    this.#turnEndsAt = now + this.#budget.begin(now)
-    this.#loop.inNextTurn(this.#beginTurn)
-    this.#runSlice()
+    this.#budget.begin(this.#loop.now())
+    this.#isTurnScheduled = !this.#waiting.isEmpty || this.#budget.isLong
+    if (this.#isTurnScheduled) this.#loop.inNextTurn(this.#beginTurn)
+    this.#continue()
   }
 
-  #runSlice(): void {
+  readonly #continue = (): void => {
+    // A slice may end a little early, and another would then double the turn.
+    if (this.#slice !== undefined || this.#budget.leftMs <= SLICE_MS / 2) return
     const lane = this.#waiting.take()
     const task = lane?.backlogs.take()
     if (lane === undefined || task === undefined) return
@@ -126,8 +127,7 @@ export class Scheduler {
     this.#loop.afterMicrotasks(() => {
       if (this.#slice !== slice) return
       this.#endSlice()
-      // A slice may end a little early, and another would then double the turn.
-      if (this.#loop.now() + SLICE_MS / 2 < this.#turnEndsAt) this.#runSlice()
+      this.#continue()
     })
     task.run()
   }
@@ -137,7 +137,7 @@ export class Scheduler {
     const { lane, task, startedAt } = this.#slice
     this.#slice = undefined
     const now = this.#loop.now()
-    this.#budget.yield(now, now - startedAt)
+    this.#budget.sliceEnded(now, now - startedAt)
     lane.backlogs.charge(task, now - startedAt)
     this.#waiting.charge(lane, (now - startedAt) / lane.weight)
   }

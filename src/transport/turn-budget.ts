@@ -4,8 +4,8 @@
  * What handlers compute after an `await` looks like the program's time. If it earned a longer budget, that
  * would start more handlers, and so on. Two rules break that feedback. Only the longest stretch in which no
  * handler ended and no message was read counts as the program's. And the budget grows by slow start, as TCP's
- * window does (RFC 5681): it doubles while the rest of the turn stays as long as it was, and begins anew when
- * that grows too.
+ * window does (RFC 5681): it doubles while the rest of the turn stays as long as it was. When that grows too,
+ * the budget halves, and the second time in a row it begins anew.
  */
 
 import { SLICE_MS } from '../base/clock.ts'
@@ -24,57 +24,70 @@ export const TURN = {
 const CLEARLY = 1.5
 
 export class TurnBudget {
+  /** What is left for slices until the next turn begins. */
+  leftMs = 0
+  isLong = false
   #limitMs = SLICE_MS
-  /** The rest of the turn when slow start began. */
+  /** The rest of the turn, which is all but its slices, when slow start began. */
   #baseMs: number | undefined
-  #isLong = false
-  /** The time that slices took in the last long turn, and when they ended. */
-  #used = { ms: 0, at: Number.NEGATIVE_INFINITY }
-  /** Async handlers since the last long turn. */
-  #handlers = { began: 0, ended: 0 }
-  /** The rest of the turn is all since the last slice. */
-  #rest = { since: 0, stretchSince: 0, longestMs: 0 }
+  /** True if the rest of the last long turn was clearly longer than that. */
+  #hadGrown = false
+  /** When the last long turn began, how long its slices took, and the async handlers since then. */
+  #last = { at: Number.NEGATIVE_INFINITY, usedMs: 0, began: 0, ended: 0 }
+  #turn = { since: 0, usedMs: 0, stretchSince: 0, longestMs: 0 }
 
-  /** The rest of the turn begins. `usedMs` is the length of the slice that has just ended. */
-  yield(now: number, usedMs = 0): void {
-    this.#rest = { since: now, stretchSince: now, longestMs: 0 }
-    if (this.#isLong && usedMs > 0) this.#used = { ms: this.#used.ms + usedMs, at: now }
+  /** Starts to measure a turn. */
+  restart(now: number): void {
+    this.#turn = { since: now, usedMs: 0, stretchSince: now, longestMs: 0 }
+  }
+
+  sliceEnded(now: number, ms: number): void {
+    this.leftMs -= ms
+    this.#turn.usedMs += ms
+    if (this.isLong) this.#last.usedMs += ms
+    this.endStretch(now, ms)
   }
 
   handlerBegan(): void {
-    this.#handlers.began += 1
+    this.#last.began += 1
   }
 
   handlerEnded(now: number): void {
-    this.#handlers.ended += 1
+    this.#last.ended += 1
     this.endStretch(now)
-  }
-
-  /** Returns the milliseconds for the slices of the turn that begins. */
-  begin(now: number): number {
-    this.endStretch(now)
-    const { since, longestMs } = this.#rest
-    this.#isLong = longestMs >= TURN.longMs
-    if (!this.#isLong) return SLICE_MS
-    const { began, ended } = this.#handlers
-    const wasIdle = since - this.#used.at > TURN.idleMs
-    if (wasIdle || now - since > CLEARLY * (this.#baseMs ?? Number.POSITIVE_INFINITY)) {
-      this.#baseMs = undefined
-      this.#limitMs = SLICE_MS
-    } else if (Math.max(began, ended) <= CLEARLY * Math.min(began, ended) + 1) {
-      // As many handlers end as begin, so the rest of the turn shows all the work that a budget causes.
-      this.#baseMs ??= now - since
-      this.#limitMs = 2 * Math.max(SLICE_MS, this.#used.ms)
-    }
-    this.#handlers = { began: 0, ended: 0 }
-    this.#used = { ms: 0, at: now }
-    return Math.min(this.#limitMs, TURN.share * longestMs, TURN.maxMs)
   }
 
   /** Called when work of our own has ended, of which `ownMs` is known. */
   endStretch(now: number, ownMs = 0): void {
-    const rest = this.#rest
-    rest.longestMs = Math.max(rest.longestMs, now - ownMs - rest.stretchSince)
-    rest.stretchSince = now
+    const turn = this.#turn
+    turn.longestMs = Math.max(turn.longestMs, now - ownMs - turn.stretchSince)
+    turn.stretchSince = now
+  }
+
+  /** Sets the budget of the turn that begins from the one that ends. */
+  begin(now: number): void {
+    this.endStretch(now)
+    const { since, usedMs, longestMs } = this.#turn
+    this.restart(now)
+    this.isLong = longestMs >= TURN.longMs
+    if (this.isLong) this.#adaptLimit(now, now - since - usedMs)
+    this.leftMs = this.isLong ? Math.min(this.#limitMs, TURN.share * longestMs) : SLICE_MS
+  }
+
+  #adaptLimit(now: number, restMs: number): void {
+    const { at, usedMs, began, ended } = this.#last
+    this.#last = { at: now, usedMs: 0, began: 0, ended: 0 }
+    const wasIdle = now - at - usedMs - restMs > TURN.idleMs
+    const hasGrown = restMs > CLEARLY * (this.#baseMs ?? Number.POSITIVE_INFINITY)
+    if (wasIdle || (hasGrown && this.#hadGrown)) {
+      this.#baseMs = undefined
+      this.#limitMs = SLICE_MS
+    } else if (hasGrown) this.#limitMs = Math.max(SLICE_MS, this.#limitMs / 2)
+    else if (Math.max(began, ended) <= CLEARLY * Math.min(began, ended) + 1) {
+      // As many handlers end as begin, so the rest of the turn shows all the work that a budget causes.
+      this.#baseMs ??= restMs
+      this.#limitMs = Math.min(TURN.maxMs, Math.max(this.#limitMs, 2 * usedMs))
+    }
+    this.#hadGrown = hasGrown
   }
 }

@@ -67,9 +67,13 @@ class Loop {
       }
       startedAt = this.time
       for (const task of this.#next.splice(0)) task()
-      while (this.#ticks.length > 0) this.#ticks.shift()()
+      this.runTicks()
     }
     return this.time - startedAt
+  }
+
+  runTicks() {
+    while (this.#ticks.length > 0) this.#ticks.shift()()
   }
 
   get isAwake() {
@@ -91,6 +95,24 @@ test('slow start doubles the budget in each long turn, also with short turns bet
   loop.flood('calls')
   const times = Array.from({ length: 9 }, () => loop.turn(0, 3) && loop.turn(250))
   t.deepEqual(times, [5, 10, 20, 40, 80, 160, 320, 500, 500])
+})
+
+test('beside long turns, a new backlog uses what is left of the budget at once', (t) => {
+  const loop = new Loop()
+  loop.flood('calls', 'first', { slices: 100 })
+  loop.turn(250, 10)
+  t.false(loop.scheduler.isBehind)
+  loop.flood('calls', 'second', { slices: 10 })
+  loop.runTicks()
+  t.is(loop.spent.second, 10 * SLICE_MS)
+  loop.turn(0)
+  t.false(loop.isAwake)
+})
+
+test('one longer block of the program only halves the budget', (t) => {
+  const loop = new Loop()
+  loop.flood('calls')
+  t.deepEqual([loop.turn(250, 10), loop.turn(3000), loop.turn(250)], [500, 250, 500])
 })
 
 test('slow start begins anew after a second without a long turn', (t) => {
