@@ -47,10 +47,10 @@ export class MemoryStore {
     return { kind: 'memory', location: 'the simulation', connect: () => engine }
   }
 
-  #read({ from, prefix, limit }: Range): Page {
+  #read({ from, prefix, keys: wanted = [from], limit }: Range): Page {
     const revision = this.#revision
-    const only = this.#entries.get(from)
-    if (prefix === undefined) return { entries: only === undefined ? [] : [only], revision, more: false }
+    if (prefix === undefined)
+      return { entries: wanted.flatMap((key) => this.#entries.get(key) ?? []), revision, more: false }
     this.#sorted ??= [...this.#entries.keys()].sort(compareBytes)
     const keys = this.#sorted.filter((key) => key.startsWith(prefix) && compareBytes(key, from) >= 0)
     const entries: Stored[] = []

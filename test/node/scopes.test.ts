@@ -240,3 +240,26 @@ test.serial('a client with a certificate of 4 KB moves on with its lock and its 
   await till.close()
   t.is((await bravo.store.status()).lockCount, 0)
 })
+
+test.serial('P18: a key outside its scopes fails only its own operation of a burst', async (t) => {
+  const { bravo, till } = await shop(t)
+  const { store } = till
+  await bravo.store.put('secret', 1)
+  await store.put('tills/7/first', 1, { deadline: HANGS_MS })
+  const keys = ['tills/7/a', 'tills/7/b', 'secret', 'tills/7/c']
+  const codesOf = (ask) =>
+    Promise.all(
+      keys.map((key) =>
+        ask(key).then(
+          () => 'ok',
+          ({ code }) => code,
+        ),
+      ),
+    )
+  for (const ask of [(key) => store.put(key, 2), (key) => store.get(key)])
+    t.deepEqual(await codesOf(ask), ['ok', 'ok', 'NOT_ALLOWED', 'ok'])
+  t.deepEqual(
+    (await bravo.store.list()).entries.map(({ value }) => value),
+    [1, 2, 2, 2, 1],
+  )
+})

@@ -46,33 +46,51 @@ export class PageReader {
     this.#keys = keys
   }
 
-  async read({ from, prefix, limit }: Range, host: EtcdMember, slot: Slot): Promise<Page> {
+  async read({ from, prefix, keys = [from], limit }: Range, host: EtcdMember, slot: Slot): Promise<Page> {
+    if (prefix === undefined) return this.#readKeys(keys, host, slot)
     let view: View | undefined
     const send: Send = async (request) => {
       if (view !== undefined) return host.send('range', { ...request, revision: view.revision }, slot)
-      const [head, reply] = await this.#withHead(request, host, slot)
+      const [head, [reply]] = await this.#withHead([request], host, slot)
       view = head
-      return reply
+      return reply as IRangeResponse
     }
-    const key = this.#keys.encode(from)
-    const { found, more } =
-      prefix === undefined
-        ? { found: (await send({ key })).kvs, more: false }
-        : await this.#scan({ from, prefix, limit }, send)
+    const { found, more } = await this.#scan({ from, prefix, limit }, send)
     return { entries: found.map((each) => this.#stored(each)), revision: view?.head ?? 0, more }
   }
 
-  async #withHead(request: IRangeRequest, host: EtcdMember, slot: Slot): Promise<[View, IRangeResponse]> {
+  async #readKeys(keys: readonly string[], host: EtcdMember, slot: Slot): Promise<Page> {
     try {
-      const success = [{ request_range: { key: this.#keys.head } }, { request_range: request }]
+      const requests = keys.map((key) => ({ key: this.#keys.encode(key) }))
+      const [{ head }, replies] = await this.#withHead(requests, host, slot)
+      const entries = replies.flatMap(({ kvs }) => kvs.map((each) => this.#stored(each)))
+      return { entries, revision: head, more: false }
+    } catch (error) {
+      if (!(error instanceof EtcdError && error.kind === 'oversize' && keys.length > MIN_CHUNK)) throw error
+      const first = await this.#readKeys(keys.slice(0, keys.length / 2), host, slot)
+      const { entries } = await this.#readKeys(keys.slice(keys.length / 2), host, slot)
+      return { ...first, entries: [...first.entries, ...entries] }
+    }
+  }
+
+  async #withHead(
+    requests: IRangeRequest[],
+    host: EtcdMember,
+    slot: Slot,
+  ): Promise<[View, IRangeResponse[]]> {
+    try {
+      const success = [{ key: this.#keys.head }, ...requests].map((request) => ({ request_range: request }))
       const { header, responses } = await host.send('txn', { success }, slot)
-      const [head, reply] = responses.map((each) => each.response_range) as [IRangeResponse, IRangeResponse]
-      return [viewOf({ ...head, header }), reply]
+      const [head, ...replies] = responses.map((each) => each.response_range)
+      return [viewOf({ ...(head as IRangeResponse), header }), replies]
     } catch (error) {
       if (!(error instanceof EtcdError && error.kind === 'full')) throw error
       // When its quota is exhausted, etcd 3.4 rejects even read-only transactions.
       const view = viewOf(await host.readHead(slot))
-      return [view, await host.send('range', { ...request, revision: view.revision }, slot)]
+      const replies: IRangeResponse[] = []
+      for (const request of requests)
+        replies.push(await host.send('range', { ...request, revision: view.revision }, slot))
+      return [view, replies]
     }
   }
 

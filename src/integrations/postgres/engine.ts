@@ -119,6 +119,9 @@ export class PostgresEngine implements Engine {
   }
 
   read(range: Range, ms: number): Promise<Page> {
+    // The reads of one turn are one call of the server.
+    if (range.keys !== undefined)
+      return Promise.all(range.keys.map((from) => this.read({ from, limit: 1 }, ms))).then(joinPages)
     return this.#reads.ask({ request: range, ms, bytes: STEP_BYTES + 2 * range.from.length, isWrite: false })
   }
 
@@ -264,4 +267,9 @@ function settingsOf(schema: string, lockTimeoutMs: number): Statement[] {
     { text: `set transaction_isolation = 'read committed'` },
     { text: others, values: [`${lockTimeoutMs}`] },
   ]
+}
+
+function joinPages(pages: readonly Page[]): Page {
+  const revision = Math.min(...pages.map((page) => page.revision))
+  return { entries: pages.flatMap(({ entries }) => entries), revision, more: false }
 }

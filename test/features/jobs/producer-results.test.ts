@@ -2,8 +2,10 @@
 
 import { once } from 'node:events'
 import test from 'ava'
+import { keyOf } from '../../../src/features/jobs/records.ts'
 import { changed } from '../../soak/store/plants.ts'
 import { longTest } from '../../support/long.ts'
+import { recordStore } from '../../support/store-requests.ts'
 import { scene, times } from './producer-scene.ts'
 
 const HOUR_MS = 3_600_000
@@ -177,4 +179,42 @@ test('W21: the waiters for one job share a watch, and read `aside/` only after a
   t.deepEqual(counts(), [1, 0])
   await sim.run(5000)
   t.deepEqual(counts(), [1, 2])
+})
+
+test('W21: awaited results share their reads and their poll', async (t) => {
+  const { sim } = await scene(t, { jobs: ['hub'] })
+  const { jobs } = sim.node('a')
+  const added = await sim.settle(Promise.all(times(300, (index) => jobs.add('echo', index))))
+  const requests = recordStore(sim.node('a'))
+  const results = Promise.all(added.map(({ id }) => jobs.result('echo', id)))
+  await sim.run(500)
+  t.true(requests.length < 60, `${requests.length} requests for 300 waiters`)
+  sim.node('b').handle('echo', (body) => body)
+  t.deepEqual(
+    await sim.settle(results),
+    times(300, (index) => index),
+  )
+})
+
+test('W21: a damaged record, or a waiter that gives up, affects no other waiter', async (t) => {
+  const { sim, store } = await scene(t, { jobs: ['hub'] })
+  const { jobs } = sim.node('a')
+  const ids = ['first', 'damaged', 'aborted', 'hasty', 'fine', 'last']
+  await sim.settle(Promise.all(ids.map((id) => jobs.add('echo', id, { id }))))
+  const requests = recordStore(sim.node('a'))
+  const stop = new AbortController()
+  const options = { aborted: { signal: stop.signal }, hasty: { deadline: 300 } }
+  const ends = Promise.all(ids.map((id) => jobs.result('echo', id, options[id]).catch(({ code }) => code)))
+  await sim.run(200)
+  const [key, ...others] = ['damaged', 'aborted', 'first'].map((id) => keyOf('id', 'echo', id))
+  t.true(
+    requests.some(
+      ({ kind, keys }) => kind === 'changes' && [key, ...others].every((each) => keys?.includes(each)),
+    ),
+  )
+  stop.abort()
+  await sim.settle(store.put(key, 'no record'))
+  await sim.run(500)
+  sim.node('b').handle('echo', (body) => body)
+  t.deepEqual(await sim.settle(ends), ['first', 'STORE_DAMAGED', 'ABORTED', 'TIMEOUT', 'fine', 'last'])
 })

@@ -37,6 +37,7 @@ export function engineSuite(kind, fresh) {
     })
   checkReads(check)
   checkCommits(check)
+  checkSeries(check)
 }
 
 function checkReads(check) {
@@ -48,6 +49,19 @@ function checkReads(check) {
       t.like(page, { revision, more: false, entries: [{ key: 'a', revision }] })
       t.is(Buffer.from(page.entries[0].value).toString(), `${round}`)
     }
+  })
+
+  check('reads many keys at once, also the largest values', async (t, one, other) => {
+    const keys = Array.from({ length: 100 }, (_, index) => `many/${(index * 7) % 100}`)
+    const stored = []
+    for (const [index, key] of keys.entries()) {
+      if (index % 10 === 0) continue
+      const value = Buffer.alloc(index % 2 === 0 ? 1 : 256 * 1024, index)
+      stored.push([key, (await write(one, { key, value })).revision, value.length, index])
+    }
+    const { entries, revision, more } = await other.read({ from: '', keys, limit: 100 }, MS)
+    const found = entries.map(({ key, revision, value }) => [key, revision, value.length, value.at(-1)])
+    t.deepEqual([found.sort(), revision, more], [stored.toSorted(), stored.at(-1)[1], false])
   })
 
   check('sorts keys by their bytes, and keeps to the prefix', async (t, engine) => {
@@ -109,5 +123,21 @@ function checkCommits(check) {
     const page = await engine.read({ from: 'v', prefix: 'v', limit: 1000 }, MS)
     t.true(page.more && page.entries.length >= 1 && page.entries.length <= 20)
     t.true(Buffer.alloc(256 * 1024 + 8, 10).equals(page.entries[0].value))
+  })
+}
+
+function checkSeries(check) {
+  check('gives each put of a series its own revision, or takes none', async (t, one, other) => {
+    if (!one.takesSeries) return t.not(one.refusesRestores, true, 'the embedded engine takes series')
+    const { revision: start } = await write(one, put('a', '1'))
+    const own = followed(one, start, start + 3)
+    const writes = [put('a', '2'), put('b', '3'), put('a', '4')]
+    t.deepEqual(await one.commit({ conditions: [], writes, isSeries: true }, MS), {
+      ok: true,
+      revision: start + 3,
+    })
+    const expected = [{ a: '2' }, { b: '3' }, { a: '4' }].map((each, index) => [start + 1 + index, each])
+    t.deepEqual([await own, await followed(other, start, start + 3)], [expected, expected])
+    t.like((await other.read({ from: 'b', limit: 1 }, MS)).entries, [{ revision: start + 2 }])
   })
 }

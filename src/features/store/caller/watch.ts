@@ -13,12 +13,12 @@ import { type KeyValueOperations, READ_OPTIONS } from './operations.ts'
 import { DEADLINE_MS, isTransient, withDeadline } from './retry.ts'
 import { breaksWith, type Cursor, type Part, type Reader, snapshot } from './snapshot.ts'
 
-const MAX_WATCHES = 4096
+export const MAX_WATCHES = 4096
 /** Maximum size of one watch's state. Each entry counts its key, its value and KEY_OVERHEAD_BYTES. */
 const MAX_STATE_BYTES = 256 * 2 ** 20
 const KEY_OVERHEAD_BYTES = 100
-const POLL_MS = 5000
-const RETRY_MS = 500
+export const POLL_MS = 5000
+export const RETRY_MS = 500
 /** Maximum attempts to read the full state when it changes faster than it can be read. */
 const MAX_ATTEMPTS = 3
 
