@@ -32,6 +32,12 @@ export function builtRelease(commit: string): string | undefined {
   return folder
 }
 
+/** The file of a release's library. Undefined if this clone lacks the commit. */
+export function libraryOf(commit: string): string | undefined {
+  const folder = builtRelease(commit)
+  return folder && join(folder, 'library.cjs')
+}
+
 function build(commit: string, folder: string): void {
   const paths = ['package.json', 'tsconfig.json', 'README.md', 'src', 'docs', 'examples']
   const input = runSync('git', ['archive', commit, ...paths], { cwd: '.' })
@@ -45,6 +51,7 @@ function build(commit: string, folder: string): void {
     const entries = ["export * from './src/index.ts'", `export * as mqtt from './${adapters}/mqtt/server.ts'`]
     if (existsSync(join(folder, adapters, 'nest')))
       entries.push(`export const loadNest = () => import('./${adapters}/nest/index.ts')`)
+    entries.push(`export const loadEtcd = () => import('./${adapters}/etcd/store.ts')`)
     if (existsSync(join(folder, adapters, 'postgres')))
       entries.push(`export * as postgres from './${adapters}/postgres/store.ts'`)
     writeFileSync(join(folder, 'library.ts'), entries.join('\n'))

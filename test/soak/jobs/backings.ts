@@ -17,8 +17,8 @@ interface Opened<Place> {
 interface Backing<Place = unknown> {
   /** Starts the servers, if it has any. The place goes to each serving member as JSON. */
   open(folder: string): Promise<Opened<Place>>
-  /** In a serving member: its option `store`. */
-  storeAt(place: Place): Promise<NodeOptions['store']>
+  /** In a serving member: its option `store`. `old` is the library of an earlier release that it runs. */
+  storeAt(place: Place, old?): Promise<NodeOptions['store']>
 }
 
 export const BACKINGS: Record<string, Backing> = {
@@ -33,7 +33,7 @@ export const BACKINGS: Record<string, Backing> = {
       const cluster = await EtcdCluster.open({ electionMs: 1000 })
       return { place: { hosts: cluster.hosts }, close: () => cluster.close() }
     },
-    storeAt: async (place) => (await import('zmqnet/etcd')).etcdStore(place),
+    storeAt: async (place, old) => (await (old?.loadEtcd() ?? import('zmqnet/etcd'))).etcdStore(place),
   },
   postgres: postgresBacking({ isPooled: false }),
   pgbouncer: postgresBacking({ isPooled: true }),
@@ -49,6 +49,6 @@ function postgresBacking(options: { readonly isPooled: boolean }): Backing {
         close: () => cluster.close(),
       }
     },
-    storeAt: async (place) => (await import('zmqnet/postgres')).postgresStore(place),
+    storeAt: async (place, old) => (old?.postgres ?? (await import('zmqnet/postgres'))).postgresStore(place),
   }
 }

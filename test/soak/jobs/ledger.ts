@@ -7,7 +7,7 @@ import { appendFileSync, closeSync, fstatSync, openSync, readSync } from 'node:f
 
 export interface Entry {
   /** `added`: confirmed. `start` and `end`: of a handler. `done`: read back with the right result. */
-  readonly kind: 'added' | 'start' | 'end' | 'done' | 'wrong'
+  readonly kind: 'added' | 'start' | 'end' | 'done' | 'wrong' | 'awaited' | 'shared poll'
   readonly id: string
   readonly at: number
   /** The runner that made the call. */
@@ -26,7 +26,15 @@ export function append(path: string, entry: Omit<Entry, 'at'>): void {
 
 export class Ledger {
   readonly path: string
-  readonly #entries: Record<Entry['kind'], Entry[]> = { added: [], start: [], end: [], done: [], wrong: [] }
+  readonly #entries: Record<Entry['kind'], Entry[]> = {
+    added: [],
+    start: [],
+    end: [],
+    done: [],
+    wrong: [],
+    awaited: [],
+    'shared poll': [],
+  }
   #readBytes = 0
 
   constructor(path: string) {

@@ -1,8 +1,10 @@
 /** A runner, worker or producer in a process of its own, on the package as users get it. real.ts starts it. */
 
+import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
-import { connect, createNode } from 'zmqnet'
+import * as today from 'zmqnet'
 import type { LoadedPeers } from '../../../src/index.ts'
+import { interceptStore } from '../../support/store-requests.ts'
 import { BACKINGS } from './backings.ts'
 import { append, type Entry, Ledger, LONG_JOB } from './ledger.ts'
 
@@ -13,6 +15,8 @@ export interface Role {
   readonly ledger: string
   readonly engine: string
   readonly place: unknown
+  /** The library of an earlier release, if the process runs that. */
+  readonly release?: string | undefined
 }
 
 /** A producer adds its jobs below a number. `read` compares each confirmed job with its result. */
@@ -22,7 +26,9 @@ const LANES = 20
 /** The handlers take up to this time, so that each fault meets some. */
 const WORK_MS = 200
 
-const { name, peers, ledger, engine, place }: Role = JSON.parse(process.argv[2])
+const { name, peers, ledger, engine, place, release: oldFile }: Role = JSON.parse(process.argv[2])
+const old = oldFile && createRequire(import.meta.url)(oldFile)
+const { connect, createNode } = old ?? today
 const note = (entry: Omit<Entry, 'at'>) => append(ledger, entry)
 const inLanes = (work: () => Promise<void>) => Promise.all(Array.from({ length: LANES }, work))
 const confirmed = () => new Ledger(ledger).read().added.map(({ id }) => id)
@@ -32,10 +38,16 @@ process.prependListener('SIGTERM', () => {
   isClosing = true
 })
 
-const serving = name.startsWith('runner') && { store: await BACKINGS[engine].storeAt(place), jobs: true }
+const serving = name.startsWith('runner') && { store: await BACKINGS[engine].storeAt(place, old), jobs: true }
 const party = name.startsWith('client')
   ? await connect({ seeds: peers.peers.map(({ address }) => address), closeOnSignals: true })
   : await createNode({ name, peers, closeOnSignals: true, ...serving })
+
+if (!name.startsWith('client'))
+  interceptStore(party, (kind, { keys }, send) => {
+    if (kind === 'changes' && keys !== undefined) note({ kind: 'shared poll', id: name })
+    return send()
+  })
 
 let release: () => void
 const released = new Promise<void>((resolve) => {
@@ -51,11 +63,21 @@ async function work(body, { id, attempt, from, signal }) {
 }
 if (name.startsWith('worker')) party.handle('work', work, { concurrency: 100 })
 
+/** The wait may end only with the result, or with this process. */
+async function awaitResult(id: string): Promise<void> {
+  const result = await party.jobs.result('work', id).catch(({ message }) => message)
+  if (result === `result of ${id}`) note({ kind: 'awaited', id })
+  else if (!isClosing) note({ kind: 'wrong', id, text: `was awaited, and gave "${result}"` })
+}
+
 /** An id is repeated only until it is confirmed, so no later add hides a lost job. */
 async function add(id: string): Promise<void> {
   while (!isClosing) {
     const isAdded = await party.jobs.add('work', { id }, { id, backoff: 100 }).then(Boolean, () => false)
-    if (isAdded) return note({ kind: 'added', id })
+    if (isAdded) {
+      void awaitResult(id)
+      return note({ kind: 'added', id })
+    }
     await pause(100)
   }
 }

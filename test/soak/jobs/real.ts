@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Running, startScript } from '../../support/child.ts'
 import { peersOf } from '../../support/mesh.ts'
+import { libraryOf } from '../../support/release-build.ts'
 import { BACKINGS } from './backings.ts'
 import { Ledger, LONG_JOB, nowMs } from './ledger.ts'
 import type { Order, Role } from './party-process.ts'
@@ -96,9 +97,10 @@ async function strike(
 }
 
 function judge(ledger: Ledger, { jobs }: Pick<Size, 'jobs'>): Omit<RealVerdict, 'steps'> {
-  const { added, start, end, done, wrong } = ledger.read()
+  const { added, start, end, done, wrong, awaited, 'shared poll': sharedPolls } = ledger.read()
   const findings = wrong.map(({ id, text }) => `${id} ${text}`)
   if (added.length !== jobs + 1) findings.push(`${added.length} of ${jobs + 1} jobs were confirmed`)
+  if (awaited.length === 0 || sharedPolls.length === 0) findings.push('no results were awaited together')
   for (const [kind, entries] of Object.entries({ start, end, done })) {
     const times = new Map(added.map(({ id }) => [id, 0]))
     for (const { id } of entries) times.set(id, (times.get(id) ?? 0) + 1)
@@ -110,6 +112,8 @@ function judge(ledger: Ledger, { jobs }: Pick<Size, 'jobs'>): Omit<RealVerdict, 
     'starts of a handler': start.length,
     'ends of a handler': end.length,
     'right results': done.length,
+    'results awaited after their add': awaited.length,
+    'polls for several results': sharedPolls.length,
     'seconds of the long job': Math.floor((to - from) / 1000),
   }
   return { findings, counts }
@@ -125,7 +129,9 @@ class Stage {
 
   async start(name: string): Promise<void> {
     const script = new URL('./party-process.js', import.meta.url)
-    const role = JSON.stringify({ ...this.#shared, name })
+    // The restarts upgrade one runner from release 0.8, which takes no batches.
+    const release = name === RUNNERS[1] && !this.#children.has(name) ? libraryOf('836e1907') : undefined
+    const role = JSON.stringify({ ...this.#shared, name, release })
     this.#children.set(
       name,
       startScript(undefined, script, [role], { execArgv: [], deadlineMs: PATIENCE_MS }),

@@ -5,13 +5,14 @@
 
 import { subscribe } from 'node:diagnostics_channel'
 import { openSync, writeSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { LoadedPeers } from '../../../src/index.ts'
 import { randomFor } from '../../../src/sim/seeds.ts'
 import type { Running } from '../../support/child.ts'
 import { PARTIES } from './faults.ts'
 import { monotonicMs } from './history.ts'
-import { Party } from './party.ts'
+import { Party, recordBatches } from './party.ts'
 import type { PlantName } from './plants.ts'
 
 export type Place =
@@ -32,12 +33,21 @@ export interface Role {
   readonly advertise: string | undefined
   readonly place: Place | undefined
   readonly plant: PlantName | undefined
+  /** The library of an earlier release, if the party runs that. */
+  readonly release: string | undefined
 }
 
 export type Order = 'start' | 'nextHold' | 'catchUp' | 'readAll'
 
 /** A planted fault needs the modules inside of the product. Other runs take the package, as users do. */
-async function load({ place, plant }: Role) {
+async function load({ place, plant, release }: Role) {
+  if (release !== undefined) {
+    const library = createRequire(import.meta.url)(release)
+    let engine: unknown = place
+    if (place && 'hosts' in place) engine = (await library.loadEtcd()).etcdStore(place)
+    if (place && 'url' in place) engine = library.postgres.postgresStore(place)
+    return { ...library, engine }
+  }
   if (plant === undefined) {
     let engine: unknown = place
     if (place && 'hosts' in place) engine = (await import('zmqnet/etcd')).etcdStore(place)
@@ -68,22 +78,24 @@ const role: Role = JSON.parse(process.argv[2] ?? '')
 const { name, life, peers, advertise } = role
 const { connect, createNode, engine = false } = await load(role)
 // A client keeps to its seeds, because the addresses that it learns from a member lead around its cut.
-const { store } =
+const user =
   advertise === undefined
     ? await connect({ seeds: peers.peers.map(({ address }) => address), move: false })
     : await createNode({ name, peers, advertise, store: engine })
 const file = openSync(role.historyPath, 'a')
+const record = (entry) => void writeSync(file, `${JSON.stringify(entry)}\n`)
+if (advertise !== undefined) recordBatches(user, record)
 const party = new Party({
   name,
   index: PARTIES.indexOf(name),
   life,
-  store,
+  store: user.store,
   random: randomFor(role.seed, life),
   paceMs: role.paceMs,
   hasCounters: role.hasCounters,
   now: monotonicMs,
   pause,
-  record: (entry) => void writeSync(file, `${JSON.stringify(entry)}\n`),
+  record,
 })
 process.on('message', async (order: Order) => {
   await party[order]()

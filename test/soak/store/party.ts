@@ -5,6 +5,7 @@
 
 import type { Random } from '../../../src/base/random.ts'
 import type { Lock, Store } from '../../../src/features/store/api.ts'
+import { interceptStore } from '../../support/store-requests.ts'
 import { BRIEF, LATE_MS } from './check-expiries.ts'
 import { Counting } from './counting.ts'
 import {
@@ -52,6 +53,18 @@ export interface Surroundings {
 interface Held {
   readonly id: string
   readonly lock: Lock
+}
+
+export function recordBatches(node, record: Surroundings['record']): void {
+  interceptStore(node, (kind, _, send) => {
+    if (kind !== 'gets' && kind !== 'puts') return send()
+    record({ type: 'batch', name: kind })
+    return send().catch((error) => {
+      if (kind === 'puts' && error.outcome === 'unknown')
+        record({ type: 'batch', name: 'puts without an answer' })
+      throw error
+    })
+  })
 }
 
 export class Party {
@@ -146,7 +159,20 @@ export class Party {
       () => this.#update(key),
       () => this.#update(key),
       () => this.#transact(key, deleted),
+      () => this.#burst(key, deleted),
     ])()
+  }
+
+  /** Operations of one turn, which share requests (P18). Plain puts alone are a series on LMDB. */
+  #burst(key: string, deleted: string): Promise<unknown> {
+    const brief = this.#newKey(BRIEF)
+    const others = [
+      { put: [brief], ttl: 300 },
+      { put: [], delete: [deleted] },
+    ]
+    const writes = [{ put: [key] }, { put: [this.#newKey()] }, { put: [key] }, ...this.#pick([[], others])]
+    const reads = [key, deleted, this.#pick(HOT_KEYS), brief].map((each) => this.#get(each))
+    return Promise.all([...reads, ...writes.map((write) => this.#write(write))])
   }
 
   #get(key: string): Promise<Result | undefined> {

@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { LoadedPeers } from '../../../src/index.ts'
 import { type Running, startScript } from '../../support/child.ts'
 import { freePorts, local, peersOf, portOf, rerouted, within } from '../../support/mesh.ts'
+import { libraryOf } from '../../support/release-build.ts'
 import { PARTIES, SERVERS, type Stage, type Undo, USERS } from './faults.ts'
 import { type Entry, monotonicMs } from './history.ts'
 import { PATIENT_MS } from './party.ts'
@@ -16,6 +17,9 @@ import { Wires } from './wires.ts'
 const MEMBERS = PARTIES.filter((name) => name !== 'client')
 
 /** What is behind the serving members. */
+/** This member runs release 0.8, which takes no batches, and shares the store with those that do. */
+const OLD_SERVER = 'charlie'
+
 export interface Backing {
   placeOf(server: string): Place
   /** Kills its processes, if it has any, and starts them again. */
@@ -132,6 +136,7 @@ export class ProcessStage implements Stage {
       paceMs: this.#plan.paceMs,
       hasCounters: this.#plan.hasCounters,
       plant: this.#plan.plant,
+      release: name === OLD_SERVER && this.#plan.plant === undefined ? libraryOf('836e1907') : undefined,
       historyPath: join(this.#folder, `${life}.jsonl`),
       peers: this.#views.get(name) as LoadedPeers,
       advertise: this.#advertised[name],

@@ -5,7 +5,7 @@ import type { EngineSource } from '../../../src/features/store/engine.ts'
 import { randomFor, type Simulation, simulate } from '../../../src/sim/index.ts'
 import { faultsOfParties, PARTIES, SERVERS, type Stage, type Undo } from './faults.ts'
 import type { Entry } from './history.ts'
-import { PATIENT_MS, Party } from './party.ts'
+import { PATIENT_MS, Party, recordBatches } from './party.ts'
 import { changed, LATE_COMMITS, PLANTS, SLOW_COUNTERS } from './plants.ts'
 import { type Plan, prove } from './prove.ts'
 import type { Verdict } from './verdict.ts'
@@ -65,6 +65,7 @@ class SimulatedStage implements Stage {
   async start(name: string): Promise<void> {
     if (name === 'client') this.#clients += 1
     const { store } = name === 'client' ? await this.#sim.client({ seeds: MEMBERS }) : this.#sim.node(name)
+    if (name !== 'client') recordBatches(this.#sim.node(name), (entry) => this.record(entry))
     this.#newParty(name, store).start()
   }
 

@@ -73,6 +73,16 @@ const WORK: readonly (readonly [
   ['final reads', 1, ({ request, result }) => 'isFinal' in request && result?.more === false],
 ]
 
+const DEMANDED_BATCHES = ['batches of gets', 'batches of puts']
+
+function batchesIn(history: readonly Entry[]): Record<string, number> {
+  const countOf = (name: string) =>
+    history.filter((each) => each.type === 'batch' && each.name === name).length
+  return Object.fromEntries(
+    ['gets', 'puts', 'puts without an answer'].map((name) => [`batches of ${name}`, countOf(name)]),
+  )
+}
+
 function demandedWork(hasCounters: boolean): typeof WORK {
   return WORK.filter(([name]) => hasCounters || !/increments|touches/.test(name))
 }
@@ -80,7 +90,8 @@ function demandedWork(hasCounters: boolean): typeof WORK {
 /** Whether a slow machine has had the time to do the work that needs no fault. */
 export function hasWorked(history: readonly Entry[], hasCounters = true): boolean {
   const work = workOf([...operationsOf(history).values()])
-  return demandedWork(hasCounters).every(([name, least]) => least < 10 || work[name] >= least)
+  const isDone = demandedWork(hasCounters).every(([name, least]) => least < 10 || work[name] >= least)
+  return isDone && DEMANDED_BATCHES.every((name) => batchesIn(history)[name] > 0)
 }
 
 export function judge(
@@ -90,7 +101,7 @@ export function judge(
 ): Verdict {
   const operations = [...operationsOf(history).values()]
   const happened = history.filter((entry) => entry.type === 'fault')
-  const work = workOf(operations)
+  const work = { ...workOf(operations), ...batchesIn(history) }
   const faults = Object.fromEntries(
     plannedFaults.map((name) => [name, happened.filter((fault) => fault.name === name).length]),
   )
@@ -98,6 +109,7 @@ export function judge(
     ...demandedWork(hasCounters)
       .filter(([name, least]) => work[name] < least)
       .map(([name, least]) => `${work[name]} of ${least} ${name}`),
+    ...DEMANDED_BATCHES.filter((name) => work[name] === 0).map((name) => `no ${name}`),
     ...plannedFaults.filter((name) => faults[name] === 0).map((name) => `"${name}" did not happen`),
     ...happened
       .filter((fault) => operations.some((operation) => defies(operation, fault)))
