@@ -111,7 +111,8 @@ export class ExpiryTable {
     const record = recordOf(name, Expiry, value)
     const from = record?.from ?? revision
     const isKept = known !== undefined && from === (known.record?.from ?? known.revision)
-    const endsAt = isKept ? known.endsAt : this.#clock.now + this.#leftMs(record, from)
+    // The monotonic clock is read last, so that a pause of the process between the readings shortens nothing.
+    const endsAt = isKept ? known.endsAt : this.#leftMs(record, from) + this.#clock.now
     const lifetime = { key, revision, record, endsAt, isStale: false, dueAt: 0, dueIndex: -1 }
     if (known !== undefined && known.revision > revision) this.#retire(lifetime)
     else {

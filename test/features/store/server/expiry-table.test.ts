@@ -1,0 +1,18 @@
+/** When the lifetime of a key ends on a serving member. */
+
+import test from 'ava'
+import { ExpiryTable } from '../../../../src/features/store/server/expiry-table.ts'
+import { Expiry, writeOf } from '../../../../src/features/store/server/records.ts'
+
+test('P14: a pause between the readings of the two clocks does not shorten a lifetime', (t) => {
+  const clock = {
+    now: 1000,
+    get wallNow() {
+      clock.now += 10
+      return clock.now
+    },
+  }
+  const table = new ExpiryTable(clock, 5)
+  table.add({ ...writeOf('x/key', Expiry, { ttl: 300, expiresAt: 1300 }), revision: 1 })
+  t.is(table.get('key').endsAt, 1300)
+})
