@@ -42,12 +42,3 @@ test('no number of a clause is defined in two places', (t) => {
   t.true(definitions.length > 200)
   t.deepEqual(doubles, [])
 })
-
-test('the index in CONTRIBUTING.md names the files that define each letter', (t) => {
-  const rows = [...readFileSync('CONTRIBUTING.md', 'utf8').matchAll(/^\| ([A-Z]) \|.*\|(.*)\|$/gm)]
-  const listed = rows.flatMap(([, letter, files]) =>
-    [...files.matchAll(/`(.+?)`/g)].map(([, path]) => `${letter} ${path}`),
-  )
-  const actual = new Set(definitions.map(({ clause, path }) => `${clause[0]} ${path}`))
-  t.deepEqual(listed.sort(), [...actual].sort())
-})

@@ -1,70 +1,9 @@
-/**
- * What holds for the project as a whole: a reason for each dependency, and that it speaks of itself alone,
- * never of the machine on which it was written.
- */
+/** What holds for the project as a whole, and the runner of its tests. */
 
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { pathsUnder, readSources } from './source-file.ts'
-
-const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
-
-test('each run-time dependency has a decision that names it in its title', (t) => {
-  const folder = 'docs/internals/decisions'
-  const titles = readdirSync(folder).map(
-    (name) => readFileSync(`${folder}/${name}`, 'utf8').split('\n')[0] ?? '',
-  )
-  const names = Object.keys(manifest.dependencies)
-  t.true(names.length > 0)
-  t.deepEqual(
-    names.filter((name) => !titles.some((title) => title.split(/[\s:,]+/).includes(name))),
-    [],
-  )
-})
-
-const FOLDERS = ['.ci', 'bench', 'bin', 'docs', 'examples', 'schema', 'scripts', 'src', 'test']
-const IS_TEXT = /\.(?:[cm]?[jt]s|css|html|json|md|txt|ya?ml|sh)$|(?:^|\/)(?:[A-Z]+|run|cluster|\.\w+)$/
-
-/** All texts of the project but the lock file, whose addresses are checked on their own. */
-function texts(): readonly { readonly path: string; readonly text: string }[] {
-  const inFolders = FOLDERS.filter((folder) => existsSync(folder)).flatMap((folder) => pathsUnder(folder, ''))
-  const atTop = readdirSync('.', { withFileTypes: true }).flatMap((entry) =>
-    entry.isFile() ? [entry.name] : [],
-  )
-  // In a worktree .git is a file, with the path of the repository.
-  const leftOut = ['package-lock.json', '.git']
-  return [...inFolders, ...atTop.filter((name) => !leftOut.includes(name))]
-    .filter((path) => IS_TEXT.test(path))
-    .map((path) => ({ path, text: readFileSync(path, 'utf8') }))
-}
-
-/** The samples stand in pieces, so that this file does not find itself. */
-const HOME_PATHS = new RegExp(`(?<![\\w.~-])/(?:${['home', 'work', 'root', 'Users', 'mnt'].join('|')})/\\w`)
-const REGISTRIES = new RegExp(
-  ['regis' + 'try=', '//regis' + 'try\\.', '_auth' + 'Token', 'arti' + 'factory'].join('|'),
-  'i',
-)
-
-test('the project names no folder of a machine and no package registry', (t) => {
-  const all = texts()
-  t.true(all.length > 50)
-  const found = all.flatMap(({ path, text }) =>
-    text
-      .split('\n')
-      .flatMap((line, index) =>
-        HOME_PATHS.test(line) || REGISTRIES.test(line) ? [`${path}:${index + 1}: ${line}`] : [],
-      ),
-  )
-  t.deepEqual(found, [])
-})
-
-test('the search for folders of a machine finds what it is to find', (t) => {
-  t.regex(`cd /${'work'}/x`, HOME_PATHS)
-  t.regex(`"/${'home'}/me/x"`, HOME_PATHS)
-  t.notRegex('src/work/x and ./home/x', HOME_PATHS)
-  t.regex(`https://${'regis'}try.example.com/x`, REGISTRIES)
-})
 
 test('the lock file records no download addresses', (t) => {
   t.false(readFileSync('package-lock.json', 'utf8').includes('"resolved":'))

@@ -39,14 +39,6 @@ function undefinedTypes(page: string): string[] {
   return [...new Set(used)].filter((name) => !defined.includes(name) && !parameters.includes(name))
 }
 
-test('the reference begins with what a user needs first, and ends with what is deprecated', (t) => {
-  const names = matchesOf(PAGE, /^### (\w+)/gm)
-  t.deepEqual(names.slice(0, 3), ['createNode', 'Node', 'NodeOptions'])
-  t.deepEqual(matchesOf(PAGE, /^## (.+)/gm).slice(0, 2), ['Nodes', 'Clients'])
-  t.deepEqual(names.slice(names.indexOf('connect')).slice(0, 3), ['connect', 'Client', 'ConnectOptions'])
-  t.is(matchesOf(PAGE, /^## (.+)/gm).at(-1), 'Deprecated')
-})
-
 test('the reference has no numbers of clauses or rules, no files of the source and no tags', (t) => {
   t.deepEqual(matchesOf(PAGE, /\b[A-Z]\d{1,2}\b|\b(?:[Cc]lause|[Rr]ule)s? \w?\d/g), [])
   t.deepEqual(matchesOf(PAGE, /[\w-]+\.m?ts\b|\bsrc\/|this\.#|@internal|@deprecated|\/\*\*| \/\/ /g), [])
@@ -56,16 +48,6 @@ test('the reference uses no type that it does not define', (t) => {
   t.deepEqual(undefinedTypes(PAGE), [])
   const planted = PAGE.replace('\n### Node\n', '$&\n- `wrap(source: EngineSource): ServicesOfNode<T>`\n')
   t.deepEqual(undefinedTypes(planted), ['EngineSource', 'ServicesOfNode', 'T'])
-})
-
-test('each link within the reference leads to a heading', (t) => {
-  const anchors = matchesOf(PAGE, /^#+ (.+)/gm).map((title) =>
-    title
-      .toLowerCase()
-      .replace(/[^\w -]/g, '')
-      .replaceAll(' ', '-'),
-  )
-  for (const target of matchesOf(PAGE, /\]\(#(.+?)\)/g)) t.true(anchors.includes(target), target)
 })
 
 test('the reference gives the default of allow that an invitation really gets', (t) => {

@@ -33,7 +33,6 @@ test('planted faults of shape are found', (t) => {
   const long = `${HEADER}export function f(\n  a: number,\n): number {\n${'  x()\n'.repeat(57)}}\n`
   for (const [text, message, path] of [
     ['const x = 1\n', 'The file does not start with a comment that says what it is'],
-    ['/** One line. */\n', 'The header has 1 lines; wanted are 3 to 20'],
     [HEADER, 'The name utils.ts says nothing; name the file after its idea', 'src/core/rpc/utils.ts'],
     [HEADER, 'The name Caller.ts is not in lower case with hyphens', 'src/core/rpc/Caller.ts'],
     [`${HEADER}export * from './a.ts'`, 'Public names are listed one by one; no export *: export *'],

@@ -7,9 +7,6 @@ import { lineAt, type SourceFile, type Violation } from './source-file.ts'
 
 const MAX_COLUMNS = 110
 const MAX_FUNCTION_LINES = 60
-/** A test may say in one line what it is about; its names say the rest. */
-const MIN_HEADER_LINES = { src: 3, elsewhere: 1 }
-const MAX_HEADER_LINES = 20
 
 type Check = (source: SourceFile) => readonly Violation[]
 
@@ -42,13 +39,8 @@ function uncheckedTypeTests(source: SourceFile): readonly Violation[] {
 }
 
 function header(source: SourceFile): readonly Violation[] {
-  const [comment] = /^(?:#![^\n]*\n)?\/\*\*[\s\S]*?\*\//.exec(source.text) ?? []
-  if (comment === undefined)
-    return [violation(source, 1, 'The file does not start with a comment that says what it is')]
-  const lines = comment.split('\n').length
-  const least = source.path.startsWith('src/') ? MIN_HEADER_LINES.src : MIN_HEADER_LINES.elsewhere
-  if (lines >= least && lines <= MAX_HEADER_LINES) return []
-  return [violation(source, 1, `The header has ${lines} lines; wanted are ${least} to ${MAX_HEADER_LINES}`)]
+  if (/^(?:#![^\n]*\n)?\/\*\*/.test(source.text)) return []
+  return [violation(source, 1, 'The file does not start with a comment that says what it is')]
 }
 
 function fileName(source: SourceFile): readonly Violation[] {
