@@ -33,7 +33,7 @@ export function where<T>(isValid: (body: unknown) => boolean): Shape<T> {
 export const anything: Shape<unknown> = where(() => true)
 export const text: Shape<string> = where((body) => typeof body === 'string')
 export const number: Shape<number> = where((body) => typeof body === 'number')
-export const count: Shape<number> = where((body) => Number.isSafeInteger(body) && (body as number) >= 0)
+export const count: Shape<number> = where(isCount)
 export const bytes: Shape<Uint8Array> = where((body) => isBytes(body))
 export const flag: Shape<boolean> = { encode: (value) => value, check: (body) => body === true }
 
@@ -113,4 +113,13 @@ function message<T>(fields: Fields, isList: boolean): MessageShape<T> {
     return body
   }
   return { encode, decode, check: (body) => decode(body) ?? INVALID }
+}
+
+export function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+/** True for an object that is not a list. */
+export function isFields(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -5,8 +5,9 @@
 
 import { configError, describeErrors } from '../base/config-error.ts'
 import { readJson } from '../base/json.ts'
+import { isFields } from '../base/shapes.ts'
 import { DEFAULT_NETWORK } from '../config/config.ts'
-import { type Fields, isFields } from '../config/fields.ts'
+import type { Fields } from '../config/fields.ts'
 import { KEY_FIELDS, parsePeersFile } from '../config/peers-file.ts'
 import { VERB_OF_WORD } from '../core/wire/built-in-verbs.ts'
 import { isName, NAME_RULE } from '../core/wire/names.ts'

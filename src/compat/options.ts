@@ -2,8 +2,8 @@
  * Translates 0.1 options into current ones, so that nodes and clients never see a deprecated option.
  */
 
+import { isFields } from '../base/shapes.ts'
 import type { ConnectOptions as ClientOptions, NodeOptions as MemberOptions } from '../config/api.ts'
-import { isFields } from '../config/fields.ts'
 import { LOWEST_MAX_BODY_BYTES } from '../core/wire/limits.ts'
 import { type KeyPair, keyFileError } from './keys.ts'
 

@@ -5,7 +5,8 @@
 
 import { configError } from '../base/config-error.ts'
 import { found } from '../base/found.ts'
-import { type Fields, isFields } from '../config/fields.ts'
+import { isFields } from '../base/shapes.ts'
+import type { Fields } from '../config/fields.ts'
 import type { RuleConfig } from './keys.ts'
 
 /** A member or client. */

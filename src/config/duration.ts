@@ -19,7 +19,7 @@ export type DurationResult =
 
 /** Parses a duration into whole milliseconds. Returns an error message instead of throwing. */
 export function readDuration(text: unknown): DurationResult {
-  if (typeof text !== 'string') return invalid(text, isCount(text) ? `"${text}ms" or "${text}s"` : undefined)
+  if (typeof text !== 'string') return invalid(text, isAmount(text) ? `"${text}ms" or "${text}s"` : undefined)
   const trimmed = text.trim()
   if (trimmed === '0') return { ok: true, ms: 0 }
   if (!WHOLE.test(trimmed)) {
@@ -66,7 +66,7 @@ function rounded(value: number): number {
   return Math.round(value * 10) / 10
 }
 
-function isCount(value: unknown): value is number {
+function isAmount(value: unknown): value is number {
   return typeof value === 'number' && value >= 0 && Number.isFinite(value)
 }
 

@@ -71,7 +71,3 @@ export function readList(
   else return value
   return undefined
 }
-
-export function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}

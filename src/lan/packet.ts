@@ -7,6 +7,7 @@
 
 import { createHash } from 'node:crypto'
 import { type Answer, AUTHORITATIVE_ANSWER, decode, encode, type Packet } from 'dns-packet'
+import { isCount } from '../base/shapes.ts'
 import { isName } from '../core/wire/names.ts'
 
 /** A node's description of itself. */
@@ -176,8 +177,4 @@ function readAnnouncement({ answers = [], additionals = [] }: Packet): LanPacket
 function splitOnce(line: string): [string, string] {
   const end = line.indexOf('=')
   return end < 0 ? [line, ''] : [line.slice(0, end), line.slice(end + 1)]
-}
-
-function isCount(value: number | undefined): value is number {
-  return value !== undefined && Number.isSafeInteger(value) && value >= 0
 }

@@ -12,13 +12,11 @@ import { once } from 'node:events'
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cannot } from '../../base/wording.ts'
-import { HAS_GROUPS, ProcessGroup } from '../../integrations/http/workers/command/process-group.ts'
 import { spawnArguments } from '../../integrations/http/workers/command/program.ts'
+import { HAS_GROUPS, POLL_MS, ProcessGroup } from '../../integrations/process-group.ts'
 import { StopSignals } from '../../node/runtime/stop-signals.ts'
 import type { LockedCommand } from '../shared/io.ts'
 
-/** Polling interval. No event signals that a process group is empty. */
-const POLL_MS = 20
 /** Interval for polling `lock.held`, because timers do not advance while the machine sleeps. */
 const CHECK_MS = 250
 /** A second stop signal kills the command. SIGHUP is excluded, because many programs reload on it. */
@@ -79,7 +77,7 @@ async function supervise(
   let hasEndSignal = false
   const signals = new StopSignals()
   const stop = (): void => {
-    stopping ??= stopGroup(group, graceMs)
+    stopping ??= group.stop(graceMs)
   }
   const forward = (name: NodeJS.Signals): void => {
     const meaning = STOP_SIGNALS.includes(name) ? signals.classify(name) : undefined
@@ -124,15 +122,4 @@ async function suspendUntilDecided(group: ProcessGroup, lock: LockedCommand['loc
   if (HAS_GROUPS) group.signal('SIGSTOP')
   while (!lock.held && !lock.signal.aborted) await sleep(POLL_MS)
   if (HAS_GROUPS) group.signal('SIGCONT')
-}
-
-/** Sends SIGTERM, then SIGKILL if the group is still running after the grace period. */
-async function stopGroup(group: ProcessGroup, graceMs: number): Promise<void> {
-  const dueAt = performance.now() + graceMs
-  let isRunning = group.signal('SIGTERM')
-  while (isRunning && performance.now() < dueAt) {
-    await sleep(POLL_MS)
-    isRunning = group.signal(0)
-  }
-  if (isRunning) group.signal('SIGKILL')
 }

@@ -5,6 +5,7 @@
 
 import { isIPv6 } from 'node:net'
 import { configError, describeErrors, type ValidationError } from '../../base/config-error.ts'
+import { isFields } from '../../base/shapes.ts'
 import { KnownOptionNames } from '../../node/host.ts'
 import { TlsFileReloader } from '../certificates.ts'
 import { portOf, type Report } from '../socket-options.ts'
@@ -94,7 +95,7 @@ function readPrefix(prefix: unknown, report: Report): string | undefined {
 
 function tlsOf(tls: unknown, report: Report): TlsFileReloader | undefined {
   if (typeof tls === 'boolean') return tls ? new TlsFileReloader({}, report) : undefined
-  if (!isFields(tls)) {
+  if (!isFields(tls) || ArrayBuffer.isView(tls)) {
     report('tls', 'expected true, or { ca, cert, key }')
     return undefined
   }
@@ -104,8 +105,4 @@ function tlsOf(tls: unknown, report: Report): TlsFileReloader | undefined {
 
 function isText(value: unknown): value is string {
   return typeof value === 'string' && value !== ''
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value)
 }

@@ -106,10 +106,6 @@ export function unpackMessages(packed: unknown, now: number): { incarnation: num
   return { incarnation, messages }
 }
 
-export function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0
-}
-
 /** Copies a message and its body. Binary values are views of the body, and a handler may modify them. */
 export function ownCopy(message: Message): Message {
   const { topic, seq, at, expiresAt, body, headers } = message

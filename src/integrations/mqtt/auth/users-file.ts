@@ -5,6 +5,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { configError, describeErrors, type ValidationError } from '../../../base/config-error.ts'
 import { readJson } from '../../../base/json.ts'
+import { isFields } from '../../../base/shapes.ts'
 import { misspelt } from '../../../base/spelling.ts'
 import { decodeSettings } from '../../../base/text.ts'
 import type { MqttUsers } from '../api.ts'
@@ -63,7 +64,7 @@ export function checkUsers(data: unknown, title: string): MqttUsers {
 }
 
 function validateFile(data: unknown): readonly ValidationError[] {
-  if (!isObject(data)) return [{ path: '', message: 'expected { "version": 1, "users": [...] }' }]
+  if (!isFields(data)) return [{ path: '', message: 'expected { "version": 1, "users": [...] }' }]
   const { version, users } = data
   if (typeof version === 'number' && version > 2)
     return [{ path: 'version', message: `it is ${version}, and this zmqnet reads 1 and 2; update zmqnet` }]
@@ -73,7 +74,7 @@ function validateFile(data: unknown): readonly ValidationError[] {
   const names = new Set<unknown>()
   for (const [index, user] of users.entries()) {
     const at = `users[${index}]`
-    if (!isObject(user)) {
+    if (!isFields(user)) {
       errors.push({ path: at, message: 'expected an object with "name" and "hash"' })
       continue
     }
@@ -123,8 +124,4 @@ export function unknownKeys(fields: Fields, known: readonly string[], prefix: st
       const hint = meant === undefined ? `the keys are ${known.join(', ')}` : `did you mean "${meant}"?`
       return { path: prefix + key, message: `unknown key; ${hint}` }
     })
-}
-
-export function isObject(data: unknown): data is Fields {
-  return typeof data === 'object' && data !== null && !Array.isArray(data)
 }

@@ -9,16 +9,14 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync } from 'node:fs'
 import { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
-import { interrupted, REAL_TIME, until } from '../../../../node/host.ts'
+import { interrupted } from '../../../../node/host.ts'
+import { HAS_GROUPS, ProcessGroup } from '../../../process-group.ts'
 import { failure } from '../worker.ts'
 import { openPipes, type Pipes } from './pipes.ts'
-import { HAS_GROUPS, ProcessGroup } from './process-group.ts'
 import { type Program, spawnArguments } from './program.ts'
 
 /** Size of the stderr tail included in an error. A handler's error message is limited to 1 KiB. */
 const STDERR_BYTES = 700
-/** Poll interval for process group exit, for which there is no event. */
-const POLL_MS = 20
 /** Maximum wait for stderr to close after a failure, since a background child may hold it open. */
 const STDERR_WAIT_MS = 200
 /** Exit codes of a shell whose command received SIGKILL or SIGTERM. */
@@ -69,7 +67,6 @@ export class CommandProcess {
   readonly #ended: Promise<Error | undefined>
   #stderr = Buffer.alloc(0)
   #isFinished = false
-  #isKilled = false
   #stopping: Promise<void> | undefined
   #stopReason: unknown
 
@@ -147,17 +144,12 @@ export class CommandProcess {
 
   /** Kills the command immediately. Called on process exit, or when the node's `close()` is aborted. */
   kill(): void {
-    this.#isKilled = true
     this.#group.killSync()
   }
 
   async #stop(): Promise<void> {
     const { stdin, stdout, stderr } = this.#streams
-    const grace = { withinMs: this.#launch.graceMs, everyMs: POLL_MS }
-    const group = this.#group
-    if (group.signal('SIGTERM') && !(await until(REAL_TIME, () => this.#isKilled || !group.signal(0), grace)))
-      group.signal('SIGKILL')
-    await group.treeKill
+    await this.#group.stop(this.#launch.graceMs)
     // Close the pipes last, or the command would mistake a truncated upload for a complete one.
     for (const pipe of [stdin, stdout, stderr]) pipe.destroy()
   }

@@ -7,14 +7,8 @@ import type { SpawnOptions } from 'node:child_process'
 import { accessSync, constants, statSync } from 'node:fs'
 import { delimiter, resolve } from 'node:path'
 import { invalid } from '../../../../node/host.ts'
-import {
-  findOnWindows,
-  isBatchFile,
-  isWindowsPath,
-  type Search,
-  systemProgram,
-  validateBatchArguments,
-} from './windows.ts'
+import { systemProgram } from '../../../process-group.ts'
+import { findOnWindows, isBatchFile, isWindowsPath, type Search, validateBatchArguments } from './windows.ts'
 
 export interface Program {
   /** The program name as the user wrote it. */

@@ -71,11 +71,6 @@ export function validateBatchArguments(path: string, args: readonly string[]): s
   return `the command line of ${batch} is over the limit of ${MAX_BATCH_CHARACTERS} characters; ${remedy}`
 }
 
-/** Returns a system program's absolute path, so that no file in the working directory can shadow it. */
-export function systemProgram(name: string): string {
-  return win32.join(process.env.SystemRoot ?? 'C:\\Windows', 'System32', name)
-}
-
 /** Splits a list variable, ignoring name case. Given Path and PATH, Node.js uses the first when sorted. */
 function listOf(env: NodeJS.ProcessEnv, name: string): string[] | undefined {
   const [key = name] = Object.keys(env)

@@ -7,11 +7,14 @@
 
 import { type ChildProcess, execFile, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
-import { systemProgram } from './windows.ts'
+import { win32 } from 'node:path'
+import { REAL_TIME, until } from '../node/host.ts'
 
 export const HAS_GROUPS = process.platform !== 'win32'
 
 const TASKKILL_OPTIONS = { timeout: 5000, windowsHide: true }
+/** No event signals that a process group is empty. */
+export const POLL_MS = 20
 
 export class ProcessGroup {
   readonly #leader: ChildProcess
@@ -19,6 +22,7 @@ export class ProcessGroup {
   /** A process that was running at the last check. While it runs, the /proc scan can be skipped. */
   #lastRunningPid: string | undefined
   #treeKill: Promise<void> | undefined
+  #isKilled = false
 
   /** `taskkill` is the path of taskkill.exe, on systems without process groups. */
   constructor(leader: ChildProcess, taskkill = HAS_GROUPS ? undefined : systemProgram('taskkill.exe')) {
@@ -46,8 +50,20 @@ export class ProcessGroup {
     }
   }
 
+  /** Sends SIGTERM, then SIGKILL if the group is still running after the grace period. */
+  async stop(graceMs: number): Promise<void> {
+    const hasEnded = (): boolean => this.#isKilled || !this.signal(0)
+    if (
+      this.signal('SIGTERM') &&
+      !(await until(REAL_TIME, hasEnded, { withinMs: graceMs, everyMs: POLL_MS }))
+    )
+      this.signal('SIGKILL')
+    await this.#treeKill
+  }
+
   /** Kills synchronously, for use on process exit, which would also end an asynchronous taskkill. */
   killSync(): void {
+    this.#isKilled = true
     if (this.#taskkill === undefined) this.signal('SIGKILL')
     else if (this.#hasLeader) {
       spawnSync(this.#taskkill, this.#treeArguments, TASKKILL_OPTIONS)
@@ -93,6 +109,11 @@ export class ProcessGroup {
       return undefined
     }
   }
+}
+
+/** Returns a Windows program's absolute path, so that no file in the working directory can shadow it. */
+export function systemProgram(name: string): string {
+  return win32.join(process.env.SystemRoot ?? 'C:\\Windows', 'System32', name)
 }
 
 /** Returns all PIDs, or none on a system without /proc. */
