@@ -8,6 +8,7 @@ import test, { type ExecutionContext } from 'ava'
 import { freePorts, HANGS_MS, local, peersOf, until } from '../../support/mesh.ts'
 import { hasEvent, loadRelease, Project, today, type Version } from '../../support/release.ts'
 import { assertKept, keysIn } from '../../support/release-output.ts'
+import { describeEnd, flagsOf, PAGES, pagesAt } from '../shared/command.ts'
 
 const withRelease = loadRelease('ea8e56d')
 
@@ -29,31 +30,12 @@ const JSON_LINES = [
   'keys authority --network plant',
   'keys invite alpha',
 ]
-const ROUTES = ['/', '/livez', '/readyz', '/readyz?peers=9', '/metrics', '/mesh.json']
 
 test.serial('each command has the flags of 0.2', withRelease, async (t, release) => {
-  const project = new Project(t)
-  for (const name of COMMANDS) {
-    const flagsOf = async ({ command }: Version): Promise<string[]> => {
-      const help = await project.run([command, ...name.split(' '), '--help'])
-      const flags = [...help.matchAll(/^ +(-\w, )?(--[\w-]+)/gm)]
-      return flags.flatMap(([, short = '', long]) => [`${name} ${long}`, `${name} ${short}${long}`])
-    }
-    assertKept(t, ...(await Promise.all([flagsOf(release), flagsOf(today)])))
-  }
-  t.regex(await project.run([today.command, 'completion']), /zmqnet/)
+  const only = { commands: COMMANDS, isOnlyNew: true }
+  assertKept(t, ...(await Promise.all([flagsOf(t, release, only), flagsOf(t, today, only)])))
+  t.regex(await new Project(t).run([today.command, 'completion']), /zmqnet/)
 })
-
-/** The status and type of each route, and the names of the metrics. */
-async function routesAt(address: string): Promise<string[]> {
-  const shown = []
-  for (const route of ROUTES) {
-    const answer = await fetch(`http://${address}${route}`)
-    shown.push(`${route} ${answer.status} ${answer.headers.get('content-type')}`)
-    shown.push(...((await answer.text()).match(/^# TYPE zmqnet_.*/gm) ?? []))
-  }
-  return shown
-}
 
 /** What scripts see of two nodes, of which one is killed. */
 async function outputOf(t: ExecutionContext, { command }: Version): Promise<string[]> {
@@ -68,14 +50,12 @@ async function outputOf(t: ExecutionContext, { command }: Version): Promise<stri
   const bravo = project.start(args(`serve -n bravo --bind ${local(0)} --seed ${peers.peers[0]?.address}`))
   for (const node of [alpha, bravo])
     for (const event of ['link:up', 'peer:alive']) await node.until(hasEvent(event), event)
-  const shown = await routesAt(http)
+  const { shown } = await pagesAt(http, PAGES)
   for (const line of JSON_LINES) shown.push(...keysIn(await project.run(args(line)), line))
   await bravo.end()
   await alpha.until(hasEvent('peer:dead'), 'death')
-  for (const line of ['send -n alpha again', 'call -n alpha nothing', 'forget bravo']) {
-    const { code, out } = await project.start(args(line)).ended()
-    shown.push(...keysIn(out, `${line}, exit code ${code}`))
-  }
+  for (const line of ['send -n alpha again', 'call -n alpha nothing', 'forget bravo'])
+    shown.push(...describeEnd(line, await project.start(args(line)).ended()))
   for (const event of ['listening', 'member:joined', 'link:up', 'peer:alive', 'peer:dead'])
     shown.push(
       ...keysIn(alpha.out.split('\n').find((line) => line.includes(`"event":"${event}"`)) ?? '', event),

@@ -8,6 +8,7 @@ import { io } from 'socket.io-client'
 import { freePorts, HANGS_MS, local, peersOf, until } from '../../support/mesh.ts'
 import { loadRelease, Project, today, type Version } from '../../support/release.ts'
 import { checkTypes } from '../../support/release-types.ts'
+import { hasExports } from '../shared/programs.ts'
 
 const withRelease = loadRelease('ea8e56d')
 const require = createRequire(import.meta.url)
@@ -23,9 +24,7 @@ const ENTRIES = {
 } as const
 
 test.serial('require and import give all that 0.2 exported', async (t) => {
-  for (const [entry, [, values]] of Object.entries(ENTRIES))
-    for (const loaded of [require(entry), await import(entry)])
-      for (const name of values.split(' ')) t.truthy(loaded[name], `${name} of ${entry}`)
+  await hasExports(t, ENTRIES)
   for (const file of ['peers.schema.json', 'package.json']) t.truthy(require(`zmqnet/${file}`))
 })
 

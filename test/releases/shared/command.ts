@@ -45,6 +45,8 @@ const appWith = (setUp) => `export default async (node) => {
   node.handle('fail', () => { throw Object.assign(new Error('no stock'), { code: 'E_STOCK' }) })
   ${setUp}
 }`
+/** The routes that 0.2 had already. */
+export const PAGES = ['/', '/livez', '/readyz', '/readyz?peers=9', '/metrics', '/mesh.json']
 export const TOKEN = 'a-token-that-is-long-enough'
 
 /** What a release has beyond 0.3. */
@@ -66,7 +68,7 @@ interface Additions {
   readonly routesAt?: (address: string) => Promise<string[]>
 }
 
-async function flagsOf(t, { command }, { commands = [], isOnlyNew }: Additions) {
+export async function flagsOf(t, { command }, { commands = [], isOnlyNew }: Additions) {
   const project = new Project(t)
   const flags = []
   for (const name of isOnlyNew ? commands : [...COMMANDS, ...commands]) {
@@ -77,16 +79,21 @@ async function flagsOf(t, { command }, { commands = [], isOnlyNew }: Additions) 
   return flags
 }
 
-/** The status and type of each route, the names of the metrics, and the answers of calls. */
-async function routesAt(address) {
+/** The status and type of each route, and the names of the metrics. `ask` adds a further route to them. */
+export async function pagesAt(address, paths: readonly string[]) {
   const shown = []
   const ask = async (title, path, options) => {
     const answer = await fetch(`http://${address}${path}`, options)
     shown.push(`${title} ${answer.status} ${answer.headers.get('content-type')}`)
     return await answer.text()
   }
-  for (const path of ['/', '/livez', '/readyz', '/readyz?peers=9', '/metrics', '/mesh.json', '/nothing'])
-    shown.push(...((await ask(path, path)).match(/^# TYPE zmqnet_.*/gm) ?? []))
+  for (const path of paths) shown.push(...((await ask(path, path)).match(/^# TYPE zmqnet_.*/gm) ?? []))
+  return { shown, ask }
+}
+
+/** The pages, and the answers of calls. */
+async function routesAt(address) {
+  const { shown, ask } = await pagesAt(address, [...PAGES, '/nothing'])
   const post = (title, verb, headers = { authorization: `Bearer ${TOKEN}` }) =>
     ask(title, `/call/${verb}`, {
       method: 'POST',

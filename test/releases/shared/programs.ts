@@ -35,7 +35,7 @@ export const ENTRIES = {
   'zmqnet/mqtt': ['integrations/mqtt/server', 'addMqttUser bridgeMqtt removeMqttUser serveMqtt'],
 } as const
 
-async function hasExports(t, entries) {
+export async function hasExports(t, entries) {
   for (const [entry, [, values]] of Object.entries(entries))
     for (const loaded of [require(entry), await import(entry)])
       for (const name of values.split(' ')) t.truthy(loaded[name], `${name} of ${entry}`)
