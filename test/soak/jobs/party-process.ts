@@ -1,11 +1,9 @@
 /** A runner, worker or producer in a process of its own, on the package as users get it. real.ts starts it. */
 
-import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
-import * as today from 'zmqnet'
 import type { LoadedPeers } from '../../../src/index.ts'
 import { interceptStore } from '../../support/store-requests.ts'
-import { BACKINGS } from './backings.ts'
+import { loadParty, type Place } from '../engines.ts'
 import { append, type Entry, Ledger, LONG_JOB } from './ledger.ts'
 
 export interface Role {
@@ -13,8 +11,7 @@ export interface Role {
   readonly name: string
   readonly peers: LoadedPeers
   readonly ledger: string
-  readonly engine: string
-  readonly place: unknown
+  readonly place: Place
   /** The library of an earlier release, if the process runs that. */
   readonly release?: string | undefined
 }
@@ -26,9 +23,9 @@ const LANES = 20
 /** The handlers take up to this time, so that each fault meets some. */
 const WORK_MS = 200
 
-const { name, peers, ledger, engine, place, release: oldFile }: Role = JSON.parse(process.argv[2])
-const old = oldFile && createRequire(import.meta.url)(oldFile)
-const { connect, createNode } = old ?? today
+const { name, peers, ledger, place, release: oldFile }: Role = JSON.parse(process.argv[2])
+const isRunner = name.startsWith('runner')
+const { connect, createNode, store } = await loadParty(isRunner ? place : undefined, oldFile)
 const note = (entry: Omit<Entry, 'at'>) => append(ledger, entry)
 const inLanes = (work: () => Promise<void>) => Promise.all(Array.from({ length: LANES }, work))
 const confirmed = () => new Ledger(ledger).read().added.map(({ id }) => id)
@@ -38,7 +35,7 @@ process.prependListener('SIGTERM', () => {
   isClosing = true
 })
 
-const serving = name.startsWith('runner') && { store: await BACKINGS[engine].storeAt(place, old), jobs: true }
+const serving = isRunner && { store, jobs: true }
 const party = name.startsWith('client')
   ? await connect({ seeds: peers.peers.map(({ address }) => address), closeOnSignals: true })
   : await createNode({ name, peers, closeOnSignals: true, ...serving })

@@ -6,10 +6,9 @@
 
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type Running, startScript } from '../../support/child.ts'
 import { peersOf } from '../../support/mesh.ts'
-import { libraryOf } from '../../support/release-build.ts'
-import { BACKINGS } from './backings.ts'
+import { openEngine } from '../engines.ts'
+import { PartyProcesses } from '../parties.ts'
 import { Ledger, LONG_JOB, nowMs } from './ledger.ts'
 import type { Order, Role } from './party-process.ts'
 
@@ -24,6 +23,8 @@ const STEPS = [
   ['client', 'SIGTERM'],
   ['runner', 'SIGKILL'],
 ] as const
+/** From the loss of a primary to the promotion. As at a managed service, it outlasts the runner's lock. */
+const FAILOVER_MS = 20_000
 /** Ends a proof that hangs. */
 const PATIENCE_MS = 180_000
 
@@ -45,8 +46,10 @@ export interface RealVerdict {
 export async function proveReal(engine: string, size: Size, folder: string): Promise<RealVerdict> {
   const ledger = new Ledger(join(folder, 'ledger.jsonl'))
   const peers = await peersOf([...RUNNERS, ...WORKERS, 'producer'])
-  const { place, failOver, close } = await BACKINGS[engine].open(folder)
-  const stage = new Stage({ peers, engine, place, ledger: ledger.path })
+  const { place, cluster } = await openEngine(engine, folder, { electionMs: 1000 })
+  const failOver =
+    'url' in place ? () => cluster.failOver(() => pause(FAILOVER_MS)).then(() => cluster.heal()) : undefined
+  const stage = new Stage({ peers, place, ledger: ledger.path })
   try {
     await Promise.all([...RUNNERS, ...WORKERS].map((name) => stage.start(name)))
     await Promise.all(PRODUCERS.map((name) => stage.start(name)))
@@ -54,7 +57,7 @@ export async function proveReal(engine: string, size: Size, folder: string): Pro
     return { steps, ...judge(ledger, size) }
   } finally {
     await stage.close()
-    await close?.()
+    await cluster?.close()
   }
 }
 
@@ -121,22 +124,16 @@ function judge(ledger: Ledger, { jobs }: Pick<Size, 'jobs'>): Omit<RealVerdict, 
 
 class Stage {
   readonly #shared: Omit<Role, 'name'>
-  readonly #children = new Map<string, Running>()
+  readonly #children = new PartyProcesses(new URL('./party-process.js', import.meta.url), PATIENCE_MS)
 
   constructor(shared: Omit<Role, 'name'>) {
     this.#shared = shared
   }
 
   async start(name: string): Promise<void> {
-    const script = new URL('./party-process.js', import.meta.url)
-    // The restarts upgrade one runner from release 0.8, which takes no batches.
-    const release = name === RUNNERS[1] && !this.#children.has(name) ? libraryOf('836e1907') : undefined
-    const role = JSON.stringify({ ...this.#shared, name, release })
-    this.#children.set(
-      name,
-      startScript(undefined, script, [role], { execArgv: [], deadlineMs: PATIENCE_MS }),
-    )
-    await this.#children.get(name).message('ready')
+    // The restarts upgrade one runner from the last release.
+    const isOld = name === RUNNERS[1] && this.#children.get(name) === undefined
+    await this.#children.start({ ...this.#shared, name }, { isOld }).message('ready')
   }
 
   async restart(name: string, signal: NodeJS.Signals): Promise<void> {
@@ -148,7 +145,7 @@ class Stage {
     for (const name of names) this.#children.get(name).process.send(order)
   }
 
-  async close(): Promise<void> {
-    await Promise.all([...this.#children.values()].map((child) => child.end()))
+  close(): Promise<void> {
+    return this.#children.endAll()
   }
 }

@@ -1,8 +1,8 @@
 /** Three etcd processes behind the serving members of a proof, and the faults that strike their leader. */
 
-import { EtcdCluster, type EtcdMember } from '../../support/etcd.ts'
+import type { EtcdCluster, EtcdMember } from '../../support/etcd.ts'
+import type { Place } from '../engines.ts'
 import { type FaultKind, SERVERS, type Undo } from './faults.ts'
-import type { Place } from './party-process.ts'
 import type { Backing } from './processes.ts'
 import { Wires } from './wires.ts'
 
@@ -16,8 +16,8 @@ export class EtcdBacking implements Backing {
     this.#cluster = cluster
   }
 
-  static async open(): Promise<EtcdBacking> {
-    const backing = new EtcdBacking(await EtcdCluster.open())
+  static async before(cluster: EtcdCluster): Promise<EtcdBacking> {
+    const backing = new EtcdBacking(cluster)
     const ports = backing.#cluster.hosts.map((host) => Number(host.split(':').at(-1)))
     for (const server of SERVERS) {
       const hosts = await Promise.all(ports.map((port) => backing.#wires.add([server], port)))

@@ -5,20 +5,15 @@
 
 import { subscribe } from 'node:diagnostics_channel'
 import { openSync, writeSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { LoadedPeers } from '../../../src/index.ts'
 import { randomFor } from '../../../src/sim/seeds.ts'
 import type { Running } from '../../support/child.ts'
+import { loadParty, type Place } from '../engines.ts'
 import { PARTIES } from './faults.ts'
 import { monotonicMs } from './history.ts'
 import { Party, recordBatches } from './party.ts'
 import type { PlantName } from './plants.ts'
-
-export type Place =
-  | { readonly dir: string }
-  | { readonly hosts: readonly string[] }
-  | { readonly url: string }
 
 export interface Role {
   readonly name: string
@@ -34,26 +29,14 @@ export interface Role {
   readonly place: Place | undefined
   readonly plant: PlantName | undefined
   /** The library of an earlier release, if the party runs that. */
-  readonly release: string | undefined
+  readonly release?: string | undefined
 }
 
 export type Order = 'start' | 'nextHold' | 'catchUp' | 'readAll'
 
 /** A planted fault needs the modules inside of the product. Other runs take the package, as users do. */
 async function load({ place, plant, release }: Role) {
-  if (release !== undefined) {
-    const library = createRequire(import.meta.url)(release)
-    let engine: unknown = place
-    if (place && 'hosts' in place) engine = (await library.loadEtcd()).etcdStore(place)
-    if (place && 'url' in place) engine = library.postgres.postgresStore(place)
-    return { ...library, engine }
-  }
-  if (plant === undefined) {
-    let engine: unknown = place
-    if (place && 'hosts' in place) engine = (await import('zmqnet/etcd')).etcdStore(place)
-    if (place && 'url' in place) engine = (await import('zmqnet/postgres')).postgresStore(place)
-    return { ...(await import('zmqnet')), engine }
-  }
+  if (plant === undefined) return await loadParty(place, release)
   const { changed, PLANTS } = await import('./plants.ts')
   const { lmdbStore } = await import('../../../src/integrations/lmdb/engine.ts')
   const { etcdStore } = await import('../../../src/integrations/etcd/store.ts')
@@ -61,8 +44,8 @@ async function load({ place, plant, release }: Role) {
   const source =
     place &&
     ('dir' in place ? lmdbStore(place.dir) : 'url' in place ? postgresStore(place) : etcdStore(place))
-  const engine = source && changed(source, PLANTS[plant].change, pause)
-  return { ...(await import('../../../src/index.ts')), engine }
+  const store = source && changed(source, PLANTS[plant].change, pause)
+  return { ...(await import('../../../src/index.ts')), store }
 }
 
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
@@ -76,12 +59,12 @@ subscribe('child_process', (message) => {
 })
 const role: Role = JSON.parse(process.argv[2] ?? '')
 const { name, life, peers, advertise } = role
-const { connect, createNode, engine = false } = await load(role)
+const { connect, createNode, store = false } = await load(role)
 // A client keeps to its seeds, because the addresses that it learns from a member lead around its cut.
 const user =
   advertise === undefined
     ? await connect({ seeds: peers.peers.map(({ address }) => address), move: false })
-    : await createNode({ name, peers, advertise, store: engine })
+    : await createNode({ name, peers, advertise, store })
 const file = openSync(role.historyPath, 'a')
 const record = (entry) => void writeSync(file, `${JSON.stringify(entry)}\n`)
 if (advertise !== undefined) recordBatches(user, record)
@@ -101,4 +84,4 @@ process.on('message', async (order: Order) => {
   await party[order]()
   process.send?.(order)
 })
-process.send?.('loaded')
+process.send?.('ready')

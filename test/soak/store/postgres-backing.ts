@@ -2,9 +2,9 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../../support/mesh.ts'
-import { PostgresCluster } from '../../support/postgres-cluster.ts'
+import type { PostgresCluster } from '../../support/postgres-cluster.ts'
+import type { Place } from '../engines.ts'
 import { type FaultKind, SERVERS, type Undo } from './faults.ts'
-import type { Place } from './party-process.ts'
 import type { Backing } from './processes.ts'
 import { Wires } from './wires.ts'
 
@@ -25,8 +25,7 @@ export class PostgresBacking implements Backing {
     this.#cluster = cluster
   }
 
-  static async open(options: { readonly isPooled: boolean }): Promise<PostgresBacking> {
-    const cluster = await PostgresCluster.open(options)
+  static async before(cluster: PostgresCluster): Promise<PostgresBacking> {
     const backing = new PostgresBacking(cluster)
     for (const server of SERVERS) {
       const address = await backing.#wires.add([server], cluster.port)

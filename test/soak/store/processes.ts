@@ -4,22 +4,22 @@ import { appendFileSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { LoadedPeers } from '../../../src/index.ts'
-import { type Running, startScript } from '../../support/child.ts'
+import type { Running } from '../../support/child.ts'
 import { freePorts, local, peersOf, portOf, rerouted, within } from '../../support/mesh.ts'
-import { libraryOf } from '../../support/release-build.ts'
+import type { Place } from '../engines.ts'
+import { PartyProcesses } from '../parties.ts'
 import { PARTIES, SERVERS, type Stage, type Undo, USERS } from './faults.ts'
 import { type Entry, monotonicMs } from './history.ts'
 import { PATIENT_MS } from './party.ts'
-import type { Order, Place, Role } from './party-process.ts'
+import type { Order, Role } from './party-process.ts'
 import type { Plan } from './prove.ts'
 import { Wires } from './wires.ts'
 
 const MEMBERS = PARTIES.filter((name) => name !== 'client')
-
-/** What is behind the serving members. */
-/** This member runs release 0.8, which takes no batches, and shares the store with those that do. */
+/** This member runs the last release, and shares the store with today's. */
 const OLD_SERVER = 'charlie'
 
+/** What is behind the serving members. */
 export interface Backing {
   placeOf(server: string): Place
   /** Kills its processes, if it has any, and starts them again. */
@@ -35,7 +35,7 @@ export class ProcessStage implements Stage {
   readonly #wires = new Wires()
   readonly #views = new Map<string, LoadedPeers>()
   readonly #advertised: Record<string, string> = {}
-  readonly #children = new Map<string, Running>()
+  readonly #children = new PartyProcesses(new URL('./party-process.js', import.meta.url), 2 * PATIENT_MS)
   /** The processes in which LMDB runs, by the names of their nodes. */
   readonly #enginePids = new Map<string, number | undefined>()
   readonly #frozenPids = new Set<number>()
@@ -68,7 +68,7 @@ export class ProcessStage implements Stage {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#children.keys()].map((name) => this.kill(name)))
+    await this.#children.endAll()
     process.off('exit', this.#killFrozen)
     await this.#wires.close()
   }
@@ -136,19 +136,16 @@ export class ProcessStage implements Stage {
       paceMs: this.#plan.paceMs,
       hasCounters: this.#plan.hasCounters,
       plant: this.#plan.plant,
-      release: name === OLD_SERVER && this.#plan.plant === undefined ? libraryOf('836e1907') : undefined,
       historyPath: join(this.#folder, `${life}.jsonl`),
       peers: this.#views.get(name) as LoadedPeers,
       advertise: this.#advertised[name],
       place: SERVERS.includes(name) ? this.#backing.placeOf(name) : undefined,
     }
-    const script = new URL('./party-process.js', import.meta.url)
-    const options = { execArgv: [], deadlineMs: 2 * PATIENT_MS }
-    this.#children.set(name, startScript(undefined, script, [JSON.stringify(role)], options))
+    this.#children.start(role, { isOld: name === OLD_SERVER && role.plant === undefined })
     const child = this.#child(name).process.on('message', (message: string | { enginePid?: number }) => {
       if (typeof message === 'object' && child.connected) this.#enginePids.set(name, message.enginePid)
     })
-    await this.#child(name).message('loaded')
+    await this.#child(name).message('ready')
     await this.#ask(name, order)
   }
 

@@ -1,8 +1,8 @@
 /** The proof with real processes, on one of the engines. */
 
-import { join } from 'node:path'
 import type { Random } from '../../../src/base/random.ts'
 import { randomFor } from '../../../src/sim/seeds.ts'
+import { openEngine } from '../engines.ts'
 import { EtcdBacking } from './etcd-backing.ts'
 import { type FaultKind, faultsOfParties, SERVERS } from './faults.ts'
 import { PostgresBacking } from './postgres-backing.ts'
@@ -10,23 +10,11 @@ import { type Backing, ProcessStage } from './processes.ts'
 import { type Plan, prove } from './prove.ts'
 import type { Verdict } from './verdict.ts'
 
-const SERVED = {
-  etcd: () => EtcdBacking.open(),
-  postgres: () => PostgresBacking.open({ isPooled: false }),
-  pgbouncer: () => PostgresBacking.open({ isPooled: true }),
-}
-
 /** The histories stay in the folder, one file for each life of a process. */
-export async function proveReal(
-  engine: 'lmdb' | keyof typeof SERVED,
-  plan: Plan,
-  folder: string,
-): Promise<Verdict> {
-  const served = engine === 'lmdb' ? undefined : await SERVED[engine]()
-  const embedded: Backing = {
-    placeOf: () => ({ dir: join(folder, 'store') }),
-    restart: async () => undefined,
-  }
+export async function proveReal(engine: string, plan: Plan, folder: string): Promise<Verdict> {
+  const { place, cluster } = await openEngine(engine, folder)
+  const served = cluster && (await (engine === 'etcd' ? EtcdBacking : PostgresBacking).before(cluster))
+  const embedded: Backing = { placeOf: () => place, restart: async () => undefined }
   const stage = new ProcessStage(plan, folder, served ?? embedded)
   try {
     await stage.start()
