@@ -59,9 +59,14 @@ function checkReads(check) {
       const value = Buffer.alloc(index % 2 === 0 ? 1 : 256 * 1024, index)
       stored.push([key, (await write(one, { key, value })).revision, value.length, index])
     }
-    const { entries, revision, more } = await other.read({ from: '', keys, limit: 100 }, MS)
-    const found = entries.map(({ key, revision, value }) => [key, revision, value.length, value.at(-1)])
-    t.deepEqual([found.sort(), revision, more], [stored.toSorted(), stored.at(-1)[1], false])
+    const found = []
+    for (let rest = keys; rest.length > 0; ) {
+      const { entries, revision, more } = await other.read({ from: '', keys: rest, limit: 100 }, MS)
+      t.is(revision, stored.at(-1)[1])
+      found.push(...entries.map(({ key, revision, value }) => [key, revision, value.length, value.at(-1)]))
+      rest = more ? rest.slice(rest.indexOf(entries.at(-1).key) + 1) : []
+    }
+    t.deepEqual(found, stored)
   })
 
   check('sorts keys by their bytes, and keeps to the prefix', async (t, engine) => {

@@ -193,3 +193,19 @@ test('P18: a node that closes finishes the operations of its open batch', async 
   await sim.stop('c')
   t.deepEqual(await ends, Array(20).fill('ok'))
 })
+
+test('P18: keys beyond a page that the engine has cut short are not taken for missing', async (t) => {
+  const change = (engine) => ({
+    async read(range, ms) {
+      const page = await engine.read(range, ms)
+      return range.keys ? { ...page, entries: page.entries.slice(0, 2), more: page.entries.length > 2 } : page
+    },
+  })
+  const { sim, store } = await warm(t, { change })
+  const numbers = [9, 1, 'none', 1, 5, 3, 5, 'none', 2]
+  const found = await sim.settle(Promise.all(numbers.map((number) => store.get(`k/${number}`))))
+  t.deepEqual(
+    found.map((stored) => stored?.value ?? 'none'),
+    numbers,
+  )
+})
