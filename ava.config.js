@@ -8,13 +8,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { build } from './scripts/setup.js'
-import { MULTICAST } from './scripts/test-plan.js'
-import { replaceTapReporter } from './scripts/test-reporter.js'
 
 /** The gate and the run `mutants` have built already, and name files in dist/. */
 const isBuilt = process.env.ZMQNET_TEST_BUILT !== undefined
-if (isBuilt) replaceTapReporter()
-else if (!build()) throw new Error('The tests are not run, because the build has failed')
+if (!isBuilt && !build()) throw new Error('The tests are not run, because the build has failed')
 
 // The user's environment must not decide what a test sees. Only the settings of the tests themselves stay.
 // Node.js would read the extra certificates at every start, which costs a tenth of a second.
@@ -31,7 +28,7 @@ process.once('exit', () => rmSync(stateDir, { recursive: true, force: true }))
 
 const sources = {
   // Only scripts/test.js gives the multicast tests a network namespace.
-  files: ['test/**/*.test.ts', ...MULTICAST.map((start) => `!test/${start}*`)],
+  files: ['test/**/*.test.ts', '!test/**/*.multicast.*'],
   extensions: ['js'],
   typescript: { rewritePaths: { 'test/': 'dist/test/' }, compile: false },
 }
@@ -48,5 +45,5 @@ export default {
 }
 
 function isLong(path) {
-  return /[\\/](shared[\\/][\w-]+|(e2e|install|package|real)\.test)\.[jt]s$/.test(path)
+  return /[\\/](shared[\\/][\w-]+|(e2e|install|package|real)(\.\w+)*\.test)\.[jt]s$/.test(path)
 }

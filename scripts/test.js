@@ -10,8 +10,10 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join, posix, relative, resolve, sep } from 'node:path'
 import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
+import { stripVTControlCharacters } from 'node:util'
 import { build, filesUnder, ROOT } from './setup.js'
-import { DISK_HEAVY, isIn, LONG, MULTICAST, SIMULATED, SOLO, sharedProcessOf } from './test-plan.js'
+import { hasMark, toProcesses } from './test-plan.js'
+import { parseReport } from './test-results.js'
 
 const HELP = `Usage: npm test                     the quick gate: types, lint of changed files, and tests without servers
        npm test -- --all            the whole gate. With CI in the environment, a skipped test fails
@@ -21,6 +23,7 @@ const HELP = `Usage: npm test                     the quick gate: types, lint of
 Other flags, such as --fail-fast and --concurrency 8, go to ava; see npx ava --help.
 `
 const STDERR_KEPT = 64 * 1024
+const REPORT_KEPT = 50
 const COSTLIEST_SHOWN = 10
 /** More names might not fit into a command line of Windows. */
 const MAX_LINTED_BY_NAME = 200
@@ -84,7 +87,7 @@ function chosenFiles() {
   const all = filesUnder(TESTS)
     .filter((path) => path.endsWith('.test.js'))
     .map(belowTests)
-  if (paths.length === 0) return all.filter((file) => isAll || !isIn(LONG, file))
+  if (paths.length === 0) return all.filter((file) => isAll || !hasMark(file, 'long'))
   const chosen = paths.flatMap((path) => {
     const source = relative(ROOT, resolve(process.env.INIT_CWD ?? '.', path))
     const wanted = belowTests(join(ROOT, 'dist', source)).replace(/\.ts$/, '.js')
@@ -100,8 +103,8 @@ function belowTests(path) {
 }
 
 async function runTests(files) {
-  const [simulated, multicast, solo] = [[...SIMULATED, ...DISK_HEAVY], MULTICAST, SOLO].map((list) =>
-    files.filter((file) => isIn(list, file)),
+  const [simulated, multicast, solo] = [['sim', 'disk'], ['multicast'], ['solo']].map((marks) =>
+    files.filter((file) => marks.some((mark) => hasMark(file, mark))),
   )
   const others = files.filter((file) => ![...simulated, ...multicast, ...solo].includes(file))
   const env = testEnvironment()
@@ -119,23 +122,20 @@ async function runTests(files) {
 
 /** What ava starts for these files. In the gate, that is one generated module for each shared process. */
 function entriesOf(files, phase) {
-  const processOf = (file) => (isGate ? sharedProcessOf(file) : undefined)
-  const names = new Set(files.map(processOf).filter((name) => name !== undefined))
+  if (!isGate) return files
   mkdirSync(join(ROOT, 'dist', 'shared'), { recursive: true })
   const standIn = JSON.stringify(pathToFileURL(join(TESTS, 'support', 'shared-process.js')).href)
-  const shared = [...names].map((name) => {
+  return toProcesses(files).map((sharing, index) => {
+    if (sharing.length === 1) return sharing[0]
     // ava wants all tests to be declared in one go. Static imports do that, in their order.
-    const imports = files
-      .filter((file) => processOf(file) === name)
-      .flatMap((file) => {
-        const marker = `import { beginFile } from ${standIn}; beginFile('${file.replace(/\.js$/, '.ts')}')`
-        return [`data:text/javascript,${encodeURIComponent(marker)}`, `../test/${file}`]
-      })
-    const entry = `../shared/${phase}-${name}.js`
+    const imports = sharing.flatMap((file) => {
+      const marker = `import { beginFile } from ${standIn}; beginFile('${file.replace(/\.js$/, '.ts')}')`
+      return [`data:text/javascript,${encodeURIComponent(marker)}`, `../test/${file}`]
+    })
+    const entry = `../shared/${phase}-${sharing[0].split('/')[0]}-${index}.js`
     writeFileSync(join(TESTS, entry), imports.map((path) => `import ${JSON.stringify(path)}\n`).join(''))
     return entry
   })
-  return [...shared, ...files.filter((file) => processOf(file) === undefined)]
 }
 
 /** What stands before a command to give it a network of its own; undefined when this machine cannot. */
@@ -149,21 +149,25 @@ function ownNetwork() {
 /** Runs a process for each core, and `extra` more. A crash of ava counts as one failure. */
 async function runAva(files, { env, prefix = [], extra = 0 }) {
   if (files.length === 0) return
-  const options = ['--tap', `--concurrency=${availableParallelism() + extra}`]
+  const entries = files.map((file) => posix.join('test', file))
+  const options = [`--concurrency=${availableParallelism() + extra}`]
   const program = [process.execPath, 'node_modules/ava/entrypoints/cli.mjs', ...options]
-  const [command, ...args] = [...prefix, ...program, ...files.map((file) => posix.join('dist/test', file))]
+  const [command, ...args] = [...prefix, ...program, ...entries.map((entry) => `dist/${entry}`)]
   // The flags come last, or an unknown one would take the first file as its value.
   const ava = spawn(command, [...args, ...flags], { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] })
   const [passed, failed] = [counts.passed, failures.length]
   let stderr = ''
-  createInterface(ava.stdout).on('line', (line) => (line[0] === '{' ? take(JSON.parse(line)) : say(line)))
+  const report = []
+  createInterface(ava.stdout).on('line', (line) => showProgress(report, stripVTControlCharacters(line)))
   ava.stderr.setEncoding('utf8').on('data', (text) => {
     stderr = (stderr + text).slice(-STDERR_KEPT)
   })
   const [code, signal] = await new Promise((resolve) => ava.on('close', (...how) => resolve(how)))
+  for (const result of parseReport(report.join('\n'), entries)) take(result)
   // ava also fails when --match selects none of this phase's tests.
   const isExplained = failures.length > failed || (isMatching && counts.passed === passed)
   step(`ava ended with ${signal ?? `code ${code}`}`, code === 0 || isExplained)
+  if (code !== 0 && !isExplained) process.stdout.write(`${report.slice(-REPORT_KEPT).join('\n')}\n`)
   if (code !== 0 && stderr !== '') process.stdout.write(`--- what the tests wrote to stderr ---\n${stderr}\n`)
 }
 
@@ -178,18 +182,31 @@ function showTimes() {
   say(`${column(times.reduce((sum, { cpu }) => sum + cpu, 0))} of CPU time in ${times.length} files`)
 }
 
-/** Counts a result of test-reporter.js. A terminal shows the counts meanwhile. */
+/** ava prints the details of failures only at its end. A terminal also shows the latest test. */
+function showProgress(report, line) {
+  report.push(line)
+  if (line.startsWith('  ✘')) say(line.trim())
+  else if (process.stdout.isTTY && line.startsWith('  ✔'))
+    process.stdout.write(`\u001b[K${`test: ${line.trim()}`.slice(0, process.stdout.columns - 1)}\r`)
+}
+
+/** Counts a result of test-results.js. */
 function take({ title, skipped, details, followUp }) {
   if (details === undefined) counts[skipped === undefined ? 'passed' : 'skipped'] += 1
   else failures.push([title, ...followUp])
   if (details !== undefined) say(`failed "${title}":\n${details.replace(/^/gm, '    ')}`)
   if (skipped !== undefined) say(`skipped "${title}": ${skipped}`)
-  if (process.stdout.isTTY) process.stdout.write(`test: ${counts.passed} passed, ${failures.length} failed\r`)
 }
 
 /** ava.config.js removes the rest of the user's settings. A seed to replay applies only to chosen tests. */
 function testEnvironment() {
-  const own = { NODE_ENV: 'test', ZMQNET_TEST_BUILT: '1', ZMQNET_TEST_TIMES: timesPath }
+  // In other terminals, ava prints other symbols than test-results.js reads.
+  const own = {
+    TERM: 'xterm-256color',
+    NODE_ENV: 'test',
+    ZMQNET_TEST_BUILT: '1',
+    ZMQNET_TEST_TIMES: timesPath,
+  }
   const phase = { ZMQNET_QUICK: isQuick ? '1' : undefined, ZMQNET_VIRTUAL_TIME: undefined }
   const replay = isGate && { ZMQNET_SEED: undefined, ZMQNET_TRACE: undefined }
   return { ...process.env, ...own, ...phase, ...replay }

@@ -1,4 +1,4 @@
-/** The arithmetic of the time of an operation. test/features/parties/deadlines.test.ts has its effects. */
+/** The arithmetic of the time of an operation. test/features/parties/deadlines.long.sim.test.ts has its effects. */
 
 import test from 'ava'
 import { TimeBudget } from '../../src/base/time-budget.ts'

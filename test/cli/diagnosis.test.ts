@@ -1,5 +1,5 @@
 /**
- * What `zmqnet doctor` concludes from what nodes report. test/processes/doctor.test.ts creates the causes for
+ * What `zmqnet doctor` concludes from what nodes report. test/processes/doctor.long.multicast.test.ts creates the causes for
  * real.
  */
 

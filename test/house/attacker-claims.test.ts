@@ -1,7 +1,8 @@
 /** Each "cannot" of the security reference has tests, which test/hostile/README.md lists. */
 
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import test from 'ava'
+import { pathsUnder } from './source-file.ts'
 
 const read = (path) => readFileSync(path, 'utf8')
 const toPlainText = (cell) => cell.replace(/\[(.*?)\]\(.*?\)/g, '$1').replaceAll('**', '')
@@ -33,8 +34,10 @@ function readSections() {
 }
 
 function hasTest(file: string, title: string): boolean {
-  const path = `test/${file.replaceAll('`', '')}.test.ts`
-  const source = existsSync(path) ? read(path).replace(/\$\{\w+\}/g, '…') : ''
+  const path = pathsUnder('test', '.test.ts').find((each) =>
+    each.startsWith(`test/${file.replaceAll('`', '')}.`),
+  )
+  const source = path ? read(path).replace(/\$\{\w+\}/g, '…') : ''
   return ["'", '"', '`'].some((quote) => source.includes(`${quote}${title}${quote}`))
 }
 

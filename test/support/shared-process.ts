@@ -57,7 +57,7 @@ function intercepted(declareInAva, isSerial: boolean) {
       if (key === 'serial') return intercepted(target.serial, true)
       // ava would apply a hook to the tests of all files.
       if (declaring !== undefined && ['beforeEach', 'afterEach', 'only', 'failing'].includes(key))
-        throw new Error(`${declaring.file} uses test.${key}: add it to OWN_PROCESS in scripts/test-plan.js`)
+        throw new Error(`${declaring.file} uses test.${key}: name it *.own.test.ts`)
       return target[key]
     },
   })

@@ -1,5 +1,5 @@
 /**
- * Tests that cannot run here. scripts/test-reporter.js reads these lines, so they do not count as passed.
+ * Tests that cannot run here. scripts/test-results.js reads these lines, so they do not count as passed.
  */
 
 /** This machine lacks something. In CI, that is a failure. */

@@ -92,7 +92,7 @@ test('the metrics have the calls of each verb, the peers and the event loop', as
     t.true(text.includes(`${line}\n`), line)
   t.regex(text, /^nodejs_eventloop_lag_seconds /m)
   const dashboard = readFileSync('examples/deploy/grafana-dashboard.json', 'utf8')
-  // The metrics of jobs need a store, so test/docs/pages/monitor.test.ts checks them.
+  // The metrics of jobs need a store, so test/docs/pages/monitor.long.multicast.test.ts checks them.
   const used = [...dashboard.matchAll(/\b(?:zmqnet|nodejs)_(?!jobs_)\w+/g)].map(([name]) => name)
   t.true(used.length >= 9)
   for (const name of used) t.regex(text, new RegExp(`^${name}[ {]`, 'm'))

@@ -64,12 +64,16 @@ function checksOf(file: string): Check[] {
   const [name, count] = file.startsWith('src/features/jobs/') ? ['jobs', JOB_SEEDS] : ['simulator', SEEDS]
   const seeds = ['dist/test/soak/main.js', name, '--seed', '0', '--seeds', `${count}`, '--bail']
   const part = dirname(file).slice('src/'.length)
-  const own = `dist/test/${part}/${basename(file, '.ts')}.test.js`
+  const folder = `dist/test/${part}`
+  const names = existsSync(join(ROOT, folder)) ? readdirSync(join(ROOT, folder)) : []
+  const own = names.filter(
+    (each) => each.startsWith(`${basename(file, '.ts')}.`) && each.endsWith('.test.js'),
+  )
   // What joins the state machines is also tested through the node.
   const parts = part === 'core' ? ['core', 'node'] : [part.replace(/^transport\/.*/, 'transport')]
   const tests = (pattern: string): Check => ({ by: 'tests', argv: [...AVA, pattern] })
   return [
-    ...(existsSync(join(ROOT, own)) ? [tests(own)] : []),
+    ...own.map((each) => tests(`${folder}/${each}`)),
     { by: 'seeds', argv: seeds },
     ...parts.map((each) => tests(`dist/test/${each}/**/*.test.js`)),
   ]

@@ -1,4 +1,4 @@
-/** The handover of a group in the quick gate. handover.test.ts has the special cases. */
+/** The handover of a group in the quick gate. handover.long.sim.test.ts has the special cases. */
 
 import test from 'ava'
 import { scene } from './scene.ts'

@@ -94,7 +94,7 @@ testPage(
       const { value } = await evaluate(t, code, { createNode: (options: NodeOptions) => options }, 'node')
       t.is(value.store.kind, 'postgres')
     },
-    // No node starts, because it would dial these hosts. test/features/store/guide.test.ts has a real etcd.
+    // No node starts, because it would dial these hosts. test/features/store/guide.long.test.ts has a real etcd.
     'etcdStore(': async (t, code) => {
       const { value } = await evaluate(t, code, { createNode: (options: NodeOptions) => options }, 'node')
       t.is(value.store.kind, 'etcd')

@@ -1,6 +1,6 @@
 /**
- * The manual of release 0.7 compiles and runs with today's package. The programs for its new features are in
- * roles.test.ts.
+ * The manual of release 0.8 compiles and runs with today's package. The program for its new option is in
+ * roles.long.test.ts.
  */
 
 import { NAMES, NEW_ENTRIES } from '../0.6/manual.ts'

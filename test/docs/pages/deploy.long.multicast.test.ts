@@ -1,6 +1,6 @@
 /**
  * The guides for deployment and upgrades quote the files of examples/deploy, and their commands make
- * invitations with which these files form a mesh. processes/deploy.test.ts has the rolling update.
+ * invitations with which these files form a mesh. processes/deploy.long.test.ts has the rolling update.
  */
 
 import { readFileSync, writeFileSync } from 'node:fs'

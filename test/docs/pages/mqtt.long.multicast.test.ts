@@ -1,5 +1,5 @@
 /**
- * The guide to MQTT. MQTT.js plays the devices, and Home Assistant. integrations/mqtt/guide.test.ts runs the
+ * The guide to MQTT. MQTT.js plays the devices, and Home Assistant. integrations/mqtt/guide.long.test.ts runs the
  * two hubs of the example.
  */
 

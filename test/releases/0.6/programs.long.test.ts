@@ -1,6 +1,6 @@
 /**
  * The manual of release 0.6 compiles and runs with today's package. The programs for its new features are in
- * roles.test.ts and nest.test.ts.
+ * roles.long.test.ts and nest.long.test.ts.
  */
 
 import { testManual } from '../shared/programs.ts'

@@ -1,4 +1,4 @@
-/** What the tutorial changes in its worker. test/processes/tutorial.test.ts follows the whole page. */
+/** What the tutorial changes in its worker. test/processes/tutorial.long.test.ts follows the whole page. */
 
 import { evaluate, testPage } from '../page.ts'
 

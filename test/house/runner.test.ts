@@ -1,0 +1,81 @@
+/** The runner of the tests reads the report of the ava that is installed, and the marks in the names. */
+
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import test from 'ava'
+import { startProgram } from '../support/child.ts'
+import { temporaryFolder } from '../support/mesh.ts'
+import { pathsUnder } from './source-file.ts'
+
+const load = (name) => import(pathToFileURL(`scripts/${name}.js`).href)
+/** The samples bear this file's name, because the runner looks up the line of a title in the source. */
+const SELF = 'house/runner.test'
+const SAMPLES = {
+  [`test/${SELF}.js`]: `
+    test('passes', (t) => t.pass())
+    test('lacks', (t) => (t.log('skipped: no browser'), t.pass()))
+    test('waits', (t) => (t.log('left to --all'), t.pass()))
+    test['skip']('is marked', () => {})
+    test('a "sample" that differs', (t) => t.is(1, 2))
+    test('a sample that throws', () => Promise.reject(new Error('first\\n\\nsecond')))`,
+  'shared/real-time-house-0.js': `
+    test.serial('${SELF}.ts › a shared sample', (t) => t.fail())
+    test.serial('${SELF}.ts › crashes', () => new Promise(() => setImmediate(() => missing())))`,
+}
+
+test('the gate counts each result of ava, and names the place and command of each failure', async (t) => {
+  const cwd = temporaryFolder(t)
+  symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'), 'junction')
+  const ava = { files: ['dist/**/*.js'], workerThreads: false, timeout: '5m' }
+  writeFileSync(join(cwd, 'package.json'), JSON.stringify({ type: 'module', ava }))
+  for (const [path, code] of Object.entries(SAMPLES)) {
+    mkdirSync(dirname(join(cwd, 'dist', path)), { recursive: true })
+    writeFileSync(join(cwd, 'dist', path), `import test from 'ava'${code}`)
+  }
+  const options = { cwd, env: { TERM: 'xterm-256color' } }
+  const { out } = await startProgram(
+    t,
+    process.execPath,
+    ['node_modules/ava/entrypoints/cli.mjs'],
+    options,
+  ).ended()
+  const results = (await load('test-results')).parseReport(out, Object.keys(SAMPLES))
+  const [failed, others] = [true, false].map((is) => results.filter((each) => 'details' in each === is))
+  t.deepEqual(others.map(({ skipped }) => skipped).sort(), ['it is marked so', 'no browser', undefined], out)
+  const alone = `alone: npm test -- test/${SELF}.ts`
+  t.deepEqual([...new Set(failed.map(({ followUp }) => followUp[1]))].sort(), [
+    alone,
+    `${alone} --match "a *sample* that differs"`,
+    `${alone} --match "a sample that throws"`,
+    `${alone} --match "a shared sample"`,
+  ])
+  t.regex(failed.find(({ title }) => title.endsWith('differs')).followUp[0], /runner\.test\.ts:\d+$/)
+  t.regex(failed.find(({ title }) => title.startsWith('Uncaught')).details, /missing is not defined/)
+})
+
+test('the gate names a test that hangs, and the line of its title', async (t) => {
+  const report = `  ✘ Timed out while running tests\n\n  ◌ pure › ${SELF}.ts › the gate names a test that hangs\n`
+  const [{ title, followUp }] = (await load('test-results')).parseReport(report, [])
+  t.deepEqual(
+    [title, /^in: .*runner\.test\.ts:\d+$/.test(followUp[0])],
+    ['the gate names a test that hangs', true],
+  )
+})
+
+test('each mark in the name of a file of tests is known, and each file runs in one process', async (t) => {
+  const { hasMark, MARKS, toProcesses } = await load('test-plan')
+  const files = pathsUnder('test', '.test.ts').map((path) => path.slice('test/'.length))
+  // Words that say what a file is about, and not how it runs.
+  const known = [...MARKS, 'counters', 'restores']
+  const isOdd = (file) =>
+    file
+      .split('/')
+      .at(-1)
+      .split('.')
+      .slice(1, -2)
+      .some((word) => !known.includes(word)) ||
+    ['sim', 'solo', 'multicast', 'disk'].filter((mark) => hasMark(file, mark)).length > 1
+  t.deepEqual(files.filter(isOdd), [])
+  t.deepEqual(toProcesses(files).flat().sort(), files.toSorted())
+})
