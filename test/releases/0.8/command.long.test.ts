@@ -66,7 +66,7 @@ async function observeSecureMesh(t, version) {
   const { before } = await invite('ops', 'ops --client')
   await invite('till', 'till --client --publish sales/#')
   await run('keys revoke till --timeout 100ms', 'keys revoke without members')
-  const members = ['alpha', 'bravo', `workers -n worker-1 --bind ${third}`].map((flags) =>
+  const members = ['alpha --sockets direct', 'bravo', `workers -n worker-1 --bind ${third}`].map((flags) =>
     start(`serve --invite ${flags}`),
   )
   // Each member must know both others, or a view could be complete with two.
@@ -83,8 +83,8 @@ async function observeSecureMesh(t, version) {
   await patient('status --invite ops -n alpha', 'status after a revocation')
   await run('keys list')
   // It depends on the moment who was refused so far, and whether the session of an ended command lingers.
-  // `cipher` was null on libzmq and an object on direct sockets, and every secure node now has that object.
-  return shown.filter((line) => !/\.refused\[\]\.|exit code 0 \.connected\[\]\.|\.cipher\b/.test(line))
+  // `cipher` was null on libzmq. Every secure node now has the object of direct sockets, whose keys count.
+  return shown.filter((line) => !/\.refused\[\]\.|exit code 0 \.connected\[\]\.|\.cipher: object/.test(line))
 }
 
 testCommand(RELEASE, {
