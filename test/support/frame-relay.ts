@@ -3,10 +3,11 @@
  * records, drops, repeats and changes frames and their clear flags. It never ends a connection by itself.
  */
 
+import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import type { ExecutionContext } from 'ava'
 import { seededRandom } from '../../src/base/random.ts'
-import { freePorts, local } from './mesh.ts'
+import { freePorts, HANGS_MS, local, within } from './mesh.ts'
 
 const GREETING_BYTES = 64
 /** In each direction: two commands of CURVE, and two frames of the mesh's own handshake. */
@@ -65,7 +66,7 @@ export async function behindRelay(t: ExecutionContext, saboteur: Saboteur) {
       from.on('data', forwarder(to, saboteur, recording))
     }
   })
-  await new Promise<void>((resolve) => server.listen(front, '127.0.0.1', resolve))
+  await within(HANGS_MS, once(server.listen(front, '127.0.0.1'), 'listening'), 'a relay listens')
   t.teardown(() => {
     server.close()
     for (const socket of sockets) socket.destroy()

@@ -34,6 +34,12 @@ const PORTS = 16_000
 const POLL_MS = 2
 /** Ends a test that hangs: how soon something comes about is not what a test with such a deadline asks. */
 export const HANGS_MS = 30_000
+/** A heartbeat interval for tests that are not about silence: no stall makes a peer suspect or dead. */
+export const PATIENT_TICK_MS = 20_000
+/** A signal may hold a handler for a whole test, so it gets more time than a single wait. */
+const SIGNAL_MS = 4 * HANGS_MS
+/** The simulations of one file run side by side, so their real time says nothing. */
+const IS_TIMED = process.env.ZMQNET_VIRTUAL_TIME === undefined
 
 /** Ports that this process has handed out; two tests of one file never share one. */
 const taken = new Set<number>()
@@ -189,9 +195,7 @@ export function within<T>(deadlineMs: number, promise: Promise<T>, what: string)
 
 /** The ZmqnetError that a promise rejects with; anything else fails the test. */
 export async function errorOf(t: ExecutionContext, promise: Promise<unknown>): Promise<ZmqnetError> {
-  // The simulations of one file run side by side, so their real time says nothing.
-  const isTimed = process.env.ZMQNET_VIRTUAL_TIME === undefined
-  const error = await (isTimed ? within(2 * HANGS_MS, promise, 'a call that is to fail') : promise).then(
+  const error = await (IS_TIMED ? within(2 * HANGS_MS, promise, 'a call that is to fail') : promise).then(
     (value) => new Error(`Resolved with ${JSON.stringify(value)}`),
     (reason: unknown) => reason,
   )
@@ -206,13 +210,24 @@ export interface Signal<T> {
   readonly resolve: (value: T) => void
 }
 
-/** Makes such a promise. */
-export function signal<T = void>(): Signal<T> {
-  let resolve: (value: T) => void = () => {}
-  const promise = new Promise<T>((settle) => {
-    resolve = settle
+/** Makes a signal. Its promise rejects if it is not resolved within `deadlineMs` of its first use. */
+export function signal<T = void>(deadlineMs = SIGNAL_MS): Signal<T> {
+  // Created now, because a timer's stack does not name the test.
+  const late = new Error(`Not resolved within ${deadlineMs} ms: a signal`)
+  let settle: { resolve(value: T): void; reject(error: Error): void }
+  const promise = new Promise<T>((resolve, reject) => {
+    settle = { resolve, reject }
   })
-  return { promise, resolve }
+  let timer: NodeJS.Timeout | undefined
+  // A test may end without resolving a signal. That neither fails nor holds its process.
+  void promise.catch(() => undefined).then(() => clearTimeout(timer))
+  return {
+    get promise() {
+      if (IS_TIMED) timer ??= setTimeout(settle.reject, deadlineMs, late).unref()
+      return promise
+    },
+    resolve: settle.resolve,
+  }
 }
 
 /** A handler that answers when the test says so, and counts how often it runs. */
@@ -230,7 +245,7 @@ export class HeldHandler {
   }
 }
 
-/** A time that is waited for on purpose, because nothing must happen in it. */
+/** Sleeps. Each use needs an entry with its reason in test/house/sleeps.ts. */
 export function quiet(waitMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, waitMs))
 }

@@ -4,9 +4,10 @@
  * what it carries.
  */
 
+import { once } from 'node:events'
 import { createServer, type Server, Socket } from 'node:net'
 import type { ExecutionContext } from 'ava'
-import { freePorts, local } from './mesh.ts'
+import { freePorts, HANGS_MS, local, within } from './mesh.ts'
 
 /** The two ends of one connection that goes through. */
 interface Pair {
@@ -48,7 +49,7 @@ export class TcpProxy {
   static async open(targetPort: number): Promise<TcpProxy> {
     const [port = 0] = await freePorts(1)
     const proxy = new TcpProxy(port, targetPort)
-    await new Promise<void>((resolve) => proxy.#server.listen(port, '127.0.0.1', resolve))
+    await within(HANGS_MS, once(proxy.#server.listen(port, '127.0.0.1'), 'listening'), 'a proxy listens')
     return proxy
   }
 
@@ -175,7 +176,8 @@ export class TcpProxy {
 
   close(): Promise<void> {
     this.cut()
-    return new Promise((resolve) => this.#server.close(() => resolve()))
+    const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()))
+    return within(HANGS_MS, closed, 'a proxy closes')
   }
 }
 

@@ -168,7 +168,7 @@ export function send(
   transport: Transport,
   connection: ConnectionId,
   frames: readonly (string | Uint8Array)[],
-  deadlineMs = 5000,
+  deadlineMs = 30_000,
 ): Promise<SendResult> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(

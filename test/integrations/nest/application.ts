@@ -4,6 +4,7 @@ import 'reflect-metadata'
 import { Controller, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { ZmqnetServer } from '../../../src/integrations/nest/index.ts'
+import { signal } from '../../support/mesh.ts'
 
 /** Each method is a list: its decorators, and then its function. */
 export function moduleOf(methods: Record<string, unknown[]>, more = {}) {
@@ -25,11 +26,8 @@ export function at(index: number, decorate) {
 }
 
 export function gate() {
-  let open = (): void => {}
-  const opened = new Promise<void>((resolve) => {
-    open = resolve
-  })
-  return { open, opened }
+  const { promise, resolve } = signal()
+  return { open: () => resolve(), opened: promise }
 }
 
 export async function serve(node, methods: Record<string, unknown[]>, options = {}) {

@@ -112,7 +112,7 @@ test('a job continues the trace that added it, unless it is a schedule or has no
   for (const [id, party] of Object.entries({ node, client }))
     for (const replace of [false, true]) {
       const { spans } = await run(party, { id: `${id}-${replace}`, replace })
-      await until(() => spans().length === 2, 'the attempt has its spans', 5000)
+      await until(() => spans().length === 2, 'the attempt has its spans')
       t.deepEqual(spans(), ['call mail > handle mail', 'root > call mail'])
     }
   t.like(spanOf('handle mail')?.attributes, { 'messaging.message.id': 'node-false', 'zmqnet.attempt': 1 })

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import test from 'ava'
 import { Dealer } from 'zeromq'
 import { ZapHandler } from '../../../src/transport/zmq/zmq-zap.ts'
+import { HANGS_MS } from '../../support/mesh.ts'
 import { newContext } from '../recorder.ts'
 
 const gateKey = randomBytes(32)
@@ -16,7 +17,7 @@ test('J3: the gate key is admitted, and everything else is refused', async (t) =
     refused: (address) => refused.push(address),
     fault: t.fail,
   })
-  const socket = new Dealer({ context, linger: 0, receiveTimeout: 5000 })
+  const socket = new Dealer({ context, linger: 0, receiveTimeout: HANGS_MS })
   t.teardown(() => {
     socket.close()
     handler.close()

@@ -2,11 +2,10 @@
 
 import dns from 'node:dns/promises'
 import { syncBuiltinESMExports } from 'node:module'
-import { setInterval } from 'node:timers/promises'
 import test from 'ava'
 import { Authority } from '../../../../src/index.ts'
 import { ReadinessCheck } from '../../../../src/monitor/health.ts'
-import { startNode } from '../../../support/mesh.ts'
+import { startNode, until } from '../../../support/mesh.ts'
 
 dns.lookup = async () => ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }))
 syncBuiltinESMExports()
@@ -18,7 +17,7 @@ test('a pod whose seed leads to itself is the first only when no other node runs
     if (!isOtherRunning) await other.close()
     const invite = Authority.create('shop').invite('new', { address: `pods.test:${port}` }).line
     const pod = await startNode(t, { invite, bind: `127.0.0.1:${port}` })
-    for await (const _ of setInterval(20)) if (pod.status().seeds[0].answeredBy === 'new') break
+    await until(() => pod.status().seeds[0].answeredBy === 'new', 'the seed has answered')
     const faults = String(await new ReadinessCheck(pod).whyNotReady(undefined))
     t.regex(faults, isOtherRunning ? /not reached its mesh.*no handshake/ : /^$/)
   }

@@ -3,7 +3,7 @@
 import { connect } from 'mqtt'
 import { HANDOVER } from '../../../../src/integrations/mqtt/cluster/handover/pages.ts'
 import { hostOf } from '../../../../src/node/host.ts'
-import { HANGS_MS, peersOf, startNode, until } from '../../../support/mesh.ts'
+import { HANGS_MS, peersOf, startNode, until, within } from '../../../support/mesh.ts'
 import { subscriber } from '../endpoint-scene.ts'
 
 export const VALVE = { clientId: 'valve', clean: false }
@@ -26,7 +26,8 @@ export async function wake(t, { urls: [url] }, options = {}) {
   t.teardown(() => client.end(true))
   const packets = []
   client.on('error', () => {}).on('message', (_topic, _payload, each) => packets.push(each))
-  const { sessionPresent } = await new Promise((resolve) => client.once('connect', resolve))
+  const connected = new Promise((resolve) => client.once('connect', resolve))
+  const { sessionPresent } = await within(HANGS_MS, connected, 'CONNACK')
   const upTo = async (last) => {
     await until(() => packets.some(({ payload }) => `${payload}` === last), `"${last}" has come`)
     return packets.map(({ payload }) => `${payload}`)
