@@ -9,6 +9,7 @@ import type { SendResult } from '../../src/transport/transport.ts'
 import { zmqTransport } from '../../src/transport/zmq/zmq.ts'
 import { test } from '../support/both-sockets.ts'
 import { runToEnd } from '../support/child.ts'
+import { HANGS_MS } from '../support/mesh.ts'
 import { skipsWithout } from '../support/skip.ts'
 import { ipcEndpoint, open, Recorder, send, tcpEndpoint } from './recorder.ts'
 
@@ -108,7 +109,7 @@ test('a node whose own name leads elsewhere says so when it starts', async (t) =
 test('a host without an address is silent, with a sentence that names it, and is asked for again', async (t) => {
   const client = open(t, { redialMs: 10 })
   client.transport.dial(['tcp://no-such-host.invalid:7000'])
-  await client.recorder.until(() => client.recorder.downs.length >= 2, 15_000)
+  await client.recorder.until(() => client.recorder.downs.length >= 2)
   t.true(client.recorder.downs.every((cause) => cause === 'silent'))
   t.regex(client.recorder.faults[0] as string, /no-such-host\.invalid/)
 })
@@ -148,7 +149,7 @@ test('what strangers said before is read once whoever waited for listen has had 
 
 test('more transports than one live in a process and do not know each other', async (t) => {
   const recorder = new Recorder()
-  const make = zmqTransport()
+  const make = zmqTransport({ silentAfterMs: HANGS_MS, dialTimeoutMs: HANGS_MS })
   const [one, two] = [make(recorder), make(recorder)]
   t.teardown(() => Promise.all([one.close(), two.close()]))
   const link = two.dial([await one.listen('tcp://127.0.0.1:0')])
@@ -159,7 +160,7 @@ test('more transports than one live in a process and do not know each other', as
 })
 
 test('what was sent just before close arrives, and sockets in the middle of work close', async (t) => {
-  const [server, client] = [open(t), open(t)]
+  const [server, client] = [open(t), open(t, { lingerMs: HANGS_MS })]
   const link = client.transport.dial([await server.transport.listen('tcp://127.0.0.1:0')])
   await client.recorder.first(isUp)
   const results: SendResult[] = []

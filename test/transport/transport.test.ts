@@ -7,12 +7,17 @@ import { connect, createServer, type Socket } from 'node:net'
 import type { ExecutionContext } from 'ava'
 import { Context, Dealer, Router } from 'zeromq'
 import type { ConnectionId } from '../../src/base/ids.ts'
+import { TRANSPORT_SETTINGS } from '../../src/transport/settings.ts'
 import type { SendResult, Transport } from '../../src/transport/transport.ts'
+import { TURN } from '../../src/transport/turn-budget.ts'
 import { test } from '../support/both-sockets.ts'
+import { HANGS_MS, signal, until } from '../support/mesh.ts'
 import { skipsWithout } from '../support/skip.ts'
+import { stopwatch } from '../support/stopwatch.ts'
 import { open, send, tcpEndpoint } from './recorder.ts'
 
 const isUp = (seen: { kind: string }): boolean => seen.kind === 'up'
+const block = (ms: number): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
 /** A raw ROUTER that nobody reads, as a peer that takes nothing more. */
 async function deafRouter(t: ExecutionContext): Promise<string> {
@@ -41,20 +46,23 @@ const QUIET_MS = 800
  * is calm.
  */
 async function fillUp(
+  t: ExecutionContext,
   transport: Transport,
   connection: ConnectionId,
 ): Promise<{ sent: number; pending: Promise<SendResult> }> {
   const body = new Uint8Array(1024 * 1024)
+  const elapsedMs = stopwatch(t)
   for (let sent = 0; sent < 200; sent += 1) {
-    const pending = new Promise<SendResult>((resolve) => {
-      transport.send(connection, [body], resolve)
+    const pending = signal<SendResult>()
+    let result: SendResult | undefined
+    transport.send(connection, [body], (settled) => {
+      result = settled
+      pending.resolve(settled)
     })
-    const winner = await Promise.race([
-      pending,
-      new Promise((resolve) => setTimeout(resolve, QUIET_MS, 'pending')),
-    ])
-    if (winner === 'pending') return { sent, pending }
-    if (winner !== 'sent') throw new Error(`Expected sent, got ${winner}`)
+    const endsAt = elapsedMs() + QUIET_MS
+    await until(() => result !== undefined || elapsedMs() >= endsAt, 'the send settles or stays pending')
+    if (result === undefined) return { sent, pending: pending.promise }
+    if (result !== 'sent') throw new Error(`Expected sent, got ${result}`)
   }
   throw new Error('The peer took everything')
 }
@@ -174,37 +182,41 @@ test('a network that swallows everything makes an idle link silent, and its retu
   await client.recorder.first(isUp)
   t.is(await send(client.transport, link, ['heard']), 'sent')
   await server.recorder.first((seen) => seen.kind === 'receive')
+  // After a stall, the first dials have been reported as silent too, although the link came up.
+  const downsBefore = client.recorder.downs.length
   isCut = true
-  client.transport.probe(link, false)
-  await client.recorder.until(() => client.recorder.downs.length >= 2)
+  // A probe that a stall has delayed gives no verdict, so a node probes for as long as its peer is quiet.
+  await until(() => {
+    client.transport.probe(link, false)
+    return client.recorder.downs.length >= downsBefore + 2
+  }, 'the link and its next dial are silent')
+  t.is(await send(client.transport, link, ['lost']), 'gone')
   t.true(client.recorder.downs.every((cause) => cause === 'silent'))
   const from = client.recorder.seen.length
   isCut = false
   await client.recorder.first(isUp, from)
 })
 
-test('our own blocked event loop makes no peer silent', async (t) => {
+test.serial('our own blocked event loop makes no peer silent', async (t) => {
   const server = open(t)
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
-  const client = open(t, { silentAfterMs: 50, dialTimeoutMs: 100 })
-  const block = (): void => {
-    const until = performance.now() + 600
-    while (performance.now() < until);
-  }
+  const { silentAfterMs } = TRANSPORT_SETTINGS
+  const client = open(t, { silentAfterMs, dialTimeoutMs: HANGS_MS })
   const up = client.recorder.up.bind(client.recorder)
   client.recorder.up = (connection) => {
     up(connection)
-    // Its time runs out meanwhile.
     client.transport.probe(connection, false)
-    block()
+    // The probe has 400 ms, and takes a deadline that is another 400 ms late for a stall.
+    block(850)
   }
   const link = client.transport.dial([endpoint])
-  block()
+  block(silentAfterMs + 150)
   await client.recorder.first(isUp)
-  // A wrong verdict needs a moment to be told: it is given a hundred milliseconds of traffic.
-  for (let round = 1; performance.now() - client.recorder.seen[0]!.atMs < 400; round += 1) {
+  // A wrong verdict needs a few turns to be reported, and each round takes at least one.
+  for (let round = 1; round <= 20; round += 1) {
     t.is(await send(client.transport, link, ['message']), 'sent')
     await server.recorder.until(() => server.recorder.count('receive') === round)
+    await new Promise((resolve) => setImmediate(resolve))
   }
   t.deepEqual(client.recorder.downs, [])
 })
@@ -218,7 +230,7 @@ test('a peer that restarts on its port is down, then up, and messages flow again
   await first.transport.close()
   await client.recorder.first((seen) => seen.kind === 'down' && seen.cause === 'closed')
   t.is(await send(client.transport, link, ['into the void']), 'gone')
-  const second = open(t)
+  const second = open(t, { rebindMs: HANGS_MS })
   // The port was closed a moment ago; libzmq gives it back with a delay that listen must bear.
   t.is(await second.transport.listen(endpoint), endpoint)
   const from = client.recorder.seen.findIndex((seen) => seen.kind === 'down')
@@ -235,7 +247,7 @@ test.serial(
     const client = open(t)
     const link = client.transport.dial([await deafRouter(t)])
     await client.recorder.first(isUp)
-    const { sent, pending } = await fillUp(client.transport, link)
+    const { sent, pending } = await fillUp(t, client.transport, link)
     t.true(sent > 0)
     client.transport.reset(link)
     t.is(await pending, 'gone')
@@ -255,10 +267,10 @@ test.serial(
     const client = open(t, { redialMs: 20 })
     const link = client.transport.dial([endpoint])
     await client.recorder.first(isUp)
-    const { pending } = await fillUp(client.transport, link)
+    const { pending } = await fillUp(t, client.transport, link)
     deaf.close()
     t.is(await pending, 'gone')
-    const server = open(t)
+    const server = open(t, { rebindMs: HANGS_MS })
     await server.transport.listen(endpoint)
     await client.recorder.until(() => client.recorder.count('up') >= 2)
     t.is(await send(client.transport, link, ['hello']), 'sent')
@@ -271,7 +283,7 @@ test.serial('hanging up settles a pending send as gone, and the connection is to
   const client = open(t)
   const link = client.transport.dial([await deafRouter(t)])
   await client.recorder.first(isUp)
-  const { pending } = await fillUp(client.transport, link)
+  const { pending } = await fillUp(t, client.transport, link)
   client.transport.hangUp(link)
   t.is(await pending, 'gone')
   t.is(await send(client.transport, link, ['more']), 'gone')
@@ -322,7 +334,7 @@ test('an answer to a peer that vanished is gone', async (t) => {
   await client.transport.close()
   // The ROUTER learns of the end from its I/O thread: until then it may still take messages.
   let result: SendResult = 'sent'
-  for (let tries = 0; tries < 200 && result !== 'gone'; tries += 1) {
+  for (const giveUpAt = performance.now() + HANGS_MS; result !== 'gone' && performance.now() < giveUpAt; ) {
     result = await send(server.transport, connection as ConnectionId, ['answer'])
     await new Promise((resolve) => setImmediate(resolve))
   }
@@ -337,21 +349,20 @@ test('a burst of 10,000 messages arrives in order, and timers are not starved by
   await client.recorder.first(isUp)
   let expected = 0
   let isInOrder = true
-  let ticks = 0
-  const ticker = setInterval(() => {
-    ticks += 1
-  }, 1)
-  t.teardown(() => clearInterval(ticker))
+  let beforeTimer: number | undefined
   server.recorder.onReceive = (_, frames) => {
+    if (expected === 0) setTimeout(() => (beforeTimer = expected), 1)
+    // Each message takes a millisecond until the timer rings. So their count is a time that no stall adds to.
+    if (beforeTimer === undefined) block(1)
     isInOrder &&= Number(Buffer.from(frames[0]!).toString()) === expected
     expected += 1
   }
   for (let number = 0; number < 10_000; number += 1) {
     if ((await send(client.transport, link, [String(number)])) !== 'sent') t.fail('a send was refused')
   }
-  await server.recorder.until(() => expected === 10_000, 20_000)
+  await server.recorder.until(() => expected === 10_000)
   t.true(isInOrder)
-  t.true(ticks > 5, `the timer rang ${ticks} times`)
+  t.true(beforeTimer < 2 * TURN.maxMs, `the timer rang after ${beforeTimer} messages`)
 })
 
 test('an empty message and a message of many frames are passed on as they are', async (t) => {
@@ -402,7 +413,7 @@ test.serial('closing while a send is pending tells it gone; closing twice is the
   const client = open(t)
   const link = client.transport.dial([await deafRouter(t)])
   await client.recorder.first(isUp)
-  const { pending } = await fillUp(client.transport, link)
+  const { pending } = await fillUp(t, client.transport, link)
   let result: SendResult | undefined
   void pending.then((settled) => {
     result = settled

@@ -7,6 +7,7 @@ import type { ProbeResult } from '../../../src/transport/connections/probe.ts'
 import type { MonitorEvent } from '../../../src/transport/connections/sockets.ts'
 import { TRANSPORT_SETTINGS } from '../../../src/transport/settings.ts'
 import { type DealerSocket, ZmqDealer } from '../../../src/transport/zmq/zmq-dealer.ts'
+import { HANGS_MS } from '../../support/mesh.ts'
 import { Recorder } from '../recorder.ts'
 
 /** A socket whose monitor tells what the test says. */
@@ -104,7 +105,9 @@ interface FakeProbe {
 
 type Step = 'socket' | 'monitor'
 
-const TIMES = { ...TRANSPORT_SETTINGS, silentAfterMs: 1000, redialMs: 1, redialMaxMs: 2 }
+/** A dial waits for its test after any stall, unless the test sets the times of a dial. */
+const PATIENT = { silentAfterMs: 2 * HANGS_MS, dialTimeoutMs: 4 * HANGS_MS }
+const TIMES = { ...TRANSPORT_SETTINGS, ...PATIENT, redialMs: 1, redialMaxMs: 2 }
 
 /** A link whose first attempt fails at `failing` for want of file descriptors. */
 export function linked(
@@ -156,7 +159,7 @@ export function linked(
   })
   t.teardown(() => link.end())
   const attempt = async (number: number): Promise<FakeSocket> => {
-    const giveUpAt = performance.now() + 5000
+    const giveUpAt = performance.now() + HANGS_MS
     while (data[number]?.connectedTo === undefined) {
       if (performance.now() > giveUpAt) throw new Error(`Attempt ${number} was never made`)
       await new Promise((resolve) => setImmediate(resolve))

@@ -128,7 +128,7 @@ test('L25: a silent link is kept while its peer only accepts probes, and replace
 test('L18: a slow handshake causes no probe, and lengthens the next ones until a heartbeat was quicker', async (t) => {
   const timeouts: number[] = []
   const dials: DialEvents[] = []
-  const { link, recorder } = linked(t, { dialTimeoutMs: 30_000 }, undefined, {
+  const { link, recorder } = linked(t, { silentAfterMs: 1000 }, undefined, {
     sockets: {
       hasThread: true,
       dial: (_endpoint, _key, events) => {

@@ -228,8 +228,7 @@ test('a dial without an answer is followed by one with more time, until a connec
 function scripted(t, parts = {}) {
   const dials = []
   const dial = (_endpoint, _key, events) => dials.push(events) && { close() {} }
-  const times = { silentAfterMs: 60_000, dialTimeoutMs: 120_000 }
-  return { dials, ...linked(t, times, undefined, { sockets: { hasThread: false, dial }, ...parts }) }
+  return { dials, ...linked(t, {}, undefined, { sockets: { hasThread: false, dial }, ...parts }) }
 }
 
 test('an attempt that our stall has interrupted is repeated at once, but only once', async (t) => {

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import test from 'ava'
 import { HandshakeWatch, WAIT, writeNow } from '../../../src/transport/direct/handshake-wait.ts'
-import { freePorts, until } from '../../support/mesh.ts'
+import { freePorts, HANGS_MS, until } from '../../support/mesh.ts'
 
 /** Long enough to earn the longest wait. */
 const STALL_MS = WAIT.maxMs / WAIT.shareOfStall + 100
@@ -59,16 +59,6 @@ test.serial('a dial reads nothing synchronously unless the event loop was blocke
   t.true(seen.reads === 0 || watched.stalledMs > 0)
 })
 
-test.serial('after a stall, several round trips finish before the event loop turns', async (t) => {
-  const port = await serve(t, `socket.write('>'); socket.pipe(socket)`)
-  const { seen } = dial(t, port, (socket, watch, { text }) => {
-    if (text.length === 4) watch.end()
-    else writeNow(socket, Buffer.from(String(text.length)))
-  })
-  block(STALL_MS)
-  t.is(await new Promise((resolve) => setImmediate(() => resolve(seen.text))), '>123')
-})
-
 test.serial('the wait for a peer that stays silent ends, and the next stall earns it no other', async (t) => {
   const { seen, watch } = dial(t, await serve(t, ''))
   block(STALL_MS)
@@ -82,10 +72,31 @@ test.serial('the wait for a peer that stays silent ends, and the next stall earn
   t.true(seen.reads - reads <= 1 + (watch.stalledMs - stalledMs - 900) / 100)
 })
 
+/**
+ * Blocks, and earns a wait that only its dials end. That wait outlasts its test, so a test with a silent peer
+ * must come earlier in this file.
+ */
+function earnLongWait(t): void {
+  const usual = { ...WAIT }
+  Object.assign(WAIT, { shareOfStall: HANGS_MS, maxMs: HANGS_MS })
+  t.teardown(() => Object.assign(WAIT, usual))
+  block(300)
+}
+
+test.serial('after a stall, several round trips finish before the event loop turns', async (t) => {
+  const port = await serve(t, `socket.write('>'); socket.pipe(socket)`)
+  const { seen } = dial(t, port, (socket, watch, { text }) => {
+    if (text.length === 4) watch.end()
+    else writeNow(socket, Buffer.from(String(text.length)))
+  })
+  earnLongWait(t)
+  t.is(await new Promise((resolve) => setImmediate(() => resolve(seen.text))), '>123')
+})
+
 test.serial('the wait reports a closed connection and a refused one', async (t) => {
   const ports = [await serve(t, `socket.end('bye')`), ...(await freePorts(1))]
   const [closed, refused] = ports.map((port) => dial(t, port).seen)
-  block(STALL_MS)
+  earnLongWait(t)
   await nextTurn()
   t.like([closed, refused], [{ text: 'bye', ends: [undefined] }, { ends: ['ECONNREFUSED'] }])
 })

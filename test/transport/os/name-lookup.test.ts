@@ -4,6 +4,7 @@ import test from 'ava'
 import { DialAddresses } from '../../../src/transport/connections/dial-addresses.ts'
 import { onEachInterface } from '../../../src/transport/os/endpoint.ts'
 import { type LookupResult, NameLookup } from '../../../src/transport/os/name-lookup.ts'
+import { until } from '../../support/mesh.ts'
 import { linked } from '../connections/fake-link.ts'
 
 /** A name server that answers when the test says so. */
@@ -144,7 +145,7 @@ test('an address is dialed as it is, without a lookup', async (t) => {
 
 test('a link that waits for a slow lookup is silent, says why, and uses the answer', async (t) => {
   const server = new Server()
-  const times = { silentAfterMs: 10, dialTimeoutMs: 20 }
+  const times = { silentAfterMs: 10 }
   const { recorder, attempt } = linked(t, times, undefined, {
     endpoints: [ENDPOINT],
     names: server.names,
@@ -164,7 +165,7 @@ test('a name without an address is silent, and says why', async (t) => {
   await new Promise((resolve) => setImmediate(resolve))
   await server.answer(new Error('getaddrinfo ENOTFOUND bravo'))
   t.deepEqual([recorder.downs, recorder.reasons], [['silent'], ['no such host']])
-  await recorder.until(() => server.asked.length === 2)
+  await until(() => server.asked.length === 2, 'the second lookup')
   await server.answer(Object.assign(new Error('getaddrinfo EAI_AGAIN bravo'), { code: 'EAI_AGAIN' }))
   t.is(recorder.reasons.at(-1), 'slow lookup', 'the name server did not answer')
 })

@@ -3,6 +3,7 @@
 import test from 'ava'
 import { describeError } from '../../../src/transport/os/error-text.ts'
 import { ReadSlice } from '../../../src/transport/read-slice.ts'
+import { TURN } from '../../../src/transport/turn-budget.ts'
 import { receiveAll } from '../../../src/transport/zmq/zmq-receive.ts'
 
 /** A socket that has `count` messages at once, and is closed when they are read. */
@@ -29,14 +30,25 @@ test('all messages are delivered in order, and the end of the socket is no fault
 })
 
 test('the event loop turns although the messages never run out', async (t) => {
-  const socket = socketOf(Number.POSITIVE_INFINITY)
+  const count = 2 * TURN.maxMs
+  const socket = socketOf(count)
   let [delivered, beforeTurn] = [0, 0]
   setImmediate(() => {
     beforeTurn = delivered
     socket.closed = true
   })
-  await receiveAll(socket, () => ++delivered, t.fail)
-  t.true(beforeTurn > 0 && beforeTurn <= 256, `${beforeTurn} messages without a turn`)
+  // Each message takes a millisecond, so they outlast the longest turn that a stall can earn.
+  const deliver = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1) && ++delivered
+  await receiveAll(socket, deliver, t.fail)
+  t.true(beforeTurn > 0 && beforeTurn < count, `${beforeTurn} messages without a turn`)
+})
+
+test('a slice ends after 256 messages, however quick they are', (t) => {
+  const slice = new ReadSlice(() => {})
+  for (let count = 1; count < 256; count += 1) slice.spend(0)
+  t.false(slice.isSpent)
+  slice.spend(0)
+  t.true(slice.isSpent)
 })
 
 test('slow handling ends a slice earlier', (t) => {
