@@ -1,20 +1,22 @@
 /**
  * What nodes think of each other when the network between them misbehaves: a cut, a stall, a one-way silence,
  * a flapping link. Processes that die, stop or hang are in test/processes/.
+ *
+ * With short ticks, a stall of the machine is a silence too. So exact lists of verdicts come from the simulator.
  */
 
-import type { ExecutionContext } from 'ava'
+import ava, { type ExecutionContext } from 'ava'
 import type { Node } from '../../src/index.ts'
+import { simulate } from '../../src/sim/index.ts'
 import { socketsOf, test } from '../support/both-sockets.ts'
 import {
   EventLog,
   HANGS_MS,
   LogLines,
+  PATIENT_TICK_MS,
   peersOf,
   portOf,
-  quiet,
   rerouted,
-  startMesh,
   startNode,
   until,
 } from '../support/mesh.ts'
@@ -50,44 +52,53 @@ async function startPair(t: ExecutionContext, tickMs = 100): Promise<Pair> {
 }
 
 test('idle nodes stay alive and silent, and beat between one and two ticks', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'], { tickMs: 100 })
-  const events = [new EventLog(alpha), new EventLog(bravo)]
-  const before = alpha.status().counters
-  const startedAt = performance.now()
-  const sent = (): number => alpha.status().counters.sent - before.sent
-  // However long the machine takes for them: on a quiet one, 10 to 20 heartbeats of its own and some echoes
-  // are 2 s.
-  await until(() => sent() >= 20, 'it beats')
+  const wrapProcess = (_name, settings, world) => [settings, { ...world, ...socketsOf(t) }]
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, tickMs: 100, wrapProcess })
+  await sim.run(1000)
+  const events = ['alpha', 'bravo'].map((name) => new EventLog(sim.node(name)))
+  const before = sim.node('alpha').status().counters.sent
+  const ticks = 100
+  await sim.run(ticks * 100)
   t.deepEqual(
     events.map((log) => log.changes),
     [[], []],
   )
-  // A beat in each tick at the most, and a reply for some of those of bravo.
-  const ticks = (performance.now() - startedAt) / 100
-  t.true(sent() <= 2.1 * ticks + 5, `${sent()} messages in ${ticks} ticks`)
+  // A beat in every first or second tick, and a reply for some of those of bravo.
+  const sent = sim.node('alpha').status().counters.sent - before
+  t.true(sent >= ticks / 2 && sent <= 2 * ticks, `${sent} messages in ${ticks} ticks`)
 })
 
 test('a partition makes both sides suspect, then dead, and heals by itself', async (t) => {
   const { alpha, bravo, toBravo, toAlpha } = await startPair(t)
-  const events = [new EventLog(alpha), new EventLog(bravo)]
+  const [ofAlpha, ofBravo] = [new EventLog(alpha), new EventLog(bravo)]
   toBravo.cut()
   toAlpha.cut()
-  await events[0]?.first('peer:dead bravo')
-  await events[1]?.first('peer:dead alpha')
-  await quiet(500)
+  await Promise.all([ofAlpha.first('peer:dead bravo'), ofBravo.first('peer:dead alpha')])
+  const returns = [
+    ofAlpha.first('peer:alive bravo', { from: ofAlpha.seen.length }),
+    ofBravo.first('peer:alive alpha', { from: ofBravo.seen.length }),
+  ]
   toBravo.mend()
   toAlpha.mend()
-  await Promise.all([alpha.ready(HANGS_MS), bravo.ready(HANGS_MS)])
-  for (const [index, other] of ['bravo', 'alpha'].entries()) {
-    const states = events[index]?.lines.filter((line) => line.startsWith('peer:'))
-    t.deepEqual(
-      states?.filter((line) => !line.startsWith('peer:suspect') && !line.startsWith('peer:busy')),
-      [`peer:dead ${other}`, `peer:alive ${other}`],
-    )
+  await Promise.all([...returns, alpha.ready(HANGS_MS), bravo.ready(HANGS_MS)])
+  t.true(alpha.peers()[0].outages.count >= 1)
+})
+
+ava('a partition is one death, one return and one outage of its length', async (t) => {
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  await sim.run(1000)
+  const events = { bravo: new EventLog(sim.node('alpha')), alpha: new EventLog(sim.node('bravo')) }
+  sim.partition(['alpha'], ['bravo'])
+  await sim.run(4000)
+  sim.heal()
+  await sim.run(5000)
+  for (const [other, { lines }] of Object.entries(events)) {
+    const verdicts = lines.filter((line) => /^peer:(?!suspect|busy)/.test(line))
+    t.deepEqual(verdicts, [`peer:dead ${other}`, `peer:alive ${other}`])
   }
-  const [view] = alpha.peers()
-  t.is(view?.outages.count, 1)
-  t.true((view?.outages.longestMs ?? 0) >= 500 && view?.outages.longestMs === view?.outages.totalMs)
+  const [{ outages }] = sim.node('alpha').peers()
+  t.like(outages, { count: 1, totalMs: outages.longestMs })
+  t.true(outages.longestMs >= 1000)
 })
 
 test('a network that swallows everything is noticed by silence, and heals by itself', async (t) => {
@@ -104,17 +115,16 @@ test('a network that swallows everything is noticed by silence, and heals by its
   toBravo.resume()
   toAlpha.resume()
   await Promise.all([alpha.ready(HANGS_MS), bravo.ready(HANGS_MS)])
-  t.is(alpha.peers()[0]?.state, 'alive')
+  t.true(await until(() => alpha.peers()[0]?.state === 'alive', 'bravo is alive'))
 })
 
 test('a cut of one direction is visible as a link that is down, and kills nobody', async (t) => {
-  const { alpha, bravo, toBravo } = await startPair(t, 500)
+  const { alpha, bravo, toBravo } = await startPair(t, PATIENT_TICK_MS)
   const events = new EventLog(alpha)
   toBravo.cut()
   await events.first('link:down bravo')
-  // More than twice the time that makes a peer dead of which nothing is heard.
-  await quiet(3500)
-  // Bravo's own link still carries its heartbeats to alpha.
+  alpha.handle('echo', (body) => body)
+  t.is(await bravo.call('echo', 1, { to: 'alpha', timeout: HANGS_MS }), 1)
   t.like(alpha.peers()[0], { state: 'alive', link: 'down' })
   t.like(bravo.peers()[0], { state: 'alive', link: 'open' })
   t.deepEqual(events.changes, ['link:down bravo'])
@@ -122,8 +132,47 @@ test('a cut of one direction is visible as a link that is down, and kills nobody
   await alpha.ready(HANGS_MS)
 })
 
+/** A transport whose dialed connections stay down, as behind a proxy that closes them, after `cut`. */
+function cuttable(open) {
+  const dialed = new Set()
+  const cutter = {
+    cut: () => undefined,
+    transport(listener, keys) {
+      const transport = open(listener, keys)
+      const dial = transport.dial.bind(transport)
+      cutter.cut = () => {
+        for (const connection of dialed) {
+          transport.hangUp(connection)
+          listener.down(connection, 'closed', 'closed')
+          listener.down(connection, 'silent', 'no handshake')
+        }
+      }
+      return Object.assign(transport, { dial: (...args) => [...dialed.add(dial(...args))].at(-1) })
+    },
+  }
+  return cutter
+}
+
+ava('the heartbeats on its own link keep a peer alive that cannot be dialed', async (t) => {
+  let cutter: ReturnType<typeof cuttable>
+  const wrapProcess = (name, settings, world) => {
+    if (name !== 'alpha') return [settings, world]
+    cutter = cuttable(world.transport)
+    return [settings, { ...world, transport: cutter.transport }]
+  }
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, wrapProcess })
+  await sim.run(1000)
+  const events = new EventLog(sim.node('alpha'))
+  cutter.cut()
+  // More than twice the silence that makes a peer dead.
+  await sim.run(3500)
+  t.like(sim.node('alpha').peers()[0], { state: 'alive', link: 'down' })
+  t.like(sim.node('bravo').peers()[0], { state: 'alive', link: 'open' })
+  t.deepEqual(events.changes, ['link:down bravo'])
+})
+
 test('each outage is counted, and the log tells the longest and all together', async (t) => {
-  const { alpha, toBravo, log } = await startPair(t)
+  const { alpha, toBravo, log } = await startPair(t, PATIENT_TICK_MS)
   for (let round = 1; round <= 3; round += 1) {
     await until(() => alpha.peers()[0]?.link === 'open', 'the link is open')
     // Only a link that held for a while is dialed again at once; a younger one may need a moment more.
@@ -139,7 +188,7 @@ test('each outage is counted, and the log tells the longest and all together', a
 })
 
 test('a restart of a link does not make anybody dead, and events tell down before up', async (t) => {
-  const { alpha, toBravo } = await startPair(t, 500)
+  const { alpha, toBravo } = await startPair(t, PATIENT_TICK_MS)
   const events = new EventLog(alpha)
   await until(() => (alpha.peers()[0]?.openMs ?? 0) > 300, 'the link has held')
   toBravo.drop()

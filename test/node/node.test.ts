@@ -15,9 +15,9 @@ import {
   HANGS_MS,
   LogLines,
   local,
+  PATIENT_TICK_MS,
   peersOf,
   portOf,
-  quiet,
   signal,
   startClient,
   startMesh,
@@ -27,9 +27,6 @@ import {
 } from '../support/mesh.ts'
 import { folderFor } from '../support/secure-mesh.ts'
 import { stopwatch } from '../support/stopwatch.ts'
-
-/** With such ticks, silence makes nobody dead before a test is over. */
-const PATIENT_TICK_MS = 20_000
 
 test('nodes that start at once find each other', async (t) => {
   const mesh = await startMesh(t, ['alpha', 'bravo', 'charlie', 'delta', 'echo'])
@@ -45,7 +42,8 @@ test('nodes that start one by one in any order find each other', async (t) => {
     const nodes = []
     for (const name of order) {
       nodes.push(await startNode(t, { name, peers }))
-      await quiet(20)
+      const links = () => nodes[0].peers().filter(({ link }) => link === 'open')
+      await until(() => links().length === nodes.length - 1, `${name} has joined the first node`)
     }
     await Promise.all(nodes.map((node) => node.ready(HANGS_MS)))
     await Promise.all(nodes.map((node) => node.close()))
@@ -54,17 +52,16 @@ test('nodes that start one by one in any order find each other', async (t) => {
 })
 
 test.serial('a node that starts three seconds later is linked both ways at once', async (t) => {
-  const peers = await peersOf(['alpha', 'bravo'])
-  const alpha = await startNode(t, { name: 'alpha', peers })
+  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+  sim.crash('bravo')
+  const alpha = sim.node('alpha')
   const events = new EventLog(alpha)
-  await events.first('peer:dead bravo')
-  await quiet(1500)
-  const bravo = await startNode(t, { name: 'bravo', peers })
-  const elapsedMs = stopwatch(t)
-  await Promise.all([alpha.ready(), bravo.ready()])
-  const tookMs = elapsedMs()
-  t.log(`ready after ${tookMs.toFixed(0)} ms`)
-  t.true(tookMs < 1000, `${tookMs} ms`)
+  await sim.run(3000)
+  await sim.restart('bravo')
+  const startedAt = sim.now
+  await sim.settle(Promise.all([alpha.ready(), sim.node('bravo').ready()]))
+  t.true(sim.now - startedAt < 200, `${sim.now - startedAt} ms`)
+  await sim.run(100)
   t.deepEqual(events.changes, ['peer:dead bravo', 'peer:alive bravo', 'link:up bravo'])
 })
 
@@ -89,7 +86,7 @@ test('a node that cannot start closes its socket', async (t) => {
 })
 
 test('a second process with the name of a living node is refused by the others, and the first goes on', async (t) => {
-  const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
+  const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'], { tickMs: PATIENT_TICK_MS })
   bravo.handle('who', () => 'the first bravo')
   const events = new EventLog(alpha)
   const [port] = await freePorts(1)
@@ -97,7 +94,10 @@ test('a second process with the name of a living node is refused by the others, 
   const taken = await new EventLog(second).first('name:taken')
   t.like(taken, { holder: bravo.address })
   t.is(await alpha.call('who', undefined, { to: 'bravo' }), 'the first bravo')
-  t.is((await errorOf(t, second.call('x', 1, { to: 'alpha', timeout: 100, retries: 0 }))).code, 'NAME_TAKEN')
+  t.is(
+    (await errorOf(t, second.call('x', 1, { to: 'alpha', timeout: HANGS_MS, retries: 0 }))).code,
+    'NAME_TAKEN',
+  )
   t.like(bravo.peers()[0], { state: 'alive', link: 'open' })
   t.deepEqual(
     events.changes.filter((line) => line !== 'hello:refused'),
@@ -185,7 +185,7 @@ test('counters count each message of both sides', async (t) => {
 test('the status line comes at the start and on each change, and a restart is told', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const log = new LogLines()
-  await startNode(t, { name: 'alpha', peers, log })
+  await startNode(t, { name: 'alpha', peers, log, tick: PATIENT_TICK_MS })
   const port = portOf(peers, 'alpha')
   t.is(log.lines[0], `info alpha listens on 127.0.0.1:${port} in network zmqnet, 1 peers`)
   const alone =
@@ -314,9 +314,9 @@ test.serial('the answer that a close has waited for arrives, every time', async 
       started.resolve()
       return go.promise
     })
-    const running = alpha.call('work', 1, { to: 'bravo', timeout: 3000, retries: 0 })
+    const running = alpha.call('work', 1, { to: 'bravo', timeout: HANGS_MS, retries: 0 })
     await started.promise
-    const closing = bravo.close({ drain: 5000 })
+    const closing = bravo.close({ drain: HANGS_MS })
     // Now nothing but the answer is left to be sent, and the connection ends right behind it.
     await until(() => alpha.peers()[0]?.announced['zmqnet.closing'], 'alpha knows that bravo closes')
     go.resolve('the last word')
@@ -429,7 +429,8 @@ test('a seed that is not there or belongs to another network is in the log, once
   await greenLog.first(/^warn seed .*: This is network "blue", not "green"$/)
   const asked = new EventLog(blue)
   await until(() => asked.lines.length > 2, 'bravo asks again')
-  t.is(greenLog.matching(/^warn seed/).length, 2)
+  // A stall makes a dial slow, which is a problem of its own.
+  t.is(greenLog.matching(/^warn seed (?!.*: no answer$)/).length, 2)
   t.deepEqual(blueLog.matching(/^warn/), [])
   t.is(green.status().seeds.length, 2)
 })

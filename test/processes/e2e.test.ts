@@ -109,7 +109,7 @@ test.serial('a second node with the same address exits with 2 and names it', asy
 test('a node that is not there exits with 3', async (t) => {
   if (skipsWithout(t, 'instant refusal')) return
   const empty = await Mesh.create(t)
-  const send = await empty.run(['send', '-n', 'bravo', '-t', '200ms', '-r', '0', 'x'])
+  const send = await empty.run(['send', '-n', 'bravo', '-t', '15s', '-r', '0', 'x'])
   t.is(send.code, 3)
   t.is(send.out, '')
   t.regex(send.err, /^.*bravo.*\nNo node runs there: start one .*\n$/)

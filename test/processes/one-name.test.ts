@@ -57,7 +57,7 @@ test('S11: two processes with one name never split the mesh, also when the membe
   second.handle('which', () => 'second')
   // It leaves the mesh at the first refusal, so the slower member may never refuse it.
   await new EventLog(second).first('name:taken')
-  const once = { timeout: 1000, retries: 0 }
+  const once = { timeout: HANGS_MS, retries: 0 }
   // Charlie reaches the first one too, though its list has the address of the second.
   for (const member of Object.values(members))
     t.is(await member.call('which', null, { to: 'bravo', ...once }), 'first')

@@ -42,7 +42,8 @@ for (const how of ['disconnects', 'stalls'])
   test(`Q10: the open messages of a device that ${how} go to another, and leave its session`, async (t) => {
     const [alpha, bravo] = await twoEndpoints(t, how === 'stalls' ? { limits: { stalledMs: 1000 } } : {})
     const raw = await mute(t, alpha)
-    for (const text of numbers(3)) await alpha.node.publish('jobs/a', text)
+    // In one turn, so that the device has all three before it counts as stalled.
+    await Promise.all(numbers(3).map((text) => alpha.node.publish('jobs/a', text)))
     await raw.has('000332')
     const other = await subscriber(t, bravo, JOBS)
     if (how === 'disconnects') raw.socket.destroy()

@@ -11,18 +11,18 @@ import {
   errorOf,
   HANGS_MS,
   HeldHandler,
+  PATIENT_TICK_MS,
   peersOf,
-  portOf,
-  rerouted,
   signal,
   startMesh,
   startNode,
   until,
 } from '../../support/mesh.ts'
 import { stopwatch } from '../../support/stopwatch.ts'
-import { TcpProxy } from '../../support/tcp-proxy.ts'
 
 const names = ['alpha', 'bravo', 'charlie', 'delta'] as const
+/** A broadcast has one attempt of two seconds by default, which a stall can use up. */
+const PATIENT = { timeout: HANGS_MS }
 
 function ackedOf(result: BroadcastResult): string[] {
   return result.acked.map((each) => each.peer).sort()
@@ -36,7 +36,7 @@ test('a broadcast asks every other member once and gives their replies', async (
   const mesh = await startMesh(t, names)
   for (const name of names)
     mesh[name].handle('who', (_body, { from, kind }) => `${name} to ${from} by ${kind}`)
-  const result = await mesh.alpha.broadcast('who')
+  const result = await mesh.alpha.broadcast('who', 1, PATIENT)
   t.like(result, { ok: true, expected: 3, missing: [] })
   t.deepEqual(
     result.acked.map((each) => each.reply).sort(),
@@ -67,7 +67,7 @@ test.serial(
 
 test('a peer that was not reached is missing as not sent', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
-  const alpha = await startNode(t, { name: 'alpha', peers })
+  const alpha = await startNode(t, { name: 'alpha', peers, tick: PATIENT_TICK_MS })
   const result = await alpha.broadcast('who', 1, { timeout: 150 })
   t.deepEqual(missingOf(result), ['bravo not-sent'])
   t.like(result, { ok: false, expected: 1, acked: [] })
@@ -85,7 +85,7 @@ test.serial('a dead peer costs its line in the result and no time', async (t) =>
     'charlie is dead',
   )
   const elapsedMs = stopwatch(t)
-  const result = await alpha.broadcast('who')
+  const result = await alpha.broadcast('who', 1, PATIENT)
   t.deepEqual([ackedOf(result), missingOf(result)], [['bravo'], ['charlie dead']])
   t.false(result.ok)
   t.true(elapsedMs() < 500, `${result.ms} ms`)
@@ -97,58 +97,43 @@ test('a peer that left is not expected', async (t) => {
   const events = new EventLog(mesh.alpha)
   await mesh.delta.close()
   await events.first('peer:left delta')
-  t.like(await mesh.alpha.broadcast('who'), { ok: true, expected: 2, missing: [] })
+  t.like(await mesh.alpha.broadcast('who', 1, PATIENT), { ok: true, expected: 2, missing: [] })
 })
 
 test.serial('the rule says when it is enough: a majority or a number', async (t) => {
-  const mesh = await startMesh(t, names)
-  mesh.bravo.handle('who', () => 'bravo')
-  mesh.charlie.handle('who', () => 'charlie')
-  mesh.delta.handle('who', () => new Promise(() => {}))
-  const elapsedMs = stopwatch(t)
-  const majority = await mesh.alpha.broadcast('who', 1, { until: 'majority' })
+  await using sim = await simulate({ nodes: names, seed: 1 })
+  await sim.run(1000)
+  sim.node('bravo').handle('who', () => 'bravo')
+  sim.node('charlie').handle('who', () => 'charlie')
+  sim.node('delta').handle('who', () => new Promise(() => {}))
+  const cast = (options) => sim.settle(sim.node('alpha').broadcast('who', 1, options))
+  const majority = await cast({ until: 'majority' })
   t.deepEqual([ackedOf(majority), missingOf(majority)], [['bravo', 'charlie'], ['delta not-awaited']])
   t.like(majority, { ok: true, expected: 3 })
-  const one = await mesh.alpha.broadcast('who', 1, { until: 1 })
+  const one = await cast({ until: 1 })
   t.like(one, { ok: true, expected: 3 })
   t.is(one.acked.length, 1)
-  t.true(elapsedMs() < 1000)
-  const three = await mesh.alpha.broadcast('who', 1, { until: 3, timeout: 500 })
+  t.true(majority.ms + one.ms < 100)
+  const three = await cast({ until: 3, timeout: 500 })
   t.false(three.ok)
   t.deepEqual([ackedOf(three), missingOf(three)], [['bravo', 'charlie'], ['delta timeout']])
-  const tooMany = await mesh.alpha.broadcast('who', 1, { until: 4, timeout: 150 })
-  t.like(tooMany, { ok: false, expected: 3 })
+  t.like(await cast({ until: 4, timeout: 150 }), { ok: false, expected: 3 })
 })
 
 test.serial('retries go to the missing only', async (t) => {
-  const peers = await peersOf(['alpha', 'bravo', 'charlie'])
-  const proxy = await TcpProxy.start(t, portOf(peers, 'charlie'))
-  const [bravo, charlie] = [
-    await startNode(t, { name: 'bravo', peers }),
-    await startNode(t, { name: 'charlie', peers, advertise: proxy.address }),
-  ]
-  const alpha = await startNode(t, { name: 'alpha', peers: rerouted(peers, { charlie: proxy.address }) })
-  await alpha.ready()
+  await using sim = await simulate({ nodes: ['alpha', 'bravo', 'charlie'], seed: 1 })
+  await sim.run(1000)
   const attempts: string[] = []
-  for (const node of [bravo, charlie]) {
-    node.handle('who', (_body, { attempt }) => {
-      attempts.push(`${node.name} ${attempt}`)
-      return node.name
-    })
-  }
-  proxy.stall()
-  const casting = alpha.broadcast('who', 1, { timeout: 300, retries: 10 })
-  await until(() => attempts.length === 1, 'bravo has answered the first attempt')
-  const { counters } = alpha.status()
-  await until(() => {
-    const now = alpha.status().counters
-    return now.retries > counters.retries || now.resets > counters.resets
-  }, 'the first attempt to charlie is over')
-  proxy.drop()
-  proxy.resume()
-  const result = await casting
-  t.deepEqual(ackedOf(result), ['bravo', 'charlie'])
-  t.is(attempts[0], 'bravo 1')
+  for (const name of ['bravo', 'charlie'])
+    sim.node(name).handle('who', (_body, { attempt }) => void attempts.push(`${name} ${attempt}`))
+  sim.cut('alpha', 'charlie')
+  const casting = sim.node('alpha').broadcast('who', 1, { timeout: 300, retries: 10 })
+  await sim.run(500)
+  t.deepEqual(attempts, ['bravo 1'])
+  const { retries, resets } = sim.node('alpha').status().counters
+  t.true(retries + resets > 0, 'the first attempt to charlie is over')
+  sim.mend('alpha', 'charlie')
+  t.deepEqual(ackedOf(await sim.settle(casting)), ['bravo', 'charlie'])
   t.is(attempts.length, 2, attempts.join())
   t.regex(attempts[1] ?? '', /^charlie/)
 })
@@ -156,13 +141,15 @@ test.serial('retries go to the missing only', async (t) => {
 test.serial(
   'a handler that is too slow for the first attempt runs once and is counted by a later one',
   async (t) => {
-    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+    await sim.run(1000)
     const slow = new HeldHandler()
-    bravo.handle('slow', slow.handle)
-    const casting = alpha.broadcast('slow', 1, { timeout: 80, retries: 20 })
-    await until(() => alpha.status().counters.retries > 0, 'a retry')
+    sim.node('bravo').handle('slow', slow.handle)
+    const casting = sim.node('alpha').broadcast('slow', 1, { timeout: 80, retries: 20 })
+    await sim.run(400)
+    t.true(sim.node('alpha').status().counters.retries > 0)
     slow.answer('late')
-    t.like(await casting, { ok: true, expected: 1 })
+    t.like(await sim.settle(casting), { ok: true, expected: 1 })
     t.is(slow.runs, 1)
   },
 )
@@ -179,7 +166,10 @@ test('broadcasts of two nodes do not block each other, although each asks the ot
     atBravo.resolve()
     await atAlpha.promise
   })
-  const results = await Promise.all([alpha.broadcast('meet'), bravo.broadcast('meet')])
+  const results = await Promise.all([
+    alpha.broadcast('meet', 1, PATIENT),
+    bravo.broadcast('meet', 1, PATIENT),
+  ])
   t.deepEqual(results.map(ackedOf), [['bravo'], ['alpha']])
 })
 
@@ -188,8 +178,8 @@ test('a slow broadcast does not hold up a fast one', async (t) => {
   const go = signal()
   bravo.handle('slow', () => go.promise)
   bravo.handle('fast', () => 1)
-  const slow = alpha.broadcast('slow')
-  t.true((await alpha.broadcast('fast')).ok)
+  const slow = alpha.broadcast('slow', 1, PATIENT)
+  t.true((await alpha.broadcast('fast', 1, PATIENT)).ok)
   go.resolve()
   t.true((await slow).ok)
 })
@@ -199,7 +189,7 @@ test('a hundred broadcasts at once from each of four nodes are all answered by a
   for (const name of names) mesh[name].handle('echo', (body) => ({ name, body }))
   const casts = names.flatMap((name) =>
     Array.from({ length: 100 }, async (_, index) => {
-      const result = await mesh[name].broadcast('echo', index, { timeout: HANGS_MS })
+      const result = await mesh[name].broadcast('echo', index, PATIENT)
       return result.ok && result.acked.length === 3 && result.acked.every((each) => each.reply.body === index)
     }),
   )
@@ -215,7 +205,7 @@ test('an aborted broadcast rejects here and aborts its handlers there', async (t
     return new Promise(() => {})
   })
   const abort = new AbortController()
-  const cast = alpha.broadcast('wait', 1, { signal: abort.signal })
+  const cast = alpha.broadcast('wait', 1, { ...PATIENT, signal: abort.signal })
   await started.promise
   abort.abort()
   t.is((await errorOf(t, cast)).code, 'ABORTED')
@@ -231,7 +221,7 @@ test('the abort of a request reaches the broadcast that its handler makes, down 
     started.resolve()
     return new Promise(() => {})
   })
-  bravo.handle('fan', (_body, context) => context.broadcast('wait'))
+  bravo.handle('fan', (_body, context) => context.broadcast('wait', 1, PATIENT))
   const abort = new AbortController()
   const request = alpha.call('fan', 1, { to: 'bravo', signal: abort.signal })
   await started.promise

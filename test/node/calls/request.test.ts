@@ -1,25 +1,34 @@
 /**
  * Requests over real sockets, while nothing breaks: bodies, refusals, failures of handlers, time that crosses
- * hops, and cancelling from the caller to the last handler.
+ * hops, and cancelling from the caller to the last handler. Tests of timeouts run on the simulator's clock.
  */
 
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import type { BodyValue } from '../../../src/index.ts'
+import { simulate } from '../../../src/sim/index.ts'
 import { EVERYDAY_TABLES } from '../../support/everyday-tables.ts'
-import { errorOf, HeldHandler, peersOf, signal, startMesh, startNode, until } from '../../support/mesh.ts'
+import { errorOf, HANGS_MS, HeldHandler, peersOf, signal, startMesh, startNode } from '../../support/mesh.ts'
 import { stopwatch } from '../../support/stopwatch.ts'
 
 const MIB = 1024 * 1024
 
+/** Three linked nodes in virtual time. */
+async function simulated(t) {
+  const sim = await simulate({ nodes: ['alpha', 'bravo', 'charlie'], seed: 1 })
+  t.teardown(() => sim[Symbol.asyncDispose]())
+  await sim.run(1000)
+  return { sim, alpha: sim.node('alpha'), bravo: sim.node('bravo'), charlie: sim.node('charlie') }
+}
+
 test.serial('a request is answered by the handler of its verb, which learns who asked and how', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  const { sim, alpha, bravo } = await simulated(t)
   bravo.handle('greet', async (body, { from, verb, kind, attempt, remainingMs }) => {
     t.deepEqual({ from, verb, kind, attempt }, { from: 'alpha', verb: 'greet', kind: 'call', attempt: 1 })
     t.true(remainingMs > 7500 && remainingMs <= 10_000, `${remainingMs} ms remain`)
     return `hello ${body.name}`
   })
-  t.is(await alpha.call('greet', { name: 'x' }, { to: 'bravo' }), 'hello x')
+  t.is(await sim.settle(alpha.call('greet', { name: 'x' }, { to: 'bravo' })), 'hello x')
 })
 
 test.serial('every kind of body that can travel comes back as it went', async (t) => {
@@ -155,12 +164,18 @@ test.serial(
     bravo.handle('return', (index: number) => returned[index])
     for (const index of strange.keys()) {
       for (const verb of ['throw', 'reject']) {
-        const error = await errorOf(t, alpha.call(verb, index, { to: 'bravo', timeout: 1000, retries: 0 }))
+        const error = await errorOf(
+          t,
+          alpha.call(verb, index, { to: 'bravo', timeout: HANGS_MS, retries: 0 }),
+        )
         t.is(error.code, 'HANDLER_FAILED', `${verb} ${index}: ${error.message}`)
       }
     }
     for (const index of [0, 1]) {
-      const error = await errorOf(t, alpha.call('return', index, { to: 'bravo', timeout: 1000, retries: 0 }))
+      const error = await errorOf(
+        t,
+        alpha.call('return', index, { to: 'bravo', timeout: HANGS_MS, retries: 0 }),
+      )
       t.is(error.code, 'HANDLER_FAILED', `return ${index}: ${error.message}`)
     }
     t.deepEqual(await alpha.call('return', 2, { to: 'bravo' }), noPromise)
@@ -223,44 +238,42 @@ test.serial('a verb of zmqnet itself and a handler that is none are refused', as
 })
 
 test.serial('an attempt that nobody answers is repeated, and the request times out as unknown', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  const { sim, alpha, bravo } = await simulated(t)
   bravo.handle('never', () => new Promise(() => {}))
-  const startedAt = performance.now()
-  const elapsedMs = stopwatch(t)
-  const error = await errorOf(t, alpha.call('never', 1, { to: 'bravo', timeout: 250, retries: 2 }))
-  const tookMs = performance.now() - startedAt
+  const startedAt = sim.now
+  const error = await errorOf(
+    t,
+    sim.settle(alpha.call('never', 1, { to: 'bravo', timeout: 250, retries: 2 })),
+  )
+  const tookMs = sim.now - startedAt
   t.like(error, { code: 'TIMEOUT', outcome: 'unknown', safeToRetry: false, peer: 'bravo' })
   t.regex(error.message, /^Cannot call "never" on "bravo": no answer within \d+ ms and \d attempts$/)
-  t.true(tookMs >= 740 && elapsedMs() < 3000, `${tookMs} ms`)
+  t.true(tookMs >= 750 && tookMs < 1000, `${tookMs} ms`)
   t.true(alpha.status().counters.retries >= 1)
   const again = alpha.call('never', 1, { to: 'bravo', timeout: 300, retries: 0, idempotent: true })
-  t.true((await errorOf(t, again)).safeToRetry)
+  t.true((await errorOf(t, sim.settle(again))).safeToRetry)
 })
 
 test.serial('a deadline bounds all attempts together', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  const { sim, alpha, bravo } = await simulated(t)
   bravo.handle('never', () => new Promise(() => {}))
-  const startedAt = performance.now()
-  const elapsedMs = stopwatch(t)
-  const error = await errorOf(
-    t,
-    alpha.call('never', 1, { to: 'bravo', timeout: 100, retries: 50, deadline: 400 }),
-  )
-  t.is(error.code, 'TIMEOUT')
-  const tookMs = performance.now() - startedAt
-  t.true(tookMs >= 399 && elapsedMs() < 1500, `${tookMs} ms`)
+  const startedAt = sim.now
+  const call = alpha.call('never', 1, { to: 'bravo', timeout: 100, retries: 50, deadline: 400 })
+  t.is((await errorOf(t, sim.settle(call))).code, 'TIMEOUT')
+  t.is(sim.now - startedAt, 400)
 })
 
 test.serial(
   'a slow handler runs once although its caller asks again, and its late answer is taken',
   async (t) => {
-    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    const { sim, alpha, bravo } = await simulated(t)
     const slow = new HeldHandler()
     bravo.handle('slow', slow.handle)
     const reply = alpha.call('slow', 1, { to: 'bravo', timeout: 60, retries: 20 })
-    await until(() => alpha.status().counters.retries >= 2, 'two retries')
+    await sim.run(600)
+    t.true(alpha.status().counters.retries >= 2)
     slow.answer('late, but here')
-    t.is(await reply, 'late, but here')
+    t.is(await sim.settle(reply), 'late, but here')
     t.is(slow.runs, 1)
   },
 )
@@ -284,18 +297,19 @@ test.serial('the signal of the caller aborts the request here and the handler th
 })
 
 test.serial('the signal of a handler aborts when the time of its caller is over', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  const { sim, alpha, bravo } = await simulated(t)
   const reason = signal<string>()
   bravo.handle('wait', (_body, context) => {
     context.signal.addEventListener('abort', () => reason.resolve(context.signal.reason.code))
     return new Promise(() => {})
   })
-  t.is((await errorOf(t, alpha.call('wait', 1, { to: 'bravo', timeout: 300, retries: 0 }))).code, 'TIMEOUT')
-  t.is(await reason.promise, 'EXPIRED')
+  const call = alpha.call('wait', 1, { to: 'bravo', timeout: 300, retries: 0 })
+  t.is((await errorOf(t, sim.settle(call))).code, 'TIMEOUT')
+  t.is(await sim.settle(reason.promise), 'EXPIRED')
 })
 
 test.serial('the time that remains crosses two hops and only shrinks', async (t) => {
-  const { alpha, bravo, charlie } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
+  const { sim, alpha, bravo, charlie } = await simulated(t)
   const remaining: number[] = []
   charlie.handle('last', (_body, context) => {
     remaining.push(context.remainingMs)
@@ -303,11 +317,10 @@ test.serial('the time that remains crosses two hops and only shrinks', async (t)
   })
   bravo.handle('relay', async (_body, context) => {
     remaining.push(context.remainingMs)
-    const since = performance.now()
-    await until(() => performance.now() - since >= 60, '60 ms of work')
+    await sim.sleep(60, 'bravo')
     return context.call('last', undefined, { to: 'charlie' })
   })
-  t.is(await alpha.call('relay', 1, { to: 'bravo', timeout: 1500, retries: 0 }), 'from charlie')
+  t.is(await sim.settle(alpha.call('relay', 1, { to: 'bravo', timeout: 1500, retries: 0 })), 'from charlie')
   const [atBravo = 0, atCharlie = 0] = remaining
   t.true(atBravo <= 1500 && atBravo > 1000, `${atBravo} ms remained at bravo`)
   t.true(atCharlie <= atBravo - 50 && atCharlie > 500, `${atBravo} ms, then ${atCharlie} ms remained`)
@@ -338,18 +351,20 @@ test.serial('an abort travels over two hops to the last handler', async (t) => {
 })
 
 test.serial('a handler whose caller has run out of time starts no further hop', async (t) => {
-  const { alpha, bravo, charlie } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
+  const { sim, alpha, bravo, charlie } = await simulated(t)
   let runs = 0
   charlie.handle('last', () => {
     runs += 1
   })
   const inner = signal<string>()
   bravo.handle('relay', async (_body, context) => {
-    await until(() => context.remainingMs === 0 && context.signal.aborted, 'the end of the time')
+    await sim.sleep(400, 'bravo')
+    t.deepEqual([context.remainingMs, context.signal.aborted], [0, true])
     await context.call('last', undefined, { to: 'charlie' }).catch((error) => inner.resolve(error.code))
   })
-  await errorOf(t, alpha.call('relay', 1, { to: 'bravo', timeout: 300, retries: 0 }))
-  t.is(await inner.promise, 'ABORTED')
+  await errorOf(t, sim.settle(alpha.call('relay', 1, { to: 'bravo', timeout: 300, retries: 0 })))
+  t.is(await sim.settle(inner.promise), 'ABORTED')
+  await sim.run(1000)
   t.is(runs, 0)
 })
 

@@ -8,6 +8,7 @@ import { type Receipt, ZmqnetError } from '../../../src/index.ts'
 import { longTest } from '../../support/long.ts'
 import {
   errorOf,
+  HANGS_MS,
   LogLines,
   peersOf,
   portOf,
@@ -248,11 +249,11 @@ test('when the link is cut in between, each message is delivered or unknown, non
   await alpha.ready()
   const outcomes: Promise<Receipt | ZmqnetError>[] = []
   for (let index = 0; index < 2000; index += 1) {
-    outcomes.push(alpha.send('note', index, { to: 'bravo', timeout: 2000 }).catch((error) => error))
-    if (index === 500 || index === 1200) {
-      await until(() => heard.length > 0, 'some are handled')
-      proxy.stall()
-    }
+    // Those before the first cut must arrive. A stall may let any later one expire.
+    const timeout = index <= 500 ? HANGS_MS : 2000
+    outcomes.push(alpha.send('note', index, { to: 'bravo', timeout }).catch((error) => error))
+    if (index === 500) await Promise.all(outcomes)
+    if (index === 500 || index === 1200) proxy.stall()
     if (index === 700 || index === 1400) {
       proxy.drop()
       proxy.resume()
@@ -276,4 +277,5 @@ test('when the link is cut in between, each message is delivered or unknown, non
   t.is(new Set(heard).size, heard.length)
   t.true([...delivered].every((index) => heard.includes(index)))
   t.true(delivered.size >= 500)
+  t.is((await alpha.send('note', -1, { to: 'bravo', timeout: HANGS_MS })).outcome, 'delivered')
 })

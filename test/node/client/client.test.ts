@@ -11,8 +11,8 @@ import {
   errorOf,
   HANGS_MS,
   LogLines,
+  PATIENT_TICK_MS,
   peersOf,
-  quiet,
   signal,
   startClient,
   startMesh,
@@ -20,10 +20,23 @@ import {
   until,
 } from '../../support/mesh.ts'
 import { skipsWithout } from '../../support/skip.ts'
-import { stopwatch } from '../../support/stopwatch.ts'
 
-/** A refusal is reported when the time is over, so these tests last this long. They run side by side. */
-const REFUSAL_MS = 3000
+/**
+ * The error of a client of "alpha" that connects with a timeout. That error names what was known when the time
+ * was over, so the time is virtual.
+ */
+async function connectError(t, change, prepare = (_sim) => undefined) {
+  const wrapProcess = (name, settings, world) => [
+    name === 'alpha'
+      ? { ...settings, network: 'mine' }
+      : { ...settings, network: 'mine', ...change(settings) },
+    world,
+  ]
+  await using sim = await simulate({ nodes: ['alpha'], seed: 1, wrapProcess })
+  prepare(sim)
+  const error = await errorOf(t, sim.settle(sim.client('alpha')))
+  return { error, tookMs: sim.now }
+}
 
 /** A client of "alpha" whose timeouts begin when it is connected. */
 function connectedClient(t, peers) {
@@ -136,7 +149,7 @@ test('a client of another network is refused with the reason', async (t) => {
   const other = { ...peers, network: 'yours' }
   const log = new LogLines()
   const client = await startClient(t, 'alpha', { peers: other, log })
-  const error = await errorOf(t, connect('alpha', { peers: other, timeout: REFUSAL_MS }))
+  const { error } = await connectError(t, () => ({ network: 'yours', timeoutMs: 3000 }))
   t.is(error.code, 'REFUSED')
   t.is(
     error.message,
@@ -149,9 +162,8 @@ test('a client of another network is refused with the reason', async (t) => {
 })
 
 test('a client that expects another name at an address is refused', async (t) => {
-  const { peers } = await startMesh(t, ['alpha'])
-  const wrong = { peers: peers.peers.map(({ address }) => ({ name: 'bravo', address })) }
-  const error = await errorOf(t, connect('bravo', { peers: wrong, timeout: REFUSAL_MS }))
+  const wrong = ({ target }) => ({ target: { ...target, name: 'bravo' }, timeoutMs: 3000 })
+  const { error } = await connectError(t, wrong)
   t.is(error.code, 'REFUSED')
   t.regex(error.message, /wrong-node: This is "alpha", not "bravo"/)
 })
@@ -161,11 +173,12 @@ test.serial(
   async (t) => {
     if (skipsWithout(t, 'instant refusal')) return
     const peers = await peersOf(['alpha'])
-    const elapsedMs = stopwatch(t)
-    const error = await errorOf(t, connect('alpha', { peers, timeout: 200 }))
+    const crash = (sim) => sim.crash('alpha')
+    const { error, tookMs } = await connectError(t, () => ({ timeoutMs: 200 }), crash)
     t.like(error, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true, peer: 'alpha' })
     t.is(error.message, 'Cannot connect to "alpha" within 200 ms: refused')
-    t.true(elapsedMs() < 1000)
+    t.true(tookMs < 1000)
+    t.is((await errorOf(t, connect('alpha', { peers, timeout: 1 }))).code, 'NOT_SENT')
     const client = await startClient(t, 'alpha', { peers })
     t.is((await errorOf(t, client.message('x', { timeout: 100, retries: 1 }))).code, 'NOT_SENT')
     t.is((await errorOf(t, client.send('x', 1, { timeout: 100 }))).code, 'NOT_SENT')
@@ -247,14 +260,15 @@ test('a client waits for a node that starts later, and goes on with the next run
 })
 
 test('clients come and go without a word to the peers of their node', async (t) => {
-  const { alpha, peers } = await startMesh(t, ['alpha', 'bravo'])
+  const { alpha, peers } = await startMesh(t, ['alpha', 'bravo'], { tickMs: PATIENT_TICK_MS })
   const events = new EventLog(alpha)
   for (let round = 0; round < 20; round += 1) {
     const client = await connect('alpha', { peers, timeout: HANGS_MS })
     t.true((await client.message(round, { timeout: HANGS_MS })).ok)
     await client.close()
   }
-  await quiet(50)
+  // The node has read the goodbye of the last client when it has served another.
+  await (await connectedClient(t, peers)).ping({ timeout: HANGS_MS })
   t.deepEqual(events.changes, [])
 })
 

@@ -1,6 +1,7 @@
 /** Half-open connections of clients with real sockets. test/sim/silent-node.test.ts has the times. */
 
 import { createServer } from 'node:net'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import ava, { type ExecutionContext } from 'ava'
 import { Authority, type Client, connect } from '../../../src/index.ts'
 import { socketsOf, test } from '../../support/both-sockets.ts'
@@ -66,14 +67,19 @@ test('H7: behind a balancer, the answer of another node does not make a silent l
 test('a client gives the present reason when its address no longer refuses connections', async (t) => {
   const peers = await peersOf(['alpha'])
   const client = await startClient(t, 'alpha', { peers })
-  const problem = async () => (await errorOf(t, client.ping({ retries: 0, timeout: 500 }))).problem
   t.is((await errorOf(t, client.ping({ retries: 0, timeout: HANGS_MS }))).problem, 'refused')
-  let dials = 0
-  const stranger = createServer((socket) => {
-    dials += 1
-    socket.on('error', () => {}).end()
-  }).listen(portOf(peers, 'alpha'), '127.0.0.1')
+  const stranger = createServer((socket) => socket.on('error', () => {}).end())
+  stranger.listen(portOf(peers, 'alpha'), '127.0.0.1')
   t.teardown(() => void stranger.close())
-  await until(() => dials >= 2, 'the first dial has failed')
-  t.is(await problem(), 'no handshake')
+  // Only the client knows when a dial has failed: the stranger also sees the connection that diagnoses a
+  // refusal. While a dial is slow, the reason is "no answer".
+  let problem = 'refused'
+  for (
+    const giveUpAt = performance.now() + HANGS_MS;
+    problem !== 'no handshake' && performance.now() < giveUpAt;
+  ) {
+    await nextTurn()
+    problem = (await errorOf(t, client.ping({ retries: 0, timeout: 50 }))).problem
+  }
+  t.is(problem, 'no handshake')
 })
