@@ -5,24 +5,28 @@ import { connect, createServer } from 'node:net'
 import test from 'ava'
 import { readInvite } from '../../../src/keys/invite.ts'
 import { DirectIo } from '../../../src/transport/direct/pending-io.ts'
-import { HANGS_MS, startNode, until } from '../../support/mesh.ts'
+import { HANGS_MS, PATIENT_TICK_MS, startNode, until } from '../../support/mesh.ts'
 import { secureFiles } from '../../support/secure-mesh.ts'
 import { skipsWithout } from '../../support/skip.ts'
+import { startSteadyNode } from '../../support/steady-node.ts'
 import { ipcEndpoint, open } from '../../transport/recorder.ts'
 
 const PATIENT = { to: 'worker', deadline: HANGS_MS }
-const compute = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400)
+const SLOW_MS = 400
 
 test.serial('a large reply is written before the next slow handler begins', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const peers = { peers: ['caller', 'worker'].map((name) => ({ name, address: ipcEndpoint(t) })) }
-  const [caller, worker] = await Promise.all(
-    peers.peers.map(({ name }) => startNode(t, { name, peers, sockets: 'direct' })),
-  )
+  const options = { peers, sockets: 'direct', tick: PATIENT_TICK_MS }
+  const { node: worker, compute } = await startSteadyNode(t, { name: 'worker', ...options })
+  const caller = await startNode(t, { name: 'caller', ...options })
   let [begun, answered] = [0, 0]
   const behind = []
   worker.handle('render', (isSlow) => {
-    if (isSlow) compute(behind.push(begun++ - answered))
+    if (isSlow) {
+      behind.push(begun++ - answered)
+      compute(SLOW_MS)
+    }
     return Buffer.alloc(500_000)
   })
   // A new link sends small fragments until it is measured.
@@ -34,12 +38,13 @@ test.serial('a large reply is written before the next slow handler begins', asyn
 })
 
 for (const [when, handler] of Object.entries({
-  'at once': compute,
-  'after an await': async () => compute(await 0),
+  'at once': (compute) => compute(SLOW_MS),
+  'after an await': async (compute) => compute(await SLOW_MS),
 }))
   test.serial(`a secure node whose handlers compute ${when} completes handshakes between them`, async (t) => {
     const { peers, invite } = await secureFiles(t, ['worker'])
-    const node = await startNode(t, { name: 'worker', peers, invite: invite('worker'), sockets: 'direct' })
+    const options = { name: 'worker', peers, invite: invite('worker'), sockets: 'direct' }
+    const { node, compute } = await startSteadyNode(t, options)
     const { recorder, transport } = open(
       t,
       {},
@@ -49,7 +54,7 @@ for (const [when, handler] of Object.entries({
     const [dials, most] = [8, 7]
     for (let count = 0; count < dials; count += 1)
       transport.dial([peers.peers[0].address.replace('@', '@tcp://')])
-    node.handle('job', handler)
+    node.handle('job', () => handler(compute))
     // With a handler in every turn, the accepts alone would take one for each dial.
     for (let count = 0; count < most && recorder.count('up') < dials; count += 1)
       await node.call('job', 0, PATIENT)

@@ -108,12 +108,18 @@ test('a client warns of its expiry, and its node exports that time', async (t) =
   ])
 })
 
-test('an expired member is ready while it is alone, and not when a peer refuses it', async (t) => {
+/** Returns a function that sets the wall clock of this process ahead, until the serial test ends. */
+function wallClock(t): (byMs: number) => void {
+  const { now } = Date
+  t.teardown(() => Object.assign(Date, { now }))
+  return (byMs) => Object.assign(Date, { now: () => now() + byMs })
+}
+
+test.serial('an expired member is ready while it is alone, and not when a peer refuses it', async (t) => {
   const { authority, peers, invite } = await secureFiles(t, ['alpha', 'bravo'])
-  const endsAt = Date.now() + 3000
-  const { line } = authority.invite('bravo', { until: endsAt })
+  const { line } = authority.invite('bravo', { until: Date.now() + DAY })
   const bravo = await startNode(t, { name: 'bravo', peers, invite: line, log: new LogLines() })
-  await until(() => Date.now() > endsAt, 'it has expired')
+  wallClock(t)(2 * DAY)
   t.deepEqual(await new ReadinessCheck(bravo).whyNotReady(0), [])
   const alpha = await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })
   await until(() => bravo.peers()[0].link === 'refused', 'it is refused')
@@ -135,11 +141,13 @@ test('the metrics include the default registry of @prometheus-io/client, without
   t.regex(await createMetrics((await startMesh(t, ['alpha'])).alpha)(), /^parcels_total 1$/m)
 })
 
-test('members whose shared invitation has expired are not ready', async (t) => {
-  const { line: invite } = Authority.create('plant').invite('w-*', { until: Date.now() + 6000 })
+test.serial('members whose shared invitation has expired are not ready', async (t) => {
+  const { line: invite } = Authority.create('plant').invite('w-*', { until: Date.now() + DAY })
   const options = { invite, bind: '127.0.0.1:0', log: new LogLines() }
   const one = await startNode(t, { ...options, name: 'w-1', seeds: [] })
   await startNode(t, { ...options, name: 'w-2', seeds: [one.address] })
+  await until(() => one.peers().some(({ link }) => link === 'open'), 'both are linked')
+  wallClock(t)(2 * DAY)
   const isOut = ({ state, link }) => state === 'dead' && link === 'refused'
   await until(() => one.peers().some(isOut), 'both have expired')
   t.regex(String(await new ReadinessCheck(one).whyNotReady(0)), /refused by w-2: expired/)
