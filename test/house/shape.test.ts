@@ -4,6 +4,7 @@
 
 import test from 'ava'
 import { checkShape, checkTests } from './shape.ts'
+import { checkSleeps, PERMITTED_SLEEPS } from './sleeps.ts'
 import { linesOf, readSources, sourceFile, type Violation } from './source-file.ts'
 
 const HEADER = '/**\n * A sample.\n */\n'
@@ -21,7 +22,8 @@ test('every file of the project keeps to the shape', (t) => {
 })
 
 test('every test of the project runs, and none sleeps', (t) => {
-  t.deepEqual(linesOf(checkTests(readSources('test'))), [])
+  const sources = readSources('test')
+  t.deepEqual(linesOf([...checkTests(sources), ...checkSleeps(sources, PERMITTED_SLEEPS)]), [])
 })
 
 test('a file in good shape has no violation', (t) => {
@@ -42,11 +44,28 @@ test('planted faults of shape are found', (t) => {
 })
 
 test('planted tests that do not run, or that sleep, are found', (t) => {
-  for (const text of [
-    "test.only('x', f)",
-    "test.serial.skip('x', f)",
-    'await sleep(100)',
-    '// @ts-expect-error',
-  ])
+  for (const text of ["test.only('x', f)", "test.serial.skip('x', f)", '// @ts-expect-error'])
     t.is(checkTests([sourceFile('test/a.test.ts', text)]).length, 1, text)
+  for (const text of [
+    'await sleep(100)',
+    'await quiet(WAIT_MS)',
+    'await new Promise((resolve) => setTimeout(resolve, 5))',
+    "import { setTimeout as nap } from 'node:timers/promises'\nawait nap(5)",
+    'await timers.setTimeout(5)',
+    'for await (const _ of setInterval(20)) look()',
+    'await scheduler.wait(5)',
+    "await once(AbortSignal.timeout(5), 'abort')",
+    'Atomics.wait(cell, 0, 0, 5)',
+    'while (performance.now() < end);',
+    'for (const end = Date.now() + 5; Date.now() < end; );',
+    "await until(() => Date.now() > end, 'later')",
+  ])
+    t.is(checkSleeps([sourceFile('test/a.test.ts', text)], {}).length, 1, text)
+  t.deepEqual(checkSleeps([sourceFile('test/a.test.ts', 'await sim.sleep(5)')], {}), [])
+})
+
+test('a listed file may sleep exactly as often as listed, whatever follows the first dot of its name', (t) => {
+  const check = (text: string) =>
+    checkSleeps([sourceFile('test/0.4/a.long.test.ts', text)], { '0.4/a': [1, 'a reason'] }).length
+  t.deepEqual(['', 'quiet(1)', 'quiet(1); quiet(2)'].map(check), [1, 0, 2])
 })

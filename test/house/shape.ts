@@ -16,15 +16,10 @@ export function checkShape(sources: readonly SourceFile[]): readonly Violation[]
   return sources.flatMap((source) => checks.flatMap((check) => check(source)))
 }
 
-/** The rules for tests alone: none is left out of the run, none sleeps. */
+/** The rules for tests alone: none is left out of the run. sleeps.ts has the rule on real time. */
 export function checkTests(sources: readonly SourceFile[]): readonly Violation[] {
   return sources.flatMap((source) => [
     ...matches(source, /\btest(?:\.\w+)*\.(?:only|skip|failing|todo)\s*\(/g, 'A test must run and count'),
-    ...matches(
-      source,
-      /\b(?:sleep|delay)\s*\(\s*\d+/g,
-      'A test waits for an event with a deadline; it does not sleep',
-    ),
     ...uncheckedTypeTests(source),
   ])
 }
