@@ -176,7 +176,7 @@ test('what was published just before a node closes arrives', async (t) => {
   await alpha.publish('x', 1)
   await seen.reach(1)
   await alpha.publish('x', 2)
-  await alpha.close()
+  await alpha.close({ drain: HANGS_MS })
   await seen.reach(2)
   t.deepEqual(seen.values, [1, 2])
 })
@@ -185,7 +185,7 @@ test('what is published while a node closes settles, and a closed node refuses',
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   const large = Buffer.alloc(1024 * 1024)
   const last = [alpha.publish('x', 1, { until: 'all' }), alpha.publish('x', large)]
-  const closed = alpha.close()
+  const closed = alpha.close({ drain: HANGS_MS })
   t.deepEqual(
     (await Promise.all(last)).map(({ ok }) => ok),
     [true, true],

@@ -130,7 +130,8 @@ for (const how of ['wakes at another node', 'sleeps through the end of its node'
     const [alpha, bravo] = await twoEndpoints(t)
     await sleeper(t, alpha, JOBS)
     if (how.startsWith('wakes')) await bravo.node.publish('jobs/a', 'before', { until: 'all' })
-    const moving = how.startsWith('wakes') ? wake(t, bravo) : alpha.node.close().then(() => wake(t, bravo))
+    const close = () => alpha.node.close({ drain: 60_000 })
+    const moving = how.startsWith('wakes') ? wake(t, bravo) : close().then(() => wake(t, bravo))
     for (const text of numbers(50)) await bravo.node.publish('jobs/a', text, { until: 'all' })
     const { packets } = await moving
     const expected = [...(how.startsWith('wakes') ? ['before'] : []), ...numbers(50)]

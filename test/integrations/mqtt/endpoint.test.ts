@@ -9,6 +9,7 @@ import { hostOf } from '../../../src/node/host.ts'
 import {
   errorOf,
   HANGS_MS,
+  PATIENT_TICK_MS,
   peersOf,
   portOf,
   rerouted,
@@ -67,7 +68,8 @@ test('Q2: programs get bytes, and devices get bytes, text or JSON with QoS 1', a
 })
 
 test('Q3: PUBACK waits for the subscribing node, and messages in flight do not wait for each other', async (t) => {
-  const peers = await peersOf(['alpha', 'bravo'])
+  // A PUBACK does not wait for a dead node, so the stalled proxy must not make bravo one.
+  const peers = await peersOf(['alpha', 'bravo'], { tickMs: PATIENT_TICK_MS })
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const [node, bravo] = await Promise.all([
     startNode(t, { name: 'alpha', peers: rerouted(peers, { bravo: proxy.address }) }),
@@ -192,7 +194,7 @@ test('Q5: retained messages are those of the mesh, with the flag only on subscri
 })
 
 test('Q5: after a superseded message, the winning value comes again as news', async (t) => {
-  const peers = await peersOf(['alpha', 'bravo'])
+  const peers = await peersOf(['alpha', 'bravo'], { tickMs: PATIENT_TICK_MS })
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const nodes = await Promise.all([
     startNode(t, { name: 'alpha', peers: rerouted(peers, { bravo: proxy.address }) }),
