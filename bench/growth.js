@@ -46,7 +46,8 @@ const SHAPES = {
         await items.next()
         items.next().catch(() => {})
       })
-      return () => inLanes(10_000, 100, (index) => store.put(`key/${index}`, VALUE))
+      // These take longer than the 5 s after which each idle watch renews its poll.
+      return () => inLanes(100_000, 100, (index) => store.put(`key/${index % 10_000}`, VALUE))
     },
   },
   'a job among awaited results': {
