@@ -6,16 +6,17 @@
 
 import { splitKey } from '../../base/keys.ts'
 import { isError } from '../../base/realm.ts'
-import { AfterIoTimer } from '../os/after-io-timer.ts'
 import { hostOf, onEachInterface, withHost } from '../os/endpoint.ts'
+import { type LinkRuntime, type LinkTimer, REAL_RUNTIME } from '../os/link-runtime.ts'
 import type { NameLookup } from '../os/name-lookup.ts'
 
 /** If a lookup takes longer than this, the link dials the last address that worked, if there is one. */
 const LOOKUP_FALLBACK_MS = 200
 
 export class DialAddresses {
-  readonly #names: NameLookup
-  readonly #timer = new AfterIoTimer()
+  readonly #names: Pick<NameLookup, 'ask'>
+  readonly #runtime: LinkRuntime
+  readonly #timer: LinkTimer
   #endpoints: readonly string[]
   /** The endpoints not yet tried in this round. */
   #untriedEndpoints: string[] = []
@@ -27,10 +28,12 @@ export class DialAddresses {
   #cancelLookup: (() => void) | undefined
   #callback: ((found: string | Error) => void) | undefined
 
-  constructor(endpoints: readonly string[], names: NameLookup) {
+  constructor(endpoints: readonly string[], names: Pick<NameLookup, 'ask'>, runtime = REAL_RUNTIME) {
     this.#endpoints = endpoints
     this.#endpoint = endpoints[0] ?? ''
     this.#names = names
+    this.#runtime = runtime
+    this.#timer = runtime.newTimer()
   }
 
   /** The endpoint being dialed, with its unresolved host name and its key, if any. */
@@ -102,7 +105,8 @@ export class DialAddresses {
     this.#cancelLookup = this.#names.ask(host, (result) => {
       this.#cancelLookup = undefined
       if (!isError(result)) {
-        this.#untriedAddresses = shuffled(result.map((address) => withHost(endpoint, address)))
+        const addresses = result.map((address) => withHost(endpoint, address))
+        this.#untriedAddresses = shuffled(addresses, this.#runtime)
       }
       if (this.#callback !== undefined)
         this.#deliver(this.#untriedAddresses.pop() ?? this.#lastGoodAddress ?? (result as Error))
@@ -119,9 +123,9 @@ export class DialAddresses {
   }
 }
 
-function shuffled(endpoints: readonly string[]): string[] {
+function shuffled(endpoints: readonly string[], runtime: LinkRuntime): string[] {
   return endpoints
-    .map((endpoint) => ({ endpoint, order: Math.random() }))
+    .map((endpoint) => ({ endpoint, order: runtime.random() }))
     .sort((a, b) => a.order - b.order)
     .map(({ endpoint }) => endpoint)
 }

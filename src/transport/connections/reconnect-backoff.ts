@@ -3,7 +3,7 @@
  * keeps peers that were disconnected together from all redialing at the same time.
  */
 
-import { performance } from '../os/real-timers.ts'
+import { type LinkRuntime, REAL_RUNTIME } from '../os/link-runtime.ts'
 import type { TransportSettings } from '../settings.ts'
 
 type BackoffSettings = Pick<TransportSettings, 'redialMs' | 'redialMaxMs'>
@@ -22,20 +22,22 @@ const STABLE_MS = 250
 
 export class ReconnectBackoff {
   readonly #settings: BackoffSettings
+  readonly #runtime: LinkRuntime
   #maxDelayMs = 0
   #upSince = 0
 
-  constructor(settings: BackoffSettings) {
+  constructor(settings: BackoffSettings, runtime = REAL_RUNTIME) {
+    this.#runtime = runtime
     this.#settings = settings
   }
 
   up(): void {
-    this.#upSince = performance.now()
+    this.#upSince = this.#runtime.now()
   }
 
   /** Returns the delay after an established connection broke. */
   afterBreak(): number {
-    if (performance.now() - this.#upSince < STABLE_MS) return this.afterFailure()
+    if (this.#runtime.now() - this.#upSince < STABLE_MS) return this.afterFailure()
     this.#maxDelayMs = 0
     return MIN_RECONNECT_MS
   }
@@ -44,6 +46,6 @@ export class ReconnectBackoff {
   afterFailure(): number {
     const { redialMs, redialMaxMs } = this.#settings
     this.#maxDelayMs = Math.min(redialMaxMs, Math.max(redialMs, this.#maxDelayMs * 2))
-    return this.#maxDelayMs * (0.5 + Math.random() / 2)
+    return this.#maxDelayMs * (0.5 + this.#runtime.random() / 2)
   }
 }
