@@ -1,6 +1,10 @@
 /**
  * A whole mesh in one process, in virtual time. Real nodes run over a simulated network, and a test can
- * partition, crash, restart, pause and stall them. The same options and calls always produce the same run.
+ * partition, crash, restart, pause and stall them. Within one release, the same options and calls always
+ * produce the same run. Another release may produce another run from the same seed.
+ *
+ * Links redial with the production code, but their sockets and liveness probes are models (socket.ts,
+ * probe.ts). The comment of `Simulation` lists what is not simulated.
  *
  * Time advances only in `run`, `runUntil`, `settle`, `stop` and `close`. This file only wires up the
  * components: time (scheduler.ts, event-loop-bridge.ts), network (network.ts) and processes (member.ts).
@@ -50,8 +54,9 @@ import { Trace } from './trace.ts'
  * break and fill up; processes and their event loops; clocks; and random values. For retained values with
  * `persist`, each node has an in-memory disk that requires no extra package and survives every crash.
  *
- * Not simulated: libzmq and the kernel, CPU time (a handler takes no time unless it sleeps), full or damaged
- * disks, LMDB and etcd, threads, memory, and HTTP and MQTT servers.
+ * Not simulated: libzmq, direct sockets and the kernel, encryption, DNS, the effect of clock skew on redials,
+ * CPU time (a handler takes no time unless it sleeps), full or damaged disks, LMDB and etcd, threads, memory,
+ * and HTTP and MQTT servers.
  */
 export class Simulation implements AsyncDisposable {
   readonly seed: number

@@ -126,7 +126,8 @@ test('L9: a node that closes before a busy peer has read its HELLO does not look
   for (const event of ['peer:alive', 'peer:left', 'peer:dead'])
     sim.node('a').on(event, () => seen.push(event))
   await sim.restart('b')
-  await sim.run(12)
+  // The dial takes two round trips, so the HELLO is now on its way.
+  await sim.run(22)
   sim.stall('a', 300)
   await sim.stop('b')
   await sim.run(10_000)

@@ -99,6 +99,8 @@ class MemoryTransport implements Transport {
 
   reset(): void {}
 
+  pause(): void {}
+
   probe(): void {}
 
   hangUp(): void {}

@@ -1,7 +1,7 @@
 /**
  * A simulated connection between the process that dialed it and the process that accepted it. It has one
- * stream per direction, and each side closes independently. Its owners, dial.ts and transport.ts, receive its
- * events through `ConnectionSide`.
+ * stream per direction, and each side closes independently. Its owners, socket.ts and transport.ts, receive
+ * its events through `ConnectionSide`.
  *
  * Data that arrives at a closed side is lost. Data that a side sent before closing still arrives, unless that
  * side had unread input, in which case the operating system resets the connection.
@@ -15,11 +15,11 @@ import { type Packet, SimStream, type StreamDeps, type StreamEnds } from './stre
 export interface ConnectionSide {
   readonly process: SimProcess
   /** Called when a message arrives, in an event-loop turn of the owner's process. */
-  deliver(packet: Packet): void
+  deliver(frames: Buffer[]): void
   /**
    * Called when the peer has closed or is unresponsive. Runs as I/O thread work, not as an event-loop turn.
    */
-  ended(cause: 'closed' | 'silent' | 'unreachable'): void
+  ended(): void
   /** Called when the peer has read bytes, which frees buffer capacity. */
   drained(): void
 }
@@ -52,9 +52,9 @@ export class SimConnection {
       const ends: StreamEnds = {
         from: local.process,
         to: remote.process,
-        deliver: (packet) => remote.deliver(packet),
+        deliver: (frames) => remote.deliver(frames),
         lost: (packet, why) => observer.lost(local.process, remote.process, packet, why),
-        ended: () => remote.process.runIo(() => this.#notifyEnded(this.#opposite(end), 'closed')),
+        ended: () => this.#notifyEnded(this.#opposite(end), 'closed'),
         drained: () => local.drained(),
       }
       const keepalive = new Keepalive(world, local.process, remote.process, () =>
@@ -109,19 +109,14 @@ export class SimConnection {
     }
   }
 
-  /** Ends the dialing side after its liveness probe got no response. */
-  silence(cause: 'silent' | 'unreachable'): void {
-    this.#notifyEnded(this.#dialer, cause)
-  }
-
   /**
    * Closes one side and notifies its owner. If the peer closed the connection, messages that have already
    * arrived are still delivered.
    */
-  #notifyEnded(end: End, cause: 'closed' | 'silent' | 'unreachable'): void {
+  #notifyEnded(end: End, cause: 'closed' | 'silent'): void {
     if (!end.open) return
     this.#close(end, cause !== 'closed')
-    end.side.ended(cause)
+    end.side.ended()
   }
 
   #opposite(end: End): End {

@@ -1,7 +1,7 @@
 /**
  * TCP keepalive for one side of a connection. If the path to the peer stays cut, this side ends the
  * connection. Because the peer's kernel answers keepalives, they do not detect a stalled event loop or a
- * paused process. dial.ts has a separate liveness probe.
+ * paused process. The liveness probe does (probe.ts).
  */
 
 import type { TimerTask } from '../../base/deadlines.ts'

@@ -3,7 +3,7 @@
  * separate transport. Faults change the network conditions and the state of processes.
  *
  * A host stays up when its process dies, so a new dial to it is refused immediately. A dial gets no response
- * if the host is unknown or cut off, or if the process is paused.
+ * if the host is unknown or cut off. If the process is paused, the dial connects, but its handshake waits.
  */
 
 import type { PublicKey } from '../../base/keys.ts'
@@ -14,6 +14,7 @@ import type { Scheduler } from '../time/scheduler.ts'
 import type { Trace } from '../trace.ts'
 import { type LinkFaults, NetworkConditions } from './conditions.ts'
 import { type ConnectionObserver, type ConnectionSide, SimConnection } from './connection.ts'
+import { copyOf } from './copies.ts'
 import { describeLater } from './describe.ts'
 import { InjectedFaultCounter } from './injections.ts'
 import type { Packet } from './stream.ts'
@@ -118,10 +119,20 @@ export class SimNetwork implements ConnectionObserver {
     for (const connection of this.#connections) connection.forget(host)
   }
 
-  /** Returns a random delay for a TCP control packet under the current conditions. */
-  delayMs(from: string, to: string): number {
+  /** Sends a TCP control packet, which is dropped if the direction is cut at its arrival time. */
+  sendControl(from: string, to: string, onArrival: () => void): void {
     const [shortest, longest] = this.conditions.faults(from, to).delayMs
-    return shortest + this.random.below(longest - shortest + 1)
+    this.scheduler.at(this.scheduler.nowMs + shortest + this.random.below(longest - shortest + 1), () => {
+      if (this.conditions.isOpen(from, to)) onArrival()
+    })
+  }
+
+  /** Copies a message, because processes must not share memory, and adds its send to the trace. */
+  pack(sender: SimProcess, where: string, originals: readonly Uint8Array[]): Packet {
+    const frames = originals.map(copyOf)
+    const what = describeLater(frames)
+    this.note(sender, () => `send ${where} ${what()}`)
+    return { frames, sizeBytes: countBytes(frames), originals }
   }
 
   /** Adds a line to the trace. */
@@ -133,6 +144,10 @@ export class SimNetwork implements ConnectionObserver {
     const what = describeLater(packet.frames)
     this.note(from, () => `drop ${why} on the way to ${to.name}: ${what()}`)
   }
+}
+
+export function countBytes(frames: readonly Uint8Array[]): number {
+  return frames.reduce((sum, frame) => sum + frame.length, 0)
 }
 
 /** Parses "tcp://host:port". */

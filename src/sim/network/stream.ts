@@ -7,6 +7,7 @@
  * the stream.
  */
 
+import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { SimProcess } from '../time/process.ts'
 import type { Scheduler } from '../time/scheduler.ts'
@@ -21,6 +22,7 @@ export interface StreamDeps {
   readonly conditions: NetworkConditions
   /** Counts messages that were lost, duplicated or reordered. */
   readonly injections: InjectedFaultCounter
+  readonly queueBytes: number
 }
 
 /** The sending and receiving process of a stream, and its callbacks. */
@@ -28,10 +30,10 @@ export interface StreamEnds {
   readonly from: SimProcess
   readonly to: SimProcess
   /** Called when the receiver's event loop reads a message. */
-  deliver(message: Packet): void
+  deliver(frames: Buffer[]): void
   /** Called when a message is dropped. */
   lost(message: Packet, why: string): void
-  /** Called when the sender has closed and all earlier messages have arrived or been lost. */
+  /** Called in the receiver's I/O thread when the sender has closed, after all earlier messages. */
   ended(): void
   /** Called when the receiver has read bytes, which frees buffer capacity. */
   drained(): void
@@ -39,7 +41,7 @@ export interface StreamEnds {
 
 /** A message of one or two frames in flight. */
 export interface Packet {
-  readonly frames: readonly Uint8Array[]
+  readonly frames: Buffer[]
   readonly sizeBytes: number
   /** The sender's original frames, which must not change while the message is in flight. */
   readonly originals: readonly Uint8Array[]
@@ -48,8 +50,8 @@ export interface Packet {
 /** The delay of a reordered message is up to this many times the longest normal delay. */
 const REORDER_FACTOR = 4
 
-/** An item in flight: a message, or the end of the stream. */
-type Item = Packet | 'end'
+/** An item in flight: a message, or a signal, which is a task for the receiver's I/O thread. */
+type Item = Packet | (() => void)
 
 /** One direction of a connection. */
 export class SimStream {
@@ -75,6 +77,11 @@ export class SimStream {
     return this.#inFlightBytes
   }
 
+  /** True if a message of this size must wait. Any size may be sent when nothing else is in flight. */
+  isFull(sizeBytes: number): boolean {
+    return this.#inFlightBytes > 0 && this.#inFlightBytes + sizeBytes > this.#world.queueBytes
+  }
+
   /** Sends a message. The stream owns its frames from now on. */
   send(packet: Packet): void {
     const { random, injections } = this.#world
@@ -91,9 +98,14 @@ export class SimStream {
     }
   }
 
+  /** Sends a handshake step or the close. It arrives after all earlier messages, and never twice. */
+  signal(onArrival: () => void): void {
+    this.#scheduleArrival(onArrival, this.#inOrderArrivalMs())
+  }
+
   /** Closes the sender's side. The receiver is notified after all earlier messages. */
   end(): void {
-    this.#scheduleArrival('end', this.#inOrderArrivalMs())
+    this.signal(() => this.#ends.ended())
   }
 
   /** Simulates the TCP reset of a sender that closes with unread input: messages in flight are lost. */
@@ -157,10 +169,10 @@ export class SimStream {
   }
 
   #arrive(item: Item): void {
-    if (this.#isHalfOpen) {
-      if (item !== 'end') this.#ends.lost(item, 'half-open')
-    } else if (item === 'end') {
-      if (!this.#broken) this.#ends.ended()
+    if (typeof item === 'function') {
+      if (!this.#isHalfOpen && !this.#broken) this.#ends.to.runIo(item)
+    } else if (this.#isHalfOpen) {
+      this.#ends.lost(item, 'half-open')
     } else if (this.#ends.to.alive) {
       this.#ends.to.runTurn(() => this.#read(item))
     } else {
@@ -173,7 +185,7 @@ export class SimStream {
     this.#inFlightBytes -= packet.sizeBytes
     if (this.#broken) this.#ends.lost(packet, 'too late')
     else if (this.#isReset) this.#ends.lost(packet, 'reset')
-    else this.#ends.deliver(packet)
+    else this.#ends.deliver(unpack(packet))
     this.#ends.drained()
   }
 
@@ -194,4 +206,12 @@ export class SimStream {
   #canProcess(): boolean {
     return this.#broken || this.#world.conditions.isOpen(this.#ends.from.host, this.#ends.to.host)
   }
+}
+
+function unpack({ frames, originals }: Packet): Buffer[] {
+  for (const [index, frame] of frames.entries()) {
+    const original = originals[index] as Uint8Array
+    assert(Buffer.compare(frame, original) === 0, 'a frame was changed by its sender while it travelled')
+  }
+  return frames
 }

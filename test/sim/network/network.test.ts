@@ -10,14 +10,14 @@ import { Rig } from '../rig.ts'
 const timeless = (lines: readonly string[]): string[] => lines.map((line) => line.replace(/^\d+ /, ''))
 const timeOf = (line: string | undefined): number => Number(line?.split(' ')[0])
 
-test('a dialed connection is up after a round trip', async (t) => {
+test('a dialed connection is up after two round trips: the TCP connect and the handshake', async (t) => {
   const rig = new Rig({ faults: { delayMs: [7, 7] } })
   const bravo = rig.peer('bravo')
   const alpha = rig.peer('alpha')
   void bravo.transport.listen('tcp://bravo:7000')
   const connection = alpha.transport.dial(['tcp://bravo:7000'])
   await rig.run(100)
-  t.deepEqual(alpha.heard, [`14 up ${connection}`])
+  t.deepEqual(alpha.heard, [`28 up ${connection}`])
   t.is(alpha.transport.describe(connection), 'tcp://bravo:7000')
 })
 
@@ -173,7 +173,8 @@ for (const kind of ['partition', 'one-way cut', 'pause'] as const) {
     }
     alpha.transport.probe(1 as ConnectionId, false)
     alpha.transport.probe(1 as ConnectionId, false)
-    await rig.run(6000)
+    // A dial that the kernel of a paused process has accepted waits 8 s for its handshake.
+    await rig.run(kind === 'pause' ? 10_000 : 6000)
     const cause = kind === 'pause' ? 'silent' : 'unreachable'
     t.is(timeless(alpha.heard)[0], `down 1 ${cause}`)
     t.deepEqual([...new Set(timeless(alpha.heard).slice(1))], ['down 1 silent'])

@@ -1,0 +1,44 @@
+/**
+ * The liveness probe on simulated sockets, with the timing of transport/connections/probe.ts. The I/O thread
+ * of a stalled process answers it, and that of a paused process does not.
+ */
+
+import { PROBE_TIMES, type ProbeResult } from '../../transport/connections/probe.ts'
+import { createTimer } from '../time/link-runtime.ts'
+import { SimSocket, type SocketDeps } from './socket.ts'
+
+/** Calls `onResult` once, unless the probe is ended first. */
+export function openProbe(
+  deps: SocketDeps,
+  timeoutMs: number,
+  onResult: (result: ProbeResult) => void,
+): { end(): void } {
+  const { scheduler } = deps.network
+  const deadline = createTimer(scheduler, deps.process)
+  const nextAttempt = createTimer(scheduler, deps.process)
+  const lateAtMs = scheduler.nowMs + timeoutMs + PROBE_TIMES.stallMs
+  const sockets: SimSocket[] = []
+  let withoutAnswer: ProbeResult = 'unreachable'
+  const end = (): void => {
+    deadline.clear()
+    nextAttempt.clear()
+    for (const socket of sockets) socket.close()
+  }
+  const finish = (result: ProbeResult): void => {
+    end()
+    onResult(result)
+  }
+  const reached = (): void => {
+    withoutAnswer = 'silent'
+  }
+  const ready = (): void => finish('lives')
+  const events = { connected: reached, notConnected: reached, ended: reached, message: ready, ready }
+  const attempt = (): void => {
+    // The greeting precedes the check of keys, so a probe needs none.
+    sockets.push(new SimSocket(deps, events, () => true))
+    if (sockets.length < PROBE_TIMES.maxAttempts) nextAttempt.set(PROBE_TIMES.attemptIntervalMs, attempt)
+  }
+  deadline.set(timeoutMs, () => finish(scheduler.nowMs > lateAtMs ? 'unknown' : withoutAnswer))
+  attempt()
+  return { end }
+}
