@@ -74,8 +74,11 @@ test('a scrape gets the previous reading while a slow one goes on, and the next 
   await sim.settle(node.jobs.add('mail'))
   t.regex((await measure()).join(), /^incomplete 0,due{verb="mail"} 1,/)
   await sim.settle(node.jobs.add('mail'))
-  await sim.run(5000)
-  sim.setFaults({ delayMs: [400, 400] })
+  // The delay rises in steps, because a sudden silence of 400 ms may fail a probe and so break the link.
+  for (const ms of [100, 200, 300, 400]) {
+    sim.setFaults({ delayMs: [ms, ms] })
+    await sim.run(1250)
+  }
   const scrape = async () => (await sim.settle(createMetrics(node)())).match(/(?<=^zmqnet_jobs_).*/gm).join()
   t.regex(await scrape(), /^incomplete 0,due{verb="mail"} 1,/)
   await sim.run(15_000)
