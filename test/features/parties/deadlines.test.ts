@@ -31,7 +31,7 @@ call to: the receiver has left
   wait 8000, deadline 4000 | 4000 NOT_SENT not-sent           | 3811 NOT_SENT not-sent
 call to: the receiver returns after 3 s, and its handler hangs
   default                  | 0 NOT_SENT not-sent              | 20 NOT_SENT not-sent
-  wait 8000                | 13035 TIMEOUT unknown            | 13040 TIMEOUT unknown
+  wait 8000                | 13055 TIMEOUT unknown            | 13060 TIMEOUT unknown
   wait 8000, deadline 4000 | 4000 TIMEOUT unknown             | 3811 TIMEOUT unknown
 call to: the worker takes 3 s for each, and 2 calls are ahead
   default                  | 10 OVERLOADED rejected           | 30 OVERLOADED rejected
@@ -51,7 +51,7 @@ call any: nobody handles it
   wait 8000, deadline 4000 | 4000 NO_PROVIDER not-sent        | 3811 NO_PROVIDER not-sent
 call any: the receiver returns after 3 s, and its handler hangs
   default                  | 1000 NO_PROVIDER not-sent        | 1020 NO_PROVIDER not-sent
-  wait 8000                | 13035 TIMEOUT unknown            | 13040 TIMEOUT unknown
+  wait 8000                | 13055 TIMEOUT unknown            | 13060 TIMEOUT unknown
   wait 8000, deadline 4000 | 4000 TIMEOUT unknown             | 3811 TIMEOUT unknown
 call any: the worker takes 3 s for each, and 2 calls are ahead
   default                  | 9030 ok                          | 9050 ok
@@ -90,7 +90,7 @@ send: the receiver has left
 send: the receiver returns after 3 s, and its handler hangs
   default                  | 0 NOT_SENT not-sent              | 20 NOT_SENT not-sent
   timeout 2000             | 0 NOT_SENT not-sent              | 20 NOT_SENT not-sent
-  wait 8000                | 3045 ok                          | 3050 ok
+  wait 8000                | 3065 ok                          | 3070 ok
   wait 8000, timeout 2000  | 2000 NOT_SENT not-sent           | 1911 NOT_SENT not-sent
 send: a large send is ahead on a slow link
   default                  | 5600 ok                          | 12000 ok
@@ -114,7 +114,7 @@ put: the store has no majority
   deadline 3000            | 2502 STORE_UNAVAILABLE rejected  | 2461 STORE_UNAVAILABLE rejected
   timeout 3000             | 2502 STORE_UNAVAILABLE rejected  | 2461 STORE_UNAVAILABLE rejected
 put: 100 writes are ahead on a slow link
-  default                  | >10000 ok                        | 40641 ok
+  default                  | >10000 ok                        | 42041 ok
   deadline 3000            | 3000 STORE_UNAVAILABLE not-sent  | 3000 STORE_UNAVAILABLE not-sent
 put: 100 writes are ahead, and the store has no majority
   default                  | 10000 STORE_UNAVAILABLE not-sent | 10000 STORE_UNAVAILABLE not-sent
@@ -123,7 +123,7 @@ update: the store has no majority
   default                  | 9465 STORE_UNAVAILABLE not-sent  | 9533 STORE_UNAVAILABLE not-sent
   deadline 3000            | 2502 STORE_UNAVAILABLE not-sent  | 2461 STORE_UNAVAILABLE not-sent
 update: 100 writes are ahead on a slow link
-  default                  | >10000 ok                        | 45448 ok
+  default                  | >10000 ok                        | 46848 ok
   deadline 3000            | 3000 STORE_UNAVAILABLE not-sent  | 3000 STORE_UNAVAILABLE not-sent
 update: 3 updates of 4 s are ahead
   default                  | 12096 ok                         | 12186 ok
