@@ -54,6 +54,8 @@ test('W7: a result that does not fit is dropped and reported, and the job is don
   const added = await sim.settle(Promise.all(sizes.map((size) => sim.node('x').jobs.add('v', size))))
   for (const [index, { id }] of added.entries())
     t.is((await jobs.result('v', id))?.length, index < 6 ? sizes[0] : undefined)
+  // The runner warns when the store has confirmed its write, which a reader of the result may see first.
+  await sim.run(100)
   t.true(sim.trace.some((line) => line.includes('its result is dropped')))
 })
 
