@@ -120,6 +120,8 @@ scene(
     const got = []
     await sim.settle(far.subscribe('rows', (row) => void got.push(row)))
     sim.setFaults({ loss: 0.05 })
+    // The loss ends before the last of a client's four attempts, because chance could take them all.
+    sim.after(7000, () => sim.setFaults({ loss: 0 }))
     const published = []
     for (const row of numbers(100)) {
       published.push(party.publish('rows', row))
