@@ -80,8 +80,11 @@ test('P9: a slow function gets its turn beside a quick one', async (t) => {
 test('P9: conflicts do not extend the time of an update, and the next one has its own', async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   const store = storeOf('c')
+  const lastConflictAt = sim.now + 9500
   const beaten = store.update('n', async () => {
     await sim.sleep(WORK_MS)
+    // The function outlives its update, so a write near the deadline could conflict with the next update.
+    if (sim.now > lastConflictAt) await new Promise(() => {})
     await storeOf('d').put('n', 1)
     return 2
   })
