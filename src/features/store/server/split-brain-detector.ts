@@ -3,6 +3,7 @@
  * old primary still runs. Compares the primaries in the node metadata, but cannot decide which is right.
  */
 
+import type { PeerView } from '../../../node/api/views.ts'
 import { type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import { STORE_KEY, StoreMetadata } from '../protocol/messages.ts'
 
@@ -11,7 +12,7 @@ import { STORE_KEY, StoreMetadata } from '../protocol/messages.ts'
  * instead of time, so that a stall of this member does not use it up.
  */
 const TOLERATED_ROUNDS = 10
-/** For this many rounds, a new member rejects requests unless discovery is complete. */
+/** For this many rounds, a new member rejects requests unless it has met the mesh. */
 const DISCOVERY_ROUNDS = 2
 
 type DetectorHost = Pick<Host, 'name' | 'peers' | 'on' | 'discovery'>
@@ -73,12 +74,18 @@ export class SplitBrainDetector {
    */
   refusal(id: string, primary: string | undefined): string | undefined {
     if (this.#hasAgreed || primary === undefined) return undefined
-    if (this.#roundsSinceStart <= DISCOVERY_ROUNDS && this.#host.discovery !== 'complete')
+    if (this.#roundsSinceStart <= DISCOVERY_ROUNDS && !this.#hasMetMesh)
       return `"${this.#host.name}" still meets the mesh`
     const other = this.#reports(id).find(
       (each) => each.primary !== primary && (each.isCurrent || this.#rounds > 0),
     )
     return other && textOf([{ name: this.#host.name, primary }, other])
+  }
+
+  /** Discovery can complete before a peer's metadata arrives, which comes when that peer dials back. */
+  get #hasMetMesh(): boolean {
+    const isUnknown = ({ state, version }: PeerView): boolean => state === 'alive' && version === undefined
+    return this.#host.discovery === 'complete' && !this.#host.peers().some(isUnknown)
   }
 
   #reports(id: string | undefined): PeerReport[] {

@@ -157,6 +157,23 @@ test('P16: a member that starts during a conflict confirms no write', async (t) 
   t.like(await failure(storeOf('b').lock('job', () => {})), { code: 'STORE_UNAVAILABLE' })
 })
 
+test('P16: a member that starts during a conflict waits for the metadata of the peers it has reached', async (t) => {
+  const made = await promoted(t)
+  const { sim, storeOf, next } = made
+  await sim.run(15_000)
+  // The metadata of "a" arrives on the connection that "a" dials, two round trips after its WELCOME.
+  sim.setFaults({ delayMs: [50, 50] })
+  await restartAt(made, next)
+  await sim.runUntil(() =>
+    sim
+      .node('b')
+      .peers()
+      .every(({ link }) => link === 'open'),
+  )
+  const error = await made.failure(storeOf('b').put('early', 1))
+  t.regex(error.message, REASON)
+})
+
 test('P16: a member that starts during a failover waits for the others, and reports no conflict', async (t) => {
   const made = await promoted(t)
   const { sim, storeOf, a, next, stopped } = made
