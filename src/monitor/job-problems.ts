@@ -31,7 +31,7 @@ const STALLS: Readonly<Record<NonNullable<JobQueueStatus['stallCause']> | 'unkno
   ],
   'no-runner': ['they have no runner', 'start a member with --jobs, or read the logs of those that have it'],
   import: ['an import has not finished', 'let it finish, or run it again'],
-  store: ['the store takes no writes', 'mend its database; zmqnet status shows the error'],
+  store: ['the store takes no writes', 'repair its database; zmqnet status shows the error'],
   unknown: ['the cause is unknown', 'read the log of the runner, and check that it reaches the workers'],
 }
 

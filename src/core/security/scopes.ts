@@ -142,7 +142,7 @@ function validateVerb(verb: unknown): string | undefined {
 
 /** Rejects an empty prefix, among others, because an unset shell variable expands to one. */
 function validatePrefix(prefix: unknown): string | undefined {
-  if (typeof prefix !== 'string') return `it is ${typeof prefix}, not a text`
+  if (typeof prefix !== 'string') return `it is ${typeof prefix}, not a string`
   if (prefix === '') return 'it is empty; for all keys, use "store.read" or "store.write" in --allow'
   return isWellFormed(prefix) ? undefined : 'it has a lone surrogate (half a character)'
 }

@@ -16,7 +16,7 @@ export function validateTopic(topic: unknown): string | undefined {
 
 /** Returns the reason why `filter` is invalid, or undefined if it is valid. */
 export function validateFilter(filter: unknown): string | undefined {
-  if (typeof filter !== 'string') return `it is ${typeof filter}, not a text`
+  if (typeof filter !== 'string') return `it is ${typeof filter}, not a string`
   if (filter.length > MAX_TOPIC_LENGTH) return `it has more than ${MAX_TOPIC_LENGTH} characters`
   if (!isWellFormed(filter)) return 'it has a lone surrogate (half a character)'
   if (filter.startsWith('$')) return 'names that begin with $ are reserved'

@@ -23,7 +23,7 @@ test('a topic is not empty, and has no wildcards', (t) => {
     ['a/+', /only for filters/],
     ['$node/x', /reserved/],
     ['x'.repeat(65_536), /1024 characters/],
-    [7, /it is number, not a text/],
+    [7, /it is number, not a string/],
   ] as const)
     t.regex(validateTopic(topic) ?? '', fault)
 })
