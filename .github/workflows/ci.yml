@@ -9,7 +9,25 @@ permissions:
   contents: read
 
 jobs:
+  # It fails within minutes, before the whole gate has taken an hour of a runner.
+  quick:
+    strategy:
+      matrix:
+        node: [20, 26]
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+      - run: npm test
+      - run: npm run lint
+
   linux:
+    needs: quick
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # .ci/run needs root and Debian: its mirror has Node.js for ARM, and Ubuntu's Chromium is only a snap.
@@ -32,6 +50,7 @@ jobs:
 
   # .gitattributes keeps line feeds, although git on the Windows runner is set to convert them.
   desktop:
+    needs: quick
     strategy:
       fail-fast: false
       matrix:
