@@ -15,7 +15,7 @@ export class PartyProcesses {
 
   /** The script says "ready" when it takes orders. With `isOld`, it runs 0.8, which takes no batches. */
   start(role: { readonly name: string }, { isOld }: { readonly isOld: boolean }): Running {
-    const words = [JSON.stringify({ ...role, release: isOld ? libraryOf('836e1907') : undefined })]
+    const words = [JSON.stringify({ ...role, release: isOld ? libraryOf('0.8') : undefined })]
     const child = startScript(undefined, this.#script, words, { execArgv: [], deadlineMs: this.#deadlineMs })
     this.#children.set(role.name, child)
     return child

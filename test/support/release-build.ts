@@ -7,13 +7,16 @@ import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
+import { COMMITS } from '../releases/commits.ts'
 import { probe, runSync } from './child.ts'
 
 const CACHE = resolve('node_modules/.cache/zmqnet-releases')
 const require = createRequire(import.meta.url)
 
 /** The folder of the release, or undefined in a copy without the commit. */
-export function builtRelease(commit: string): string | undefined {
+export function builtRelease(name: string): string | undefined {
+  const commit = COMMITS[name]
+  if (commit === undefined) throw new Error(`test/releases/commits.ts lacks the release ${name}`)
   const recipe = readFileSync(import.meta.filename, 'utf8') + require('esbuild/package.json').version
   const folder = join(CACHE, `${commit}-${createHash('sha256').update(recipe).digest('hex').slice(0, 12)}`)
   if (existsSync(folder)) return folder
@@ -33,8 +36,8 @@ export function builtRelease(commit: string): string | undefined {
 }
 
 /** The file of a release's library. Undefined if this clone lacks the commit. */
-export function libraryOf(commit: string): string | undefined {
-  const folder = builtRelease(commit)
+export function libraryOf(name: string): string | undefined {
+  const folder = builtRelease(name)
   return folder && join(folder, 'library.cjs')
 }
 

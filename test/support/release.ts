@@ -35,8 +35,8 @@ export const today: Version = {
 }
 
 /** A macro that gives the release to a test. It skips the test in a copy without the commit. */
-export function loadRelease(commit: string) {
-  const folder = builtRelease(commit)
+export function loadRelease(name: string) {
+  const folder = builtRelease(name)
   const release = folder && {
     folder,
     get library(): Library {

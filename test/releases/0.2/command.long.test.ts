@@ -10,7 +10,7 @@ import { hasEvent, loadRelease, Project, today, type Version } from '../../suppo
 import { assertKept, keysIn } from '../../support/release-output.ts'
 import { describeEnd, flagsOf, PAGES, pagesAt } from '../shared/command.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 
 const COMMANDS = [
   ...'serve send call services subscribe publish ping status doctor forget bench'.split(' '),

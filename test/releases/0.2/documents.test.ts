@@ -5,7 +5,7 @@ import test from 'ava'
 import { local, until } from '../../support/mesh.ts'
 import { loadRelease, today, yjsOf } from '../../support/release.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 const require = createRequire(import.meta.url)
 
 test('a document is shared with a node of 0.2, whoever has it first', withRelease, async (t, release) => {

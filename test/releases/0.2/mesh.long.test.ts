@@ -6,7 +6,7 @@ import { dial, valueIn } from '../../support/foreign-client.ts'
 import { HANGS_MS, local, peersOf, portOf, until } from '../../support/mesh.ts'
 import { type Library, loadRelease, type Node, type NodeOptions, today } from '../../support/release.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 
 /** Larger than one ZeroMQ message, so that it travels in chunks. */
 const LARGE_BYTES = 2 * 1024 * 1024

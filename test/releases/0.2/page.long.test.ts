@@ -6,7 +6,7 @@ import { MeshView } from '../../../src/monitor/mesh-view.ts'
 import { HANGS_MS, local, startNode } from '../../support/mesh.ts'
 import { loadRelease } from '../../support/release.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 
 test('the live page shows a member of 0.2, and that its calls fail', withRelease, async (t, { library }) => {
   const old = await library.createNode({ name: 'old', bind: local(0) })

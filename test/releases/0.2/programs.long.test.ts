@@ -10,7 +10,7 @@ import { loadRelease, Project, today, type Version } from '../../support/release
 import { checkTypes } from '../../support/release-types.ts'
 import { hasExports } from '../shared/programs.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 const require = createRequire(import.meta.url)
 const WITH_PEERS = { PEERS_PATH: 'peers.json' }
 

@@ -4,7 +4,7 @@ import test from 'ava'
 import { HANGS_MS, local, temporaryFolder, until } from '../../support/mesh.ts'
 import { loadRelease, today } from '../../support/release.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 
 test(
   'a node of 0.2 gets retained values and wills as messages, and its clients get a clear error',

@@ -6,7 +6,7 @@ import { Server } from 'socket.io'
 import { peersOf, until } from '../../support/mesh.ts'
 import { loadRelease, socketIoOf, today, type Version } from '../../support/release.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 const NAMES = ['alpha', 'bravo', 'old']
 const SPACES = ['/', '/team']
 

@@ -4,7 +4,7 @@ import test from 'ava'
 import { zmqnet } from '../../cli/processes.ts'
 import { loadRelease } from '../../support/release.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 
 test('status says nothing of a store at a node of 0.2, and get says why', withRelease, async (t, release) => {
   const node = await release.library.createNode({ name: 'old', bind: '127.0.0.1:0' })

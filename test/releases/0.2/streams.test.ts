@@ -5,7 +5,7 @@ import test from 'ava'
 import { HANGS_MS, local } from '../../support/mesh.ts'
 import { loadRelease, today } from '../../support/release.ts'
 
-const withRelease = loadRelease('ea8e56d')
+const withRelease = loadRelease('0.2')
 
 test(
   'F7: a handler of 0.2 gives one item, and what it cannot do is an error',

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import type { ExecutionContext } from 'ava'
 import { releaseAt } from '../shared/release.ts'
 
-export const RELEASE = releaseAt('0.3', '7598848')
+export const RELEASE = releaseAt('0.3')
 export const { withRelease } = RELEASE
 
 /** The MQTT endpoint of 0.3 needs aedes 1.2, whatever today's needs. Nothing else of 0.3 does. */

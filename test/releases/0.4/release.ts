@@ -2,7 +2,7 @@
 
 import { releaseAt } from '../shared/release.ts'
 
-export const RELEASE = releaseAt('0.4', '21e4e77e')
+export const RELEASE = releaseAt('0.4')
 export const { withRelease, recorded } = RELEASE
 
 /** Files of mosquitto to import. mosquitto_passwd 2.0.11 has made the hashes of "sécret" and of "other". */

@@ -22,7 +22,7 @@ const outcomes = async (...tries) =>
   (await Promise.allSettled(tries)).map(({ reason }) => reason?.code ?? 'ok').join(' ')
 
 for (const [name, macro] of [
-  ['0.2', loadRelease('ea8e56d')],
+  ['0.2', loadRelease('0.2')],
   ['0.3', with03],
   ['0.4', withRelease],
 ]) {
@@ -181,7 +181,7 @@ test.serial('N8: a client stays at 0.4 until it needs a scope', withRelease, asy
 })
 
 for (const [name, macro, allow] of [
-  ['0.2', loadRelease('ea8e56d'), ['status']],
+  ['0.2', loadRelease('0.2'), ['status']],
   ['0.3', with03, []],
 ])
   test.serial(`N8: a client with scopes also leaves a node of ${name}`, macro, async (t, old) => {

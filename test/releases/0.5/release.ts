@@ -2,5 +2,5 @@
 
 import { releaseAt } from '../shared/release.ts'
 
-export const RELEASE = releaseAt('0.5', '9ff8f12e')
+export const RELEASE = releaseAt('0.5')
 export const { withRelease, recorded } = RELEASE

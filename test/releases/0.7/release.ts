@@ -2,4 +2,4 @@
 
 import { releaseAt } from '../shared/release.ts'
 
-export const RELEASE = releaseAt('0.7', 'e5e0a150')
+export const RELEASE = releaseAt('0.7')

@@ -2,4 +2,4 @@
 
 import { releaseAt } from '../shared/release.ts'
 
-export const RELEASE = releaseAt('0.8', '836e1907')
+export const RELEASE = releaseAt('0.8')

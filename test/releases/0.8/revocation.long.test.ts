@@ -11,7 +11,7 @@ import { RELEASE as RELEASE_6 } from '../0.6/release.ts'
 import { RELEASE as RELEASE_7 } from '../0.7/release.ts'
 import { RELEASE } from './release.ts'
 
-const RELEASE_2 = { name: '0.2', withRelease: loadRelease('ea8e56d') }
+const RELEASE_2 = { name: '0.2', withRelease: loadRelease('0.2') }
 const PATIENT = { wait: HANGS_MS, deadline: HANGS_MS }
 
 /** The linked members bravo and alpha, which each later invitation lists as its seeds in this order. */

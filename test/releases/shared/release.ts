@@ -10,7 +10,7 @@ import { loadRelease } from '../../support/release.ts'
 export type Release = ReturnType<typeof releaseAt>
 
 /** `name` is also its folder in test/releases. */
-export function releaseAt(name: string, commit: string) {
+export function releaseAt(name: string) {
   /**
    * A text that the release gave once, and that is committed, so that it need not run each time. To record it
    * again, delete its file. `record` must use only the release.
@@ -20,5 +20,5 @@ export function releaseAt(name: string, commit: string) {
     if (!existsSync(path)) writeFileSync(path, await record())
     return readFileSync(path, 'utf8')
   }
-  return { name, withRelease: loadRelease(commit), recorded }
+  return { name, withRelease: loadRelease(name), recorded }
 }

@@ -8,7 +8,7 @@ import { compare } from './checker.ts'
 import { planOf, play as playOn } from './workload.ts'
 
 export async function play({ seed }) {
-  const folder = builtRelease('09a32c8d')
+  const folder = builtRelease('0.6')
   if (folder === undefined) throw new Error('The history of this clone lacks release 0.6')
   const plan = planOf(seed)
   const before = await playOn(createRequire(import.meta.url)(join(folder, 'sim.cjs')), plan)

@@ -1,0 +1,12 @@
+/** The commit of each release. The tests build releases from these, and each gets the tag `vNAME.0`. */
+
+export const COMMITS = {
+  '0.1': 'aef1736c',
+  '0.2': 'ea8e56d4',
+  '0.3': '75988482',
+  '0.4': '21e4e77e',
+  '0.5': '9ff8f12e',
+  '0.6': '09a32c8d',
+  '0.7': 'e5e0a150',
+  '0.8': '836e1907',
+}
