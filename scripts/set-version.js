@@ -16,4 +16,5 @@ function replaceIn(path, pattern) {
 }
 
 replaceIn(join(ROOT, 'src/node/member/local-metadata.ts'), /(?<=export const VERSION = ')[^']+/)
-for (const page of pages.filter((path) => path.endsWith('.md'))) replaceIn(page, /(?<=zmqnet-)\d[\w.-]*(?=\.tgz)/)
+for (const page of pages.filter((path) => path.endsWith('.md')))
+  replaceIn(page, /(?<=zmqnet-)\d[\w.-]*(?=\.tgz)/)

@@ -120,7 +120,8 @@ function ofStore(store: StoreStatus): RawFinding[] {
     const detail = `${reason}. To fix it: ${fix}`
     if (cause === 'store-server')
       return { kind: 'store server', members: [subject], text: `${subject} has a store problem`, detail }
-    if (cause === 'store-warning') return { kind: 'store server', text: 'The store needs maintenance', detail }
+    if (cause === 'store-warning')
+      return { kind: 'store server', text: 'The store needs maintenance', detail }
     return { kind: 'store', text: 'The store cannot be used', detail }
   })
 }
