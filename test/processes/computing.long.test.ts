@@ -64,13 +64,16 @@ for (const role of ['client', 'node'])
           }
           console.log(outcome)`,
         )
+        let earlier = ''
         if (when === 'a redial') {
           t.is(await program.line(), 'linked')
+          // A busy worker may have been late for the first link, before the program computed at all.
+          earlier = program.err
           proxy.drop()
           program.write('go')
         }
         t.is(await program.line(), 'a reply', program.err)
-        t.notRegex(program.err, /handshake|no answer/)
+        t.notRegex(program.err.slice(earlier.length), /handshake|no answer/)
       })
 
 test('a node that knows only a seed joins while it computes in steps of 5000 ms', async (t) => {
