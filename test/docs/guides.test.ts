@@ -1,16 +1,35 @@
-/** The README leads to each page, and its figures are the measured ones. */
+/** The README leads to each page and has the measured figures. Guides leave options to the reference. */
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { PAGES } from './blocks.ts'
+import { GUIDES, PAGES } from './blocks.ts'
+
+const MAX_COLUMNS = 110
 
 const textOf = (page: string): string => readFileSync(page, 'utf8')
+
+test('no guide has a table of options', (t) => {
+  t.deepEqual(
+    GUIDES.filter((page) => /^\| *(?:option|flag)s? *\|/im.test(textOf(page))),
+    [],
+  )
+})
 
 test('the README links to each page', (t) => {
   t.deepEqual(
     PAGES.filter((page) => page !== 'README.md' && !textOf('README.md').includes(`](${page}`)),
     [],
   )
+})
+
+test('only the rows of tables are longer than a line', (t) => {
+  const long = PAGES.flatMap((page) =>
+    textOf(page)
+      .split('\n')
+      .filter((line) => line.length > MAX_COLUMNS && !line.startsWith('|'))
+      .map((line) => `${page}: ${line}`),
+  )
+  t.deepEqual(long, [])
 })
 
 test('the figures of the README are those of the page on performance, and no interval includes 1', (t) => {
