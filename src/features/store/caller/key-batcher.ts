@@ -3,7 +3,7 @@
  * request (P18). Batching applies to single attempts, so each operation keeps its own deadline and retries.
  */
 
-import type { ZmqnetError } from '../../../errors.ts'
+import { type ErrorCode, ZmqnetError } from '../../../errors.ts'
 import { type Answer, listenTo, resultOf } from '../../../node/host.ts'
 import { MAX_BATCH_BYTES } from '../protocol/batches.ts'
 import { asFailure, unavailable } from '../protocol/failures.ts'
@@ -19,6 +19,8 @@ const DEADLINE_SLACK = 1 / 64
 export interface BatchTransport extends RequestTransport {
   /** True if the next attempt goes to a member, or through a node, that announces batches. */
   takesBatches(): boolean
+  /** The code with which it fails an attempt whose time is over before it is sent. */
+  readonly lateCode: ErrorCode
 }
 
 type Single = 'get' | 'commit'
@@ -149,9 +151,10 @@ export class KeyBatcher implements RequestTransport {
   #sendAlone(kind: Single, operation: Operation): void {
     const { request, dueAt, signal } = operation
     const ms = dueAt - this.#host.now
-    if (ms <= 0 || signal?.aborted === true)
-      operation.reject(unavailable('its time was over before it was sent'))
-    else {
+    if (ms <= 0 || signal?.aborted === true) {
+      const message = 'its time was over before it was sent'
+      operation.reject(new ZmqnetError({ code: this.#transport.lateCode, outcome: 'not-sent', message }))
+    } else {
       operation.isSent = true
       operation.resolve(this.#ask(kind, request, { ms, signal }))
     }

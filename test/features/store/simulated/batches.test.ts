@@ -209,3 +209,10 @@ test('P18: keys beyond a page that the engine has cut short are not taken for mi
     numbers,
   )
 })
+
+test('P18: the puts of a client that computes past their deadline are NOT_SENT, as in 0.8', async (t) => {
+  const { sim, store } = await warm(t, { isClient: true })
+  const ends = endsOf(times(3, (index) => store.put(`n/${index}`, 1, { deadline: 400 })))
+  sim.stall('client-1', 600)
+  t.deepEqual((await sim.settle(ends)).slice(1), Array(2).fill('NOT_SENT not-sent'))
+})
