@@ -301,6 +301,26 @@ test('X5: of a callee that says goodbye, only what it has accepted is still awai
   t.deepEqual(failures(out), ['down'])
 })
 
+test('X5: after a goodbye, an unanswered idempotent request waits for a restart unless whenDown is fail', (t) => {
+  const goodbye = (caller) => caller.peerDown(10, 'bravo', { state: 'left', since: 10, text: 'it left' })
+  const close = (caller) => caller.linkClosed(10, 'bravo')
+  // The GOODBYE may arrive on the inbound connection, after the link has closed.
+  for (const [first, second] of [
+    [goodbye, close],
+    [close, goodbye],
+  ]) {
+    const { caller, out } = open()
+    const [failing, waiting] = ['fail', 'wait'].map((whenDown) =>
+      caller.start(0, 'bravo', order({ idempotent: true, whenDown })),
+    )
+    first(caller)
+    t.deepEqual(failures(out), [], `an answer can still arrive after ${first.name}`)
+    second(caller)
+    t.deepEqual(failures(out), ['down'])
+    t.deepEqual([failing.phase, waiting.phase], ['settled', 'sent'])
+  }
+})
+
 test('R16: an idempotent request that goes to another incarnation may have run before', (t) => {
   const { caller } = open()
   const request = caller.start(0, 'bravo', order({ idempotent: true }))

@@ -4,7 +4,6 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
-import { RETURN_MS } from '../../../src/core/rpc/caller.ts'
 import { HANDOVER, OFFER, Page, partOf } from '../../../src/features/topics/handover/pages.ts'
 import { FETCH } from '../../../src/features/topics/protocol/verbs.ts'
 import { encodeBody, hostOf } from '../../../src/node/host.ts'
@@ -360,8 +359,6 @@ test('T21: a healthy mesh that closes at once, a last node and drain: 0 give no 
   for (const way of ['together', 'last', 'no drain']) {
     const { sim, script, warnings } = await scene(t)
     await script([1])
-    // An idempotent request that crosses the script's GOODBYE waits for a restart, and would delay the close.
-    await sim.run(RETURN_MS)
     for (const name of ['hub', 'reader']) await sim.settle(sim.node(name).publish('t', 2))
     if (way === 'last') sim.crash('reader')
     if (way === 'no drain') sim.pause('reader')
