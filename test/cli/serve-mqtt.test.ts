@@ -55,7 +55,7 @@ test('--persist is for --keep-for and the endpoint, and for all topics without b
 test('--persist without its package starts no node, and names the cure', async (t) => {
   const { exitCode, err, calls } = await serve('--persist', { missingPackages: ['lmdb@3'] })
   t.deepEqual([exitCode, calls], [2, []])
-  t.regex(err, /npm install lmdb@3/)
+  t.regex(err, /npm install lmdb@3 --include=optional/)
 })
 
 test('--will takes JSON or text after the first equals sign', async (t) => {

@@ -67,7 +67,8 @@ export function planTopics(context: TopicContext, { hasEndpoint }: { hasEndpoint
     throw new UsageError('The backlog of a --group is only in memory; give --persist to another node')
   // Fail early. The node would only warn, as it does for disk errors, which may be transient.
   const missing = persist ? context.io.missingPackage('lmdb') : undefined
-  if (missing !== undefined) throw configError(`--persist needs the package lmdb; run npm install ${missing}`)
+  if (missing !== undefined)
+    throw configError(`--persist needs the package lmdb; run npm install ${missing} --include=optional`)
   const filters = new Set(named ?? (persist && !hasEndpoint ? ['#'] : []))
   const wills = willsOf(context)
   return {

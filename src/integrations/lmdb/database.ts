@@ -102,7 +102,9 @@ function loadLmdb(): typeof Lmdb {
     return createRequire(import.meta.filename)('lmdb')
   } catch (error) {
     const [reason] = (error as Error).message.split('\n')
-    const remedy = 'run "npm install lmdb@3.5.9"; if a bundler has dropped it, ship the whole node_modules'
+    // The binary of lmdb is an optional package too, which `omit=optional` in .npmrc would drop.
+    const install = 'npm install lmdb@3.5.9 --include=optional'
+    const remedy = `run "${install}"; if a bundler has dropped it, ship the whole node_modules`
     throw failed(`the embedded store needs the package lmdb (${reason}); ${remedy}`)
   }
 }

@@ -51,7 +51,7 @@ test('without the package lmdb, the error has the command that installs it', asy
     t,
     get(engine, 'a'),
     'STORE_FAILED',
-    new RegExp(`npm install lmdb@${optionalDependencies.lmdb}`),
+    new RegExp(`npm install lmdb@${optionalDependencies.lmdb} --include=optional`),
   )
   t.false(fs.existsSync(scene.dir))
   fs.symlinkSync(join(LMDB, '../../..'), join(scene.root, 'node_modules'))
