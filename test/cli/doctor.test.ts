@@ -171,13 +171,14 @@ test('a secure node of this machine is listed, and is a problem when no other on
   t.regex(beside.out, /3264 .*a secure node needs --invite/)
 })
 
-test('a revoked member is a note and no problem, whether it still runs or not', async (t) => {
+test('a revoked member that can stand down is a note and no problem, whether it still runs or not', async (t) => {
   const revoked = `revoked: the certificate of "bravo" was revoked; invite it again: zmqnet keys invite 'bravo'`
   for (const text of [revoked, 'refused']) {
     const gone = peerView('bravo', {
       state: 'dead',
       link: 'down',
       revoked: true,
+      version: '0.9.0',
       problem: { text, agoMs: 0 },
     })
     const status = {

@@ -1,6 +1,7 @@
 /** Nodes and clients of earlier releases in a mesh whose members tell clients of revocations (J6, J13). */
 
 import test from 'ava'
+import { diagnose } from '../../../src/cli/mesh/diagnosis.ts'
 import { freePorts, HANGS_MS, LogLines, local, temporaryFolder, until } from '../../support/mesh.ts'
 import { loadRelease, today } from '../../support/release.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
@@ -124,5 +125,24 @@ test.serial(
     }
     t.deepEqual([handled, messages], [[], ['before']])
     t.is(alpha.node.status().counters.violations, 0)
+  },
+)
+
+test.serial(
+  'doctor finds a revoked member of 0.8 until it is stopped, because it keeps its clients',
+  RELEASE.withRelease,
+  async (t, release) => {
+    const { alpha, bravo, revokeBravo } = await startPair(t, release)
+    const findingsAfter = async (problem) => {
+      await until(() => problem.test(alpha.node.peers()[0].problem?.text), `a dial has met ${problem}`)
+      const answers = [{ name: 'alpha', address: alpha.node.address, status: alpha.node.status() }]
+      return diagnose({ answers, lan: [] }).map(({ text, fix }) => `${text}; ${fix}`)
+    }
+    await revokeBravo()
+    t.deepEqual(await findingsAfter(/^revoked/), [
+      '"bravo" is revoked, but still serves its clients; stop it: it runs zmqnet 0.8.0, which does not stand down',
+    ])
+    await bravo.node.close({ drain: 0 })
+    t.deepEqual(await findingsAfter(/^refused/), [])
   },
 )
