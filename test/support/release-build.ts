@@ -13,9 +13,9 @@ import { probe, runSync } from './child.ts'
 const CACHE = resolve('node_modules/.cache/zmqnet-releases')
 const require = createRequire(import.meta.url)
 
-/** The folder of the release, or undefined in a copy without the commit. */
+/** The folder of the release with this name or commit, or undefined in a copy without the commit. */
 export function builtRelease(name: string): string | undefined {
-  const commit = COMMITS[name]
+  const commit = COMMITS[name] ?? Object.values(COMMITS).find((each) => each === name)
   if (commit === undefined) throw new Error(`test/releases/commits.ts lacks the release ${name}`)
   const recipe = readFileSync(import.meta.filename, 'utf8') + require('esbuild/package.json').version
   const folder = join(CACHE, `${commit}-${createHash('sha256').update(recipe).digest('hex').slice(0, 12)}`)
