@@ -30,7 +30,8 @@ export async function inLanes(count, work) {
 
 function answerOf(one, what) {
   return new Promise((done, fail) => {
-    const timer = setTimeout(() => fail(new Error(`No answer to "${what}" in time`)), MAX_WAIT_MS)
+    const late = () => fail(new Error(`No answer to "${what}" in time, from ${one.spawnargs.join(' ')}`))
+    const timer = setTimeout(late, MAX_WAIT_MS)
     const ended = () => fail(new Error(`A process ended before its answer to "${what}"`))
     one.once('exit', ended).once('message', ({ result }) => {
       clearTimeout(timer)

@@ -38,6 +38,12 @@ export async function bullmq() {
   const connectionTo = ({ port }) => ({ host: '127.0.0.1', port })
   // Both reconnect by themselves, while Redis starts or restarts.
   const ignore = () => {}
+  // By default, QueueEvents begins at its first read. That can follow the one check of `waitUntilFinished`,
+  // which then waits forever for a job that has ended between the two.
+  const openEvents = (places) => {
+    const options = { connection: connectionTo(places), lastEventId: `${Date.now() - 1}-0` }
+    return new QueueEvents(VERB, options).on('error', ignore)
+  }
   return {
     async work(places, { slots, handle }) {
       const options = { connection: connectionTo(places), concurrency: slots }
@@ -56,7 +62,7 @@ export async function bullmq() {
       return {
         add: (body, retries) => queue.add(VERB, body, retries && optionsOf(retries)),
         result(job) {
-          events ??= new QueueEvents(VERB, { connection: connectionTo(places) }).on('error', ignore)
+          events ??= openEvents(places)
           return job.waitUntilFinished(events)
         },
         async pause(isPaused) {
