@@ -57,7 +57,13 @@ async function runsManual(t, release) {
   project.write('all.mjs', programs.map((_, index) => `await import('./${index}.mjs')`).join('\n'))
   const expected = programs.flatMap((code) => [...code.matchAll(said)].map(([, text]) => `${text}\n`))
   const withoutTimes = (text) => text.replace(/\d+ ms/g, 'N ms')
-  t.is(withoutTimes(await project.run(['all.mjs'])), withoutTimes(expected.join('')))
+  const running = project.start(['all.mjs'])
+  // The deadline is for each line, because all programs together come near it on a busy machine.
+  for (const index of expected.keys())
+    await running.until((out) => out.split('\n').length > index + 1, `line ${index + 1}`)
+  const { code, out, err } = await running.ended()
+  t.is(code, 0, err)
+  t.is(withoutTimes(out), withoutTimes(expected.join('')))
 }
 
 /** Starts examples of a release. The peers file keeps them apart from other nodes on this machine. */
