@@ -128,6 +128,43 @@ test('a link that swallows everything is dialed afresh, and the request answered
   t.is(scene.alpha.take('done').length, 1)
 })
 
+/** Blocks alpha beyond an attempt. Afterwards it hears bravo on bravo's link, and then runs its timers. */
+function stall({ mesh, alpha, bravo }: Pair): void {
+  mesh.now += 5000
+  bravo.core.wake(mesh.now)
+  mesh.settle()
+  alpha.core.wake(mesh.now)
+  mesh.settle()
+}
+
+function pairWithUnansweredRequest(): Pair {
+  const scene = startPair()
+  scene.mesh.pass(1000)
+  scene.mesh.isLost = (from) => from === 'alpha'
+  ask(scene, { deadlineAt: scene.mesh.now + 60_000 })
+  return scene
+}
+
+test('L30: an attempt that times out during a local stall keeps the link', (t) => {
+  const scene = pairWithUnansweredRequest()
+  stall(scene)
+  t.deepEqual(scene.mesh.resets, [])
+  scene.mesh.isLost = () => false
+  stall(scene)
+  t.deepEqual(finishAll(scene.mesh, scene.bravo), [1])
+  t.is(scene.alpha.take('done').length, 1)
+  t.deepEqual(scene.mesh.resets, [])
+})
+
+test('L30: a node that stalls in every turn still replaces a half-open link', (t) => {
+  const scene = pairWithUnansweredRequest()
+  for (let turn = 0; turn < 3; turn += 1) stall(scene)
+  t.deepEqual(
+    scene.mesh.resets.map(({ link, why }) => [link.peer, why]),
+    [['bravo', 'lifeless']],
+  )
+})
+
 test('a link without an answer to Hello is dialed again, but not while an event loop is late', (t) => {
   for (const lateMs of [0, 600]) {
     const mesh = new CoreMesh()
