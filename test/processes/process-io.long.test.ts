@@ -1,6 +1,7 @@
 /**
  * The program as a process: signals, streams that end or fail, and its own end. It runs as it was compiled,
- * unlike in the other tests with processes, so that coverage counts it.
+ * unlike in the other tests with processes, so that coverage counts it. Such a start is slow, so the tests are
+ * serial.
  */
 
 import { existsSync } from 'node:fs'
@@ -34,14 +35,14 @@ async function serving(t: ExecutionContext, before?: string): Promise<Running> {
   return running
 }
 
-test('what was asked for is printed, and the process ends by itself', async (t) => {
+test.serial('what was asked for is printed, and the process ends by itself', async (t) => {
   const running = start(t, ['--version'])
   const { code, out, err } = await running.ended()
   t.deepEqual([code, err], [0, ''])
   t.regex(out, /^\d+\.\d+\.\d+\n$/)
 })
 
-test('a signal ends what runs in good order', async (t) => {
+test.serial('a signal ends what runs in good order', async (t) => {
   const running = await serving(t)
   running.kill('SIGTERM')
   const { code, out } = await running.ended()
@@ -56,7 +57,7 @@ function withIo(t: ExecutionContext, code: string): Running {
   return startProgram(t, process.execPath, ['--input-type=module', '-e', whole])
 }
 
-test('a second signal ends a process that does not end by itself', async (t) => {
+test.serial('a second signal ends a process that does not end by itself', async (t) => {
   const running = withIo(
     t,
     `setInterval(() => {}, 1000)
@@ -70,7 +71,7 @@ test('a second signal ends a process that does not end by itself', async (t) => 
   t.is((await running.ended()).code, 143)
 })
 
-test('a sleep ends with its time or with a signal', async (t) => {
+test.serial('a sleep ends with its time or with a signal', async (t) => {
   const running = withIo(
     t,
     `await io.sleep(1)
@@ -82,27 +83,30 @@ test('a sleep ends with its time or with a signal', async (t) => {
   t.deepEqual([code, out, err], [0, 'SIGINT', ''])
 })
 
-test('a reader of stdout that goes away ends it quietly, and nobody can be told that stderr is gone', async (t) => {
-  const { path } = await Mesh.create(t, ['alpha'])
-  const node = start(t, ['-p', path, 'serve', '-n', 'alpha', '--json'])
-  await node.until((out) => out.includes('"listening"'), 'listening')
-  const ping = start(
-    t,
-    ['-p', path, 'ping', '-n', 'alpha', '-c', '0', '-i', '10ms'],
-    "process.stderr.on('newListener', () => setImmediate(() => process.stderr.emit('error', new Error('gone'))))",
-  )
-  await ping.until((out) => out.includes('seq=1'), 'the first answer')
-  ping.closeOut()
-  const { code, err } = await ping.ended()
-  t.deepEqual([code, err], [0, ''])
-})
+test.serial(
+  'a reader of stdout that goes away ends it quietly, and nobody can be told that stderr is gone',
+  async (t) => {
+    const { path } = await Mesh.create(t, ['alpha'])
+    const node = start(t, ['-p', path, 'serve', '-n', 'alpha', '--json'])
+    await node.until((out) => out.includes('"listening"'), 'listening')
+    const ping = start(
+      t,
+      ['-p', path, 'ping', '-n', 'alpha', '-c', '0', '-i', '10ms'],
+      "process.stderr.on('newListener', () => setImmediate(() => process.stderr.emit('error', new Error('gone'))))",
+    )
+    await ping.until((out) => out.includes('seq=1'), 'the first answer')
+    ping.closeOut()
+    const { code, err } = await ping.ended()
+    t.deepEqual([code, err], [0, ''])
+  },
+)
 
 /** Whether this system has a command of this make. */
 function has(command: string, make: string): boolean {
   return probe(command, ['--version']).out.includes(make)
 }
 
-test('stdout that cannot be written is a fault', async (t) => {
+test.serial('stdout that cannot be written is a fault', async (t) => {
   if (!existsSync('/dev/full')) {
     skip(t, 'this system has no full disk to offer')
     return
@@ -119,7 +123,7 @@ test('stdout that cannot be written is a fault', async (t) => {
   t.regex(err, /ENOSPC/)
 })
 
-test('a text comes from standard input; one that cannot be read is a fault', async (t) => {
+test.serial('a text comes from standard input; one that cannot be read is a fault', async (t) => {
   const { path } = await Mesh.create(t, ['alpha'])
   const send = ['-p', path, 'send', '-n', 'alpha', '-t', '100ms', '-r', '0', '-']
   const running = start(t, send)
@@ -135,7 +139,7 @@ test('a text comes from standard input; one that cannot be read is a fault', asy
   t.regex(err, /no EIO/)
 })
 
-test('files are read, written and replaced where the user says', async (t) => {
+test.serial('files are read, written and replaced where the user says', async (t) => {
   const { folder } = await Mesh.create(t, ['alpha'])
   const path = join(folder, 'plant.authority')
   const run = async (...argv: readonly string[]): Promise<string> => {
@@ -151,7 +155,7 @@ test('files are read, written and replaced where the user says', async (t) => {
   t.deepEqual((await readdir(folder)).sort(), ['peers.json', 'plant.authority'])
 })
 
-test('a signal ends the wait for standard input', async (t) => {
+test.serial('a signal ends the wait for standard input', async (t) => {
   const { path } = await Mesh.create(t, ['alpha'])
   const running = start(
     t,
@@ -163,7 +167,7 @@ test('a signal ends the wait for standard input', async (t) => {
   t.is((await running.ended()).code, 130)
 })
 
-test('a fault of our own is one line and exits with 1', async (t) => {
+test.serial('a fault of our own is one line and exits with 1', async (t) => {
   const running = await serving(t, "process.once('SIGUSR2', () => { throw new Error('a bug') })")
   running.kill('SIGUSR2')
   const { code, out } = await running.ended()
@@ -171,7 +175,7 @@ test('a fault of our own is one line and exits with 1', async (t) => {
   t.regex(out, /"error":\{"code":"UNEXPECTED","message":"Unexpected: a bug"\}/)
 })
 
-test("an error in a timer of the user's module is shown as such, with its stack", async (t) => {
+test.serial("an error in a timer of the user's module is shown as such, with its stack", async (t) => {
   const path = join(await makeFolder(t), 'app.mjs')
   await writeFile(path, "export default () => { setTimeout(() => { throw new Error('late') }, 1) }")
   const { code, err } = await start(t, ['serve', '--load', path]).ended()
@@ -179,13 +183,13 @@ test("an error in a timer of the user's module is shown as such, with its stack"
   t.regex(err, /^Your module ".*app\.mjs" failed: late\nError: late\n +at .*app\.mjs:1:\d+/m)
 })
 
-test('what keeps the process alive after its end does not matter', async (t) => {
+test.serial('what keeps the process alive after its end does not matter', async (t) => {
   const running = start(t, ['--version'], 'setInterval(() => {}, 1000)')
   const { code, err } = await running.ended()
   t.deepEqual([code, err], [0, ''])
 })
 
-test('a terminal that is closed ends it in good order, by the signal that says so', async (t) => {
+test.serial('a terminal that is closed ends it in good order, by the signal that says so', async (t) => {
   if (!has('script', 'util-linux')) {
     skip(t, 'this system cannot make a terminal')
     return

@@ -3,6 +3,7 @@
 import { cpSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { ExecutionContext } from 'ava'
+import { runToEnd } from './child.ts'
 import { Project, type Version } from './release.ts'
 
 /** The entries of a release, each with its source and the values that it exported. */
@@ -102,11 +103,15 @@ export async function checkTypes(
 ): Promise<void> {
   const { folder } = release
   const project = new Project(t)
+  const compile = async (...args: string[]): Promise<void> => {
+    const { code, out, err } = await runToEnd(process.execPath, [TSC, ...args], { cwd: project.folder })
+    t.is(code, 0, out + err)
+  }
   const emit = ['--emitDeclarationOnly', '--noCheck', '--outDir', 'old', '--incremental', 'false']
   // Below node_modules, the compiler would take the source for a package.
   for (const path of ['package.json', 'tsconfig.json', 'src'])
     cpSync(join(folder, path), join(project.folder, 'source', path), { recursive: true })
-  await project.run([TSC, '--project', 'source', ...emit, '--tsBuildInfoFile', 'null'])
+  await compile('--project', 'source', ...emit, '--tsBuildInfoFile', 'null')
   const reference = pagesOf(release).find((page) => basename(page) === 'api.md')
   const lines = comparisons(readFileSync(reference, 'utf8'), entries)
   const blocks = blocksOf(release)
@@ -118,5 +123,5 @@ export async function checkTypes(
   const manual = { experimentalDecorators: true, useUnknownInCatchVariables: false }
   const compilerOptions = { ...checks, ...manual, target: 'es2023', module: 'nodenext', types: ['node'] }
   project.write('tsconfig.json', { compilerOptions, include: ['*'] })
-  await project.run([TSC])
+  await compile()
 }
