@@ -128,9 +128,9 @@ test('a link that swallows everything is dialed afresh, and the request answered
   t.is(scene.alpha.take('done').length, 1)
 })
 
-/** Blocks alpha beyond an attempt. Afterwards it hears bravo on bravo's link, and then runs its timers. */
-function stall({ mesh, alpha, bravo }: Pair): void {
-  mesh.now += 5000
+/** Blocks alpha. Afterwards it hears bravo on bravo's link, and then runs its timers. */
+function stall({ mesh, alpha, bravo }: Pair, ms = 5000): void {
+  mesh.now += ms
   bravo.core.wake(mesh.now)
   mesh.settle()
   alpha.core.wake(mesh.now)
@@ -156,14 +156,15 @@ test('L30: an attempt that times out during a local stall keeps the link', (t) =
   t.deepEqual(scene.mesh.resets, [])
 })
 
-test('L30: a node that stalls in every turn still replaces a half-open link', (t) => {
-  const scene = pairWithUnansweredRequest()
-  for (let turn = 0; turn < 3; turn += 1) stall(scene)
-  t.deepEqual(
-    scene.mesh.resets.map(({ link, why }) => [link.peer, why]),
-    [['bravo', 'lifeless']],
-  )
-})
+for (const ms of [1000, 5000])
+  test(`L30: a node that stalls for ${ms} ms in every turn replaces a half-open link in three turns`, (t) => {
+    const scene = pairWithUnansweredRequest()
+    for (let turn = 0; turn < 3; turn += 1) stall(scene, ms)
+    t.deepEqual(
+      scene.mesh.resets.map(({ link, why }) => [link.peer, why]),
+      [['bravo', 'lifeless']],
+    )
+  })
 
 test('a link without an answer to Hello is dialed again, but not while an event loop is late', (t) => {
   for (const lateMs of [0, 600]) {

@@ -25,7 +25,7 @@ function closed(): { caller: NamedCaller; out: Recorder<CallerEvent | OperationO
   const out = new Recorder<CallerEvent | OperationOutcome>()
   const longest: Random = { next: () => 1, below: (bound) => bound - 1 }
   const caller = byName(
-    timed((timers) => withOutcomes(new RpcCaller(timers, longest, LIFELESS_MS, out), out)),
+    timed((timers) => withOutcomes(new RpcCaller(timers, longest, () => LIFELESS_MS, out), out)),
     { bravo: callee('bravo') },
   )
   return { caller, out }

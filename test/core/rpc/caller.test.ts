@@ -26,7 +26,7 @@ function open(callees: Readonly<Record<string, PeerOperations>> = { bravo: calle
   const out = new Recorder<CallerEvent | OperationOutcome>()
   const longest: Random = { next: () => 1, below: (bound) => bound - 1 }
   const caller = byName(
-    timed((timers) => withOutcomes(new RpcCaller(timers, longest, LIFELESS_MS, out), out)),
+    timed((timers) => withOutcomes(new RpcCaller(timers, longest, () => LIFELESS_MS, out), out)),
     callees,
   )
   caller.linkOpened(0, 'bravo', SESSION)

@@ -118,7 +118,9 @@ class Story {
 
   constructor(seed: number) {
     this.#caller = byName(
-      timed((timers) => withOutcomes(new RpcCaller(timers, seededRandom(seed), 1250, this.#out), this.#out)),
+      timed((timers) =>
+        withOutcomes(new RpcCaller(timers, seededRandom(seed), () => 1250, this.#out), this.#out),
+      ),
       { bravo: callee('bravo') },
     )
     this.#callee = this.#start(incarnation(this.#nextIncarnation), 1)
@@ -321,7 +323,7 @@ test('whatever is asked during a total outage of answers, at most 1.09 times as 
     fc.property(orders, fc.nat(), (offered, seed) => {
       const out = new Recorder<CallerEvent | OperationOutcome>()
       const caller = byName(
-        timed((timers) => withOutcomes(new RpcCaller(timers, seededRandom(seed), 1250, out), out)),
+        timed((timers) => withOutcomes(new RpcCaller(timers, seededRandom(seed), () => 1250, out), out)),
         { bravo: callee('bravo') },
       )
       caller.linkOpened(0, 'bravo', { incarnation: incarnation(1), window: 1 })

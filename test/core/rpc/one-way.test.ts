@@ -16,7 +16,7 @@ const SESSION = { incarnation: incarnation(1), window: 1 }
 function open(count: number) {
   const out = new Recorder<OperationOutcome>()
   const caller = byName(
-    timed((timers) => withOutcomes(new RpcCaller(timers, seededRandom(1), 1250, out as never), out)),
+    timed((timers) => withOutcomes(new RpcCaller(timers, seededRandom(1), () => 1250, out as never), out)),
     { bravo: callee('bravo') },
   )
   caller.linkOpened(0, 'bravo', SESSION)
