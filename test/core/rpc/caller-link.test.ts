@@ -70,6 +70,17 @@ test('when the link never opens, nothing left: not sent', (t) => {
   t.deepEqual(failures(out), ['not-sent'])
 })
 
+test('the first copy on a new connection outlives its attempt, so that a stall does not drop it', (t) => {
+  const { caller, out } = open()
+  caller.start(0, 'bravo', order())
+  caller.linkClosed(100, 'bravo')
+  caller.linkOpened(200, 'bravo', { ...SESSION })
+  run(caller, 5000)
+  const [first, resent, duplicate] = out.sentOf('request')
+  t.deepEqual([first.expiresAt, resent.expiresAt], [10_000, 10_000])
+  t.true(duplicate.expiresAt <= 7500, 'a duplicate on the same connection ends with its attempt')
+})
+
 test('waiting costs no budget', (t) => {
   const { caller, out } = closed()
   for (let count = 0; count < 20; count += 1) caller.start(0, 'bravo', order({ deadlineAt: 60_000 }))
