@@ -47,6 +47,8 @@ process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))
 const counts = { passed: 0, skipped: 0 }
 /** For each failed test or step: its title, its place, and the command that runs it alone. */
 const failures = []
+/** Why each test failed. It is printed last, because a service of CI may keep only the end of the output. */
+const explanations = []
 
 step('build', build())
 if (isGate) step('biome check', lint())
@@ -54,6 +56,7 @@ await runTests(chosenFiles())
 step('no test ran', counts.passed + failures.length > 0)
 if (isAll && process.env.CI) step(`${counts.skipped} tests or files were skipped`, counts.skipped === 0)
 if (isGate || isAll) showTimes()
+for (const text of explanations) say(text)
 
 const hint = isQuick ? '; "npm test -- --all" adds servers and long runs' : ''
 say(`all in ${process.uptime().toFixed(1)} s${hint}`)
@@ -194,7 +197,7 @@ function showProgress(report, line) {
 function take({ title, skipped, details, followUp }) {
   if (details === undefined) counts[skipped === undefined ? 'passed' : 'skipped'] += 1
   else failures.push([title, ...followUp])
-  if (details !== undefined) say(`failed "${title}":\n${details.replace(/^/gm, '    ')}`)
+  if (details !== undefined) explanations.push(`failed "${title}":\n${details.replace(/^/gm, '    ')}`)
   if (skipped !== undefined) say(`skipped "${title}": ${skipped}`)
 }
 
