@@ -250,6 +250,50 @@ test('T21: the only member that could take a handover has the whole drain for it
   t.deepEqual(warnings(), [])
 })
 
+/** "script" closes beside a handler that never ends, and "hub" stalls when it is asked for `verb`. */
+async function closeAfterUsedDrain(t, { verb, stallMs, drain }) {
+  const { sim, got, start, script, warnings } = await scene(t)
+  sim.pause('reader')
+  await sim.run(3000)
+  await start('script')
+  sim.node('script').handle('endless', () => new Promise(() => {}))
+  await sim.run(500)
+  sim
+    .node('hub')
+    .call('endless')
+    .catch(() => {})
+  await sim.run(SOON_MS)
+  const host = hostOf(sim.node('script'))
+  const { call } = host
+  host.call = (asked, ...rest) => {
+    if (asked === verb) sim.stall('hub', stallMs)
+    return call(asked, ...rest)
+  }
+  const closeMs = await script([1], { drain })
+  sim.resume('reader')
+  await sim.run(QUIET_MS)
+  return { got, warnings: warnings(), closeMs }
+}
+
+for (const verb of [OFFER, HANDOVER]) {
+  test(`T21: a receiver has 1 s to answer ${verb}, although a handler has used up the drain`, async (t) => {
+    const { got, warnings } = await closeAfterUsedDrain(t, { verb, stallMs: 900 })
+    t.deepEqual([got, warnings], [[1], []])
+  })
+
+  test(`T21: close() waits for ${verb} no longer than 1 s, or than a shorter drain`, async (t) => {
+    for (const [drain, limitMs] of [
+      [100, 250],
+      [1000, 2050],
+      [3000, 4050],
+    ]) {
+      const { closeMs, warnings } = await closeAfterUsedDrain(t, { verb, stallMs: 8000, drain })
+      t.true(closeMs <= limitMs, `${closeMs} ms with a drain of ${drain} ms`)
+      t.is(warnings.length, 1)
+    }
+  })
+}
+
 test('T21: a slow taker gets all pages, also beside a script that closes and beyond the drain', async (t) => {
   const { sim, got, start, script, warnings } = await scene(t)
   sim.pause('reader')
