@@ -1,5 +1,6 @@
 /**
- * The crowd at a small size, and the faults that its checker must find.
+ * The crowd at a small size, and the faults that its checker must find. The crowd needs an idle machine: no
+ * call may reach its default deadline, and no publication the end of the default drain.
  */
 
 import test from 'ava'
