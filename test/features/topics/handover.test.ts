@@ -272,13 +272,19 @@ async function closeAfterUsedDrain(t, { verb, stallMs, drain }) {
   const closeMs = await script([1], { drain })
   sim.resume('reader')
   await sim.run(QUIET_MS)
-  return { got, warnings: warnings(), closeMs }
+  const isOvertimeLogged = sim.trace.some((line) => /still handing over/.test(line))
+  return { got, warnings: warnings(), closeMs, isOvertimeLogged }
 }
 
 for (const verb of [OFFER, HANDOVER]) {
   test(`T21: a receiver has 1 s to answer ${verb}, although a handler has used up the drain`, async (t) => {
     const { got, warnings } = await closeAfterUsedDrain(t, { verb, stallMs: 900 })
     t.deepEqual([got, warnings], [[1], []])
+  })
+
+  test(`E7: a node warns while an unanswered ${verb} outlasts the drain`, async (t) => {
+    t.like(await closeAfterUsedDrain(t, { verb, stallMs: 8000 }), { isOvertimeLogged: true })
+    t.like(await closeAfterUsedDrain(t, { verb, stallMs: 300 }), { isOvertimeLogged: false })
   })
 
   test(`T21: close() waits for ${verb} no longer than 1 s, or than a shorter drain`, async (t) => {
