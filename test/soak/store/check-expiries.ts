@@ -16,11 +16,6 @@ export const BRIEF = 'brief/'
 export const EARLY_MS = 2
 /** A member that learns of a key from another one may time it so much later. */
 export const LATE_MS = 25
-/**
- * A write that takes longer has met a stall. A member cannot tell that from clock skew, and begins the
- * lifetime when it learns of the key, which may be after the first news of it (expiry-table.ts).
- */
-const STALL_MS = 500
 const NEVER = Number.POSITIVE_INFINITY
 
 export class Expiries {
@@ -120,8 +115,6 @@ export class Expiries {
     const ttl = write && ttlOf(write, key)
     if (write?.request.kind !== 'write' || ttl === undefined) return { fromMs: NEVER, toMs: NEVER }
     if (ttl === 'keep') return this.#endOf(key, this.#ledger.writerAt(write.request.if?.[key] ?? 0))
-    const knownMs = this.#knownMs.get(write.id) ?? NEVER
-    const tookMs = knownMs - write.startMs
-    return { fromMs: write.startMs + ttl, toMs: knownMs + ttl + (tookMs > STALL_MS ? tookMs : 0) }
+    return { fromMs: write.startMs + ttl, toMs: (this.#knownMs.get(write.id) ?? NEVER) + ttl }
   }
 }

@@ -64,10 +64,6 @@ const EXPIRY = { ...x(2), expired: true }
 const ALLOWED: Record<string, Entry[][]> = {
   'a key that is read before its time, and not after it': [MORTAL, get([200, 400], x(1, 'a')), get([9, 201])],
   'a key that a new ttl has extended': [MORTAL, again(200), get([300, 301], x(2, 'b'))],
-  'a stalled write whose key ends later by that stall': [
-    write('a', [1, 601], 1, { ttl: 200 }),
-    get([1400, 1401], x(1, 'a')),
-  ],
   'an unknown write whose ttl begins late': [
     write('a', [1, 2], UNKNOWN, { ttl: 5 }),
     get([300, 301], x(1, 'a')),
@@ -199,14 +195,6 @@ const FOUND: Record<string, Record<string, Entry[][]>> = {
     'a key that goes though it was made permanent': [MORTAL, again(), get([900, 901])],
   },
   late: {
-    'a key of a slow write that met no stall': [
-      write('a', [1, 501], 1, { ttl: 200 }),
-      get([730, 731], x(1, 'a')),
-    ],
-    'a key of a stalled write, later than by that stall': [
-      write('a', [1, 601], 1, { ttl: 200 }),
-      get([1430, 1431], x(1, 'a')),
-    ],
     'a get of an overdue key': [MORTAL, get([300, 301], x(1, 'a'))],
     'a list with an overdue key': [MORTAL, list([300, 301], 1, x(1, 'a'))],
     'a condition that holds for an overdue key': [MORTAL, asks([300, 301], 1, 2)],
