@@ -1,22 +1,6 @@
 /** A mesh of release 0.8 is upgraded and rolled back node by node, under calls from both releases. */
 
-import test from 'ava'
-import { today } from '../../support/release.ts'
-import { NAMES, restartUnderCalls, startMesh } from '../shared/rolling-restart.ts'
+import { testUpgrade } from '../shared/upgrade.ts'
 import { RELEASE } from './release.ts'
 
-const SOCKETS = ['libzmq', 'direct'] as const
-
-for (const mode of ['secure', 'plain'])
-  for (const sockets of SOCKETS)
-    test.serial(
-      `a ${mode} mesh on ${sockets} sockets goes from 0.8 to today and back, and runs each call once`,
-      RELEASE.withRelease,
-      async (t, release) => {
-        const mesh = await startMesh(t, { version: release, sockets }, { isSecure: mode === 'secure' })
-        const steps = [today, release].flatMap((version) => NAMES.map(() => ({ version, sockets })))
-        const builds = [release, today].flatMap((version) => SOCKETS.map((sockets) => ({ version, sockets })))
-        const callers = builds.flatMap((build) => ['node', 'client'].map((role) => ({ ...build, role })))
-        await restartUnderCalls(t, mesh, steps, callers)
-      },
-    )
+testUpgrade(RELEASE)
