@@ -2,6 +2,7 @@
  * Node startup: binds the listening socket, determines the advertised addresses, and logs the result.
  */
 
+import { capital } from '../../base/config-error.ts'
 import { addressOf, isLocal, localPorts, PORT_RANGE } from '../../base/endpoint.ts'
 import { splitKey } from '../../base/keys.ts'
 import { misspelt } from '../../base/spelling.ts'
@@ -9,6 +10,7 @@ import { cannot } from '../../base/wording.ts'
 import type { NodeSettings } from '../../config/settings.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { LanDiscovery } from '../../lan/sockets.ts'
+import { warnOnce } from '../../mistakes.ts'
 import { watchAddresses } from '../runtime/address-watch.ts'
 import type { NodeDeps } from './deps.ts'
 import type { LocalMetadata } from './local-metadata.ts'
@@ -74,6 +76,7 @@ export function logStart(deps: NodeDeps, metadata: LocalMetadata, bound: string)
   const { settings, driver, reporter } = deps
   const listens = `${settings.name} listens on ${addressOf(bound)}`
   reporter.info(`${listens} in network ${settings.network}, ${driver.core.peers.size} peers`)
+  reportForeignPeers(deps)
   logHints(deps, metadata)
   const risk = 'whoever reaches it can read everything and speak for anybody'
   if (settings.isOpen === true) reporter.warn(`${listens} without an invitation: ${risk}`)
@@ -95,6 +98,15 @@ async function locate({ settings, world }: NodeDeps, metadata: LocalMetadata, bo
 
 function listedAddress({ peers, name }: NodeSettings): string | undefined {
   return peers.find((peer) => peer.name === name)?.address
+}
+
+/** A listed node gets no warning, because a cluster may override the network of its own file (D7). */
+function reportForeignPeers({ settings, reporter }: NodeDeps): void {
+  const { foreignPeersHint: hint, log } = settings
+  if (hint === undefined) return
+  if (listedAddress(settings) !== undefined) reporter.info(hint)
+  else if (log === undefined) warnOnce(capital(hint))
+  else reporter.warn(hint)
 }
 
 /** Warns if the node's name is not in the peers list, and logs how to join if it has no peers to dial. */
