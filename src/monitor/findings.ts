@@ -19,6 +19,7 @@ const ORDER = [
   'store',
   'most calls fail',
   'cut off',
+  'not running',
   'missing',
   'jobs stalled',
   'jobs wait',
@@ -74,7 +75,9 @@ export function findingsOf(view: View, outside: readonly string[] = [], store?: 
     return { kind: 'missing', verb, text: `${list(neededBy)} needs "${verb}": it is missing`, detail }
   })
   const all = [
-    ...(outside.length > 0 ? [ofOutsider(view, outside)] : ofMembers(view)),
+    ...(outside.length > 0
+      ? [ofOutsider(view, outside)]
+      : [...ofMembers(view), ...view.members.flatMap(ofEnded)]),
     ...missing,
     ...(store === undefined ? [] : ofStore(store)),
     ...view.verbs.flatMap((verb) => [...ofCalls(verb), ...ofWorkers(verb)]),
@@ -142,6 +145,18 @@ function ofMembers({ members, problems }: View): RawFinding[] {
       return found('some errors', 'reports that a handler failed', failure.text)
     return silent ? found('silent', 'does not answer') : []
   })
+}
+
+function ofEnded({ name, hasEnded, isExpected, isRevoked, silent: detail }: Member): RawFinding[] {
+  if (!hasEnded || !isExpected || isRevoked) return []
+  return [
+    {
+      kind: 'not running',
+      members: [name],
+      text: `${name} is in the peers file, but is not running`,
+      detail,
+    },
+  ]
 }
 
 function ofCalls({

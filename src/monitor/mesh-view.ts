@@ -197,6 +197,7 @@ export class MeshView {
           ? (silent ?? (isFine ? 'no answer' : (problem?.text ?? reasonOf(state, undefined))))
           : '',
       hasEnded: state === 'dead' && status === undefined && view.ended === true,
+      isExpected: hostOf(this.#node).expects(name),
       isRevoked: view.revoked === true,
       calls: rateOf(status, before, 'handled'),
       messages: rateOf(status, before, 'published'),

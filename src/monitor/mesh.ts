@@ -230,8 +230,10 @@ export interface Member extends Rates {
   readonly load: string
   /** Why the member did not respond, or empty. */
   readonly silent: string
-  /** True if the process was killed and its address is unused or reused. This is routine, so no finding. */
+  /** True if the process was killed and its address is unused or reused. */
   readonly hasEnded: boolean
+  /** True if the peers list expects it. The end of any other member is routine, so no finding. */
+  readonly isExpected: boolean
   /** True if its invitation was revoked. That is the operator's will, so no finding. */
   readonly isRevoked: boolean
   /** True if statistics are available. False for a 0.2 member or one that did not respond. */

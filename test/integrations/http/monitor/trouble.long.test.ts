@@ -2,10 +2,12 @@
 
 import test from 'ava'
 import { groupOf } from '../../../../src/monitor/format.ts'
+import { ReadinessCheck } from '../../../../src/monitor/health.ts'
 import type { Mesh } from '../../../../src/monitor/mesh.ts'
 import { MeshView } from '../../../../src/monitor/mesh-view.ts'
 import { hostOf, NodeStats } from '../../../../src/node/host.ts'
 import { VerbStatsWindow } from '../../../../src/node/report/stats-window.ts'
+import { simulate } from '../../../../src/sim/index.ts'
 import { farm } from '../../../support/farm.ts'
 
 /** In the time of the simulator. */
@@ -153,4 +155,29 @@ test('a crashed member has the reason "refused", and the view says that it has e
     ended.map(({ name }) => name),
     ['worker-1'],
   )
+})
+
+test('a crashed node of the peers file is a red finding until it is back; one that left is none', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['idle', 'bravo', 'charlie'] })
+  await sim.run(1000)
+  sim.crash('bravo')
+  await sim.stop('charlie')
+  await sim.run(30_000)
+  const mesh = await look(sim)
+  t.deepEqual(textsOf(mesh), ['bravo is in the peers file, but is not running'])
+  t.like(mesh.findings, [{ level: 'bad', members: ['bravo'] }])
+  t.deepEqual(await sim.settle(new ReadinessCheck(sim.node('idle')).whyNotReady(undefined)), [])
+  await sim.restart('bravo')
+  await sim.run(10_000)
+  t.deepEqual(textsOf(await look(sim)), [])
+})
+
+test('a crashed member that no peers file lists is no finding', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['idle', 'worker'], seeds: ['idle'] })
+  await sim.run(3000)
+  sim.crash('worker')
+  await sim.run(10_000)
+  const mesh = await look(sim)
+  t.like(mesh.members[1], { name: 'worker', hasEnded: true })
+  t.deepEqual(textsOf(mesh), [])
 })
