@@ -187,3 +187,23 @@ test('--strict reads the peers file once, because it may be a pipe', async (t) =
   t.like(await runFake(['send', '--strict', '-n', 'bravo', 'x'], { library }), { exitCode: 0 })
   t.is(reads, 1)
 })
+
+test('a listed node that has left is named on stderr, unless --json or --strict is given', async (t) => {
+  const result = messageResult({ expected: 1, acked: [{ peer: 'alpha', ms: 1 }] })
+  const { exitCode, out, err } = await send(['x'], result)
+  t.is(exitCode, 0)
+  t.notRegex(out, /charlie/)
+  t.is(err, 'Not sent to charlie: it has left, or bravo does not know it (see --strict)\n')
+  t.like(await send(['--json', 'x'], result), { exitCode: 0, err: '' })
+  t.like(await send(['--strict', 'x'], result), { exitCode: 4, err: '' })
+})
+
+test('no node is named as left from a peers file that the command does not use', async (t) => {
+  const sendWith = (flags, loadPeers) => {
+    const library = { ...libraryOf({ message: async () => messageResult({ acked: [] }) }), loadPeers }
+    return runFake(['send', ...flags, 'x'], { library })
+  }
+  const quiet = { exitCode: 0, err: '' }
+  t.like(await sendWith(['--seed', '127.0.0.1:1'], () => t.fail('the file is read')), quiet)
+  t.like(await sendWith(['--network', 'farm'], () => ({ ...CONFIG, path: './peers.json' })), quiet)
+})
