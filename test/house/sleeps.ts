@@ -63,7 +63,6 @@ export const PERMITTED_SLEEPS: PermittedSleeps = {
   'node/runtime/injected-faults': [1, BLOCKS],
   'node/waited-for': [1, BLOCKS],
   'transport/connections/link': [1, BLOCKS],
-  'transport/connections/probe': [1, BLOCKS],
   'transport/curve/stalled-dial': [1, BLOCKS],
   'transport/direct/handshake-wait': [1, BLOCKS],
   'transport/transport': [

@@ -2,7 +2,7 @@
  * Wait helpers for code above the core. With the timers of a node or client, they also work in the simulator.
  */
 
-import { clearTimeout, performance, setTimeout } from '../../transport/os/real-timers.ts'
+import { REAL_CLOCK } from '../../transport/os/real-timers.ts'
 import { listenTo } from './signals.ts'
 
 export interface Timers {
@@ -13,19 +13,17 @@ export interface Timers {
 /** Real timers. Unlike a node's timers, they keep running after `close()` and are never simulated. */
 export const REAL_TIME = {
   get now(): number {
-    return performance.now()
+    return REAL_CLOCK.now
   },
-  after(ms: number, task: () => void): () => void {
-    const timer = setTimeout(task, Math.max(1, ms))
-    return () => clearTimeout(timer)
-  },
+  after: REAL_CLOCK.after,
   pause: (ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void> =>
     pause(REAL_TIME, ms, ...signals),
 }
 
 /**
- * A clock that stands still while the process does. Timers that judge another process use it, because that
- * process cannot be heard during a stall of this one.
+ * A clock that stands still while the process does. Limits whose end drops work use it, because another
+ * process cannot be heard during a stall of this one. It barely advances in a process that always computes,
+ * so a wait that must find a dead peer uses `waitForPeer` instead.
  */
 export class AwakeClock {
   readonly #timers: Timers

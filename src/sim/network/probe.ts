@@ -3,6 +3,7 @@
  * of a stalled process answers it, and that of a paused process does not.
  */
 
+import { type WaitClock, waitForPeer } from '../../base/waits/stall-allowance.ts'
 import { PROBE_TIMES, type ProbeResult } from '../../transport/connections/probe.ts'
 import { createTimer } from '../time/link-runtime.ts'
 import { SimSocket, type SocketDeps } from './socket.ts'
@@ -16,7 +17,15 @@ export function openProbe(
   const { scheduler } = deps.network
   const deadline = createTimer(scheduler, deps.process)
   const nextAttempt = createTimer(scheduler, deps.process)
-  const lateAtMs = scheduler.nowMs + timeoutMs + PROBE_TIMES.stallMs
+  const clock: WaitClock = {
+    get now() {
+      return scheduler.nowMs
+    },
+    after(ms, task) {
+      deadline.set(ms, task)
+      return deadline.clear
+    },
+  }
   const sockets: SimSocket[] = []
   let withoutAnswer: ProbeResult = 'unreachable'
   const end = (): void => {
@@ -38,7 +47,7 @@ export function openProbe(
     sockets.push(new SimSocket(deps, events, () => true))
     if (sockets.length < PROBE_TIMES.maxAttempts) nextAttempt.set(PROBE_TIMES.attemptIntervalMs, attempt)
   }
-  deadline.set(timeoutMs, () => finish(scheduler.nowMs > lateAtMs ? 'unknown' : withoutAnswer))
+  waitForPeer(clock, timeoutMs, () => finish(withoutAnswer))
   attempt()
   return { end }
 }

@@ -4,10 +4,21 @@
  * fakes `queueMicrotask` too, so a resolved promise takes its place.
  */
 
+import { performance } from 'node:perf_hooks'
 import timers from 'node:timers'
 import promises from 'node:timers/promises'
 
-export { performance } from 'node:perf_hooks'
+export { performance }
 export const { setTimeout, clearTimeout, setImmediate, clearImmediate } = timers
 export const { setTimeout: delay, setImmediate: nextTurn } = promises
 export const { nextTick } = process
+
+export const REAL_CLOCK = {
+  get now(): number {
+    return performance.now()
+  },
+  after(ms: number, task: () => void): () => void {
+    const timer = setTimeout(task, Math.max(1, ms))
+    return () => clearTimeout(timer)
+  },
+}

@@ -215,6 +215,30 @@ test('L10: a turn that comes too late takes its delay off the silence before any
   ])
 })
 
+/** Reports five consecutive stalls of 1 s, and returns how much of them was excused. */
+function stallFiveTimes({ detector, life }, from: number): number {
+  const before = life.quietSince
+  for (let turn = 1; turn <= 5; turn += 1) detector.forgive(from + turn * 1000, 1000)
+  return life.quietSince - before
+}
+
+for (const [event, happen] of Object.entries({
+  'a message': (detector, now) => detector.heard(now, 'bravo'),
+  'a new link': (detector, now) => detector.linkUp(now, 'bravo'),
+  'a broken link': (detector, now) => detector.linkDown(now, 'bravo', 'closed'),
+  'a change of the expected tick': (detector, now) => detector.expect(now, 'bravo', 7500),
+}))
+  test(`L10: three stalls of a silence are excused, and three more after ${event}`, (t) => {
+    const scene = alive()
+    t.is(stallFiveTimes(scene, START), 3000)
+    happen(scene.detector, START + 5000)
+    t.is(stallFiveTimes(scene, START + 5000), 3000)
+  })
+
+test('L10: all stalls are excused until a peer is first heard', (t) => {
+  t.is(stallFiveTimes(unknown(), START), 5000)
+})
+
 test('L10: silence is forgiven up to now, not into the future', (t) => {
   const scene = alive()
   scene.detector.forgive(START + 100, 5000)

@@ -197,7 +197,7 @@ test('a cut that nobody asks about is noticed by the operating system, after 6 t
   t.true(time >= 6000 && time < 11_000, `noticed after ${time} ms`)
 })
 
-test('a probe of a process that only stalls is answered, and a process that stood still learns nothing', async (t) => {
+test('a probe of a process that only stalls is answered, and a stall of the prober delays the verdict', async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   bravo.member.process.stall(rig.scheduler.nowMs + 1000)
@@ -207,8 +207,10 @@ test('a probe of a process that only stalls is answered, and a process that stoo
   bravo.member.process.pause()
   alpha.transport.probe(1 as ConnectionId, false)
   alpha.member.process.stall(rig.scheduler.nowMs + 1000)
-  await rig.run(1500)
+  await rig.run(1399)
   t.deepEqual(alpha.heard, [])
+  await rig.run(100)
+  t.regex(alpha.heard.join(), /^\d+ down 1 silent$/)
 })
 
 test('a short cut goes unnoticed: what was sent meanwhile comes late and in order', async (t) => {

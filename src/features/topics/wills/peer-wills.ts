@@ -4,6 +4,7 @@
  * if the first member has died too.
  */
 
+import { waitForPeer } from '../../../base/waits/stall-allowance.ts'
 import { bodyAs, type Host } from '../../../node/host.ts'
 import { nameOf, type Writer } from '../retained/entry.ts'
 import {
@@ -116,7 +117,7 @@ export class PeerWills {
       const waitMs = Math.min(rank, MAX_SLOTS) * SLOT_MS + Math.min(rank, 20) * 20
       death.cancel = host.after(waitMs, () => void this.#publish(owner, lastSeenAt))
     }
-    death.cancel = host.awake.after(isSame && peer.state === 'left' ? 0 : GRACE_MS, awaitSlot)
+    death.cancel = waitForPeer(host, isSame && peer.state === 'left' ? 0 : GRACE_MS, awaitSlot)
     owner.death = death
   }
 
