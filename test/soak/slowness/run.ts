@@ -1,12 +1,14 @@
 /** Slowness costs time, never work. Where all replicas of a group die, somebody is told. */
 
 import { below, scenarioOf, withSeed } from '../subject.ts'
+import { FAULTS, failBesideBusy, pauseBusy } from './busy-observer.ts'
 import { SlowDisk } from './slow-disk.ts'
 
 const COUNT = 40
 const WORK_MS = 300
 const IDS = Array.from({ length: COUNT }, (_, id) => id)
 const between = (random, least, most) => least + random.below(most - least + 1)
+const lengths = (random, count, mostMs) => Array.from({ length: count }, () => between(random, 100, mostMs))
 const lacking = (done, what) => (done.size === COUNT ? [] : [`${COUNT - done.size} ${what} are missing`])
 
 /** Workers are killed from the oldest on, and restarted. With a keeper, that must lose nothing. */
@@ -113,6 +115,17 @@ export const SCENARIOS = {
     handOver(run, { network: { bytesPerSecond: between(run.random, 1e5, 1e6) }, bytes: 60_000 }),
   'slow-commits': slowCommits,
   'all-pause': pauseAll,
+  'busy-beside-failure': (run) =>
+    failBesideBusy(run, {
+      role: ['client', 'member'][run.random.below(2)],
+      fault: Object.keys(FAULTS)[run.random.below(3)],
+      turnsMs: lengths(run.random, between(run.random, 1, 4), 1000),
+    }),
+  'busy-and-paused': (run) =>
+    pauseBusy(run, {
+      turnsMs: lengths(run.random, between(run.random, 1, 4), 3000),
+      pausesMs: lengths(run.random, COUNT, between(run.random, 1000, 60_000)),
+    }),
 }
 
 export async function play(plan) {

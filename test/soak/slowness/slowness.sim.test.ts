@@ -2,6 +2,8 @@
 
 import test from 'ava'
 import { holder, scene } from '../../features/store/simulated/scene.ts'
+import { withSeed } from '../subject.ts'
+import { FAULTS, failBesideBusy } from './busy-observer.ts'
 import { play, SCENARIOS } from './run.ts'
 import { SlowDisk } from './slow-disk.ts'
 
@@ -9,6 +11,13 @@ for (const only of Object.keys(SCENARIOS))
   test(`the scenario ${only} loses no work in silence`, async (t) => {
     t.deepEqual((await play({ seed: 2, only })).findings, [])
   })
+
+for (const role of ['client', 'member'])
+  for (const fault of Object.keys(FAULTS))
+    test(`L10: a ${role} with turns of 1 s notices within 25 s that a peer is ${fault}`, async (t) => {
+      const { findings } = await withSeed(1, (run) => failBesideBusy(run, { role, fault, turnsMs: [1000] }))
+      t.deepEqual(findings, [])
+    })
 
 for (const when of ['before', 'after'])
   test(`P5: a lock that is taken ${when} commits slow down to 2.3 s holds`, async (t) => {
