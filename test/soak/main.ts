@@ -24,7 +24,8 @@ const HELP = `Usage: npm run soak -- [RUN...] [OPTIONS]      test/soak/README.md
   --bail       stops at the first seed with a finding
   --trace      plays one seed of a simulated run, and writes its trace to a file
 
-Some runs also take --seconds N, --size N, --only NAME, --plant NAME or --sockets KIND.`
+Some runs also take --seconds N, --size N, --only NAME, --plant NAME or --sockets KIND.
+"programs" plays an earlier release with --release NAME, or on one side with --callers or --workers.`
 const HAS = { etcd: hasEtcd, postgres: hasPostgres, pgbouncer: hasPgBouncer, prometheus: hasPrometheus }
 const NUMBERS = ['seed', 'seeds', 'seconds', 'size']
 const PLAYER = fileURLToPath(new URL('./player.js', import.meta.url))
@@ -37,7 +38,7 @@ function readArguments() {
   const typed = (type, names) => names.map((name) => [name, { type }])
   const options = Object.fromEntries([
     ...typed('boolean', ['large', 'bail', 'trace', 'help']),
-    ...typed('string', [...NUMBERS, 'only', 'plant', 'sockets']),
+    ...typed('string', [...NUMBERS, 'only', 'plant', 'sockets', 'release', 'callers', 'workers']),
   ])
   const { values, positionals } = parseArgs({ options, allowPositionals: true })
   for (const name of NUMBERS.filter((each) => each in values)) {

@@ -16,7 +16,7 @@ export interface Run {
   readonly minutes?: number
 }
 
-const [only, plant, sockets] = []
+const [only, plant, sockets, release, callers, workers] = []
 const SERVERS = { lmdb: [], etcd: ['etcd'], postgres: ['postgres'], pgbouncer: ['postgres', 'pgbouncer'] }
 const MORE_WORKLOADS = 4
 
@@ -50,6 +50,7 @@ export function runsOf(seed: number): Run[] {
     // Seven rounds, of which the last three count for growth.
     { name: 'torture', options: { seconds: 210, size: 200, plant, sockets } },
     { name: 'torture/secure', options: { seconds: 210, size: 200, sockets: 'direct', isSecure: true } },
+    { name: 'programs', options: { only, release, callers, workers }, minutes: 30 },
     { name: 'workloads', seeds: 50, options: { only }, when: 'named' },
     ...WORKLOADS.map(({ name }) => ({
       name: `workloads/${name}`,

@@ -14,6 +14,9 @@ export interface Plan {
   readonly seconds?: number
   readonly size?: number
   readonly sockets?: string
+  readonly release?: string
+  readonly callers?: string
+  readonly workers?: string
 }
 
 export type Counts = Record<string, number>

@@ -3,28 +3,33 @@
  * error of the program ends the process, and so fails the workload.
  */
 
+import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type CloseOptions, connect, createNode, type Node, type NodeOptions } from 'zmqnet'
+import type { CloseOptions, Node, NodeOptions } from 'zmqnet'
 import { machineNow } from '../../support/machine-clock.ts'
-import { WORKLOADS } from './list.ts'
 import type { Orders, Recorded, Workload } from './workload.ts'
 
 const records: Recorded[] = []
 let workload: Workload
+let zmqnet: typeof import('zmqnet')
+let isClient = false
 let node: Node
 let orders: Orders
 
 const commands: Orders = {
-  load(name: string) {
-    workload = WORKLOADS.find((each) => each.name === name) as Workload
+  async load({ title, module, library = 'zmqnet', client }) {
+    zmqnet = createRequire(import.meta.url)(library)
+    isClient = client !== undefined
+    const loaded = await import(module ?? new URL('./list.js', import.meta.url).href)
+    workload = loaded.WORKLOADS?.find(({ name }) => name === title) ?? loaded
   },
   async start(options: NodeOptions, scale: number) {
-    node = await createNode({ ...options, log: false })
+    node = await (isClient ? zmqnet.connect : zmqnet.createNode)({ ...options, log: false })
     const record = (kind: string, id: number, note?: string) =>
       records.push({ kind, id, note, by: node.name, atMs: machineNow() })
     const connectTo = (member: string) => {
       const seeds = node.peers().flatMap(({ name, address }) => (name === member ? [address] : []))
-      return connect({ seeds, network: options.network, log: false })
+      return zmqnet.connect({ seeds, network: options.network, log: false })
     }
     const place = { node, scale, now: machineNow, sleep, block, record, heapBytes, connect: connectTo }
     orders = workload.program(place)

@@ -37,7 +37,7 @@ export async function runReal(workload: Workload, seed: number): Promise<Figure[
       await processes.stop(name, { drain })
       await processes.start([name])
     },
-    records: async (kind) => (await processes.records()).filter((each) => each.kind === kind),
+    records: async (kind) => (await processes.records()).filter((each) => each.kind === (kind ?? each.kind)),
   }
   try {
     if (workload.isSecure) await processes.invite(workload.nodes)
@@ -57,6 +57,7 @@ export function childrenOf(pid: number): number[] {
 class Processes {
   readonly #workload: Workload
   readonly #network = `work-${randomUUID().slice(0, 8)}`
+  readonly #authority = Authority.create(this.#network)
   readonly #folder = mkdtempSync(join(tmpdir(), 'zmqnet-workload-'))
   readonly #children = new Map<string, Running>()
   /** Each fails the open orders of a process that is killed. */
@@ -74,25 +75,32 @@ class Processes {
   }
 
   async invite(names: readonly string[]): Promise<void> {
-    const authority = Authority.create(this.#network)
     for (const { name, address } of (await peersOf(names)).peers)
-      this.#invitations.set(name, authority.invite(name, { address }).line)
+      this.#invitations.set(name, this.#authority.invite(name, { address }).line)
   }
 
   /** All programs are loaded first, so that their nodes really start together. */
   async start(names: readonly string[]): Promise<void> {
     if (this.#isOver) return
     for (const name of names) this.#fork(name)
-    await Promise.all(names.map((name) => this.tell(name, 'load', [this.#workload.name])))
+    const { name: title, module, setupOf } = this.#workload
+    await Promise.all(names.map((name) => this.tell(name, 'load', [{ title, module, ...setupOf?.(name) }])))
     const plain = { network: this.#network, bind: '127.0.0.1:0', seeds: this.#seeds }
     const start = (name = '') => {
       const store = this.#workload.store?.includes(name) ? { dir: join(this.#folder, 'store') } : undefined
+      const { client, options: own } = setupOf?.(name) ?? {}
+      if (client) return this.tell(name, 'start', [{ ...this.#clientOptions(name, client), ...own }, SCALE])
       const options = this.#workload.isSecure ? { invite: this.#invitations.get(name) } : plain
-      return this.tell(name, 'start', [{ ...options, name, store }, SCALE])
+      return this.tell(name, 'start', [{ ...options, ...own, name, store }, SCALE])
     }
     const rest = [...names]
     if (this.#seeds.length === 0) this.#seeds.push(await start(rest.shift()))
     await Promise.all(rest.map(start))
+  }
+
+  #clientOptions(name: string, rights: object) {
+    if (!this.#workload.isSecure) return { network: this.#network, seeds: this.#seeds }
+    return { invite: this.#authority.invite(name, { client: true, ...rights }).line }
   }
 
   async stop(name: string, options: { drain?: number }): Promise<void> {

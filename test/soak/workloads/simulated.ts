@@ -58,7 +58,7 @@ export async function runSimulated(workload: Workload, { random, simulate }: See
       await sim.restart(name)
       begin(sim.node(name))
     },
-    records: async (kind) => records.filter((each) => each.kind === kind),
+    records: async (kind) => records.filter((each) => each.kind === (kind ?? each.kind)),
   }
   const played = nextTurn().then(() => workload.plan(world))
   return await sim.settle(played, MAX_VIRTUAL_MS)

@@ -22,9 +22,21 @@ export interface Workload<O extends Orders = Orders> {
   readonly store?: readonly string[]
   /** The number of seeds in the gate. Default 1. With 0, it never runs in the simulator. */
   readonly seeds?: number
+  /** With real processes: the URL of a module that exports `program`, for a workload outside of list.ts. */
+  readonly module?: string
+  /** With real processes: how one of them differs from a member of this checkout with default options. */
+  setupOf?(name: string): Setup
   /** Runs in each process, after each start. */
   program(place: Place): O
   plan(world: World<O>): Promise<Figure[]>
+}
+
+export interface Setup {
+  /** The file of another release's library. */
+  readonly library?: string
+  /** Makes `place.node` a client of the first node, with these rights in a secure mesh. */
+  readonly client?: object
+  readonly options?: object
 }
 
 interface Surroundings {
@@ -67,8 +79,8 @@ export interface World<O extends Orders = Orders> extends Surroundings {
   freeze(name: string, ms: number): Promise<void>
   /** Closes a node, and starts a new process with its name. */
   restart(name: string, drainMs: number): Promise<void>
-  /** All records of this kind so far, also from processes that have ended. */
-  records(kind: string): Promise<Recorded[]>
+  /** All records so far, or those of one kind, also from processes that have ended. */
+  records(kind?: string): Promise<Recorded[]>
 }
 
 export interface Recorded {
