@@ -24,3 +24,8 @@ export function isBefore08(version = ''): boolean {
 export function isBefore09(version = ''): boolean {
   return /^0\.[0-8]\./.test(version)
 }
+
+/** True for releases before 0.10, which take no overbooked call and no early query for progress. */
+export function isBefore010(version = ''): boolean {
+  return /^0\.\d\./.test(version)
+}

@@ -18,6 +18,8 @@ export interface BroadcastRequest {
   /** Names of the target peers. Default: all that have not left and, for a user verb, are not closing. */
   readonly to?: readonly string[] | undefined
   readonly until: StopRule
+  /** Returns a clause for the result if this process itself has used up the time. */
+  readonly describeOwnDelay?: (now: number) => string | undefined
   /** Called exactly once, possibly before `startBroadcast` returns. */
   readonly onOver: (now: number, broadcast: BroadcastCollector) => void
 }
@@ -26,7 +28,7 @@ export interface BroadcastRequest {
 export function startBroadcast(
   now: number,
   core: ProtocolCore,
-  { request, to, until, onOver }: BroadcastRequest,
+  { request, to, until, onOver, describeOwnDelay }: BroadcastRequest,
 ): { broadcast: BroadcastCollector; requests: readonly PendingRequest[] } {
   const isClosing = (name: string): boolean => core.isClosing(name) && isUsersVerb(request.verb)
   const peers = [...core.peers.values()].filter(
@@ -46,13 +48,17 @@ export function startBroadcast(
     lastsUntilDeadline: request.lastsUntilDeadline,
     whenDown: 'fail',
     settle(outcome) {
-      const { peer } = outcome.operation.to
+      const { peer, session } = outcome.operation.to
       const isOver =
         outcome.kind === 'done'
           ? broadcast.ack(outcome.now, peer, outcome.body as Body)
           : broadcast.miss({
               peer,
-              ...missingBecause(outcome.failure, outcome.operation.sentTo !== undefined),
+              ...missingBecause(
+                outcome.failure,
+                outcome.operation.sentTo !== undefined,
+                session && describeOwnDelay?.(outcome.now),
+              ),
             })
       if (isOver) onOver(outcome.now, broadcast)
     },
@@ -63,15 +69,21 @@ export function startBroadcast(
 }
 
 /** Maps a request failure to the reason and human-readable text in a broadcast result. */
-export function missingBecause(failure: Failure, wasReached = false): Omit<Missing, 'peer'> {
+export function missingBecause(
+  failure: Failure,
+  wasReached = false,
+  ownDelay?: string,
+): Omit<Missing, 'peer'> {
   switch (failure.kind) {
     case 'not-sent':
     case 'congested':
+      if (ownDelay) return { reason: 'not-sent', text: `Not sent in time; ${ownDelay}` }
       if (wasReached) return { reason: 'not-sent', text: 'The whole body did not get there in time' }
       return { reason: 'not-sent', text: 'It could not be reached in time' }
     case 'full':
       return { reason: 'not-sent', text: 'Too much waits for it already' }
     case 'timeout':
+      if (ownDelay) return { reason: 'timeout', text: `No answer was read in time; ${ownDelay}` }
       return { reason: 'timeout', text: 'It did not answer in time' }
     case 'down':
       return { reason: 'dead', text: failure.absence.text }

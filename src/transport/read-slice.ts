@@ -4,6 +4,7 @@
  */
 
 import { scheduler } from './scheduler.ts'
+import { turnMeter } from './turn-meter.ts'
 
 /** Counted too, because the time of a message does not include that of receiving it. */
 const MAX_MESSAGES = 256
@@ -33,5 +34,6 @@ export class ReadSlice {
     this.#messages += 1
     this.#ms += ms
     scheduler.noteRead(ms)
+    turnMeter.noteRead()
   }
 }

@@ -42,6 +42,10 @@ class FairQueue<Item extends Timed> {
     return item
   }
 
+  remove(item: Item): void {
+    this.#waiting.remove(item)
+  }
+
   /** Charges the item that was taken last. */
   charge(item: Item, ms: number): void {
     if (this.#waiting.has(item)) this.#waiting.set(item, this.#virtualMs + ms)
@@ -55,6 +59,8 @@ interface LaneQueue extends Timed {
 }
 
 export class Scheduler {
+  /** Since when a socket has waited for a slice without a break. */
+  unreadSince: number | undefined
   readonly #loop: EventLoop
   readonly #lanes = new Map<Lane, LaneQueue>()
   readonly #waiting = new FairQueue<LaneQueue>()
@@ -83,7 +89,9 @@ export class Scheduler {
     const task = new TimerTask(slice)
     return () => {
       // Beside long turns, what is left of the budget saves the wait for the program's next one.
-      if (!this.isBehind && this.#budget.leftMs > SLICE_MS) this.#loop.afterMicrotasks(this.#continue)
+      const leftMs = this.#budget.leftMs + (name === 'reading' ? this.#budget.overdraftMs : 0)
+      if (!this.isBehind && leftMs > SLICE_MS) this.#loop.afterMicrotasks(this.#continue)
+      if (name === 'reading') this.unreadSince ??= this.#loop.now()
       lane.backlogs.add(task)
       this.#waiting.add(lane)
       if (this.#isTurnScheduled) return
@@ -115,9 +123,8 @@ export class Scheduler {
   }
 
   readonly #continue = (): void => {
-    // A slice may end a little early, and another would then double the turn.
-    if (this.#slice !== undefined || this.#budget.leftMs <= SLICE_MS / 2) return
-    const lane = this.#waiting.take()
+    if (this.#slice !== undefined) return
+    const lane = this.#takeLane()
     const task = lane?.backlogs.take()
     if (lane === undefined || task === undefined) return
     if (!lane.backlogs.isEmpty) this.#waiting.add(lane)
@@ -132,12 +139,23 @@ export class Scheduler {
     task.run()
   }
 
+  #takeLane(): LaneQueue | undefined {
+    // A slice may end a little early, and another would then double the turn.
+    const spareMs = this.#budget.leftMs - SLICE_MS / 2
+    if (spareMs > 0) return this.#waiting.take()
+    const reading = this.#lanes.get('reading')
+    if (reading === undefined || spareMs + this.#budget.overdraftMs <= 0) return undefined
+    this.#waiting.remove(reading)
+    return reading
+  }
+
   #endSlice(): void {
     if (this.#slice === undefined) return
     const { lane, task, startedAt } = this.#slice
     this.#slice = undefined
     const now = this.#loop.now()
     this.#budget.sliceEnded(now, now - startedAt)
+    if (lane.backlogs.isEmpty && lane === this.#lanes.get('reading')) this.unreadSince = undefined
     lane.backlogs.charge(task, now - startedAt)
     this.#waiting.charge(lane, (now - startedAt) / lane.weight)
   }
@@ -145,10 +163,14 @@ export class Scheduler {
 
 const SETTLED = Promise.resolve()
 
+/** A tick that a microtask has queued runs after the last microtask. */
+export function afterMicrotasks(task: () => void): void {
+  void SETTLED.then(() => nextTick(task))
+}
+
 /** The nodes of a process share its event loop, and so one scheduler. */
 export const scheduler: Scheduler = new Scheduler({
   now: () => performance.now(),
   inNextTurn: (task) => setImmediate(task),
-  // A tick that a microtask has queued runs after the last microtask.
-  afterMicrotasks: (task) => void SETTLED.then(() => nextTick(task)),
+  afterMicrotasks,
 })

@@ -49,9 +49,8 @@ export type TransportSettings = Readonly<typeof TRANSPORT_SETTINGS>
  */
 export const HIGH_WATER_MARK = 8
 /**
- * The messages that libzmq receives ahead on each connection. A reader that finds that queue empty waits for
- * the next turn, and on a busy machine the I/O thread refills it too late. So this may be all that a
- * connection delivers in one turn, however long. A lower mark at the ROUTER delays calls beside long turns.
+ * The messages that libzmq receives ahead on each connection. On a busy machine, the I/O thread refills that
+ * queue late, so a lower mark makes a process with long turns wait for it more often (zmq-io-thread.ts).
  */
 export const RECEIVE_MARKS = { router: 64, dealer: 32 } as const
 

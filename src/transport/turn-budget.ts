@@ -13,6 +13,8 @@ import { SLICE_MS } from '../base/clock.ts'
 export const TURN = {
   /** Slices may take this multiple of the program's time. */
   share: 3,
+  /** Reading starts no call, and so may take this multiple of the program's time without a slow start. */
+  readingShare: 0.25,
   /** Bounds a timer's added delay. */
   maxMs: 500,
   /** A shorter turn gets one slice. */
@@ -26,6 +28,8 @@ const CLEARLY = 1.5
 export class TurnBudget {
   /** What is left for slices until the next turn begins. */
   leftMs = 0
+  /** By how much reading may overdraw that. */
+  overdraftMs = 0
   isLong = false
   #limitMs = SLICE_MS
   /** The rest of the turn, which is all but its slices, when slow start began. */
@@ -42,9 +46,10 @@ export class TurnBudget {
   }
 
   sliceEnded(now: number, ms: number): void {
+    // An overdraft does not show what a longer budget would cause.
+    if (this.isLong && this.leftMs > SLICE_MS / 2) this.#last.usedMs += ms
     this.leftMs -= ms
     this.#turn.usedMs += ms
-    if (this.isLong) this.#last.usedMs += ms
     this.endStretch(now, ms)
   }
 
@@ -72,6 +77,7 @@ export class TurnBudget {
     this.isLong = longestMs >= TURN.longMs
     if (this.isLong) this.#adaptLimit(now, now - since - usedMs)
     this.leftMs = this.isLong ? Math.min(this.#limitMs, TURN.share * longestMs) : SLICE_MS
+    this.overdraftMs = Math.max(0, Math.min(TURN.readingShare * longestMs, TURN.maxMs) - this.leftMs)
   }
 
   #adaptLimit(now: number, restMs: number): void {

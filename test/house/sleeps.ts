@@ -70,7 +70,7 @@ export const PERMITTED_SLEEPS: PermittedSleeps = {
     'blocks, sets the timer that must not starve, and gives a full socket time to take more',
   ],
   'transport/zmq/zmq-receive': [1, BLOCKS],
-  'transport/zmq/zmq-send-wait': [1, BLOCKS],
+  'transport/zmq/zmq-io-thread': [1, BLOCKS],
   // Only in the whole gate.
   'docs/pages/topics': [1, 'lets a message of the guide expire'],
   'hostile/callee': [2, 'counts the Hellos in a period, which must be few'],

@@ -45,6 +45,38 @@ export class CountedMesh {
   readonly #parties = new Map<string, Party>()
   readonly #network = new MemoryNetwork((task) => this.#tasks.push(task))
 
+  readonly #clocks: Record<string, Partial<Clock>>
+  readonly #listeners = new Map<string, TransportListener>()
+
+  /** `clocks` replaces methods of the nodes' clocks, by name. */
+  constructor(clocks = {}) {
+    this.#clocks = clocks
+  }
+
+  /** From now on, the node reads its messages only in the returned function, until `isDone` holds. */
+  holdReading(name: string): (isDone?: () => boolean) => void {
+    const listener = this.#listeners.get(name)
+    const [receive, unread] = [listener.receive.bind(listener), []]
+    listener.receive = (...message) => void unread.push(message)
+    return (isDone) => {
+      while (unread.length > 0 && !isDone?.()) receive(...unread.shift())
+    }
+  }
+
+  /** Moves time on, a millisecond at a time, until `work` has settled. */
+  async run<Result>(work: Promise<Result>): Promise<Result> {
+    let isOver = false
+    void Promise.allSettled([work]).then(() => {
+      isOver = true
+    })
+    for (let count = 0; !isOver; count += 1) {
+      if (count === MAX_TURNS) throw new Error(`not settled after ${MAX_TURNS} ms`)
+      await this.turn()
+      await this.advance(1)
+    }
+    return work
+  }
+
   /** Starts nodes that know each other and waits until all links are open and have proved fast. */
   async start(...names: readonly string[]): Promise<Node[]> {
     const nodes = await this.startCold(...names)
@@ -116,6 +148,7 @@ export class CountedMesh {
   #world(name: string): World {
     this.#parties.set(name, { alarmAt: Number.POSITIVE_INFINITY, ring: () => {} })
     const transport = (listener: TransportListener): Transport => {
+      this.#listeners.set(name, listener)
       const plain = this.#network.factory(listener)
       const deliver = plain.send.bind(plain)
       const send: Transport['send'] = (id, frames, done) => {
@@ -144,6 +177,7 @@ export class CountedMesh {
       },
       isBehind: () => false,
       backlog: (_, slice) => () => void this.#tasks.push(slice),
+      ...this.#clocks[name],
     }
   }
 }

@@ -214,3 +214,13 @@ test('if its ticks never run, each turn still has one slice', (t) => {
   while (turns.length > 0) turns.shift()()
   t.is(slices, 3)
 })
+
+test('reading gets a quarter of a long turn at once, and calls still start slowly', (t) => {
+  const loop = new Loop()
+  loop.flood('calls')
+  loop.flood('reading', 'reading', { slices: 25 })
+  loop.turn(400)
+  t.deepEqual([loop.spent, loop.scheduler.unreadSince], [{ calls: 5, reading: 95 }, 0])
+  loop.turn(400)
+  t.is(loop.scheduler.unreadSince, undefined)
+})

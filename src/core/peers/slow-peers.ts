@@ -32,6 +32,7 @@ export type LivenessEvent = DetectorEvent | SlowEvent
 export class SlowPeerDetector {
   /** By slow peer: when one of its frames was last found queued for too long. */
   readonly #lastSlowAt = new Map<string, number>()
+  #checkedAt = Number.POSITIVE_INFINITY
   readonly #peerAt: (connection: ConnectionId) => string | undefined
   readonly #emit: (event: SlowEvent) => void
 
@@ -43,11 +44,13 @@ export class SlowPeerDetector {
   /** Call this regularly. */
   check(now: number, queues: Iterable<Waiting>): void {
     for (const { connection, since, queuedBytes } of queues) {
-      const peer = now - since < SLOW_MS ? undefined : this.#peerAt(connection)
+      // A frame that the last check did not see may have waited only for a stall of this process.
+      const peer = now - since < SLOW_MS || since > this.#checkedAt ? undefined : this.#peerAt(connection)
       if (peer === undefined) continue
       if (!this.#lastSlowAt.has(peer)) this.#emit({ kind: 'peer-slow', peer, slow: true, queuedBytes })
       this.#lastSlowAt.set(peer, now)
     }
+    this.#checkedAt = now
     for (const [peer, at] of this.#lastSlowAt) {
       if (now - at < SLOW_OVER_MS) continue
       this.#lastSlowAt.delete(peer)

@@ -42,6 +42,12 @@ export interface Absence {
 /** The `Absence` of a peer name that has never been seen. */
 export const NEVER_MET: Absence = { state: 'left', since: Number.NEGATIVE_INFINITY, text: 'it is unknown' }
 
+/** The bytes of a verb's pending large one-way messages, and the messages that they block. */
+export interface HeldSends<Operation> {
+  bytes: number
+  readonly waiting: Set<Operation>
+}
+
 /** The requests and one-way messages to one peer. They share one sequence and are sent in its order. */
 export class OperationTable<Operation extends Congestible> implements Timed {
   /** The tick of the congestion window. */
@@ -53,8 +59,8 @@ export class OperationTable<Operation extends Congestible> implements Timed {
   readonly quota: Quota
   readonly quotas: VerbQuotas
   readonly pending = new SequenceMap<Operation>()
-  /** By verb: the messages blocked by a pending large one-way message. */
-  readonly held = new Map<string, Set<Operation>>()
+  /** By verb, while a large one-way message is pending. */
+  readonly held = new Map<string, HeldSends<Operation>>()
   readonly window = new CongestionWindow<Operation>()
   readonly budget = new RetryBudget()
   nextSequence: number
@@ -96,7 +102,7 @@ export class OperationTable<Operation extends Congestible> implements Timed {
 
   /** Returns all operations, held ones first, so that a loop that fails them all does not start any. */
   all(): Operation[] {
-    const held = [...this.held.values(), this.window.waiting].flatMap((queue) => [...queue])
+    const held = [...this.held.values(), this.window].flatMap(({ waiting }) => [...waiting])
     return [...held, ...this.pending.all()]
   }
 

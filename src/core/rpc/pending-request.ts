@@ -55,6 +55,8 @@ export interface OutgoingRequest {
   readonly isStream?: boolean
   /** If true, the time that a one-way message is blocked by a large one does not count toward its timeout. */
   readonly hasDefaultTimeout?: boolean
+  /** Keeps a built-in one-way message behind a large one of its verb, and fails it if that one fails. */
+  readonly isChained?: boolean
   /** Called exactly once for each operation. Must not reenter the RpcCaller. */
   settle(outcome: OperationOutcome): void
 }
@@ -139,7 +141,8 @@ export class PendingRequest implements Timed {
     this.startedAt = startedAt
     this.request = request
     const deadlineAt = Math.min(request.deadlineAt, startedAt + (request.workMs ?? Number.POSITIVE_INFINITY))
-    const isRenewable = request.kind === 'send' && request.hasDefaultTimeout === true
+    const isRenewable =
+      request.kind === 'send' && (request.hasDefaultTimeout === true || request.isChained === true)
     this.time = new TimeBudget(deadlineAt, isRenewable ? deadlineAt - startedAt : undefined)
     this.time.allowWait(request.waitMs ?? 0, request.deadlineAt)
     this.quota = request.isQueued === true ? to.quotas.queued : to.quotas.of(request.verb)

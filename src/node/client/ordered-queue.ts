@@ -5,12 +5,13 @@
  * all in-flight requests must end before the queue continues on another.
  */
 
+import { PROMPT_TURNS } from '../../base/clock.ts'
 import { Fifo } from '../../base/fifo.ts'
 import type { Incarnation } from '../../base/ids.ts'
 import type { QueuePosition } from '../client-sessions/reorder-buffer.ts'
 
 /** Maximum bytes in flight: half of a node's limit per caller. Each request counts as at least 1 KiB. */
-export const MAX_OPEN_BYTES = 4 * 1024 * 1024
+const MAX_OPEN_BYTES = 4 * 1024 * 1024
 
 /** An attempt's position. If others are in flight, `behind` is the only incarnation that may receive it. */
 export interface Start extends QueuePosition {
@@ -21,6 +22,8 @@ export interface Start extends QueuePosition {
 export interface Slot {
   readonly rank: number
   readonly sizeBytes: number
+  /** True if the node may need long to pass the request on, so that later ones should wait here. */
+  readonly isBulky: boolean
   /** Set while the request is ready for an attempt. */
   begin: ((start: Start) => void) | undefined
   /** Set while an attempt is in flight. */
@@ -46,6 +49,9 @@ export class OrderedQueue {
   /** Requests whose attempt failed and that will be retried. */
   #retries: Slot[] = []
   #inFlightBytes = 0
+  #bulkyCount = 0
+  /** True if the last bulky request has waited for the turns of this process rather than for a link. */
+  #isPrompt = false
   #nextNumber: number
   #nextRank = 0
   #size = 0
@@ -61,8 +67,15 @@ export class OrderedQueue {
     return this.#size === 0
   }
 
-  join(sizeBytes: number): Slot {
-    const slot = { rank: this.#nextRank++, sizeBytes, begin: undefined, start: undefined, hasLeft: false }
+  join(sizeBytes: number, isBulky = false): Slot {
+    const slot = {
+      rank: this.#nextRank++,
+      sizeBytes,
+      isBulky,
+      begin: undefined,
+      start: undefined,
+      hasLeft: false,
+    }
     this.#size += 1
     this.#waiting.push(slot)
     return slot
@@ -72,6 +85,12 @@ export class OrderedQueue {
   ready(slot: Slot, begin: (start: Start) => void): void {
     slot.begin = begin
     this.#admit()
+  }
+
+  /** Called when a request has succeeded. `turnMs` is the length of the program's turns, if they are long. */
+  moved(now: number, slot: Slot, turnMs: number): void {
+    if (slot.isBulky) this.#isPrompt = now - this.movedAt < PROMPT_TURNS * turnMs
+    this.movedAt = now
   }
 
   /** Requeues a slot whose attempt failed. Later requests wait for its retry. */
@@ -94,6 +113,7 @@ export class OrderedQueue {
 
   #endAttempt(slot: Slot): void {
     if (slot.start !== undefined) this.#inFlightBytes -= slot.sizeBytes
+    if (slot.start !== undefined && slot.isBulky) this.#bulkyCount -= 1
     slot.start = undefined
     for (
       let { first } = this.#inFlight;
@@ -117,8 +137,9 @@ export class OrderedQueue {
     }
   }
 
-  #mayBegin({ begin, sizeBytes }: Slot): boolean {
+  #mayBegin({ begin, sizeBytes, isBulky }: Slot): boolean {
     if (begin === undefined || this.#inFlightBytes === 0) return begin !== undefined
+    if ((isBulky || this.#bulkyCount > 0) && !this.#isPrompt) return false
     const incarnation = this.#deps.incarnation()
     const isSameNode = incarnation !== undefined && incarnation === this.#incarnation
     return isSameNode && this.#inFlightBytes + sizeBytes <= MAX_OPEN_BYTES
@@ -140,6 +161,7 @@ export class OrderedQueue {
     slot.start = start
     this.#inFlight.push({ slot, start })
     this.#inFlightBytes += slot.sizeBytes
+    if (slot.isBulky) this.#bulkyCount += 1
     begin?.(start)
   }
 }

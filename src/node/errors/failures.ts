@@ -22,6 +22,8 @@ export interface FailedOperation {
   readonly isIdempotent: boolean
   /** An earlier incarnation of the peer may have run the request. */
   readonly mayHaveRunBefore?: boolean
+  /** Set if the link is open, and this process itself has used up the time. */
+  readonly ownDelay?: string | undefined
   /** The reason of the caller's signal, if it aborted. */
   readonly abortReason?: unknown
 }
@@ -36,9 +38,11 @@ export function errorOf(attempted: FailedOperation, failure: Failure): ZmqnetErr
 }
 
 function detailsOf(attempted: FailedOperation, failure: Failure): Details {
-  const { peer, ms, attempts, isIdempotent, bodyBytes, abortReason } = attempted
+  const { peer, ms, attempts, isIdempotent, bodyBytes, abortReason, ownDelay } = attempted
   const unknown = { outcome: 'unknown', safeToRetry: isIdempotent } as const
   const outcome = 'sent' in failure && failure.sent ? unknown : {}
+  if (ownDelay !== undefined && (failure.kind === 'not-sent' || failure.kind === 'congested'))
+    return { code: 'NOT_SENT', why: `not sent within ${ms} ms; ${ownDelay}` }
   switch (failure.kind) {
     case 'not-sent': {
       // A chunked body may have been sent in part.
@@ -56,7 +60,8 @@ function detailsOf(attempted: FailedOperation, failure: Failure): Details {
       return { code: 'QUEUE_FULL', why: `${textOfQuota(failure.fullness)}; make fewer at a time` }
     case 'timeout': {
       const times = attempts > 1 ? ` and ${attempts} attempts` : ''
-      return { code: 'TIMEOUT', ...unknown, why: `no answer within ${ms} ms${times}` }
+      const cause = ownDelay === undefined ? '' : `; ${ownDelay}`
+      return { code: 'TIMEOUT', ...unknown, why: `no answer within ${ms} ms${times}${cause}` }
     }
     case 'restarted':
       return { code: 'PEER_RESTARTED', ...unknown, why: `it restarted after ${ms} ms, before it answered` }

@@ -42,3 +42,12 @@ test('L19: a party that has not greeted yet is not reported', (t) => {
   peers.check(SLOW_MS, [queue(1, 0)])
   t.deepEqual(events, [])
 })
+
+test('L19: a frame that has waited only for a stall of this process makes no peer slow', (t) => {
+  const { peers, events } = scene(() => 'bravo')
+  peers.check(0, [])
+  peers.check(3000, [queue(1, 10)])
+  t.deepEqual(events, [])
+  peers.check(3500, [queue(1, 10)])
+  t.is(events.length, 1)
+})

@@ -93,9 +93,9 @@ send: the receiver returns after 3 s, and its handler hangs
   wait 8000                | 3065 ok                          | 3070 ok
   wait 8000, timeout 2000  | 2000 NOT_SENT not-sent           | 1911 NOT_SENT not-sent
 send: a large send is ahead on a slow link
-  default                  | 5600 ok                          | 12000 ok
+  default                  | 6716 ok                          | 14234 ok
   timeout 2000             | 2000 NOT_SENT not-sent           | 2000 NOT_SENT not-sent
-  wait 8000                | 5600 ok                          | 12000 ok
+  wait 8000                | 6716 ok                          | 14234 ok
 send: a large send is ahead, and the receiver is frozen
   default                  | 8000 NOT_SENT not-sent           | 7810 NOT_SENT not-sent
   timeout 2000             | 2000 NOT_SENT not-sent           | 2000 NOT_SENT not-sent
@@ -189,7 +189,7 @@ const SITUATIONS = {
   'the worker is stuck in a call ahead': (stage) => behindCalls(stage, 100_000),
   'the worker takes 6 s for each': (stage) => offer(stage, workOf(stage, 6000)),
   'a large send is ahead on a slow link': ({ sim, party, to }) => {
-    sim.setFaults({ delayMs: [400, 400] })
+    sim.setFaults({ delayMs: [400, 400], bytesPerSecond: 640 * KIB })
     party.send('note', Buffer.alloc(3000 * KIB), { to, timeout: 60_000 }).catch(ignore)
   },
   'a large send is ahead, and the receiver is frozen': ({ sim, party, to }) => {

@@ -25,7 +25,7 @@ for (const to of ['hub', 'far']) {
     `the time behind a large send to ${to} counts only toward a timeout that was given`,
     async (t, { sim, party, failure }) => {
       const got = record(sim.node(to), 'version')
-      sim.setFaults({ delayMs: [200, 200] })
+      sim.setFaults({ delayMs: [200, 200], bytesPerSecond: 1_500_000 })
       const large = party.send('version', bodyOf(1, 12_000), { to, timeout: 120_000 })
       const hasty = party.send('version', bodyOf(2), { to, timeout: 1000 })
       const last = party.send('version', bodyOf(3), { to })

@@ -350,3 +350,15 @@ test.serial('an alarm visits the queues that have messages, and no idle one', (t
   wire.sendQueues.wake(1000)
   t.deepEqual(wire.news, ['expired 2'])
 })
+
+test('what a flush has left behind a frame follows it without another flush', (t) => {
+  const wire = new Wire()
+  for (const sequence of [1, 2, 3]) wire.push(sequence, 9000)
+  wire.sendQueues.flush()
+  wire.end('sent')
+  wire.end('sent')
+  t.deepEqual(
+    wire.sent.map(({ sequences }) => sequences),
+    [[1], [2], [3]],
+  )
+})

@@ -36,7 +36,7 @@ async function scene(t, costOf, wayMs = 1) {
     await sim.settle(Promise.all(Array.from({ length }, () => ask(bytes))), 120_000)
     return sim.now - startedAt
   }
-  return { ask, burst, seen }
+  return { ask, burst, seen, party }
 }
 
 test('P8: a burst keeps a slow store busy, and its queue short', async (t) => {
@@ -66,4 +66,10 @@ test('P8: a release does not wait behind a burst', async (t) => {
     seen.order.findIndex(({ line }) => line === 'releases'),
     8,
   )
+})
+
+test("P8: the caller's own long turns do not count as latency of the store", async (t) => {
+  const { burst, party } = await scene(t, () => 0, 1200)
+  party.turnMs = () => 600
+  t.true((await burst(100, 20_000)) < 10_000)
 })
