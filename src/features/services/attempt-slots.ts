@@ -33,6 +33,11 @@ export class JobSlotReservations {
     this.#pool = pool
   }
 
+  /** True while a due job has no slot. */
+  get isWanted(): boolean {
+    return this.#isWanted
+  }
+
   /** Returns how many job attempts could start now. */
   free(): number {
     const { now } = this.#host

@@ -1,10 +1,11 @@
 /**
  * Limits the concurrent handlers of one verb. Callers get slots round-robin (V9): a call that finds no free
- * slot is refused, so that another member can run it, and its caller is offered a slot later.
+ * slot is refused, so that another member can run it, and its caller is offered a slot later. One-way
+ * messages and clients' texts have no other member, so they wait here, as does an overbooked call (V20).
  */
 
 import type { BodyValue, Handler, HandlerContext } from '../../node/api/messages.ts'
-import { HandlerRefusal, type Host, type InnerContext } from '../../node/host.ts'
+import { HandlerRefusal, type Host, type InnerContext, unlessAborted, withTimeout } from '../../node/host.ts'
 import { RESERVED_MS } from './attempt-slots.ts'
 import { FREE } from './messages.ts'
 
@@ -22,8 +23,8 @@ interface Settings {
 /** One caller's entry in the queue for a slot. */
 interface Waiter {
   wasRefused: boolean
-  /** One-way messages are queued here, because their sender would not learn of a refusal. */
-  readonly sends: (() => void)[]
+  /** Each gives the slot to a waiting message. These are unfinished work, so its limits bound them. */
+  readonly queued: Set<() => void>
 }
 
 export class HandlerSlots {
@@ -44,21 +45,46 @@ export class HandlerSlots {
   }
 
   run(body: BodyValue, context: HandlerContext): BodyValue {
-    const { from, kind } = context
-    const { limit, verb } = this.#settings
-    if (this.#takeHeld(from)) return this.#use(body, context)
-    if (this.#taken < limit) {
+    if (this.#takeHeld(context.from)) return this.#use(body, context)
+    if (this.#taken < this.#settings.limit) {
       this.#taken += 1
       return this.#use(body, context)
     }
-    const waiter = this.#waiterFor(from, kind === 'send')
-    if (kind === 'send')
-      return new Promise<void>((resolve) => waiter.sends.push(resolve)).then(() => this.#use(body, context))
-    waiter.wasRefused = true
-    throw new HandlerRefusal(
-      'overloaded',
-      `It runs at most ${limit} calls of "${verb}" at a time; try again, or leave out "to"`,
-    )
+    const { slotWaitMs } = context as InnerContext
+    if (slotWaitMs <= 0) throw this.#refuse(context)
+    return this.#wait(body, context, slotWaitMs)
+  }
+
+  async #wait(body: BodyValue, context: HandlerContext, ms: number): Promise<BodyValue> {
+    const { from, kind } = context
+    const endsAt = this.#host.now + ms
+    const waiter = this.#waiterFor(from, true)
+    let grant = (): void => {}
+    const granted = new Promise<void>((resolve) => {
+      grant = resolve
+    })
+    waiter.queued.add(grant)
+    // An accepted one-way message always runs, because its sender would not learn of a refusal.
+    const signal = kind === 'send' ? undefined : context.signal
+    await (signal === undefined ? granted : withTimeout(this.#host, unlessAborted(granted, signal), ms))
+    const hasSlot = !waiter.queued.delete(grant)
+    // A blocked event loop can free a slot before the overdue timer fires.
+    if (hasSlot && this.#host.now < endsAt && signal?.aborted !== true) return this.#use(body, context)
+    if (hasSlot) this.#releaseSlot()
+    else if (waiter.queued.size === 0 && !waiter.wasRefused) this.#waiters.delete(from)
+    // A refusal at the text's own node is logged, and must not blame the limit for a shutdown.
+    if (kind === 'message') signal?.throwIfAborted()
+    throw this.#refuse(context)
+  }
+
+  /** Only a call has a dispatcher that can use the offer of a slot, or try another member. */
+  #refuse({ from, kind }: HandlerContext): HandlerRefusal {
+    const { limit, verb } = this.#settings
+    const fact = `It runs at most ${limit} calls of "${verb}" at a time`
+    if (kind !== 'call')
+      return new HandlerRefusal('overloaded', `${fact}; try again, or raise its "concurrency"`)
+    this.#waiterFor(from, false).wasRefused = true
+    return new HandlerRefusal('overloaded', `${fact}; try again, or leave out "to"`)
   }
 
   /** Returns true if this caller would get a slot now. Otherwise queues the caller for an offer. */
@@ -69,7 +95,7 @@ export class HandlerSlots {
   }
 
   #waiterFor(caller: string, mustWait: boolean): Waiter {
-    const waiter = this.#waiters.get(caller) ?? { wasRefused: false, sends: [] }
+    const waiter = this.#waiters.get(caller) ?? { wasRefused: false, queued: new Set() }
     if (mustWait || this.#waiters.size < MAX_REFUSED) this.#waiters.set(caller, waiter)
     return waiter
   }
@@ -101,11 +127,12 @@ export class HandlerSlots {
   #releaseSlot(): void {
     for (const [caller, waiter] of this.#waiters) {
       this.#waiters.delete(caller)
-      const send = waiter.sends.shift()
-      if (send === undefined) this.#offer(caller)
+      const [grant] = waiter.queued
+      if (grant === undefined) this.#offer(caller)
       else {
-        if (waiter.wasRefused || waiter.sends.length > 0) this.#waiters.set(caller, waiter)
-        send()
+        waiter.queued.delete(grant)
+        if (waiter.wasRefused || waiter.queued.size > 0) this.#waiters.set(caller, waiter)
+        grant()
       }
       return
     }

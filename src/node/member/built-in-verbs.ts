@@ -17,25 +17,17 @@ import {
   SINK_VERB,
   STATUS_VERB,
 } from '../../core/wire/built-in-verbs.ts'
-import { CLIENT_HEADER } from '../../core/wire/headers.ts'
-import type { BodyValue, BroadcastResult, Handler } from '../api/messages.ts'
+import type { BodyValue, Handler } from '../api/messages.ts'
 import type { NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
-import { packError } from '../errors/remote-error.ts'
 import { OwnGroups } from '../report/stats.ts'
 import { trySavingRevocations } from './certificates.ts'
 import type { CallContext } from './context.ts'
 import type { NodeDeps } from './deps.ts'
+import { fanOut } from './fan-out.ts'
 import { forget, forgetHere } from './forgetting.ts'
+import { MessageRelay } from './relay.ts'
 
-/** Duration of a broadcast made on behalf of a caller, unless the caller allows more. */
-const FAN_OUT_MS = 2000
-/** Share of the caller's remaining time that is reserved for sending the result back. */
-const REPLY_RESERVE_SHARE = 0.2
-const REPLY_RESERVE_MS = { min: 20, max: 1000 }
 const MAX_LOGGED_LENGTH = 200
-
-/** The broadcast result that is sent to a client. */
-export type BroadcastReply = Pick<BroadcastResult, 'ok' | 'expected' | 'acked' | 'missing' | 'ms'>
 
 interface Deps extends NodeDeps {
   readonly status: () => NodeStatus
@@ -44,9 +36,10 @@ interface Deps extends NodeDeps {
 }
 
 export function builtInVerbs(deps: Deps): Map<string, Handler> {
+  const messages = new MessageRelay(deps.driver, deps.messageHandler)
   return new Map<string, Handler>([
     [MESSAGE_VERB, (body, { from }) => deps.reporter.info(`message from ${from}: ${shorten(body)}`)],
-    [RELAY_VERB, (body, context) => relay(deps, body, context as CallContext)],
+    [RELAY_VERB, (body, context) => messages.relay(body, context as CallContext)],
     [ECHO_VERB, (body) => body],
     [SINK_VERB, () => undefined],
     [CAST_VERB, (body, context) => fanOut(context as CallContext, ECHO_VERB, body)],
@@ -122,42 +115,6 @@ function applyRevocation(deps: Deps, body: BodyValue): RevokeAnswer['connected']
   const problem = trySavingRevocations(deps)
   const receipt: SaveReceipt = { peer: deps.status().name, ...(problem !== undefined && { problem }) }
   return [...connected, receipt]
-}
-
-/** Handles a client's message locally, and broadcasts it to all other nodes. */
-async function relay(deps: Deps, body: BodyValue, context: CallContext): Promise<BroadcastReply> {
-  const result = fanOut(context, MESSAGE_VERB, body)
-  const own = context.as(MESSAGE_VERB, 'message')
-  let failure: { readonly handlerError: string } | undefined
-  try {
-    await deps.messageHandler()?.(body, own)
-  } catch (error) {
-    own.failed(error)
-    failure = { handlerError: packError(error).text || 'Error' }
-  }
-  return Object.assign(await result, { attempts: context.attempt }, failure)
-}
-
-async function fanOut(
-  context: CallContext,
-  verb: string,
-  body: BodyValue,
-  to?: readonly string[],
-): Promise<BroadcastReply> {
-  const allowedMs = Math.max(FAN_OUT_MS, withoutReserve(Number(context.allowedHeader) || 0))
-  const timeout = Math.max(1, Math.min(allowedMs, withoutReserve(context.remainingMs)))
-  // Without the client's name, the other members would take its message for one of this node.
-  const client = context.isFromClient && { [CLIENT_HEADER]: context.from }
-  return context.broadcast(verb, body, {
-    headers: { ...context.headers, ...client },
-    timeout,
-    deadline: timeout,
-    ...(to && { to }),
-  })
-}
-
-function withoutReserve(ms: number): number {
-  return ms - Math.min(REPLY_RESERVE_MS.max, Math.max(REPLY_RESERVE_MS.min, ms * REPLY_RESERVE_SHARE))
 }
 
 /** Formats and truncates a body for logging. The logger escapes control characters. */

@@ -1,0 +1,72 @@
+/**
+ * Lets a caller with long event-loop turns send calls beyond a member's `concurrency` (V20). Such a caller
+ * learns of a free slot only once per turn, so quick handlers would stand idle while its calls expire. The
+ * further calls wait at the member instead, for at most one turn.
+ */
+
+import { PROMPT_TURNS } from '../../base/clock.ts'
+import { merged } from '../../base/merged.ts'
+import { isBefore010 } from '../../compat/releases.ts'
+import type { CallOptions } from '../../node/api/messages.ts'
+import { ALLOWED_HEADER, HEADER_BLOCK_BYTES, type Host } from '../../node/host.ts'
+import type { CallAttempt, PendingCall } from './pending-call.ts'
+import type { ServiceProvider } from './provider.ts'
+
+export class SlotOverbooking {
+  readonly #host: Host
+  /** How many calls each member has answered promptly within one turn, and when. */
+  readonly #answers = new WeakMap<ServiceProvider, { readonly at: number; count: number }>()
+
+  constructor(host: Host) {
+    this.#host = host
+  }
+
+  succeeded(now: number, { provider, call, startedAt }: CallAttempt): void {
+    if (provider.limit === Number.POSITIVE_INFINITY) return
+    const { name, version } = provider.view
+    const turnMs = this.#host.turnMs()
+    if (now - startedAt >= PROMPT_TURNS * turnMs || !mayWait(call)) return
+    if (name === this.#host.name || isBefore010(version)) return
+    const answers = this.#answers.get(provider)
+    if (answers !== undefined && now - answers.at < turnMs / 2) answers.count += 1
+    else this.#answers.set(provider, { at: now, count: 1 })
+  }
+
+  /** Returns a healthy member that may get a call although its slots are taken. */
+  choose(
+    now: number,
+    call: PendingCall,
+    candidates: readonly ServiceProvider[],
+  ): ServiceProvider | undefined {
+    let best: ServiceProvider | undefined
+    for (const provider of candidates) {
+      const extra = this.#countExtra(now, provider)
+      if (extra === 0 || !provider.hasCapacity(now, extra) || provider.calls >= (best?.calls ?? Infinity))
+        continue
+      if (!provider.isFailing && !provider.isStalled(now) && !provider.isCoolingDown(now)) best = provider
+    }
+    return best !== undefined && mayWait(call) ? best : undefined
+  }
+
+  /** Returns the call's options. While its member may be overbooked, they allow it to wait there. */
+  optionsFor(now: number, call: PendingCall, provider: ServiceProvider): CallOptions {
+    const { options } = call
+    if (this.#countExtra(now, provider) === 0 || !mayWait(call)) return options
+    const headers = { ...options.headers, [ALLOWED_HEADER]: String(Math.ceil(this.#host.turnMs())) }
+    return merged(options, { headers })
+  }
+
+  /** Grows by slow start, and only as far as the member keeps answering. */
+  #countExtra(now: number, provider: ServiceProvider): number {
+    const answers = provider.limit === Number.POSITIVE_INFINITY ? undefined : this.#answers.get(provider)
+    return answers !== undefined && now - answers.at < PROMPT_TURNS * this.#host.turnMs()
+      ? 2 * answers.count
+      : 0
+  }
+}
+
+/** A job waits in the store, and a stream holds its slot for its reader. The headers must have room. */
+function mayWait({ isJobAttempt, endsAt, options: { headers } }: PendingCall): boolean {
+  if (isJobAttempt || endsAt !== undefined) return false
+  return headers === undefined || Buffer.byteLength(Object.entries(headers).join()) < HEADER_BLOCK_BYTES / 2
+}
