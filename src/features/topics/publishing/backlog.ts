@@ -3,6 +3,7 @@
  * memory in parts, and the publisher polls the progress of each part. Does no I/O.
  */
 
+import type { Wakeup } from '../../../node/host.ts'
 import type { Hold, StreamLog } from '../history/log.ts'
 import { MAX_KEPT_BYTES, type MemoryBudget } from '../history/memory-budget.ts'
 import { Taken } from '../protocol/verbs.ts'
@@ -21,6 +22,8 @@ export interface Part {
   /** Bytes for which this backlog was the fastest, or the slowest, that the publisher waits for. */
   fastestBytes: number
   slowestBytes: number
+  /** Woken when the fastest subscription has consumed the part. */
+  consumed?: Wakeup
 }
 
 /** Totals over the parts of all backlogs. Each message counts once. */
@@ -80,6 +83,7 @@ export class SubscriberBacklog {
       if (part.level >= next || next > level) continue
       part.level = next
       part.isSealed = true
+      part.consumed?.wake()
       this.below[next] -= part.bytes
       if (next === Taken.byAll) {
         this.parts = this.parts.filter((each) => each !== part)

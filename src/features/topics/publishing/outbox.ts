@@ -3,12 +3,12 @@
  * filter (T1, T13). Unacknowledged messages are not resent; the peer fetches them (T4).
  */
 
-import { type Host, Wakeup } from '../../../node/host.ts'
+import { type Host, NO_HEADERS, Wakeup } from '../../../node/host.ts'
 import type { LogRegistry } from '../history/log-registry.ts'
 import type { Content, Message } from '../protocol/message.ts'
 import { MESSAGE_OVERHEAD_BYTES, MessagePacker, selectMessages } from '../protocol/packer.ts'
-import { MESSAGES } from '../protocol/verbs.ts'
-import type { Backpressure } from './backpressure.ts'
+import { BULK_HEADER, MESSAGES } from '../protocol/verbs.ts'
+import type { Backpressure, Waits } from './backpressure.ts'
 import type { FilterState, SubscriberNode } from './subscriber-node.ts'
 import type { SubscriberRegistry } from './subscriber-registry.ts'
 
@@ -21,10 +21,15 @@ const BATCH_MESSAGES = 1200
 const BUFFER_BYTES = 2 * BATCH_BYTES + 16 * 1024
 /** A peer with more unacknowledged bytes is slow, and gets no messages until it acknowledges some. */
 const MAX_UNCONFIRMED_BYTES = 8 * 1024 * 1024
+/**
+ * The same while the acknowledgments may only be unread: in a program that blocks its event loop, and for
+ * messages that waited for backpressure, whose window another peer's answers can free.
+ */
+const MAX_UNREAD_BYTES = 48 * 1024 * 1024
 /** Timeout for the acknowledgment of a batch. After it, the peer must fetch the messages. */
 const CONFIRM_MS = 2000
-/** A batch of this size may be sent in chunks, so later batches wait in order not to overtake it. */
-const LARGE_BYTES = 512 * 1024
+const BULK = { fromMessages: 64, headers: { [BULK_HEADER]: '' } }
+const IN_ORDER = { isChained: true }
 
 export interface Batch {
   /** The matching filters of each message. */
@@ -32,6 +37,11 @@ export interface Batch {
   /** Filled when the batch is sent. Each promise resolves with whether that peer acknowledged it. */
   readonly sent: Map<SubscriberNode, Promise<boolean>>
   bytes: number
+  /** True if a message has waited for the window of the slowest subscriber. */
+  isPaced: boolean
+  /** False if a message has the default backpressure, and so is not meant to be skipped. */
+  maySkip: boolean
+  hasUntil: boolean
 }
 
 export interface PublisherDeps {
@@ -63,13 +73,26 @@ export class PublishOutbox {
   }
 
   /** Sets the recipients of the message that was packed last, and sends the batch if it is full. */
-  add({ topic, body, headers }: Content, states: readonly FilterState[]): Batch {
+  add(
+    { topic, body, headers, forFastest, forSlowest, until }: Content & Waits & { readonly until?: unknown },
+    states: readonly FilterState[],
+  ): Batch {
     if (this.turnBytes === 0) this.#deps.host.inNextTurn(() => this.flush())
-    this.#batch ??= { audiences: [], sent: new Map(), bytes: 0 }
+    this.#batch ??= {
+      audiences: [],
+      sent: new Map(),
+      bytes: 0,
+      isPaced: false,
+      maySkip: true,
+      hasUntil: false,
+    }
     const batch = this.#batch
     const sizeBytes = body.bytes.length + (headers?.length ?? 0) + topic.length + MESSAGE_OVERHEAD_BYTES
     batch.audiences.push(states)
     batch.bytes += sizeBytes
+    batch.hasUntil ||= until !== undefined
+    batch.isPaced ||= forSlowest
+    batch.maySkip &&= !forFastest
     this.turnBytes += sizeBytes
     if (batch.bytes >= BATCH_BYTES || batch.audiences.length >= BATCH_MESSAGES) this.#send(batch)
     return batch
@@ -86,8 +109,8 @@ export class PublishOutbox {
     return this.turnBytes === 0 ? undefined : this.#flushed.wait()
   }
 
-  #send({ audiences, sent }: Batch): void {
-    const { host, backpressure, deliver } = this.#deps
+  #send({ audiences, sent, isPaced, maySkip, hasUntil }: Batch): void {
+    const { host, logRegistry, backpressure, deliver } = this.#deps
     const { incarnation, now } = host
     this.#batch = undefined
     const packed = this.#packer.take(incarnation, now)
@@ -98,6 +121,9 @@ export class PublishOutbox {
     const wanted = new Map<SubscriberNode, Set<readonly FilterState[]>>()
     for (const states of distinct)
       for (const { node } of states) wanted.set(node, (wanted.get(node) ?? new Set()).add(states))
+    const isBusy = !maySkip && host.turnMs('recent') > 0
+    const maxUnconfirmedBytes = isPaced || isBusy ? MAX_UNREAD_BYTES : MAX_UNCONFIRMED_BYTES
+    const isBulk = !hasUntil && messages.length >= BULK.fromMessages
     let isWantedHere = false
     for (const [node, own] of wanted) {
       isWantedHere ||= node.name === host.name
@@ -106,35 +132,31 @@ export class PublishOutbox {
       const bytes = isWhole
         ? packed.bytes
         : selectMessages(packed, (index) => own.has(audiences[index] ?? []))
-      sent.set(node, this.#pushInOrder(node, bytes, messages[0]?.at ?? now))
+      const isSlow = node.unconfirmedBytes + bytes.length > maxUnconfirmedBytes
+      if (isSlow) node.slowAt = now
+      const since = messages[0]?.at ?? now
+      if (isSlow || !node.isAlive) {
+        node.missed(logRegistry.own, since)
+        sent.set(node, Promise.resolve(false))
+      } else {
+        node.lastPush = this.#push(node, bytes, { since, isBulk })
+        sent.set(node, node.lastPush)
+      }
     }
     if (isWantedHere) deliver(messages)
     for (const states of distinct) backpressure.sent(states)
   }
 
-  #pushInOrder(node: SubscriberNode, bytes: Uint8Array, since: number): Promise<boolean> {
-    const isSlow = node.unconfirmedBytes + bytes.length > MAX_UNCONFIRMED_BYTES
-    if (isSlow) node.slowAt = this.#deps.host.now
-    if (isSlow || !node.isAlive) {
-      node.missed(this.#deps.logRegistry.own, since)
-      return Promise.resolve(false)
-    }
-    const push = this.#push(node, bytes, since)
-    node.lastPush = push
-    if (bytes.length < LARGE_BYTES) return push
-    node.largePush = push
-    void push.then(() => {
-      if (node.largePush === push) node.largePush = undefined
-    })
-    return push
-  }
-
-  async #push(node: SubscriberNode, bytes: Uint8Array, since: number): Promise<boolean> {
+  async #push(
+    node: SubscriberNode,
+    bytes: Uint8Array,
+    { since, isBulk }: { since: number; isBulk: boolean },
+  ): Promise<boolean> {
     const { host, logRegistry, subscribers } = this.#deps
     node.unconfirmedBytes += bytes.length
-    const mayFollow = node.largePush === undefined || (await node.largePush)
-    const options = { to: node.name, timeout: CONFIRM_MS, whenDown: 'fail' } as const
-    const hasArrived = mayFollow && (await host.send(MESSAGES, bytes, options).then(Boolean, () => false))
+    const headers = isBulk ? BULK.headers : NO_HEADERS
+    const options = { to: node.name, timeout: CONFIRM_MS, whenDown: 'fail', headers } as const
+    const hasArrived = await host.send(MESSAGES, bytes, options, IN_ORDER).then(Boolean, () => false)
     if (!hasArrived) node.missed(logRegistry.own, since)
     node.unconfirmedBytes -= bytes.length
     if (node.unconfirmedBytes === 0) subscribers.notify(node)

@@ -74,6 +74,7 @@ export function openSubscription(
     outlastsStop: endpoint?.outlastsStop === true,
     isUnread: onMessage === undefined ? () => !messages.hasBegun : client?.isUnread,
     isGone: client?.isGone,
+    precedesCalls: onMessage !== undefined && client === undefined && endpoint === undefined,
     sharesBodies: client !== undefined,
     replays: view,
     onMessage: (message, feed, now) => {

@@ -21,7 +21,7 @@ export interface ProgressDeps {
 
 export function answerProgress(
   deps: ProgressDeps,
-  { level, asks }: ProgressQuery,
+  { level, asks, isEarly }: ProgressQuery,
 ): Progress | Promise<Progress> {
   const { host, source } = deps
   const answer = (): Progress => ({
@@ -50,7 +50,7 @@ export function answerProgress(
     }
     const stop = host.after(MAX_WAIT_MS, () => {
       // Treat the messages as missing only now. Until the timeout, they may have been in flight.
-      deps.know(heads)
+      if (isEarly !== true) deps.know(heads)
       check(true)
     })
     source.waits.add(check)

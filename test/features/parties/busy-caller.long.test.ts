@@ -1,0 +1,102 @@
+/**
+ * A caller that blocks its event loop has one round trip in each turn. Here, it reads only between its turns,
+ * on a clock that the test moves. `npm run soak -- programs` plays the same operations in real processes.
+ */
+
+import test from 'ava'
+import { withFeatures } from '../../../src/assembly.ts'
+import { PROMPT_TURNS } from '../../../src/base/clock.ts'
+import { OrderedQueue } from '../../../src/node/client/ordered-queue.ts'
+import { createBody, OPERATIONS, readId, WORKERS } from '../../soak/programs/operations.ts'
+import { CountedMesh } from '../../support/counted-mesh.ts'
+
+const MIB = 1024 * 1024
+const TURN_MS = 400
+const TURNS = 14
+const PUBLISH = {
+  serve: (node, work) => node.name === WORKERS[0] && node.subscribe('work', work),
+  perform: (caller, body) => caller.publish('work', body),
+}
+
+async function play(name, { bytes, perTurn, concurrency }) {
+  const mesh = new CountedMesh({ caller: { turnMs: () => TURN_MS } })
+  const [caller, ...workers] = (await mesh.start('caller', ...WORKERS)).map((node) => withFeatures(node))
+  const [operation, ran, errors] = [OPERATIONS[name] ?? PUBLISH, [], []]
+  const work = async (body) => {
+    ran.push(readId(body))
+    return body
+  }
+  await mesh.run(Promise.all(workers.map((node) => operation.serve(node, work, { concurrency }))))
+  await mesh.run(caller.ready())
+  await mesh.advance(TURN_MS)
+  const read = mesh.holdReading('caller')
+  let ended = 0
+  for (let turn = 0; turn < TURNS; turn += 1) {
+    for (let item = 0; item < perTurn; item += 1)
+      operation.perform(caller, createBody(turn * perTurn + item, bytes[item] ?? bytes)).then(
+        () => (ended += 1),
+        ({ message }) => errors.push(message),
+      )
+    await mesh.settle()
+    mesh.nowMs += TURN_MS
+    read()
+    await mesh.turn()
+    await mesh.advance(0)
+  }
+  return { ran, errors, turnsBehind: TURNS - ended / perTurn }
+}
+
+for (const [name, shape] of [
+  ['call', { bytes: 10, perTurn: 20, concurrency: 2 }],
+  ['call-by-name', { bytes: MIB, perTurn: 6 }],
+  ['one-way', { bytes: MIB, perTurn: 4 }],
+  ['one-way', { bytes: 600_000, perTurn: 4 }],
+  ['one-way', { bytes: [10, MIB, 20_000, 600_000, 10, MIB, 10], perTurn: 7 }],
+  ['publish', { bytes: MIB, perTurn: 8 }],
+  ['publish-call', { bytes: MIB, perTurn: 3 }],
+  ['publish-call', { bytes: 200_000, perTurn: 16 }],
+  ['stream', { bytes: 60_000, perTurn: 40 }],
+])
+  test.serial(`K23, K24, V20: a busy caller keeps up with ${name} ${JSON.stringify(shape)}`, async (t) => {
+    const { ran, errors, turnsBehind } = await play(name, shape)
+    t.deepEqual(errors, [])
+    t.true(turnsBehind <= PROMPT_TURNS, `${turnsBehind} turns behind`)
+    t.true(ran.length >= (TURNS - 3) * shape.perTurn, `${ran.length} ran`)
+    if (name === 'one-way' || name === 'publish') t.deepEqual(ran, [...ran.keys()])
+  })
+
+test('H5: a client relays large messages one at a time, until they wait only for its own turns', (t) => {
+  const countInFlight = (tookMs, turnMs) => {
+    const queue = new OrderedQueue('bravo', { incarnation: () => 1, counter: { next: 0 } })
+    const slots = Array.from({ length: 8 }, () => queue.join(MIB, true))
+    for (const slot of slots) queue.ready(slot, () => {})
+    for (const index of [0, 1]) {
+      queue.moved(index * tookMs, slots[index], turnMs)
+      queue.leave(slots[index])
+    }
+    return slots.filter(({ start }) => start !== undefined).length
+  }
+  t.deepEqual([countInFlight(400, 0), countInFlight(4000, 400), countInFlight(400, 400)], [1, 1, 4])
+})
+
+test.serial(
+  'K24: large sends in flight do not time out while their receiver takes one after the other',
+  async (t) => {
+    const mesh = new CountedMesh()
+    const [sender, receiver] = await mesh.startCold('sender', 'receiver')
+    const [read, got, outcomes] = [mesh.holdReading('receiver'), [], []]
+    receiver.handle('work', (body) => void got.push(readId(body)))
+    for (let id = 0; id < 12; id += 1)
+      void sender
+        .send('work', createBody(id, MIB), { to: 'receiver' })
+        .catch((error) => error)
+        .then(({ outcome }) => outcomes.push(outcome))
+    for (let turn = 0; turn < 40 && outcomes.length < 12; turn += 1) {
+      const count = got.length
+      await mesh.settle()
+      await mesh.advance(count === 0 ? 100 : 900)
+      read(() => got.length > count)
+    }
+    t.deepEqual([got, [...new Set(outcomes)]], [[...Array(12).keys()], ['delivered']])
+  },
+)
