@@ -5,10 +5,14 @@
 
 import type { OnReadOpts } from 'node:net'
 import { otherRuntime } from '../os/systems.ts'
+import { turnMeter } from '../turn-meter.ts'
 import type { ZmtpReader } from './zmtp-reader.ts'
 
 /** Read buffer shared by all sockets. Each socket copies its bytes out before the next read. */
 const SHARED = Buffer.allocUnsafeSlow(64 * 1024)
+/** libuv reads a socket at most 32 times in a turn, so a process with long turns needs a larger buffer. */
+const WIDE_BYTES = 512 * 1024
+let wide: Buffer | undefined
 /** If at least this much of a frame is missing, the socket reads directly into the frame's buffer. */
 const IN_PLACE_BYTES = 16 * 1024
 
@@ -32,9 +36,9 @@ export function readingOf(reader: ZmtpReader, connectionOf: () => Consumer | und
     connectionOf()?.deliver()
   }
   const callback = (bytes: number, buffer: Uint8Array): boolean => {
-    if (buffer === SHARED) {
+    if (buffer === SHARED || buffer === wide) {
       const chunk = Buffer.allocUnsafe(bytes)
-      SHARED.copy(chunk, 0, 0, bytes)
+      ;(buffer as Buffer).copy(chunk, 0, 0, bytes)
       onData(chunk)
     } else {
       reader.filledGap(bytes)
@@ -42,6 +46,10 @@ export function readingOf(reader: ZmtpReader, connectionOf: () => Consumer | und
     }
     return true
   }
-  const buffer = (): Buffer => (connectionOf()?.isReading && reader.gap(IN_PLACE_BYTES)) || SHARED
+  const buffer = (): Buffer => {
+    if (turnMeter.steadyMs === 0) return (connectionOf()?.isReading && reader.gap(IN_PLACE_BYTES)) || SHARED
+    wide ??= Buffer.allocUnsafeSlow(WIDE_BYTES)
+    return wide
+  }
   return { onData, onread: otherRuntime() === undefined ? { buffer, callback } : undefined }
 }

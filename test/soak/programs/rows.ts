@@ -21,6 +21,7 @@ export type Row = Record<keyof typeof COLUMNS, string>
 const REGRESSIONS = [
   'call member computes-50 unlimited 10B libzmq',
   'group member computes-50 busy-cores 200KB libzmq',
+  'stream member computes-50 1MiB direct',
   'text bursts timer concurrency',
   'publish-call member bursts before-await other-subscription 10B',
 ]

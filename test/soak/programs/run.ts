@@ -15,8 +15,8 @@ import { program } from './program.ts'
 import { chooseRows, formatRow, type Row } from './rows.ts'
 
 const ROWS = 64
-/** A pipeline that is still filling looks like a growing backlog, so such a program plays longer. */
-const PHASES_MS = [6000, 4000, 5000]
+/** A window that is still widening looks like a growing backlog, so such a program plays longer. */
+const PHASES_MS = [6000, 4000, 5000, 15_000]
 /** For handlers that start after their caller has its result. */
 const LAST_HANDLERS_MS = 10_000
 const CLIENT_RIGHTS = {
