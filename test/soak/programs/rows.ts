@@ -23,7 +23,7 @@ const REGRESSIONS = [
   'group member computes-50 busy-cores 200KB libzmq',
   'stream member computes-50 1MiB direct',
   'text bursts timer concurrency',
-  'publish-call member bursts before-await other-subscription 10B',
+  'publish-call member awaits before-await other-subscription 10B',
 ]
 /** Each row is the best of this many random ones. */
 const CANDIDATES = 400
