@@ -3,7 +3,6 @@
 export const WORKERS = ['worker-1', 'worker-2']
 /** A client's node is the first worker, so its operations by name are forwarded. */
 const to = WORKERS[1]
-const CONFIRMED_BYTES = 4 * 1024 * 1024
 
 interface Operation {
   /** How often a member's body crosses a link. A client's does so up to twice as often. */
@@ -12,9 +11,6 @@ interface Operation {
   readonly runs: number
   /** True if each worker must get the items in the caller's order. */
   readonly isOrdered?: boolean
-  /** What limits.md lets a caller have in flight, if that is less than a round of large bodies. */
-  readonly windowBytes?: number
-  readonly clientWindowBytes?: number
   readonly isStored?: boolean
   /** `work` is the row's handler, which returns the body. `options` may have `concurrency`. */
   serve(node, work, options): unknown
@@ -62,7 +58,6 @@ export const OPERATIONS: Record<string, Operation> = {
   'one-way': {
     copies: 1,
     runs: 1,
-    clientWindowBytes: 4 * 1024 * 1024,
     isOrdered: true,
     serve: serveSink('work'),
     perform: (caller, body) => caller.send('work', body, { to }),
@@ -100,7 +95,6 @@ export const OPERATIONS: Record<string, Operation> = {
     copies: 2,
     runs: 2,
     isOrdered: true,
-    windowBytes: CONFIRMED_BYTES,
     // Only a quick subscription is promised to be ahead of the call, so the cache has one of its own.
     async serve(node, work, options) {
       const cache = new Set()
@@ -115,7 +109,6 @@ export const OPERATIONS: Record<string, Operation> = {
   },
   group: {
     copies: 3,
-    windowBytes: CONFIRMED_BYTES,
     runs: 1,
     serve: (node, work, options) => node.subscribe('work', work, { group: 'workers', ...options }),
     perform: (caller, body) => caller.publish('work', body, { until: { group: 'workers' } }),

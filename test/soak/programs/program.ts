@@ -15,8 +15,7 @@ const LOOPS = {
 }
 /** Under half of what two busy cores carry: over all secure links together, and through the store. */
 const BYTES_PER_MS = { links: 25_000, store: 8000 }
-/** A stream holds its slot until its reader has all items, which takes a busy reader several turns. */
-const CONCURRENCY = { usual: 2, stream: 64 }
+const CONCURRENCY = 2
 /** The parts of a worker's time for the handler and for its other work. Together they stay under half. */
 const SHARES = { handler: 0.2, other: 0.25 }
 const BLOCKED_MS = 300
@@ -53,8 +52,7 @@ async function serve({ node, block, sleep, record }: Place, row: Row): Promise<v
     record('ran', readId(body))
     return steps[row.handler]()?.then(() => body) ?? body
   }
-  const options =
-    row.slots === 'concurrency' ? { concurrency: CONCURRENCY[row.operation] ?? CONCURRENCY.usual } : {}
+  const options = row.slots === 'concurrency' ? { concurrency: CONCURRENCY } : {}
   await OPERATIONS[row.operation].serve(node, work, options)
   node.on('topic:gap', ({ reason }) => record('failed', -1, `the gap ${reason}`))
   if (row.node === 'other-calls') node.handle('other', () => stall(OTHER_MS))
@@ -79,16 +77,12 @@ async function disturb({ node, sleep, record }: Place, row: Row, isRunning: () =
   }
 }
 
-/** Keeps the load under half of the capacity. A caller that computes has one round trip in each turn. */
+/** Keeps the load under half of the capacity. */
 function computeRoundMs({ operation, caller, loop, body }: Row): number {
-  const { items, itemMs, computes } = LOOPS[loop]
-  const { copies, isStored, windowBytes = Infinity, clientWindowBytes = windowBytes } = OPERATIONS[operation]
-  const bytes = items * BYTES[body]
-  const linkBytes = bytes * copies * (caller === 'client' ? 2 : 1)
-  const turns = computes
-    ? Math.max(1, (2 * bytes) / (caller === 'client' ? clientWindowBytes : windowBytes))
-    : 1
-  return Math.max(turns * items * itemMs, linkBytes / BYTES_PER_MS[isStored ? 'store' : 'links'])
+  const { items, itemMs } = LOOPS[loop]
+  const { copies, isStored } = OPERATIONS[operation]
+  const itemBytes = BYTES[body] * copies * (caller === 'client' ? 2 : 1)
+  return items * Math.max(itemMs, itemBytes / BYTES_PER_MS[isStored ? 'store' : 'links'])
 }
 
 async function loop({ node, block, now, sleep, record }: Place, row: Row, isRunning: () => boolean) {

@@ -16,7 +16,7 @@ import { chooseRows, formatRow, type Row } from './rows.ts'
 
 const ROWS = 64
 /** A window that is still widening looks like a growing backlog, so such a program plays longer. */
-const PHASES_MS = [6000, 4000, 5000, 15_000]
+const PHASES_MS = [6000, 4000, 5000]
 /** For handlers that start after their caller has its result. */
 const LAST_HANDLERS_MS = 10_000
 const CLIENT_RIGHTS = {
@@ -82,9 +82,9 @@ function toWorkload(row: Row, libraries): Workload {
 }
 
 async function plan(world: World, row: Row): Promise<Figure[]> {
-  for (const name of listMembers(row)) await world.ask(name, 'ready')
   await Promise.all(WORKERS.map((name) => world.ask(name, 'serve', row)))
   if (row.caller === 'client') await world.start(['caller'])
+  for (const name of listMembers(row)) await world.ask(name, 'ready')
   const length = row.cores === 'busy-cores' ? availableParallelism() : 0
   const threads = Array.from({ length }, () => new Worker('for (;;);', { eval: true }))
   try {
