@@ -8,10 +8,13 @@
 import { PROMPT_TURNS } from '../../base/clock.ts'
 import { Fifo } from '../../base/fifo.ts'
 import type { Incarnation } from '../../base/ids.ts'
+import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
 import type { QueuePosition } from '../client-sessions/reorder-buffer.ts'
 
 /** Maximum bytes in flight: half of a node's limit per caller. Each request counts as at least 1 KiB. */
 const MAX_OPEN_BYTES = 4 * 1024 * 1024
+/** The same for large bodies while the client's turns limit them (K23). The node paces such transfers. */
+const MAX_PROMPT_BYTES = 12 * 1024 * 1024
 
 /** An attempt's position. If others are in flight, `behind` is the only incarnation that may receive it. */
 export interface Start extends QueuePosition {
@@ -39,8 +42,8 @@ export interface QueueDeps {
 }
 
 export class OrderedQueue {
-  /** When a request last succeeded. */
-  movedAt = Number.NEGATIVE_INFINITY
+  /** When a request last succeeded, or when the queue was created. */
+  movedAt: number
   readonly name: string
   readonly #deps: QueueDeps
   readonly #waiting = new Fifo<Slot>()
@@ -50,14 +53,15 @@ export class OrderedQueue {
   #retries: Slot[] = []
   #inFlightBytes = 0
   #bulkyCount = 0
-  /** True if the last bulky request has waited for the turns of this process rather than for a link. */
+  /** True if the last large request has waited for the turns of this process rather than for a link. */
   #isPrompt = false
   #nextNumber: number
   #nextRank = 0
   #size = 0
   #incarnation: Incarnation | undefined
 
-  constructor(name: string, deps: QueueDeps) {
+  constructor(name: string, deps: QueueDeps, now = 0) {
+    this.movedAt = now
     this.name = name
     this.#deps = deps
     this.#nextNumber = deps.counter.next
@@ -89,7 +93,7 @@ export class OrderedQueue {
 
   /** Called when a request has succeeded. `turnMs` is the length of the program's turns, if they are long. */
   moved(now: number, slot: Slot, turnMs: number): void {
-    if (slot.isBulky) this.#isPrompt = now - this.movedAt < PROMPT_TURNS * turnMs
+    if (slot.sizeBytes >= TRANSFER_BODY_BYTES) this.#isPrompt = now - this.movedAt < PROMPT_TURNS * turnMs
     this.movedAt = now
   }
 
@@ -142,7 +146,8 @@ export class OrderedQueue {
     if ((isBulky || this.#bulkyCount > 0) && !this.#isPrompt) return false
     const incarnation = this.#deps.incarnation()
     const isSameNode = incarnation !== undefined && incarnation === this.#incarnation
-    return isSameNode && this.#inFlightBytes + sizeBytes <= MAX_OPEN_BYTES
+    const maxBytes = this.#isPrompt && sizeBytes >= TRANSFER_BODY_BYTES ? MAX_PROMPT_BYTES : MAX_OPEN_BYTES
+    return isSameNode && this.#inFlightBytes + sizeBytes <= maxBytes
   }
 
   #begin(slot: Slot): void {
