@@ -65,8 +65,8 @@ export class SlotOverbooking {
   }
 }
 
-/** A job waits in the store, and a stream holds its slot for its reader. The headers must have room. */
-function mayWait({ isJobAttempt, endsAt, options: { headers } }: PendingCall): boolean {
-  if (isJobAttempt || endsAt !== undefined) return false
+/** A job waits in the store. The headers must have room. */
+function mayWait({ isJobAttempt, options: { headers } }: PendingCall): boolean {
+  if (isJobAttempt) return false
   return headers === undefined || Buffer.byteLength(Object.entries(headers).join()) < HEADER_BLOCK_BYTES / 2
 }

@@ -44,6 +44,8 @@ export interface CallAttempt {
   readonly isPinned: boolean
   /** The flow-control window that the body is charged to. */
   readonly window: Window
+  /** False once the attempt no longer counts against its member's capacity. */
+  hasSlot: boolean
   /** Cancels the attempt. Set only for an idempotent call. */
   cancel: (() => void) | undefined
 }

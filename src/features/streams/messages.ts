@@ -14,15 +14,17 @@ export interface Opening {
   readonly id: number
   readonly wantsItems: boolean
   readonly hasInput: boolean
+  /** True if the reader accepts BUSY_WINDOW_BYTES before its first credit. */
+  readonly isBusy: boolean
 }
 
-export function encodeOpening({ reader, incarnation, id, wantsItems, hasInput }: Opening): string {
-  return `${reader} ${incarnation} ${id} ${Number(wantsItems)} ${Number(hasInput)}`
+export function encodeOpening({ reader, incarnation, id, wantsItems, hasInput, isBusy }: Opening): string {
+  return `${reader} ${incarnation} ${id} ${Number(wantsItems)} ${Number(hasInput)}${isBusy ? ' 1' : ''}`
 }
 
 export function decodeOpening(header: string): Opening | undefined {
-  const [, reader, incarnation, id, items, input] =
-    /^(\S+) (\d{1,16}) (\d{1,14}) (\d) (\d)/.exec(header) ?? []
+  const [, reader, incarnation, id, items, input, busy] =
+    /^(\S+) (\d{1,16}) (\d{1,14}) (\d) (\d)( 1)?/.exec(header) ?? []
   if (reader === undefined) return undefined
   return {
     reader,
@@ -30,6 +32,7 @@ export function decodeOpening(header: string): Opening | undefined {
     id: Number(id),
     wantsItems: items === '1',
     hasInput: input === '1',
+    isBusy: busy !== undefined,
   }
 }
 
@@ -41,6 +44,7 @@ export const ClientStream = shape.tuple({
     id: shape.where<number>((id) => Number.isInteger(id) && (id as number) >= 0 && (id as number) < 2 ** 48),
     wantsItems: shape.flag,
     hasInput: shape.flag,
+    isBusy: shape.optional(shape.flag),
     startMs: shape.count,
     workMs: shape.optional(shape.count),
     route: shape.record({

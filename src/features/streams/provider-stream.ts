@@ -1,6 +1,6 @@
 /**
- * The provider's end of one stream. It runs inside the verb's middleware and handler slot until the reader
- * has all items, so everything that applies to a call applies to the whole stream.
+ * The provider's end of one stream. It runs inside the verb's middleware and handler slot until the last
+ * item is queued, so everything that applies to a call applies to the whole stream.
  */
 
 import { ZmqnetError } from '../../errors.ts'
@@ -17,7 +17,7 @@ import { type Ending, type Frame, textFrame } from './frames.ts'
 import type { Opening } from './messages.ts'
 import { StreamReceiver } from './receiver.ts'
 import { type Source, StreamSender } from './sender.ts'
-import type { Clock, Wire } from './wire.ts'
+import { BUSY_WINDOW_BYTES, type Clock, type Wire } from './wire.ts'
 
 /**
  * Time a generator gets to run its `finally` after its signal aborts. Its slot is then released regardless,
@@ -37,6 +37,8 @@ export interface ProviderStreamDeps {
 }
 
 export class ProviderStream {
+  /** After `run`, resolves when the reader has all items or is gone. */
+  delivered: Promise<void> = Promise.resolve()
   readonly #deps: ProviderStreamDeps
   readonly #sender: StreamSender
   readonly #receiver = new StreamReceiver((limit) => this.sendFrame('credit', String(limit)))
@@ -53,6 +55,7 @@ export class ProviderStream {
     const { clock, wire, opening, context } = deps
     this.#deps = deps
     this.#sender = new StreamSender(clock, wire, { to: 'reader', id: opening.id })
+    if (opening.isBusy) this.#sender.credit(BUSY_WINDOW_BYTES)
     context.isStream = opening.wantsItems
     context.keepAlive = () => this.#keepAlive()
     this.#keepAliveAt = clock.now
@@ -86,7 +89,7 @@ export class ProviderStream {
       ending = 'refused'
       throw error
     } finally {
-      await this.#end(ending)
+      this.delivered = this.#end(ending)
     }
   }
 

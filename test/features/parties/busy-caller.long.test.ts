@@ -6,7 +6,9 @@
 import test from 'ava'
 import { withFeatures } from '../../../src/assembly.ts'
 import { PROMPT_TURNS } from '../../../src/base/clock.ts'
+import { HIGH_WATER_MARKS, HighWaterMarks } from '../../../src/features/topics/protocol/verbs.ts'
 import { OrderedQueue } from '../../../src/node/client/ordered-queue.ts'
+import { hostOf } from '../../../src/node/host.ts'
 import { createBody, OPERATIONS, readId, WORKERS } from '../../soak/programs/operations.ts'
 import { CountedMesh } from '../../support/counted-mesh.ts'
 
@@ -54,8 +56,11 @@ for (const [name, shape] of [
   ['one-way', { bytes: [10, MIB, 20_000, 600_000, 10, MIB, 10], perTurn: 7 }],
   ['publish', { bytes: MIB, perTurn: 8 }],
   ['publish-call', { bytes: MIB, perTurn: 3 }],
+  ['publish-call', { bytes: MIB, perTurn: 6 }],
   ['publish-call', { bytes: 200_000, perTurn: 16 }],
   ['stream', { bytes: 60_000, perTurn: 40 }],
+  ['stream', { bytes: 10, perTurn: 8, concurrency: 2 }],
+  ['stream', { bytes: 200_000, perTurn: 8, concurrency: 2 }],
 ])
   test.serial(`K23, K24, V20: a busy caller keeps up with ${name} ${JSON.stringify(shape)}`, async (t) => {
     const { ran, errors, turnsBehind } = await play(name, shape)
@@ -68,15 +73,15 @@ for (const [name, shape] of [
 test('H5: a client relays large messages one at a time, until they wait only for its own turns', (t) => {
   const countInFlight = (tookMs, turnMs) => {
     const queue = new OrderedQueue('bravo', { incarnation: () => 1, counter: { next: 0 } })
-    const slots = Array.from({ length: 8 }, () => queue.join(MIB, true))
+    const slots = Array.from({ length: 20 }, () => queue.join(MIB, true))
     for (const slot of slots) queue.ready(slot, () => {})
     for (const index of [0, 1]) {
-      queue.moved(index * tookMs, slots[index], turnMs)
+      queue.moved((index + 1) * tookMs, slots[index], turnMs)
       queue.leave(slots[index])
     }
     return slots.filter(({ start }) => start !== undefined).length
   }
-  t.deepEqual([countInFlight(400, 0), countInFlight(4000, 400), countInFlight(400, 400)], [1, 1, 4])
+  t.deepEqual([countInFlight(400, 0), countInFlight(4000, 400), countInFlight(400, 400)], [1, 1, 12])
 })
 
 test.serial(
@@ -98,5 +103,67 @@ test.serial(
       read(() => got.length > count)
     }
     t.deepEqual([got, [...new Set(outcomes)]], [[...Array(12).keys()], ['delivered']])
+  },
+)
+
+test.serial('F3: only 32 streams of a busy reader get the large initial window', async (t) => {
+  const mesh = new CountedMesh({ reader: { turnMs: () => TURN_MS } })
+  const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
+  const counts = Array(40).fill(0)
+  worker.handle('endless', async function* (id) {
+    for (;;) {
+      counts[id] += 1
+      yield Buffer.alloc(16 * 1024)
+    }
+  })
+  await mesh.run(Promise.all(counts.map((_, id) => reader.stream('endless', id).next())))
+  await mesh.settle()
+  t.deepEqual(counts, [...Array(32).fill(128), ...Array(8).fill(4)])
+})
+
+test.serial(
+  'F4: middleware can rerun a stream handler while the reader has not acknowledged its end',
+  async (t) => {
+    const mesh = new CountedMesh()
+    const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
+    let runs = 0
+    worker.use((_, next) => next().catch(next))
+    worker.handle('flaky', async function* () {
+      runs += 1
+      if (runs === 1) throw new Error('not yet')
+      for (let id = 0; id < 4; id += 1) yield createBody(id, 100_000)
+    })
+    const ids = []
+    const read = async () => {
+      for await (const body of reader.stream('flaky')) ids.push(readId(body))
+    }
+    await mesh.run(read())
+    t.deepEqual(ids, [0, 1, 2, 3])
+  },
+)
+
+test.serial(
+  'T24: a high-water mark that overtakes live messages does not delay their delivery',
+  async (t) => {
+    const mesh = new CountedMesh()
+    const nodes = await mesh.start('publisher', 'reader')
+    const [host, [publisher, reader], got] = [hostOf(nodes[0]), nodes.map((node) => withFeatures(node)), []]
+    await mesh.run(reader.subscribe('work', (body) => void got.push(body)))
+    await mesh.run(publisher.ready())
+    mesh.holdReading('publisher')
+    const heads = [{ topic: 'work', last: 2, ageMs: 0 }]
+    const marks = {
+      publisher: 'publisher',
+      incarnation: host.incarnation,
+      heads,
+      isForgotten: false,
+      isEnd: false,
+    }
+    void host.call(HIGH_WATER_MARKS, HighWaterMarks.encode(marks), { to: 'reader' })
+    await mesh.settle()
+    void publisher.publish('work', 'first')
+    await mesh.turn()
+    await mesh.settle()
+    t.deepEqual(got, ['first'])
   },
 )

@@ -35,7 +35,15 @@ test('any bytes are a frame or none, and any text is an opening or none', (t) =>
   const property = fc.property(fc.uint8Array(), fc.string(), id, (bytes, text, number) => {
     readItem(readFrame(bytes)?.payload ?? Buffer.alloc(0), 0)
     decodeOpening(text)
-    const opening = { reader: 'a', incarnation: number, id: number, wantsItems: true, hasInput: false }
+    const isBusy = number % 2 === 0
+    const opening = {
+      reader: 'a',
+      incarnation: number,
+      id: number,
+      wantsItems: true,
+      hasInput: false,
+      isBusy,
+    }
     t.deepEqual(decodeOpening(encodeOpening(opening)), opening)
   })
   fc.assert(property, { seed: 1 })

@@ -22,6 +22,8 @@ const REGRESSIONS = [
   'call member computes-50 unlimited 10B libzmq',
   'group member computes-50 busy-cores 200KB libzmq',
   'stream member computes-50 1MiB direct',
+  'stream computes-50 concurrency 200KB',
+  'one-way client computes-50 1MiB',
   'text bursts timer concurrency',
   'publish-call member awaits before-await other-subscription 10B',
 ]
