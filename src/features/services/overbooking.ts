@@ -12,10 +12,13 @@ import { ALLOWED_HEADER, HEADER_BLOCK_BYTES, type Host } from '../../node/host.t
 import type { CallAttempt, PendingCall } from './pending-call.ts'
 import type { ServiceProvider } from './provider.ts'
 
+/** The items of a stream wait for their channel's next batch, so its round trip has a second turn. */
+const STREAM_TURNS = 2
+
 export class SlotOverbooking {
   readonly #host: Host
-  /** How many calls each member has answered promptly within one turn, and when. */
-  readonly #answers = new WeakMap<ServiceProvider, { readonly at: number; count: number }>()
+  /** The further calls that each member has earned with the prompt answers of one turn, and when. */
+  readonly #answers = new WeakMap<ServiceProvider, { readonly at: number; extra: number }>()
 
   constructor(host: Host) {
     this.#host = host
@@ -28,8 +31,9 @@ export class SlotOverbooking {
     if (now - startedAt >= PROMPT_TURNS * turnMs || !mayWait(call)) return
     if (name === this.#host.name || isBefore010(version)) return
     const answers = this.#answers.get(provider)
-    if (answers !== undefined && now - answers.at < turnMs / 2) answers.count += 1
-    else this.#answers.set(provider, { at: now, count: 1 })
+    const extra = 2 * (call.endsAt === undefined ? 1 : STREAM_TURNS)
+    if (answers !== undefined && now - answers.at < turnMs / 2) answers.extra += extra
+    else this.#answers.set(provider, { at: now, extra })
   }
 
   /** Returns a healthy member that may get a call although its slots are taken. */
@@ -59,9 +63,7 @@ export class SlotOverbooking {
   /** Grows by slow start, and only as far as the member keeps answering. */
   #countExtra(now: number, provider: ServiceProvider): number {
     const answers = provider.limit === Number.POSITIVE_INFINITY ? undefined : this.#answers.get(provider)
-    return answers !== undefined && now - answers.at < PROMPT_TURNS * this.#host.turnMs()
-      ? 2 * answers.count
-      : 0
+    return answers !== undefined && now - answers.at < PROMPT_TURNS * this.#host.turnMs() ? answers.extra : 0
   }
 }
 

@@ -17,7 +17,7 @@ import { type Ending, type Frame, textFrame } from './frames.ts'
 import type { Opening } from './messages.ts'
 import { StreamReceiver } from './receiver.ts'
 import { type Source, StreamSender } from './sender.ts'
-import { BUSY_WINDOW_BYTES, type Clock, type Wire } from './wire.ts'
+import type { Clock, Wire } from './wire.ts'
 
 /**
  * Time a generator gets to run its `finally` after its signal aborts. Its slot is then released regardless,
@@ -40,7 +40,7 @@ export class ProviderStream {
   /** After `run`, resolves when the reader has all items or is gone. */
   delivered: Promise<void> = Promise.resolve()
   readonly #deps: ProviderStreamDeps
-  readonly #sender: StreamSender
+  readonly sender: StreamSender
   readonly #receiver = new StreamReceiver((limit) => this.sendFrame('credit', String(limit)))
   readonly #aborted: Promise<void>
   #hasReadInput = false
@@ -54,15 +54,14 @@ export class ProviderStream {
   constructor(deps: ProviderStreamDeps) {
     const { clock, wire, opening, context } = deps
     this.#deps = deps
-    this.#sender = new StreamSender(clock, wire, { to: 'reader', id: opening.id })
-    if (opening.isBusy) this.#sender.credit(BUSY_WINDOW_BYTES)
+    this.sender = new StreamSender(clock, wire, { to: 'reader', id: opening.id })
     context.isStream = opening.wantsItems
     context.keepAlive = () => this.#keepAlive()
     this.#keepAliveAt = clock.now
     if (opening.hasInput) context.input = this.#readInput()
     this.#aborted = new Promise((resolve) => {
       const stop = (): void => {
-        this.#sender.stop()
+        this.sender.stop()
         this.#inputChanged.wake()
         resolve()
       }
@@ -85,7 +84,7 @@ export class ProviderStream {
       if (this.#hasReaderLeft) return undefined
       if (!(error instanceof HandlerRefusal)) throw error
       // Once an item was read or produced, the call cannot be retried elsewhere, so fail instead of refusing.
-      if (this.#hasReadInput || this.#sender.isUsed) throw new Error(error.message)
+      if (this.#hasReadInput || this.sender.isUsed) throw new Error(error.message)
       ending = 'refused'
       throw error
     } finally {
@@ -94,7 +93,7 @@ export class ProviderStream {
   }
 
   receive({ kind, payload }: Frame): void {
-    if (kind === 'credit') this.#sender.credit(Number(payload.toString()))
+    if (kind === 'credit') this.sender.credit(Number(payload.toString()))
     else if (kind === 'ack') this.#acked.wake()
     else if (kind === 'stop') {
       this.#hasReaderLeft = true
@@ -129,7 +128,7 @@ export class ProviderStream {
       throw new Error(`"${context.verb}" ${USE_STREAM_HINT}`)
     }
     const graceOver = this.#aborted.then(() => clock.pause(GRACE_MS))
-    await Promise.race([this.#sender.pump(items), graceOver]).catch((error: unknown) => {
+    await Promise.race([this.sender.pump(items), graceOver]).catch((error: unknown) => {
       if (!context.signal.aborted) throw error
     })
     // A generator that returned because its signal aborted is incomplete, so the call must fail.

@@ -20,7 +20,7 @@ const PUBLISH = {
   perform: (caller, body) => caller.publish('work', body),
 }
 
-async function play(name, { bytes, perTurn, concurrency }) {
+async function play(name, { bytes, perTurn, concurrency, turns = TURNS }) {
   const mesh = new CountedMesh({ caller: { turnMs: () => TURN_MS } })
   const [caller, ...workers] = (await mesh.start('caller', ...WORKERS)).map((node) => withFeatures(node))
   const [operation, ran, errors] = [OPERATIONS[name] ?? PUBLISH, [], []]
@@ -33,7 +33,7 @@ async function play(name, { bytes, perTurn, concurrency }) {
   await mesh.advance(TURN_MS)
   const read = mesh.holdReading('caller')
   let ended = 0
-  for (let turn = 0; turn < TURNS; turn += 1) {
+  for (let turn = 0; turn < turns; turn += 1) {
     for (let item = 0; item < perTurn; item += 1)
       operation.perform(caller, createBody(turn * perTurn + item, bytes[item] ?? bytes)).then(
         () => (ended += 1),
@@ -45,7 +45,7 @@ async function play(name, { bytes, perTurn, concurrency }) {
     await mesh.turn()
     await mesh.advance(0)
   }
-  return { ran, errors, turnsBehind: TURNS - ended / perTurn }
+  return { ran, errors, turnsBehind: turns - ended / perTurn }
 }
 
 for (const [name, shape] of [
@@ -61,12 +61,14 @@ for (const [name, shape] of [
   ['stream', { bytes: 60_000, perTurn: 40 }],
   ['stream', { bytes: 10, perTurn: 8, concurrency: 2 }],
   ['stream', { bytes: 200_000, perTurn: 8, concurrency: 2 }],
+  // Three windows widen one after the other here, for which the reference gives 20 turns.
+  ['stream', { bytes: MIB, perTurn: 5, concurrency: 2, turns: 21 }],
 ])
   test.serial(`K23, K24, V20: a busy caller keeps up with ${name} ${JSON.stringify(shape)}`, async (t) => {
     const { ran, errors, turnsBehind } = await play(name, shape)
     t.deepEqual(errors, [])
     t.true(turnsBehind <= PROMPT_TURNS, `${turnsBehind} turns behind`)
-    t.true(ran.length >= (TURNS - 3) * shape.perTurn, `${ran.length} ran`)
+    t.true(ran.length >= ((shape.turns ?? TURNS) - 3) * shape.perTurn, `${ran.length} ran`)
     if (name === 'one-way' || name === 'publish') t.deepEqual(ran, [...ran.keys()])
   })
 
