@@ -1,0 +1,42 @@
+/** What becomes of an attempt whose runner ends before it has committed the outcome. */
+
+import test from 'ava'
+import { simulate } from '../../../src/sim/index.ts'
+
+for (const everyMs of [2000, 8000])
+  test(`W5: a lost job reruns within 30 s while a worker joins every ${everyMs} ms`, async (t) => {
+    const nodes = ['first', 'second']
+    const sim = await simulate({ seed: 1, nodes, seeds: nodes, store: true, jobs: nodes })
+    t.teardown(() => sim.close())
+    await sim.stop('second')
+    sim.node('first').handle('mail', () => new Promise(() => {}))
+    await sim.settle(sim.node('first').jobs.add('mail', 1, { backoff: 1000 }))
+    await sim.run(3000)
+    await sim.restart('second')
+    const reruns = []
+    const work = (node) => node.handle('mail', () => void reruns.push(sim.now))
+    work(sim.node('second'))
+    await sim.run(3000)
+    sim.crash('first')
+    const dueAt = sim.now + 30_000
+    for (let index = 0; sim.now < dueAt; index += 1) {
+      work(await sim.add(`worker-${index}`))
+      if (index > 0) await sim.stop(`worker-${index - 1}`)
+      await sim.run(everyMs)
+    }
+    t.is(reruns.length, 1)
+    t.true(reruns[0] <= dueAt)
+  })
+
+for (const drain of [10_000, 50_000])
+  test(`W13: close() with a drain of ${drain} ms warns of an outcome that no runner has committed`, async (t) => {
+    const setup = (node) => node.handle('mail', () => sim.sleep(5000, 'app'))
+    const sim = await simulate({ seed: 1, nodes: ['app'], store: true, jobs: true, setup })
+    t.teardown(() => sim.close())
+    await sim.settle(sim.node('app').jobs.add('mail', 1))
+    await sim.run(2000)
+    sim.cutStore('app')
+    await sim.run(1000)
+    await sim.stop('app', { drain })
+    t.is(sim.trace.filter((line) => /log warn: Outcomes of jobs .* cut off: 1;/.test(line)).length, 1)
+  })
