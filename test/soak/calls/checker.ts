@@ -24,7 +24,7 @@ export function compare(plan, before, after) {
     if (!isOk(old)) continue
     if (isOk(now)) both.push(operation)
     else if (old.endedMs - old.madeMs > MARGIN * operation.timeoutMs) continue
-    else if (waitedForMeasurement(plan, before, operation)) counts.firstBurst += 1
+    else if (waitedForMeasurement(plan, before, after, operation)) counts.firstBurst += 1
     else findings.push({ kind: 'failed', code: now.code, operation })
   }
   counts.succeeded = both.length
@@ -49,14 +49,14 @@ function overtakings(operations, before, after) {
   })
 }
 
-function waitedForMeasurement(plan, { results, stalled }, call) {
+function waitedForMeasurement(plan, { results, stalled }, after, call) {
   if (call.kind !== 'call') return false
   const { madeMs, ranMs } = results[call.id]
   const rttMs = 2 * plan.link.delayMs[0] * (plan.role === 'far client' ? 2 : 1)
   const endMs = ranMs + 4 * rttMs
   const isInterrupted =
     plan.closeMs <= endMs || stalled.some(({ atMs, untilMs }) => atMs <= endMs && untilMs >= madeMs)
-  return isInterrupted && unreadBytesAt(plan, results, call) > carriedBytes(plan, results, call)
+  return isInterrupted && unreadBytesAt(plan, results, call) > carriedBytes(plan, after.results, call)
 }
 
 /** The bytes of this call and of the earlier ones that had not begun when it was made. */
@@ -66,7 +66,7 @@ function unreadBytesAt({ operations }, results, { id }) {
   return sumOf(operations.filter((each) => isUnread(each) && !isOver(each)))
 }
 
-/** The first window, or the largest earlier burst. */
+/** The first window, or the most that has succeeded of one earlier burst. */
 function carriedBytes({ operations }, results, { id, timeoutMs }) {
   const targetMs = Math.min(1000, timeoutMs / 4)
   const bursts = new Map()

@@ -6,6 +6,7 @@ import { probe, type Running, startScript } from '../../support/child.ts'
 import { below, type Result, withEvidence } from '../subject.ts'
 import { names } from '../workloads/workload.ts'
 import type { Orders } from './process.ts'
+import { watchSaturation } from './saturation.ts'
 
 const PUBLICATIONS = 10
 const MEMBERS = names('member', 3)
@@ -22,6 +23,8 @@ const ORDER_MS = 300_000
 /** The processes that hold the clients. */
 const HOSTS = 4
 const CALLS_PER_SECOND = 100
+/** Cores that are saturated for half of the default deadline explain why calls miss it. */
+const SATURATED_MS = 5000
 
 let settings: { readonly folder: string; readonly sockets: SocketKind | undefined }
 const network = `crowd-${randomUUID().slice(0, 8)}`
@@ -132,6 +135,7 @@ async function rollingRestart(total: number): Promise<Result> {
     clientOptions(seeds),
   )
   await askAll(hosts, 'keepCalling', intervalMs(CALLS_PER_SECOND))
+  const readSaturatedMs = watchSaturation()
   let newest = await ask(publisher, 'publishMore', PUBLICATIONS_BETWEEN)
   for (const [index, { name, child, address }] of members.entries()) {
     await timed(`${name} restarted`, async () => {
@@ -148,7 +152,16 @@ async function rollingRestart(total: number): Promise<Result> {
   const [published = 0] = await askAll([publisher, ...hosts], 'stop')
   await askAll(hosts, 'receive', published, PATIENCE_MS)
   for (const { name, child } of members) sayUsage(`${name} since its restart`, await ask(child, 'usage'))
-  return await judge([publisher, ...hosts], published, true)
+  return withSaturation(await judge([publisher, ...hosts], published, true), readSaturatedMs())
+}
+
+/** A lack of CPU time explains failed calls, but does not excuse them. */
+function withSaturation(result: Result, ms: number): Result {
+  const fact = `all cores were saturated for ${(ms / 1000).toFixed(1)} s in a row`
+  say(`  ${fact}`)
+  if (ms < SATURATED_MS || !result.findings.some((each) => each.includes('failed'))) return result
+  const cause = `${fact}, so this machine lacks the CPU time for this size; try a smaller --size`
+  return { ...result, findings: result.findings.map((each) => `${each}; ${cause}`) }
 }
 
 export async function play({ part, size, sockets }): Promise<Result> {

@@ -77,7 +77,10 @@ function mayTakeOutcome(stop: Fault, endedAt: number, faults: readonly Fault[]):
     (!isPlanned(each) || (each.isOutage && each !== stop)) &&
     each.from <= stop.to &&
     each.to + RECOVERY_MS >= givesUpAt
-  return stop.to >= givesUpAt && faults.some(hinders)
+  // A closing candidate begins no new term, so no runner comes back after the outage.
+  const endsLastTerm = (each: Fault) =>
+    stop.isWarnedLastStop === true && each.kind === 'outage' && overlaps(each, stop.from, stop.to)
+  return stop.to >= givesUpAt && faults.some((each) => hinders(each) || endsLastTerm(each))
 }
 
 /** A worker that was cut off stays dead for its peers until its event loop can greet them again. */

@@ -95,6 +95,8 @@ export interface Fault extends Span {
   isCutShort?: boolean
   /** A stop of the only member that serves the store, which lasted so long that the runner lost its lock. */
   isOutage?: boolean
+  /** A stop of the last candidate for the runner, which has warned of outcomes that it took with it. */
+  isWarnedLastStop?: boolean
 }
 
 /** One answer of `jobs.status()`. */

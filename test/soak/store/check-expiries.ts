@@ -16,16 +16,28 @@ export const BRIEF = 'brief/'
 export const EARLY_MS = 2
 /** A member that learns of a key from another one may time it so much later. */
 export const LATE_MS = 25
+/** After a slower write, a member may count the lifetime from when it learns of the key. */
+const SLOW_WRITE_MS = 500
 const NEVER = Number.POSITIVE_INFINITY
+
+type Span = { readonly fromMs: number; readonly toMs: number }
+
+/** The latest start of a lifetime, for a write that was first confirmed or seen at `knownMs`. */
+export function latestStartOf(startMs: number, knownMs: number): number {
+  const tookMs = knownMs - startMs
+  return tookMs > SLOW_WRITE_MS ? knownMs + tookMs : knownMs
+}
 
 export class Expiries {
   readonly #ledger: Ledger
+  readonly #stalls: readonly Span[]
   /** For each key that ever had a `ttl`, the writes that may have happened. */
   readonly #writes = new Map<string, Operation[]>()
   /** When each write was first confirmed or seen, by its id. */
   readonly #knownMs = new Map<string | undefined, number>()
 
-  constructor(operations: readonly Operation[], ledger: Ledger) {
+  constructor(operations: readonly Operation[], ledger: Ledger, stalls: readonly Span[]) {
+    this.#stalls = stalls
     this.#ledger = ledger
     const know = (id: string | undefined, atMs: number) =>
       this.#knownMs.set(id, Math.min(atMs, this.#knownMs.get(id) ?? atMs))
@@ -115,6 +127,11 @@ export class Expiries {
     const ttl = write && ttlOf(write, key)
     if (write?.request.kind !== 'write' || ttl === undefined) return { fromMs: NEVER, toMs: NEVER }
     if (ttl === 'keep') return this.#endOf(key, this.#ledger.writerAt(write.request.if?.[key] ?? 0))
-    return { fromMs: write.startMs + ttl, toMs: (this.#knownMs.get(write.id) ?? NEVER) + ttl }
+    const latestMs = latestStartOf(write.startMs, this.#knownMs.get(write.id) ?? NEVER)
+    // A serving member that is descheduled while it learns of the key starts its timer afterward.
+    const stalls = this.#stalls.filter(
+      ({ fromMs }) => fromMs >= write.startMs && fromMs <= latestMs + LATE_MS,
+    )
+    return { fromMs: write.startMs + ttl, toMs: Math.max(latestMs, ...stalls.map(({ toMs }) => toMs)) + ttl }
   }
 }

@@ -63,6 +63,15 @@ const EXPIRY = { ...x(2), expired: true }
 
 const ALLOWED: Record<string, Entry[][]> = {
   'a key that is read before its time, and not after it': [MORTAL, get([200, 400], x(1, 'a')), get([9, 201])],
+  'a key that is 50 ms late after a write of 501 ms': [
+    write('a', [1, 502], 1, { ttl: 200 }),
+    get([752, 753], x(1, 'a')),
+  ],
+  'a key that is late by a stall during its write': [
+    MORTAL,
+    [{ type: 'stall', fromMs: 2, toMs: 100 }],
+    get([300, 301], x(1, 'a')),
+  ],
   'a key that a new ttl has extended': [MORTAL, again(200), get([300, 301], x(2, 'b'))],
   'an unknown write whose ttl begins late': [
     write('a', [1, 2], UNKNOWN, { ttl: 5 }),
@@ -196,6 +205,19 @@ const FOUND: Record<string, Record<string, Entry[][]>> = {
   },
   late: {
     'a get of an overdue key': [MORTAL, get([300, 301], x(1, 'a'))],
+    'a key that is 50 ms late after a write of 500 ms': [
+      write('a', [1, 501], 1, { ttl: 200 }),
+      get([751, 752], x(1, 'a')),
+    ],
+    'a key that is later than its slow write took': [
+      write('a', [1, 601], 1, { ttl: 200 }),
+      get([1450, 1451], x(1, 'a')),
+    ],
+    'an overdue key after a stall at another time': [
+      MORTAL,
+      [{ type: 'stall', fromMs: 100, toMs: 290 }],
+      get([300, 301], x(1, 'a')),
+    ],
     'a list with an overdue key': [MORTAL, list([300, 301], 1, x(1, 'a'))],
     'a condition that holds for an overdue key': [MORTAL, asks([300, 301], 1, 2)],
     'a condition that fails for an overdue key': [MORTAL, asks([300, 301], null, { ok: false })],

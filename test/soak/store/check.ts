@@ -21,7 +21,8 @@ export function check(history: readonly Entry[]): Finding[] {
   const ledger = new Ledger(operations)
   const counters = new CounterLedger([...operations.values()])
   const floorAt = floorOf(operations.values())
-  const expiries = new Expiries([...operations.values()], ledger)
+  const stalls = history.filter((entry) => entry.type === 'stall')
+  const expiries = new Expiries([...operations.values()], ledger, stalls)
   const values = valuesOf(operations.values())
   const basesOf = ({ id, request }: Operation): Record<string, number | null> => {
     if (request.kind !== 'update') return (request.kind === 'write' && request.if) || {}

@@ -3,7 +3,7 @@
  * a span, within which a call may find the key or miss it, as in check-expiries.ts.
  */
 
-import { EARLY_MS, LATE_MS } from './check-expiries.ts'
+import { EARLY_MS, LATE_MS, latestStartOf } from './check-expiries.ts'
 import type { CounterRequest, Result } from './history.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -59,7 +59,11 @@ export function statesAfter(
 /** A write of unknown outcome may begin its lifetime at any later time. */
 function written(count: number, { ttl, startMs, endMs, result }: Call): Counter {
   if (ttl === undefined) return { count, fromMs: NEVER, toMs: NEVER }
-  return { count, fromMs: startMs + ttl, toMs: (result === undefined ? Number.MAX_VALUE : endMs) + ttl }
+  return {
+    count,
+    fromMs: startMs + ttl,
+    toMs: (result === undefined ? Number.MAX_VALUE : latestStartOf(startMs, endMs)) + ttl,
+  }
 }
 
 /** Whether `expiresIn` of a read fits the lifetime. */

@@ -104,6 +104,8 @@ export type Entry =
   /** The watch has had all the time that it needs to lose the keys that were overdue in it at this time. */
   | { type: 'swept'; id: string; atMs: number }
   | ({ type: 'fault' } & Fault)
+  /** A real process has measured that the system did not let it run. */
+  | { type: 'stall'; fromMs: number; toMs: number }
   /** A node has sent a batch to a serving member, or has got no answer to it. */
   | { type: 'batch'; name: 'gets' | 'puts' | 'puts without an answer' }
 
@@ -149,7 +151,7 @@ export interface Finding {
 export function operationsOf(history: readonly Entry[]): Map<string, Operation> {
   const operations = new Map<string, Operation>()
   for (const entry of history) {
-    if (entry.type === 'fault' || entry.type === 'batch') continue
+    if (entry.type === 'fault' || entry.type === 'batch' || entry.type === 'stall') continue
     if (entry.type === 'begin') {
       const { id, party, request, atMs } = entry
       operations.set(id, { id, party, request, startMs: atMs, endMs: Number.POSITIVE_INFINITY, items: [] })

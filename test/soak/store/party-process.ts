@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { LoadedPeers } from '../../../src/index.ts'
 import { randomFor } from '../../../src/sim/seeds.ts'
 import type { Running } from '../../support/child.ts'
+import { stalls, steadyNow } from '../../support/steady-clock.ts'
 import { loadParty, type Place } from '../engines.ts'
 import { PARTIES } from './faults.ts'
 import { monotonicMs } from './history.ts'
@@ -67,6 +68,9 @@ const user =
     : await createNode({ name, peers, advertise, store })
 const file = openSync(role.historyPath, 'a')
 const record = (entry) => void writeSync(file, `${JSON.stringify(entry)}\n`)
+if (store)
+  stalls.on('stall', (ms) => record({ type: 'stall', fromMs: monotonicMs() - ms, toMs: monotonicMs() }))
+steadyNow()
 if (advertise !== undefined) recordBatches(user, record)
 const party = new Party({
   name,

@@ -87,11 +87,19 @@ function demandedWork(hasCounters: boolean): typeof WORK {
   return WORK.filter(([name]) => hasCounters || !/increments|touches/.test(name))
 }
 
-/** Whether a slow machine has had the time to do the work that needs no fault. */
-export function hasWorked(history: readonly Entry[], hasCounters = true): boolean {
+/** How many operations the run still lacks: of those that need only time, and of those that need a fault. */
+export function countMissing(history: readonly Entry[], hasCounters = true) {
   const work = workOf([...operationsOf(history).values()])
-  const isDone = demandedWork(hasCounters).every(([name, least]) => least < 10 || work[name] >= least)
-  return isDone && DEMANDED_BATCHES.every((name) => batchesIn(history)[name] > 0)
+  const missing = {
+    plain: DEMANDED_BATCHES.filter((name) => batchesIn(history)[name] === 0).length,
+    faulty: 0,
+  }
+  for (const [name, least] of demandedWork(hasCounters)) {
+    const count = Math.max(0, least - work[name])
+    if (least >= 10) missing.plain += count
+    else if (/unknown|refused/.test(name)) missing.faulty += count
+  }
+  return missing
 }
 
 export function judge(
