@@ -4,9 +4,11 @@ import test from 'ava'
 import { ownAddresses } from '../../src/config/own-addresses.ts'
 import { names } from '../../src/transport/os/name-lookup.ts'
 
-test('the seeds are looked up in the shared queue, and no lookup stays behind', async (t) => {
+test.serial('the seeds are looked up in the shared queue, and no lookup stays behind', async (t) => {
   const waiting = new Set<string>()
   const asked: string[] = []
+  const { ask } = names
+  t.teardown(() => Object.assign(names, { ask }))
   names.ask = (host, answer) => {
     asked.push(host)
     waiting.add(host)

@@ -11,6 +11,7 @@ import { test } from '../support/both-sockets.ts'
 import { EventLog, HANGS_MS, peersOf, startClient, startNode } from '../support/mesh.ts'
 import { NodeProcess } from '../support/node-processes.ts'
 import { framesOf, hello, RawDealer, request } from '../support/raw-socket.ts'
+import { steadyNow } from '../support/steady-clock.ts'
 
 const MESSAGES = 12_000
 /** The client makes more than these during the attack. */
@@ -115,9 +116,9 @@ test('a client with good manners gets every answer while 12,000 hostile messages
   const latencies: number[] = []
   const serve = async (): Promise<void> => {
     while (!isOver) {
-      const startedAt = performance.now()
+      const startedAt = steadyNow()
       const reply = await client.call('who', undefined, { retries: 0 })
-      latencies.push(performance.now() - startedAt)
+      latencies.push(steadyNow() - startedAt)
       t.is(reply.pid, bravo.pid)
     }
   }
@@ -126,10 +127,10 @@ test('a client with good manners gets every answer while 12,000 hostile messages
   isOver = true
   await serving
   // Bravo may still read messages that have already been sent.
-  const giveUpAt = performance.now() + HANGS_MS
+  const giveUpAt = steadyNow() + HANGS_MS
   let after = await bravo.status()
   while (after.counters.violations - before.counters.violations <= MESSAGES / 4) {
-    t.true(performance.now() < giveUpAt, 'bravo counts no more violations')
+    t.true(steadyNow() < giveUpAt, 'bravo counts no more violations')
     after = await bravo.status()
   }
   latencies.sort((left, right) => left - right)

@@ -1,5 +1,5 @@
 /**
- * docs/reference/api.md is written for users. test/docs/code.own.test.ts checks that it is current; these tests
+ * docs/reference/api.md is written for users. A test in test/docs checks that it is current; these tests
  * check that nothing of the inside has come into it through a type or a comment.
  */
 

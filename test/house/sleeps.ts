@@ -35,24 +35,21 @@ const POLLS = 'polls a server or a process that sends no event'
 export const PERMITTED_SLEEPS: PermittedSleeps = {
   // Support code, and scenes that several files share.
   'support/busy-callee': [3, 'measures the gaps of its event loop, and computes in a handler'],
-  'support/child': [1, DEADLINE],
   'support/etcd': [1, POLLS],
   'support/foreign-client': [2, 'has the deadline and the tick of a client'],
-  'support/mesh': [4, 'has the deadlines of `until`, `within` and `signal`, and `quiet` itself'],
+  'support/mesh': [1, 'polls the condition of `until`'],
   'support/node-process': [2, 'has a slow handler and a blocking one'],
   'support/overload': [1, 'paces a load'],
   'support/postgres': [1, POLLS],
   'support/process-group': [2, DEADLINE],
   'support/steady-node': [2, 'counts ticks, and blocks for longer than a slice'],
-  'support/stopwatch': [1, 'counts ticks'],
+  'support/steady-clock': [2, 'measures stalls, and has the deadlines of all waits'],
   'support/tcp-proxy': [1, 'delays bytes, as a distant network does'],
   'releases/0.5/group-scene': [2, 'paces its bursts, and polls the status of a group'],
   'releases/shared/roles': [1, POLLS],
   'transport/peer-process': [1, BLOCKS],
-  'transport/recorder': [2, DEADLINE],
-  // In `npm test`.
+  // Files without the mark `long`.
   'core/security/credentials': [1, 'needs a later millisecond for its second certificate'],
-  'features/topics/topics': [1, DEADLINE],
   'integrations/http/gateway/gateway': [
     2,
     'lets the idle timeout of node:http pass, and blocks the event loop',
@@ -71,7 +68,7 @@ export const PERMITTED_SLEEPS: PermittedSleeps = {
   ],
   'transport/zmq/zmq-receive': [1, BLOCKS],
   'transport/zmq/zmq-io-thread': [1, BLOCKS],
-  // Only in the whole gate.
+  // Files with it.
   'docs/pages/topics': [1, 'lets a message of the guide expire'],
   'hostile/callee': [2, 'counts the Hellos in a period, which must be few'],
   'hostile/zmtp': [1, 'dribbles a handshake'],

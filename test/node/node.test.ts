@@ -26,7 +26,7 @@ import {
   within,
 } from '../support/mesh.ts'
 import { folderFor } from '../support/secure-mesh.ts'
-import { stopwatch } from '../support/stopwatch.ts'
+import { stopwatch } from '../support/steady-clock.ts'
 
 test('nodes that start at once find each other', async (t) => {
   const mesh = await startMesh(t, ['alpha', 'bravo', 'charlie', 'delta', 'echo'])
@@ -341,7 +341,7 @@ test.serial('close gives up at the end of its budget, and aborts the handlers th
   const running = errorOf(t, alpha.call('never', 1, { to: 'bravo', timeout: 60_000, retries: 0 }))
   await started.promise
   const startedAt = performance.now()
-  const elapsedMs = stopwatch(t)
+  const elapsedMs = stopwatch()
   await bravo.close({ drain: 150 })
   const tookMs = performance.now() - startedAt
   t.true(tookMs >= 145 && elapsedMs() < 600, `${tookMs} ms`)
@@ -357,7 +357,7 @@ test.serial('close with nothing to wait for is quick, also when a peer is not th
   const alpha = await startNode(t, { name: 'alpha', peers })
   const bravo = await startNode(t, { name: 'bravo', peers })
   await until(() => alpha.peers()[0]?.link === 'open' && bravo.peers()[0]?.link === 'open', 'both are linked')
-  const elapsedMs = stopwatch(t)
+  const elapsedMs = stopwatch()
   await alpha.close()
   await bravo.close()
   t.true(elapsedMs() < 500, `${elapsedMs()} ms`)

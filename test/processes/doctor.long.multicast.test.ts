@@ -7,6 +7,7 @@ import { runToEnd } from '../support/child.ts'
 import { freePorts, HANGS_MS, local, startNode, until } from '../support/mesh.ts'
 import { Namespaces } from '../support/namespaces.ts'
 import { NodeProcess } from '../support/node-processes.ts'
+import { steadyNow } from '../support/steady-clock.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../../bin/zmqnet.js', import.meta.url))
 const HOUR_MS = 3_600_000
@@ -93,8 +94,8 @@ test('a wrong address, dropped packets and an unknown host name are found', asyn
     peers.every(({ problem }) => problem !== undefined) &&
     seeds.some(({ problem }) => problem !== '')
   let status = await alpha.status()
-  const giveUpAt = performance.now() + HANGS_MS
-  while (!hasTried(status) && performance.now() < giveUpAt) status = await alpha.status()
+  const giveUpAt = steadyNow() + HANGS_MS
+  while (!hasTried(status) && steadyNow() < giveUpAt) status = await alpha.status()
   const { causes, out } = await doctor(['--seed', seed], network.prefixOf('alpha'))
   const expected = ['name-server nobody.invalid:7000', 'packets-dropped charlie', 'wrong-address bravo']
   t.deepEqual([...causes].sort(), expected, out)
@@ -116,10 +117,10 @@ test('a name server that does not answer is found within seconds', async (t) => 
   if (network === undefined) return
   network.useNameServer('server')
   network.cut({ to: 'server' })
-  const startedAt = performance.now()
+  const startedAt = steadyNow()
   const { causes, out } = await doctor(['--seed', 'bravo.example:7000'], network.prefixOf('alpha'))
   // Here a lookup waits twice for 30 s.
-  t.true(performance.now() - startedAt < 60_000)
+  t.true(steadyNow() - startedAt < 60_000)
   t.deepEqual(causes, ['name-server bravo.example:7000'])
   t.regex(out, /cannot reach bravo\.example:7000: slow lookup/)
 })

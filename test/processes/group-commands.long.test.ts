@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { loadPeers } from '../../src/index.ts'
 import { hasEvent, Mesh, start } from '../cli/processes.ts'
-import { probe } from '../support/child.ts'
 import { startNode, until } from '../support/mesh.ts'
+import { skipsWithout } from '../support/skip.ts'
 
 const SUBSCRIBE = ['subscribe', 'orders/+', '--group', 'mail', '--order-by', 'topic', '--json', '-n', 'alpha']
 const PYTHON = `
@@ -62,9 +62,8 @@ test.serial(
   },
 )
 
-const withPython = probe('python3', ['--version']).code === 0 ? test.serial : test.serial.skip
-
-withPython('a Python program works off the backlog of a keeper, and its failure is logged', async (t) => {
+test.serial('a Python program works off the backlog of a keeper, and its failure is logged', async (t) => {
+  if (skipsWithout(t, 'python3')) return
   const { mesh } = await scene(t, 3)
   const done = join(mesh.folder, 'done')
   writeFileSync(done, '')

@@ -10,6 +10,7 @@ import test, { type ExecutionContext } from 'ava'
 import { hasEvent } from '../cli/processes.ts'
 import { runOk, startProgram } from '../support/child.ts'
 import { freePorts, local, peersOf, temporaryFolder } from '../support/mesh.ts'
+import { skipsWithout } from '../support/skip.ts'
 
 const NAMES = ['alpha', 'bravo', 'charlie']
 const INSTALL_DEADLINE_MS = 240_000
@@ -62,6 +63,7 @@ async function tarball(t: ExecutionContext): Promise<string> {
 
 for (const [source, make] of Object.entries({ 'a git URL': gitUrl, 'the tarball': tarball })) {
   test.serial(`after an install from ${source}, the command, the library and the metrics work`, async (t) => {
+    if (make === gitUrl && skipsWithout(t, 'git')) return
     t.timeout(INSTALL_DEADLINE_MS)
     const cwd = temporaryFolder(t)
     writeFileSync(join(cwd, 'package.json'), '{}')

@@ -8,8 +8,9 @@ import { type ChildProcess, type SpawnOptions, spawn, spawnSync } from 'node:chi
 import { EventEmitter, once } from 'node:events'
 import { tmpdir } from 'node:os'
 import { fileURLToPath } from 'node:url'
+import { atDeadline, noteProgress } from './steady-clock.ts'
 
-/** The deadlines only end a test that hangs: one for a wait, and one for a whole run. */
+/** The deadlines for a wait and for a whole run only end a test that hangs, so output renews them. */
 const WAIT_MS = 20_000
 const RUN_MS = 120_000
 /** A process that prints more is killed. Of stderr, where servers log, the older half is dropped instead. */
@@ -117,10 +118,10 @@ export class Running {
   async until<T>(condition: (out: string) => T, what: string): Promise<NonNullable<T>> {
     let isLate = false
     const deadlineMs = this.#options.deadlineMs ?? WAIT_MS
-    const timer = setTimeout(() => {
+    const cancel = atDeadline(deadlineMs, () => {
       isLate = true
       this.#changes.emit('change')
-    }, deadlineMs)
+    })
     try {
       for (;;) {
         const found = condition(this.out)
@@ -130,7 +131,7 @@ export class Running {
         await once(this.#changes, 'change')
       }
     } finally {
-      clearTimeout(timer)
+      cancel()
     }
   }
 
@@ -178,6 +179,7 @@ export class Running {
 
   #hear(stream: 'out' | 'err', text: string): void {
     const recent = (all: string): string => (all.length > MAX_OUTPUT ? all.slice(-MAX_OUTPUT / 2) : all)
+    noteProgress()
     this.output = recent(this.output + text)
     if (stream === 'err') this.err = recent(this.err + text)
     else if (this.out.length < MAX_OUTPUT) this.out += text

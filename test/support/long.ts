@@ -1,5 +1,5 @@
 /**
- * How a costly file takes part in `npm test`, which has one test of each promise. `--all` runs the rest.
+ * Leaves single tests and further seeds of a quick file to `--all`.
  */
 
 import test from 'ava'

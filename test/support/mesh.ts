@@ -1,7 +1,7 @@
 /**
  * Meshes for tests: nodes of this process that talk over real sockets on free ports, and are closed when the
  * test ends. Also the two ways in which a test waits: for an event of a node, and for a condition, each with
- * a deadline.
+ * a deadline. Nodes and deadlines have the clock of steady-clock.ts.
  */
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
@@ -12,8 +12,7 @@ import { join } from 'node:path'
 import type { ExecutionContext } from 'ava'
 import {
   type Client,
-  connect,
-  createNode,
+  type ConnectOptions,
   type LoadedPeers,
   type Logger,
   type Node,
@@ -21,7 +20,10 @@ import {
   type NodeOptions,
   ZmqnetError,
 } from '../../src/index.ts'
+import { hostOf } from '../../src/node/host.ts'
 import { socketsOf } from './socket-kind.ts'
+import { atDeadline, noteProgress, startDeadline } from './steady-clock.ts'
+import { connect, createNode } from './steady-world.ts'
 
 /**
  * Ports are chosen below those that systems give to outgoing connections (from 32768 on): otherwise a dial to
@@ -134,14 +136,26 @@ export function portOf(peers: LoadedPeers, name: string): number {
 export async function startNode(t: ExecutionContext, options: NodeOptions): Promise<Node> {
   const node = await createNode({ ...socketsOf(t, options?.name), ...options })
   t.teardown(() => node.close({ drain: 0 }))
+  countAsProgress(hostOf(node).work)
   return node
+}
+
+/** Each handled call and each publication renews the deadlines against hangs. */
+function countAsProgress(counters: Record<string, number>): void {
+  for (let [name, count] of Object.entries(counters)) {
+    const set = (value: number): void => {
+      count = value
+      noteProgress()
+    }
+    Object.defineProperty(counters, name, { get: () => count, set })
+  }
 }
 
 /** Connects a client, which is closed when the test ends. */
 export async function startClient(
   t: ExecutionContext,
   name: string,
-  options: Parameters<typeof connect>[1],
+  options: ConnectOptions,
 ): Promise<Client> {
   const client = await connect(name, { ...socketsOf(t), ...options })
   t.teardown(() => client.close({ drain: 0 }))
@@ -169,14 +183,14 @@ export function until<T>(
   what: string,
   deadlineMs = HANGS_MS,
 ): Promise<T> {
-  const giveUpAt = performance.now() + deadlineMs
+  const leftMs = startDeadline(deadlineMs)
   // Created now, because a timer's stack does not name the test.
   const late = new Error(`Not so within ${deadlineMs} ms: ${what}`)
   return new Promise((resolve, reject) => {
     const look = (): void => {
       const found = condition()
       if (found !== undefined && found !== false) resolve(found)
-      else if (performance.now() > giveUpAt) reject(late)
+      else if (leftMs() < 0) reject(late)
       else setTimeout(look, POLL_MS)
     }
     look()
@@ -185,12 +199,12 @@ export function until<T>(
 
 /** What a promise gives, or an error when it takes too long: for promises that might never settle. */
 export function within<T>(deadlineMs: number, promise: Promise<T>, what: string): Promise<T> {
-  let timer: NodeJS.Timeout | undefined
+  let cancel: () => void
   const error = new Error(`Not settled within ${deadlineMs} ms: ${what}`)
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(error), deadlineMs)
+    cancel = atDeadline(deadlineMs, () => reject(error))
   })
-  return Promise.race([promise, late]).finally(() => clearTimeout(timer))
+  return Promise.race([promise, late]).finally(cancel)
 }
 
 /** The ZmqnetError that a promise rejects with; anything else fails the test. */
@@ -218,12 +232,12 @@ export function signal<T = void>(deadlineMs = SIGNAL_MS): Signal<T> {
   const promise = new Promise<T>((resolve, reject) => {
     settle = { resolve, reject }
   })
-  let timer: NodeJS.Timeout | undefined
+  let cancel: (() => void) | undefined
   // A test may end without resolving a signal. That neither fails nor holds its process.
-  void promise.catch(() => undefined).then(() => clearTimeout(timer))
+  void promise.catch(() => undefined).then(() => cancel?.())
   return {
     get promise() {
-      if (IS_TIMED) timer ??= setTimeout(settle.reject, deadlineMs, late).unref()
+      if (IS_TIMED) cancel ??= atDeadline(deadlineMs, () => settle.reject(late), { holdsProcess: false })
       return promise
     },
     resolve: settle.resolve,
@@ -247,7 +261,7 @@ export class HeldHandler {
 
 /** Sleeps. Each use needs an entry with its reason in test/house/sleeps.ts. */
 export function quiet(waitMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, waitMs))
+  return new Promise((resolve) => void atDeadline(waitMs, resolve))
 }
 
 /** Everything that a node reports from now on. */

@@ -1,6 +1,6 @@
 /**
- * A node with real sockets, whose clock no stall moves. That clock counts the ticks of a timer, as the
- * stopwatch does, and what the handlers of the test say that they compute.
+ * A node with real sockets, whose clock no stall moves. That clock counts only the ticks of a timer, and
+ * what the handlers of the test say that they compute.
  */
 
 import type { ExecutionContext } from 'ava'

@@ -10,7 +10,7 @@ import { zmqTransport } from '../../src/transport/zmq/zmq.ts'
 import { test } from '../support/both-sockets.ts'
 import { runToEnd } from '../support/child.ts'
 import { HANGS_MS } from '../support/mesh.ts'
-import { skipsWithout } from '../support/skip.ts'
+import { skipsWithout, skipsWithoutIpv6 } from '../support/skip.ts'
 import { ipcEndpoint, open, Recorder, send, tcpEndpoint } from './recorder.ts'
 
 const isUp = (seen: { kind: string }): boolean => seen.kind === 'up'
@@ -35,6 +35,7 @@ test('closing while listen still waits for the address ends the waiting', async 
 })
 
 test('all interfaces are those of IPv4 and of IPv6', async (t) => {
+  if (await skipsWithoutIpv6(t)) return
   for (const all of ['tcp://*:0', 'tcp://[::]:0']) {
     const server = open(t)
     const port = (await server.transport.listen(all)).split(':').at(-1)

@@ -11,7 +11,7 @@ import type { ConnectionId } from '../../src/base/ids.ts'
 import type { Transport } from '../../src/transport/transport.ts'
 import { socketsOf, test } from '../support/both-sockets.ts'
 import { type Running, startScript } from '../support/child.ts'
-import { stopwatch } from '../support/stopwatch.ts'
+import { stopwatch } from '../support/steady-clock.ts'
 import { open, type Recorder, send } from './recorder.ts'
 
 const script = new URL('./peer-process.js', import.meta.url)
@@ -49,7 +49,7 @@ test.serial(
     await client.recorder.first(isUp)
     await talk(client.transport, client.recorder, link)
     const killedAt = performance.now()
-    const elapsedMs = stopwatch(t)
+    const elapsedMs = stopwatch()
     peer.child.kill('SIGKILL')
     const closedMs = (await down(client.recorder, 'closed')) - killedAt
     const refusedMs = (await down(client.recorder, 'refused')) - killedAt
@@ -71,7 +71,7 @@ ava.serial('a stopped process is noticed without a word from it, and is silent, 
   const link = client.transport.dial([peer.endpoint])
   await client.recorder.first(isUp)
   await talk(client.transport, client.recorder, link)
-  const elapsedMs = stopwatch(t)
+  const elapsedMs = stopwatch()
   const stoppedAt = performance.now()
   peer.child.kill('SIGSTOP')
   // The signal may come later than a first question, which one of the threads of the process then answers.
@@ -122,7 +122,7 @@ test.serial('a process that closes its transport ends by itself, and its last me
     deadlineMs: 5000,
   })
   const { atMs } = await server.recorder.first((seen) => seen.kind === 'receive')
-  const elapsedMs = stopwatch(t)
+  const elapsedMs = stopwatch()
   t.is(server.recorder.texts[0]?.[0], 'goodbye')
   t.is((await child.ended()).code, 0)
   t.log(`ended ${(performance.now() - atMs).toFixed(0)} ms after its goodbye`)

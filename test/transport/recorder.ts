@@ -24,6 +24,7 @@ import type {
 } from '../../src/transport/transport.ts'
 import { zmqSockets, zmqTransport } from '../../src/transport/zmq/zmq.ts'
 import { socketsOf } from '../support/both-sockets.ts'
+import { atDeadline, noteProgress } from '../support/steady-clock.ts'
 
 /** One thing that was told, and when. */
 export type Seen = { readonly atMs: number; readonly connection: ConnectionId | undefined } & (
@@ -101,14 +102,15 @@ export class Recorder implements TransportListener {
   until(isTrue: () => boolean, deadlineMs = 30_000): Promise<void> {
     return new Promise((resolve, reject) => {
       const check = (): void => {
+        noteProgress()
         if (isTrue()) finish(resolve)
       }
-      const timer = setTimeout(() => {
+      const cancel = atDeadline(deadlineMs, () => {
         const tail = this.seen.slice(-8).map((each) => JSON.stringify({ ...each, frames: undefined }))
         finish(() => reject(new Error(`Not seen within ${deadlineMs} ms; the last: ${tail.join(' ')}`)))
-      }, deadlineMs)
+      })
       const finish = (settle: () => void): void => {
-        clearTimeout(timer)
+        cancel()
         this.#waiting.delete(check)
         settle()
       }
@@ -171,14 +173,13 @@ export function send(
   deadlineMs = 30_000,
 ): Promise<SendResult> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(
-      () => reject(new Error(`The send was not settled in ${deadlineMs} ms`)),
-      deadlineMs,
+    const cancel = atDeadline(deadlineMs, () =>
+      reject(new Error(`The send was not settled in ${deadlineMs} ms`)),
     )
     let calls = 0
     const bytes = frames.map((frame) => (typeof frame === 'string' ? Buffer.from(frame) : frame))
     transport.send(connection, bytes, (result) => {
-      clearTimeout(timer)
+      cancel()
       calls += 1
       // A second call would be a broken promise to the caller: it must not go unnoticed.
       if (calls > 1) throw new Error('A send was settled twice')

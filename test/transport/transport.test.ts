@@ -13,7 +13,7 @@ import { TURN } from '../../src/transport/turn-budget.ts'
 import { test } from '../support/both-sockets.ts'
 import { HANGS_MS, signal, until } from '../support/mesh.ts'
 import { skipsWithout } from '../support/skip.ts'
-import { stopwatch } from '../support/stopwatch.ts'
+import { stopwatch } from '../support/steady-clock.ts'
 import { open, send, tcpEndpoint } from './recorder.ts'
 
 const isUp = (seen: { kind: string }): boolean => seen.kind === 'up'
@@ -51,7 +51,7 @@ async function fillUp(
   connection: ConnectionId,
 ): Promise<{ sent: number; pending: Promise<SendResult> }> {
   const body = new Uint8Array(1024 * 1024)
-  const elapsedMs = stopwatch(t)
+  const elapsedMs = stopwatch()
   for (let sent = 0; sent < 200; sent += 1) {
     const pending = signal<SendResult>()
     let result: SendResult | undefined

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { probe } from '../../support/child.ts'
 import { freePorts, HANGS_MS } from '../../support/mesh.ts'
-import { skip } from '../../support/skip.ts'
+import { skipsWithout } from '../../support/skip.ts'
 import { blockWith } from '../blocks.ts'
 import { evaluate, libraryFor, testPage } from '../page.ts'
 import { commandsWith, type Terminal, terminalFor } from './terminal.ts'
@@ -18,11 +18,6 @@ const REFERENCE = 'docs/reference/http.md'
 const TOKEN = 'secret'
 const WORKER = blockWith(GUIDE, 'serve_forever')
 const [, PYTHON = '', HANDLE = '', SERVE = ''] = commandsWith(GUIDE, 'python3 worker.py')
-
-function lacks(t: ExecutionContext, ...programs: string[]): boolean {
-  const missing = programs.find((program) => probe(program, ['--version']).code !== 0)
-  return missing !== undefined && skip(t, `${missing} is not installed`)
-}
 
 /** Saves the two programs, and starts the worker with its node. */
 async function startWorker(t: ExecutionContext, worker: string) {
@@ -44,7 +39,7 @@ function post(url: string, body: string, more: Record<string, string> = {}): Pro
 }
 
 test.serial('the caller in Python and curl get a square from the worker in Python', async (t) => {
-  if (lacks(t, 'python3', 'curl')) return
+  if (skipsWithout(t, 'python3', 'curl')) return
   const { terminal, handle } = await startWorker(t, WORKER)
   await startGateway(terminal, SERVE)
   t.is(await terminal.run(blockWith(GUIDE, 'python3 caller.py')), '49\n')
@@ -58,7 +53,7 @@ test.serial('the caller in Python and curl get a square from the worker in Pytho
 })
 
 test.serial('curl gets the events of the worker that streams', async (t) => {
-  if (lacks(t, 'python3', 'curl')) return
+  if (skipsWithout(t, 'python3', 'curl')) return
   const method = blockWith(GUIDE, 'last + 1')
   const { terminal } = await startWorker(t, WORKER.replace(/^ {4}def do_POST.*\n(?: .*\n)+/m, method))
   await startGateway(terminal, blockWith(GUIDE, '--drain 1m'))
@@ -68,7 +63,7 @@ test.serial('curl gets the events of the worker that streams', async (t) => {
 })
 
 test.serial('a command is a worker', async (t) => {
-  if (lacks(t, 'python3')) return
+  if (skipsWithout(t, 'python3')) return
   const terminal = await terminalFor(t, [])
   const [handle = '', call = ''] = commandsWith(GUIDE, 'handle cube')
   const worker = terminal.start(handle)
@@ -77,7 +72,7 @@ test.serial('a command is a worker', async (t) => {
 })
 
 test.serial('the server of the reference takes a body with a length, and an upload in chunks', async (t) => {
-  if (lacks(t, 'python3')) return
+  if (skipsWithout(t, 'python3')) return
   await startWorker(t, blockWith(REFERENCE, 'def pieces'))
   const caller = await libraryFor(t).createNode({ network: 'farm' })
   const patient = { wait: HANGS_MS, deadline: HANGS_MS }

@@ -276,7 +276,7 @@ test('T5: a client that only subscribes, and cannot move, replaces a half-open c
   await client.subscribe('x', (value) => values.push(value))
   proxy.stallPresent()
   await alpha.publish('x', 1)
-  // How soon is checked on virtual time, in sim/silent-node.test.ts.
+  // How soon is checked on virtual time, in sim/silent-node.costly.test.ts.
   await until(() => values.length > 0, 'the message arrives', 3 * HANGS_MS)
   t.deepEqual(values, [1])
 })

@@ -5,6 +5,7 @@ import test from 'ava'
 import { connect, createNode, type Gap, type Received } from '../../../src/index.ts'
 import { simulate } from '../../../src/sim/index.ts'
 import { errorOf, HANGS_MS, peersOf, startMesh, startNode } from '../../support/mesh.ts'
+import { atDeadline } from '../../support/steady-clock.ts'
 
 /** Collects values until there are as many as wanted. */
 function collector<T>() {
@@ -20,9 +21,9 @@ function collector<T>() {
     reach: (count: number): Promise<void> => {
       wanted = count
       return new Promise((done, fail) => {
-        const timer = setTimeout(() => fail(new Error(`only ${values.length} of ${count}`)), HANGS_MS)
+        const cancel = atDeadline(HANGS_MS, () => fail(new Error(`only ${values.length} of ${count}`)))
         resolve = () => {
-          clearTimeout(timer)
+          cancel()
           done()
         }
         if (values.length >= count) resolve()

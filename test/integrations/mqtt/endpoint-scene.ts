@@ -14,6 +14,7 @@ import type { MqttEndpoint, MqttOptions } from '../../../src/integrations/mqtt/s
 import { hostOf } from '../../../src/node/host.ts'
 import { startScript } from '../../support/child.ts'
 import { HANGS_MS, LogLines, peersOf, startNode, until } from '../../support/mesh.ts'
+import { noteProgress } from '../../support/steady-clock.ts'
 
 export type Options = MqttOptions & { readonly limits?: Partial<Limits> }
 
@@ -88,6 +89,7 @@ export async function device(
   const client = await connectAsync(url, { reconnectPeriod: 0, ...options }, false)
   t.teardown(() => client.end(true))
   client.on('error', () => {})
+  client.on('message', noteProgress)
   client.on('message', (topic, payload, { qos, retain }) =>
     lines.push(`${topic} ${payload} q${qos}${retain ? ' retained' : ''}`),
   )

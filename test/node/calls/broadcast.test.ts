@@ -18,7 +18,7 @@ import {
   startNode,
   until,
 } from '../../support/mesh.ts'
-import { stopwatch } from '../../support/stopwatch.ts'
+import { stopwatch } from '../../support/steady-clock.ts'
 
 const names = ['alpha', 'bravo', 'charlie', 'delta'] as const
 /** A broadcast has one attempt of two seconds by default, which a stall can use up. */
@@ -84,7 +84,7 @@ test.serial('a dead peer costs its line in the result and no time', async (t) =>
     () => alpha.peers()[1]?.state === 'dead' && alpha.peers()[0]?.state === 'alive',
     'charlie is dead',
   )
-  const elapsedMs = stopwatch(t)
+  const elapsedMs = stopwatch()
   const result = await alpha.broadcast('who', 1, PATIENT)
   t.deepEqual([ackedOf(result), missingOf(result)], [['bravo'], ['charlie dead']])
   t.false(result.ok)

@@ -17,13 +17,13 @@ import {
   until,
   within,
 } from '../../support/mesh.ts'
-import { stopwatch } from '../../support/stopwatch.ts'
+import { stopwatch } from '../../support/steady-clock.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
 
-test('a request to a node that never comes is not sent, says so, and is safe to retry', async (t) => {
+test.serial('a request to a node that never comes is not sent, says so, and is safe to retry', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
-  const elapsedMs = stopwatch(t)
+  const elapsedMs = stopwatch()
   const error = await errorOf(t, alpha.call('x', 1, { to: 'bravo', timeout: 100, retries: 2 }))
   t.like(error, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true, peer: 'bravo' })
   t.regex(error.message, /^Cannot call "x" on "bravo": not reached within \d+ ms, nothing was sent$/)

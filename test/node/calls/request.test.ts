@@ -9,7 +9,7 @@ import type { BodyValue } from '../../../src/index.ts'
 import { simulate } from '../../../src/sim/index.ts'
 import { EVERYDAY_TABLES } from '../../support/everyday-tables.ts'
 import { errorOf, HANGS_MS, HeldHandler, peersOf, signal, startMesh, startNode } from '../../support/mesh.ts'
-import { stopwatch } from '../../support/stopwatch.ts'
+import { stopwatch } from '../../support/steady-clock.ts'
 
 const MIB = 1024 * 1024
 
@@ -92,7 +92,7 @@ test.serial('a verb without a handler is refused at once, and one that was taken
   t.is(await alpha.call('gone', undefined, { to: 'bravo' }), 1)
   t.true(bravo.unhandle('gone'))
   t.false(bravo.unhandle('gone'))
-  const elapsedMs = stopwatch(t)
+  const elapsedMs = stopwatch()
   for (const verb of ['gone', 'never-there']) {
     const error = await errorOf(t, alpha.call(verb, undefined, { to: 'bravo' }))
     t.like(error, { code: 'UNKNOWN_VERB', outcome: 'rejected', safeToRetry: true, peer: 'bravo' })

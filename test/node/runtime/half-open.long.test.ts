@@ -1,4 +1,4 @@
-/** Half-open connections of clients with real sockets. test/sim/silent-node.test.ts has the times. */
+/** Half-open connections of clients with real sockets. sim/silent-node.costly.test.ts has the times. */
 
 import { createServer } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'

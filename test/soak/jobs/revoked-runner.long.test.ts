@@ -15,7 +15,7 @@ import {
   until,
 } from '../../support/mesh.ts'
 import { PostgresServer, skipsWithoutPostgres } from '../../support/postgres.ts'
-import { stopwatch } from '../../support/stopwatch.ts'
+import { stopwatch } from '../../support/steady-clock.ts'
 
 /** docs/reference/jobs.md promises a valid runner within this time. */
 const TAKEOVER_MS = 15_000
@@ -68,7 +68,7 @@ for (const [engine, open] of Object.entries(ENGINES))
     )
     t.like(await valid.jobs.status(), { runner: 'former' })
 
-    const elapsedMs = stopwatch(t)
+    const elapsedMs = stopwatch()
     await valid.call(
       'zmqnet.revoke',
       { name: 'former', statement: authority.revoke('former') },

@@ -4,9 +4,11 @@ import { copyFileSync, readFileSync } from 'node:fs'
 import test from 'ava'
 import { temporaryFolder, until } from '../../../support/mesh.ts'
 import { certificateIn } from '../../../support/mosquitto.ts'
+import { skipsWithout } from '../../../support/skip.ts'
 import { device, oneEndpoint } from '../endpoint-scene.ts'
 
 test('a renewed certificate is used without a restart, and half of a renewal changes nothing', async (t) => {
+  if (skipsWithout(t, 'openssl')) return
   const folder = temporaryFolder(t)
   const [{ cert, key }, renewed] = [certificateIn(folder), certificateIn(folder, 'renewed')]
   const [former, next] = [{ ca: readFileSync(cert) }, { ca: readFileSync(renewed.cert) }]

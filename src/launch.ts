@@ -1,0 +1,67 @@
+/**
+ * Starts a node or client from its public options. The World is an argument, so tests can set the clock.
+ */
+
+import { type Client, type Node, withClientFeatures, withFeatures } from './assembly.ts'
+import { type ConnectOptions, currentOptions, type NodeOptions } from './compat/options.ts'
+import { resolveClientSettings, resolveNodeSettings } from './config/config.ts'
+import { lmdbStore } from './integrations/lmdb/engine.ts'
+import { loadTraces } from './integrations/traces/load.ts'
+import { startClient } from './node/client/client.ts'
+import { hostOf } from './node/host.ts'
+import { startNode } from './node/member/node.ts'
+import { chooseLog } from './node/report/default-log.ts'
+import { closeOnSignals } from './node/runtime/close-on-signals.ts'
+import type { realWorld } from './node/runtime/real-world.ts'
+
+type WorldFactory = typeof realWorld
+
+export async function launchNode<Contract>(
+  options: NodeOptions,
+  createWorld: WorldFactory,
+): Promise<Node<Contract>> {
+  const settings = resolveNodeSettings(currentOptions(options))
+  const log = await chooseLog(options.log, settings.logLevel)
+  // Load tracing first, because a node can receive calls as soon as it has started.
+  const traces = await loadTraces()
+  const plain = await startNode({ ...settings, log }, await createWorld({ ...settings, log }))
+  try {
+    const store = typeof settings.store === 'string' ? lmdbStore(settings.store) : settings.store
+    const { retainedPath } = settings
+    // Nothing watches the retained-value store for changes, so it keeps no revision history.
+    const disk =
+      retainedPath === undefined ? undefined : () => lmdbStore(retainedPath, { revisions: 0, bytes: 0 })
+    const node = withFeatures<Contract>(plain, {
+      needs: options.needs,
+      store,
+      disk,
+      storeId: options.storeId,
+      jobs: options.jobs === true,
+    })
+    traces?.traceNode(node as Node)
+    const { signalDrainMs: drain } = settings
+    if (drain !== undefined) closeOnSignals(hostOf(plain), () => node.close({ drain }))
+    return node
+  } catch (error) {
+    await plain.close({ drain: 0 })
+    throw error
+  }
+}
+
+export async function launchClient(
+  first: string | ConnectOptions,
+  second: ConnectOptions,
+  createWorld: WorldFactory,
+): Promise<Client> {
+  const [name, options] = typeof first === 'string' ? [first, second] : [undefined, first]
+  const settings = resolveClientSettings(name, currentOptions(options))
+  const log = await chooseLog(options.log, settings.logLevel)
+  const traces = await loadTraces()
+  const world = await createWorld({ ...settings, log, isClient: true })
+  const plain = await startClient({ ...settings, log }, world)
+  const client = withClientFeatures(plain)
+  traces?.traceClient(client, plain.host)
+  const { signalDrainMs: drain } = settings
+  if (drain !== undefined) closeOnSignals(plain.host, () => client.close({ drain }))
+  return client
+}
