@@ -45,5 +45,5 @@ export default {
 }
 
 function isLong(path) {
-  return /[\\/](shared[\\/][\w-]+|(e2e|install|package|real)(\.\w+)*\.test)\.[jt]s$/.test(path)
+  return /[\\/](shared[\\/][\w-]+|(e2e|tour|install|package|real)(\.\w+)*\.test)\.[jt]s$/.test(path)
 }

@@ -12,24 +12,25 @@ import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 import { build, filesUnder, ROOT } from './setup.js'
-import { hasMark, toProcesses } from './test-plan.js'
+import { findCostly, hasMark, isQuickFile, toProcesses } from './test-plan.js'
 import { parseReport } from './test-results.js'
 
-const HELP = `Usage: npm test                     the quick gate: types, lint of changed files, and tests without servers
-       npm test -- --all            the whole gate. With CI in the environment, a skipped test fails
+const HELP = `Usage: npm test                     the quick gate: types, lint of changed files, and the quick tests
+       npm test -- --all            the whole gate. Under .ci/run, a skipped test fails
        npm test -- test/core ...    all tests in these files and folders, without lint
+       npm test -- --times          also the CPU time of each file
        npm test -- FILE --match "*part of a title*"
 
 Other flags, such as --fail-fast and --concurrency 8, go to ava; see npx ava --help.
 `
 const STDERR_KEPT = 64 * 1024
 const REPORT_KEPT = 50
-const COSTLIEST_SHOWN = 10
+const PROGRESS_MS = 10_000
 /** More names might not fit into a command line of Windows. */
 const MAX_LINTED_BY_NAME = 200
 const TESTS = join(ROOT, 'dist', 'test')
 
-const words = process.argv.slice(2).filter((word) => word !== '--all')
+const words = process.argv.slice(2).filter((word) => !['--all', '--times'].includes(word))
 const takesValue = (word) => /^(-[mcT]|--(match|concurrency|timeout|node-arguments))$/.test(word)
 const flags = words.filter((word, index) => word.startsWith('-') || takesValue(words[index - 1]))
 const paths = words.filter((word) => !flags.includes(word))
@@ -37,25 +38,40 @@ if (flags.includes('--help') || flags.includes('-h')) {
   process.stdout.write(HELP)
   process.exit(0)
 }
-const isMatching = flags.some((flag) => /^(-m|--match)/.test(flag))
+const patterns = flags.flatMap((flag, index) =>
+  /^(-m|--match)$/.test(flags[index - 1]) ? flag : (/^(?:-m|--match)=(.*)/.exec(flag)?.[1] ?? []),
+)
+const isMatching = patterns.length > 0
+// In a shared process, a title begins with its file.
+flags.push(...patterns.map((pattern) => `--match=${pattern.replace(/^!?/, '$&*.test.ts › ')}`))
 const isGate = paths.length === 0 && !isMatching
 const isAll = process.argv.includes('--all')
 const isQuick = paths.length === 0 && !isAll
 const scratch = mkdtempSync(join(tmpdir(), 'zmqnet-gate-'))
 const timesPath = join(scratch, 'times')
-process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))
+const leftovers = [scratch]
+process.once('exit', () => {
+  for (const path of leftovers) rmSync(path, { recursive: true, force: true })
+})
 const counts = { passed: 0, skipped: 0 }
 /** For each failed test or step: its title, its place, and the command that runs it alone. */
 const failures = []
 /** Why each test failed. It is printed last, because a service of CI may keep only the end of the output. */
 const explanations = []
+/** The results so far. `counts` has them only at the end of each phase. */
+const progress = { ended: 0, failed: 0 }
 
+say('checking the build')
 step('build', build())
 if (isGate) step('biome check', lint())
+const ticker = setInterval(() => {
+  say(`${progress.ended} tests after ${Math.round(process.uptime())} s, ${progress.failed} failed`)
+}, PROGRESS_MS)
 await runTests(chosenFiles())
+clearInterval(ticker)
 step('no test ran', counts.passed + failures.length > 0)
-if (isAll && process.env.CI) step(`${counts.skipped} tests or files were skipped`, counts.skipped === 0)
-if (isGate || isAll) showTimes()
+if (process.env.ZMQNET_NO_SKIPS) step(`${counts.skipped} tests or files were skipped`, counts.skipped === 0)
+showTimes()
 for (const text of explanations) say(text)
 
 const hint = isQuick ? '; "npm test -- --all" adds servers and long runs' : ''
@@ -69,6 +85,7 @@ function lint() {
   const changed = isQuick ? changedFiles() : undefined
   const isPartial = changed?.length <= MAX_LINTED_BY_NAME && !changed.includes('biome.json')
   if (isPartial) say(`linting the ${changed.length} changed files; "npm run lint" checks all`)
+  else say('linting all files')
   if (changed?.length === 0) return true
   const only = isPartial ? ['--no-errors-on-unmatched', ...changed] : []
   const args = ['node_modules/@biomejs/biome/bin/biome', 'check', '--error-on-warnings', ...only]
@@ -90,7 +107,7 @@ function chosenFiles() {
   const all = filesUnder(TESTS)
     .filter((path) => path.endsWith('.test.js'))
     .map(belowTests)
-  if (paths.length === 0) return all.filter((file) => isAll || !hasMark(file, 'long'))
+  if (paths.length === 0) return all.filter((file) => isAll || isQuickFile(file))
   const chosen = paths.flatMap((path) => {
     const source = relative(ROOT, resolve(process.env.INIT_CWD ?? '.', path))
     const wanted = belowTests(join(ROOT, 'dist', source)).replace(/\.ts$/, '.js')
@@ -113,19 +130,18 @@ async function runTests(files) {
   const env = testEnvironment()
   writeFileSync(timesPath, '')
   // Many of these wait, so there are more processes than cores.
-  await runAva(entriesOf(others, 'real-time'), { env, extra: isAll ? 1 : 2 })
+  await runAva('real-time', others, { env, extra: isAll ? 1 : 2 })
   // Simulations only compute. Beside them, tests in real time would miss their deadlines.
-  await runAva(entriesOf(simulated, 'simulated'), { env: { ...env, ZMQNET_VIRTUAL_TIME: '1' } })
-  for (const file of solo) await runAva([file], { env })
+  await runAva('simulated', simulated, { env: { ...env, ZMQNET_VIRTUAL_TIME: '1' } })
+  for (const file of solo) await runAva('solo', [file], { env })
   if (multicast.length === 0) return
   const prefix = ownNetwork()
-  if (prefix !== undefined) await runAva(multicast, { env, prefix, extra: 1 })
+  if (prefix !== undefined) await runAva('multicast', multicast, { env, prefix, extra: 1 })
   else for (const file of multicast) take({ title: file, skipped: 'multicast needs a network namespace' })
 }
 
-/** What ava starts for these files. In the gate, that is one generated module for each shared process. */
+/** What ava starts for these files: one generated module for each shared process. */
 function entriesOf(files, phase) {
-  if (!isGate) return files
   mkdirSync(join(ROOT, 'dist', 'shared'), { recursive: true })
   const standIn = JSON.stringify(pathToFileURL(join(TESTS, 'support', 'shared-process.js')).href)
   return toProcesses(files).map((sharing, index) => {
@@ -135,7 +151,8 @@ function entriesOf(files, phase) {
       const marker = `import { beginFile } from ${standIn}; beginFile('${file.replace(/\.js$/, '.ts')}')`
       return [`data:text/javascript,${encodeURIComponent(marker)}`, `../test/${file}`]
     })
-    const entry = `../shared/${phase}-${sharing[0].split('/')[0]}-${index}.js`
+    const entry = `../shared/${phase}-${process.pid}-${index}.js`
+    leftovers.push(join(TESTS, entry))
     writeFileSync(join(TESTS, entry), imports.map((path) => `import ${JSON.stringify(path)}\n`).join(''))
     return entry
   })
@@ -150,9 +167,10 @@ function ownNetwork() {
 }
 
 /** Runs a process for each core, and `extra` more. A crash of ava counts as one failure. */
-async function runAva(files, { env, prefix = [], extra = 0 }) {
+async function runAva(phase, files, { env, prefix = [], extra = 0 }) {
   if (files.length === 0) return
-  const entries = files.map((file) => posix.join('test', file))
+  const entries = entriesOf(files, phase).map((file) => posix.join('test', file))
+  say(`${phase} tests: ${files.length === 1 ? entries[0].replace(/js$/, 'ts') : `${files.length} files`}`)
   const options = [`--concurrency=${availableParallelism() + extra}`]
   const program = [process.execPath, 'node_modules/ava/entrypoints/cli.mjs', ...options]
   const [command, ...args] = [...prefix, ...program, ...entries.map((entry) => `dist/${entry}`)]
@@ -174,20 +192,24 @@ async function runAva(files, { env, prefix = [], extra = 0 }) {
   if (code !== 0 && stderr !== '') process.stdout.write(`--- what the tests wrote to stderr ---\n${stderr}\n`)
 }
 
-/** The whole gate shows each file. */
 function showTimes() {
   const lines = readFileSync(timesPath, 'utf8').split('\n').slice(0, -1)
   const times = lines.map((line) => JSON.parse(line)).sort((one, other) => other.cpu - one.cpu)
   const column = (value) => `${value.toFixed(1).padStart(7)} s`
-  say('      CPU      real')
-  for (const { file, cpu, real } of isAll ? times : times.slice(0, COSTLIEST_SHOWN))
-    say(`${column(cpu)} ${column(real)}  ${file}`)
-  say(`${column(times.reduce((sum, { cpu }) => sum + cpu, 0))} of CPU time in ${times.length} files`)
+  if (isAll || process.argv.includes('--times')) {
+    say('      CPU      real')
+    for (const { file, cpu, real } of times) say(`${column(cpu)} ${column(real)}  ${file}`)
+  }
+  for (const { file, cpu } of isQuick && isGate ? findCostly(times) : [])
+    say(`${file} took ${cpu.toFixed(1)} s of CPU time; make it cheaper, or name it *.costly.test.ts`)
+  say(`${times.reduce((sum, { cpu }) => sum + cpu, 0).toFixed(1)} s of CPU time in the tests`)
 }
 
 /** ava prints the details of failures only at its end. A terminal also shows the latest test. */
 function showProgress(report, line) {
   report.push(line)
+  if (/^ {2}[✔✘]/.test(line)) progress.ended += 1
+  if (line.startsWith('  ✘')) progress.failed += 1
   if (line.startsWith('  ✘')) say(line.trim())
   else if (process.stdout.isTTY && line.startsWith('  ✔'))
     process.stdout.write(`\u001b[K${`test: ${line.trim()}`.slice(0, process.stdout.columns - 1)}\r`)

@@ -1,6 +1,6 @@
 /** The runner of the tests reads the report of the ava that is installed, and the marks in the names. */
 
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
@@ -78,4 +78,40 @@ test('each mark in the name of a file of tests is known, and each file runs in o
     ['sim', 'solo', 'multicast', 'disk'].filter((mark) => hasMark(file, mark)).length > 1
   t.deepEqual(files.filter(isOdd), [])
   t.deepEqual(toProcesses(files).flat().sort(), files.toSorted())
+})
+
+test('small folders share a process, and files with the mark long or own do not', async (t) => {
+  const { isQuickFile, toProcesses } = await load('test-plan')
+  const [quick, costly, long, own] = [
+    'a/x.test.js',
+    'b/x.costly.test.js',
+    'b/x.long.test.js',
+    'c/x.own.test.js',
+  ]
+  t.deepEqual(toProcesses([quick, costly, long, own]), [[quick, costly], [long], [own]])
+  t.deepEqual([quick, costly, long, own].filter(isQuickFile), [quick, own])
+})
+
+test('a quick file is named as costly by its share of the CPU time', async (t) => {
+  const { findCostly } = await load('test-plan')
+  const costs = {
+    'test/a.test.ts': 1,
+    'test/b.test.ts': 9,
+    'test/processes/tour.own.test.ts': 50,
+    'shared/0.js': 40,
+  }
+  const times = Object.entries(costs).map(([file, cpu]) => ({ file, cpu }))
+  t.deepEqual(findCostly(times), [times[1]])
+})
+
+test('a file that only simulates has the mark sim', async (t) => {
+  const { hasMark } = await load('test-plan')
+  const isReal =
+    /\b(start(Node|Mesh|Client|Program)|createNode|realWorld|runToEnd|runOk|withRelease)\b|@nestjs/
+  const unmarked = pathsUnder('test', '.test.ts').filter((path) => {
+    const text = readFileSync(path, 'utf8')
+    const isPlaced = hasMark(path, 'sim') || hasMark(path, 'multicast')
+    return /\b(simulate|forEachSeed)\(|new CountedMesh/.test(text) && !isReal.test(text) && !isPlaced
+  })
+  t.deepEqual(unmarked, [])
 })

@@ -9,29 +9,37 @@
 
 import ava from 'ava'
 
+/** The concurrent tests of one file. */
 interface Turn {
-  /** Resolves when the concurrent tests of all earlier files have ended. */
+  readonly file: string
+  /** Resolves when those of all earlier files have ended. */
   readonly begins: Promise<unknown>
   readonly ends: Promise<void>[]
 }
 
 /** The file whose tests are being declared; undefined in a process with one file. */
-let declaring: { readonly file: string; readonly turn: Turn } | undefined
+let declaring: string | undefined
 /** By title, the tests of a shared process. Serial ones wait for no turn. */
-const declared = new Map<string, { file: string; begins?: Promise<unknown>; end?: () => void }>()
+const declared = new Map<string, { file: string; isSerial: boolean; end?: () => void }>()
 
 /** The entry of a shared process calls this before it loads each file. */
 export function beginFile(file: string): void {
   if (declaring === undefined) takeTurns()
-  const before = declaring?.turn
-  declaring = { file, turn: { begins: Promise.all([before?.begins, ...(before?.ends ?? [])]), ends: [] } }
+  declaring = file
 }
 
 function takeTurns(): void {
   const testOf = (hook) => declared.get(hook.title.replace(/^.*? for /, ''))
+  let turn: Turn | undefined
+  // Tests line up only here, in the order of their declaration, because --match leaves some out.
   ava.beforeEach(async (hook) => {
-    const { file, begins } = testOf(hook)
-    await begins
+    const { file, isSerial } = testOf(hook)
+    if (!isSerial) {
+      if (turn?.file !== file)
+        turn = { file, begins: Promise.all([turn?.begins, ...(turn?.ends ?? [])]), ends: [] }
+      turn.ends.push(new Promise((end) => Object.assign(testOf(hook), { end })))
+      await turn.begins
+    }
     // scripts/test-times.js listens, to charge each file with its own time.
     process.emit('zmqnet:test-file', file)
   })
@@ -40,13 +48,10 @@ function takeTurns(): void {
 
 function declare(declareInAva, isSerial: boolean, [title, ...rest]) {
   if (declaring === undefined) return declareInAva(title, ...rest)
-  if (typeof title !== 'string') throw new Error(`A test in ${declaring.file} has no title`)
-  const { file, turn } = declaring
-  const entry = isSerial ? { file } : { file, begins: turn.begins }
-  if (!isSerial) turn.ends.push(new Promise((end) => Object.assign(entry, { end })))
+  if (typeof title !== 'string') throw new Error(`A test in ${declaring} has no title`)
   // ava collapses white space in the same way before it names the hooks.
-  const fullTitle = `${file} › ${title}`.trim().replace(/\s+/g, ' ')
-  declared.set(fullTitle, entry)
+  const fullTitle = `${declaring} › ${title}`.trim().replace(/\s+/g, ' ')
+  declared.set(fullTitle, { file: declaring, isSerial })
   return declareInAva(fullTitle, ...rest)
 }
 
@@ -57,7 +62,7 @@ function intercepted(declareInAva, isSerial: boolean) {
       if (key === 'serial') return intercepted(target.serial, true)
       // ava would apply a hook to the tests of all files.
       if (declaring !== undefined && ['beforeEach', 'afterEach', 'only', 'failing'].includes(key))
-        throw new Error(`${declaring.file} uses test.${key}: name it *.own.test.ts`)
+        throw new Error(`${declaring} uses test.${key}: name it *.own.test.ts`)
       return target[key]
     },
   })
