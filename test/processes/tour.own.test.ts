@@ -47,9 +47,9 @@ test.before(async () => {
     served[name] = start(untilTheEnd, ['serve', '-n', name, '--json', ...flags[name]], { env, cwd: folder })
   for (const name of NAMES) {
     await served[name].until(hasEvent('listening'), `listening of ${name}`)
-    for (const peer of NAMES.filter((each) => each !== name))
-      await served[name].until(hasEvent('link:up', peer), `link from ${name} to ${peer}`)
+    await served[name].untilErr((err) => /2 of 2 peers online: (?!.*link)/.test(err), `links of ${name}`)
   }
+  await served.alpha.until(hasEvent('mqtt'), 'MQTT endpoint')
   seeds = [file.peers[0].address]
   client = await connect({ seeds, timeout: HANGS_MS })
   untilTheEnd.teardown(() => client.close())

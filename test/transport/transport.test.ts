@@ -46,7 +46,6 @@ const QUIET_MS = 800
  * is calm.
  */
 async function fillUp(
-  t: ExecutionContext,
   transport: Transport,
   connection: ConnectionId,
 ): Promise<{ sent: number; pending: Promise<SendResult> }> {
@@ -247,7 +246,7 @@ test.serial(
     const client = open(t)
     const link = client.transport.dial([await deafRouter(t)])
     await client.recorder.first(isUp)
-    const { sent, pending } = await fillUp(t, client.transport, link)
+    const { sent, pending } = await fillUp(client.transport, link)
     t.true(sent > 0)
     client.transport.reset(link)
     t.is(await pending, 'gone')
@@ -267,7 +266,7 @@ test.serial(
     const client = open(t, { redialMs: 20 })
     const link = client.transport.dial([endpoint])
     await client.recorder.first(isUp)
-    const { pending } = await fillUp(t, client.transport, link)
+    const { pending } = await fillUp(client.transport, link)
     deaf.close()
     t.is(await pending, 'gone')
     const server = open(t, { rebindMs: HANGS_MS })
@@ -283,7 +282,7 @@ test.serial('hanging up settles a pending send as gone, and the connection is to
   const client = open(t)
   const link = client.transport.dial([await deafRouter(t)])
   await client.recorder.first(isUp)
-  const { pending } = await fillUp(t, client.transport, link)
+  const { pending } = await fillUp(client.transport, link)
   client.transport.hangUp(link)
   t.is(await pending, 'gone')
   t.is(await send(client.transport, link, ['more']), 'gone')
@@ -413,7 +412,7 @@ test.serial('closing while a send is pending tells it gone; closing twice is the
   const client = open(t)
   const link = client.transport.dial([await deafRouter(t)])
   await client.recorder.first(isUp)
-  const { pending } = await fillUp(t, client.transport, link)
+  const { pending } = await fillUp(client.transport, link)
   let result: SendResult | undefined
   void pending.then((settled) => {
     result = settled

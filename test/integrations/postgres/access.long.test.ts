@@ -34,7 +34,7 @@ const { check, scene } = postgresTests(() => {
     'host all clear all password',
   ]
   return { password: PASSWORD, tls: files.ours, access, settings: { unix_socket_directories: folder } }
-})
+}, ['openssl'])
 
 /** Gives what a program prints that has an `engine`. It must end by itself. */
 async function runWith(url, code, { env = {}, source = SOURCE } = {}) {

@@ -7,6 +7,7 @@ import pg from 'pg'
 import { postgresStore } from '../../../src/integrations/postgres/store.ts'
 import { IS_QUICK } from '../../support/long.ts'
 import { hasPostgres, PostgresServer, skipsWithoutPostgres } from '../../support/postgres.ts'
+import { skipsWithout, systemHas } from '../../support/skip.ts'
 
 export const MS = 30_000
 
@@ -53,12 +54,14 @@ class Scene {
 }
 
 /** `optionsOf` gives the options of the server, and runs only when one is started. */
-export function postgresTests(optionsOf = () => ({})) {
+export function postgresTests(optionsOf = () => ({}), programs = []) {
   const scene = new Scene()
   test.before(async () => {
-    if (hasPostgres && !IS_QUICK) scene.server = await PostgresServer.open(optionsOf())
+    if (hasPostgres && !IS_QUICK && programs.every(systemHas))
+      scene.server = await PostgresServer.open(optionsOf())
   })
   test.after.always(() => scene.server?.close())
-  const check = (title, body) => test.serial(title, (t) => (skipsWithoutPostgres(t) ? undefined : body(t)))
+  const check = (title, body) =>
+    test.serial(title, (t) => (skipsWithoutPostgres(t) || skipsWithout(t, ...programs) ? undefined : body(t)))
   return { scene, check }
 }
