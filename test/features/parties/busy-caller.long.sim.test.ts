@@ -169,3 +169,27 @@ test.serial(
     t.deepEqual(got, ['first'])
   },
 )
+
+test.serial('F4: a worker that closes after its handler has ended delivers the last items', async (t) => {
+  const mesh = new CountedMesh({ reader: { turnMs: () => TURN_MS } })
+  const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
+  worker.handle('file', async function* () {
+    for (let id = 0; id < 100; id += 1) yield createBody(id, 16_000)
+    await worker.close({ background: true })
+  })
+  await mesh.run(reader.ready())
+  const [read, got] = [mesh.holdReading('reader'), []]
+  const loop = async () => {
+    for await (const body of reader.stream('file', 1, { to: 'worker' })) got.push(readId(body))
+  }
+  loop().then(
+    () => got.push('end'),
+    ({ message }) => got.push(message),
+  )
+  for (let turn = 0; turn < TURNS; turn += 1) {
+    await mesh.turn()
+    await mesh.advance(TURN_MS)
+    read()
+  }
+  t.deepEqual(got, [...Array(100).keys(), 'end'])
+})
