@@ -24,6 +24,17 @@ export function isGrowing(history: History, runs: number): boolean {
   return third === 0 || gain(countOpen) > GROWTH * gain(({ id }) => id)
 }
 
+/**
+ * For a group whose backlog grows although its publisher keeps up: the time per message that its saturated
+ * slots have needed. Undefined below a quarter of the load, which no lack of slots explains.
+ */
+export function measureGroupMs(history: History): number | undefined {
+  const { began, ran } = history
+  const count = ran.filter(({ atMs }) => atMs <= began.at(-1).atMs).length
+  if (isGrowing({ ...history, ran: [] }, 0) || count < began.length / 4) return undefined
+  return Math.ceil((began.at(-1).atMs - began[0].atMs) / count)
+}
+
 export function check(history: History, { runs, isOrdered = false }): Figure[] {
   const { began, ended, failed, ran } = history
   const workersOf = began.map(() => [])

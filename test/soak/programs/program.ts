@@ -33,7 +33,7 @@ export function program(place: Place) {
     serve: (row) => serve(place, row),
     ready: () => place.node.ready(30_000),
     disturb: (row) => disturb(place, row, () => isRunning),
-    loop: (row) => loop(place, row, () => isRunning),
+    loop: (row, minItemMs) => loop(place, { ...row, minItemMs }, () => isRunning),
     stop() {
       isRunning = false
     },
@@ -78,11 +78,11 @@ async function disturb({ node, sleep, record }: Place, row: Row, isRunning: () =
 }
 
 /** Keeps the load under half of the capacity. */
-function computeRoundMs({ operation, caller, loop, body }: Row): number {
+function computeRoundMs({ operation, caller, loop, body, minItemMs }): number {
   const { items, itemMs } = LOOPS[loop]
   const { copies, isStored } = OPERATIONS[operation]
   const itemBytes = BYTES[body] * copies * (caller === 'client' ? 2 : 1)
-  return items * Math.max(itemMs, itemBytes / BYTES_PER_MS[isStored ? 'store' : 'links'])
+  return items * Math.max(itemMs, minItemMs, itemBytes / BYTES_PER_MS[isStored ? 'store' : 'links'])
 }
 
 async function loop({ node, block, now, sleep, record }: Place, row: Row, isRunning: () => boolean) {

@@ -8,8 +8,8 @@ import { randomFor } from '../../../src/sim/index.ts'
 import { libraryOf } from '../../support/release-build.ts'
 import { below } from '../subject.ts'
 import { runReal } from '../workloads/real.ts'
-import { type Figure, figure, type Workload, type World } from '../workloads/workload.ts'
-import { check, type History, isGrowing, listDoneTimes } from './check.ts'
+import { type Figure, figure, reported, type Workload, type World } from '../workloads/workload.ts'
+import { check, type History, isGrowing, listDoneTimes, measureGroupMs } from './check.ts'
 import { OPERATIONS, WORKERS } from './operations.ts'
 import { program } from './program.ts'
 import { chooseRows, formatRow, type Row } from './rows.ts'
@@ -19,6 +19,7 @@ const ROWS = 64
 const PHASES_MS = [6000, 4000, 5000]
 /** For handlers that start after their caller has its result. */
 const LAST_HANDLERS_MS = 10_000
+const CAPACITY = 'ms per message'
 const CLIENT_RIGHTS = {
   allow: ['work', 'has', 'message', 'publish', 'store.read', 'store.write'],
   jobs: ['work'],
@@ -29,7 +30,7 @@ export async function play({ seed, only, release, callers = release, workers = r
   const findings = []
   const counts = { programs: 0, items: 0 }
   for (const row of chooseRows(randomFor(seed, 'test'), only === undefined ? ROWS : 1, only)) {
-    const figures = await runReal(toWorkload(row, libraries), seed).catch((error) => [
+    const figures = await playRow(row, libraries, seed).catch((error) => [
       { what: error.message, value: 'stopped:', isMet: false },
     ])
     const describe = (some) => some.map(({ what, value }) => `${value} ${what}`).join(', ')
@@ -42,6 +43,18 @@ export async function play({ seed, only, release, callers = release, workers = r
     counts.items += Number(figures[0].value) || 0
   }
   return { findings, counts }
+}
+
+/**
+ * A group's slot takes one message per round trip, so its capacity depends on the machine. If the full load
+ * has exceeded it without any other miss, the backlog is judged at half of the measured capacity.
+ */
+async function playRow(row: Row, libraries, seed: number): Promise<Figure[]> {
+  const figures = await runReal(toWorkload(row, libraries, 0), seed)
+  const itemMs = figures.find(({ what }) => what === CAPACITY)?.value
+  if (itemMs === undefined || figures.filter(({ isMet }) => !isMet).length > 1) return figures
+  console.log(`  ${formatRow(row).padEnd(98)} above its capacity: ${itemMs} ${CAPACITY}; at half of that:`)
+  return await runReal(toWorkload(row, libraries, 2 * itemMs), seed)
 }
 
 export const shortfalls = (counts, { only }) => below(counts, { programs: only === undefined ? ROWS : 1 })
@@ -59,7 +72,7 @@ function listMembers({ caller }: Row): string[] {
   return caller === 'client' ? WORKERS : [...WORKERS, 'caller']
 }
 
-function toWorkload(row: Row, libraries): Workload {
+function toWorkload(row: Row, libraries, minItemMs: number): Workload {
   const isClient = row.caller === 'client'
   const store = OPERATIONS[row.operation].isStored ? WORKERS.slice(1) : []
   return {
@@ -77,11 +90,11 @@ function toWorkload(row: Row, libraries): Workload {
       },
     }),
     program,
-    plan: (world) => plan(world, row),
+    plan: (world) => plan(world, row, minItemMs),
   }
 }
 
-async function plan(world: World, row: Row): Promise<Figure[]> {
+async function plan(world: World, row: Row, minItemMs: number): Promise<Figure[]> {
   await Promise.all(WORKERS.map((name) => world.ask(name, 'serve', row)))
   if (row.caller === 'client') await world.start(['caller'])
   for (const name of listMembers(row)) await world.ask(name, 'ready')
@@ -90,13 +103,15 @@ async function plan(world: World, row: Row): Promise<Figure[]> {
   try {
     const [grew] = await Promise.all([
       watchBacklog(world, row),
-      world.ask('caller', 'loop', row),
+      world.ask('caller', 'loop', row, minItemMs),
       ...WORKERS.map((name) => world.ask(name, 'disturb', row)),
     ])
     const history = await awaitHandlers(world, row)
+    const itemMs = grew && row.operation === 'group' ? measureGroupMs(history) : undefined
     return [
       ...check(history, OPERATIONS[row.operation]),
       figure('growing backlog', Number(grew), ['exactly', 0]),
+      ...(itemMs === undefined ? [] : [reported(CAPACITY, itemMs)]),
     ]
   } finally {
     await Promise.all(threads.map((thread) => thread.terminate()))
