@@ -94,7 +94,10 @@ test.serial('the HTTP gateway makes a call, and /metrics has the peers', async (
   const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' }
   const reply = await fetch(`http://${local(httpPort)}/call/square`, { method: 'POST', headers, body: '5' })
   t.is(await reply.json(), 25)
-  t.regex(await (await fetch(`http://${local(httpPort)}/metrics`)).text(), /^zmqnet_\w+\{.*peer="bravo"/m)
+  t.regex(
+    await (await fetch(`http://${local(httpPort)}/metrics`)).text(),
+    /^zmqnet_peers\{state="alive"\} [12]$/m,
+  )
 })
 
 test.serial('an MQTT device gets a retained value', async (t) => {

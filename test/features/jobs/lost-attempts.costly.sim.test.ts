@@ -28,7 +28,10 @@ for (const everyMs of [2000, 8000])
     t.true(reruns[0] <= dueAt)
   })
 
-for (const drain of [10_000, 50_000])
+for (const [drain, text] of [
+  [10_000, 'cut off: 1; give close() a longer'],
+  [50_000, 'within 25000 ms are dropped: 1;'],
+])
   test(`W13: close() with a drain of ${drain} ms warns of an outcome that no runner has committed`, async (t) => {
     const setup = (node) => node.handle('mail', () => sim.sleep(5000, 'app'))
     const sim = await simulate({ seed: 1, nodes: ['app'], store: true, jobs: true, setup })
@@ -38,5 +41,5 @@ for (const drain of [10_000, 50_000])
     sim.cutStore('app')
     await sim.run(1000)
     await sim.stop('app', { drain })
-    t.is(sim.trace.filter((line) => /log warn: Outcomes of jobs .* cut off: 1;/.test(line)).length, 1)
+    t.is(sim.trace.filter((line) => /log warn: Outcomes of jobs/.test(line) && line.includes(text)).length, 1)
   })
