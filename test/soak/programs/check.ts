@@ -24,15 +24,12 @@ export function isGrowing(history: History, runs: number): boolean {
   return third === 0 || gain(countOpen) > GROWTH * gain(({ id }) => id)
 }
 
-/**
- * For a group whose backlog grows although its publisher keeps up: the time per message that its saturated
- * slots have needed. Undefined below a quarter of the load, which no lack of slots explains.
- */
-export function measureGroupMs(history: History): number | undefined {
-  const { began, ran } = history
-  const count = ran.filter(({ atMs }) => atMs <= began.at(-1).atMs).length
-  if (isGrowing({ ...history, ran: [] }, 0) || count < began.length / 4) return undefined
-  return Math.ceil((began.at(-1).atMs - began[0].atMs) / count)
+/** The time per begun item and per done item in the second half of the loop, when windows have widened. */
+export function measurePace(history: History, runs: number): number[] {
+  const beganAt = history.began.map(({ atMs }) => atMs)
+  const [fromMs, toMs] = [(beganAt[0] + beganAt.at(-1)) / 2, beganAt.at(-1)]
+  const toPace = (times) => (toMs - fromMs) / times.filter((atMs) => atMs > fromMs && atMs <= toMs).length
+  return [beganAt, listDoneTimes(history, runs)].map(toPace)
 }
 
 export function check(history: History, { runs, isOrdered = false }): Figure[] {
