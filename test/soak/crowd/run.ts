@@ -152,14 +152,12 @@ async function rollingRestart(total: number): Promise<Result> {
   const [published = 0] = await askAll([publisher, ...hosts], 'stop')
   await askAll(hosts, 'receive', published, PATIENCE_MS)
   for (const { name, child } of members) sayUsage(`${name} since its restart`, await ask(child, 'usage'))
-  return withSaturation(await judge([publisher, ...hosts], published, true), readSaturatedMs())
-}
-
-/** A lack of CPU time explains failed calls, but does not excuse them. */
-function withSaturation(result: Result, ms: number): Result {
-  const fact = `all cores were saturated for ${(ms / 1000).toFixed(1)} s in a row`
+  const saturatedMs = readSaturatedMs()
+  const fact = `all cores were saturated for ${(saturatedMs / 1000).toFixed(1)} s in a row`
   say(`  ${fact}`)
-  if (ms < SATURATED_MS || !result.findings.some((each) => each.includes('failed'))) return result
+  const result = await judge([publisher, ...hosts], published, true)
+  // A lack of CPU time explains failed calls, but does not excuse them.
+  if (saturatedMs < SATURATED_MS || !result.findings.some((each) => each.includes('failed'))) return result
   const cause = `${fact}, so this machine lacks the CPU time for this size; try a smaller --size`
   return { ...result, findings: result.findings.map((each) => `${each}; ${cause}`) }
 }
