@@ -24,14 +24,6 @@ export function isGrowing(history: History, runs: number): boolean {
   return third === 0 || gain(countOpen) > GROWTH * gain(({ id }) => id)
 }
 
-/** The time per begun item and per done item in the second half of the loop, when windows have widened. */
-export function measurePace(history: History, runs: number): number[] {
-  const beganAt = history.began.map(({ atMs }) => atMs)
-  const [fromMs, toMs] = [(beganAt[0] + beganAt.at(-1)) / 2, beganAt.at(-1)]
-  const toPace = (times) => (toMs - fromMs) / times.filter((atMs) => atMs > fromMs && atMs <= toMs).length
-  return [beganAt, listDoneTimes(history, runs)].map(toPace)
-}
-
 export function check(history: History, { runs, isOrdered = false }): Figure[] {
   const { began, ended, failed, ran } = history
   const workersOf = began.map(() => [])

@@ -22,12 +22,6 @@ const BLOCKED_MS = 300
 const OTHER_MS = 15
 const OTHERS_AT_ONCE = 4
 
-export interface Pace {
-  readonly everyMs: number
-  /** A probe measures the capacity, so its caller does not block its event loop. */
-  readonly isProbe?: boolean
-}
-
 /** Blocks the event loop like `execSync`, and leaves the load of the cores to the column for it. */
 function stall(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
@@ -83,19 +77,18 @@ async function disturb({ node, sleep, record }: Place, row: Row, isRunning: () =
   }
 }
 
-/** The time per item that is estimated to keep the load under half of the capacity. */
-export function estimateItemMs({ operation, caller, loop, body }: Row): number {
-  const { itemMs } = LOOPS[loop]
+/** Keeps the load under half of the capacity. */
+function computeRoundMs({ operation, caller, loop, body }: Row): number {
+  const { items, itemMs } = LOOPS[loop]
   const { copies, isStored } = OPERATIONS[operation]
   const itemBytes = BYTES[body] * copies * (caller === 'client' ? 2 : 1)
-  return Math.max(itemMs, itemBytes / BYTES_PER_MS[isStored ? 'store' : 'links'])
+  return items * Math.max(itemMs, itemBytes / BYTES_PER_MS[isStored ? 'store' : 'links'])
 }
 
-async function loop({ node, block, now, sleep, record }: Place, row: Row & Pace, isRunning: () => boolean) {
-  const { items, itemMs } = LOOPS[row.loop]
-  const computes = LOOPS[row.loop].computes && !row.isProbe
+async function loop({ node, block, now, sleep, record }: Place, row: Row, isRunning: () => boolean) {
+  const { items, itemMs, computes } = LOOPS[row.loop]
   const { perform } = OPERATIONS[row.operation]
-  const roundMs = items * row.everyMs
+  const roundMs = computeRoundMs(row)
   const open = []
   const begin = (id) => {
     record('began', id)

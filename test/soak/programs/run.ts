@@ -8,10 +8,10 @@ import { randomFor } from '../../../src/sim/index.ts'
 import { libraryOf } from '../../support/release-build.ts'
 import { below } from '../subject.ts'
 import { runReal } from '../workloads/real.ts'
-import { type Figure, figure, reported, type Workload, type World } from '../workloads/workload.ts'
-import { check, type History, isGrowing, listDoneTimes, measurePace } from './check.ts'
+import { type Figure, figure, type Workload, type World } from '../workloads/workload.ts'
+import { check, type History, isGrowing, listDoneTimes } from './check.ts'
 import { OPERATIONS, WORKERS } from './operations.ts'
-import { estimateItemMs, type Pace, program } from './program.ts'
+import { program } from './program.ts'
 import { chooseRows, formatRow, type Row } from './rows.ts'
 
 const ROWS = 64
@@ -19,9 +19,6 @@ const ROWS = 64
 const PHASES_MS = [6000, 4000, 5000]
 /** For handlers that start after their caller has its result. */
 const LAST_HANDLERS_MS = 10_000
-const GROWING = 'growing backlog'
-/** The shares of the capacity that are clearly above half, and that busy cores can still explain. */
-const OVERLOAD = { from: 0.6, to: 4 }
 const CLIENT_RIGHTS = {
   allow: ['work', 'has', 'message', 'publish', 'store.read', 'store.write'],
   jobs: ['work'],
@@ -32,7 +29,7 @@ export async function play({ seed, only, release, callers = release, workers = r
   const findings = []
   const counts = { programs: 0, items: 0 }
   for (const row of chooseRows(randomFor(seed, 'test'), only === undefined ? ROWS : 1, only)) {
-    const figures = await playRow(row, libraries, seed).catch((error) => [
+    const figures = await runReal(toWorkload(row, libraries), seed).catch((error) => [
       { what: error.message, value: 'stopped:', isMet: false },
     ])
     const describe = (some) => some.map(({ what, value }) => `${value} ${what}`).join(', ')
@@ -45,26 +42,6 @@ export async function play({ seed, only, release, callers = release, workers = r
     counts.items += Number(figures[0].value) || 0
   }
   return { findings, counts }
-}
-
-/**
- * What busy cores leave to a mesh depends on the machine, so the estimated load can exceed half of the
- * capacity. A backlog that grows there, without any other miss, is judged by a measured capacity instead.
- */
-async function playRow(row: Row, libraries, seed: number): Promise<Figure[]> {
-  const playAt = (pace: Pace) => runReal(toWorkload({ ...row, ...pace }, libraries), seed)
-  const figures = await playAt({ everyMs: estimateItemMs(row) })
-  const missed = figures.filter(({ isMet }) => !isMet).map(({ what }) => what)
-  if (row.cores !== 'busy-cores' || missed.join() !== GROWING) return figures
-  const [everyMs, doneMs] = figures.slice(-2).map(({ value }) => value)
-  const [, probed] = await playAt({ everyMs: everyMs / 2, isProbe: true })
-  // Accepting more load also takes CPU time, so the probe may get less done.
-  const itemMs = Math.min(doneMs, probed.value)
-  const share = itemMs / everyMs
-  console.log(
-    `  ${formatRow(row).padEnd(98)} its backlog grew at ${Math.round(100 * share)} % of the capacity`,
-  )
-  return share > OVERLOAD.from && share <= OVERLOAD.to ? await playAt({ everyMs: 2 * itemMs }) : figures
 }
 
 export const shortfalls = (counts, { only }) => below(counts, { programs: only === undefined ? ROWS : 1 })
@@ -82,7 +59,7 @@ function listMembers({ caller }: Row): string[] {
   return caller === 'client' ? WORKERS : [...WORKERS, 'caller']
 }
 
-function toWorkload(row: Row & Pace, libraries): Workload {
+function toWorkload(row: Row, libraries): Workload {
   const isClient = row.caller === 'client'
   const store = OPERATIONS[row.operation].isStored ? WORKERS.slice(1) : []
   return {
@@ -104,13 +81,11 @@ function toWorkload(row: Row & Pace, libraries): Workload {
   }
 }
 
-async function plan(world: World, row: Row & Pace): Promise<Figure[]> {
+async function plan(world: World, row: Row): Promise<Figure[]> {
   await Promise.all(WORKERS.map((name) => world.ask(name, 'serve', row)))
   if (row.caller === 'client') await world.start(['caller'])
   for (const name of listMembers(row)) await world.ask(name, 'ready')
-  // In a probe, one more thread takes the CPU time that its caller would.
-  const extra = row.isProbe && row.loop.startsWith('computes') ? 1 : 0
-  const length = row.cores === 'busy-cores' ? availableParallelism() + extra : 0
+  const length = row.cores === 'busy-cores' ? availableParallelism() : 0
   const threads = Array.from({ length }, () => new Worker('for (;;);', { eval: true }))
   try {
     const [grew] = await Promise.all([
@@ -118,14 +93,10 @@ async function plan(world: World, row: Row & Pace): Promise<Figure[]> {
       world.ask('caller', 'loop', row),
       ...WORKERS.map((name) => world.ask(name, 'disturb', row)),
     ])
-    const pace = measurePace(await readHistory(world), OPERATIONS[row.operation].runs)
-    const paceFigures = [reported('ms per begun item', pace[0]), reported('ms per done item', pace[1])]
-    if (row.isProbe) return paceFigures
     const history = await awaitHandlers(world, row)
     return [
       ...check(history, OPERATIONS[row.operation]),
-      figure(GROWING, Number(grew), ['exactly', 0]),
-      ...paceFigures,
+      figure('growing backlog', Number(grew), ['exactly', 0]),
     ]
   } finally {
     await Promise.all(threads.map((thread) => thread.terminate()))
