@@ -44,3 +44,12 @@ test('K18: one-way messages keep their order, whether they are cut or not', asyn
   await run(sizes.map((size) => alpha.send('note', Buffer.alloc(size), { to: 'bravo' })))
   t.deepEqual(seen, sizes)
 })
+
+test('K19: the first transfer on a fast link waits for marks, and continues in larger frames', async (t) => {
+  const { alpha, run } = await cold()
+  const body = Buffer.alloc(2 ** 20, 'image')
+  const { results } = await run([alpha.call('echo', body, { to: 'bravo' })])
+  t.true(body.equals(results[0]))
+  const { framesSent, framesReceived } = alpha.status().counters
+  t.true(framesSent + framesReceived < 200, `${framesSent} and ${framesReceived} frames`)
+})
