@@ -1,10 +1,12 @@
 /**
- * The CPU time of one `zmqnet send`, from the start of its process to the end. Linux only.
+ * What a script pays: one `zmqnet send`, from the start of its process to the end, and the first call of 1
+ * MiB on a new link. Linux only.
  *
  *     node bench/command.js [--against DIR] [--laps 15]
  */
 
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -19,6 +21,7 @@ import { Results } from './table.js'
 /** Linux counts the time of ended children in ticks of 10 ms, so a lap takes the mean of several runs. */
 const TICK_MS = 10
 const RUNS_IN_LAP = 3
+const TIME = { unit: 'ms', lessIsBetter: true }
 
 /** `cutime` and `cstime` of proc(5). */
 function childrenMs() {
@@ -41,16 +44,41 @@ function send({ build }) {
   return promisify(execFile)(process.execPath, args, { timeout: 20_000 })
 }
 
+/** Each build gets a node of its own, because the reply is large too. */
+async function startEcho({ build }) {
+  const address = `127.0.0.1:${await freePort()}`
+  const args = [join(build, 'bin', 'zmqnet.js'), 'serve', '-n', 'echo', '--bind', address, '--seed', address]
+  const child = spawn(process.execPath, args, { cwd: tmpdir(), stdio: ['ignore', 'pipe', 'ignore'] })
+  process.on('exit', () => child.kill())
+  await once(child.stdout, 'data', { signal: AbortSignal.timeout(20_000) })
+  return address
+}
+
+async function timeFirstCall(side) {
+  const client = await (await libraryOf(side)).connect({ seeds: [echoes.get(side)] })
+  await client.ping()
+  const since = performance.now()
+  await client.call('zmqnet.echo', Buffer.alloc(2 ** 20))
+  const ms = performance.now() - since
+  await client.close()
+  return ms
+}
+
+const echoes = new Map()
+for (const side of sides) echoes.set(side, await startEcho(side))
 // The first run fills the caches, and does not count.
 for (const side of sides) await send(side)
 const results = new Results(sides)
 for (let lap = 0; lap < laps; lap += 1) {
   for (const side of shuffled(sides)) {
-    const beforeMs = childrenMs()
+    const [beforeMs, since] = [childrenMs(), performance.now()]
     for (let run = 0; run < RUNS_IN_LAP; run += 1) await send(side)
     const ms = (childrenMs() - beforeMs) / RUNS_IN_LAP
-    results.add('zmqnet send, CPU time', side, ms, { unit: 'ms', lessIsBetter: true })
+    results.add('zmqnet send, CPU time', side, ms, TIME)
+    results.add('zmqnet send, wall time', side, (performance.now() - since) / RUNS_IN_LAP, TIME)
+    results.add('first call of 1 MiB', side, await timeFirstCall(side), TIME)
   }
 }
 console.log(`${results}`)
 await node.close()
+process.exit()

@@ -52,6 +52,7 @@ const BUILD_FILES = [
   'package-lock.json',
   'tsconfig.json',
   'scripts/bundle.js',
+  'scripts/bundle-command.js',
   'scripts/page.js',
   'scripts/transpile-tests.js',
   'bin/zmqnet.js',

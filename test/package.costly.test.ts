@@ -162,7 +162,7 @@ test('the bundles hold our code and @noble/ciphers with its license, and load on
     found(/^\/\/ (?:\S*node_modules\/)?((?:@\w+\/)?[^/\s]+)\/\S+$/gm),
     new Set(['dist', '@noble/ciphers']),
   )
-  const license = readFileSync('node_modules/@noble/ciphers/LICENSE', 'utf8')
+  const license = readFileSync('node_modules/@noble/ciphers/LICENSE', 'utf8').replace(/[“”]/g, '"')
   t.is(text.split(license).length, text.split('function hsalsa(').length)
   t.deepEqual(
     [...found(/(?:\brequire|\(__filename\))\("(?!node:|\.)((?:@[^/]+\/)?[^/"]+)/g)].sort(),
