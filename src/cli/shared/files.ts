@@ -4,11 +4,11 @@
  */
 
 import { createReadStream } from 'node:fs'
-import { access, constants, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises'
+import { access, constants, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
-import { decodeSettings } from '../../base/text.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { FileDraft } from '../../state/file-draft.ts'
+import { readSettingsFile } from '../../state/settings-file.ts'
 import { configError } from './error-report.ts'
 import type { Source } from './io.ts'
 
@@ -35,9 +35,11 @@ export async function updateFile(path: string, change: (text: string | undefined
 
 /** Returns the text of a file, or undefined if the file is missing. */
 export async function readText(path: string): Promise<string | undefined> {
-  return await readFile(path).then(decodeSettings, (error: NodeJS.ErrnoException) =>
-    error.code === 'ENOENT' ? undefined : fail('read', path, error),
-  )
+  return await Promise.resolve(path)
+    .then(readSettingsFile)
+    .catch((error: NodeJS.ErrnoException) =>
+      error.code === 'ENOENT' ? undefined : fail('read', path, error),
+    )
 }
 
 /** Checks up front that the file is readable, so that no handler starts needlessly. Opens it lazily. */
@@ -105,6 +107,6 @@ const REASONS: Readonly<Record<string, string>> = {
 }
 
 function fail(what: 'read' | 'written', path: string, error: unknown): never {
-  const code = (error as NodeJS.ErrnoException).code ?? String(error)
+  const code = (error as NodeJS.ErrnoException).code ?? (error as Error).message
   throw configError(`${path} cannot be ${what}: ${REASONS[code] ?? code}`)
 }
