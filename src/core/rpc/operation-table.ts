@@ -87,6 +87,8 @@ export class OperationTable<Operation extends Congestible> implements Timed {
   /** The operation that was most recently answered or made progress, and when. */
   servedSequence = 0
   servedAt = Number.NEGATIVE_INFINITY
+  /** The latest start of an answered request. No small reply from before that time is still queued. */
+  drainedAt = Number.NEGATIVE_INFINITY
 
   /**
    * `firstSequence` is above 1 if the peer was known before. Reusing the earlier numbers would make the peer

@@ -39,6 +39,8 @@ export interface OutgoingRequest {
   readonly idempotent: boolean
   /** If true, the last attempt lasts until the deadline (V10). */
   readonly lastsUntilDeadline?: boolean | undefined
+  /** Set if a running peer always answers in time: the latest end of the wait for a delayed reply (R20). */
+  readonly lateUntil?: number | undefined
   /** Default: wait. */
   readonly whenDown?: WhenDown | undefined
   /** True if the call's own queue limits its memory. Its body counts in a separate quota until it arrives. */

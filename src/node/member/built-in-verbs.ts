@@ -5,7 +5,7 @@
 
 import { saysInvalid } from '../../base/peer-texts.ts'
 import { isBytes } from '../../base/realm.ts'
-import { showBody } from '../../core/wire/body.ts'
+import { BodySnapshot, showBody } from '../../core/wire/body.ts'
 import {
   CAST_VERB,
   ECHO_VERB,
@@ -17,8 +17,12 @@ import {
   SINK_VERB,
   STATUS_VERB,
 } from '../../core/wire/built-in-verbs.ts'
+import type { Body } from '../../core/wire/messages.ts'
+import { scanMsgpack } from '../../core/wire/msgpack.ts'
+import { asBuffer } from '../../core/wire/reader.ts'
 import type { BodyValue, Handler } from '../api/messages.ts'
 import type { NodeStatus, RevokeAnswer, SaveReceipt } from '../api/views.ts'
+import { HandlerRefusal } from '../errors/refusal.ts'
 import { OwnGroups } from '../report/stats.ts'
 import { trySavingRevocations } from './certificates.ts'
 import type { CallContext } from './context.ts'
@@ -40,7 +44,7 @@ export function builtInVerbs(deps: Deps): Map<string, Handler> {
   return new Map<string, Handler>([
     [MESSAGE_VERB, (body, { from }) => deps.reporter.info(`message from ${from}: ${shorten(body)}`)],
     [RELAY_VERB, (body, context) => messages.relay(body, context as CallContext)],
-    [ECHO_VERB, (body) => body],
+    [ECHO_VERB, echo],
     [SINK_VERB, () => undefined],
     [CAST_VERB, (body, context) => fanOut(context as CallContext, ECHO_VERB, body)],
     [STATUS_VERB, (body, context) => statusFor(deps, body, context as CallContext)],
@@ -48,6 +52,13 @@ export function builtInVerbs(deps: Deps): Map<string, Handler> {
     [REVOKE_VERB, (body, context) => revoke(deps, body, context as CallContext)],
     [REVOKED_VERB, (body) => applyRevocation(deps, body)],
   ])
+}
+
+/** Every client may use the echo, so it only validates the body. Decoding could exhaust the heap. */
+function echo(body: Body): BodySnapshot {
+  const fault = body.type === 'msgpack' ? scanMsgpack(asBuffer(body.bytes)).fault : undefined
+  if (fault !== undefined) throw new HandlerRefusal('bad-body', fault)
+  return new BodySnapshot(undefined, body)
 }
 
 /** Excludes the status request itself from `pending`, so that an idle node reports no pending work. */

@@ -39,6 +39,8 @@ export interface World {
    * Registers a warning for process exit, and returns a function that removes it. Absent in the simulator.
    */
   readonly warnAtExit?: ((loss: () => string | undefined) => () => void) | undefined
+  /** Returns the limit of the JavaScript heap. Absent in the simulator, whose runs must not depend on it. */
+  readonly heapBytes?: (() => number) | undefined
   /** Starts LAN discovery. Absent in the simulator. */
   readonly joinLan?: ((deps: LanDeps) => Promise<LanDiscovery>) | undefined
   /** Generates the secret for nonces. Default: `randomBytes` of node:crypto. Only the simulator sets it. */
