@@ -6,6 +6,7 @@
 
 import type { IKeyValue, IRangeRequest, IRangeResponse } from 'etcd3'
 import type { Page, Range, Stored } from '../../features/store/engine.ts'
+import { readFitting } from '../read-fitting.ts'
 import { EtcdError } from './failures.ts'
 import type { EtcdMember } from './host.ts'
 import { endOf, type KeyLayout, successor } from './keys.ts'
@@ -46,8 +47,12 @@ export class PageReader {
     this.#keys = keys
   }
 
-  async read({ from, prefix, keys = [from], limit }: Range, host: EtcdMember, slot: Slot): Promise<Page> {
-    if (prefix === undefined) return this.#readKeys(keys, host, slot)
+  async read(
+    { from, prefix, keys = [from], limit, maxBytes }: Range,
+    host: EtcdMember,
+    slot: Slot,
+  ): Promise<Page> {
+    if (prefix === undefined) return readFitting(keys, maxBytes, (some) => this.#readKeys(some, host, slot))
     let view: View | undefined
     const send: Send = async (request) => {
       if (view !== undefined) return host.send('range', { ...request, revision: view.revision }, slot)

@@ -12,6 +12,7 @@ import type {
   Transaction,
   Warning,
 } from '../../features/store/engine.ts'
+import { readFitting } from '../read-fitting.ts'
 import { clearTimeout, type EngineFailure, setTimeout } from '../request-batcher.ts'
 import { BATCH_BYTES, BatchSender, unavailable } from './batcher.ts'
 import {
@@ -121,7 +122,9 @@ export class PostgresEngine implements Engine {
   read(range: Range, ms: number): Promise<Page> {
     // The reads of one turn are one call of the server.
     if (range.keys !== undefined)
-      return Promise.all(range.keys.map((from) => this.read({ from, limit: 1 }, ms))).then(joinPages)
+      return readFitting(range.keys, range.maxBytes, (keys) =>
+        Promise.all(keys.map((from) => this.read({ from, limit: 1 }, ms))).then(joinPages),
+      )
     return this.#reads.ask({ request: range, ms, bytes: STEP_BYTES + 2 * range.from.length, isWrite: false })
   }
 

@@ -29,6 +29,7 @@ interface Operation {
   readonly request: Request<Single>
   readonly dueAt: number
   readonly signal: AbortSignal | undefined
+  readonly lateMs: number | undefined
   isSent: boolean
   resolve(reply: Reply<Single> | Promise<Reply<Single>>): void
   reject(error: unknown): void
@@ -61,7 +62,11 @@ export class KeyBatcher implements RequestTransport {
     return this.#add(kind as Single, request as Request<Single>, limits) as Promise<Reply<K>>
   }
 
-  #add(kind: Single, request: Request<Single>, { ms, signal }: AttemptLimits): Promise<Reply<Single>> {
+  #add(
+    kind: Single,
+    request: Request<Single>,
+    { ms, signal, lateMs }: AttemptLimits,
+  ): Promise<Reply<Single>> {
     const dueAt = this.#host.now + ms
     const { key, value } = 'writes' in request ? (request.writes[0] as KeyWrite) : (request as KeyWrite)
     const bytes = 3 * key.length + (kind === 'get' ? this.#valueBytes : (value?.length ?? 0))
@@ -70,7 +75,7 @@ export class KeyBatcher implements RequestTransport {
     if (open.bytes + bytes > MAX_BYTES || slackMs > ms * DEADLINE_SLACK) this.#flush(kind)
     let unlisten: (() => void) | undefined
     const reply = new Promise<Reply<Single>>((resolve, reject) => {
-      const operation = { request, dueAt, signal, isSent: false, resolve, reject }
+      const operation = { request, dueAt, signal, lateMs, isSent: false, resolve, reject }
       unlisten =
         signal &&
         listenTo([signal], () =>
@@ -118,7 +123,8 @@ export class KeyBatcher implements RequestTransport {
 
   async #sendGets(operations: readonly Operation[], ms: number): Promise<void> {
     const keys = operations.map(({ request }) => (request as Request<'get'>).key)
-    const { replies } = await this.#ask('gets', { keys }, { ms })
+    const lateMs = Math.min(...operations.map((operation) => operation.lateMs ?? 0))
+    const { replies } = await this.#ask('gets', { keys }, { ms, lateMs })
     for (const [index, operation] of operations.entries()) {
       const reply = replies[index]
       if (reply === undefined) this.#sendAlone('get', operation)
@@ -149,14 +155,14 @@ export class KeyBatcher implements RequestTransport {
   }
 
   #sendAlone(kind: Single, operation: Operation): void {
-    const { request, dueAt, signal } = operation
+    const { request, dueAt, signal, lateMs } = operation
     const ms = dueAt - this.#host.now
     if (ms <= 0 || signal?.aborted === true) {
       const message = 'its time was over before it was sent'
       operation.reject(new ZmqnetError({ code: this.#transport.lateCode, outcome: 'not-sent', message }))
     } else {
       operation.isSent = true
-      operation.resolve(this.#ask(kind, request, { ms, signal }))
+      operation.resolve(this.#ask(kind, request, { ms, signal, lateMs }))
     }
   }
 
