@@ -4,10 +4,14 @@
  */
 
 /** `drop` is called for each value about to be evicted. If it returns false, the entry stays. */
-export function trim<K, V>(map: Map<K, V>, max: number, drop: (value: V) => unknown = () => true): void {
+export function trim<K, V>(
+  map: Map<K, V>,
+  max: number,
+  drop: (value: V, key: K) => unknown = () => true,
+): void {
   if (map.size <= max) return
   for (const [key, value] of map) {
     if (map.size <= (max * 15) / 16) return
-    if (drop(value) !== false) map.delete(key)
+    if (drop(value, key) !== false) map.delete(key)
   }
 }

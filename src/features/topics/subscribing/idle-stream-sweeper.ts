@@ -7,6 +7,7 @@
 
 import type { PeerView } from '../../../node/api/views.ts'
 import type { Host } from '../../../node/host.ts'
+import { isLagging } from './parked-feeds.ts'
 import type { PublisherState } from './publisher-state.ts'
 import type { Feed, Subscription } from './subscription.ts'
 
@@ -47,7 +48,8 @@ export class IdleStreamSweeper {
       source.inTouchSince = now
     else if (now - source.inTouchSince >= MIN_CONNECTED_MS) {
       source.inTouchSince = now
-      if (idleFeedsOf(source, now).length > 0) void this.#evictIdle(source, now)
+      if (idleFeedsOf(source, now).length + idleParkedTopics(source, now).length > 0)
+        void this.#evictIdle(source, now)
     }
   }
 
@@ -70,27 +72,43 @@ export class IdleStreamSweeper {
       wallAt: wallNow - HORIZON_MS,
       publisherAt: publisherNow - HORIZON_MS,
     }
+    const settled = source.parked.subscriptions.filter(
+      ({ announcedAt, parkedMissing }) => now - announcedAt >= IDLE_MS && parkedMissing === 0,
+    )
+    source.dropParked(settled, { topics: idleParkedTopics(source, now), horizon })
     source.forget(idleFeedsOf(source, now), horizon)
     onForgotten()
   }
 }
 
-function idleFeedsOf({ streams, checkedSince }: PublisherState, now: number): Feed[] {
+function idleFeedsOf({ streams, checkedSince, parked }: PublisherState, now: number): Feed[] {
   const idle: Feed[] = []
   const counts = new Map<Subscription, number>()
-  for (const { feeds } of streams.values()) {
+  for (const [topic, { feeds }] of streams) {
     // The publisher keeps querying a stream's progress while any subscription is behind on it (T9).
-    if (![...feeds.values()].every(isComplete)) continue
+    if (![...feeds.values()].every(isComplete) || parked.cohortsOf(topic)?.some(isLagging)) continue
     for (const feed of feeds.values()) {
       const { subscription, takenAt } = feed
       // A long stall is indistinguishable from a local clock jump, so it does not count as idle time.
       if (now - Math.max(takenAt, subscription.announcedAt, checkedSince) < IDLE_MS) continue
+      // A parked feed with an unknown start would begin at the new horizon.
+      if (subscription.parkedMissing > 0) continue
       const count = (counts.get(subscription) ?? 0) + 1
       counts.set(subscription, count)
       if (count > KEPT_STREAMS) idle.push(feed)
     }
   }
   return idle
+}
+
+function idleParkedTopics({ streams, checkedSince, parked }: PublisherState, now: number): string[] {
+  return [...parked.topics('all')].filter(
+    (topic) =>
+      [...(streams.get(topic)?.feeds.values() ?? [])].every(isComplete) &&
+      parked
+        .cohortsOf(topic)
+        ?.every((one) => !isLagging(one) && now - Math.max(one.takenAt, checkedSince) >= IDLE_MS),
+  )
 }
 
 function isComplete({ reader, queued }: Feed): boolean {

@@ -71,6 +71,7 @@ export function openSubscription(
     self,
     isKeeper: false,
     isPassive: endpoint !== undefined,
+    parksFeeds: endpoint === undefined,
     outlastsStop: endpoint?.outlastsStop === true,
     isUnread: onMessage === undefined ? () => !messages.hasBegun : client?.isUnread,
     isGone: client?.isGone,

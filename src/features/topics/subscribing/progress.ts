@@ -84,7 +84,8 @@ function blockerOf(
   for (let index = heads.length - 1; index >= 0; index -= 1) {
     const { topic, last } = heads[index] as HighWaterMark
     const feed = source.streams.get(topic)?.feeds.get(subscription)
-    if (feed === undefined || lastTaken(feed) < last) return { feed, last }
+    const taken = feed ? lastTaken(feed) : (source.parked.find(topic, subscription)?.next ?? 0) - 1
+    if (taken < last) return { feed, last }
   }
   return undefined
 }

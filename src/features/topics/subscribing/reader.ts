@@ -76,6 +76,13 @@ export class OrderedStreamReader {
     return false
   }
 
+  /** Notes a live message for which there is no room. It is fetched later. */
+  refuse(seq: number): void {
+    if (seq === 1) this.begin(1)
+    this.last = Math.max(this.last, seq)
+    this.#wasFull ||= seq >= this.next
+  }
+
   /** Removes and returns the next message in sequence, if it is buffered. */
   take(): Arrived | undefined {
     const message = this.#outOfOrder?.get(this.next)

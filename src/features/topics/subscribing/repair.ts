@@ -36,13 +36,16 @@ export class GapRepair {
   }
 
   async catchUp(source: PublisherState): Promise<void> {
-    if (source.isFetching || source.lacking.size === 0) return
+    if (source.isFetching || source.lacking.size + source.parked.missing.size === 0) return
     source.isFetching = true
     for (let feeds = feedsToFetch(source); feeds.length > 0; feeds = feedsToFetch(source)) {
       const hasChanged = await this.#fetch(source, feeds)
+      for (const feed of feeds) source.tryPark(feed)
       for (const { subscription } of feeds) subscription.run()
       source.changed()
       if (!hasChanged) break
+      // A local fetch does not yield to the event loop, and parked feeds may need thousands.
+      if (source.parked.missing.size > 0) await new Promise<void>((go) => this.#deps.host.inNextTurn(go))
     }
     source.isFetching = false
   }
@@ -156,21 +159,27 @@ export class GapRepair {
       feed.reader.begin(answer.start)
       feed.subscription.advance(feed)
       if (!reasons.has(feed)) reasons.set(feed, answer.reason)
-      byTopic.set(feed.reader.topic, [...(byTopic.get(feed.reader.topic) ?? []), feed])
+      if (!byTopic.get(feed.reader.topic)?.push(feed)) byTopic.set(feed.reader.topic, [feed])
     }
     for (const message of unpackMessages(messages, this.#deps.host.now).messages) {
       const wanting = byTopic.get(message.topic) ?? []
       for (const feed of wanting)
-        feed.subscription.receive(feed, wanting.length > 1 ? ownCopy(message) : message)
+        if (message.seq >= feed.reader.next)
+          feed.subscription.receive(feed, wanting.length > 1 ? ownCopy(message) : message)
     }
   }
 }
 
-function feedsToFetch({ lacking }: PublisherState): readonly Feed[] {
+function feedsToFetch(source: PublisherState): readonly Feed[] {
+  const { lacking, parked } = source
   const feeds: Feed[] = []
   for (const feed of lacking) {
     if (!feed.reader.hasMissing) lacking.delete(feed)
     else if (feed.subscription.mayFetch() && feeds.push(feed) === MAX_FETCH_STREAMS) break
   }
-  return feeds
+  const ready = [...parked.missing.keys()].filter((subscription) => subscription.mayFetch())
+  return [...feeds, ...source.wakeLagging(ready, MAX_FETCH_STREAMS - feeds.length)].slice(
+    0,
+    MAX_FETCH_STREAMS,
+  )
 }

@@ -1,0 +1,57 @@
+/**
+ * Keeps the subscriptions of a node within its heap (T25). It counts the feeds that can be parked.
+ */
+
+/** Up to this number, no feed is parked, because that costs time for each message. */
+const MAX_IDLE_FEEDS = 16_384
+/**
+ * Above the number of messages that the node's buffer holds, so that only a small heap is the tighter limit.
+ */
+const MAX_BUSY_FEEDS = 400_000
+/** About five times what a feed with one message takes. */
+const HEAP_PER_BUSY_FEED = 3000
+/** The heap of a client's subscription at its node: idle, and for each message that awaits the client. */
+const CLIENT = { idleBytes: 6000, messageBytes: 300, maxMessages: 1024 }
+const FEED_BYTES = 330
+
+export class FeedBudget {
+  active = 0
+  parked = 0
+  readonly #host: { readonly heapBytes: number }
+  #maxBusy: number | undefined
+
+  constructor(host: { readonly heapBytes: number }) {
+    this.#host = host
+  }
+
+  get parksIdle(): boolean {
+    return this.active > MAX_IDLE_FEEDS
+  }
+
+  /** True if a feed is parked right after a delivery, although its topic may be busy. */
+  get parksUsed(): boolean {
+    return this.#exceeds(1 / 2)
+  }
+
+  /** True if feeds that lack messages are parked too, and fetch them later. */
+  get isCrowded(): boolean {
+    return this.#exceeds(1)
+  }
+
+  #exceeds(share: number): boolean {
+    if (!this.parksIdle) return false
+    this.#maxBusy ??= Math.min(MAX_BUSY_FEEDS, this.#host.heapBytes / HEAP_PER_BUSY_FEED)
+    return this.active > share * this.#maxBusy
+  }
+
+  /**
+   * True if this many subscriptions of clients leave room for one message on each of their topics. Those that
+   * would fit without parking are always admitted, as they are by earlier releases.
+   */
+  admits(count: number): boolean {
+    const { heapBytes } = this.#host
+    const [feeds, idleBytes] = [this.active + this.parked, count * CLIENT.idleBytes]
+    const bufferBytes = Math.min(feeds, count * CLIENT.maxMessages) * CLIENT.messageBytes
+    return idleBytes + feeds * FEED_BYTES < heapBytes || idleBytes + bufferBytes < heapBytes / 6
+  }
+}
