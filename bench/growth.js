@@ -3,6 +3,7 @@
  * times that. The serving member and its user share a process, and LMDB's process counts too. Linux only.
  *
  *     node bench/growth.js [--only TEXT] [--against DIR] [--laps 3]
+ *     node bench/growth.js --memory [--only TEXT] [--against DIR] [--direct] [--secure]
  */
 
 import { fork } from 'node:child_process'
@@ -14,6 +15,7 @@ import { parseArgs } from 'node:util'
 import { cpuUsOf } from './cpu.js'
 import { shuffled } from './laps.js'
 import { libraryOf } from './library.js'
+import { MEMORY_SHAPES, measureMemory } from './memory.js'
 import { wholeNumber } from './options.js'
 import { OWN_SIDES, otherBuild } from './sides.js'
 
@@ -117,8 +119,16 @@ async function lap(order) {
 
 async function main() {
   const text = { type: 'string' }
-  const { values } = parseArgs({ options: { only: text, against: text, laps: { ...text, default: '3' } } })
-  const sides = [OWN_SIDES[0], ...(values.against ? [otherBuild(values.against)] : [])]
+  const flags = Object.fromEntries(['memory', 'direct', 'secure'].map((name) => [name, { type: 'boolean' }]))
+  const { values } = parseArgs({
+    options: { only: text, against: text, laps: { ...text, default: '3' }, ...flags },
+  })
+  const sides = [OWN_SIDES[values.direct ? 1 : 0], ...(values.against ? [otherBuild(values.against)] : [])]
+  if (values.memory) {
+    for (const title of Object.keys(MEMORY_SHAPES).filter((each) => each.includes(values.only ?? '')))
+      for (const side of sides) console.log(await measureMemory(side, title, values.secure))
+    return
+  }
   const median = (list) => list.toSorted((one, other) => one - other)[list.length >> 1]
   for (const [title, { size }] of Object.entries(SHAPES).filter(([title]) =>
     title.includes(values.only ?? ''),
