@@ -50,19 +50,32 @@ export class ParkedFeeds {
 
   add({ subscription, reader, takenAt }: Feed): void {
     const { topic, next, last } = reader
-    const hasDropped = reader.hasDropped(last)
-    const cohorts = this.#cohorts.get(topic) ?? []
-    let cohort = cohorts.find(
-      (one) => one.next === next && one.last === last && one.hasDropped === hasDropped,
-    )
-    if (cohort === undefined) {
-      cohort = { next, last, hasDropped, takenAt, members: 0n }
-      this.#cohorts.set(topic, cohorts.concat(cohort))
-      if (isLagging(cohort)) this.#lagging.add(topic)
-    }
-    cohort.takenAt = Math.max(cohort.takenAt, takenAt)
-    cohort.members |= this.#bits.get(subscription) ?? this.#assignBit(subscription)
+    const members = this.#bits.get(subscription) ?? this.#assignBit(subscription)
+    const cohort = { next, last, hasDropped: reader.hasDropped(last), takenAt, members }
+    this.#merge(topic, cohort)
     this.#count(subscription, cohort, 1)
+  }
+
+  /** Notes a live message for which the feeds in `mask` have no room, without restoring each of them. */
+  refuse(topic: string, seq: number, mask: bigint): void {
+    for (const old of this.#cohorts.get(topic) ?? []) {
+      const moved = { ...old, last: seq, hasDropped: true, members: old.members & mask }
+      if (seq <= old.last || moved.members === 0n) continue
+      for (const [each] of this.take(topic, (one) => (one === old ? mask : 0n))) this.#count(each, moved, 1)
+      this.#merge(topic, moved)
+    }
+  }
+
+  #merge(topic: string, added: Cohort): void {
+    const { next, last, hasDropped } = added
+    const cohorts = this.#cohorts.get(topic) ?? []
+    const same = cohorts.find((one) => one.next === next && one.last === last && one.hasDropped === hasDropped)
+    if (isLagging(added)) this.#lagging.add(topic)
+    if (same === undefined) this.#cohorts.set(topic, cohorts.concat(added))
+    else {
+      same.takenAt = Math.max(same.takenAt, added.takenAt)
+      same.members |= added.members
+    }
   }
 
   /** Removes and returns the feeds of a topic whose bits `select` returns. */
