@@ -11,8 +11,10 @@ const MAX_BUSY_FEEDS = 400_000
 /** About five times what a feed with one message takes. */
 const HEAP_PER_BUSY_FEED = 3000
 /** The heap of a client's subscription at its node: idle, and for each message that awaits the client. */
-const CLIENT = { idleBytes: 6000, messageBytes: 300, maxMessages: 1024 }
+const CLIENT = { idleBytes: 10_700, messageBytes: 300, maxMessages: 1024 }
 const FEED_BYTES = 330
+/** Above this share of its limit, V8 may give up on a heap. */
+const USABLE_SHARE = 0.8
 
 export class FeedBudget {
   active = 0
@@ -52,6 +54,6 @@ export class FeedBudget {
     const { heapBytes } = this.#host
     const [feeds, idleBytes] = [this.active + this.parked, count * CLIENT.idleBytes]
     const bufferBytes = Math.min(feeds, count * CLIENT.maxMessages) * CLIENT.messageBytes
-    return idleBytes + feeds * FEED_BYTES < heapBytes || idleBytes + bufferBytes < heapBytes / 6
+    return idleBytes + feeds * FEED_BYTES < USABLE_SHARE * heapBytes || idleBytes + bufferBytes < heapBytes / 5
   }
 }
