@@ -62,3 +62,68 @@ test('the end of a committed draft leaves the lock of the next writer alone', (t
   second.end()
   t.false(fs.existsSync(options.tempPath))
 })
+
+/** Replaces functions of node:fs, and returns the warnings. */
+function withFs(t, functions) {
+  const warnings = []
+  const mocks = Object.entries(functions).map(([name, fake]) => mock.method(fs, name, fake))
+  mocks.push(mock.method(process, 'emitWarning', (text) => warnings.push(text)))
+  syncBuiltinESMExports()
+  t.teardown(() => {
+    for (const each of mocks) each.mock.restore()
+    syncBuiltinESMExports()
+  })
+  return warnings
+}
+
+const failWith = (code) => () => {
+  throw Object.assign(new Error(code), { code })
+}
+const { statSync, fsyncSync } = fs
+const ofService = (...args) => Object.assign(statSync(...args), { uid: 4711, gid: 4712 })
+const DENIED = failWith('ERR_ACCESS_DENIED')
+const failFolder = (descriptor) =>
+  fs.fstatSync(descriptor).isDirectory() ? failWith('EIO')() : fsyncSync(descriptor)
+
+for (const [what, when, functions, before, after, warning = /^$/] of [
+  ['the MQTT users', 'of a group', {}, 0o640, 0o640],
+  ['the MQTT users', 'that all can read', {}, 0o644, 0o640, /no longer open to all/],
+  ['the MQTT users', 'under the permission model', { fsyncSync: DENIED, fchmodSync: DENIED }, 0o640, 0o640],
+  [
+    'the authority file',
+    'of another group',
+    { statSync: ofService, fchownSync: failWith('EPERM') },
+    0o660,
+    0o600,
+    /could not keep its owner 4711/,
+  ],
+  [
+    'the authority file',
+    'whose folder cannot be synced',
+    { fsyncSync: failFolder },
+    0o600,
+    0o600,
+    /may undo/,
+  ],
+  ['a backup', 'that all can read', {}, 0o644, 0o600],
+])
+  test.serial(`a change of ${what} ${when} leaves the mode ${after.toString(8)}`, async (t) => {
+    if (skipsWithout(t, 'file modes')) return
+    const folder = temporaryFolder(t)
+    fs.writeFileSync(join(folder, 'file'), '')
+    fs.chmodSync(join(folder, 'file'), before)
+    const warnings = withFs(t, functions)
+    await WRITERS[what](folder)
+    const { mode, size } = statSync(join(folder, 'file'))
+    t.deepEqual([mode & 0o777, size > 0], [after, true])
+    t.regex(warnings.filter((text) => text.includes(folder)).join(), warning)
+  })
+
+test.serial('a change of the authority file keeps its group and its owner', async (t) => {
+  if (skipsWithout(t, 'file modes')) return
+  const [folder, ids] = [temporaryFolder(t), []]
+  fs.writeFileSync(join(folder, 'file'), '')
+  withFs(t, { statSync: ofService, fchownSync: (_, ...given) => ids.push(...given) })
+  await WRITERS['the authority file'](folder)
+  t.deepEqual(ids, [-1, 4712, 4711, -1])
+})

@@ -60,9 +60,9 @@ export async function isPublic(path: string): Promise<boolean> {
   return found !== undefined && process.platform !== 'win32' && (found.mode & 0o004) !== 0
 }
 
-/** Keeps the mode of an existing file; a new file is readable only by its owner. */
+/** Keeps the owner, group and mode of an existing file; a new file is readable only by its owner. */
 export function replaceFile(path: string, text: string): Promise<void> {
-  return write(path, [text], true)
+  return write(path, [text], 'access')
 }
 
 /** Like `replaceFile`, but streaming and always owner-only. Rethrows a ZmqnetError from `lines`. */
@@ -70,18 +70,14 @@ export async function writeBackup(path: string, lines: AsyncIterable<string>): P
   // The rename would replace a device or a pipe with a regular file.
   if ((await stat(path).catch(() => undefined))?.isFile() === false)
     throw configError(`${path} cannot be written: it is not a file; name one, or - for standard output`)
-  await write(path, lines, false)
+  await write(path, lines)
 }
 
 /** For a symbolic link, replaces the target, not the link. */
-async function write(
-  path: string,
-  texts: AsyncIterable<string> | string[],
-  keepsMode: boolean,
-): Promise<void> {
+async function write(path: string, texts: AsyncIterable<string> | string[], keeps?: 'access'): Promise<void> {
   let draft: FileDraft | undefined
   try {
-    draft = new FileDraft(await realpath(path).catch(() => path), { keepsMode })
+    draft = new FileDraft(await realpath(path).catch(() => path), { keeps })
     for await (const text of texts) draft.append(text)
     draft.commit()
   } catch (error) {
@@ -103,6 +99,7 @@ export async function isMissing(path: string): Promise<boolean> {
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or folder',
   EACCES: 'permission denied',
+  EBUSY: 'it is mounted by itself or in use (EBUSY); mount its folder instead',
   ENOSPC: 'the disk is full (ENOSPC)',
 }
 
