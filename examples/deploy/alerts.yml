@@ -46,6 +46,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The invitation of {{ $labels.invitation }} expires in {{ $value | humanizeDuration }}
+          description: Run zmqnet keys invite '{{ $labels.invitation }}' --renew OLD_FILE
           runbook: docs/reference/security.md#revoke-replace-expire
       - alert: ZmqnetMessagesDropped
         expr: rate(zmqnet_messages_dropped_total[2m]) > 0

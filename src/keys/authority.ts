@@ -6,7 +6,13 @@
 import { configError } from '../base/config-error.ts'
 import { addressOf, dialEndpoint, parseAddress } from '../base/endpoint.ts'
 import { foldName } from '../base/text.ts'
-import { type Certificate, covers, type Sign, signStatement } from '../core/security/certificate.ts'
+import {
+  type Certificate,
+  covers,
+  type Issuer,
+  type Sign,
+  signStatement,
+} from '../core/security/certificate.ts'
 import { writeInvitation } from '../core/security/invitation.ts'
 import { RevocationList } from '../core/security/revocations.ts'
 import { scopesIn, validateScopes } from '../core/security/scopes.ts'
@@ -15,6 +21,7 @@ import { MAX_REVOCATIONS, MAX_STATEMENT_BYTES } from '../core/wire/limits.ts'
 import { isName, NAME_RULE } from '../core/wire/names.ts'
 import { KnownOptionNames } from '../mistakes.ts'
 import { curvePairOf, derive, newSecret, signerOf, verifySignature } from './keys.ts'
+import { chooseEnd, refuseRenewal, verifyRenewal } from './renewal.ts'
 
 /** Options of `Authority.invite`: the invitee's role, address, permissions and expiry. */
 export interface Invitee extends Scopes {
@@ -28,13 +35,21 @@ export interface Invitee extends Scopes {
    * Every client may ping.
    */
   readonly allow?: readonly string[] | undefined
-  /** When the invitation expires, in milliseconds since 1970. Default: never. */
+  /**
+   * When the invitation expires, in milliseconds since 1970. Default: never. A renewal lasts as long again,
+   * and drops its end only for Infinity.
+   */
   readonly until?: number | undefined
+  /**
+   * The line of an earlier invitation with this name, which may have expired. The result keeps its key, role
+   * and rights, and has a later end and today's seeds.
+   */
+  readonly renew?: string | undefined
 }
 
 const OPTIONS = new KnownOptionNames(
   'invite()',
-  'address client allow until publish subscribe read write group jobs',
+  'address client allow until renew publish subscribe read write group jobs',
 )
 
 /** The address and public key of an invited node. */
@@ -43,6 +58,17 @@ interface Seed {
   readonly issued: number
   readonly key: string
   readonly address: string
+  /** From when invitations list the seed, if a renewal has set its address. Default: `issued`. */
+  readonly since?: number | undefined
+}
+
+/** The result of `Authority.invite`. */
+export interface NewInvitation {
+  readonly line: string
+  /** When its key was first invited, in milliseconds since 1970. */
+  readonly issued: number
+  /** The names of the valid invitations whose last current seed this one replaces, if any. Renew them. */
+  readonly stranded?: readonly string[]
 }
 
 /** An invitation that an authority has issued. Times are in milliseconds since 1970. */
@@ -51,6 +77,8 @@ export interface Invited {
   readonly name: string
   readonly role: 'node' | 'client'
   readonly issued: number
+  /** The time of the last renewal. */
+  readonly renewed?: number | undefined
   readonly until?: number | undefined
   readonly address?: string | undefined
   /** The verbs that a client may use. */
@@ -97,6 +125,7 @@ export class Authority {
   readonly network: string
   readonly #secret: string
   readonly #signing: { readonly publicKey: string; readonly sign: Sign }
+  readonly #issuer: Issuer
   readonly #revocations: RevocationList
   readonly #source: AuthorityDeps
   #seeds: readonly Seed[]
@@ -110,11 +139,8 @@ export class Authority {
     this.network = network
     this.#secret = secret
     this.#signing = signerOf(derive(secret, 'authority'))
-    this.#revocations = new RevocationList({
-      authority: this.#signing.publicKey,
-      network,
-      verify: verifySignature,
-    })
+    this.#issuer = { authority: this.#signing.publicKey, network, verify: verifySignature }
+    this.#revocations = new RevocationList(this.#issuer)
     for (const text of revocations) this.#revocations.learn(Buffer.from(text, 'base64url'))
     this.#seeds = seeds
     if (!invited.every(({ name, issued }) => typeof name === 'string' && Number.isFinite(issued)))
@@ -175,15 +201,24 @@ export class Authority {
 
   /**
    * Invites a node or client. If the name ends in `*`, several nodes can share the invitation, each with a
-   * name that has this prefix. Returns the invitation line and its issue time. Throws a ZmqnetError of code
-   * CONFIG if a scope is invalid or overridden by `allow`, or if the certificate exceeds 4 KiB.
+   * name that has this prefix. Throws a ZmqnetError of code CONFIG if a scope is invalid or overridden by
+   * `allow`, if the certificate exceeds 4 KiB, or if `renew` is revoked or contradicts the other options.
    */
-  invite(invited: string, options: Invitee = {}): { readonly line: string; readonly issued: number } {
+  invite(invited: string, options: Invitee = {}): NewInvitation {
     const name = patternOf(invited)
     OPTIONS.checkKeys(options)
-    const { client = false, until } = options
+    const { until, renew } = options
     if (typeof (until ?? 0) !== 'number' || Number.isNaN(until))
       throw configError(`"${name}" cannot be invited: give "until" in milliseconds, such as date.getTime()`)
+    const seeds = this.#seeds
+    const made = renew === undefined ? this.#create(name, options) : this.#renew(name, renew, options)
+    const stranded = this.#findStranded(seeds).filter((each) => each !== name)
+    return stranded.length === 0 ? made : { ...made, stranded }
+  }
+
+  #create(name: string, options: Invitee): NewInvitation {
+    const { client = false } = options
+    const until = toEnd(options.until)
     const scopes = scopesIn(options)
     const allow = client ? (options.allow ?? (scopes ? [] : DEFAULT_CLIENT_ALLOW)) : undefined
     const error = scopes && validateScopes(scopes, allow)
@@ -204,28 +239,87 @@ export class Authority {
       allow,
       scopes,
     }
-    const { sign, publicKey } = this.#signing
-    const signed = signStatement('zmqnet certificate 1', certificate, sign)
+    const line = this.#write(secret, this.#sign(certificate), this.seeds)
+    this.#record(certificate, this.#seeds.find((seed) => seed.key === curveKey)?.address)
+    return { line, issued }
+  }
+
+  #renew(name: string, oldLine: string, options: Invitee): NewInvitation {
+    const stated = { name, client: options.client, allow: options.allow, scopes: scopesIn(options) }
+    const { old, secret } = verifyRenewal(oldLine, stated, {
+      issuer: this.#issuer,
+      revocations: this.#revocations,
+    })
+    const { issued, role, curveKey: key } = old
+    const record = this.#invited.find(
+      (each) => each.name === name && each.issued === issued && each.role === role,
+    )
+    // The file may predate the last renewal, and the record may come from a backup.
+    const latest = record && (record.renewed ?? 0) > (old.renewed ?? 0) ? record : old
+    const renewed = this.#source.now()
+    const certificate = { ...old, renewed, until: toEnd(chooseEnd(latest, options.until, renewed)) }
+    const signed = this.#sign(certificate)
+    const address =
+      role === 'node' && options.address !== undefined ? normalizeAddress(options.address) : record?.address
+    const own = address === undefined ? [] : [`${key}@${address}`]
+    if (role === 'node' && options.address !== undefined && !this.seeds.includes(`${key}@${address}`)) {
+      const rivals = this.#seeds.filter(
+        (seed) => seed.key !== key && (seed.name === name || seed.address === address),
+      )
+      const later = rivals.find((seed) => seed.issued >= issued)
+      if (later !== undefined)
+        refuseRenewal(name, `a later key of "${later.name}" is the seed at ${later.address}`)
+      this.#addSeed({ name, issued, key, since: renewed }, address)
+    }
+    this.#invited = this.#invited.filter((each) => each !== record)
+    this.#record(certificate, address)
+    // A node reads its own address from the seeds, also if a later key has replaced it there.
+    return { line: this.#write(secret, signed, [...new Set([...this.seeds, ...own])]), issued }
+  }
+
+  #sign(certificate: Certificate): Uint8Array {
+    const { name } = certificate
+    const signed = signStatement('zmqnet certificate 1', certificate, this.#signing.sign)
     if (signed.length > MAX_STATEMENT_BYTES)
       throw configError(
         `"${name}" cannot be invited: its certificate would have ${signed.length} bytes, and the limit is ` +
           `${MAX_STATEMENT_BYTES}; use fewer or shorter verbs and scopes`,
       )
-    const line = writeInvitation(
-      {
-        authority: publicKey,
-        gate: derive(this.#secret, 'gate'),
-        secret,
-        certificate: signed,
-        seeds: this.seeds,
-        revocations: this.#revocations.statements,
-      },
-      sign,
+    return signed
+  }
+
+  #write(secret: string, certificate: Uint8Array, seeds: readonly string[]): string {
+    const { sign, publicKey: authority } = this.#signing
+    const [gate, revocations] = [derive(this.#secret, 'gate'), this.#revocations.statements]
+    return writeInvitation({ authority, gate, secret, certificate, seeds, revocations }, sign)
+  }
+
+  #record(
+    { name, role, issued, renewed, until, allow, scopes }: Certificate,
+    address: string | undefined,
+  ): void {
+    const record = {
+      name,
+      role,
+      issued,
+      until,
+      address,
+      allow,
+      ...(scopes && { scopes }),
+      ...(renewed && { renewed }),
+    }
+    this.#invited = [...this.#invited, record].slice(-MAX_INVITED)
+  }
+
+  /** An invitation lists the seeds that are older than it, so only the oldest one that is left matters. */
+  #findStranded(before: readonly Seed[]): string[] {
+    const oldest = (seeds: readonly Seed[]): number =>
+      Math.min(...seeds.map(({ issued, since }) => since ?? issued))
+    const [from, to] = [oldest(before), oldest(before.filter((seed) => this.#seeds.includes(seed)))]
+    const stranded = (from < to ? this.list().invited : []).filter(
+      ({ state, issued, renewed = issued }) => state === 'valid' && renewed >= from && renewed < to,
     )
-    const address = this.#seeds.find((seed) => seed.key === curveKey)?.address
-    const record: Invited = { name, role: certificate.role, issued, until, address, allow }
-    this.#invited = [...this.#invited, scopes ? { ...record, scopes } : record].slice(-MAX_INVITED)
-    return { line, issued }
+    return [...new Set(stranded.map(({ name }) => name))]
   }
 
   /**
@@ -255,6 +349,11 @@ export class Authority {
     const others = this.#seeds.filter((seed) => seed.name !== name && seed.address !== address)
     this.#seeds = address === undefined ? others : [...others, { ...node, address }].slice(-MAX_SEEDS)
   }
+}
+
+/** JSON has no Infinity. */
+function toEnd(until: number | undefined): number | undefined {
+  return until === Number.POSITIVE_INFINITY ? undefined : until
 }
 
 function normalizeAddress(text: string): string {

@@ -2,7 +2,7 @@
  * `zmqnet keys list`: shows who is invited and revoked. Reads only the authority file and contacts no member.
  */
 
-import { shellWord } from '../../base/text.ts'
+import { printable, shellWord } from '../../base/text.ts'
 import { EXIT } from '../shared/exit-code.ts'
 import { readText } from '../shared/files.ts'
 import type { Context } from '../shared/options.ts'
@@ -15,9 +15,10 @@ export async function run({ io, out, values }: Context<typeof options>): Promise
   const authority = authorityIn(values.authority, await readText(values.authority))
   const { network } = authority
   const roster = authority.list(io.wallNowMs())
-  const invited = roster.invited.map(({ issued, until, ...rest }) => ({
+  const invited = roster.invited.map(({ issued, renewed, until, ...rest }) => ({
     ...rest,
     issued: timeOf(issued),
+    ...(renewed !== undefined && { renewed: timeOf(renewed) }),
     until: until === undefined ? undefined : timeOf(until),
   }))
   const revoked = roster.revoked.map(({ name, before }) => ({ name, before: timeOf(before) }))
@@ -30,7 +31,7 @@ export async function run({ io, out, values }: Context<typeof options>): Promise
       all.map((scope) => `--${kind} ${shellWord(scope)}`),
     )
     const rights = [allow?.join(',') ?? address, ...flags].join(' ').trim()
-    return [name, role, state, issued, until, rights]
+    return [name, role, state, issued, until, rights].map((cell) => printable(cell))
   })
   if (rows.length === 0) out.lines(`${values.authority} knows of no invitation to ${network}`)
   else out.lines(...layOut([['NAME', 'ROLE', 'STATE', 'ISSUED', 'UNTIL', 'ADDRESS OR VERBS'], ...rows]))

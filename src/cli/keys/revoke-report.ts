@@ -117,7 +117,7 @@ function storeSteps(revocation: Revocation, { servers, status, told }: MeshAnswe
   return [{ cause: 'password', text }, ...steps]
 }
 
-/** An invitation lists the nodes that had an address and no newer invitation when it was issued. */
+/** An invitation lists the nodes that had an address and no newer invitation when it was last signed. */
 function seedSteps(revocation: Revocation): Step[] {
   const { invited } = revocation
   const holders = revokedNodes(revocation).flatMap(({ name, address, issued }) => {
@@ -125,10 +125,15 @@ function seedSteps(revocation: Revocation): Step[] {
     const later = invited.filter((each) => each.issued > issued)
     const successors = later.filter((each) => each.name === name || each.address === address)
     const until = Math.min(...successors.map((each) => each.issued))
-    return later.filter((each) => each.state === 'valid' && each.issued < until).map((each) => each.name)
+    const isHolder = (signedAt: number): boolean => signedAt > issued && signedAt < until
+    return invited
+      .filter((each) => each.state === 'valid' && isHolder(each.renewed ?? each.issued))
+      .map((each) => each.name)
   })
   const names = [...new Set(holders)].join(', ')
-  const text = `Replace the invitations that list the revoked key of ${revocation.name} as a seed: ${names}`
+  const text =
+    'Replace the invitations as in "Update the seeds" of docs/operate/security.md. These list ' +
+    `the revoked key of ${revocation.name} as a seed: ${names}`
   return holders.length === 0 ? [] : [{ cause: 'seed', text }]
 }
 

@@ -20,8 +20,8 @@ export const options = {
   authority: AUTHORITY,
 } as const
 
-/** Lifetime of the invitation that `keys revoke` issues to itself to connect to a member. */
-const TEMP_INVITATION_MS = 60_000
+/** The command's own invitation is never written out, so its lifetime can cover a clock that is far off. */
+const TEMP_INVITATION_MS = 86_400_000
 
 /** Returns 0 only if the name is out. */
 export async function run(context: Context<typeof options>): Promise<number> {
@@ -77,6 +77,8 @@ async function send(
     targetAt(seeds, undefined),
     ask,
   ).catch((cause: Error) => {
-    throw new ZmqnetError({ code: 'NOT_SENT', message: `${report}: ${cause.message}`, cause })
+    const isLate = cause.message.includes('"keys-revoke" expired')
+    const why = isLate ? "the clock here is over a day behind the member's; set it" : cause.message
+    throw new ZmqnetError({ code: 'NOT_SENT', message: `${report}: ${why}`, cause })
   })
 }

@@ -30,6 +30,8 @@ export interface Certificate {
   readonly curveKey: PublicKey
   /** Wall-clock milliseconds since 1970, like `until`. */
   readonly issued: number
+  /** When this certificate was signed, if it renews an earlier one. Revocations go by `issued` alone. */
+  readonly renewed?: number | undefined
   /** Expiry time. If absent, the certificate never expires. */
   readonly until?: number | undefined
   /** The verbs that a client may use; all if missing. Members may use all verbs. */
@@ -90,6 +92,11 @@ function read(label: Label, statement: Statement, { authority, network, verify }
     | { readonly network: string }
     | undefined
   return content?.network === network ? content : undefined
+}
+
+/** The command that gives an invitation a later end. */
+export function formatRenewal(name: string): string {
+  return `zmqnet keys invite '${name}' --renew OLD_FILE`
 }
 
 /** True if `pattern` matches a name or pattern. `worker-*` needs at least one character after `-`. */

@@ -13,6 +13,7 @@ import { isName } from '../wire/names.ts'
 import {
   type Certificate,
   covers,
+  formatRenewal,
   type Issuer,
   labelled,
   readCertificate,
@@ -130,7 +131,7 @@ export class PeerAuthenticator {
       return { reason: 'revoked', text: `the certificate of "${name}" was revoked; ${help}`, revocation }
     if (now < until) return undefined
     const text = `the certificate of "${name}" expired at ${iso(until)}, and the time here is ${iso(now)}`
-    return { reason: 'expired', text: `${text}; ${help}` }
+    return { reason: 'expired', text: `${text}; renew it: ${formatRenewal(name)}` }
   }
 
   #checkCertificate(role: Role, name: string, statement: Statement): AuthResult {

@@ -1,9 +1,9 @@
 /**
- * Warns a member or client before its invitation expires, because only a person can make a new one.
+ * Warns a member or client before its invitation expires, because only a person can renew it.
  */
 
 import { formatDuration } from '../../config/duration.ts'
-import type { Certificate } from '../../core/security/certificate.ts'
+import { type Certificate, formatRenewal } from '../../core/security/certificate.ts'
 import type { CoreDriver } from '../runtime/driver.ts'
 import type { World } from '../runtime/world.ts'
 import type { EventReporter } from './reporter.ts'
@@ -20,8 +20,12 @@ interface Deps {
 }
 
 /** When an expiry becomes worth an alert. An invitation that is short by design raises none at its start. */
-export function urgentAt({ issued, until = Number.POSITIVE_INFINITY }: Certificate): number {
-  return until - Math.min(WARNING_MS, (until - issued) / 4)
+export function urgentAt({
+  issued,
+  renewed = issued,
+  until = Number.POSITIVE_INFINITY,
+}: Certificate): number {
+  return until - Math.min(WARNING_MS, (until - renewed) / 4)
 }
 
 export function watchExpiry(name: string, deps: Deps): void {
@@ -33,7 +37,5 @@ export function watchExpiry(name: string, deps: Deps): void {
   driver.after(waitMs > 0 ? Math.min(DAY_MS, waitMs) : DAY_MS, () => watchExpiry(name, deps))
   if (waitMs > 0) return
   const when = own.until > now ? `expires in ${formatDuration(own.until - now)}` : 'has expired'
-  const flags = own.role === 'client' ? ' --client, and the same permissions' : ''
-  const command = `zmqnet keys invite '${own.name}'${flags}`
-  reporter.lost('expiry', `the invitation of ${name} ${when}: make a new one with ${command}`)
+  reporter.lost('expiry', `the invitation of ${name} ${when}: renew it with ${formatRenewal(own.name)}`)
 }

@@ -163,7 +163,7 @@ test('J2: a certificate ends at its time, by the clock of the one that judges', 
   t.is(at(0), 'admitted', 'a clock that stands in 1970 admits it forever')
   const expected = new RegExp(
     `^the certificate of "guest" expired at ${new Date(until).toISOString()}, and the time here is .*; ` +
-      "invite it again: zmqnet keys invite 'guest' --client$",
+      "renew it: zmqnet keys invite 'guest' --renew OLD_FILE$",
   )
   t.regex(at(until), expected)
   t.regex(at(until + 10 * DAY_MS), expected)

@@ -64,6 +64,9 @@ test('the commands of docs/operate/security.md invite, limit, revoke and replace
   t.regex(revoked.out, /^ops +client +revoked/m)
   t.regex(revoked.out, /^checkout +client +valid .* --publish 'shop\/7\/#' .* --write 'checkouts\/7\/'$/m)
 
+  // Renew an invitation. The caller runs with it below.
+  await reader.run(OWN)
+
   // Replace a key. The old worker is left running, to show that its invitation ends.
   const [, before = ''] = /--before (\S+)/.exec((await reader.run(OWN)).err) ?? []
   const fresh = await joined(reader.start(SECOND, startWorker))

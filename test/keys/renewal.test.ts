@@ -1,0 +1,114 @@
+/** A renewal keeps the key, and grants nothing that the authority has not granted. */
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+import { readInvitation, writeInvitation } from '../../src/core/security/invitation.ts'
+import { Authority } from '../../src/index.ts'
+import { readInvite } from '../../src/keys/invite.ts'
+import { derive, newSecret, signerOf, verifySignature } from '../../src/keys/keys.ts'
+import { urgentAt } from '../../src/node/report/expiry.ts'
+import { runFake } from '../cli/fake-io.ts'
+import { folderFor } from '../support/secure-mesh.ts'
+
+const open = (invite, role = 'node') => readInvite(role, { invite }, {})
+const RIGHTS = { client: true, allow: ['a', 'b'], publish: ['t/#'] }
+
+function scene() {
+  const clock = { now: 0 }
+  const source = { secret: newSecret, now: () => clock.now }
+  const authority = Authority.parse(Authority.create('farm').toFile(), source)
+  const invite = (name, options?) => {
+    clock.now += 1000
+    return authority.invite(name, options)
+  }
+  const alpha = invite('alpha', { address: 'a:1', until: 101_000 }).line
+  const bravo = invite('bravo', { address: 'b:1' }).line
+  return { authority, clock, invite, alpha, bravo, till: invite('till', RIGHTS).line }
+}
+
+/** Anybody can sign the outer line. */
+function forge(line, change) {
+  const { publicKey: authority, sign } = signerOf(derive(newSecret(), 'authority'))
+  return writeInvitation({ ...readInvitation(line, verifySignature).invitation, authority, ...change }, sign)
+}
+
+test("an expired invitation keeps its key and issue time, and gets its lifetime again and today's seeds", (t) => {
+  const { authority, clock, invite, alpha } = scene()
+  clock.now = 499_000
+  const { certificate, seeds } = open(invite('alpha', { renew: alpha }).line)
+  t.deepEqual(certificate, { ...open(alpha).certificate, renewed: 500_000, until: 600_000 })
+  t.deepEqual([seeds, urgentAt(certificate)], [authority.seeds, 575_000])
+  const stored = Authority.parse(authority.toFile())
+  t.like(stored.list(500_000).invited, [{ renewed: 500_000, state: 'valid' }, { name: 'bravo' }])
+  stored.revoke('alpha', 1000)
+  t.is(stored.list(500_000).invited[0].state, 'revoked')
+})
+
+test('a renewal keeps the rights of a client, and drops an end only when asked', (t) => {
+  const { invite, alpha, till } = scene()
+  for (const stated of [{}, { ...RIGHTS, allow: ['b', 'a'] }])
+    t.like(
+      open(invite('till', { ...stated, renew: till }).line, 'client').certificate,
+      open(till, 'client').certificate,
+    )
+  t.false('until' in open(invite('alpha', { renew: alpha, until: Infinity }).line).certificate)
+})
+
+for (const [what, message, attempt] of [
+  ['a revoked one', /is revoked/, (s) => s.authority.revoke('alpha') && {}],
+  ['one revoked by a pattern and a time', /is revoked/, (s) => s.authority.revoke('al*', 1000) && {}],
+  ['another name', /is for "bravo"/, (s) => ({ renew: s.bravo })],
+  ['another authority', /another authority/, () => ({ renew: scene().alpha })],
+  ['another secret', /does not match/, (s) => ({ renew: forge(s.alpha, { secret: newSecret() }) })],
+  ['a line that is cut short', /cut short|damaged/, (s) => ({ renew: s.alpha.slice(0, -9) })],
+  ['a node as a client', /another role/, () => ({ client: true })],
+  ['a client as a node', /another role/, (s) => ({ name: 'till', renew: s.till, client: false })],
+  ['fewer verbs', /its rights/, (s) => ({ name: 'till', renew: s.till, allow: ['a'] })],
+  ['wider scopes', /its rights/, (s) => ({ name: 'till', renew: s.till, publish: ['#'] })],
+  ['an earlier end', /earlier end/, () => ({ until: 100_000 })],
+  ['a first end', /earlier end/, (s) => ({ name: 'bravo', renew: s.bravo, until: 9e12 })],
+  [
+    'an end before that of the last renewal',
+    /earlier end/,
+    (s) => s.invite('alpha', { renew: s.alpha, until: 300_000 }) && { until: 200_000 },
+  ],
+  ["the address of a later key's seed", /later key of "bravo"/, () => ({ address: 'b:1' })],
+])
+  test(`a renewal refuses ${what}, and changes nothing`, (t) => {
+    const given = scene()
+    const { name = 'alpha', ...options } = attempt(given)
+    const before = given.authority.toFile()
+    t.throws(() => given.invite(name, { renew: given.alpha, ...options }), { code: 'CONFIG', message })
+    t.is(given.authority.toFile(), before)
+  })
+
+test('a renewal takes its address from the record or the option, and leaves the seed of a later key', (t) => {
+  const { authority, invite, alpha } = scene()
+  const renew = forge(alpha, { seeds: [`${open(alpha).certificate.curveKey}@evil:1`] })
+  t.is(open(invite('alpha', { renew }).line).address, 'a:1')
+  t.is(open(invite('alpha', { renew, address: 'c:1' }).line).address, 'c:1')
+  invite('alpha')
+  const { seeds } = authority
+  t.is(open(invite('alpha', { renew }).line).address, 'c:1')
+  t.deepEqual(authority.seeds, seeds)
+})
+
+test('a new key names the invitations that lose their last seed, unless they were renewed', (t) => {
+  const { invite, till } = scene()
+  invite('worker-*')
+  t.is(invite('alpha').stranded, undefined)
+  invite('till', { renew: till })
+  t.deepEqual(invite('bravo').stranded, ['worker-*'])
+})
+
+test('keys invite explains an emptied file, and keys list escapes control characters', async (t) => {
+  const { authority, invite } = scene()
+  const path = join(folderFor(t), 'file')
+  writeFileSync(path, '')
+  t.regex((await runFake(['keys', 'invite', 'alpha', '--renew', path])).err, /the shell empties/)
+  invite('odd', { client: true, allow: ['a\u001b[2J'] })
+  writeFileSync(path, authority.toFile())
+  const { out } = await runFake(['keys', 'list', '--authority', path])
+  t.true(out.includes('[2J') && !out.includes('\u001b[2J'))
+})
