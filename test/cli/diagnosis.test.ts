@@ -1,10 +1,10 @@
 /**
- * What `zmqnet doctor` concludes from what nodes report. test/processes/doctor.long.multicast.test.ts creates the causes for
- * real.
+ * What `zmqnet doctor` concludes from what nodes report. test/processes/doctor.long.multicast.test.ts creates
+ * the causes for real.
  */
 
 import test from 'ava'
-import { type Answer, type Cause, diagnose, type Finding } from '../../src/cli/mesh/diagnosis.ts'
+import { type Answer, type Cause, diagnose, type Finding, noteKeys } from '../../src/cli/mesh/diagnosis.ts'
 import type { NodeStatus } from '../../src/index.ts'
 import type { DownReason } from '../../src/transport/transport.ts'
 import { nodeStatus, peerView } from './fake-io.ts'
@@ -181,8 +181,23 @@ test('the refusal of a revoked member is no finding once it is back with a new i
 test('a seed with the former key of a running member gets that hint', (t) => {
   const [former, current] = ['A', 'B'].map((letter) => `${letter.repeat(43)}@10.0.0.2:7001`)
   const seeds = [{ address: former, source: 'settings', answeredBy: '', problem: 'no handshake' }]
-  const [{ fix }] = findingsOf({ ...nodeStatus('alpha', [peerView('bravo', { address: current })]), seeds })
-  t.regex(fix, /has a new key; replace the invitations/)
+  const status = { ...nodeStatus('alpha', [peerView('bravo', { address: current })]), seeds }
+  t.deepEqual(findingsOf(status), [])
+  t.regex(noteKeys([{ status }])[0].fix, /has a new key; renew the invitations/)
+  const [{ fix }] = findingsOf({ ...nodeStatus('stranded', []), seeds }, status)
+  t.regex(fix, /has a new key; renew the invitations/)
+})
+
+test('a forgotten revoked member is a note, unless its release does not stand down', (t) => {
+  for (const [version, findings] of [
+    [undefined, 0],
+    ['0.10.0', 0],
+    ['0.8.0', 1],
+  ]) {
+    const refused = [{ name: 'laptop', version, text: 'revoked: it was revoked', agoMs: 0 }]
+    const status = { ...nodeStatus('alpha', []), refused }
+    t.deepEqual([findingsOf(status).length, noteKeys([{ status }]).length], [findings, 1 - findings])
+  }
 })
 
 test('the locks and the store of a revoked member are findings', (t) => {
