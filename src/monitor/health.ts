@@ -21,9 +21,9 @@ export class ReadinessCheck {
   /** Returns why the node is not ready. A `wanted` peer count, even 0, replaces the first-contact rule. */
   async whyNotReady(wanted: number | undefined): Promise<readonly string[]> {
     const node = this.#node
-    const { isClosing, stoodDown } = hostOf(node)
+    const { isClosing, lockedOut } = hostOf(node)
     if (isClosing) return [`"${node.name}" is closing or closed`]
-    if (stoodDown !== undefined) return this.whyOutside()
+    if (lockedOut !== undefined) return this.whyOutside()
     const peers = node.peers().filter(({ state, link }) => state === 'alive' && link === 'open').length
     const reasons = node
       .services()
@@ -74,8 +74,8 @@ export class ReadinessCheck {
 
   /** Returns why the node is not part of its mesh, or an empty list if it is. */
   whyOutside(): readonly string[] {
-    const { firstLinkAt, isFirst, stoodDown } = hostOf(this.#node)
-    if (stoodDown !== undefined) return [...this.#whyRefused(), stoodDown]
+    const { firstLinkAt, isFirst, lockedOut } = hostOf(this.#node)
+    if (lockedOut !== undefined) return [...this.#whyRefused(), lockedOut]
     // After its first link, a node stays ready even if it is the last one: stopping it would not help.
     if (Number.isFinite(firstLinkAt)) return this.#whyRefused()
     if (isFirst) return []

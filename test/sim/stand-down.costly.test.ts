@@ -290,3 +290,38 @@ test('J13: a revoked leader of a group leaves its backlog to the valid members',
   )
   t.is(new Set(runs.map(({ id }) => id)).size, 20)
 })
+
+test('J13: a revoked member confirms no publication, and its errors name the invitation', async (t) => {
+  const { sim, revoke } = await mesh(t, { store: ['alpha'] })
+  const bravo = sim.node('bravo')
+  await sim.settle(bravo.subscribe('own', () => {}, { group: 'g' }))
+  await revoke('bravo')
+  await sim.run(3000)
+  for (const options of [{}, { until: 'all' }, { retain: true }])
+    t.false((await sim.settle(bravo.publish('t', 1, options))).ok)
+  for (const attempt of [
+    () => bravo.call('nobody'),
+    () => bravo.call('who', 0, { to: 'alpha' }),
+    () => bravo.jobs.add('who'),
+    () => bravo.publish('own', 1, { until: { group: 'g' } }),
+  ])
+    await t.throwsAsync(sim.settle(attempt()), { message: /was revoked; invite it again/ })
+})
+
+for (const nodes of [['alpha'], ['alpha', 'bravo']])
+  test(`J13: of ${nodes.length} members that expire together, only a lone one stays ready`, async (t) => {
+    const until = SIM_EPOCH_MS + 20_000
+    const security = Object.fromEntries(nodes.map((name) => [name, invitedAgain(name, { until })]))
+    const { sim } = await mesh(t, { nodes, security })
+    const alpha = sim.node('alpha')
+    const look = async () => [
+      (await sim.settle(new ReadinessCheck(alpha).whyNotReady(0))).length === 0,
+      (await sim.settle(alpha.publish('t', 1))).ok,
+      await sim.settle(alpha.call('who', 0, { to: 'alpha' })),
+    ]
+    t.deepEqual(await look(), [true, true, 'alpha'])
+    for (const ms of [30_000, HOUR_MS / 4]) {
+      await sim.run(ms)
+      t.deepEqual(await look(), [nodes.length === 1, nodes.length === 1, 'alpha'])
+    }
+  })

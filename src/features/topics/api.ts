@@ -148,7 +148,7 @@ export interface PublishOptions {
 export interface Published {
   /** The sequence number of the message, counted for each publishing node and topic. */
   readonly seq: number
-  /** Whether the condition in `until` was met. */
+  /** Whether the condition in `until` was met. False at a member that is revoked or has expired. */
   readonly ok: boolean
   /** With `until`: the nodes that have acknowledged the message. */
   readonly acked: readonly string[]

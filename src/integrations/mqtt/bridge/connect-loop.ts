@@ -127,6 +127,7 @@ export class BridgeConnectLoop {
     const { host, settings, backlog, reports } = this.#deps
     const checkpoint = this.#checkpoint
     const { memory } = checkpoint
+    if (host.lockedOut !== undefined) return { kind: 'invitation', text: host.lockedOut }
     const link = new BrokerConnection(this.#mqtt, settings, memory.clientId)
     link.holdsInput = () =>
       this.#stallRecovery.check()?.then(() => {
