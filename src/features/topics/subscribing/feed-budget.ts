@@ -8,8 +8,8 @@ const MAX_IDLE_FEEDS = 16_384
  * Above the number of messages that the node's buffer holds, so that only a small heap is the tighter limit.
  */
 const MAX_BUSY_FEEDS = 400_000
-/** About five times what a feed with one message takes. */
-const HEAP_PER_BUSY_FEED = 3000
+/** About four times what a feed with one message takes. */
+const HEAP_PER_BUSY_FEED = 2000
 /** The heap of a client's subscription at its node: idle, and for each message that awaits the client. */
 const CLIENT = { idleBytes: 10_700, messageBytes: 300, maxMessages: 1024 }
 const FEED_BYTES = 330
@@ -20,7 +20,7 @@ export class FeedBudget {
   active = 0
   parked = 0
   readonly #host: { readonly heapBytes: number }
-  #maxBusy: number | undefined
+  #heapFeeds: number | undefined
 
   constructor(host: { readonly heapBytes: number }) {
     this.#host = host
@@ -42,8 +42,10 @@ export class FeedBudget {
 
   #exceeds(share: number): boolean {
     if (!this.parksIdle) return false
-    this.#maxBusy ??= Math.min(MAX_BUSY_FEEDS, this.#host.heapBytes / HEAP_PER_BUSY_FEED)
-    return this.active > share * this.#maxBusy
+    this.#heapFeeds ??= this.#host.heapBytes / HEAP_PER_BUSY_FEED
+    // A publisher may be gone before a fetch, so messages wait here if one for every feed fits into the heap.
+    const fitsAll = this.active + this.parked <= 2 * this.#heapFeeds
+    return this.active > share * (fitsAll ? MAX_BUSY_FEEDS : Math.min(MAX_BUSY_FEEDS, this.#heapFeeds))
   }
 
   /**
@@ -54,6 +56,8 @@ export class FeedBudget {
     const { heapBytes } = this.#host
     const [feeds, idleBytes] = [this.active + this.parked, count * CLIENT.idleBytes]
     const bufferBytes = Math.min(feeds, count * CLIENT.maxMessages) * CLIENT.messageBytes
-    return idleBytes + feeds * FEED_BYTES < USABLE_SHARE * heapBytes || idleBytes + bufferBytes < heapBytes / 5
+    return (
+      idleBytes + feeds * FEED_BYTES < USABLE_SHARE * heapBytes || idleBytes + bufferBytes < heapBytes / 5
+    )
   }
 }

@@ -22,7 +22,7 @@ async function counted(t) {
     }
     return [settings, name === 'a' ? { ...world, transport } : world]
   }
-  return { ...(await scene(t, { nodes: ['a', 'b'], store: ['a'], wrapProcess })), sent }
+  return { ...(await scene(t, { nodes: ['a', 'b'], store: ['a'], jobs: ['a'], wrapProcess })), sent }
 }
 
 const PARTIES = {
@@ -79,3 +79,24 @@ test('R20: the subscriptions of a client get a message once, although all replie
   t.deepEqual(got, Array(100).fill(VALUE.length))
   t.true(sent.bytes < 110 * VALUE.length, `${sent.bytes} bytes`)
 })
+
+for (const [what, read] of Object.entries({
+  'get a value': ({ store }) => store.get('prices'),
+  'start a watch': ({ store }) => store.watch('prices').next(),
+  'await a result': ({ jobs }, index) => jobs.result('render', `${index}`),
+}))
+  test(`P19: 100 clients of a member ${what} at once, while a lock goes on`, async (t) => {
+    const { sim, storeOf, sent } = await counted(t)
+    sim.setFaults({ bytesPerSecond: 1_250_000 }, { from: 'a' })
+    await sim.settle(storeOf('a').put('prices', VALUE))
+    const clients = await Promise.all(times(100, () => sim.client('b')))
+    const held = holder(sim, storeOf('b'), 'lock', { ttl: 5000 })
+    for (const { store } of clients) await sim.settle(store.get('small'))
+    // Half of the jobs end before their result is awaited.
+    sim.node('a').handle('render', (index) => sim.sleep(index % 2 ? 1 : 4000, 'a').then(() => VALUE))
+    await sim.settle(Promise.all(times(100, (id) => sim.node('a').jobs.add('render', id, { id: `${id}` }))))
+    await sim.run(2000)
+    await sim.settle(Promise.all(clients.map(read)), 120_000)
+    t.deepEqual([held.lock !== undefined, held.until], [true, undefined])
+    t.true(sent.bytes < 150 * VALUE.length, `${sent.bytes} bytes`)
+  })

@@ -1,14 +1,24 @@
 /**
- * Flow control for the long polls of watches (P19). One write can answer thousands of polls at once, and
+ * Flow control for replies that cross a link (P19). One write can answer thousands of polls at once, and
  * their replies would block the link for calls and lock renewals. So the open polls share a budget. A poll
  * whose changes exceed its share learns only their size, and fetches them at the pace of the link.
  */
 
 import { TimeBudget } from '../../../base/time-budget.ts'
 import type { CallOptions, HandlerContext } from '../../../node/api/messages.ts'
+import { MAX_LATE_MS } from '../../../node/host.ts'
 import { ConcurrencyLimiter } from '../caller/concurrency-limiter.ts'
-import { type RequestTransport, RetryingRequester, type StoreHost } from '../caller/retry.ts'
-import { type AttemptLimits, isWatchPoll, type Kind, type Reply, type Request } from '../protocol/messages.ts'
+import type { BatchTransport } from '../caller/key-batcher.ts'
+import { DEADLINE_MS, type RequestTransport, RetryingRequester, type StoreHost } from '../caller/retry.ts'
+import { unavailable } from '../protocol/failures.ts'
+import {
+  type AttemptLimits,
+  isWatchPoll,
+  type Kind,
+  type Reply,
+  type Request,
+  waitQueueOf,
+} from '../protocol/messages.ts'
 
 const BUDGET_BYTES = 512 * 1024
 const MIN_SHARE_BYTES = 512
@@ -21,11 +31,8 @@ export class ChangeFetcher {
   #polls = 0
 
   constructor(host: StoreHost, transport: RequestTransport) {
-    // Each poll has a signal of its own, which aborts when the host closes.
-    const { signal: ended } = new AbortController()
-    const requester = new RetryingRequester(host, transport, ended)
     this.#host = host
-    this.#limiter = new ConcurrencyLimiter({ requester, ended, waitingBytes: 0 })
+    this.#limiter = createLimiter(host, transport)
   }
 
   /** `send` makes one call with the given options. Other requests than polls pass unchanged. */
@@ -58,6 +65,45 @@ export class ChangeFetcher {
       this.#polls -= 1
     }
   }
+}
+
+/**
+ * Limits all reads that a member sends to another: those of its clients, which each limit only their own, and
+ * the gets that a batch had no room for. A read without a deadline waits as long as those before it succeed.
+ */
+export function limitReads(host: StoreHost, router: BatchTransport): BatchTransport {
+  const limiter = createLimiter(host, router)
+  return {
+    lateCode: router.lateCode,
+    takesBatches: () => router.takesBatches(),
+    attempt(kind, request, given) {
+      const { ms, lateMs, signal } = given
+      if (lateMs === undefined || kind === 'changes' || waitQueueOf(request) !== undefined)
+        return router.attempt(kind, request, given)
+      const endsAt = host.now + ms + lateMs
+      const time = new TimeBudget(host.now + ms, lateMs === MAX_LATE_MS ? DEADLINE_MS : undefined)
+      const send = () => {
+        const leftMs = Math.max(1, endsAt - host.now)
+        return router.attempt(kind, request, {
+          ms: Math.min(ms, leftMs),
+          lateMs: Math.max(0, leftMs - ms),
+          signal,
+        })
+      }
+      const late = () => unavailable('the reads before it did not end in time, so it was not sent')
+      return limiter.run({ limits: { action: 'read', time, signal }, late, startsSlowly: true }, send)
+    },
+  }
+}
+
+function createLimiter(host: StoreHost, transport: RequestTransport): ConcurrencyLimiter {
+  // When the host closes, the requests in flight fail, and so do those that follow them.
+  const { signal: ended } = new AbortController()
+  return new ConcurrencyLimiter({
+    requester: new RetryingRequester(host, transport, ended),
+    ended,
+    waitingBytes: 0,
+  })
 }
 
 /** Returns the share that the caller of a poll has stated, if any. */
