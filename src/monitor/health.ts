@@ -21,9 +21,10 @@ export class ReadinessCheck {
   /** Returns why the node is not ready. A `wanted` peer count, even 0, replaces the first-contact rule. */
   async whyNotReady(wanted: number | undefined): Promise<readonly string[]> {
     const node = this.#node
-    const { isClosing, lockedOut } = hostOf(node)
+    const { isClosing, lockedOut, stoodDown, firstLinkAt } = hostOf(node)
     if (isClosing) return [`"${node.name}" is closing or closed`]
-    if (lockedOut !== undefined) return this.whyOutside()
+    const mayBeAlone = wanted === 0 && stoodDown === undefined && !Number.isFinite(firstLinkAt)
+    if (lockedOut !== undefined && !mayBeAlone) return this.whyOutside()
     const peers = node.peers().filter(({ state, link }) => state === 'alive' && link === 'open').length
     const reasons = node
       .services()

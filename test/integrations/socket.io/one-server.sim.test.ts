@@ -9,6 +9,7 @@ import test from 'ava'
 import { Server, type Socket } from 'socket.io'
 import type { Random } from '../../../src/base/random.ts'
 import { createAdapter } from '../../../src/integrations/socket.io/adapter.ts'
+import { hostOf } from '../../../src/node/host.ts'
 import { randomFor, simulate } from '../../../src/sim/index.ts'
 
 const CLIENTS = 4
@@ -105,4 +106,12 @@ test('one server with the adapter behaves like one without it', async (t) => {
     packets += expected.filter((line) => line.includes('gets')).length
   }
   t.true(packets > 2000)
+})
+
+test('J13: serverSideEmitWithAck fails at a member that is locked out', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['alpha'] })
+  const io = new Server({ adapter: createAdapter(sim.node('alpha')) })
+  t.deepEqual(await io.serverSideEmitWithAck('hello'), [])
+  Object.defineProperty(hostOf(sim.node('alpha')), 'lockedOut', { value: 'it has expired' })
+  await t.throwsAsync(io.serverSideEmitWithAck('hello'), { code: 'NOT_SENT', message: /it has expired/ })
 })

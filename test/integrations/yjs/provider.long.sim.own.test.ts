@@ -6,6 +6,7 @@ import test, { type ExecutionContext } from 'ava'
 import * as Y from 'yjs'
 import type { Node } from '../../../src/index.ts'
 import { ZmqnetProvider } from '../../../src/integrations/yjs/provider.ts'
+import { hostOf } from '../../../src/node/host.ts'
 import { type Simulation, simulate } from '../../../src/sim/index.ts'
 
 const NAMES = ['alpha', 'bravo', 'charlie'] as const
@@ -499,4 +500,12 @@ test('last changes for a member that leaves meanwhile are not a loss', async (t)
   await sim.stop('charlie')
   await sim.run(15_000)
   t.deepEqual(losses, [])
+})
+
+test('J13: a member that is locked out confirms nothing, also if it knows no others', async (t) => {
+  const { sim, share } = await start(t, ['alpha'])
+  const provider = share('alpha')
+  await sim.settle(provider.confirmed())
+  Object.defineProperty(hostOf(sim.node('alpha')), 'lockedOut', { value: 'it has expired' })
+  await t.throwsAsync(sim.settle(provider.confirmed()), { code: 'TIMEOUT', message: /it has expired/ })
 })
