@@ -40,6 +40,7 @@ class Play {
           hangUp: (contact) => this.#check(this.#dials.delete(contact), 'it hangs up a dial that has ended'),
           send: (to) => this.#check(this.#own.members.has(to), 'it sends to a stranger'),
           emit: (event) => this.#emitted(event),
+          isMissing: () => false,
         }),
     )
     for (const name of this.#own.members.keys()) this.#peers.add(name)

@@ -71,6 +71,7 @@ export class Machine implements Timed {
           dial: (_now, contact) => network.dial(this, contact),
           hangUp: () => undefined,
           emit: (event) => network.emitted(this, event),
+          isMissing: () => false,
         }),
     )
   }

@@ -172,6 +172,7 @@ test.serial('without the package etcd3, the error has the command that installs 
     'base',
     'integrations/etcd',
     'integrations/certificates.js',
+    'integrations/read-fitting.js',
     'integrations/socket-options.js',
   ])
     cpSync(join(SOURCE, path), join(folder, 'src', path), { recursive: true })

@@ -165,7 +165,7 @@ check('a client logs in with its certificate, or over a Unix socket', async (t) 
 })
 
 test.serial('without the package pg, the error has the command that installs it', async (t) => {
-  const shared = ['postgres', 'certificates.js', 'request-batcher.js', 'socket-options.js']
+  const shared = ['postgres', 'certificates.js', 'read-fitting.js', 'request-batcher.js', 'socket-options.js']
   const source = join(folder, 'src')
   for (const path of ['errors.js', 'base', ...shared.map((name) => `integrations/${name}`)])
     cpSync(join(SOURCE, path), join(source, path), { recursive: true })

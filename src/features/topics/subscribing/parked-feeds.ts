@@ -69,7 +69,9 @@ export class ParkedFeeds {
   #merge(topic: string, added: Cohort): void {
     const { next, last, hasDropped } = added
     const cohorts = this.#cohorts.get(topic) ?? []
-    const same = cohorts.find((one) => one.next === next && one.last === last && one.hasDropped === hasDropped)
+    const same = cohorts.find(
+      (one) => one.next === next && one.last === last && one.hasDropped === hasDropped,
+    )
     if (isLagging(added)) this.#lagging.add(topic)
     if (same === undefined) this.#cohorts.set(topic, cohorts.concat(added))
     else {
