@@ -1,8 +1,8 @@
 /**
- * `npm run smoke [-- windows arm64 armhf]`: a smoke test on other systems, which Wine and qemu emulate on
- * Linux x64. It sets up each system in a temporary folder, and runs steps.ts there in a network namespace.
- * The last line is `N passed, N failed`. Exit codes: 1 when a step failed, 2 for an unknown system, and 3
- * when no step failed but a system could not be set up.
+ * `npm run smoke [-- windows arm64 armhf bun deno]`: a smoke test on other runtimes and systems, which Wine
+ * and qemu emulate on Linux x64. It sets up each system in a temporary folder, and runs steps.ts there in a
+ * network namespace. The last line is `N passed, N failed`. Exit codes: 1 when a step failed, 2 for an
+ * unknown system, and 3 when no step failed but a system could not be set up.
  */
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
@@ -16,7 +16,8 @@ const STEPS = fileURLToPath(new URL('steps.js', import.meta.url))
 /** It only ends a step that hangs in spite of its own deadlines. */
 const STEP_DEADLINE_MS = 900_000
 
-const chosen = process.argv.length > 2 ? [...new Set(process.argv.slice(2))] : ['windows', 'arm64']
+const chosen =
+  process.argv.length > 2 ? [...new Set(process.argv.slice(2))] : ['windows', 'arm64', 'bun', 'deno']
 if (!chosen.every((name) => Object.hasOwn(SYSTEMS, name))) {
   console.error(`Usage: npm run smoke [-- ${Object.keys(SYSTEMS).join(' ')}]`)
   process.exit(2)

@@ -16,6 +16,7 @@ const LONG_MS = 300_000
 const PATIENT = { wait: LONG_MS, deadline: LONG_MS, idempotent: true }
 const ALL = Object.keys(SYSTEMS)
 const WINDOWS = ['windows']
+const WITH_MAIN_JOB = ['windows', 'bun', 'deno']
 const ARM = ['arm64', 'armhf']
 /** ZeroMQ has no binary for 32-bit ARM. */
 const WITH_LIBZMQ = ['windows', 'arm64']
@@ -183,7 +184,7 @@ await step('lock runs npm, which is a batch file', WINDOWS, async () => {
   assert.match(await outputOf(await locked(['npm', '--version'])), /^\d+\.\d+\.\d+$/m)
 })
 
-await step('the three nodes of the README pass on a message', WINDOWS, async () => {
+await step('the three nodes of the README pass on a message', WITH_MAIN_JOB, async () => {
   const command = (...argv) => start([ZMQNET, '-p', 'peers.json', ...argv], { cwd: CHECKOUT })
   const [alpha, bravo, charlie] = ['alpha', 'bravo', 'charlie'].map((name) => command('serve', '-n', name))
   for (const peer of ['alpha', 'charlie']) await untilItSays(bravo, `peer ${peer} is alive`)
@@ -194,7 +195,7 @@ await step('the three nodes of the README pass on a message', WINDOWS, async () 
 })
 
 // Without npm, whose `prestart` must not get a chance to install for Windows into this checkout.
-await step('the script of npm start -- --once', WINDOWS, async () => {
+await step('the script of npm start -- --once', WITH_MAIN_JOB, async () => {
   const shown = await outputOf(start(['scripts/start.js', '--once'], { cwd: CHECKOUT }))
   assert.match(shown, /bravo passed it on to 2 of 2 peers/)
 })

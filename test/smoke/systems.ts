@@ -5,6 +5,7 @@
  */
 
 import {
+  chmodSync,
   cpSync,
   existsSync,
   mkdirSync,
@@ -25,7 +26,9 @@ interface System {
   /** In the terms of npm. */
   readonly os: string
   readonly cpu: string
-  readonly emulator: string
+  readonly emulator?: string
+  /** The npm package with the binary of another runtime, and its command within that package. */
+  readonly runtime?: { readonly spec: string; readonly command: string }
 }
 
 /** The names of the ARM systems are those of Debian. */
@@ -33,6 +36,8 @@ export const SYSTEMS: Record<string, System> = {
   windows: { os: 'win32', cpu: 'x64', emulator: 'wine' },
   arm64: { os: 'linux', cpu: 'arm64', emulator: 'qemu-aarch64' },
   armhf: { os: 'linux', cpu: 'arm', emulator: 'qemu-arm' },
+  bun: { os: 'linux', cpu: 'x64', runtime: { spec: '@oven/bun-linux-x64@1.5.0', command: 'bin/bun' } },
+  deno: { os: 'linux', cpu: 'x64', runtime: { spec: '@deno/linux-x64-glibc@2.9.6', command: 'deno run -A' } },
 }
 
 export const CHECKOUT = fileURLToPath(new URL('../../..', import.meta.url))
@@ -58,8 +63,10 @@ export async function setUp(name: string, folder: string): Promise<void> {
   if (process.platform !== 'linux' || process.arch !== 'x64') throw new Error('it needs Linux on x64')
   const trial = probe('true', [], { prefix: ISOLATED })
   if (trial.code !== 0) throw new Error(`it needs unshare, ip, and root or user namespaces. ${trial.err}`)
-  need(system.emulator, name === 'windows' ? 'the packages wine and wine64' : 'the package qemu-user')
+  if (system.emulator)
+    need(system.emulator, name === 'windows' ? 'the packages wine and wine64' : 'the package qemu-user')
   if (name === 'windows') await setUpWine(folder, await cached(name, downloadWindowsNode))
+  else if (system.runtime) await setUpRuntime(folder, system.runtime)
   else setUpQemu(folder, system, await cached(name, (target) => downloadDebianNode(name, target)))
   await installPackage(folder, system)
 }
@@ -142,6 +149,15 @@ function setUpQemu(folder: string, { emulator }: System, root: string): void {
   writeFileSync(preload, `process.execPath = ${JSON.stringify(join(folder, EMULATED_NODE))}\n`)
   const command = [emulator, '-L', root, join(root, 'usr/bin/node'), '--require', preload]
   writeLauncher(folder, `exec ${command.map(quoted).join(' ')} "$@"`)
+}
+
+async function setUpRuntime(folder: string, { spec, command }: System['runtime']): Promise<void> {
+  const root = await cached(spec.replace('/', '-'), async (target) => {
+    await runOk('npm', ['install', '--prefix', target, '--ignore-scripts', '--no-audit', spec], SETUP)
+  })
+  const path = join(root, 'node_modules', spec.replace(/@[\d.]+$/, ''))
+  chmodSync(join(path, command.split(' ')[0]), 0o755)
+  writeLauncher(folder, `DENO_NO_UPDATE_CHECK=1 exec ${quoted(path)}/${command} "$@"`)
 }
 
 function writeLauncher(folder: string, script: string): void {

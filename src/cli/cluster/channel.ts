@@ -4,7 +4,7 @@
  * IPC channel of Node.js would not do, because a module takes `process.send` for a line to its supervisor.
  */
 
-import { Socket } from 'node:net'
+import { connect, Socket } from 'node:net'
 
 export const CHANNEL_VARIABLE = 'ZMQNET_CLUSTER_CHANNEL'
 export const CHANNEL_DESCRIPTOR = 3
@@ -14,7 +14,9 @@ export function openChannel(onStop: () => void): Socket | undefined {
   if (process.env[CHANNEL_VARIABLE] === undefined) return undefined
   // A program that the module starts has no channel.
   delete process.env[CHANNEL_VARIABLE]
-  const channel = new Socket({ fd: CHANNEL_DESCRIPTOR })
+  const options = { fd: CHANNEL_DESCRIPTOR }
+  // On Bun, the constructor does not attach to a descriptor, but `connect` does.
+  const channel = process.versions.bun === undefined ? new Socket(options) : connect(options as never)
   // "close" follows each error.
   channel.on('error', () => {})
   channel.once('data', () => channel.off('close', onStop) && onStop()).once('close', onStop)
