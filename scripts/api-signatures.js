@@ -7,7 +7,15 @@ import { SyntaxKind } from 'typescript/unstable/ast'
 import { SymbolFlags } from 'typescript/unstable/sync'
 
 /** Types that are not exported, and that SHORT_TYPES replaces by something plainer than their content. */
-const REPLACED = ['Arguments', 'Untyped', 'EngineSource', 'SchemaResult']
+const REPLACED = [
+  'Arguments',
+  'Untyped',
+  'EngineSource',
+  'SchemaResult',
+  'Validated',
+  'SchemaOptions',
+  'Given',
+]
 
 /**
  * With a contract, the compiler checks bodies and replies. The types that do this are hard to read, so the
@@ -16,6 +24,9 @@ const REPLACED = ['Arguments', 'Untyped', 'EngineSource', 'SchemaResult']
 const SHORT_TYPES = [
   [/^(\w+)<(?:Verb|Filter|Topic) extends .+?>(?=\()/, '$1'],
   [/BodyOf<Contract, Verb>/g, 'Body'],
+  [/Validated<Body, Given<Input>, Given<Output>>/, 'Body'],
+  [/SchemaOptions<Body, Input, Output>/, 'HandleOptions'],
+  [/Given<(\w+)>/, '$1'],
   [/ReplyOf<Contract, Verb>/g, 'Reply'],
   [/ItemOf<Contract, Verb>/g, 'Item'],
   [/ValueOf<Topics, Filter>|Topics\[Topic\]/g, 'Value'],

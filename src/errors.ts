@@ -71,12 +71,21 @@ export type ProblemReason =
 /** A handler's error as the caller receives it. The stack and all other fields are not transmitted. */
 export interface RemoteError {
   readonly message: string
+  /** The `name` of the thrown error, such as "TypeError". Absent for a plain Error, and before 0.10. */
+  readonly name?: string
   readonly code?: string | number
   /** The `status` or `statusCode` of the thrown error. A numeric one takes precedence. */
   readonly status?: number | string
   /** The `data` of the thrown error, encoded like a body. At most 32 KiB. */
   // biome-ignore lint/suspicious/noExplicitAny: data of the user's own shape, like a body
   readonly data?: any
+}
+
+/** One reason why a body does not match its schema. */
+export interface BodyIssue {
+  /** The keys and indexes that lead to the field. Empty for the body itself. */
+  readonly path: readonly (string | number)[]
+  readonly message: string
 }
 
 /** The constructor arguments of `ZmqnetError`. */
@@ -98,6 +107,8 @@ export interface ErrorDetails {
   readonly remote?: RemoteError
   /** Why the store has no capacity for a write. */
   readonly noRoom?: string
+  /** Why the body does not match its schema. */
+  readonly issues?: readonly BodyIssue[]
   readonly cause?: unknown
 }
 
@@ -123,6 +134,10 @@ export class ZmqnetError extends Error {
   readonly remoteCode: string | undefined
   /** With STORE_FAILED: why the store has no capacity for a write, and the remedy. 0.6 nodes omit it. */
   declare readonly noRoom?: string
+  /**
+   * With INVALID_BODY: the first 100 issues that the handler's schema has found. Nodes before 0.10 omit them.
+   */
+  declare readonly issues?: readonly BodyIssue[]
 
   constructor(details: ErrorDetails) {
     super(details.message, details.cause === undefined ? undefined : { cause: details.cause })
@@ -134,5 +149,6 @@ export class ZmqnetError extends Error {
     this.remote = details.remote
     this.remoteCode = details.remoteCode
     if (typeof details.noRoom === 'string') this.noRoom = details.noRoom
+    if (Array.isArray(details.issues)) this.issues = details.issues
   }
 }

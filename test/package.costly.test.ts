@@ -179,6 +179,7 @@ function asProgram(path: string): string {
   return readFileSync(path, 'utf8')
     .replace(/'[./]+src\/index\.ts'/, "'zmqnet'")
     .replace(/'[./]+src\/integrations\/(\w+)\/\w+\.ts'/g, "'zmqnet/$1'")
+    .replace(/'[./]+src\/sim\/index\.ts'/, "'zmqnet/sim'")
     .replace("import test from 'ava'", 'declare function test(title: string, run: (t: any) => void): void')
 }
 
@@ -186,6 +187,8 @@ function asProgram(path: string): string {
 for (const compiler of IS_QUICK ? ['typescript'] : ['typescript', 'typescript-5']) {
   test(`programs in CommonJS and in ES modules compile with ${compiler}`, async (t) => {
     const folder = packageOf(t, 'commonjs')
+    for (const name of ['zod', 'valibot'])
+      symlinkSync(resolve('node_modules', name), join(folder, 'node_modules', name), 'junction')
     const contracts = pathsUnder('test', 'contract.test.ts').map((path, n) => [`${n}.ts`, asProgram(path)])
     const files = Object.fromEntries([['common.ts', PROGRAM], ['module.mts', PROGRAM], ...contracts])
     for (const [name, code] of Object.entries(files)) writeFileSync(join(folder, name), code)

@@ -34,6 +34,12 @@ export function textOfThrown(thrown: unknown): string {
   return isError(thrown) ? thrown.message : String(thrown)
 }
 
+/** Returns `cause`, and the first `errors`: a failed connect to a host has one for each of its addresses. */
+export function listCauses({ cause, errors }: Error & { readonly errors?: unknown }): unknown[] {
+  const several = Array.isArray(errors) ? errors.slice(0, 4).filter(isError) : []
+  return cause === undefined ? several : [cause, ...several]
+}
+
 /** Returns an error's action and reason. If the message was replaced, all of it is the reason. */
 export function wordingOf(error: Error): Wording {
   const known: Wording | undefined = Reflect.get(error, WORDING)

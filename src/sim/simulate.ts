@@ -18,6 +18,7 @@ import type { NodeSettings } from '../config/settings.ts'
 import type { EngineSource } from '../features/store/engine.ts'
 import type { Authority } from '../keys/authority.ts'
 import type { SecurityContext } from '../keys/invite.ts'
+import type { BodyValue, Given } from '../node/api/messages.ts'
 import type { CloseOptions } from '../node/api/node.ts'
 import { startClient } from '../node/client/client.ts'
 import { startNode } from '../node/member/node.ts'
@@ -58,7 +59,7 @@ import { Trace } from './trace.ts'
  * CPU time (a handler takes no time unless it sleeps), full or damaged disks, LMDB and etcd, threads, memory,
  * and HTTP and MQTT servers.
  */
-export class Simulation implements AsyncDisposable {
+export class Simulation<Contract = BodyValue> implements AsyncDisposable {
   readonly seed: number
   readonly #options: SimOptions
   readonly #scheduler = new Scheduler()
@@ -159,7 +160,7 @@ export class Simulation implements AsyncDisposable {
   }
 
   /** Returns the public API of a running node. A restart creates a new object. */
-  node(name: string): Node {
+  node(name: string): Node<Contract> {
     const node = this.#nodes.get(name)
     assert(node !== undefined, `node "${name}" is not up at ${this.now} ms`)
     return node
@@ -177,7 +178,7 @@ export class Simulation implements AsyncDisposable {
    */
   async client(
     node: string | { readonly seeds: readonly string[]; readonly spread?: boolean; readonly move?: boolean },
-  ): Promise<Client> {
+  ): Promise<Client<Contract>> {
     this.#clientCount += 1
     const member = new SimMember(this.#network, this.seed, `client-${this.#clientCount}`)
     this.#members.set(member.name, member)
@@ -197,7 +198,7 @@ export class Simulation implements AsyncDisposable {
    * Starts an additional node that joins the mesh. No virtual time passes, so the node is not connected yet.
    * With `replaces`, it takes over the host and port of that node, which must have crashed or stopped.
    */
-  async add(name: string, replaces?: string): Promise<Node> {
+  async add(name: string, replaces?: string): Promise<Node<Contract>> {
     throwIfInvalid(`add "${name}"`, validateNodes([...this.#names, name]))
     const host = replaces === undefined ? name : this.#member(replaces).host
     this.#names.push(name)
@@ -538,8 +539,10 @@ export class Simulation implements AsyncDisposable {
  * Creates a mesh and starts all of its nodes at virtual time 0. Resolves before the nodes are connected. If
  * options are invalid, rejects with one error that lists all problems.
  */
-export async function simulate(options: SimOptions): Promise<Simulation> {
-  const simulation = new Simulation(options)
+export async function simulate<Contract = BodyValue>(
+  options: SimOptions<Given<Contract>>,
+): Promise<Simulation<Contract>> {
+  const simulation = new Simulation<Contract>(options)
   await simulation.start()
   return simulation
 }

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import fc from 'fast-check'
-import { readJson } from '../../src/base/json.ts'
+import { findRepeatedKey, readJson } from '../../src/base/json.ts'
 
 function jsonFault(text: string) {
   const json = readJson(text, 'strict')
@@ -46,4 +46,13 @@ test('JSON with a comment, a trailing comma and an id of 64 bits keeps all its v
   })
   fc.assert(property, { seed: 1 })
   t.is(jsonFault('['.repeat(100_000)), 'it is nested too deeply')
+})
+
+test('a repeated key is found with its line, whatever the values and comments contain', (t) => {
+  const property = fc.property(fc.json(), (value) => {
+    const start = `{"a": ${value}, /* "a": { */ "b": [{"a": ${JSON.stringify(value)}}], // "a":\n`
+    t.is(findRepeatedKey(`${start}"c": 1}`), undefined)
+    t.deepEqual(findRepeatedKey(`${start}"a": 1}`), { key: '"a"', line: 2 })
+  })
+  fc.assert(property, { seed: 1 })
 })

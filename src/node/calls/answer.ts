@@ -23,9 +23,19 @@ export async function answer<Result>(work: () => Promise<Result>): Promise<Answe
     return { result: await work() }
   } catch (error) {
     if (!(error instanceof ZmqnetError)) throw error
-    const { code, message, outcome, safeToRetry, peer, remoteCode, remote, noRoom } = error
+    const { code, message, outcome, safeToRetry, peer, remoteCode, remote, noRoom, issues } = error
     const where = { ...(peer && { peer }), ...(remoteCode && { remoteCode }), ...(remote && { remote }) }
-    return { error: { code, message, outcome, safeToRetry, ...where, ...(noRoom && { noRoom }) } }
+    return {
+      error: {
+        code,
+        message,
+        outcome,
+        safeToRetry,
+        ...where,
+        ...(noRoom && { noRoom }),
+        ...(issues && { issues }),
+      },
+    }
   }
 }
 

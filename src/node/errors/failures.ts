@@ -10,7 +10,7 @@ import { type Failure, RECORD_BYTES } from '../../core/rpc/pending-request.ts'
 import { TRANSFER_BODY_BYTES } from '../../core/wire/limits.ts'
 import type { Reject, RejectReason } from '../../core/wire/messages.ts'
 import type { ErrorCode, ErrorDetails, ZmqnetError } from '../../errors.ts'
-import { unpackError } from './remote-error.ts'
+import { unpackError, unpackIssues } from './remote-error.ts'
 
 /** The details of a failed operation that its error needs. */
 export interface FailedOperation {
@@ -123,5 +123,6 @@ function detailsOfReject({ isIdempotent, mayHaveRunBefore }: FailedOperation, re
   // For the other reasons, this incarnation ran no handler.
   const mayHaveRun = mayHaveRunBefore === true || reason === 'forgotten' || reason === 'cancelled'
   if (mayHaveRun) return { code, outcome: 'unknown', safeToRetry: isIdempotent, why: text }
-  return { code, outcome: 'rejected', why: text }
+  const issues = reason === 'bad-body' ? unpackIssues(reject) : undefined
+  return { code, outcome: 'rejected', why: text, ...(issues && { issues }) }
 }

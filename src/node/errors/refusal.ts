@@ -2,16 +2,20 @@
  * Thrown by a handler to refuse a message before any work has run, so the caller may retry on another node.
  */
 
+import type { BodyIssue } from '../../errors.ts'
+
 export class HandlerRefusal extends Error {
   override readonly name = 'Refusal'
   readonly reason: 'overloaded' | 'bad-body' | 'not-allowed'
+  readonly issues: readonly BodyIssue[] | undefined
 
-  constructor(reason: HandlerRefusal['reason'], message: string) {
+  constructor(reason: HandlerRefusal['reason'], message: string, issues?: readonly BodyIssue[]) {
     // Skip the stack trace: refusals are frequent under load, and it would show only zmqnet's frames.
     const { stackTraceLimit } = Error
     Error.stackTraceLimit = 0
     super(message)
     Error.stackTraceLimit = stackTraceLimit
     this.reason = reason
+    this.issues = issues
   }
 }

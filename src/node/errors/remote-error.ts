@@ -1,19 +1,23 @@
 /**
- * Serializes a handler's error for its caller: the message, `code`, `status` or `statusCode`, and `data`.
- * Other fields are not sent, because libraries put queries, requests and passwords in them.
+ * Serializes a handler's error for its caller: the message, `name`, `code`, `status` or `statusCode`, and
+ * `data`. Other fields are not sent, because libraries put queries, requests and passwords in them.
  */
 
+import { isError } from '../../base/realm.ts'
+import { listOf, record, text as textShape, where, wholeListOf } from '../../base/shapes.ts'
 import { encodeBody } from '../../core/wire/body.ts'
 import { truncate } from '../../core/wire/fields.ts'
 import { MAX_CODE_BYTES, MAX_DETAILS_BYTES, MAX_TEXT_BYTES } from '../../core/wire/limits.ts'
 import type { Reject } from '../../core/wire/messages.ts'
-import type { RemoteError } from '../../errors.ts'
+import type { BodyIssue, RemoteError } from '../../errors.ts'
 import { decodeReceived } from '../bodies/received.ts'
 
 type Packed = Pick<Reject, 'code' | 'text' | 'details'>
 
 /** A registered symbol, because each integration is bundled with its own copy of this file. */
 const INTERRUPTED = Symbol.for('zmqnet.interrupted')
+/** What `unpackError` has returned, which a handler may throw on. */
+const received = new WeakSet<object>()
 const interruptions = new WeakSet<RemoteError>()
 
 /**
@@ -32,9 +36,12 @@ export function wasInterrupted(remote: RemoteError | undefined): boolean {
 /** Never throws, although a handler may throw any value. */
 export function packError(thrown: unknown): Packed {
   try {
-    const { code, status, statusCode, data } = Object(thrown) as Readonly<Record<string, unknown>>
+    const { name, code, status, statusCode, data } = Object(thrown) as Readonly<Record<string, unknown>>
     const statuses = [status, statusCode].map(scalarOf)
     const small = {
+      // The `name` of another object may be that of a person.
+      name:
+        (isError(thrown) || received.has(thrown as object)) && name !== 'Error' ? scalarOf(name) : undefined,
       code: typeof code === 'number' ? code : undefined,
       status: statuses.find((each) => typeof each === 'number') ?? statuses[0] ?? statuses[1],
       ...(INTERRUPTED in Object(thrown) && { isInterrupted: true }),
@@ -55,26 +62,56 @@ export function packError(thrown: unknown): Packed {
 
 /** A 0.2 node sends no `details`. */
 export function unpackError({ code, text, details }: Packed): RemoteError {
-  const decoded = details && decodeReceived({ type: 'msgpack', bytes: details })
-  const fields = Object(decoded?.ok ? decoded.value : undefined) as Readonly<Record<string, unknown>>
+  const fields = readDetails(details)
   const status = scalarOf(fields.status)
   const remote = {
     message: text,
+    ...(typeof fields.name === 'string' && { name: truncate(fields.name, MAX_CODE_BYTES) }),
     ...(code !== '' && { code: scalarOf(fields.code) ?? code }),
     ...(status !== undefined && { status }),
     ...(fields.data !== undefined && { data: fields.data }),
   }
   if (fields.isInterrupted === true) interruptions.add(remote)
+  received.add(remote)
   return remote
+}
+
+const Issues = listOf(
+  record({
+    path: wholeListOf(where<string | number>((key) => scalarOf(key) !== undefined)),
+    message: textShape,
+  }),
+)
+
+/** Returns the details of a refusal, with as many of the first issues as fit. */
+export function packIssues(all: readonly BodyIssue[]): Uint8Array | undefined {
+  try {
+    return packDetails({
+      issues: all.map(({ path, message }) => ({ path, message: truncate(message, MAX_TEXT_BYTES) })),
+    })
+  } catch {
+    return packIssues(all.slice(0, 0.75 * all.length))
+  }
+}
+
+export function unpackIssues({ details }: Packed): readonly BodyIssue[] | undefined {
+  const issues = Issues.check(readDetails(details).issues)
+  return Array.isArray(issues) ? issues : undefined
+}
+
+function readDetails(details: Packed['details']): Readonly<Record<string, unknown>> {
+  const decoded = details && decodeReceived({ type: 'msgpack', bytes: details })
+  return Object(decoded?.ok ? decoded.value : undefined)
 }
 
 /** Returns the message of any thrown value. Validation libraries may set `message` to an array. */
 export function messageOf(thrown: unknown): string {
-  const { message } = Object(thrown) as { readonly message?: unknown }
+  const { message, code } = Object(thrown) as Readonly<Record<string, unknown>>
   if (Array.isArray(message)) return message.join('; ')
   if (message !== undefined && message !== '') return String(message)
   const text = String(thrown)
-  return text === '[object Object]' ? 'It threw an object without a message' : text
+  const plain = text === '[object Object]' ? 'It threw an object without a message' : text
+  return scalarOf(code) ? `${plain}: ${scalarOf(code)}` : plain
 }
 
 function packDetails(details: object): Uint8Array | undefined {

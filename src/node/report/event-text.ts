@@ -5,6 +5,7 @@
 
 import { isError } from '../../base/realm.ts'
 import { printable, printableStack, shortLine } from '../../base/text.ts'
+import { listCauses } from '../../base/wording.ts'
 import type { Logger } from '../../config/api.ts'
 import { formatDuration } from '../../config/duration.ts'
 import { KnownOptionNames } from '../../mistakes.ts'
@@ -151,7 +152,7 @@ export function lineOf(event: NodeEvent, textOf = traceOf): Line {
 /** Returns the first line of an error, for the status. The full text and the stack go only to the log. */
 export function briefOf(error: unknown): string {
   try {
-    return shortLine(isError(error) ? String(error) : messageOf(error))
+    return shortLine(isError(error) && error.message !== '' ? String(error) : messageOf(error))
   } catch {
     return 'an error that has no text'
   }
@@ -165,11 +166,12 @@ const MAX_CAUSES = 5
 export function traceOf(error: unknown): string {
   const traces: string[] = []
   try {
-    let cause = error
-    do {
+    const causes = [error]
+    for (const cause of causes) {
       traces.push(isError(cause) ? printableStack(cause) : printable(messageOf(cause)))
-      cause = isError(cause) ? cause.cause : undefined
-    } while (cause !== undefined && traces.length <= MAX_CAUSES)
+      if (traces.length > MAX_CAUSES) break
+      if (isError(cause)) causes.push(...listCauses(cause))
+    }
   } catch {
     traces.push('a value that cannot be converted to text')
   }

@@ -1,12 +1,8 @@
 /** The code of the guide to calls works in a farm of one worker and one caller. */
 
+import * as zod from 'zod'
 import { evaluate, printsItsComments, testPage } from '../page.ts'
 import { farmFor } from './farm.ts'
-
-/** In place of zod, which is not installed here. */
-const validate = (value: unknown) =>
-  typeof value === 'number' ? { value } : { issues: [{ message: 'not a number' }] }
-const zod = { z: { number: () => ({ '~standard': { version: 1, vendor: 'test', validate } }) } }
 
 testPage(
   'docs/guides/calls.md',
@@ -29,9 +25,10 @@ testPage(
       const { printed } = await evaluate(t, code, { caller })
       t.regex(printed.lines.join('\n'), /^1 squared is 1\n2 failed: .*\n3 squared is 9$/)
     },
-    "from 'zod'": async (t, code) => {
+    'interface Shop': (t, code) => printsItsComments(t, code, { modules: { zod } }),
+    defineTopic: async (t, code) => {
       const farm = await farmFor(t)
-      await printsItsComments(t, code, { ...farm, modules: { zod } })
+      await evaluate(t, code, { ...farm, z: zod.z })
       await t.throwsAsync(async () => farm.worker.publish('site/hall/temperature', 'warm'), {
         code: 'INVALID_ARGUMENT',
       })

@@ -4,6 +4,7 @@
 
 import test from 'ava'
 import type { BodyValue } from '../../../src/index.ts'
+import { traceOf } from '../../../src/node/report/event-text.ts'
 import {
   EventLog,
   errorOf,
@@ -63,7 +64,8 @@ test.serial(
     t.teardown(() => process.off('warning', note))
     const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
     bravo.handle('total', readsTotal)
-    await errorOf(t, alpha.call('total', { order: null }, { to: 'bravo' }))
+    bravo.handle('find', () => Promise.reject(new Error('no such order')))
+    await errorOf(t, alpha.call('find', 7, { to: 'bravo' }))
     await alpha.send('total', {}, { to: 'bravo' })
     await until(() => warnings.length > 0, 'a warning')
     t.deepEqual(
@@ -76,6 +78,28 @@ test.serial(
     )
   },
 )
+
+test.serial(
+  'without a log or listener, the first TypeError of a handler is a warning with its stack',
+  async (t) => {
+    const warnings = []
+    const note = ({ message }) => warnings.push(message)
+    process.on('warning', note)
+    t.teardown(() => process.off('warning', note))
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    for (const verb of ['total', 'heard']) bravo.handle(verb, readsTotal)
+    for (const body of [{}, { order: null }]) await errorOf(t, alpha.call('total', body, { to: 'bravo' }))
+    bravo.on('handler:failed', () => {})
+    await errorOf(t, alpha.call('heard', {}, { to: 'bravo' }))
+    t.is(warnings.length, 1)
+    t.regex(warnings[0], /"total" failed on a call .*TypeError[\s\S]*readsTotal/)
+  },
+)
+
+test('the log has the errors of an AggregateError', (t) => {
+  const error = new AggregateError(['::1', '127.0.0.1'].map((host) => new Error(`refused by ${host}`)))
+  t.regex(traceOf(new Error('no database', { cause: error })), /refused by ::1[\s\S]*refused by 127/)
+})
 
 test('a handler that stops because its signal aborted has not failed', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])

@@ -3,6 +3,8 @@
  */
 
 import test from 'ava'
+import * as v from 'valibot'
+import { z } from 'zod'
 import { simulate } from '../../../src/sim/index.ts'
 
 /** The errors of a member, of a client and of the node itself. */
@@ -45,4 +47,54 @@ test('data that cannot travel is named in the message, and the rest of the error
     t.regex(remote.message, /^No \(its data is left out: .*(a Map|the limit is 32768)/)
     t.deepEqual([remote.status, remote.data], [500, undefined])
   }
+})
+
+const DOWN = Object.assign(new AggregateError([new Error('secret')]), { code: 'ECONNREFUSED', status: 503 })
+const SEEN = {
+  message: 'AggregateError: ECONNREFUSED',
+  name: 'AggregateError',
+  code: 'ECONNREFUSED',
+  status: 503,
+}
+
+test('B42: the name of an error travels, and an empty message gets its code', async (t) => {
+  for (const { remote } of await errorsOf(DOWN)) t.deepEqual(remote, SEEN)
+  for (const { remote } of await errorsOf({ name: 'Ada', message: 'No' }))
+    t.deepEqual(remote, { message: 'No' })
+})
+
+test('a failed job keeps name, code and status, and waiters for a result share no bytes', async (t) => {
+  await using sim = await simulate({ nodes: ['web', 'users'], seed: 1, store: ['web'], jobs: true })
+  sim
+    .node('users')
+    .handle('find', () => Promise.reject(Object.assign(Object.create(DOWN), { data: 'secret' })))
+  sim.node('users').handle('read', () => ({ bytes: Buffer.alloc(9000, 1) }))
+  await sim.run(1000)
+  const { jobs } = sim.node('web')
+  await sim.settle(jobs.add('find', 1, { id: 'a', attempts: 1 }))
+  for (const each of [jobs, (await sim.client('web')).jobs])
+    t.deepEqual(await sim.settle(each.result('find', 'a').catch(({ remote }) => remote)), SEEN)
+  await sim.settle(jobs.add('read', 1, { id: 'b', delay: 1000 }))
+  const [one, other] = await sim.settle(Promise.all([jobs.result('read', 'b'), jobs.result('read', 'b')]))
+  one.bytes.fill(2)
+  t.is(other.bytes[0], 1)
+})
+
+test('B42: INVALID_BODY has the first 100 issues that fit, with only path and message', async (t) => {
+  await using sim = await simulate({ nodes: ['web', 'users'], seed: 1 })
+  const long = 'x'.repeat(1000)
+  const schemas = {
+    zod: z.array(z.object({ age: z.number('no') })),
+    valibot: v.array(v.object({ age: v.number('no') })),
+    long: z.array(z.object({ age: z.number(long) })),
+  }
+  for (const [verb, body] of Object.entries(schemas)) sim.node('users').handle(verb, () => t.fail(), { body })
+  await sim.run(1000)
+  const issuesOf = (length, message) => Array.from({ length }, (_, at) => ({ path: [at, 'age'], message }))
+  for (const caller of [sim.node('web'), await sim.client('web'), sim.node('users')])
+    for (const verb of Object.keys(schemas)) {
+      const error = await t.throwsAsync(sim.settle(caller.call(verb, Array(200).fill({ age: 'secret' }))))
+      t.regex(`${error.code} ${error.message}`, /^INVALID_BODY .*: 0\.age: /)
+      t.deepEqual(error.issues, verb === 'long' ? issuesOf(31, long) : issuesOf(100, 'no'))
+    }
 })

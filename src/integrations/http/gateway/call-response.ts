@@ -22,7 +22,8 @@ const EVENT_HEADERS = {
 }
 
 /** The body of an error response. `code` is a ZmqnetError code or an HTTP-only code. */
-export interface Failure extends Partial<Pick<ZmqnetError, 'outcome' | 'safeToRetry' | 'peer' | 'remote'>> {
+export interface Failure
+  extends Partial<Pick<ZmqnetError, 'outcome' | 'safeToRetry' | 'peer' | 'remote' | 'issues'>> {
   readonly code: string
   readonly message: string
 }
@@ -52,9 +53,17 @@ export function clientErrorOf({ remote }: Failure): number | undefined {
 }
 
 function failureJson(failure: Failure, bigints: Bigints): string {
-  const { code, message, outcome = 'not-sent', safeToRetry = false, peer, remote } = failure
+  const { code, message, outcome = 'not-sent', safeToRetry = false, peer, remote, issues } = failure
   return jsonLine(
-    { code, message, outcome, safeToRetry, ...(peer && { peer }), ...(remote && { remote }) },
+    {
+      code,
+      message,
+      outcome,
+      safeToRetry,
+      ...(peer && { peer }),
+      ...(remote && { remote }),
+      ...(issues && { issues }),
+    },
     bigints,
   )
 }
