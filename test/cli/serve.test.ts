@@ -143,7 +143,8 @@ test('an address in use exits with 2, and the error of a listed name says who ma
   const library = { createNode: () => Promise.reject(new ZmqnetError({ code: 'ADDRESS_IN_USE', message })) }
   const { exitCode, err } = await runFake(['serve', '-n', 'alpha'], { library })
   t.is(exitCode, 2)
-  t.true(err.startsWith(`${message}; a "serve" without -n takes the entry of its host`), err)
+  t.true(err.startsWith(`${message}; this node may already run`), err)
+  t.regex(err, /a "serve" without -n takes the entry of its host/)
   t.regex(err, /-n 'worker-\*'/)
   const json = await runFake(['serve', '-n', 'unlisted', '--json'], { library })
   t.deepEqual(jsonOf(json.out), { error: { code: 'ADDRESS_IN_USE', message } })

@@ -46,6 +46,11 @@ export const options = {
     coerce: labelsOf,
     describe: 'A label that the node must have, such as gpu=yes; may be repeated',
   },
+  header: {
+    ...TEXTS,
+    coerce: readHeaders,
+    describe: 'A header for the handler, such as tenant=acme; may be repeated',
+  },
   input: {
     ...TEXT,
     describe: 'A file to upload to the handler, or - for standard input. Not with --lines or --idempotent',
@@ -81,6 +86,7 @@ export async function run(context: Context<typeof options>): Promise<number> {
       wait,
       deadline,
       where,
+      headers: values.header,
       key,
       timeout: deadline === undefined && !addsWait ? attemptMs : undefined,
       retries: addsWait ? undefined : retries,
@@ -110,7 +116,14 @@ export async function run(context: Context<typeof options>): Promise<number> {
   return EXIT.done
 }
 
+/** Also accepts "name: value", as curl does. */
+function readHeaders(texts: readonly string[]): Record<string, string> {
+  return labelsOf(texts.map((text) => text.replace(/^([^=:]+):\s*/, '$1=')))
+}
+
 function checkInput({ values, words }: Context<typeof options>): void {
+  if (values.lines && words[0]?.startsWith('zmqnet.'))
+    throw new UsageError(`--lines is for the verbs of your handlers; call ${words[0]} without it`)
   if (values.input === undefined) return
   if (values.input === '') throw new UsageError('--input needs a file, or - for standard input')
   if (values.lines) throw new UsageError('--input uploads for one call; leave out --lines')

@@ -7,7 +7,7 @@
 import { reasonOfProblem } from '../../base/peer-texts.ts'
 import { isError } from '../../base/realm.ts'
 import { printable, printableLines, printableStack } from '../../base/text.ts'
-import { builtInCallOf, textOfThrown, wordingOf } from '../../base/wording.ts'
+import { builtInCallOf, listCauses, textOfThrown, wordingOf } from '../../base/wording.ts'
 import { ZmqnetError } from '../../errors.ts'
 import { EXIT, exitCodeOf, exitCodeOfInterrupt } from './exit-code.ts'
 import type { Io } from './io.ts'
@@ -98,9 +98,12 @@ export function reportError(error: unknown, io: Io, command?: string): number {
   const message = isAnswer ? whole : masked(whole, io)
   // The reader of the output has closed the pipe, as `zmqnet ... | head` does. This is not an error.
   if (code === 'ABORTED' && exitCode === EXIT.done) return exitCode
-  const remote = error instanceof ZmqnetError ? error.remote : undefined
+  const more = error instanceof ZmqnetError && {
+    ...(error.remote && { remote: error.remote }),
+    ...(error.issues && { issues: error.issues }),
+  }
   if (hasOption('--json', io))
-    io.stdout.write(`${printable(stringify({ error: { code, message, ...(remote && { remote }) } }))}\n`)
+    io.stdout.write(`${printable(stringify({ error: { code, message, ...more } }))}\n`)
   else io.stderr.write(`${printableLines(message)}\n${hint === undefined ? '' : `${hint}\n`}`)
   const isDebug = hasOption('--debug', io) || (io.env.ZMQNET_DEBUG ?? '') !== ''
   const shown = error instanceof AppError ? error.cause : isDebug && error
@@ -108,9 +111,9 @@ export function reportError(error: unknown, io: Io, command?: string): number {
   return exitCode
 }
 
-function stackOf(error: Error): string {
-  const own = printableStack(error)
-  return isError(error.cause) ? `${own}\ncaused by ${stackOf(error.cause)}` : own
+function stackOf(error: Error, depth = 5): string {
+  const causes = depth === 0 ? [] : listCauses(error).filter(isError)
+  return [printableStack(error), ...causes.map((cause) => stackOf(cause, depth - 1))].join('\ncaused by ')
 }
 
 /**

@@ -36,6 +36,7 @@ import {
 } from '../shared/options.ts'
 import { plural } from '../shared/output.ts'
 import { orderBy, printGroupMessages } from './group.ts'
+import { publishLines } from './publish-lines.ts'
 
 const as = {
   ...TEXT,
@@ -64,6 +65,7 @@ export const publishOptions = {
   seed,
   retain: { ...FLAG, describe: 'Make it the retained value of the topic, which later subscribers can get' },
   clear: { ...FLAG, describe: 'Remove the retained value of the topic. It takes no VALUE' },
+  lines: { ...FLAG, describe: 'Publish each line of standard input, as fast as all subscribers take them' },
   keep: { ...COUNT, describe: 'How many messages of this topic its node keeps for others. Default: 100' },
   expiry: { ...DURATION, describe: 'After this time, the message is worthless' },
   until: {
@@ -180,6 +182,10 @@ export async function publish(context: Context<typeof publishOptions>): Promise<
   const options = withoutUndefined({ keep, expiry, until, retain: clear || values.retain })
   return await withNode(context, async (client, call) => {
     await client.ping(call)
+    if (values.lines)
+      return await publishLines(context, (each) =>
+        client.publish(topic, each, { ...options, whenSlow: 'wait' }),
+      )
     const published = await client.publish(topic, value, options)
     const { seq, ok, acked, behind, unsaved } = published
     const what = clear
@@ -198,8 +204,10 @@ export async function publish(context: Context<typeof publishOptions>): Promise<
 /** Returns undefined only for --clear, so that a forgotten argument cannot erase a retained value. */
 async function valueToPublish({ io, values, words }: Context<typeof publishOptions>): Promise<BodyValue> {
   const [, written] = words
+  if (values.lines && (values.clear || (written ?? '-') !== '-'))
+    throw new UsageError('--lines reads the values from standard input, and takes no VALUE or --clear')
   if (values.clear && written !== undefined) throw new UsageError('--clear takes a topic and no value')
-  if (values.clear) return undefined
+  if (values.clear || values.lines) return undefined
   const remedy = values.retain ? '; to remove the retained value, use --clear' : ''
   if (written === undefined) throw new UsageError(`Missing argument: VALUE${remedy}`)
   const value = await readBody(io, written)
