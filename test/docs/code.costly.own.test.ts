@@ -71,10 +71,10 @@ test('each page with JavaScript has a test in pages/', (t) => {
   )
 })
 
-test('the code of the worked fix in CONTRIBUTING.md is that of its files', (t) => {
+test('the code of docs/internals/worked-fix.md is that of its files', (t) => {
   const files = ['test/features/parties/send-order.long.sim.test.ts', 'src/node/client/forward.ts']
   t.deepEqual(
-    blocksIn('CONTRIBUTING.md', 'ts').map(({ code }) =>
+    blocksIn('docs/internals/worked-fix.md', 'ts').map(({ code }) =>
       files.find((file) => readFileSync(file, 'utf8').includes(code)),
     ),
     files,
