@@ -12,7 +12,8 @@ import { splitKey } from '../../base/keys.ts'
 import type { CoreEvent } from '../../core/core.ts'
 import type { Listed } from '../../core/membership/membership.ts'
 import type { Peer } from '../../core/peers/peer.ts'
-import type { CoreDriver, HelloProbe } from '../runtime/driver.ts'
+import type { CoreDriver } from '../runtime/driver.ts'
+import type { HelloProbe } from '../runtime/hello-probes.ts'
 
 /** Delay before each round. The link usually opens unaided during the first delay. */
 const ROUND_PAUSE_MS = 1000
