@@ -32,7 +32,7 @@ const SHORT_TYPES = [
   [/ValueOf<Topics, Filter>|Topics\[Topic\]/g, 'Value'],
   [/: (?:Verb\b|Filter\b|Topic\b|keyof Topics & string|VerbOf<Contract>|Untyped<Contract>)/g, ': string'],
   [/\.\.\.rest: Arguments<Body, (.+?)>(?=\))/, 'body?: Body, options?: $1'],
-  [/<(\w+) = (?:AnyTopics|AnyContract|BodyValue)>/g, '<$1>'],
+  [/<(\w+)(?: extends AnyContract)? = (?:AnyTopics|AnyContract|BodyValue)>/g, '<$1>'],
   [/<(\w+) = BodyValue, (\w+) = BodyValue>/g, '<$1, $2>'],
   [/ & \(Pick<Required<.+?>\)/, ''],
   [/Required<(NodeStatus|MessageResult)>/g, '$1'],

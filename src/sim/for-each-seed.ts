@@ -9,7 +9,7 @@ import { writeFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import type { Random } from '../base/random.ts'
 import { textOfThrown } from '../base/wording.ts'
-import type { BodyValue, Given } from '../node/api/messages.ts'
+import type { AnyContract, BodyValue, Given } from '../node/api/messages.ts'
 import { type SimOptions, throwIfInvalid, validateWholeNumber } from './options.ts'
 import { randomFor } from './seeds.ts'
 import { type Simulation, simulate } from './simulate.ts'
@@ -43,7 +43,7 @@ export interface SeedRun {
   /** A random generator for the test's own use, determined by the seed. */
   readonly random: Random
   /** Like `simulate`, with this seed. Simulations left open by a successful scenario are closed. */
-  simulate<Contract = BodyValue>(
+  simulate<Contract extends AnyContract = BodyValue>(
     options: Omit<SimOptions<Given<Contract>>, 'seed'>,
   ): Promise<Simulation<Contract>>
 }

@@ -18,7 +18,7 @@ import type { NodeSettings } from '../config/settings.ts'
 import type { EngineSource } from '../features/store/engine.ts'
 import type { Authority } from '../keys/authority.ts'
 import type { SecurityContext } from '../keys/invite.ts'
-import type { BodyValue, Given } from '../node/api/messages.ts'
+import type { AnyContract, BodyValue, Given } from '../node/api/messages.ts'
 import type { CloseOptions } from '../node/api/node.ts'
 import { startClient } from '../node/client/client.ts'
 import { startNode } from '../node/member/node.ts'
@@ -59,7 +59,7 @@ import { Trace } from './trace.ts'
  * CPU time (a handler takes no time unless it sleeps), full or damaged disks, LMDB and etcd, threads, memory,
  * and HTTP and MQTT servers.
  */
-export class Simulation<Contract = BodyValue> implements AsyncDisposable {
+export class Simulation<Contract extends AnyContract = BodyValue> implements AsyncDisposable {
   readonly seed: number
   readonly #options: SimOptions
   readonly #scheduler = new Scheduler()
@@ -539,7 +539,7 @@ export class Simulation<Contract = BodyValue> implements AsyncDisposable {
  * Creates a mesh and starts all of its nodes at virtual time 0. Resolves before the nodes are connected. If
  * options are invalid, rejects with one error that lists all problems.
  */
-export async function simulate<Contract = BodyValue>(
+export async function simulate<Contract extends AnyContract = BodyValue>(
   options: SimOptions<Given<Contract>>,
 ): Promise<Simulation<Contract>> {
   const simulation = new Simulation<Contract>(options)

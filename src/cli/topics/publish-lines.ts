@@ -1,6 +1,6 @@
 /**
- * `zmqnet publish TOPIC --lines`: publishes one value per line of standard input, in order. It reads only as
- * fast as the slowest subscriber takes them.
+ * `zmqnet publish TOPIC --lines`: publishes one value per line of standard input, in order. It stops reading
+ * while a subscriber's backlog is full.
  */
 
 import { printable } from '../../base/text.ts'

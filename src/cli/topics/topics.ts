@@ -65,7 +65,10 @@ export const publishOptions = {
   seed,
   retain: { ...FLAG, describe: 'Make it the retained value of the topic, which later subscribers can get' },
   clear: { ...FLAG, describe: 'Remove the retained value of the topic. It takes no VALUE' },
-  lines: { ...FLAG, describe: 'Publish each line of standard input, as fast as all subscribers take them' },
+  lines: {
+    ...FLAG,
+    describe: 'Publish each line of standard input, and wait for subscribers that fall behind',
+  },
   keep: { ...COUNT, describe: 'How many messages of this topic its node keeps for others. Default: 100' },
   expiry: { ...DURATION, describe: 'After this time, the message is worthless' },
   until: {

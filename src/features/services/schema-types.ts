@@ -22,7 +22,7 @@ export type Validated<Body, Input, Output> = unknown extends Body
     : unknown extends Output
       ? Body
       : [Output] extends [Body]
-        ? Extract<WithDefaults<Body, Input, Output>, Body>
+        ? WithDefaults<Body, Input, Output> & Body
         : Output
 
 type WithDefaults<Body, Input, Output> = unknown extends Body

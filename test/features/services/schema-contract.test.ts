@@ -83,7 +83,7 @@ async function simulateContract() {
   return [reply, look]
 }
 
-/** This function and the next also compile with 0.9. */
+/** This function and the next two also compile with 0.9. */
 async function keepContract(node: Node<Shop>, plain: Node, tree: z.ZodType<Tree>) {
   node.handle('order', (body) => (body.item === 'coffee' ? save(body) : (body.note?.length ?? 0)), {
     body: order,
@@ -129,7 +129,13 @@ function register<C, V extends VerbOf<C>>(
   to.handle(verb, run, { body: schema })
 }
 
-void [handleOutputs, simulateContract, keepContract, register]
+function keepConstraint<T extends { id: string }>(to: Node<{ put(body: T): number }>, body: z.ZodType<T>) {
+  to.handle('put', ({ id }) => id.length, { body })
+  to.handle('put', ({ id }) => id.length)
+  return (sim: Awaited<ReturnType<typeof simulate>>) => sim.node('a').call('any', 1)
+}
+
+void [keepConstraint, handleOutputs, simulateContract, keepContract, register]
 
 test('a handler gets the defaults that its type promises', async (t) => {
   const node = await createNode<Shop>({ bind: '127.0.0.1:0' })
