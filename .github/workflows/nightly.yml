@@ -30,8 +30,32 @@ jobs:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init --ulimit nofile=65536
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
       - run: chown -R root:root .
       - run: bash .ci/run ${{ matrix.command }}
+
+  # Each benchmark runs once, so that none stops working unnoticed. The figures of a shared runner mean nothing.
+  benchmark:
+    strategy:
+      fail-fast: false
+      matrix:
+        name: [client-cost, clients, command, groups, growth, jobs, joining, killed, late, main, mqtt,
+          one-more-peer, page, secure, store, streams, topics, turns]
+        options: ['']
+        include:
+          - name: growth
+            options: --memory
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    container:
+      image: node:20-bookworm
+      options: --privileged --init --ulimit nofile=65536
+    steps:
+      - uses: actions/checkout@v6
+      - run: chown -R root:root .
+      - run: apt-get update && apt-get install --yes --no-install-recommends nats-server redis-server
+      # A test run also compiles the helpers that some benchmarks import.
+      - run: npm test -- test/base
+      - run: bash .ci/run node bench/${{ matrix.name }}.js ${{ matrix.options }}
