@@ -2,7 +2,7 @@
  * Compares two runs of one workload. What succeeded in the old release must succeed in the new one, and
  * begin in the same order.
  *
- * One difference is known, and docs/reference/upgrading.md names it: calls beyond what their link has carried
+ * One difference is known, and docs/upgrading/from-0.6.md names it: calls beyond what their link has carried
  * so far wait for a measurement, so a stall or a shutdown can come before they are sent. The checker counts a
  * failure as such only if both parts of that cause are there.
  */
