@@ -84,7 +84,6 @@ function toCommonJs(text) {
       .map((binding) => `const ${binding.replaceAll(' as ', ': ')} = require(${path});`)
       .join(' ')
   const code = text
-    .replace(/^\/\/ (?:late|lazy):/gm, '// Getters for ')
     .replace(/^import ([^";]+) from (".*");$/gm, toRequire)
     .replace(/^import (".*");$/gm, 'require($1);')
     .replace(

@@ -157,9 +157,9 @@ test('the bundles hold our code and @noble/ciphers with its license, and load on
     .map((path) => readFileSync(path, 'utf8'))
     .join('\n')
   const found = (pattern: RegExp) => new Set([...text.matchAll(pattern)].map(([, name]) => name))
-  // esbuild writes the path of each file above its code.
+  // esbuild writes the path of each file above its code. "late" and "lazy" mark our generated getters.
   t.deepEqual(
-    found(/^\/\/ (?:\S*node_modules\/)?((?:@\w+\/)?[^/\s]+)\/\S+$/gm),
+    found(/^\/\/ (?!late:|lazy:)(?:\S*node_modules\/)?((?:@\w+\/)?[^/\s]+)\/\S+$/gm),
     new Set(['dist', '@noble/ciphers']),
   )
   const license = readFileSync('node_modules/@noble/ciphers/LICENSE', 'utf8').replace(/[“”]/g, '"')

@@ -196,7 +196,8 @@ test('a document of many megabytes is shared', async (t) => {
   t.is(bravo.doc.getText('book').length, 10_000_000)
 })
 
-test('the presence of a node ends with the node, and returns with it', async (t) => {
+// Awareness renews each state after 15 s of real time, which the other tests of this file can take.
+test.serial('the presence of a node ends with the node, and returns with it', async (t) => {
   const { sim, alpha, bravo } = await startShared(t)
   const users = (): unknown[] => [...alpha.awareness.getStates().values()].map(({ user }) => user)
   alpha.awareness.setLocalStateField('user', 'Ann')
