@@ -30,7 +30,7 @@ const GIVEN_PATH = process.env.PEERS_PATH || './peers.json'
 const TEXT = 'this is a test message'
 /** The node that joins and leaves. */
 const NEWCOMER = 'newcomer'
-const STOP_AT_DISCONNECT = new URL('./stop-at-disconnect.js', import.meta.url).href
+const STOP_AT_DISCONNECT = fileURLToPath(new URL('./stop-at-disconnect.js', import.meta.url))
 
 const paint = painter(process.stdout)
 // Reading these certificates costs a tenth of a second at each start, and no node here needs them.
@@ -117,7 +117,7 @@ function stopOnSignals(cluster) {
 async function showNewcomer(cluster, { path: peersPath, peers, names }, news) {
   const [{ address }] = cluster.members
   say(`\nThe address of one member is enough to join. The peers file does not have ${NEWCOMER}:`)
-  const how = { stdio: ['ignore', 'ignore', 'ignore', 'ipc'], nodeArgs: ['--import', STOP_AT_DISCONNECT] }
+  const how = { stdio: ['ignore', 'ignore', 'ignore', 'ipc'], program: STOP_AT_DISCONNECT }
   const network = (peers.network ?? 'zmqnet') === 'zmqnet' ? [] : ['--network', peers.network]
   const serve = run(['serve', '-n', NEWCOMER, '--seed', address, ...network], how)
   const fail = (what) => {
@@ -155,11 +155,11 @@ async function zmqnet(peersPath, ...args) {
 }
 
 /** Prints a command line and starts it. */
-function run(args, { stdio, variables = {}, nodeArgs = [] }) {
+function run(args, { stdio, variables = {}, program = PROGRAM }) {
   say('')
   say(paint('dim', `$ zmqnet ${args.map((arg) => (arg.includes(' ') ? `"${arg}"` : arg)).join(' ')}`))
   const { PEERS_PATH, ...env } = process.env
-  return spawn(process.execPath, [...nodeArgs, PROGRAM, ...args], { env: { ...env, ...variables }, stdio })
+  return spawn(process.execPath, [program, ...args], { env: { ...env, ...variables }, stdio })
 }
 
 function listOf(names) {
