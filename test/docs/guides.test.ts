@@ -16,8 +16,12 @@ test('no guide has a table of options', (t) => {
 })
 
 test('the README links to each page', (t) => {
+  // The notes of older releases are one link further.
+  const links =
+    textOf('README.md') +
+    textOf('docs/reference/upgrading.md').replaceAll('](../upgrading', '](docs/upgrading')
   t.deepEqual(
-    PAGES.filter((page) => page !== 'README.md' && !textOf('README.md').includes(`](${page}`)),
+    PAGES.filter((page) => page !== 'README.md' && !links.includes(`](${page}`)),
     [],
   )
 })
