@@ -105,6 +105,11 @@ test('a mesh renews all keys, rotates all and revokes one, while no call fails',
   await run('keys', 'revoke', ...names.splice(names.indexOf('worker-2'), 1), '--timeout', '30s')
   launch('worker-2')
   await running['worker-2'].untilErr((err) => err.includes('was revoked'), 'its refusal')
+  // A successor takes the calls while the other worker restarts.
+  names.push('worker-3')
+  await invite('worker-3')
+  launch('worker-3')
+  await isUp('worker-3')
   await restart(...names)
   await doctor()
   await stop('till')
