@@ -21,8 +21,8 @@ for (const [plant, { finds }] of Object.entries(PLANTS))
       paceMs: 200,
       plant: plant as PlantName,
       isCalm: true,
-      // A counter shows a fault only in some of its rounds.
-      forMs: finds === 'order' || finds === 'lifetime' ? 6000 : 0,
+      // A counter or a lock shows a fault only in some of its rounds.
+      forMs: ['order', 'lifetime', 'fence'].includes(finds) ? 6000 : 0,
     })
     t.true(
       findings.some(({ kind }) => kind === finds),
