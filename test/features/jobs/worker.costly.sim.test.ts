@@ -101,7 +101,7 @@ test('W10: the deadline begins with the handler, and fails a job that hangs', as
   t.is(contexts.get('hanging').signal.reason.code, 'EXPIRED')
   await sim.run(MINUTE)
   t.deepEqual(await ask({ runs: ['hanging'] }), [
-    { state: 'failed', error: 'Its deadline passed', isFinal: false },
+    { state: 'failed', error: 'Its deadline passed', isFinal: false, thrown: { code: 'EXPIRED' } },
   ])
   t.is(logged(/event handler:overdue/), 1)
 })
