@@ -73,6 +73,8 @@ export class ChangeFetcher {
  */
 export function limitReads(host: StoreHost, router: BatchTransport): BatchTransport {
   const limiter = createLimiter(host, router)
+  let valueBytes = 0
+  const replyBytes = (): number => valueBytes
   return {
     lateCode: router.lateCode,
     takesBatches: () => router.takesBatches(),
@@ -82,16 +84,20 @@ export function limitReads(host: StoreHost, router: BatchTransport): BatchTransp
         return router.attempt(kind, request, given)
       const endsAt = host.now + ms + lateMs
       const time = new TimeBudget(host.now + ms, lateMs === MAX_LATE_MS ? DEADLINE_MS : undefined)
-      const send = () => {
+      const send = async () => {
         const leftMs = Math.max(1, endsAt - host.now)
-        return router.attempt(kind, request, {
+        const reply = await router.attempt(kind, request, {
           ms: Math.min(ms, leftMs),
           lateMs: Math.max(0, leftMs - ms),
           signal,
         })
+        const { value } = (reply as Reply<'list'>).entries?.[0] ?? (reply as Reply<'get'>)
+        // The estimate fades slowly, because small and large values may alternate.
+        valueBytes = Math.max(value?.length ?? 0, Math.floor(0.9 * valueBytes))
+        return reply
       }
       const late = () => unavailable('the reads before it did not end in time, so it was not sent')
-      return limiter.run({ limits: { action: 'read', time, signal }, late, startsSlowly: true }, send)
+      return limiter.run({ limits: { action: 'read', time, signal }, late, replyBytes }, send)
     },
   }
 }
