@@ -98,7 +98,8 @@ test('a handler sees the id of a call that may run twice', async (t) => {
 
 test('the options of a handler are checked', async (t) => {
   const { sim, alpha } = await pair(() => {})
-  t.throws(() => alpha.handle('x', () => {}, { concurrency: 0 }), { message: /"concurrency" is at least 1/ })
+  t.throws(() => alpha.handle('x', () => {}, { concurrency: 0 }), { message: /from 1 to 1000, not 0/ })
+  t.throws(() => alpha.handle('x', () => {}, { concurrency: '4' }), { message: /not the text "4"/ })
   t.throws(() => alpha.use(5 as never), { message: /A middleware is a function, not number/ })
   await sim.close()
 })

@@ -17,7 +17,7 @@ Object.defineProperty(FeedBudget.prototype, 'parksIdle', {
   },
 })
 
-async function scene(t, { by = 'shop', heapBytes = 36e6, history = 0 } = {}) {
+async function scene(t, { by = 'shop', heapBytes = 18e6, history = 0 } = {}) {
   const wrapProcess = (_, settings, world) => [settings, { ...world, heapBytes: () => heapBytes }]
   const sim = await simulate({ seed: 1, nodes: ['shop', 'reader'], tickMs: 2000, wrapProcess })
   t.teardown(() => sim.close())

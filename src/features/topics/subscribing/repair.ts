@@ -163,9 +163,10 @@ export class GapRepair {
     }
     for (const message of unpackMessages(messages, this.#deps.host.now).messages) {
       const wanting = byTopic.get(message.topic) ?? []
-      for (const feed of wanting)
-        if (message.seq >= feed.reader.next)
-          feed.subscription.receive(feed, wanting.length > 1 ? ownCopy(message) : message)
+      for (const feed of wanting) {
+        const needsCopy = wanting.length > 1 && message.seq >= feed.reader.next
+        feed.subscription.receive(feed, needsCopy ? ownCopy(message) : message)
+      }
     }
   }
 }
