@@ -50,7 +50,7 @@ test.serial('the judge rejects a second run without `repeated`, also after a cra
 const { take, remove, deal } = GroupDispatcher.prototype
 const { merge } = GroupLedger.prototype
 const { learn } = Subscriber.prototype
-const { add } = OrderedStreamReader.prototype
+const { add, take: takeNext } = OrderedStreamReader.prototype
 const NO_HANDOVER = { handOver() {}, end() {} }
 const PLANTED = [
   ['a leader that tells no holder what is done', /ran twice/, FollowerReplicator, { notify() {} }],
@@ -129,7 +129,13 @@ const PLANTED = [
     OrderedStreamReader,
     {
       add(message, arrival) {
-        return add.call(this, message, arrival) || message.seq < this.next
+        // Few seeds have a duplicate of their own, so the second message of each stream comes again.
+        const isPassed = add.call(this, message, arrival) || message.seq < this.next
+        if (isPassed && message.seq === 2) this.again = [{ ...message, arrival }]
+        return isPassed
+      },
+      take() {
+        return this.again?.pop() ?? takeNext.call(this)
       },
     },
   ],
