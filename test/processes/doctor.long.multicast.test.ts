@@ -56,7 +56,8 @@ test('a missing, a revoked and an expired invitation are found', async (t) => {
   await until(() => stranger.status().seeds[0]?.problem, 'the stranger has tried')
   const client = authority.invite('ops', { client: true, allow: ['*'] }).line
   const members = await doctor(['--seed', alpha.address, '--invite', client])
-  t.deepEqual([...members.causes].sort(), ['expired expired', 'revoked revoked'], members.out)
+  t.deepEqual(members.causes, ['expired expired'], members.out)
+  t.like(JSON.parse(members.out).notes, [{ cause: 'revoked', subject: 'revoked' }])
   const { causes, out } = await doctor(['--seed', stranger.address])
   t.deepEqual(causes, [`not-invited ${plainAddress}`], out)
   const alone = await doctor(['--seed', plainAddress])
