@@ -53,8 +53,8 @@ export function validate(
     return { fault: 'the schema threw, or is asynchronous, which it must not be' }
   }
   // Only the keys are kept, because a library may put the rejected values beside them.
-  const issues = [...(result.issues ?? [])].slice(0, MAX_ISSUES).map(({ path = [], message }) => ({
-    path: Array.from(path, (part) => toKey(typeof part === 'object' ? part.key : part)),
+  const issues = [...(result.issues ?? [])].slice(0, MAX_ISSUES).map(({ path, message }) => ({
+    path: Array.from(path ?? [], (part) => toKey(typeof part === 'object' ? part.key : part)),
     message: String(message),
   }))
   const [first] = issues
