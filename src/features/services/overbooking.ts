@@ -2,6 +2,11 @@
  * Lets a caller with long event-loop turns send calls beyond a member's `concurrency` (V20). Such a caller
  * learns of a free slot only once per turn, so quick handlers would stand idle while its calls expire. The
  * further calls wait at the member instead, for at most one turn.
+ *
+ * That has a price. A call that returns to the caller loses its place in the order, and a member that blocks
+ * its event loop cannot return one. Programs rely on the order if only one member can take their calls, and
+ * give a blocking handler one slot. Such members are therefore overbooked only if calls would expire
+ * otherwise.
  */
 
 import { PROMPT_TURNS } from '../../base/clock.ts'
@@ -19,6 +24,9 @@ export class SlotOverbooking {
   readonly #host: Host
   /** The further calls that each member has earned with the prompt answers of one turn, and when. */
   readonly #answers = new WeakMap<ServiceProvider, { readonly at: number; extra: number }>()
+  /** How long the last prompt answer has held its slot. */
+  #slotMs = 0
+  #neededAt = Number.NEGATIVE_INFINITY
 
   constructor(host: Host) {
     this.#host = host
@@ -30,6 +38,7 @@ export class SlotOverbooking {
     const turnMs = this.#host.turnMs()
     if (now - startedAt >= PROMPT_TURNS * turnMs || !mayWait(call)) return
     if (name === this.#host.name || isBefore010(version)) return
+    this.#slotMs = Math.max(turnMs, now - startedAt)
     const answers = this.#answers.get(provider)
     const extra = 2 * (call.endsAt === undefined ? 1 : STREAM_TURNS)
     if (answers !== undefined && now - answers.at < turnMs / 2) answers.extra += extra
@@ -49,7 +58,22 @@ export class SlotOverbooking {
         continue
       if (!provider.isFailing && !provider.isStalled(now) && !provider.isCoolingDown(now)) best = provider
     }
-    return best !== undefined && mayWait(call) ? best : undefined
+    if (best === undefined || !mayWait(call)) return undefined
+    if (best.limit > 1 && candidates.length > 1) return best
+    // The need lasts while it is used (hysteresis), or a steady load would always wait until just before
+    // expiry.
+    const wasNeeded = now - this.#neededAt < PROMPT_TURNS * this.#host.turnMs()
+    if (!wasNeeded && !this.#wouldExpire(now, call, candidates)) return undefined
+    this.#neededAt = now
+    return best
+  }
+
+  /** True if the slots alone leave the first or the last call of a queue too little time for its answer. */
+  #wouldExpire(now: number, first: PendingCall, candidates: readonly ServiceProvider[]): boolean {
+    const { size = 1, last = first } = first.line ?? {}
+    const slots = candidates.reduce((sum, { limit }) => sum + limit, 0)
+    const spareMs = Math.min(first.time.leftMs(now), last.time.leftMs(now) - (size / slots) * this.#slotMs)
+    return spareMs < PROMPT_TURNS * this.#host.turnMs()
   }
 
   /** Returns the call's options. While its member may be overbooked, they allow it to wait there. */

@@ -50,6 +50,10 @@ async function play(name, { bytes, perTurn, concurrency, turns = TURNS }) {
 
 for (const [name, shape] of [
   ['call', { bytes: 10, perTurn: 20, concurrency: 2 }],
+  // One slot is overbooked only when the backlog nears the deadline, which takes long at this rate.
+  ['call', { bytes: 10, perTurn: 3, concurrency: 1, turns: 80 }],
+  ['call', { bytes: 10, perTurn: 20, concurrency: 1 }],
+  ['stream', { bytes: 10, perTurn: 8, concurrency: 1 }],
   ['call-by-name', { bytes: MIB, perTurn: 6 }],
   ['one-way', { bytes: MIB, perTurn: 4 }],
   ['one-way', { bytes: 600_000, perTurn: 4 }],
