@@ -79,7 +79,9 @@ export class FileDraft {
       )
     const hasGroup = own.gid === gid || chown(-1, gid)
     const isPrivate = this.#options.keeps === 'private'
-    const kept = mode & (hasGroup ? 0o777 : 0o707) & (isPrivate ? 0o770 : 0o777)
+    const allowed = mode & (isPrivate ? 0o770 : 0o777)
+    // The members of another group have counted as "others" so far, and keep those rights.
+    const kept = hasGroup ? allowed : (allowed & 0o707) | ((allowed & 0o007) << 3)
     const hasMode = succeeds(() =>
       orIfDenied(
         () => fs.fchmodSync(descriptor, kept),

@@ -97,6 +97,17 @@ for (const [what, when, functions, before, after, warning = /^$/] of [
     0o600,
     /could not keep its owner 4711/,
   ],
+  ...[
+    ['the authority file', 0o644],
+    ['the MQTT users', 0o600],
+  ].map(([what, after]) => [
+    what,
+    'of another group, which all can read,',
+    { statSync: ofService, fchownSync: failWith('EPERM') },
+    0o664,
+    after,
+    /could not keep its owner 4711/,
+  ]),
   [
     'the authority file',
     'whose folder cannot be synced',
