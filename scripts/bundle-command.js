@@ -9,6 +9,7 @@
 import { writeFileSync } from 'node:fs'
 import { join, relative, resolve, sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { compileFunction } from 'node:vm'
 import { build } from 'esbuild'
 import { ROOT } from './setup.js'
 
@@ -49,8 +50,12 @@ export async function bundleCommand(folder, options, license) {
     outExtension: { '.js': '.cjs' },
     write: false,
   })
-  for (const { path, text } of outputFiles)
-    writeFileSync(path, toCommonJs(text) + (text.includes('// node_modules/') ? license : ''))
+  for (const { path, text } of outputFiles) {
+    const code = toCommonJs(text)
+    // Module syntax that the conversion does not know must fail the build, and not a rarely used option.
+    compileFunction(code, [], { filename: path })
+    writeFileSync(path, code + (text.includes('// node_modules/') ? license : ''))
+  }
 }
 
 function loadLate({ onResolve, onLoad }) {

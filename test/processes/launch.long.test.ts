@@ -1,14 +1,17 @@
 /**
- * How the command starts: as one bundled file. All runs are of
- * real processes, and end before they would dial anybody or because nobody is there.
+ * How the command starts: from its bundled files. All runs are of real processes.
  */
 
+import { once } from 'node:events'
 import { copyFile, cp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:https'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { makeFolder, programPath } from '../cli/processes.ts'
 import { type Cleanup, startProgram } from '../support/child.ts'
+import { certificateIn } from '../support/mosquitto.ts'
+import { skipsWithout } from '../support/skip.ts'
 
 const TOP = fileURLToPath(new URL('../../../', import.meta.url))
 
@@ -74,4 +77,39 @@ test('send loads no package that only other commands need, and no add-on but zer
   t.deepEqual(packagesOf(paths.filter((path) => path.endsWith('.node'))), ['zeromq'])
   for (const name of ['winston', 'prom-client', 'dns-packet', '@opentelemetry'])
     t.false(packagesOf(paths).includes(name), name)
+})
+
+test('as in 0.9, the bundled command calls a worker over HTTPS', async (t) => {
+  if (skipsWithout(t, 'openssl')) return
+  const { ca, cert, key } = certificateIn(await makeFolder(t))
+  const server = createServer({ cert: await readFile(cert), key: await readFile(key) }, (_, response) =>
+    response.setHeader('content-type', 'application/json').end('42'),
+  )
+  t.teardown(() => void server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const argv = [
+    'handle',
+    'ask',
+    '--bind',
+    '127.0.0.1:0',
+    '--url',
+    `https://127.0.0.1:${server.address().port}`,
+  ]
+  const worker = startProgram(t, process.execPath, [programPath, ...argv], {
+    env: { NODE_EXTRA_CA_CERTS: ca },
+  })
+  const [, seed] = await worker.until(() => /listens on (\S+)\s/.exec(worker.output), 'its address')
+  const { out, err } = await node(t, programPath, 'call', 'ask', '--seed', seed)
+  t.is(out, '42\n', err)
+})
+
+test('as in 0.9, serve answers its first /metrics after an upgrade has removed its files', async (t) => {
+  const folder = await copyOfCommand(t)
+  const argv = [join(folder, 'bin', 'zmqnet.js'), 'serve', '--json', '--bind', '127.0.0.1:0', '--http', '0']
+  const [, url] = await startProgram(t, process.execPath, argv).until(
+    (out) => /"url":"(.*?)"/.exec(out),
+    'its URL',
+  )
+  await rm(join(folder, 'dist'), { recursive: true })
+  t.regex(await (await fetch(`${url}/metrics`)).text(), /^zmqnet_/m)
 })

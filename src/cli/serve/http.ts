@@ -60,6 +60,8 @@ export async function openHttp(
   if (values.http === undefined) return undefined
   const { answerWhileStarting, listenHttp } = await import('../../integrations/http/listen.ts')
   const { serveHttp } = await import('../../integrations/http/server.ts')
+  // By the first scrape, an upgrade may have replaced this file. The bundle still defers prom-client.
+  await import('../../integrations/http/monitor/metrics.ts')
   const options = await pageOptionsOf(context)
   const server = await listenHttp(values.http)
   const started = answerWhileStarting(server, isGateway)
