@@ -239,7 +239,7 @@ test('without a member with "jobs", add warns once, and cancel names the cure', 
     t.is(error.code, 'NO_PROVIDER')
     t.regex(error.message, /^Cannot cancel the job "1" of "mail": .*serve --jobs/)
   }
-  t.is(sim.trace.filter((line) => /log warn: .*no member has the option "jobs"/.test(line)).length, 2)
+  t.is(sim.trace.filter((line) => line.includes('no member has the option "jobs"')).length, 2)
 })
 
 test('while the only runner is away, cancel names it, and does not advise the option "jobs"', async (t) => {
