@@ -18,6 +18,8 @@ const PROGRAM = fileURLToPath(new URL('../bin/zmqnet.js', import.meta.url))
 const NAMES = ['alpha', 'bravo', 'charlie']
 /** The stranger waits for its whole timeout. A slow device needs a longer one to get to the handshake. */
 const STRANGER_TIMEOUTS = ['500ms', '5s', '30s']
+/** On a slow or busy device, a secure connection can take longer than the default timeout. */
+const TIMEOUT = ['-t', '30s']
 /** The exit code when a signal came before the work was done. */
 const STOPPED = 130
 
@@ -65,7 +67,7 @@ async function show(folder, nodes) {
       if (peer !== node.name) await Promise.race([node.until('peer:alive', peer), ...failures])
   say('\nThe three nodes have found each other. A client sends a message:')
   const { address: seed } = await alpha.until('listening')
-  await run('send', '--seed', seed, '--invite', 'ops.invite', 'this is a test message')
+  await run('send', '--seed', seed, '--invite', 'ops.invite', ...TIMEOUT, 'this is a test message')
 
   say(
     '\nA stranger has an invitation to a mesh with the same name, from another authority. It cannot get in:',
@@ -79,9 +81,9 @@ async function show(folder, nodes) {
   await alpha.until('security:refused')
 
   say('\nCharlie is revoked. From now on, nobody admits it:')
-  await run('keys', 'revoke', 'charlie')
+  await run('keys', 'revoke', 'charlie', ...TIMEOUT)
   await bravo.until('link:down', 'charlie')
-  await run('status', '--seed', seed, '--invite', 'ops.invite')
+  await run('status', '--seed', seed, '--invite', 'ops.invite', ...TIMEOUT)
   return 0
 }
 
