@@ -54,12 +54,13 @@ export class ShutdownAdmission {
     if (this.#polledPeers.has(to)) return
     this.#polledPeers.add(to)
     while (to.absence === undefined) {
-      const rejected = to.pending.all().filter(wantsAdmission)
-      const last = rejected.at(-1)
+      const last = to.pending.all().findLast(wantsAdmission)
       if (last === undefined) break
       const query = { member: to.peer, sequence: last.sequence }
       if (runningCalls(driver.core).length > 0 && (await askAwaits(operations, to.peer, query))) {
-        for (const operation of rejected) driver.core.outbound.caller.resend(driver.now, operation)
+        // The admission covers all lower numbers, including those whose rejection came during the query.
+        for (const operation of to.pending.all().filter(wantsAdmission))
+          if (operation.sequence <= last.sequence) driver.core.outbound.caller.resend(driver.now, operation)
         driver.afterCommand()
       } else await driver.pause(POLL_INTERVAL_MS)
     }

@@ -1,0 +1,26 @@
+/** The caller's side of shutdown admission (E5). */
+
+import test from 'ava'
+import { ShutdownAdmission } from '../../../src/compat/heuristics/admission.ts'
+
+test('E5: an admission resends all that it covers, also what was rejected during the query', async (t) => {
+  const [resent, rejected] = [[], { by: 1 }]
+  const pending = [{ sequence: 1 }, { sequence: 2, rejected }, { sequence: 3 }].map((each) => ({
+    ...each,
+    request: {},
+  }))
+  const to = { peer: 'closing', pending: { all: () => pending } }
+  const caller = { pending: { all: () => [running], get: () => running } }
+  const running = { caller, ticket: {}, message: { kind: 'request' } }
+  const core = {
+    inbound: { runningCount: 1, callers: () => [caller] },
+    outbound: { caller: { resend: (_, { sequence }) => resent.push(sequence) } },
+  }
+  const attempt = async () => {
+    for (const operation of pending) operation.rejected = rejected
+    return true
+  }
+  const driver = { core, afterCommand: () => pending.splice(0) }
+  await new ShutdownAdmission({ driver, operations: { attempt } }).seek(to)
+  t.deepEqual(resent, [1, 2])
+})
