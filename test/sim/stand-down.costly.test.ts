@@ -291,6 +291,21 @@ test('J13: a revoked leader of a group leaves its backlog to the valid members',
   t.is(new Set(runs.map(({ id }) => id)).size, 20)
 })
 
+test('J13: a revoked leader starts no message that was waiting for its write-ahead', async (t) => {
+  const { sim, revoke } = await mesh(t)
+  const runs = []
+  for (const name of ['bravo', 'charlie']) {
+    await sim.settle(sim.node(name).subscribe('orders', () => void runs.push(name), { group: 'mail' }))
+    await sim.run(1000)
+  }
+  sim.stall('charlie', 400)
+  for (const id of [1, 2]) void sim.node('alpha').publish('orders', id)
+  await sim.run(50)
+  await revoke('bravo')
+  await sim.run(30_000)
+  t.deepEqual([...new Set(runs)], ['charlie'])
+})
+
 test('J13: a revoked member confirms no publication, and its errors name the invitation', async (t) => {
   const { sim, revoke } = await mesh(t, { store: ['alpha'] })
   const bravo = sim.node('bravo')

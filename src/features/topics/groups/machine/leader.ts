@@ -134,8 +134,6 @@ export class GroupLeader {
     this.#notifyFollowers(now)
     if (now >= this.#moving.dueAt) this.#moving.clients.clear()
     if (this.#moving.clients.size > 0 || !this.#mayDeal(now) || !this.#context.view.isSettled()) return
-    // The valid members run the backlog of a member that stands down.
-    if (this.#context.view.mesh.stoodDown !== undefined) return
     if (this.#unclaimed.size > 0) this.#blameUnclaimed()
     if (now - this.#crashedAt < RECOVER_MS && !this.#isCopied) return
     for (const worker of this.dispatcher.deal(now, this.#isLastReplica(now))) this.#polls.answer(now, worker)
@@ -260,7 +258,9 @@ export class GroupLeader {
 
   /** After a partition or stall, false until the leader knows what other replicas have completed (G18). */
   #mayDeal(now: number): boolean {
-    const { partitions } = this.#context.view
+    const { partitions, mesh } = this.#context.view
+    // The valid members run the backlog of a member that stands down.
+    if (mesh.stoodDown !== undefined) return false
     if (this.state !== 'leading' || partitions.awaitsParticipants(now)) return false
     return !partitions.isRejoining(now) || this.#hasQueriedAll
   }
