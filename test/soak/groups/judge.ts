@@ -4,9 +4,6 @@
  *
  * Without a fault, nothing is lost, and there is no gap and no warning. With faults, nothing is lost in
  * silence, unless all that had it have crashed.
- *
- * A leader cannot know whether a hung replica returns, so it may report `group-lost`. Here it does return,
- * and all messages must still run.
  */
 
 import type { Gap, GroupGap } from '../../../src/index.ts'
@@ -121,10 +118,8 @@ export function judge(
   for (const { value, one, whose } of missing)
     if (!endedWithTakers(one.from, one.at, { handovers, warnings, incidents: sim.incidents }))
       found.push(`${value} of ${one.from} at ${one.at} is lost without a gap for ${whose}`)
-  const hangs = { faults: hangsOf(chronicle) }
   for (const { reason, from, at } of [...gaps, ...readings.flatMap(({ gaps }) => gaps)])
-    if (!hadFault(chronicle, 0, at) && !(reason === 'group-lost' && hadFault(hangs, at, at)))
-      found.push(`the gap ${reason} of ${from} at ${at} had no fault`)
+    if (!hadFault(chronicle, 0, at)) found.push(`the gap ${reason} of ${from} at ${at} had no fault`)
   for (const { by, text, at } of warnings)
     if (!hadFault(chronicle, 0, at)) found.push(`the warning of ${by} at ${at} had no fault: ${text}`)
   return [...found, ...sim.errors.map((error) => `an error was logged at ${error}`)]
@@ -155,12 +150,11 @@ function disruptionsOf(chronicle: Chronicle): Period[] {
 }
 
 /** The messages that the group or a subscriber lacks without a gap, a warning or a crash of all holders. */
-function unreported({ sent, runs, gaps, readings, warnings, wipes, faults }: Chronicle) {
+function unreported({ sent, runs, gaps, readings, warnings, wipes }: Chronicle) {
   const ended = endedValues(runs)
   const isWiped = ({ at, hasClosed }: Sent) =>
     wipes.some((wipe) => at <= wipe.at && (at < wipe.since + SUBSCRIBE_MS || hasClosed))
-  const afterFaults = gaps.filter(({ at }) => hadFault({ faults }, 0, at))
-  const group = { whose: 'the group', got: ended, gaps: afterFaults, isOwed: (one: Sent) => !isWiped(one) }
+  const group = { whose: 'the group', got: ended, gaps, isOwed: (one: Sent) => !isWiped(one) }
   const subscribers = readings
     .filter(({ stays }) => stays)
     .map(({ by, since, values, gaps }) => ({

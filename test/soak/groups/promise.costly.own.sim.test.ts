@@ -47,30 +47,6 @@ test.serial('the judge rejects a second run without `repeated`, also after a cra
   t.deepEqual(judgeFlags([1000], [first, [2000, false]]), ['1 ran again at 2000 without the flag repeated'])
 })
 
-test.serial('without a fault, the judge accepts only `group-lost`, and only while a node is hung', (t) => {
-  const isAccepted = (reason, at, blockMs) => {
-    const chronicle = newChronicle(false)
-    chronicle.blocks.push({ by: 'a', from: 0, to: blockMs })
-    chronicle.gaps.push({ reason, from: 'b', at })
-    return judge(chronicle, { incidents: [], trace: [], errors: [] }).length === 0
-  }
-  t.true(isAccepted('group-lost', 13_000, 14_000))
-  t.false(isAccepted('slow', 13_000, 14_000))
-  t.false(isAccepted('group-lost', 7000, 14_000))
-  t.false(isAccepted('group-lost', 30_000, 14_000))
-  t.false(isAccepted('group-lost', 10_000, 8000))
-})
-
-test.serial('the `group-lost` of a hung node excuses no missing message', (t) => {
-  const chronicle = newChronicle(false)
-  chronicle.blocks.push({ by: 'a', from: 0, to: 14_000 })
-  chronicle.gaps.push({ reason: 'group-lost', from: 'b', at: 13_000 })
-  chronicle.sent.set(1, { from: 'b', incarnation: 1, topic: 'orders/1', seq: 1, at: 5, isConfirmed: false })
-  t.deepEqual(judge(chronicle, { incidents: [{ kind: 'up', name: 'b', atMs: 0 }], trace: [], errors: [] }), [
-    '1 of b at 5 is lost without a gap for the group',
-  ])
-})
-
 const { take, remove, deal } = GroupDispatcher.prototype
 const { merge } = GroupLedger.prototype
 const { learn } = Subscriber.prototype
