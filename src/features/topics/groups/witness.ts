@@ -8,7 +8,7 @@ import { coalesce, type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import { FilterIndex } from '../protocol/filters.ts'
 import { DEAD_MS } from '../publishing/backpressure.ts'
 import { GROUPS } from './messages.ts'
-import { groupIdOf, hasCrashed, type Participant, participantsOf } from './participants.ts'
+import { groupIdOf, hasCrashed, holdersOf, type Participant, participantsOf } from './participants.ts'
 
 const MAX_GROUPS = 4096
 
@@ -90,18 +90,17 @@ export class GroupWitness {
   }
 
   #follow(key: string, seen: SeenGroup, participants: readonly Participant[]): void {
-    // A replica that lists no epoch, such as one of 0.7, is taken to have the known one.
-    const holdersOf = (wanted: number): Participant[] =>
-      participants.filter(({ holds, epoch = wanted }) => holds && epoch === wanted && wanted !== 0)
     const next = participants.find(({ epoch }) => epoch)?.epoch
-    if (next !== undefined && holdersOf(seen.epoch).length === 0) {
+    if (next !== undefined && holdersOf(participants, seen.epoch).length === 0) {
+      // A hung replica still has the backlog, until it dies.
+      if (holdersOf(participantsOf(this.#host, true).get(key) ?? [], seen.epoch).length > 0) return
       // A leader that learns of a lost epoch continues it. So this leader has not heard from any witness.
       const text = `All replicas of the group "${seen.group}" have failed, so its backlog may be lost`
       if (this.lostEpoch(key) !== 0)
         this.#host.lost(`backlog ${seen.group}`, `${text}; ${remedyOf(seen.group)}`)
       seen.epoch = next
     }
-    const replicas = holdersOf(seen.epoch)
+    const replicas = holdersOf(participants, seen.epoch)
     if (replicas.length > 0 || this.lostEpoch(key) === 0) seen.replicas = replicas
   }
 

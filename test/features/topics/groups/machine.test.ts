@@ -16,6 +16,7 @@ function machine() {
     mesh,
     roster,
     lostEpoch: () => 0,
+    hasBlockedReplica: () => false,
     expectsSuccessor: () => false,
     isSettled: () => true,
     isFull: () => false,

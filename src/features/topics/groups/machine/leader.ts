@@ -10,6 +10,7 @@ import { GroupDispatcher, type WorkerState } from './dispatcher.ts'
 import { LeaderElection, type ReplicaRoleContext } from './election.ts'
 import type { Answers, Copied, Outcome, RequestOf } from './events.ts'
 import { type Flush, FollowerReplicator } from './follower-replicator.ts'
+import { MissingEpochs } from './missing-epochs.ts'
 import { PendingPolls } from './polls.ts'
 
 export const MAX_WORKERS = 4096
@@ -38,6 +39,7 @@ export class GroupLeader {
   readonly dispatcher: GroupDispatcher
   readonly #context: LeaderContext
   readonly #polls: PendingPolls
+  readonly #missing: MissingEpochs
   /** Keyed by the follower's member name, incarnation and rank. */
   readonly #replicators = new Map<string, FollowerReplicator>()
   #state: State
@@ -54,6 +56,7 @@ export class GroupLeader {
   constructor(context: LeaderContext) {
     this.#context = context
     this.dispatcher = new GroupDispatcher(context.ledger, context.view.partitions)
+    this.#missing = new MissingEpochs(context.view, context.ledger)
     this.#polls = new PendingPolls({
       dispatcher: this.dispatcher,
       emit: context.emit,
@@ -126,6 +129,7 @@ export class GroupLeader {
         this.#polls.answer(now, worker)
     }
     this.#replicate(new Map())
+    this.#checkAwaitedEpochs(now)
     this.#dealSoon()
   }
 
@@ -218,11 +222,14 @@ export class GroupLeader {
     const crashed = states.filter(({ leader, incarnation }) => hasCrashed(view.mesh, leader, incarnation))
     if (crashed.length > 0) this.#crashedAt = now
     if (!this.#hasLed) this.dispatcher.blame(new Set(crashed.flatMap(({ running }) => running)))
-    for (const { epoch } of answers.values()) this.#checkEpoch(now, epoch)
+    const isQuerying = this.#followers.some(({ member }) => !answers.has(member))
+    for (const { epoch } of answers.values()) this.#checkEpoch(now, epoch, isQuerying)
     for (const workerId of this.#adopt(now, answers)) moving.delete(workerId)
     this.#inheritRuns(now, answers)
-    if (ledger.epochs.size === 0) ledger.addEpoch(1 + view.mesh.random.below(2 ** 32))
-    if (!ledger.epochs.has(ledger.epoch)) [ledger.epoch = 0] = ledger.epochs
+    // An awaited epoch continues as with a partial copy, so that the next leader also misses it.
+    const { awaited } = this.#missing
+    if (ledger.epochs.size + awaited.length === 0) ledger.addEpoch(1 + view.mesh.random.below(2 ** 32))
+    if (!ledger.epochs.has(ledger.epoch)) [ledger.epoch = 0] = [...ledger.epochs, ...awaited]
     this.#moving = { clients: moving, dueAt: now + MOVE_MS }
     this.#hasLed = true
     ledger.leaderState = undefined
@@ -286,14 +293,29 @@ export class GroupLeader {
     return known.flatMap(({ party: participant, report }) => (participant.leaves ? [] : [report.worker]))
   }
 
-  /** Reports `group-lost` if a participant or worker was in an epoch that no replica has in full (G6). */
-  #checkEpoch(now: number, epoch: number): void {
+  /**
+   * Reports `group-lost` if a participant or worker was in an epoch that no replica has in full (G6). Returns
+   * false while that is undecided.
+   */
+  #checkEpoch(now: number, epoch: number, isQuerying: boolean): boolean {
     const { view, ledger } = this.#context
-    if (epoch === 0 || ledger.epochs.has(epoch)) return
+    const verdict = this.#missing.check(now, epoch, isQuerying)
+    if (verdict !== 'lost') return verdict === 'held'
     ledger.addEpoch(epoch)
     const gap = { from: view.mesh.name, incarnation: 0, topic: '', seq: epoch, last: 0, reason: 'group-lost' }
     const entry = ledger.add(gapItem(gap), now)
     if (entry !== undefined) this.add(entry)
+    return true
+  }
+
+  #checkAwaitedEpochs(now: number): void {
+    const decided = this.#missing.awaited.filter((epoch) =>
+      this.#checkEpoch(now, epoch, !this.#hasQueriedAll),
+    )
+    if (decided.length === 0) return
+    // Only a new copy passes the epoch and its gap on to the followers.
+    this.#dropReplicators(() => true)
+    this.#replicate(new Map())
   }
 
   /** Keeps exactly one replicator for each follower. */
@@ -354,8 +376,8 @@ export class GroupLeader {
     const { report } = request
     this.#renew(now, worker, participant)
     // A replica that was isolated brings its epoch with its ledger, so check only once all were queried.
-    const isKnown = this.#hasQueriedAll
-    if (isKnown) this.#checkEpoch(now, report.epoch)
+    const isKnown =
+      this.#hasQueriedAll && !this.#missing.awaits(report.epoch) && this.#checkEpoch(now, report.epoch, false)
     const epoch = isKnown || report.epoch === 0 ? this.#context.ledger.epoch : report.epoch
     this.#polls.park(now, worker, { request, epoch })
     return 'parked'
