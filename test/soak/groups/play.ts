@@ -49,8 +49,10 @@ export async function play(run: SeedRun): Promise<{ faults: string[]; chronicle:
   const endsAt = sim.now + 120_000
   const isQuiet = () =>
     programs.scripts.size + programs.publishing === 0 && sim.now >= programs.busyUntil + QUIET_MS
+  // A gap `group-lost` settles all earlier messages, also those that still wait for a worker.
+  const isWorking = () => chronicle.runs.some(({ startedAt }) => sim.now - startedAt < 1000)
   await sim.run(5000)
-  while (sim.now < endsAt && !(isQuiet() && isSettled(chronicle))) await sim.run(1000)
+  while (sim.now < endsAt && (isWorking() || !(isQuiet() && isSettled(chronicle)))) await sim.run(1000)
   return { faults: judge(chronicle, sim), chronicle }
 }
 
