@@ -66,16 +66,20 @@ export class PublishConfirmations {
 
   #ask(pending: Pending): void {
     const { group, message, asked } = pending
-    for (const { participants } of this.#acks.groupsOf(message.topic, group)) {
-      for (const { member } of participants.filter(canConfirm)) {
-        if (asked.has(member)) continue
-        asked.add(member)
-        void this.#acks.ask(member, message, group).then((isHeld) => {
-          asked.delete(member)
-          if (isHeld === true && this.#pending.delete(pending)) pending.resolve(member)
-        })
-      }
-    }
+    for (const { participants } of this.#acks.groupsOf(message.topic, group))
+      for (const { member } of participants.filter(canConfirm))
+        if (!asked.has(member)) this.#askReplica(pending, member)
+  }
+
+  /** An undecided replica is asked again, even if it is leaving by now: it may still finish the message. */
+  #askReplica(pending: Pending, member: string): void {
+    const { group, message, asked } = pending
+    asked.add(member)
+    void this.#acks.ask(member, message, group).then((isHeld) => {
+      asked.delete(member)
+      if (isHeld === true && this.#pending.delete(pending)) pending.resolve(member)
+      else if (isHeld === undefined && this.#pending.has(pending)) this.#askReplica(pending, member)
+    })
   }
 
   #fail(pending: Pending, code: 'TIMEOUT' | 'CLOSED', when: string): void {

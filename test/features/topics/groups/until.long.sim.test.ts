@@ -105,6 +105,34 @@ both('a holder that leaves does not count', ['a'], async (t, { sim, join, order,
   t.deepEqual(values(), [1])
 })
 
+/** The last replica begins to close while three messages are on their way. Each handler takes `ms`. */
+async function closeUnderway(t, { ms, drain, hasSuccessor = false }) {
+  const { sim, join, values } = await scene(t, ['a', 'b'], { network: { delayMs: [5, 5] } })
+  await join('a', { ms })
+  await sim.settle(sim.node('shop').publish('orders/1', -1, MAIL))
+  await sim.run(ms + 100)
+  const all = Promise.allSettled(numbers(3).map((id) => sim.node('shop').publish('orders/1', id, MAIL)))
+  await sim.run(2)
+  void sim.node('a').close({ drain })
+  await sim.run(20)
+  if (hasSuccessor) await join('b')
+  const results = (await sim.settle(all)).map(({ value, reason }) => value?.ok ?? reason.code)
+  await sim.run(1000)
+  return { results, ran: values().slice(1) }
+}
+
+for (const ms of [0, 30, 370, 1500])
+  for (const hasSuccessor of [false, true])
+    test(`G16: a replica that began to close confirms what it ${hasSuccessor ? 'hands over' : 'finishes'} (${ms} ms each)`, async (t) => {
+      const found = await closeUnderway(t, { ms, drain: 10_000, hasSuccessor })
+      t.deepEqual(found, { results: [true, true, true], ran: [0, 1, 2] })
+    })
+
+test('G16: a replica that began to close does not confirm what its drain cuts off', async (t) => {
+  const { results } = await closeUnderway(t, { ms: 400, drain: 600 })
+  t.deepEqual(results, [true, 'TIMEOUT', 'TIMEOUT'])
+})
+
 both('a rolling restart of the holders rejects nothing', ['a', 'b'], async (t, parts) => {
   const { sim, join, party, values } = parts
   for (const name of ['a', 'b']) await join(name, { ms: 5 })

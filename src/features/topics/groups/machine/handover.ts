@@ -9,6 +9,8 @@ import type { GroupLeader } from './leader.ts'
 export interface HandoverPlan {
   /** The members to try, in order. Empty if there is nothing to send. */
   readonly receivers: readonly string[]
+  /** A leader's open entries when the handover began. Its copy may lack later ones. */
+  readonly ids?: ReadonlySet<string>
   /** True if the receiver may be missing an epoch of this replica, and so needs a complete copy. */
   readonly catchesUp: boolean
   /** The least complete copy that counts as a successful handover. */
