@@ -117,6 +117,22 @@ function following() {
   return me
 }
 
+test('G19: a follower keeps the final notice of its former leader, until the next one has queried it', (t) => {
+  const stateAfter = (isQueried) => {
+    const { step, look, take } = machine()
+    look('new', 'old!', 'me')
+    const { ledger } = take('subscribe')
+    const { id } = ledger.add(MESSAGE, 0)
+    const legacy = { leader: 'old', incarnation: 1, running: [], crashes: [] }
+    Object.assign(ledger, { epoch: 7, leaderState: legacy })
+    if (isQueried) step({ kind: 'survey', from: 'new', epochs: [] })
+    step({ kind: 'notice', from: 'old', notice: { done: [id], legacy: { ...legacy, final: [] }, size: 0 } })
+    return [take('answer').answer, ledger.isDone(id), ledger.leaderState.final]
+  }
+  t.deepEqual(stateAfter(false), [false, true, []])
+  t.deepEqual(stateAfter(true), [false, false, undefined])
+})
+
 test('G6: a follower refuses the survey for 10 s while its copy is only a part', (t) => {
   const { step, take } = following()
   const isRefused = (now) => {

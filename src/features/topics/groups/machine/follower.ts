@@ -75,8 +75,11 @@ export class GroupFollower {
     const ledger = this.#context.ledger()
     const follows = ledger && this.follows(request.from)
     this.#context.emit({ kind: 'answer', request, answer: follows })
-    if (ledger === undefined || !follows) return
+    // A former leader's final notice still counts, unless the next leader has asked for this ledger (G19).
+    const isFinal = legacy.final !== undefined && size !== undefined
+    if (ledger === undefined || !(follows || (isFinal && !this.#isAsked))) return
     for (const id of done) ledger.finish(id)
+    if (!follows) return void ledger.inherit(legacy)
     ledger.leaderState = { ...legacy, clients: legacy.clients ?? ledger.leaderState?.clients ?? [] }
     if (size !== undefined && ledger.open.size > size)
       this.#sendOrphans(now, ledger, { to: request.from, size })
@@ -90,6 +93,10 @@ export class GroupFollower {
     this.#pendingQueries.delete(task)
     if (query !== undefined)
       this.#answer(query.request, query.leader === this.leader && this.#isEnough(now, copied))
+  }
+
+  get #isAsked(): boolean {
+    return this.isQueried || this.#pendingQueries.size > 0
   }
 
   /** A partial copy suffices only after COMPLETE_COPY_MS. Before that, a refusal causes a new query. */
