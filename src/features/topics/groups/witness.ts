@@ -20,6 +20,8 @@ interface SeenGroup {
   epoch: number
   /** The last replicas with a complete copy. Empty once one of them has ended the epoch on purpose. */
   replicas: readonly Participant[]
+  /** True if the group went on while those replicas were hung, so that its gap was deferred (G6). */
+  isDeferred?: boolean
   /** The awake time since which the group has no participant. */
   vanishedAt?: number | undefined
 }
@@ -90,18 +92,27 @@ export class GroupWitness {
   }
 
   #follow(key: string, seen: SeenGroup, participants: readonly Participant[]): void {
-    const next = participants.find(({ epoch }) => epoch)?.epoch
-    if (next !== undefined && holdersOf(participants, seen.epoch).length === 0) {
-      // A hung replica still has the backlog, until it dies.
-      if (holdersOf(participantsOf(this.#host, true).get(key) ?? [], seen.epoch).length > 0) return
-      // A leader that learns of a lost epoch continues it. So this leader has not heard from any witness.
-      const text = `All replicas of the group "${seen.group}" have failed, so its backlog may be lost`
-      if (this.lostEpoch(key) !== 0)
-        this.#host.lost(`backlog ${seen.group}`, `${text}; ${remedyOf(seen.group)}`)
-      seen.epoch = next
+    const isLost = holdersOf(participants, seen.epoch).length === 0 && this.lostEpoch(key) !== 0
+    // A hung replica still has the backlog, until it dies.
+    if (isLost && seen.replicas.some((replica) => this.#isHung(replica))) {
+      seen.isDeferred ||= participants.length > 0
+      return
     }
+    const next = participants.find(({ epoch }) => epoch)?.epoch
+    // A leader that learns of a lost epoch continues it. So one with another epoch has heard from no witness.
+    if (isLost && (next !== undefined || (seen.isDeferred && participants.length === 0))) {
+      const text = `All replicas of the group "${seen.group}" have failed, so its backlog may be lost`
+      this.#host.lost(`backlog ${seen.group}`, `${text}; ${remedyOf(seen.group)}`)
+    }
+    seen.isDeferred &&= isLost && participants.length > 0 && next === undefined
+    if (next !== undefined && holdersOf(participants, seen.epoch).length === 0) seen.epoch = next
     const replicas = holdersOf(participants, seen.epoch)
     if (replicas.length > 0 || this.lostEpoch(key) === 0) seen.replicas = replicas
+  }
+
+  #isHung({ member, incarnation }: Participant): boolean {
+    const peer = this.#host.peer(member)
+    return peer?.hung === true && peer.incarnation === incarnation && peer.state !== 'dead'
   }
 
   #hasFailed({ member, incarnation, drops }: Participant): boolean {

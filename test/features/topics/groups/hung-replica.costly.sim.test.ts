@@ -1,6 +1,7 @@
 /** A replica whose event loop is blocked still has the backlog, so the backlog is not lost yet (G6). */
 
 import test from 'ava'
+import { awaitsMetadata } from '../../../../src/features/topics/groups/participants.ts'
 import { scene } from './scene.ts'
 
 /** The only replica, "a", blocks with a backlog of 20 messages. */
@@ -102,3 +103,30 @@ for (const isKilled of [false, true])
     await sim.run(90_000)
     t.deepEqual(reports(), isKilled ? ['warning'] : [])
   })
+
+for (const end of ['stop', 'crash'])
+  for (const isKilled of [false, true])
+    test(`G21: after a ${end} of the next leader, the members ${isKilled ? 'warn when the hung replica is killed' : 'do not warn if the hung replica resumes'}`, async (t) => {
+      const { sim, join, reports } = await blocked(t, 40_000)
+      await join('b')
+      await sim.run(5000)
+      await sim[end]('b')
+      await sim.run(5000)
+      t.deepEqual(reports(), [])
+      if (isKilled) sim.crash('a')
+      await sim.run(90_000)
+      t.deepEqual(reports(), isKilled ? ['warning', 'warning'] : [])
+    })
+
+test('G6: a silent address may be a blocked replica only in a secure mesh', (t) => {
+  const listed = (text) => ({ peers: () => [{ state: 'suspect', problem: { text } }], introduced: () => [] })
+  const card = { announced: { 'zmqnet.groups': [] } }
+  const introduced = (problem) => ({ peers: () => [], introduced: () => [{ card, problem }] })
+  for (const hostOf of [listed, introduced]) {
+    const awaits = (problem, all) => awaitsMetadata({ ...hostOf(problem), certificates: () => all })
+    t.deepEqual(
+      [awaits('no answer', [{}]), awaits('refused', [{}]), awaits('no answer', [])],
+      [true, false, false],
+    )
+  }
+})
