@@ -416,3 +416,15 @@ test('G11: when all holders close with drain: 0, a warning counts the backlog', 
   await sim.settle(Promise.all(['a', 'b'].map((name) => sim.node(name).close({ drain: 0 }))))
   t.regex(sim.trace.join(), /Messages of groups that still waited for their handover .* cut off: 5/)
 })
+
+test('G10: the last replica outlasts its own worker while a client moves to it', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
+  const own = await join('a', { ms: 20 })
+  const client = await sim.client({ seeds: ['b'] })
+  await join(client, { ms: 20 })
+  await publish(100)
+  for (const to of ['a', 'shop']) sim.setFaults({ delayMs: [200, 200] }, { from: 'client-1', to })
+  await sim.stop('b')
+  own.close()
+  t.deepEqual(await faults(), {})
+})
