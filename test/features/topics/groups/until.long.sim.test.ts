@@ -133,6 +133,22 @@ test('G16: a replica that began to close does not confirm what its drain cuts of
   t.deepEqual(results, [true, 'TIMEOUT', 'TIMEOUT'])
 })
 
+test('G16: a message for a late successor waits until it also reaches the closing leader', async (t) => {
+  const { sim, join, publish, values } = await scene(t, ['a', 'b'])
+  await join('a', { ms: 8000 })
+  await publish(1)
+  void sim.node('a').close({ drain: 20_000 })
+  await sim.run(500)
+  sim.setFaults({ delayMs: [200, 200] }, { from: 'a', to: 'shop' })
+  const from = sim.trace.length
+  const confirmed = sim.node('shop').publish('orders/1', 2, MAIL)
+  await join('b')
+  t.like(await sim.settle(confirmed, 1000), { acked: ['b'] })
+  t.true(sim.trace.slice(from).some((line) => /shop +send tcp:\/\/a:.*topics\.messages/.test(line)))
+  await sim.run(10_000)
+  t.deepEqual(values(), [1, 2])
+})
+
 both('a rolling restart of the holders rejects nothing', ['a', 'b'], async (t, parts) => {
   const { sim, join, party, values } = parts
   for (const name of ['a', 'b']) await join(name, { ms: 5 })
