@@ -8,7 +8,14 @@ import { coalesce, type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import { FilterIndex } from '../protocol/filters.ts'
 import { DEAD_MS } from '../publishing/backpressure.ts'
 import { GROUPS } from './messages.ts'
-import { groupIdOf, hasCrashed, holdersOf, type Participant, participantsOf } from './participants.ts'
+import {
+  awaitsMetadata,
+  groupIdOf,
+  hasCrashed,
+  holdersOf,
+  type Participant,
+  participantsOf,
+} from './participants.ts'
 
 const MAX_GROUPS = 4096
 
@@ -79,9 +86,9 @@ export class GroupWitness {
     const host = this.#host
     for (const seen of this.#vanished.match(topic)) {
       const { group: name, filter, replicas, vanishedAt = 0 } = seen
-      // The publisher still holds its messages for a replica that is only unreachable (T10).
+      // The publisher still holds its messages for a replica that is only unreachable or not met yet (T10).
       const mayReturn = replicas.some(({ member, incarnation }) => !hasCrashed(host, member, incarnation))
-      if (mayReturn && host.awake.now - vanishedAt < DEAD_MS) continue
+      if (host.awake.now - vanishedAt < DEAD_MS && (mayReturn || awaitsMetadata(host))) continue
       this.#vanished.delete(filter, seen)
       const text = `The group "${name}" has no worker, and misses the messages on "${filter}"`
       host.lost(

@@ -130,3 +130,17 @@ test('G6: a silent address may be a blocked replica only in a secure mesh', (t) 
     )
   }
 })
+
+test('G21: a publisher that has not met the blocked worker does not warn when a keeper leaves', async (t) => {
+  const { sim, publish, values } = await blocked(t, 20_000)
+  sim.crash('shop')
+  await sim.restart('shop')
+  sim.node('b').keepFor('orders/+', { group: 'mail' })
+  await sim.run(1000)
+  await sim.stop('b', { drain: 0 })
+  await sim.run(500)
+  await publish(1)
+  await sim.run(30_000)
+  t.true(values().includes(21))
+  t.false(sim.trace.some((line) => line.includes('has no worker')))
+})
