@@ -7,7 +7,7 @@
  */
 
 import { writeFileSync } from 'node:fs'
-import { join, relative, resolve, sep } from 'node:path'
+import { basename, join, relative, resolve, sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { compileFunction } from 'node:vm'
 import { build } from 'esbuild'
@@ -42,6 +42,7 @@ export async function bundleCommand(folder, options, license) {
   const { outputFiles } = await build({
     ...options,
     entryPoints: { zmqnet: 'dist/src/cli/main.js', late: 'late:all' },
+    entryNames: '[name]-[hash]',
     plugins: [...options.plugins, { name: 'late', setup: loadLate }],
     define: { ...options.define, 'import.meta.url': 'originalUrl' },
     format: 'esm',
@@ -55,6 +56,10 @@ export async function bundleCommand(folder, options, license) {
     // Module syntax that the conversion does not know must fail the build, and not a rarely used option.
     compileFunction(code, [], { filename: path })
     writeFileSync(path, code + (text.includes('// node_modules/') ? license : ''))
+    // Deno 2.9 runs its cached code for a large file that has changed but kept its name and length.
+    const [file, entry] = /^(zmqnet|late)-\w+\.cjs$/.exec(basename(path)) ?? []
+    if (entry)
+      writeFileSync(join(folder, `${entry}.cjs`), `'use strict';\nmodule.exports = require('./${file}');\n`)
   }
 }
 
