@@ -5,7 +5,7 @@
 
 import { splitKey } from '../base/keys.ts'
 import { isName } from '../core/wire/names.ts'
-import type { BodyValue, CallOptions, Receipt, SendOptions } from '../node/api/messages.ts'
+import type { BodyValue, BroadcastResult, CallOptions, Receipt, SendOptions } from '../node/api/messages.ts'
 import type { Client, MessageResult } from '../node/api/node.ts'
 import type { NodeStatus, PeerView } from '../node/api/views.ts'
 import { invalid } from '../node/checks/options.ts'
@@ -33,7 +33,10 @@ export interface FormerClient {
   /** @deprecated Use `call(verb, body, { to: client.node })`. */
   request(verb: string, body?: BodyValue, options?: CallOptions): Promise<BodyValue>
   /** Has the node broadcast `body` to all its peers with the verb `message`, and returns the result. */
-  message(body: BodyValue, options?: CallOptions): Promise<Required<MessageResult>>
+  message(
+    body: BodyValue,
+    options?: CallOptions,
+  ): Promise<Required<MessageResult> & Pick<BroadcastResult, 'problem'>>
   /** Returns the state of the node and its view of its peers. */
   status(options?: CallOptions): Promise<Required<NodeStatus>>
 }

@@ -18,24 +18,35 @@ export interface BroadcastRequest {
   /** Names of the target peers. Default: all that have not left and, for a user verb, are not closing. */
   readonly to?: readonly string[] | undefined
   readonly until: StopRule
+  /** True if the node may still meet members. The caller must then call `extend` for them, and `seal`. */
+  readonly isOpen?: boolean
   /** Returns a clause for the result if this process itself has used up the time. */
   readonly describeOwnDelay?: (now: number) => string | undefined
   /** Called exactly once, possibly before `startBroadcast` returns. */
   readonly onOver: (now: number, broadcast: BroadcastCollector) => void
 }
 
-/** Starts a broadcast. To cancel it, cancel the returned requests. */
+export interface RunningBroadcast {
+  readonly broadcast: BroadcastCollector
+  /** One request for each peer so far. To cancel the broadcast, cancel these, and seal it. */
+  readonly requests: readonly PendingRequest[]
+  /** Sends the request to a member that the node has just met. */
+  extend(now: number, name: string): void
+  /** Expects no further peers. With a problem, only a number as the stop rule can still be met. */
+  seal(now: number, problem?: string): void
+}
+
 export function startBroadcast(
   now: number,
   core: ProtocolCore,
-  { request, to, until, onOver, describeOwnDelay }: BroadcastRequest,
-): { broadcast: BroadcastCollector; requests: readonly PendingRequest[] } {
+  { request, to, until, onOver, describeOwnDelay, isOpen }: BroadcastRequest,
+): RunningBroadcast {
   const isClosing = (name: string): boolean => core.isClosing(name) && isUsersVerb(request.verb)
   const peers = [...core.peers.values()].filter(
     ({ name, liveness }) => to?.includes(name) ?? (liveness.state !== 'left' && !isClosing(name)),
   )
-  const names = peers.map(({ name }) => name)
-  const broadcast = new BroadcastCollector(now, names, until)
+  const names = new Set(peers.map(({ name }) => name))
+  const broadcast = new BroadcastCollector(now, names, until, isOpen)
   const outgoing: OutgoingRequest = {
     kind: 'broadcast',
     verb: request.verb,
@@ -63,9 +74,20 @@ export function startBroadcast(
       if (isOver) onOver(outcome.now, broadcast)
     },
   }
-  if (peers.length === 0) onOver(now, broadcast)
+  if (broadcast.isOver) onOver(now, broadcast)
   const { caller } = core.outbound
-  return { broadcast, requests: peers.map(({ operations }) => caller.start(now, operations, outgoing)) }
+  const requests = peers.map(({ operations }) => caller.start(now, operations, outgoing))
+  const extend = (at: number, name: string): void => {
+    const peer = core.peers.get(name)
+    if (peer === undefined || names.has(name) || isClosing(name)) return
+    names.add(name)
+    broadcast.add(name)
+    requests.push(caller.start(at, peer.operations, outgoing))
+  }
+  const seal = (at: number, problem?: string): void => {
+    if (broadcast.seal(problem)) onOver(at, broadcast)
+  }
+  return { broadcast, requests, extend, seal }
 }
 
 /** Maps a request failure to the reason and human-readable text in a broadcast result. */

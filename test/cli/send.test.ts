@@ -129,6 +129,19 @@ test('a failure of the node itself is shown, and only --strict counts it', async
   t.regex(alone.out, /disk full/)
 })
 
+test('a node without its mesh is named, and only --strict counts it', async (t) => {
+  const problem = '"bravo" has not reached its mesh'
+  const alone = messageResult({ ok: false, problem })
+  t.like(await send(['x'], alone), {
+    exitCode: 0,
+    err: `Members may have missed it: ${problem} (see --strict)\n`,
+  })
+  t.like(jsonOf((await send(['--json', 'x'], alone)).out), { ok: true, problem })
+  const strict = await send(['--strict', '--json', 'x'], alone)
+  t.is(strict.exitCode, 4)
+  t.like(jsonOf(strict.out), { ok: false, missing: [], problem })
+})
+
 test('a text that is not UTF-8 gets a warning', async (t) => {
   const errOf = async (word, input?) => (await send([word], messageResult(), { input })).err
   t.regex(await errOf('-', Buffer.from('Café', 'latin1')), /^Warning: the input is not UTF-8/)

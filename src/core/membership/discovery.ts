@@ -38,6 +38,7 @@ export class DiscoveryStateTracker {
   readonly #settings: DiscoverySettings
   readonly #deps: DiscoveryDeps
   #knowsList = false
+  #hasJoined = false
 
   constructor(settings: DiscoverySettings, deps: DiscoveryDeps) {
     this.#settings = settings
@@ -56,6 +57,26 @@ export class DiscoveryStateTracker {
    */
   get isReady(): boolean {
     return this.hasFoundMesh && this.missing.length === 0
+  }
+
+  /**
+   * True once the node has met its mesh, or has found that it is alone. Unlike the state, it stays true while
+   * the node meets later members.
+   */
+  get hasJoined(): boolean {
+    this.noteProgress()
+    return this.#hasJoined
+  }
+
+  /** Called before each input that can move the state backward. */
+  noteProgress(): void {
+    if (this.#hasJoined || this.state === 'meeting') return
+    this.#hasJoined = this.#hasTriedList || (this.#deps.known.members.size === 0 && this.hasFoundMesh)
+  }
+
+  /** Ends the joining early. `ready()`, for one, does not wait for a silent seed beside a live one. */
+  confirm(): void {
+    this.#hasJoined = true
   }
 
   /** Names of the members in the peers file that are not alive with an open link. */

@@ -52,6 +52,7 @@ export class DiscoveryWaiter {
     const { signal } = this.#abortWaits
     if (!(await this.until(() => this.discovery.isReady, timeoutMs, signal)))
       throw signal.aborted ? signal.reason(READY_ACTION) : this.#timeout(timeoutMs)
+    this.discovery.confirm()
     for (const wait of this.#featureWaits) await wait(endsAt - driver.now)
   }
 
