@@ -3,6 +3,8 @@
  * are not printed, because they would make the message too long.
  */
 
+import { clip } from './text.ts'
+
 const MAX_SHOWN_CHARACTERS = 60
 
 /** Examples: `found 70000`, `found "7001"`, `found an empty list`, `found nothing`. */
@@ -16,5 +18,5 @@ function shown(value: unknown): string {
   if (typeof value === 'object' && value !== null) return 'an object'
   if (typeof value === 'function') return 'a function'
   const text = typeof value === 'string' ? JSON.stringify(value) : String(value)
-  return text.length > MAX_SHOWN_CHARACTERS ? `${text.slice(0, MAX_SHOWN_CHARACTERS)}...` : text
+  return text.length > MAX_SHOWN_CHARACTERS ? `${clip(text, MAX_SHOWN_CHARACTERS)}...` : text
 }

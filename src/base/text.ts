@@ -10,10 +10,17 @@ const SHORT_LINE_LENGTH = 160
 
 /** Escapes control characters as JSON does, giving a single line. A line of JSON keeps its value. */
 export function printable(text: string): string {
-  return text.replace(
-    CONTROLS,
-    (each) => SHORT_ESCAPES[each] ?? `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
+  return text
+    .toWellFormed()
+    .replace(
+      CONTROLS,
+      (each) => SHORT_ESCAPES[each] ?? `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    )
+}
+
+/** Shortens a text without cutting an emoji in half. The result is well-formed, so that it can be sent. */
+export function clip(text: string, maxLength: number): string {
+  return (text.length > maxLength ? text.slice(0, maxLength).replace(/\p{Cs}$/u, '') : text).toWellFormed()
 }
 
 /** Returns the first line of a handler's error, escaped and truncated, as the dashboard has no login. */

@@ -47,7 +47,7 @@ export function wordingOf(error: Error): Wording {
 }
 
 function sentenceOf({ action, reason }: Wording): string {
-  return action === undefined ? reason : `Cannot ${action}: ${reason}`
+  return (action === undefined ? `${reason}` : `Cannot ${action}: ${reason}`).toWellFormed()
 }
 
 /** Replaces parts of the message, in place. */

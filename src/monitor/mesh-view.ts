@@ -6,6 +6,7 @@
 import type { Node } from '../assembly.ts'
 import { splitKey } from '../base/keys.ts'
 import { reasonOfProblem, saysHandlerFailed } from '../base/peer-texts.ts'
+import { clip } from '../base/text.ts'
 import type { NodeStatus, PeerView } from '../node/api/views.ts'
 import { hostOf, NodeStats, STATS_VERB } from '../node/host.ts'
 import { MqttLossTracker } from './endpoint-losses.ts'
@@ -218,7 +219,7 @@ function pointOf(members: Mesh['members'], verbs: Mesh['verbs']): Point {
 function lastFailureOf(status: NodeStatus | undefined): Member['failure'] {
   const events: NodeStatus['events'] = Array.isArray(status?.events) ? status.events : []
   const last = events.findLast((event) => saysHandlerFailed(String(event?.text).slice(0, 300)))
-  return last && { text: String(last.text).slice(0, 300), agoMs: Number(last.agoMs) }
+  return last && { text: clip(String(last.text), 300), agoMs: Number(last.agoMs) }
 }
 
 function limited<T>(rows: readonly T[], hasFinding: (row: T) => boolean): readonly T[] {
@@ -266,7 +267,7 @@ export function problemsOf(
 
 function reasonOf(state: PeerView['state'], problem: string | undefined): string {
   const words = { alive: 'alive, but no link', suspect: 'silent', dead: 'dead', left: 'has left' }[state]
-  return problem === undefined ? words : `${words}: ${String(problem).slice(0, 300)}`
+  return problem === undefined ? words : `${words}: ${clip(String(problem), 300)}`
 }
 
 export function countsOf({ incarnation, uptimeMs, counters }: NodeStatus): CounterSnapshot {

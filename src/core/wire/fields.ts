@@ -53,7 +53,7 @@ export function oneOf<T>(values: readonly T[], unknown?: T): Codec<T> {
 
 export const flag: Codec<boolean> = oneOf([false, true])
 
-/** A human-readable string. Longer strings are truncated at a character boundary. */
+/** A human-readable string. Longer strings are truncated at a character boundary. Replaces lone surrogates. */
 export function text(maxBytes: number): Codec<string> {
   return {
     write: (writer, value) => writer.text(truncate(value, maxBytes), maxBytes),
@@ -187,7 +187,7 @@ export const ranges: Codec<Ranges> = {
 
 /** Truncates `value` to at most `maxBytes` of UTF-8, at a character boundary. */
 export function truncate(value: string, maxBytes: number): string {
-  if (value.length * 3 <= maxBytes || Buffer.byteLength(value) <= maxBytes) return value
+  if (value.length * 3 <= maxBytes || Buffer.byteLength(value) <= maxBytes) return value.toWellFormed()
   // Each character takes at least one byte. If slice() splits a surrogate pair, the remaining half needs
   // three bytes, so it does not fit and write() omits it.
   const prefix = value.slice(0, maxBytes)

@@ -2,6 +2,7 @@
  * Keeps an endpoint's counters, and reports refusals and dropped messages as node events.
  */
 
+import { clip } from '../../base/text.ts'
 import type { Host } from '../../node/host.ts'
 
 /** Ids and topics come from devices, so they are truncated to keep the log readable. */
@@ -13,7 +14,7 @@ interface DeviceIdentity {
 }
 
 export function quoted(text: string): string {
-  return JSON.stringify(text.length > MAX_LOGGED_LENGTH ? `${text.slice(0, MAX_LOGGED_LENGTH)}...` : text)
+  return JSON.stringify(text.length > MAX_LOGGED_LENGTH ? `${clip(text, MAX_LOGGED_LENGTH)}...` : text)
 }
 
 export class EndpointReporter {
@@ -27,14 +28,14 @@ export class EndpointReporter {
   /** `isLoss` is true if the device believes that its message was accepted. */
   refused({ id, address }: DeviceIdentity, text: string, isLoss = false): void {
     this.counts.refused += 1
-    const event = { kind: 'mqtt:refused', device: id.slice(0, MAX_LOGGED_LENGTH), address, text } as const
+    const event = { kind: 'mqtt:refused', device: clip(id, MAX_LOGGED_LENGTH), address, text } as const
     if (isLoss)
       this.#host.reportLoss(event, 'give the node a log, or listen to "mqtt:refused", to see each one')
     else this.#host.report(event)
   }
 
   replaced({ id, address }: DeviceIdentity, node: string): void {
-    this.#host.report({ kind: 'mqtt:replaced', device: id.slice(0, MAX_LOGGED_LENGTH), address, node })
+    this.#host.report({ kind: 'mqtt:replaced', device: clip(id, MAX_LOGGED_LENGTH), address, node })
   }
 
   /** Reports a gap as a loss, because the node emits no process warning for a gap with an `onGap` handler. */
@@ -55,7 +56,7 @@ export class EndpointReporter {
 
   dropped(id: string, count: number, text: string): void {
     this.counts.dropped += count
-    const event = { kind: 'mqtt:dropped', device: id.slice(0, MAX_LOGGED_LENGTH), count, text } as const
+    const event = { kind: 'mqtt:dropped', device: clip(id, MAX_LOGGED_LENGTH), count, text } as const
     if (count === 0) this.#host.report(event)
     else this.#host.reportLoss(event, 'give the node a log, or listen to "mqtt:dropped", to see each loss')
   }

@@ -2,6 +2,7 @@
  * The shared documents of one node. All use the same verb, and their providers are destroyed with the node.
  */
 
+import { clip } from '../../base/text.ts'
 import type { Node } from '../../node/api/node.ts'
 import { type Host, hostOf } from '../../node/host.ts'
 import { DocumentPeers } from './document-peers.ts'
@@ -63,9 +64,7 @@ export class DocumentRegistry {
 
   /** Publishes the names of the shared documents in the node metadata. */
   #announce(): void {
-    const names = [...this.#byName.keys()]
-      .slice(0, MAX_ANNOUNCED)
-      .map((name) => name.slice(0, MAX_NAME_LENGTH))
+    const names = [...this.#byName.keys()].slice(0, MAX_ANNOUNCED).map((name) => clip(name, MAX_NAME_LENGTH))
     try {
       this.#host.announce('documents', names.length === 0 ? undefined : names)
     } catch {

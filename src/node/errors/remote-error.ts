@@ -11,6 +11,7 @@ import { MAX_CODE_BYTES, MAX_DETAILS_BYTES, MAX_TEXT_BYTES } from '../../core/wi
 import type { Reject } from '../../core/wire/messages.ts'
 import type { BodyIssue, RemoteError } from '../../errors.ts'
 import { decodeReceived } from '../bodies/received.ts'
+import { repairOwnText } from '../bodies/repair.ts'
 
 type Packed = Pick<Reject, 'code' | 'text' | 'details'>
 
@@ -53,7 +54,7 @@ export function packError(thrown: unknown): Packed {
       const text = `${truncate(packed.text, MAX_TEXT_BYTES / 2)} (its data is left out: ${messageOf(error)})`
       // Keep `retry: false` even if the other data is dropped, because it decides whether a job runs again.
       const kept = Object(data).retry === false ? { retry: false } : undefined
-      return { ...packed, text, details: packDetails({ ...small, data: kept }) }
+      return { ...packed, text: text.toWellFormed(), details: packDetails({ ...small, data: kept }) }
     }
   } catch {
     return { code: '', text: 'It threw a value that cannot be converted to text' }
@@ -116,7 +117,7 @@ export function messageOf(thrown: unknown): string {
 
 function packDetails(details: object): Uint8Array | undefined {
   if (Object.values(details).every((value) => value === undefined)) return undefined
-  const { bytes } = encodeBody(details)
+  const { bytes } = encodeBody(details, repairOwnText)
   if (bytes.length <= MAX_DETAILS_BYTES) return bytes
   throw new RangeError(`It has ${bytes.length} bytes, the limit is ${MAX_DETAILS_BYTES}`)
 }

@@ -5,6 +5,7 @@
 
 import { saysInvalid } from '../../base/peer-texts.ts'
 import { isBytes } from '../../base/realm.ts'
+import { clip } from '../../base/text.ts'
 import { BodySnapshot, showBody } from '../../core/wire/body.ts'
 import {
   CAST_VERB,
@@ -131,7 +132,5 @@ function applyRevocation(deps: Deps, body: BodyValue): RevokeAnswer['connected']
 /** Formats and truncates a body for logging. The logger escapes control characters. */
 function shorten(body: BodyValue): string {
   const text = typeof body === 'string' ? body : showBody(body)
-  if (text.length <= MAX_LOGGED_LENGTH) return text
-  // Half of a surrogate pair is invalid in a JSON log.
-  return `${text.slice(0, MAX_LOGGED_LENGTH).replace(/\p{Cs}$/u, '')}…`
+  return text.length <= MAX_LOGGED_LENGTH ? text : `${clip(text, MAX_LOGGED_LENGTH)}…`
 }

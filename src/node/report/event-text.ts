@@ -4,7 +4,7 @@
  */
 
 import { isError } from '../../base/realm.ts'
-import { printable, printableStack, shortLine } from '../../base/text.ts'
+import { clip, printable, printableStack, shortLine } from '../../base/text.ts'
 import { listCauses } from '../../base/wording.ts'
 import type { Logger } from '../../config/api.ts'
 import { formatDuration } from '../../config/duration.ts'
@@ -175,5 +175,5 @@ export function traceOf(error: unknown): string {
   } catch {
     traces.push('a value that cannot be converted to text')
   }
-  return traces.join('\ncaused by ').slice(0, MAX_TRACE_LENGTH)
+  return clip(traces.join('\ncaused by '), MAX_TRACE_LENGTH)
 }

@@ -4,6 +4,7 @@
  */
 
 import { count, flag, listOf, optional, record, type TypeOf, tuple, where } from '../../base/shapes.ts'
+import { clip } from '../../base/text.ts'
 
 export const STATS_VERB = 'zmqnet.figures'
 /** Error texts are truncated to this length. */
@@ -96,7 +97,7 @@ export class LastError {
   note(now: number, error: unknown): void {
     this.#at = now
     try {
-      this.#text = String(error).slice(0, MAX_ERROR_LENGTH)
+      this.#text = clip(String(error), MAX_ERROR_LENGTH)
     } catch {
       // User code may throw anything, including an object without a prototype.
       this.#text = 'an error that has no text'

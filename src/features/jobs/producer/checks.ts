@@ -8,7 +8,14 @@ import { isInstance } from '../../../base/realm.ts'
 import { misspelt } from '../../../base/spelling.ts'
 import { readTime } from '../../../base/text.ts'
 import type { MessageHeaders } from '../../../node/api/messages.ts'
-import { cannot, checkOptions, checkVerb, RESERVED_PREFIX, snapshotOf } from '../../../node/host.ts'
+import {
+  cannot,
+  checkOptions,
+  checkVerb,
+  isWellFormed,
+  RESERVED_PREFIX,
+  snapshotOf,
+} from '../../../node/host.ts'
 import { commitOf } from '../../store/caller/transaction.ts'
 import { recordsOf, shown } from '../../store/protocol/values.ts'
 import type { JobLimits, JobOptions } from '../api.ts'
@@ -138,6 +145,8 @@ function headersOf(action: string, given: unknown): MessageHeaders {
   const headers = Object.fromEntries(
     Object.entries(given).filter(([name]) => !name.startsWith(RESERVED_PREFIX)),
   )
+  if (!Object.values(headers).every(isWellFormed))
+    throw cannot(action, 'a header has a lone surrogate (half a character)')
   if (snapshotOf(action, headers).body.bytes.length <= MAX_HEADER_BYTES) return headers
   throw cannot(action, `its headers have more than ${MAX_HEADER_BYTES} bytes; put the data into the body`)
 }

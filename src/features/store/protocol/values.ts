@@ -7,7 +7,15 @@
 import { crc32 } from 'node:zlib'
 import type { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { type Body, cannot, decodeBody, encodeBody, isWellFormed, milliseconds } from '../../../node/host.ts'
+import {
+  type Body,
+  cannot,
+  decodeBody,
+  encodeBody,
+  isWellFormed,
+  milliseconds,
+  repairUserText,
+} from '../../../node/host.ts'
 import type { KeyTtl } from '../api.ts'
 
 export const MAX_KEY_BYTES = 1024
@@ -106,7 +114,7 @@ export function byKey(one: { readonly key: string }, other: { readonly key: stri
 export function sealValue(action: string, key: string, value: BodyValue): Uint8Array {
   let body: Body
   try {
-    body = encodeBody(value)
+    body = encodeBody(value, repairUserText)
   } catch (cause) {
     throw cannot(action, (cause as Error).message, { cause })
   }

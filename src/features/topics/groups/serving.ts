@@ -2,6 +2,7 @@
  * Proxies the workers of clients: the node joins the group for them and relays their reports (G10).
  */
 
+import { clip } from '../../../base/text.ts'
 import {
   answer,
   bodyAs,
@@ -53,7 +54,7 @@ export class ClientWorkerProxies {
       GROUP_VERB,
       (body, { from, session, invitedAs = from }) => {
         const report = bodyAs(Report, body)
-        const own = { ...report, worker: `${from} ${report.worker.slice(0, 64)}`, isClient: true }
+        const own = { ...report, worker: `${from} ${clip(report.worker, 64)}`, isClient: true }
         return answer(() => this.#serve(own, { session, client: invitedAs }))
       },
       { forClients: true, needs: requiredScopes },
