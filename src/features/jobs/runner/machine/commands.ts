@@ -28,6 +28,8 @@ export interface Command {
   /** For `expire`: the entry in `expiry`. */
   readonly expiry?: StoreEntry
   reply?(result: CommandReply): void
+  /** Called instead of `reply` if the store will never accept the command's writes. */
+  readonly onRefusal?: (reason: string) => void
   /** Set once the command's writes are planned. Until then, it has definitely had no effect. */
   isPlanned?: boolean
 }
@@ -36,7 +38,7 @@ export interface Command {
 export interface CommandOutputs {
   readonly runs: RunningAttempts
   write(change: Change, onCommit?: () => void): void
-  setAside(entry: StoreEntry, extra?: Pick<Change, 'delete' | 'onCommit'>): void
+  setAside(entry: StoreEntry, extra?: Pick<Change, 'delete' | 'onCommit' | 'onRefusal'>): void
   /** Evicts cached copies of the entry at `key`, because it may change. */
   invalidate(key: string): void
   /** Aborts the attempt of a cancelled job. */
@@ -132,7 +134,7 @@ export class JobCommandQueue {
     change: (plan) => this.#change(plan),
     retry: ({ command, placed, job, wallNow }) => {
       if (job === undefined || placed === undefined) command.reply?.(false)
-      else this.#out.write(to.retried(this.#verb, job, placed.key, wallNow), () => command.reply?.(true))
+      else this.#write(command, to.retried(this.#verb, job, placed.key, wallNow))
     },
     promote: (plan) => {
       const { command, job, wallNow } = plan
@@ -151,12 +153,13 @@ export class JobCommandQueue {
     },
   }
 
+  #write({ reply, onRefusal }: Command, change: Change, onCommit = () => reply?.(true)): void {
+    this.#out.write({ ...change, onRefusal }, onCommit)
+  }
+
   #advance(plan: Plan, at: number): void {
     const { command, job, placed } = plan
-    if (job && placed)
-      this.#out.write(withDequeue(plan, to.advanced(this.#verb, job, placed.key, at)), () =>
-        command.reply?.(true),
-      )
+    if (job && placed) this.#write(command, withDequeue(plan, to.advanced(this.#verb, job, placed.key, at)))
   }
 
   #cancel(plan: Plan): void {
@@ -167,9 +170,10 @@ export class JobCommandQueue {
       if (run !== undefined) this.#out.abort(run)
     }
     const change = withDequeue(plan, to.cancelled(this.#verb, command.id, record ?? { state: 'open' }))
-    if (malformed !== undefined) this.#out.setAside(malformed, { delete: change.delete, onCommit })
+    if (malformed !== undefined)
+      this.#out.setAside(malformed, { delete: change.delete, onCommit, onRefusal: command.onRefusal })
     else if (record === undefined || record.state === 'done') command.reply?.(false)
-    else this.#out.write(change, onCommit)
+    else this.#write(command, change, onCommit)
   }
 
   #replace(plan: Plan): void {
@@ -179,7 +183,7 @@ export class JobCommandQueue {
       return
     }
     const ongoing = run?.isReplaced === false ? run.job : undefined
-    this.#out.write(withDequeue(plan, to.superseded(this.#verb, command.job, record, ongoing)), () => {
+    this.#write(command, withDequeue(plan, to.superseded(this.#verb, command.job, record, ongoing)), () => {
       if (run !== undefined) run.isReplaced = true
       command.reply?.(true)
     })
