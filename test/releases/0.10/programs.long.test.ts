@@ -1,0 +1,12 @@
+/** The manual of release 0.10 compiles and runs with today's package. */
+
+import { NAMES, NEW_ENTRIES } from '../0.6/manual.ts'
+import { ENTRIES, testManual } from '../shared/programs.ts'
+import { RELEASE } from './release.ts'
+
+const [source, values] = ENTRIES.zmqnet
+
+testManual(RELEASE, `${NAMES}declare const pool\n`, {
+  ...NEW_ENTRIES,
+  zmqnet: [source, `${values} retryLater`],
+})
