@@ -43,6 +43,15 @@ test('jobs add passes each option of a job on', async (t) => {
   ])
 })
 
+test('jobs get shows that a result was dropped', async (t) => {
+  const { sim, hub, jobs } = await scene(t)
+  hub.handle('mail', () => new Map())
+  await jobs('add', 'mail', '--id', 'a')
+  await sim.run(1000)
+  t.regex((await jobs('get', 'mail', 'a')).out, /^state {4}done\n.*^resultDropped true$/ms)
+  t.like(jsonOf((await jobs('get', 'mail', 'a', '--json')).out), { state: 'done', resultDropped: true })
+})
+
 test('the ids of jobs stay text, and so do bodies that are raw or no JSON', async (t) => {
   const { jobs } = await scene(t)
   for (const id of ['007', '-1', 'true', 'a b', '1e3', 'help']) {

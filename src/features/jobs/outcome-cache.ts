@@ -4,7 +4,7 @@
  */
 
 import type { Body } from '../../node/host.ts'
-import type { Report } from './attempts.ts'
+import { DROPPED, type Report } from './attempts.ts'
 
 /** Eight times the maximum number of running jobs per verb. */
 export const MAX_OUTCOMES = 8192
@@ -27,7 +27,7 @@ export class OutcomeCache {
     this.forget(run)
     if (unreadAt !== undefined) this.#unread.set(run, unreadAt)
     if (report.state === 'done' && report.result !== undefined) {
-      this.#reports.set(run, { state: 'done', isDropped: true })
+      this.#reports.set(run, DROPPED)
       this.#keepResult(run, report.result)
     } else this.#reports.set(run, report)
     if (this.#reports.size > MAX_OUTCOMES) this.forget(oldestOf(this.#reports))

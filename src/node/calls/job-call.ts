@@ -22,6 +22,8 @@ export interface JobRun {
   readonly attempts: number | undefined
   /** Only the first outcome counts. */
   end(outcome: CallOutcome): void
+  /** Ends the attempt as done, but without its result. Returns the reply that tells the runner so. */
+  dropResult(): string | undefined
 }
 
 /** Returns undefined if the call turns out not to be a job. May throw a HandlerRefusal. */

@@ -127,7 +127,7 @@ test('W11: the worker reports each kind of outcome, behind middleware and schema
     bytes: [() => Buffer.from('abc'), done(Buffer.from('abc'))],
     deep: [() => deep, done(deep)],
     huge: [() => Buffer.alloc(300 * KIB), done(undefined, true)],
-    unencodable: [() => ({ run() {} }), done(undefined)],
+    unencodable: [() => ({ run() {} }), done(undefined, true)],
     error: [throwing(new Error('no paper')), failed('no paper')],
     text: [throwing('no ink'), failed('no ink')],
     final: [throwing({ message: 'no address', data: { retry: false } }), failed('no address', true)],

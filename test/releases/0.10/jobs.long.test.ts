@@ -9,8 +9,11 @@ import { meshOf, WAIT } from '../shared/roles.ts'
 import { RELEASE } from './release.ts'
 
 const THROWN = { name: 'RangeError', code: 'E_STOCK', status: 409 }
+const BOTH = ['large', 'map']
 const HANDLERS = {
   fail: () => Promise.reject(Object.assign(new RangeError('no stock'), THROWN)),
+  large: () => Buffer.alloc(300_000),
+  map: () => new Map(),
 }
 
 async function runAll(worker, { jobs }) {
@@ -26,6 +29,18 @@ async function showsFailure(t, { jobs }) {
   t.deepEqual([code, remoteCode, remote], ['HANDLER_FAILED', 'E_STOCK', { message: 'no stock', ...THROWN }])
 }
 
+/** Asserts that both jobs are done without a result. Returns the verbs of those that have `resultDropped`. */
+async function listDropped(t, { jobs }) {
+  const verbs = []
+  for (const verb of BOTH) {
+    const job = await jobs.get(verb, 'j', WAIT)
+    t.like(job, { state: 'done', attempt: 1, result: undefined })
+    t.is(await jobs.result(verb, 'j', WAIT), undefined)
+    if (job.resultDropped) verbs.push(verb)
+  }
+  return verbs
+}
+
 bothWays(RELEASE)('the stored ends of jobs open', async (t, { versions: [writer, reader] }) => {
   const options = { store: { dir: temporaryFolder(t) }, jobs: true }
   const old = await start(t, writer, options)
@@ -33,11 +48,21 @@ bothWays(RELEASE)('the stored ends of jobs open', async (t, { versions: [writer,
   await old.close()
   const node = await start(t, reader, options)
   await showsFailure(t, node)
+  t.deepEqual(await listDropped(t, node), [])
+  await node.close()
+  t.deepEqual(await listDropped(t, await start(t, today, options)), writer === today ? BOTH : [])
 })
 
-for (const names of [['worker'], ['runner'], ['hub'], ['producer', 'client']])
+// The hub is the client's node, and reads the records for it.
+for (const [names, atProducer, atClient] of [
+  [['worker'], ['large'], ['large']],
+  [['runner'], [], []],
+  [['hub'], BOTH, []],
+  [['producer', 'client'], [], BOTH],
+])
   test.serial(`the ends of jobs arrive, with 0.10 as ${names}`, RELEASE.withRelease, async (t, release) => {
     const { worker, producer, client } = await meshOf(t, (name) => (names.includes(name) ? release : today))
     await runAll(worker, producer)
     for (const user of [producer, client]) await showsFailure(t, user)
+    t.deepEqual([await listDropped(t, producer), await listDropped(t, client)], [atProducer, atClient])
   })

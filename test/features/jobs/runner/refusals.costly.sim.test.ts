@@ -69,7 +69,7 @@ for (const code of ['INVALID_ARGUMENT', 'TOO_LARGE'])
 test('W29: a refused result is dropped, and its job is done', async (t) => {
   const { jobs, runBatch } = await refusing(t, /poison/)
   t.like(await runBatch(() => 'poison'), { done: 41, failed: 40, running: 0, due: 0 })
-  t.like(await jobs.get('v', 'bad'), { state: 'done', result: undefined })
+  t.like(await jobs.get('v', 'bad'), { state: 'done', result: undefined, resultDropped: true })
 })
 
 test('W29: a job whose claim is refused fails without a start, and can be retried', async (t) => {

@@ -26,13 +26,16 @@ async function start(t, options = {}) {
 test('the gateway adds a job and gives its state, only for listed verbs and with the token', async (t) => {
   const node = await start(t, { store: { dir: await makeFolder(t) }, jobs: true })
   await node.store.get('opened', { deadline: HANGS_MS })
-  node.handle('mail', ({ to }) => to * 2)
+  node.handle('mail', ({ to }) => (to === 0 ? new Map() : to * 2))
   const { url } = await serveHttp(node, { jobs: ['mail'], call: ['jobs'], token })
   const mail = `${url}/jobs/mail`
   t.deepEqual(await ask(`${mail}?id=a%2F007&keep=30d`), { status: 202, id: 'a/007', added: true })
   t.like(await ask(`${mail}?id=a%2F007`), { status: 200, added: false, reason: 'exists' })
   await node.jobs.result('mail', 'a/007', { deadline: HANGS_MS })
   t.like(await ask(`${mail}/a%2F007`, 'GET'), { status: 200, state: 'done', result: 14 })
+  await ask(`${mail}?id=map`, 'POST', { body: '{"to":0}' })
+  await node.jobs.result('mail', 'map', { deadline: HANGS_MS })
+  t.like(await ask(`${mail}/map`, 'GET'), { status: 200, state: 'done', resultDropped: true })
   const { id } = await ask(`${mail}?at=2131-05-04T12:00%2B02:00&attempts=2`)
   const waiting = { status: 200, id, state: 'waiting', attempt: 0, at: '2131-05-04T10:00:00.000Z' }
   t.deepEqual(await ask(`${mail}/${id}`, 'GET'), waiting)

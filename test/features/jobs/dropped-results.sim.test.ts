@@ -1,0 +1,49 @@
+/** Whoever reads or awaits a job learns that its result was dropped (W7, W11). */
+
+import test from 'ava'
+import { DEFAULT_MAX_BODY_BYTES } from '../../../src/core/wire/limits.ts'
+import { scene } from './runner/scene.ts'
+
+const cycle = {}
+Object.assign(cycle, { cycle })
+const RESULTS = {
+  overStore: () => Buffer.alloc(240 * 1024 + 1),
+  overReply: () => Buffer.alloc(DEFAULT_MAX_BODY_BYTES + 1),
+  map: () => new Map(),
+  cycle: () => cycle,
+}
+
+const warningsOf = (sim, verb) =>
+  sim.trace.filter((line) => line.includes(`log warn: The awaited result of the job "j" of "${verb}"`))
+
+for (const [where, worker] of Object.entries({ 'on the runner': 'a', 'on another member': 'w' }))
+  test(`a member and a client learn of each result that is dropped ${where}`, async (t) => {
+    const { sim } = await scene(t, { nodes: ['store', 'a', 'w'], jobs: ['a'] })
+    const users = [sim.node('store'), await sim.client({ seeds: ['store'] })]
+    for (const [verb, result] of Object.entries({ ...RESULTS, nothing: () => undefined })) {
+      const isDropped = verb in RESULTS
+      sim.node(worker).handle(verb, result)
+      await sim.settle(users[0].jobs.add(verb, 1, { id: 'j' }))
+      for (const [index, { jobs }] of users.entries()) {
+        t.is(await sim.settle(jobs.result(verb, 'j')), undefined)
+        t.is(warningsOf(sim, verb).length, isDropped ? index + 1 : 0, verb)
+        const { at: _, ...job } = await sim.settle(jobs.get(verb, 'j'))
+        t.deepEqual(job, { id: 'j', state: 'done', attempt: 1, ...(isDropped && { resultDropped: true }) })
+      }
+    }
+  })
+
+test('a dropped result is reported to the next runner, and found in the history without a `keep`', async (t) => {
+  const { sim, jobs, runner } = await scene(t, { nodes: ['store', 'a', 'b', 'w'] })
+  sim.node('w').handle('v', () => sim.sleep(1000, 'w').then(RESULTS.map))
+  await jobs.add('v', 1, { id: 'kept' })
+  await sim.run(500)
+  await sim.stop(runner())
+  await jobs.result('v', 'kept')
+  t.like(await jobs.get('v', 'kept'), { attempt: 1, resultDropped: true })
+  sim.node('w').handle('brief', RESULTS.map)
+  await jobs.add('brief', 1, { id: 'j', keep: 0 })
+  await sim.run(2000)
+  t.deepEqual([await jobs.get('brief', 'j'), await jobs.result('brief', 'j')], [undefined, undefined])
+  t.is(warningsOf(sim, 'brief').length, 1)
+})
