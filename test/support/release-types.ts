@@ -89,7 +89,7 @@ function pagesOf({ folder }: Version): string[] {
 /** The code blocks of its manual. */
 export function blocksOf(release: Version): { language: string; code: string }[] {
   return pagesOf(release)
-    .filter((page) => !['api.md', 'architecture.md'].includes(basename(page)))
+    .filter((page) => !['api.md', 'architecture.md', 'worked-fix.md'].includes(basename(page)))
     .flatMap((page) => [...readFileSync(page, 'utf8').matchAll(/^```(js|ts)\n([\s\S]*?)^```$/gm)])
     .map(([, language, code]) => ({ language, code }))
 }

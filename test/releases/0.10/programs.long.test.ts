@@ -6,7 +6,8 @@ import { RELEASE } from './release.ts'
 
 const [source, values] = ENTRIES.zmqnet
 
-testManual(RELEASE, `${NAMES}declare const pool\n`, {
+// This manual uses the types of zod.
+testManual(RELEASE, `${NAMES.replace("declare module 'zod'", '')}declare const pool\n`, {
   ...NEW_ENTRIES,
   zmqnet: [source, `${values} retryLater`],
 })

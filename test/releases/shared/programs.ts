@@ -7,6 +7,7 @@ import { cpSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import test from 'ava'
+import { transformSync } from 'esbuild'
 import { connectAsync } from 'mqtt'
 import { HANGS_MS, local, peersOf, until } from '../../support/mesh.ts'
 import { Project } from '../../support/release.ts'
@@ -51,8 +52,13 @@ async function runsManual(t, release) {
     .filter((code) => code.startsWith('import ') && code.match(said))
     // The manuals of other releases have the same networks, and may run at the same time.
     .map((code) => code.replace(/(network: '[\w-]+)'/g, `$1-${process.pid}'`))
+    // Under its usual name, the file would also be found by the programs that do not name it.
+    .map((code) => code.replace("'./peers.json'", "'./three.json'"))
+  project.write('three.json', await peersOf(['alpha', 'bravo', 'charlie']))
   t.true(programs.length >= 3)
-  for (const [index, code] of programs.entries()) project.write(`${index}.mjs`, code)
+  // Some are in TypeScript, which Node.js 20 cannot run.
+  for (const [index, code] of programs.entries())
+    project.write(`${index}.mjs`, transformSync(code, { loader: 'ts' }).code)
   // One process runs them all, one after the other.
   project.write('all.mjs', programs.map((_, index) => `await import('./${index}.mjs')`).join('\n'))
   const expected = programs.flatMap((code) => [...code.matchAll(said)].map(([, text]) => `${text}\n`))
