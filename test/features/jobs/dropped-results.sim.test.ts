@@ -33,7 +33,7 @@ for (const [where, worker] of Object.entries({ 'on the runner': 'a', 'on another
     }
   })
 
-test('a dropped result is reported to the next runner, and found in the history without a `keep`', async (t) => {
+test('a dropped result is known to the next runner, and to `result` with a `keep` of 0', async (t) => {
   const { sim, jobs, runner } = await scene(t, { nodes: ['store', 'a', 'b', 'w'] })
   sim.node('w').handle('v', () => sim.sleep(1000, 'w').then(RESULTS.map))
   await jobs.add('v', 1, { id: 'kept' })
