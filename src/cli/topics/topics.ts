@@ -35,6 +35,7 @@ import {
   withoutUndefined,
 } from '../shared/options.ts'
 import { plural } from '../shared/output.ts'
+import { withOutputBuffer } from '../shared/output-buffer.ts'
 import { orderBy, printGroupMessages } from './group.ts'
 import { publishLines } from './publish-lines.ts'
 
@@ -89,6 +90,12 @@ function readUntil(text: string): NonNullable<PublishOptions['until']> {
 
 /** Prints messages until interrupted or --count is reached. Gaps go to stderr, or to stdout with --json. */
 export async function subscribe(context: Context<typeof subscribeOptions>): Promise<number> {
+  // A group's message is acknowledged once it is written, so nothing may be buffered there.
+  if (context.values.group !== undefined) return await printMessages(context)
+  return await withOutputBuffer(context, printMessages)
+}
+
+async function printMessages(context: Context<typeof subscribeOptions>): Promise<number> {
   const { io, out, values, words } = context
   const [filter = ''] = words
   const { history, retained, group, 'order-by': orderBy } = values
@@ -114,6 +121,7 @@ export async function subscribe(context: Context<typeof subscribeOptions>): Prom
       printMessage(context, message)
       left -= 1
       if (left <= 0) break
+      await io.drained()
     }
     return EXIT.done
   })
