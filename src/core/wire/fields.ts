@@ -53,7 +53,7 @@ export function oneOf<T>(values: readonly T[], unknown?: T): Codec<T> {
 
 export const flag: Codec<boolean> = oneOf([false, true])
 
-/** A human-readable string. Longer strings are truncated at a character boundary. Replaces lone surrogates. */
+/** A human-readable string. Longer strings are truncated at a character boundary. */
 export function text(maxBytes: number): Codec<string> {
   return {
     write: (writer, value) => writer.text(truncate(value, maxBytes), maxBytes),
@@ -185,7 +185,7 @@ export const ranges: Codec<Ranges> = {
   },
 }
 
-/** Truncates `value` to at most `maxBytes` of UTF-8, at a character boundary. */
+/** Truncates `value` to at most `maxBytes` of UTF-8, at a character boundary. The result is well-formed. */
 export function truncate(value: string, maxBytes: number): string {
   if (value.length * 3 <= maxBytes || Buffer.byteLength(value) <= maxBytes) return value.toWellFormed()
   // Each character takes at least one byte. If slice() splits a surrogate pair, the remaining half needs

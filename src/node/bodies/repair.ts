@@ -1,6 +1,6 @@
 /**
- * Where the encoder may replace a lone surrogate, as `slice()` leaves it of an emoji, with U+FFFD. Everything
- * else is refused: a replacement could join two keys, names or ids, or corrupt a text that a stream has split.
+ * Where the encoder may replace a lone surrogate, as `slice()` leaves it of an emoji, with U+FFFD. Elsewhere
+ * it is refused: a replacement could join two keys, names or ids, or corrupt a text that a stream has split.
  */
 
 import type { Repair } from '../../core/wire/body-check.ts'
