@@ -126,6 +126,14 @@ test('a node that is meant to be alone is ok at once', async (t) => {
   t.deepEqual(result, { ok: true, expected: 0, acked: [], missing: [], ms: 0 })
 })
 
+test('a port of this machine is not called a seed', async (t) => {
+  await using sim = await start({ ...seeds('script', 'off'), isOnOneMachine: true })
+  const script = await sim.add('script')
+  sim.partition(['script'], ['off'])
+  const { problem } = await sim.settle(script.broadcast('clear'))
+  t.is(problem, '"script" is still looking for the members of its mesh')
+})
+
 test('an abort and a close without drain end the wait for members', async (t) => {
   await using sim = await start()
   const script = await sim.add('script')

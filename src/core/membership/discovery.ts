@@ -5,7 +5,7 @@
 
 import type { IntroducedPeers } from './introductions.ts'
 import type { MemberListSync } from './list-sync.ts'
-import type { SeedDialer } from './seed-dialer.ts'
+import type { Seed, SeedDialer } from './seed-dialer.ts'
 
 export type DiscoveryState =
   /** Initial handshakes are in progress, so more members may be known shortly. */
@@ -95,6 +95,14 @@ export class DiscoveryStateTracker {
       const isGuessed = this.#settings.isOnOneMachine === true || source === 'lan'
       return answeredBy === known.self.name || (isGuessed && problem !== '')
     })
+  }
+
+  /** The first configured seed at which no node has answered. Guessed addresses do not count. */
+  get silentSeed(): Seed | undefined {
+    if (this.#settings.isOnOneMachine === true) return undefined
+    return this.#deps.search.seeds.find(
+      ({ source, answeredBy }) => source === 'settings' && answeredBy === '',
+    )
   }
 
   /** True if the first search of the local network has ended, or if that search is disabled. */

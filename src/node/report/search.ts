@@ -8,12 +8,12 @@ import type { ProtocolCore } from '../../core/core.ts'
 /** Returns undefined if the node has tried all members that it has heard of, or has none to look for. */
 export function describeSearch({ mesh, self }: ProtocolCore): string | undefined {
   if (mesh === undefined) return undefined
-  const { seeds, introduced, isAlone, discovery } = mesh.membership
+  const { introduced, isAlone, discovery } = mesh.membership
   const unmet = [...introduced.values()].find(({ problem }) => problem === '')
   if (unmet !== undefined)
     return `"${self.name}" is still joining its mesh: "${unmet.card.name}" has not answered`
   if (discovery.hasFoundMesh) return undefined
-  const seed = seeds.find(({ answeredBy }) => answeredBy === '')
+  const seed = discovery.silentSeed
   if (!isAlone || seed === undefined) return `"${self.name}" is still looking for the members of its mesh`
   return describeUnreached(self.name, `the seed ${addressOf(seed.address)}`, seed.problem)
 }
