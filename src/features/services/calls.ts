@@ -82,7 +82,7 @@ export class ServiceCallRouter {
       if (this.#outdated.has(dispatcher)) continue
       if (dispatcher.waiting.size === 0 && dispatcher.pool.isAtRest) this.#outdated.add(dispatcher)
       else {
-        all ??= host.members()
+        all ??= host.members('last-known')
         dispatcher.update(members.handling(verb, all))
       }
     }

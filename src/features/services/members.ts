@@ -41,7 +41,7 @@ export class ServiceMembership {
   }
 
   /** Returns the members that handle a verb. A closing node is included only if no other is available. */
-  handling(verb: string, members = this.#host.members()): readonly PeerView[] {
+  handling(verb: string, members = this.#host.members('last-known')): readonly PeerView[] {
     const all = members.filter(({ handles }) => handles.includes(verb))
     const staying = all.filter(({ announced }) => announced[CLOSING] !== true)
     return staying.some((member) => whyNot(member) === undefined) ? staying : all
