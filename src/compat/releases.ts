@@ -29,3 +29,8 @@ export function isBefore09(version = ''): boolean {
 export function isBefore010(version = ''): boolean {
   return /^0\.\d\./.test(version)
 }
+
+/** True for releases before 0.11, whose last replicas of a group stop listening while they drain. */
+export function isBefore011(version = ''): boolean {
+  return /^0\.(\d|10)\./.test(version)
+}

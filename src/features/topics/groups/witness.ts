@@ -13,6 +13,7 @@ import {
   groupIdOf,
   hasCrashed,
   holdersOf,
+  isSame,
   type Participant,
   participantsOf,
 } from './participants.ts'
@@ -27,10 +28,15 @@ interface SeenGroup {
   epoch: number
   /** The last replicas with a complete copy. Empty once one of them has ended the epoch on purpose. */
   replicas: readonly Participant[]
-  /** True if the group went on while those replicas were hung, so that its gap was deferred (G6). */
-  isDeferred?: boolean
+  /** True if this node has been a participant, and if it closes as a leader with a deferred gap (G6). */
+  tookPart?: boolean
+  isOwed?: boolean
   /** The awake time since which the group has no participant. */
   vanishedAt?: number | undefined
+  /** Set while the warning of no worker is deferred: the first such publication, and who may still get it. */
+  missed?:
+    | { readonly wallAt: number; readonly dueAt: number; readonly replicas: readonly Participant[] }
+    | undefined
 }
 
 export class GroupWitness {
@@ -70,12 +76,15 @@ export class GroupWitness {
       if (!this.#seen.has(name)) this.#seen.set(name, { name, group, filter, epoch: 0, replicas: [] })
     }
     for (const [key, seen] of this.#seen) {
-      this.#follow(key, seen, all.get(key) ?? [])
+      const participants = all.get(key) ?? []
+      this.#follow(key, seen, participants)
+      this.#decideMissed(seen, participants)
       if (all.has(key) === (seen.vanishedAt === undefined)) continue
       seen.vanishedAt = all.has(key) ? undefined : this.#host.awake.now
       this.#vanished ??= new FilterIndex()
       // A group of MQTT devices ends with their sessions, and no program can keep it.
-      if (!seen.group.startsWith('$')) this.#vanished[all.has(key) ? 'delete' : 'add'](seen.filter, seen)
+      if (seen.group.startsWith('$') || seen.missed !== undefined) continue
+      this.#vanished[all.has(key) ? 'delete' : 'add'](seen.filter, seen)
     }
     trim(this.#seen, MAX_GROUPS, (seen) => this.#vanished?.delete(seen.filter, seen))
   }
@@ -83,35 +92,68 @@ export class GroupWitness {
   /** Warns once about each vanished group that would have got this message. */
   published(topic: string): void {
     if (this.#vanished === undefined) return
-    const host = this.#host
     for (const seen of this.#vanished.match(topic)) {
-      const { group: name, filter, replicas, vanishedAt = 0 } = seen
-      // The publisher still holds its messages for a replica that is only unreachable or not met yet (T10).
-      const mayReturn = replicas.some(({ member, incarnation }) => !hasCrashed(host, member, incarnation))
-      if (host.awake.now - vanishedAt < DEAD_MS && (mayReturn || awaitsMetadata(host))) continue
-      this.#vanished.delete(filter, seen)
-      const text = `The group "${name}" has no worker, and misses the messages on "${filter}"`
-      host.lost(
-        `no worker ${name}`,
-        `${text}; that is harmless if it was retired. Otherwise ${remedyOf(name)}`,
-      )
+      const { replicas, vanishedAt = 0 } = seen
+      seen.missed ??= { wallAt: this.#host.wallNow, dueAt: vanishedAt + DEAD_MS, replicas }
+      if (this.#host.awake.now >= seen.missed.dueAt) this.#warnOfNoWorker(seen)
+      else this.#decideMissed(seen, [])
     }
   }
 
+  noteOwed(key: string): void {
+    const seen = this.#seen.get(key)
+    if (seen !== undefined) seen.isOwed = true
+  }
+
+  /** Makes the reports that are still open, because this node's memory of them ends now. */
+  close(hasPublished: (filter: string) => boolean): void {
+    for (const [key, seen] of this.#host.nameTaken ? [] : this.#seen) {
+      if (seen.missed !== undefined) this.#warnOfNoWorker(seen)
+      // A replica that has dropped its backlog has reported that itself.
+      const isOwn = seen.replicas.some(({ member }) => member === this.#host.name)
+      const isOpen = !seen.group.startsWith('$') && (seen.isOwed || (!isOwn && this.lostEpoch(key) !== 0))
+      if (isOpen && (seen.tookPart || hasPublished(seen.filter))) this.#warnOfBacklog(seen)
+    }
+  }
+
+  /** Only a participant from before the publication gets it, so a later one does not cancel the warning. */
+  #decideMissed(seen: SeenGroup, participants: readonly Participant[]): void {
+    if (seen.missed === undefined) return
+    const host = this.#host
+    const { wallAt, replicas } = seen.missed
+    // The publisher still holds its messages for a replica that is only unreachable or not met yet (T10).
+    const mayReturn = replicas.some(({ member, incarnation }) => !hasCrashed(host, member, incarnation))
+    if (participants.some((each) => each.rank <= wallAt || replicas.some((old) => isSame(old, each))))
+      this.#endMissed(seen)
+    else if (!mayReturn && !awaitsMetadata(host)) this.#warnOfNoWorker(seen)
+  }
+
+  #endMissed(seen: SeenGroup): void {
+    seen.missed = undefined
+    this.#vanished?.delete(seen.filter, seen)
+  }
+
+  #warnOfNoWorker(seen: SeenGroup): void {
+    const { group, filter } = seen
+    this.#endMissed(seen)
+    const text = `The group "${group}" has no worker, and misses the messages on "${filter}"`
+    const remedy = `that is harmless if it was retired. Otherwise ${remedyOf(group)}`
+    this.#host.lost(`no worker ${group}`, `${text}; ${remedy}`)
+  }
+
+  #warnOfBacklog({ group }: SeenGroup): void {
+    const text = `All replicas of the group "${group}" have failed or hang, so its backlog may be lost`
+    this.#host.lost(`backlog ${group}`, `${text}; ${remedyOf(group)}`)
+  }
+
   #follow(key: string, seen: SeenGroup, participants: readonly Participant[]): void {
+    seen.tookPart ||= participants.some(({ member }) => member === this.#host.name)
     const isLost = holdersOf(participants, seen.epoch).length === 0 && this.lostEpoch(key) !== 0
     // A hung replica still has the backlog, until it dies.
-    if (isLost && seen.replicas.some((replica) => this.#isHung(replica))) {
-      seen.isDeferred ||= participants.length > 0
-      return
-    }
+    if (isLost && seen.replicas.some((replica) => this.#isHung(replica))) return
     const next = participants.find(({ epoch }) => epoch)?.epoch
     // A leader that learns of a lost epoch continues it. So one with another epoch has heard from no witness.
-    if (isLost && (next !== undefined || (seen.isDeferred && participants.length === 0))) {
-      const text = `All replicas of the group "${seen.group}" have failed, so its backlog may be lost`
-      this.#host.lost(`backlog ${seen.group}`, `${text}; ${remedyOf(seen.group)}`)
-    }
-    seen.isDeferred &&= isLost && participants.length > 0 && next === undefined
+    if (isLost && next !== undefined) this.#warnOfBacklog(seen)
     if (next !== undefined && holdersOf(participants, seen.epoch).length === 0) seen.epoch = next
     const replicas = holdersOf(participants, seen.epoch)
     if (replicas.length > 0 || this.lostEpoch(key) === 0) seen.replicas = replicas

@@ -104,19 +104,34 @@ for (const isKilled of [false, true])
     t.deepEqual(reports(), isKilled ? ['warning'] : [])
   })
 
+const warnersOf = (sim) => sim.trace.flatMap((line) => /(\S+) +log warn.*All replicas/.exec(line)?.[1] ?? [])
+
 for (const end of ['stop', 'crash'])
   for (const isKilled of [false, true])
-    test(`G21: after a ${end} of the next leader, the members ${isKilled ? 'warn when the hung replica is killed' : 'do not warn if the hung replica resumes'}`, async (t) => {
-      const { sim, join, reports } = await blocked(t, 40_000)
+    test(`G21: after a ${end} of the next leader, ${isKilled ? 'a killed' : 'a resumed'} replica leaves ${isKilled ? 'the report to the publisher' : 'no open report'}`, async (t) => {
+      const { sim, join } = await blocked(t, 40_000)
       await join('b')
       await sim.run(5000)
       await sim[end]('b')
       await sim.run(5000)
-      t.deepEqual(reports(), [])
+      // A node that closes cannot know whether the replica will resume.
+      const early = end === 'stop' ? ['b'] : []
+      t.deepEqual(warnersOf(sim), early)
       if (isKilled) sim.crash('a')
       await sim.run(90_000)
-      t.deepEqual(reports(), isKilled ? ['warning', 'warning'] : [])
+      for (const name of ['c', 'shop']) await sim.stop(name)
+      t.deepEqual(warnersOf(sim), isKilled ? [...early, 'shop'] : early)
     })
+
+test('G21: a leader that never met the hung replica warns when it closes with a deferred gap', async (t) => {
+  const all = await blocked(t, 300_000)
+  await all.sim.run(12_000)
+  await restartAndJoin(all)
+  await all.sim.run(15_000)
+  await all.sim.stop('b')
+  t.deepEqual(warnersOf(all.sim), ['b'])
+  all.sim.crash('a')
+})
 
 test('G6: a silent address may be a blocked replica only in a secure mesh', (t) => {
   const listed = (text) => ({ peers: () => [{ state: 'suspect', problem: { text } }], introduced: () => [] })

@@ -245,3 +245,44 @@ test('G19: an older member that closes during its first greeting makes no messag
   await sim.runUntil(() => runs.length === 3)
   t.deepEqual(flagged(runs), [])
 })
+
+for (const [how, joinsBefore, away] of [
+  ['a hang, beside a worker that it never saw', false, (sim) => sim.stall('a', 25_000)],
+  ['a hang, beside its follower', true, (sim) => sim.stall('a', 25_000)],
+  ['a short freeze', true, (sim) => [sim.pause('a'), sim.after(7000, () => sim.resume('a'))]],
+])
+  test(`G19: a leader that resumes after ${how} marks what a departed worker has run`, async (t) => {
+    const { sim, join, publish, runs } = await scene(t, ['a', 'b'])
+    await join('a', { ms: 100 })
+    if (joinsBefore) await join('b', { ms: 100 })
+    await publish(20)
+    await sim.run(150)
+    away(sim)
+    if (!joinsBefore) await join('b')
+    await publish(5)
+    await sim.runUntil(() => runs.some(({ value }) => value === 25))
+    await sim.stop('b', { drain: 200 })
+    await sim.run(40_000)
+    t.true(runs.length > new Set(runs.map(({ value }) => value)).size)
+    t.deepEqual(unflagged(runs), [])
+  })
+
+test('G19: what is published just after a partition is marked, since the other side may still lead', async (t) => {
+  const { sim, join, publish, runs } = await scene(t, ['a', 'b'])
+  for (const name of ['a', 'b']) await join(name)
+  sim.partition(['a'], ['b', 'shop'])
+  await sim.run(5000)
+  sim.heal()
+  await sim.runUntil(() =>
+    sim
+      .node('a')
+      .peers()
+      .every(({ state }) => state === 'alive'),
+  )
+  for (const ms of [1000, 5000]) {
+    await sim.run(ms)
+    await publish(1)
+  }
+  await sim.run(1000)
+  t.deepEqual(flagged(runs), [1])
+})

@@ -110,3 +110,53 @@ test('G21: a backlog that ends beside a blocked keeper without a copy is a gap',
     t.notRegex(sim.trace.join(), /no member is left/)
   }
 })
+
+for (const [name, warns] of [
+  ['shop', true],
+  ['bystander', false],
+])
+  test(`G21: after a crash of the only worker, ${warns ? 'a publisher warns' : 'a bystander is silent'} at its close`, async (t) => {
+    const { sim, join, publish } = await scene(t, ['a', 'bystander'])
+    await join('a', { ms: 60_000 })
+    await publish(3)
+    await sim.run(1000)
+    sim.crash('a')
+    await sim.run(2000)
+    await sim.stop(name)
+    t.is(warningsOf(sim, /All replicas/).length, Number(warns))
+  })
+
+for (const ageMs of [0, 60_000])
+  test(`G21: a listed machine that is off does not mute the warning of no worker after ${ageMs} ms`, async (t) => {
+    const { sim, join, publish, values } = await scene(t, ['a', 'off'], { secure: true })
+    for (const name of ['off', 'shop']) sim.crash(name)
+    sim.partition(['off'], ['shop', 'a'])
+    await sim.restart('shop')
+    await join('a')
+    await sim.run(ageMs + 15_000)
+    await sim.stop('a')
+    await sim.run(500)
+    await publish(10)
+    await sim.restart('a')
+    await sim.run(500)
+    await join('a')
+    await sim.run(1000)
+    // In its first minute, the publisher takes the silent address for a blocked worker, and defers the warning.
+    if (ageMs === 0) await sim.stop('shop')
+    t.deepEqual([values().length, warningsOf(sim, /no worker/).length], [0, 1])
+  })
+
+test('G21: a deferred warning of no worker comes when the unreachable replica turns out dead', async (t) => {
+  const { sim, join, publish } = await scene(t, ['a'])
+  await join('a')
+  await sim.run(1000)
+  sim.partition(['a'], ['shop'])
+  await sim.run(5000)
+  await publish(1)
+  t.deepEqual(warningsOf(sim, /no worker/), [])
+  sim.crash('a')
+  sim.heal()
+  await sim.restart('a')
+  await sim.run(15_000)
+  t.is(warningsOf(sim, /no worker/).length, 1)
+})

@@ -104,11 +104,14 @@ export type GroupEffect =
   | { readonly kind: 'deal' }
   /** Subscribes and reads into `ledger`. A `subscribed` event follows. */
   | { readonly kind: 'subscribe'; readonly ledger: GroupLedger }
-  /** Ends the subscription. With `isLast`, unfinished messages are lost, and reported as a `closed` gap. */
-  | { readonly kind: 'unsubscribe'; readonly isLast: boolean }
+  /**
+   * Ends the subscription. With `isLast`, unfinished messages are lost, and reported as a `closed` gap. With
+   * `hasListener`, another closing replica answers for the deferred ones.
+   */
+  | { readonly kind: 'unsubscribe'; readonly isLast: boolean; readonly hasListener: boolean }
   /** Reads everything published so far. A `caught-up` event follows. */
   | { readonly kind: 'catch-up' }
-  /** Makes the publishers stop or resume sending to this replica. */
+  /** Makes the replica begin or end to defer the messages of other nodes. */
   | { readonly kind: 'withdraw' | 'renew' }
   /** Waits until a successor has this node's current metadata. A `confirmed` event follows. */
   | { readonly kind: 'confirm'; readonly heir: string }

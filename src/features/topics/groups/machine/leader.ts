@@ -96,6 +96,10 @@ export class GroupLeader {
     for (const lease of this.#polls.leases.values()) lease.endsAt += stalledMs
   }
 
+  get awaitsEpoch(): boolean {
+    return this.#missing.awaited.length > 0
+  }
+
   add(entry: Entry): void {
     this.dispatcher.add(entry)
     this.#dealSoon()

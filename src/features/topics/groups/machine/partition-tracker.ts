@@ -13,18 +13,24 @@ const REJOIN_MS = 3000
 const FLAP_WINDOW_MS = 15_000
 /** During a partition, `doubtsUntil` is set this far ahead, enough to last until the next `look` event. */
 const RENEW_MS = 500
+/** After a stall of this many ticks, the others may have seen this node as dead (if frozen), or as hung. */
+const AWAY_TICKS = { frozen: 2, hung: 18 }
 
 export class PartitionTracker {
+  /** The participants that have given their ledger to this node, and have not been a replica again since. */
+  readonly handedOver = new Set<string>()
   /** Messages published up to this time may have run elsewhere. */
   doubtsUntil = Number.NEGATIVE_INFINITY
-  readonly #mesh: Pick<Host, 'peer'>
+  readonly #mesh: Pick<Host, 'name' | 'peer' | 'tickMs'>
   /** Participants that are unreachable or hung, and since when. Bounded by the number of members. */
   readonly #lost = new Map<string, { readonly party: Participant; readonly since: number }>()
   /** When a member last returned. `#resumedAt` also counts the end of this process's own stall. */
   #returnedAt = Number.NEGATIVE_INFINITY
   #resumedAt = Number.NEGATIVE_INFINITY
+  /** When a stall ended in which a follower may have taken over. */
+  #thawedAt = Number.NEGATIVE_INFINITY
 
-  constructor(mesh: Pick<Host, 'peer'>) {
+  constructor(mesh: Pick<Host, 'name' | 'peer' | 'tickMs'>) {
     this.#mesh = mesh
   }
 
@@ -43,20 +49,29 @@ export class PartitionTracker {
       const mayHaveDealt =
         (mayHaveLed && participant === before[0]) || (participant.holds && this.isRejoining(now))
       if (mayHaveDealt && hasCrashed(this.#mesh, participant.member, participant.incarnation)) this.doubt(now)
+      if (this.#mayHaveStoodIn(now, participant, before)) this.doubt(now)
       if (!this.#isCutOff(participant)) continue
       this.#lost.set(participant.member, { party: participant, since: now })
       this.#returnedAt = Number.NEGATIVE_INFINITY
     }
+    for (const member of this.handedOver)
+      if (!participants.some((each) => each.member === member && each.holds)) this.handedOver.delete(member)
     for (const [member, { party: participant, since }] of this.#lost) {
       if (now - since < PARTITION_AFTER_MS) this.doubt(now + RENEW_MS)
       if (this.#isCutOff(participant)) continue
       this.#lost.delete(member)
-      if (present.get(member) === participant.incarnation) this.#returnedAt = this.#resumedAt = now
+      if (present.get(member) !== participant.incarnation) continue
+      this.#returnedAt = this.#resumedAt = now
+      // The other side leads until its own links are back, and messages queued for this side look new.
+      this.doubt(now + REJOIN_MS)
     }
   }
 
-  note(now: number, what: 'peer-returned' | 'stalled'): void {
+  note(now: number, what: 'peer-returned' | 'stalled', stalledMs = 0): void {
     this.#resumedAt = now
+    if (stalledMs >= AWAY_TICKS.frozen * this.#mesh.tickMs) this.#thawedAt = now
+    // A worker may have joined, finished the backlog and left, all without this node ever seeing it.
+    if (stalledMs >= AWAY_TICKS.hung * this.#mesh.tickMs) this.doubt(now)
     if (what === 'peer-returned' && now - this.#returnedAt >= FLAP_WINDOW_MS) this.#returnedAt = now
   }
 
@@ -76,6 +91,12 @@ export class PartitionTracker {
   /** True if a member has just returned, so that participants that are still unreachable may follow soon. */
   awaitsParticipants(now: number): boolean {
     return this.#lost.size > 0 && now - this.#returnedAt < REJOIN_MS
+  }
+
+  /** A follower with a copy hands over to its leader before it leaves, unless it has led itself. */
+  #mayHaveStoodIn(now: number, { member, epoch }: Participant, [oldest]: readonly Participant[]): boolean {
+    const wasFollower = Boolean(epoch) && oldest?.member === this.#mesh.name && member !== oldest.member
+    return wasFollower && now - this.#thawedAt < REJOIN_MS && !this.handedOver.has(member)
   }
 
   #isCutOff({ member, incarnation }: Participant): boolean {

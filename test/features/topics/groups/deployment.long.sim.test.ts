@@ -1,0 +1,148 @@
+/** What is published while the last workers of a group drain runs at their successor, or is reported (G11). */
+
+import test from 'ava'
+import { seedCount } from '../../../support/long.ts'
+import { scene } from './scene.ts'
+
+const DRAIN = { drain: 20_000 }
+
+/** The workers begin to close with a backlog of 30 messages, which takes one of them 3 s. */
+async function draining(t, workers = ['a'], options = {}) {
+  const all = await scene(t, [...workers, 'next'], options)
+  const { sim, join, publish, gaps } = all
+  for (const name of workers) await join(name, { ms: 100 * workers.length })
+  await publish(30)
+  const closed = Promise.all(workers.map((name) => sim.node(name).close(DRAIN)))
+  await sim.run(500)
+  const reported = () =>
+    gaps.flatMap(({ first, last }) => Array.from({ length: last - first + 1 }, (_, index) => first + index))
+  return { ...all, closed, reported }
+}
+
+const range = (first, last) => Array.from({ length: last - first + 1 }, (_, index) => first + index)
+
+for (const workers of [['a'], ['a', 'b', 'c'], ['a', 'b', 'c', 'd']]) {
+  test(`G11: without a successor, the last of ${workers.length} reports later messages once`, async (t) => {
+    const { sim, publish, values, closed, reported } = await draining(t, workers)
+    await publish(10)
+    await sim.settle(closed, 5000)
+    t.deepEqual(
+      values().sort((one, other) => one - other),
+      range(1, 30),
+    )
+    t.deepEqual(reported(), range(31, 40))
+  })
+
+  test(`G11: the successor of ${workers.length} gets more messages than the publisher keeps`, async (t) => {
+    const { sim, join, publish, closed, faults } = await draining(t, workers)
+    await sim.run(1000)
+    await publish(500)
+    await join('next')
+    await sim.settle(closed)
+    t.deepEqual(await faults(), {})
+  })
+}
+
+test('G11: a replica leaves its deferred messages to one that closes later and gets a successor', async (t) => {
+  const { sim, join, publish, faults } = await scene(t, ['a', 'b', 'next'])
+  await join('a', { ms: 100 })
+  await join('b', { ms: 3000 })
+  await publish(1)
+  await publish(10)
+  const first = sim.node('a').close({ drain: 2000 })
+  const second = sim.node('b').close(DRAIN)
+  await sim.run(500)
+  await publish(10)
+  await sim.settle(first)
+  await join('next')
+  await sim.settle(second)
+  t.is((await faults()).lost, undefined)
+})
+
+test('G13: a draining replica neither acknowledges a message nor counts for it', async (t) => {
+  const { sim } = await draining(t)
+  const publish = (until) => sim.settle(sim.node('shop').publish('orders/0', 0, { until }))
+  t.like(await publish('all'), { ok: true, acked: [], behind: [] })
+  t.like(await publish(1), { ok: false, acked: [], behind: [] })
+  await sim.settle(sim.node('next').subscribe('orders/+', () => {}))
+  for (const until of ['all', 'majority', 1])
+    t.like(await publish(until), { ok: true, acked: ['next'], behind: [] })
+})
+
+test('G13: a draining replica that computes delays no confirmation', async (t) => {
+  const { sim } = await draining(t)
+  sim.stall('a', 5000)
+  const published = sim.node('shop').publish('orders/0', 0, { until: 'all' })
+  t.like(await sim.settle(published, 100), { ok: true, acked: [], behind: [] })
+})
+
+test('G13: no message is unconfirmed because the replica began to defer', async (t) => {
+  const { sim, join, publish, values } = await scene(t, ['a'])
+  await join('a', { ms: 10 })
+  await publish(30)
+  const closed = sim.node('a').close(DRAIN)
+  const results = []
+  for (let value = 31; value < 130; value += 1, await sim.run(1))
+    results.push(
+      sim
+        .node('shop')
+        .publish('orders/0', value, { until: 'all' })
+        .then((result) => ({ ...result, value })),
+    )
+  await sim.settle(closed)
+  for (const { ok, acked, value } of await sim.settle(Promise.all(results)))
+    t.deepEqual([ok, acked.includes('a')], [true, values().includes(value)])
+})
+
+test('G11: a burst neither waits for a draining replica nor prolongs its drain', async (t) => {
+  const { sim, closed, gaps } = await draining(t)
+  const startedAt = sim.now
+  const publish = () => sim.node('shop').publish('orders/0', Buffer.alloc(500_000), { whenSlow: 'wait' })
+  for (let count = 0; count < 60; count += 1) t.deepEqual((await sim.settle(publish())).behind, [])
+  await sim.settle(closed)
+  t.true(sim.now - startedAt < 4000)
+  t.is(Math.max(...gaps.map(({ last }) => last)), 90)
+})
+
+test('G11: what the handlers of the last worker publish to their group still runs', async (t) => {
+  const { sim, join, publish, values, gaps } = await scene(t, ['a'])
+  const node = sim.node('a')
+  await join('a', { ms: 100, handle: (value) => value < 10 && node.publish('orders/0', value + 1) })
+  await publish(1)
+  await sim.stop('a', DRAIN)
+  t.deepEqual({ values: values(), gaps }, { values: range(1, 10), gaps: [] })
+})
+
+test('G11: a message that is on its way when the last replica ends is reported', async (t) => {
+  for (let seed = 1; seed <= seedCount(10); seed += 1) {
+    const { sim, join, values, gaps } = await scene(t, ['a'], { seed })
+    await join('a')
+    const shop = sim.node('shop')
+    const closed = sim.node('a').close(DRAIN)
+    const acked = []
+    let count = 0
+    for (; !sim.trace.some((line) => line.includes('has no worker')); await sim.run(seed)) {
+      const value = ++count
+      void shop.publish('orders/0', value, { until: 1 }).then(({ ok }) => ok && acked.push(value))
+    }
+    await sim.settle(closed)
+    const reported = gaps.flatMap(({ first, last }) => range(first, last))
+    t.deepEqual([...values(), ...reported].slice(0, count - 1), range(1, count - 1))
+    t.deepEqual(
+      acked.filter((value) => !values().includes(value)),
+      [],
+    )
+  }
+})
+
+test('G11: two workers that close together never both rely on the other, however late frames are', async (t) => {
+  for (let seed = 1; seed <= seedCount(12); seed += 1) {
+    const { sim, join, publish, faults } = await scene(t, ['a', 'b'], { seed })
+    for (const name of ['a', 'b']) await join(name, { ms: 20 })
+    await sim.run(1000)
+    await publish(20)
+    sim.setFaults({ delayMs: [1, 200] })
+    await sim.settle(Promise.all(['a', 'b'].map((name) => sim.node(name).close(DRAIN))))
+    t.deepEqual(await faults(), {}, `seed ${seed}`)
+  }
+})
