@@ -6,6 +6,7 @@ import { brokenWorker } from './applications/broken-worker.ts'
 import { burst } from './applications/burst.ts'
 import { busyDay } from './applications/busy-day.ts'
 import { chat } from './applications/chat.ts'
+import { deployment } from './applications/deployment.ts'
 import { frozenHub } from './applications/frozen-hub.ts'
 import { hubRestart } from './applications/hub-restart.ts'
 import { lateNode } from './applications/late-node.ts'
@@ -23,6 +24,7 @@ import type { Workload } from './workload.ts'
 export const WORKLOADS: readonly Workload[] = [
   telemetry,
   rollingRestart,
+  deployment,
   busyDay,
   overload,
   brokenWorker,
@@ -45,6 +47,8 @@ export const WORKLOADS: readonly Workload[] = [
  */
 export const DEFAULT_NAMES: readonly string[] = [
   'day/bad',
+  'deployment/same-names',
+  'deployment/new-names',
   'overload/300/three-callers',
   'broken/burst/limited',
   'tokens',

@@ -31,7 +31,18 @@ const commands: Orders = {
       const seeds = node.peers().flatMap(({ name, address }) => (name === member ? [address] : []))
       return zmqnet.connect({ seeds, network: options.network, log: false })
     }
-    const place = { node, scale, now: machineNow, sleep, block, record, heapBytes, connect: connectTo }
+    const onWarning = (listener) => process.on('warning', ({ message }) => listener(message))
+    const place = {
+      node,
+      onWarning,
+      scale,
+      now: machineNow,
+      sleep,
+      block,
+      record,
+      heapBytes,
+      connect: connectTo,
+    }
     orders = workload.program(place)
     return node.address
   },

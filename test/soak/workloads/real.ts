@@ -30,7 +30,7 @@ export async function runReal(workload: Workload, seed: number): Promise<Figure[
     sleep,
     ask: (name, order, ...args) => processes.tell(name, 'ask', [order, args]),
     start: (names) => processes.start(names),
-    stop: (name) => processes.stop(name, {}),
+    stop: (name, drain) => processes.stop(name, { drain }),
     kill: (names) => processes.kill(names),
     freeze: (name, ms) => processes.freeze(name, ms),
     restart: async (name, drain) => {

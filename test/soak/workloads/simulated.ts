@@ -8,11 +8,20 @@ import type { Figure, Orders, Recorded, Workload, World } from './workload.ts'
 
 const MAX_VIRTUAL_MS = 600_000
 
+function passWarningsTo(listeners: ReadonlyMap<string, (text: string) => void>) {
+  return (name, settings, world) => {
+    const warn = (text) => [settings.log.warn(text), listeners.get(name)?.(text)]
+    return [{ ...settings, log: { ...settings.log, warn } }, world]
+  }
+}
+
 export async function runSimulated(workload: Workload, { random, simulate }: SeedRun): Promise<Figure[]> {
   const { nodes, store = false } = workload
   const records: Recorded[] = []
   const programs = new Map<string, Orders>()
-  const sim = await simulate({ nodes, store, seeds: nodes.slice(0, 1) })
+  const listeners = new Map<string, (text: string) => void>()
+  const wrapProcess = passWarningsTo(listeners)
+  const sim = await simulate({ nodes, store, seeds: nodes.slice(0, 1), wrapProcess })
   const shared = { scale: 1, now: () => sim.now }
   const nextTurn = (name?: string) => new Promise<void>((resolve) => sim.after(0, resolve, name))
   const block = (name: string, ms: number): Promise<void> => {
@@ -28,6 +37,7 @@ export async function runSimulated(workload: Workload, { random, simulate }: See
       sleep: (ms) => sim.sleep(Math.ceil(ms), name),
       block: (ms) => block(name, ms),
       record: (kind, id, note) => records.push({ kind, id, note, by: name, atMs: sim.now }),
+      onWarning: (listener) => listeners.set(name, listener),
       heapBytes: () => 0,
     })
     programs.set(name, orders)
@@ -48,7 +58,7 @@ export async function runSimulated(workload: Workload, { random, simulate }: See
         begin(sim.node(name))
       }
     },
-    stop: (name) => sim.stop(name),
+    stop: (name, drain) => sim.stop(name, { drain }),
     kill: (names) => {
       for (const name of names) sim.crash(name)
     },

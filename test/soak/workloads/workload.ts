@@ -56,6 +56,8 @@ export interface Place extends Surroundings {
   block(ms: number): Promise<void>
   /** Counts a piece of work. The record does not travel through the mesh. */
   record(kind: string, id: number, note?: string): void
+  /** Passes on what the node warns of. */
+  onWarning(listener: (text: string) => void): void
   /** After a garbage collection. 0 in the simulator, where all nodes share one heap. */
   heapBytes(): number
 }
@@ -71,8 +73,8 @@ export interface World<O extends Orders = Orders> extends Surroundings {
   ): Promise<Awaited<ReturnType<O[K]>>>
   /** Starts processes together. One with the name of an earlier process has its state folder. */
   start(names: readonly string[]): Promise<void>
-  /** Closes a node, with the default `drain`. */
-  stop(name: string): Promise<void>
+  /** Closes a node, by default with the default `drain`. */
+  stop(name: string, drainMs?: number): Promise<void>
   /** Kills processes at the same moment. Their open orders get no result, and their records may be lost. */
   kill(names: readonly string[]): void
   /** Stops a process with all its threads, and resolves when it runs again. */
