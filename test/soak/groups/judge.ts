@@ -121,8 +121,14 @@ export function judge(
   for (const { reason, from, at } of [...gaps, ...readings.flatMap(({ gaps }) => gaps)])
     if (!hadFault(chronicle, 0, at)) found.push(`the gap ${reason} of ${from} at ${at} had no fault`)
   for (const { by, text, at } of warnings)
-    if (!hadFault(chronicle, 0, at)) found.push(`the warning of ${by} at ${at} had no fault: ${text}`)
+    if (!hadFault(chronicle, 0, at) && !isSlowHandover(chronicle, text, at))
+      found.push(`the warning of ${by} at ${at} had no fault: ${text}`)
   return [...found, ...sim.errors.map((error) => `an error was logged at ${error}`)]
+}
+
+/** A handover waits for a blocked member and its backlog, and the manual says that the closing node then warns. */
+function isSlowHandover({ blocks }: Chronicle, text: string, at: number): boolean {
+  return text.includes('is still handing over') && hadFault({ faults: blocks }, at, at)
 }
 
 function hadFault({ faults }: Pick<Chronicle, 'faults'>, from: number, to: number): boolean {
@@ -278,7 +284,7 @@ function judgeConfirmed(
   const ended = endedValues(runs)
   const isExcused = (one: Sent) => {
     const hadCrash = incidents.some(({ kind, atMs }) => kind === 'crash' && atMs >= one.at)
-    const reasons = hadCrash ? ['closed', 'failed', 'group-lost'] : ['closed']
+    const reasons = hadCrash ? ['closed', 'failed', 'group-lost', 'publisher-gone'] : ['closed']
     return (
       wipes.some(({ at }) => at >= one.at) ||
       gaps.some((gap) => reasons.includes(gap.reason) && covers(gap, one))

@@ -47,6 +47,15 @@ test.serial('the judge rejects a second run without `repeated`, also after a cra
   t.deepEqual(judgeFlags([1000], [first, [2000, false]]), ['1 ran again at 2000 without the flag repeated'])
 })
 
+test.serial('the judge accepts the warning of a long handover only beside a blocked member', (t) => {
+  const judgeWarning = (text: string, blocks) => {
+    const chronicle = { ...newChronicle(false), blocks, warnings: [{ by: 'script', text, at: 9000 }] }
+    return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
+  }
+  const [slow, blocks] = ['"script" is still handing over', [{ by: 'a', from: 1000, to: 8000 }]]
+  t.deepEqual([judgeWarning(slow, blocks), judgeWarning(slow, []), judgeWarning('lost', blocks)], [0, 1, 1])
+})
+
 const { take, remove, deal } = GroupDispatcher.prototype
 const { merge } = GroupLedger.prototype
 const { learn } = Subscriber.prototype

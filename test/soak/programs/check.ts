@@ -24,6 +24,12 @@ export function isGrowing(history: History, runs: number): boolean {
   return third === 0 || gain(countOpen) > GROWTH * gain(({ id }) => id)
 }
 
+/** The items a second that were done in a period. Under a growing backlog, that is the capacity. */
+export function measureRate(history: History, runs: number, { fromMs, untilMs }): number {
+  const done = listDoneTimes(history, runs).filter((atMs) => atMs > fromMs && atMs <= untilMs)
+  return (1000 * done.length) / (untilMs - fromMs)
+}
+
 export function check(history: History, { runs, isOrdered = false }): Figure[] {
   const { began, ended, failed, ran } = history
   const workersOf = began.map(() => [])

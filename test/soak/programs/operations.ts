@@ -12,6 +12,8 @@ interface Operation {
   /** True if each worker must get the items in the caller's order. */
   readonly isOrdered?: boolean
   readonly isStored?: boolean
+  /** The floor of the capacity, if slots can limit it. Any other operation must carry the whole load. */
+  readonly leastPerSecond?: number
   /** `work` is the row's handler, which returns the body. `options` may have `concurrency`. */
   serve(node, work, options): unknown
   /** Rejects unless the result is right. */
@@ -110,6 +112,7 @@ export const OPERATIONS: Record<string, Operation> = {
   group: {
     copies: 3,
     runs: 1,
+    leastPerSecond: 30,
     serve: (node, work, options) => node.subscribe('work', work, { group: 'workers', ...options }),
     perform: (caller, body) => caller.publish('work', body, { until: { group: 'workers' } }),
   },
@@ -126,6 +129,7 @@ export const OPERATIONS: Record<string, Operation> = {
   job: {
     copies: 2,
     runs: 1,
+    leastPerSecond: 30,
     isStored: true,
     serve: serveSink('work'),
     perform: async ({ jobs }, body) => jobs.result('work', (await jobs.add('work', body)).id),

@@ -29,11 +29,15 @@ function stall(ms: number): void {
 
 export function program(place: Place) {
   let isRunning = true
+  const load = { leastItemMs: 0 }
   return {
     serve: (row) => serve(place, row),
     ready: () => place.node.ready(30_000),
     disturb: (row) => disturb(place, row, () => isRunning),
-    loop: (row) => loop(place, row, () => isRunning),
+    loop: (row) => loop(place, row, { load, isRunning: () => isRunning }),
+    offer(perSecond: number) {
+      load.leastItemMs = 1000 / perSecond
+    },
     stop() {
       isRunning = false
     },
@@ -85,7 +89,7 @@ function computeRoundMs({ operation, caller, loop, body }: Row): number {
   return items * Math.max(itemMs, itemBytes / BYTES_PER_MS[isStored ? 'store' : 'links'])
 }
 
-async function loop({ node, block, now, sleep, record }: Place, row: Row, isRunning: () => boolean) {
+async function loop({ node, block, now, sleep, record }: Place, row: Row, { load, isRunning }) {
   const { items, itemMs, computes } = LOOPS[row.loop]
   const { perform } = OPERATIONS[row.operation]
   const roundMs = computeRoundMs(row)
@@ -98,7 +102,7 @@ async function loop({ node, block, now, sleep, record }: Place, row: Row, isRunn
     )
   }
   while (isRunning()) {
-    const nextAt = now() + roundMs
+    const nextAt = now() + Math.max(roundMs, items * load.leastItemMs)
     record('round', open.length)
     for (let item = 0; item < items; item += 1) {
       if (computes) void block(itemMs)

@@ -2,7 +2,7 @@
 
 import test from 'ava'
 import { seededRandom } from '../../../src/base/random.ts'
-import { check, isGrowing } from './check.ts'
+import { check, isGrowing, measureRate } from './check.ts'
 import { chooseRows, formatRow, listPairs, listRows, parseRow } from './rows.ts'
 
 /** 30 items, one in each round of 100 ms. */
@@ -54,4 +54,9 @@ test('the checker tells a growing backlog from a steady one', (t) => {
     [historyOf(), historyOf((id) => 20 * id)].map((history) => isGrowing(history, 1)),
     [false, true],
   )
+})
+
+test('the capacity is the rate of finished items, not of begun ones', (t) => {
+  const halved = historyOf((id) => 100 * id)
+  t.is(measureRate(halved, 1, { fromMs: 1000, untilMs: 3000 }), 5)
 })

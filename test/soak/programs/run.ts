@@ -9,7 +9,7 @@ import { libraryOf } from '../../support/release-build.ts'
 import { below } from '../subject.ts'
 import { runReal } from '../workloads/real.ts'
 import { type Figure, figure, type Workload, type World } from '../workloads/workload.ts'
-import { check, type History, isGrowing, listDoneTimes } from './check.ts'
+import { check, type History, isGrowing, listDoneTimes, measureRate } from './check.ts'
 import { OPERATIONS, WORKERS } from './operations.ts'
 import { program } from './program.ts'
 import { chooseRows, formatRow, type Row } from './rows.ts'
@@ -35,7 +35,7 @@ export async function play({ seed, only, release, callers = release, workers = r
     const describe = (some) => some.map(({ what, value }) => `${value} ${what}`).join(', ')
     const missed = describe(figures.filter(({ isMet }) => !isMet))
     console.log(
-      `  ${formatRow(row).padEnd(98)} ${missed ? `FAILED: ${missed}` : describe(figures.slice(0, 2))}`,
+      `  ${formatRow(row).padEnd(98)} ${missed ? `FAILED: ${missed}` : describe(figures.filter(({ what }) => /^(items|ms)/.test(what)))}`,
     )
     if (missed) findings.push(`--only "${formatRow(row)}": ${missed}`)
     counts.programs += 1
@@ -88,31 +88,40 @@ async function plan(world: World, row: Row): Promise<Figure[]> {
   const length = row.cores === 'busy-cores' ? availableParallelism() : 0
   const threads = Array.from({ length }, () => new Worker('for (;;);', { eval: true }))
   try {
-    const [grew] = await Promise.all([
+    const [backlog] = await Promise.all([
       watchBacklog(world, row),
       world.ask('caller', 'loop', row),
       ...WORKERS.map((name) => world.ask(name, 'disturb', row)),
     ])
     const history = await awaitHandlers(world, row)
-    return [
-      ...check(history, OPERATIONS[row.operation]),
-      figure('growing backlog', Number(grew), ['exactly', 0]),
-    ]
+    return [...check(history, OPERATIONS[row.operation]), ...backlog]
   } finally {
     await Promise.all(threads.map((thread) => thread.terminate()))
   }
 }
 
-/** Ends the program once its backlog is level. Returns true if it has grown in each phase instead. */
-async function watchBacklog(world: World, row: Row): Promise<boolean> {
+/**
+ * Ends the program once its backlog is level. An operation whose slots limit it gets half of its measured
+ * capacity for the last phase.
+ */
+async function watchBacklog(world: World, row: Row): Promise<Figure[]> {
+  const { runs, leastPerSecond } = OPERATIONS[row.operation]
+  const figures: Figure[] = []
+  let since = 0
   let grew = true
-  for (const ms of PHASES_MS) {
+  for (const [phase, ms] of PHASES_MS.entries()) {
     await world.sleep(ms)
-    grew = isGrowing(await readHistory(world), OPERATIONS[row.operation].runs)
+    const history = await readHistory(world)
+    grew = isGrowing({ ...history, round: history.round.filter(({ atMs }) => atMs >= since) }, runs)
     if (!grew) break
+    if (phase !== PHASES_MS.length - 2 || leastPerSecond === undefined) continue
+    since = world.now()
+    const capacity = measureRate(history, runs, { fromMs: since - ms, untilMs: since })
+    figures.push(figure('items a second of capacity', capacity, ['at least', leastPerSecond]))
+    await world.ask('caller', 'offer', Math.max(capacity, leastPerSecond) / 2)
   }
   await Promise.all([...WORKERS, 'caller'].map((name) => world.ask(name, 'stop')))
-  return grew
+  return [...figures, figure('growing backlog', Number(grew), ['exactly', 0])]
 }
 
 async function awaitHandlers(world: World, row: Row): Promise<History> {

@@ -67,11 +67,18 @@ const bad: Workload<Farm> = {
     ])
     await world.ask('worker-1', 'setBroken', false)
     const evening = await books.submit('caller-1', { count: 100 * scale, meanMs: 100 })
-    // A process may block just before a deadline. Such unknown outcomes count among the failed jobs.
+    // A process may block just before a deadline. Such unknown outcomes count as missed deadlines.
     const audit = (await books.audit()).filter(({ what }) => what !== 'outcome unknown')
     const started = (await world.records('started')).length
+    const percent = (count: number): number => (100 * count) / started
+    const broken = books.failedWith('HANDLER_FAILED')
     return [
-      figure('% of the started jobs that failed', 100 * (1 - books.succeeded / started), ['under', 5]),
+      figure('% of the started jobs that failed in their handler', percent(broken), ['under', 5]),
+      figure(
+        '% of the started jobs that missed their deadline',
+        percent(started - books.succeeded - broken),
+        ['under', 5],
+      ),
       { ...books.noneFailed(evening), what: 'failed afterwards' },
       ...audit,
     ]

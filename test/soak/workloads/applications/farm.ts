@@ -85,6 +85,10 @@ export class Books {
     return this.#results.filter(({ error }) => !error).length
   }
 
+  failedWith(code: string): number {
+    return this.#results.filter(({ error }) => error?.code === code).length
+  }
+
   async ready(nodes: readonly string[]): Promise<void> {
     await Promise.all(nodes.map((name) => this.#world.ask(name, 'ready')))
   }
