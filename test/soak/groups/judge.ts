@@ -119,16 +119,29 @@ export function judge(
     if (!endedWithTakers(one.from, one.at, { handovers, warnings, incidents: sim.incidents }))
       found.push(`${value} of ${one.from} at ${one.at} is lost without a gap for ${whose}`)
   for (const { reason, from, at } of [...gaps, ...readings.flatMap(({ gaps }) => gaps)])
-    if (!hadFault(chronicle, 0, at)) found.push(`the gap ${reason} of ${from} at ${at} had no fault`)
+    if (!hadFault(chronicle, 0, at) && !isLateMove(chronicle, reason, at))
+      found.push(`the gap ${reason} of ${from} at ${at} had no fault`)
   for (const { by, text, at } of warnings)
-    if (!hadFault(chronicle, 0, at) && !isSlowHandover(chronicle, text, at))
+    if (
+      !hadFault(chronicle, 0, at) &&
+      !isSlowHandover(chronicle, text, at) &&
+      !isLateMove(chronicle, text, at)
+    )
       found.push(`the warning of ${by} at ${at} had no fault: ${text}`)
   return [...found, ...sim.errors.map((error) => `an error was logged at ${error}`)]
 }
 
 /** A handover waits for a blocked member and its backlog, and the manual says that the closing node then warns. */
 function isSlowHandover({ blocks }: Chronicle, text: string, at: number): boolean {
-  return text.includes('is still handing over') && hadFault({ faults: blocks }, at, at)
+  return (
+    /is still handing over|still waited for their handover/.test(text) && hadFault({ faults: blocks }, at, at)
+  )
+}
+
+/** The reference allows these reports when the last replica closes before a blocked client has moved. */
+function isLateMove(chronicle: Chronicle, report: string, at: number): boolean {
+  const faults = lateMovesOf(chronicle).filter(({ by }) => by.startsWith('client-'))
+  return /^closed$|^group-lost$|has no worker/.test(report) && hadFault({ faults }, at, at)
 }
 
 function hadFault({ faults }: Pick<Chronicle, 'faults'>, from: number, to: number): boolean {
@@ -148,11 +161,13 @@ export function hangsOf({ blocks }: Chronicle): Period[] {
 
 /** When the reference allows repeats: at faults, hung nodes, and a client that cannot move in time. */
 function disruptionsOf(chronicle: Chronicle): Period[] {
-  const { faults, blocks, closes } = chronicle
-  const lateMoves = closes.flatMap(({ from, to }) =>
+  return [...chronicle.faults, ...hangsOf(chronicle), ...lateMovesOf(chronicle)]
+}
+
+function lateMovesOf({ blocks, closes }: Chronicle): Chronicle['blocks'] {
+  return closes.flatMap(({ from, to }) =>
     blocks.filter((block) => block.from <= to + MOVE_MS && block.to >= from + MOVE_MS),
   )
-  return [...faults, ...hangsOf(chronicle), ...lateMoves]
 }
 
 /** The messages that the group or a subscriber lacks without a gap, a warning or a crash of all holders. */

@@ -56,6 +56,18 @@ test.serial('the judge accepts the warning of a long handover only beside a bloc
   t.deepEqual([judgeWarning(slow, blocks), judgeWarning(slow, []), judgeWarning('lost', blocks)], [0, 1, 1])
 })
 
+test.serial('the judge accepts the end of a group only if a client was blocked through its move', (t) => {
+  const judgeGap = (reason: string, by: string, to: number) => {
+    const happened = { closes: [{ from: 2000, to: 7000 }], blocks: [{ by, from: 1000, to }] }
+    const chronicle = { ...newChronicle(false), ...happened, gaps: [{ reason, from: 'p1', at: 7000 }] }
+    return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
+  }
+  t.is(judgeGap('closed', 'client-1', 9000), 0)
+  t.is(judgeGap('closed', 'client-1', 3000), 1)
+  t.is(judgeGap('closed', 'a', 9000), 1)
+  t.is(judgeGap('expired', 'client-1', 9000), 1)
+})
+
 const { take, remove, deal } = GroupDispatcher.prototype
 const { merge } = GroupLedger.prototype
 const { learn } = Subscriber.prototype
