@@ -146,3 +146,32 @@ test('G11: two workers that close together never both rely on the other, however
     t.deepEqual(await faults(), {}, `seed ${seed}`)
   }
 })
+
+test('G11: a keeper that closes before it has met its group reports no loss', async (t) => {
+  for (let ms = 45; ms <= 69; ms += 3) {
+    const { sim, join, publish, faults } = await scene(t, ['a', 'k'], { network: { delayMs: [10, 10] } })
+    await join('a')
+    await sim.stop('k')
+    await publish(3)
+    await sim.restart('k')
+    sim.node('k').keepFor('orders/+', { group: 'mail' })
+    sim.after(ms, () => void sim.node('k').close())
+    for (let count = 0; count < 30; count += 1) await publish(1).then(() => sim.run(4))
+    t.deepEqual([await faults(), sim.trace.filter((line) => line.includes('may be missing'))], [{}, []])
+  }
+})
+
+test('G3: a new node does not lead beside a leader that blocks again after its handshake', async (t) => {
+  const { sim, join, publish, values } = await scene(t, ['a', 'b'], { network: { delayMs: [5, 5] } })
+  await sim.stop('b')
+  await join('a', { orderBy: 'topic', ms: 100 })
+  await publish(20)
+  sim.stall('a', 4000)
+  sim.after(0, () => sim.after(1, () => sim.stall('a', 4000), 'a'), 'a')
+  await sim.restart('b')
+  await sim.run(1000)
+  sim.after(4000, () => void sim.node('shop').publish('orders/0', 21))
+  await join('b', { orderBy: 'topic' })
+  await sim.runUntil(() => values().length >= 21)
+  t.deepEqual(values(), range(1, 21))
+})

@@ -49,11 +49,17 @@ export class MemberStateQuery {
     return this.#view.participant(this.#task.to) !== undefined
   }
 
+  /** True for a peer that blocked between its handshake and its metadata. It may be the leader. */
+  get #mayParticipate(): boolean {
+    const peer = this.#view.mesh.peer(this.#task.to)
+    return peer?.state === 'alive' && peer.busy === true && !peer.hung && !peer.version
+  }
+
   take(outcome: Outcome): void {
     if (outcome.kind !== 'surveyed' || outcome.task !== this.#task) return
     this.#isAnswered = true
     if (outcome.answer !== 'failed') this.answer = outcome.answer
-    else if (this.#isParticipant) this.answer = REFUSED
+    else if (this.#isParticipant || this.#mayParticipate) this.answer = REFUSED
   }
 }
 
