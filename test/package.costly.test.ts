@@ -64,6 +64,7 @@ interface Contract {
   square(number: number): number
   alarm: string
 }
+export const handleOf = (node: Node<Contract>) => node.handle.bind(node)
 export const integrate = (node: Node<Contract>, client: Client<Contract>, doc: ZmqnetProvider['doc']) => [
   new ZmqnetServer(node, { group: 'mail' }),
   new ZmqnetClient(node),
@@ -193,7 +194,7 @@ for (const compiler of IS_QUICK ? ['typescript'] : ['typescript', 'typescript-5'
     const files = Object.fromEntries([['common.ts', PROGRAM], ['module.mts', PROGRAM], ...contracts])
     for (const [name, code] of Object.entries(files)) writeFileSync(join(folder, name), code)
     const tsc = resolve('node_modules', compiler, 'bin/tsc')
-    const options = ['--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2023']
+    const options = ['--noEmit', '--declaration', '--strict', '--module', 'nodenext', '--target', 'es2023']
     const types = ['--skipLibCheck', '--types', 'node', '--typeRoots', resolve('node_modules/@types')]
     const argv = [tsc, ...options, ...types, ...Object.keys(files)]
     t.like(await runToEnd(process.execPath, argv, { cwd: folder }), { out: '', code: 0 })
