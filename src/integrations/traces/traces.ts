@@ -135,14 +135,16 @@ export function traceClient(client: Client, host: ClientHost): void {
 function traceTopics(target: Pick<Node, 'publish' | 'subscribe'>): void {
   const publish = target.publish.bind(target)
   target.publish = (topic: string, value: BodyValue, options: PublishOptions = {}) =>
-    inSpan('publish', SpanKind.PRODUCER, { 'messaging.destination.name': topic }, async (span) => {
-      const result = await publish(topic, value, {
-        ...options,
-        headers: withTraceContext(options.headers ?? {}),
-      })
-      if (!result.ok) markIncomplete(span)
-      return result
-    })
+    context.with(contextOf(options.headers ?? {}), () =>
+      inSpan('publish', SpanKind.PRODUCER, { 'messaging.destination.name': topic }, async (span) => {
+        const result = await publish(topic, value, {
+          ...options,
+          headers: withTraceContext(options.headers ?? {}),
+        })
+        if (!result.ok) markIncomplete(span)
+        return result
+      }),
+    )
   const subscribe = target.subscribe.bind(target) as (...args: unknown[]) => ReturnType<Node['subscribe']>
   target.subscribe = ((filter: string, second: unknown, options: unknown) => {
     if (typeof second !== 'function') return subscribe(filter, second, options)

@@ -123,3 +123,14 @@ test('a job continues the trace that added it, unless it is a schedule or has no
   await traced(schedule)
   await traced(async () => t.like(await schedule(), { reason: 'exists' }))
 })
+
+test('without an active span, a publication continues the trace of its traceparent header', async (t) => {
+  const { alpha, peers } = await startMesh(t, ['alpha'])
+  const client = await startClient(t, 'alpha', { peers })
+  const seen = []
+  await alpha.subscribe('orders', (_, { headers }) => void seen.push(headers.traceparent.split('-')[1]))
+  const headers = { traceparent: `00-${'c'.repeat(32)}-${'d'.repeat(16)}-01` }
+  for (const party of [alpha, client]) await party.publish('orders', 1, { headers })
+  await until(() => seen.length === 2, 'both publications have arrived')
+  t.deepEqual(seen, ['c'.repeat(32), 'c'.repeat(32)])
+})
