@@ -197,3 +197,18 @@ test.serial('F4: a worker that closes after its handler has ended delivers the l
   }
   t.deepEqual(got, [...Array(100).keys(), 'end'])
 })
+
+test.serial('F3: a single stall of the reader does not enlarge the read-ahead', async (t) => {
+  const mesh = new CountedMesh({ reader: { turnMs: (which) => (which === 'recent' ? TURN_MS : 0) } })
+  const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
+  let count = 0
+  worker.handle('endless', async function* () {
+    for (;;) {
+      count += 1
+      yield Buffer.alloc(16 * 1024)
+    }
+  })
+  await mesh.run(reader.stream('endless').next())
+  await mesh.settle()
+  t.is(count, 4)
+})
