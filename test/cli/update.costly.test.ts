@@ -13,13 +13,13 @@ test('a command that waits for stdin survives an update of its package', async (
   symlinkSync(resolve('node_modules'), join(folder, 'node_modules'), 'junction')
   const { alpha, peers } = await startMesh(t, ['alpha'])
   alpha.handle('size', (body) => body.length)
-  const words = ['call', 'size', '-', '--seed', local(portOf(peers, 'alpha')), '--network', alpha.network]
+  const words = ['call', 'size', '-', '--seed', local(portOf(peers, 'alpha'))]
   const command = startProgram(t, process.execPath, [join(folder, 'bin/zmqnet.js'), ...words], {
     stdio: 'pipe',
   })
   // No pipe holds this much, so the write ends only when the command reads.
-  await new Promise((written) => command.child.stdin.write(`"${'x'.repeat(2_000_000)}`, written))
+  await new Promise((written) => command.process.stdin.write(`"${'x'.repeat(2_000_000)}`, written))
   rmSync(join(folder, 'dist'), { recursive: true })
-  command.child.stdin.end('"')
-  t.like(await command.ended, { out: '2000000\n', code: 0 })
+  command.process.stdin.end('"')
+  t.like(await command.ended(), { out: '2000000\n', code: 0 })
 })
