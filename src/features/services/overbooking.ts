@@ -1,12 +1,11 @@
 /**
  * Lets a caller with long event-loop turns send calls beyond a member's `concurrency` (V20). Such a caller
  * learns of a free slot only once per turn, so quick handlers would stand idle while its calls expire. The
- * further calls wait at the member instead, for at most one turn.
+ * further calls wait at the member instead.
  *
- * That has a price. A call that returns to the caller loses its place in the order, and a member that blocks
- * its event loop cannot return one. Programs rely on the order if only one member can take their calls, and
- * give a blocking handler one slot. Such members are therefore overbooked only if calls would expire
- * otherwise.
+ * That has a price. A waiting call fails when its member crashes, a call that returns to the caller loses its
+ * place in the order, and a member that blocks its event loop cannot return one. So only streams and
+ * idempotent calls go at once, given several members with several slots. Others go if they would expire.
  */
 
 import { PROMPT_TURNS } from '../../base/clock.ts'
@@ -19,6 +18,10 @@ import type { ServiceProvider } from './provider.ts'
 
 /** The items of a stream wait for their channel's next batch, so its round trip has a second turn. */
 const STREAM_TURNS = 2
+
+interface Candidates {
+  candidates(call: PendingCall): readonly ServiceProvider[]
+}
 
 export class SlotOverbooking {
   readonly #host: Host
@@ -59,7 +62,9 @@ export class SlotOverbooking {
       if (!provider.isFailing && !provider.isStalled(now) && !provider.isCoolingDown(now)) best = provider
     }
     if (best === undefined || !mayWait(call)) return undefined
-    if (best.limit > 1 && candidates.length > 1) return best
+    // A stream may hold its slot for many turns, so its queue would show the need too late.
+    const goesAtOnce = call.options.idempotent === true || call.inner.stream !== undefined
+    if (goesAtOnce && best.limit > 1 && candidates.length > 1) return best
     // The need lasts while it is used (hysteresis), or a steady load would always wait until just before
     // expiry.
     const wasNeeded = now - this.#neededAt < PROMPT_TURNS * this.#host.turnMs()
@@ -76,11 +81,15 @@ export class SlotOverbooking {
     return spareMs < PROMPT_TURNS * this.#host.turnMs()
   }
 
-  /** Returns the call's options. While its member may be overbooked, they allow it to wait there. */
-  optionsFor(now: number, call: PendingCall, provider: ServiceProvider): CallOptions {
+  /**
+   * Returns the call's options. While its member may be overbooked, they allow it to wait there for a turn.
+   * If no other member could take it, it waits until its deadline, and so keeps its place in the order.
+   */
+  optionsFor(now: number, call: PendingCall, provider: ServiceProvider, pool: Candidates): CallOptions {
     const { options } = call
     if (this.#countExtra(now, provider) === 0 || !mayWait(call)) return options
-    const headers = { ...options.headers, [ALLOWED_HEADER]: String(Math.ceil(this.#host.turnMs())) }
+    const waitMs = pool.candidates(call).length > 1 ? this.#host.turnMs() : call.time.leftMs(now)
+    const headers = { ...options.headers, [ALLOWED_HEADER]: String(Math.ceil(waitMs)) }
     return merged(options, { headers })
   }
 
