@@ -213,20 +213,20 @@ test.serial('F3: a single stall of the reader does not enlarge the read-ahead', 
   t.is(count, 4)
 })
 
-/** Makes 40 calls in each of eight turns. Returns their order of starts, and the most that left in a turn. */
-async function overbook(names, options, work = () => {}) {
+/** Makes 40 calls in each of 30 turns. Returns their order of starts, and the most that left in a turn. */
+async function overbook(names, options, work = () => {}, concurrency = 2) {
   const mesh = new CountedMesh({ caller: { turnMs: () => TURN_MS } })
   const [caller, ...workers] = (await mesh.start('caller', ...names)).map((node) => withFeatures(node))
   const started = []
   for (const worker of workers)
     worker.handle('work', async (id) => started.push(id) && (await work(id, hostOf(worker))), {
-      concurrency: 2,
+      concurrency,
     })
   await mesh.run(caller.ready())
   await mesh.advance(TURN_MS)
   const read = mesh.holdReading('caller')
   let most = 0
-  for (let turn = 0; turn < 8; turn += 1) {
+  for (let turn = 0; turn < 30; turn += 1) {
     for (let id = 0; id < 40; id += 1) caller.call('work', 40 * turn + id, options).catch(() => {})
     await mesh.settle()
     await mesh.advance(TURN_MS)
@@ -239,15 +239,16 @@ async function overbook(names, options, work = () => {}) {
 }
 
 test.serial('V20: only idempotent calls go beyond the slots while their deadline is far', async (t) => {
-  t.is((await overbook(WORKERS, { deadline: 600_000 })).most, 2 * WORKERS.length)
-  t.true((await overbook(WORKERS, { deadline: 600_000, idempotent: true })).most >= 40)
+  t.is((await overbook(WORKERS, { deadline: 6_000_000 })).most, 2 * WORKERS.length)
+  t.true((await overbook(WORKERS, { deadline: 6_000_000, idempotent: true })).most >= 40)
 })
 
 test.serial(
   'V20: calls for the only worker start in order, although they wait there for turns',
   async (t) => {
-    const work = (id, host) => id >= 10 && id < 12 && new Promise((done) => host.after(2.5 * TURN_MS, done))
-    const { started, most } = await overbook(['worker'], { deadline: 10_000 }, work)
+    const msOf = (id) => (id % 7 === 6 ? (1.2 + 0.4 * (id % 5)) * TURN_MS : 2)
+    const work = (id, host) => new Promise((done) => host.after(msOf(id), done))
+    const { started, most } = await overbook(['worker'], { deadline: 20_000 }, work, 1)
     t.true(most > 2 && started.length > 20, `${most} left in a turn, and ${started.length} started`)
     t.deepEqual(started, [...started.keys()])
   },
