@@ -57,7 +57,7 @@ export const code = (error: unknown): string => (error instanceof ZmqnetError ? 
 // @ts-expect-error: a name is a text
 export const wrong = () => createNode({ name: 1 })
 export const cluster = () => simulate({ seed: 1, nodes: ['alpha'] })
-export const adapter = async () => createAdapter(await start())
+const adapter = async () => createAdapter(await start())
 export const url = async (): Promise<string> => (await serveHttp(await start(), { port: 9100 })).url
 export const confirm = (provider: ZmqnetProvider): Promise<void> => provider.confirmed('majority')
 interface Contract {
@@ -65,7 +65,7 @@ interface Contract {
   alarm: string
 }
 export const handleOf = (node: Node<Contract>) => node.handle.bind(node)
-export const integrate = (node: Node<Contract>, client: Client<Contract>, doc: ZmqnetProvider['doc']) => [
+const integrate = (node: Node<Contract>, client: Client<Contract>, doc: ZmqnetProvider['doc']) => [
   new ZmqnetServer(node, { group: 'mail' }),
   new ZmqnetClient(node),
   new ZmqnetClient(client),

@@ -35,7 +35,7 @@ function undefinedTypes(page: string): string[] {
   const code = [...page.matchAll(/(`+)([\s\S]+?)\1/g)].map(([, , text = '']) => text.replace(/'.*?'/g, ''))
   const used = code.flatMap((text) => matchesOf(text, /\b(?:Y\.)?[A-Z][a-z]\w*|\b[A-Z]\b(?!\.)/g))
   // The compiler's parameters of a type are named where it is described: `BodyOf<Contract, Verb>`.
-  const parameters = matchesOf(page, /^`\w+Of<(.+)>`$/gm).flatMap((list) => list.split(', '))
+  const parameters = matchesOf(page, /^`\w+<(.+)>`$/gm).flatMap((list) => list.split(', '))
   return [...new Set(used)].filter((name) => !defined.includes(name) && !parameters.includes(name))
 }
 
