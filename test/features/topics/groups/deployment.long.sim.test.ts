@@ -161,6 +161,27 @@ test('G11: a keeper that closes before it has met its group reports no loss', as
   }
 })
 
+test('G11: a worker that closes while it dials the blocked leader reports no loss', async (t) => {
+  for (let ms = 45; ms <= 120; ms += 5) {
+    const options = { seeds: ['shop'], network: { delayMs: [10, 10] } }
+    const { sim, join, publish, faults, gaps } = await scene(t, ['a', 'b'], options)
+    await sim.stop('b')
+    await join('a')
+    await publish(3)
+    await sim.run(1000)
+    sim.stall('a', 3000)
+    await sim.restart('b')
+    const worker = { group: 'mail', onGap: (gap) => gaps.push(gap) }
+    sim
+      .node('b')
+      .subscribe('orders/+', () => {}, worker)
+      .catch(() => {})
+    sim.after(ms, () => void sim.node('b').close(DRAIN))
+    for (let count = 0; count < 40; count += 1) await publish(1).then(() => sim.run(4))
+    t.deepEqual(await faults(), {}, `after ${ms} ms`)
+  }
+})
+
 test('G3: a new node does not lead beside a leader that blocks again after its handshake', async (t) => {
   const { sim, join, publish, values } = await scene(t, ['a', 'b'], { network: { delayMs: [5, 5] } })
   await sim.stop('b')
