@@ -17,6 +17,8 @@ export interface Sent {
   readonly at: number
   /** Whether `until` has said that the group holds it. */
   readonly isConfirmed: boolean
+  /** The replica that confirmed it. */
+  readonly holder?: string
   /** Whether its publisher has closed. */
   hasClosed?: boolean
 }
@@ -88,6 +90,8 @@ export function newChronicle(isOrdered: boolean) {
 const AFTERMATH_MS = 5000
 /** A node is hung after 10 s without a sign of life. Its last one may be a second older than its block. */
 const HUNG_MS = 9000
+/** After a fault, links are dialed again within this time. */
+export const MEET_MS = 3000
 /** In a shorter pause between two computations, a node that has just started cannot greet it. */
 const GREETING_MS = 25
 /** A client keeps its messages when it moves to another node within this time. */
@@ -159,9 +163,19 @@ export function hangsOf({ blocks }: Chronicle): Period[] {
   })
 }
 
-/** When the reference allows repeats: at faults, hung nodes, and a client that cannot move in time. */
+/** When the group may be split. A link that a fault has ended stays down until its node is no longer blocked. */
+function splitsOf(chronicle: Chronicle): Period[] {
+  const cuts = chronicle.faults.filter(({ isOnlyCrash }) => !isOnlyCrash)
+  const prolonged = cuts.map(({ from, to }) => {
+    const blocks = chronicle.blocks.filter((block) => block.from <= to + MEET_MS)
+    return { from, to: Math.max(to, ...blocks.map((block) => block.to)) }
+  })
+  return [...prolonged, ...hangsOf(chronicle)]
+}
+
+/** When the reference allows repeats: at faults, splits, and a client that cannot move in time. */
 function disruptionsOf(chronicle: Chronicle): Period[] {
-  return [...chronicle.faults, ...hangsOf(chronicle), ...lateMovesOf(chronicle)]
+  return [...chronicle.faults, ...splitsOf(chronicle), ...lateMovesOf(chronicle)]
 }
 
 function lateMovesOf({ blocks, closes }: Chronicle): Chronicle['blocks'] {
@@ -260,7 +274,7 @@ function judgeRuns(chronicle: Chronicle): string[] {
  */
 function judgeRepeated(chronicle: Chronicle): string[] {
   const faults = disruptionsOf(chronicle)
-  const splits = [...chronicle.faults, ...hangsOf(chronicle)].filter(({ isOnlyCrash }) => !isOnlyCrash)
+  const splits = splitsOf(chronicle)
   const isSplit = (at: number) => hadFault({ faults: splits }, at, at)
   const startedApart = ({ since }: Run) =>
     splits.some(({ from, to }) => since >= from - SUBSCRIBE_MS && since <= to)
@@ -292,16 +306,25 @@ function judgeRejections(chronicle: Chronicle): string[] {
 }
 
 /** A confirmed message runs, unless its holders have crashed, or the last of them has closed with it. */
-function judgeConfirmed(
-  { sent, runs, gaps, wipes }: Chronicle,
-  { incidents }: Pick<Simulation, 'incidents'>,
-): string[] {
+function judgeConfirmed(chronicle: Chronicle, { incidents }: Pick<Simulation, 'incidents'>): string[] {
+  const { sent, runs, gaps, wipes } = chronicle
   const ended = endedValues(runs)
+  // In a partition, only the publisher's side has the message.
+  const isLostWithSide = ({ at, holder, hasClosed }: Sent) =>
+    hasClosed === true &&
+    splitsOf(chronicle).some(
+      ({ from, to }) =>
+        from <= at &&
+        incidents.some(
+          ({ kind, name, atMs }) => kind === 'crash' && name === holder && atMs >= at && atMs <= to,
+        ),
+    )
   const isExcused = (one: Sent) => {
     const hadCrash = incidents.some(({ kind, atMs }) => kind === 'crash' && atMs >= one.at)
     const reasons = hadCrash ? ['closed', 'failed', 'group-lost', 'publisher-gone'] : ['closed']
     return (
       wipes.some(({ at }) => at >= one.at) ||
+      isLostWithSide(one) ||
       gaps.some((gap) => reasons.includes(gap.reason) && covers(gap, one))
     )
   }

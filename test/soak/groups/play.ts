@@ -8,13 +8,11 @@
 import { withFeatures } from '../../../src/assembly.ts'
 import { startNode } from '../../../src/node/member/node.ts'
 import type { SeedRun, Simulation } from '../../../src/sim/index.ts'
-import { type Chronicle, isSettled, judge, newChronicle } from './judge.ts'
+import { type Chronicle, isSettled, judge, MEET_MS, newChronicle } from './judge.ts'
 import { FILTER, Programs, pick } from './programs.ts'
 
 const PUBLISHERS = ['p1', 'p2']
 const PUBLISH_MS = 240
-/** After a fault, links are dialed again within this time. */
-const MEET_MS = 3000
 /** A subscriber reports a publisher as gone after 10 s, and looks once a second. */
 const QUIET_MS = 12_000
 const STEPS = 5

@@ -126,8 +126,16 @@ export class Programs {
     const [value, at, topic] = [++this.#value, sim.now, `orders/${this.#random.below(topics)}`]
     this.publishing += 1
     await node.publish(topic, value, confirms ? { until: { group: 'mail' } } : {}).then(
-      ({ seq }) =>
-        sent.set(value, { from, incarnation: node.incarnation, topic, seq, at, isConfirmed: confirms }),
+      ({ seq, acked: [holder] = [] }) =>
+        sent.set(value, {
+          from,
+          incarnation: node.incarnation,
+          topic,
+          seq,
+          at,
+          holder,
+          isConfirmed: confirms,
+        }),
       ({ code, safeToRetry }) => rejections.push({ value, code, safeToRetry, from: at, to: sim.now }),
     )
     this.publishing -= 1

@@ -68,6 +68,34 @@ test.serial('the judge accepts the end of a group only if a client was blocked t
   t.is(judgeGap('expired', 'client-1', 9000), 1)
 })
 
+test.serial('the judge lets a partition last while a node is blocked that has to reconnect', (t) => {
+  const judgeRepeat = (blockedFrom: number) => {
+    const chronicle = newChronicle(false)
+    chronicle.faults.push({ from: 1000, to: 2000 })
+    chronicle.blocks.push({ by: 'a', from: blockedFrom, to: 12_000 })
+    chronicle.sent.set(1, { from: 'p1', incarnation: 1, topic: 'a', seq: 1, at: 0, isConfirmed: false })
+    for (const startedAt of [11_900, 12_100])
+      chronicle.runs.push({ value: 1, by: 'a', since: 0, isRepeated: true, startedAt, endedAt: startedAt })
+    return judge(chronicle, { incidents: [], trace: [], errors: [] })
+  }
+  t.deepEqual([judgeRepeat(4000), judgeRepeat(6000)], [[], ['1 ran twice at 12100']])
+})
+
+test.serial('the judge accepts a lost confirmed message only if its holder crashed in the partition', (t) => {
+  const judgeLoss = (name: string, atMs: number) => {
+    const chronicle = newChronicle(false)
+    chronicle.faults.push({ from: 1000, to: 5000 })
+    const sent = { from: 'script', incarnation: 1, topic: 'a', seq: 1, at: 2000, holder: 'b' }
+    chronicle.sent.set(1, { ...sent, isConfirmed: true, hasClosed: true })
+    const incidents = [
+      { kind: 'up', name: 'script', atMs: 0 },
+      { kind: 'crash', name, atMs },
+    ]
+    return judge(chronicle, { incidents, trace: [], errors: [] }).some((each) => /confirmed/.test(each))
+  }
+  t.deepEqual([judgeLoss('b', 3000), judgeLoss('a', 3000), judgeLoss('b', 6000)], [false, true, true])
+})
+
 const { take, remove, deal } = GroupDispatcher.prototype
 const { merge } = GroupLedger.prototype
 const { learn } = Subscriber.prototype
