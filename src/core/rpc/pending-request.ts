@@ -59,6 +59,8 @@ export interface OutgoingRequest {
   readonly hasDefaultTimeout?: boolean
   /** Keeps a built-in one-way message behind a large one of its verb, and fails it if that one fails. */
   readonly isChained?: boolean
+  /** True for a lock renewal, which passes the messages in the send queue (R21). */
+  readonly passesQueue?: boolean
   /** Called exactly once for each operation. Must not reenter the RpcCaller. */
   settle(outcome: OperationOutcome): void
 }
