@@ -30,7 +30,10 @@ export function isBefore010(version = ''): boolean {
   return /^0\.\d\./.test(version)
 }
 
-/** True for releases before 0.11, whose last replicas of a group stop listening while they drain. */
+/**
+ * True for releases before 0.11. Their last replicas of a group stop listening while they drain, and their
+ * store ignores the share of a read.
+ */
 export function isBefore011(version = ''): boolean {
   return /^0\.(\d|10)\./.test(version)
 }
