@@ -17,7 +17,7 @@ async function cold() {
   return { alpha, bravo, run }
 }
 
-for (const sizeBytes of [9000, 300_000]) {
+for (const sizeBytes of [9000, 250_000]) {
   test(`K18, K19: a request and a reply of ${sizeBytes} bytes go in pieces at first, and whole later`, async (t) => {
     const { alpha, run } = await cold()
     const body = Buffer.from(Array.from({ length: sizeBytes }, (_, index) => index % 251))
@@ -52,4 +52,14 @@ test('K19: the first transfer on a fast link waits for marks, and continues in l
   t.true(body.equals(results[0]))
   const { framesSent, framesReceived } = alpha.status().counters
   t.true(framesSent + framesReceived < 200, `${framesSent} and ${framesReceived} frames`)
+})
+
+test('K19: a first reply below the size of a transfer also continues in larger frames', async (t) => {
+  const { alpha, bravo, run } = await cold()
+  const report = Buffer.alloc(450_000, 'row')
+  bravo.handle('report', () => report)
+  const { results } = await run([alpha.call('report', null, { to: 'bravo' })])
+  t.true(report.equals(results[0]))
+  const { framesSent } = bravo.status().counters
+  t.true(framesSent < 110, `${framesSent} frames`)
 })
