@@ -101,11 +101,12 @@ export class Scheduler {
     }
   }
 
-  /** Notes that a handler has returned a promise, or that this has settled. */
-  noteAsyncHandler(event: 'began' | 'ended'): void {
+  /** Notes that a handler has returned a promise, or that this has settled. Of a relay, only the end counts. */
+  noteAsyncHandler(event: 'began' | 'ended' | 'relayed'): void {
     if (!this.#isTurnScheduled) return
     if (event === 'began') this.#budget.handlerBegan()
-    else this.#budget.handlerEnded(this.#loop.now())
+    else if (event === 'ended') this.#budget.handlerEnded(this.#loop.now())
+    else this.#budget.endStretch(this.#loop.now())
   }
 
   /** Notes that a message was read. As the program's time, a flood would earn itself long turns. */

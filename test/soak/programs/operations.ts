@@ -57,6 +57,13 @@ export const OPERATIONS: Record<string, Operation> = {
     serve: serveEcho,
     perform: async (caller, body) => expectBody(await caller.call('work', body, { to }), body),
   },
+  // The client's node dispatches each call to its own handler.
+  'own-node': {
+    copies: 1,
+    runs: 1,
+    serve: (node, work, options) => node.name !== to && serveEcho(node, work, options),
+    perform: async (caller, body) => expectBody(await caller.call('work', body), body),
+  },
   'one-way': {
     copies: 1,
     runs: 1,

@@ -4,7 +4,9 @@ import type { Random } from '../../../src/base/random.ts'
 
 /** No value stands in two columns, so a row can be written as a list of words. */
 export const COLUMNS = {
-  operation: 'call call-by-name one-way broadcast text stream publish-call group put-get job'.split(' '),
+  operation: 'call call-by-name own-node one-way broadcast text stream publish-call group put-get job'.split(
+    ' ',
+  ),
   caller: ['member', 'client'],
   loop: ['awaits', 'bursts', 'computes-10', 'computes-50'],
   handler: ['instant', 'before-await', 'after-await', 'timer'],
@@ -25,6 +27,7 @@ const REGRESSIONS = [
   'stream computes-50 concurrency 200KB',
   'one-way client computes-50 1MiB',
   'text bursts timer concurrency',
+  'own-node bursts before-await blocked 10B',
   'publish-call member awaits before-await other-subscription 10B',
 ]
 /** Each row is the best of this many random ones. */
@@ -49,6 +52,7 @@ export function parseRow(text: string): Partial<Row> {
 /** False for what the API lacks, and for what is refused by contract. */
 function isPossible({ operation, caller, loop, handler, slots, body }: Row): boolean {
   if (operation === (caller === 'client' ? 'broadcast' : 'text')) return false
+  if (operation === 'own-node' && caller !== 'client') return false
   if (['put-get', 'job'].includes(operation) && body === '1MiB') return false
   if (operation === 'put-get') return handler === 'instant' && slots === 'unlimited'
   return !['call-by-name', 'broadcast'].includes(operation) || slots === 'unlimited' || loop === 'awaits'
