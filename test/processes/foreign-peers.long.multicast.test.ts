@@ -17,3 +17,25 @@ test('D7: a node finds its network beside a foreign file, whose absent nodes are
   const { findings } = JSON.parse(String(await new MeshView(worker).json()))
   t.false(findings.some(({ members }) => members?.includes('alpha')))
 })
+
+for (const [sharing, expected] of [
+  ['no address', []],
+  ['an address', ['other']],
+] as const)
+  test(`D7: a search finds ${expected.length} nodes whose peers file shares ${sharing}`, async (t) => {
+    const network = `farm-${process.pid}-${expected.length}`
+    const log = { debug() {}, info() {}, warn() {}, error() {} }
+    const { peers } = await peersOf(['shop', 'blog'])
+    const start = (name, listed) => {
+      const file = { peers: listed, path: 'peers.json', foundIn: 'the working directory' }
+      return createNode({ name, network, peers: file, watch: false, log })
+    }
+    await using other = await start('other', expected.length > 0 ? peers : peers.slice(1))
+    const events = []
+    for (const kind of ['hello:refused', 'member:joined']) other.on(kind, (event) => events.push(event))
+    await using worker = await start('worker', peers.slice(0, 1))
+    await until(() => events.some(({ name, member }) => (name ?? member) === 'worker'), 'the search arrives')
+    const met = () => worker.peers().flatMap(({ name, link }) => (link === 'open' ? [name] : []))
+    await until(() => met().length === expected.length, 'the link is open')
+    t.deepEqual([met(), events[0].kind], [expected, expected.length > 0 ? 'member:joined' : 'hello:refused'])
+  })
