@@ -94,7 +94,10 @@ export class FileDraft {
       warn(`${this.#path} could not keep its ${former}; set them as root, or its readers may miss the change`)
     }
     if (isPrivate && mode & 0o007)
-      warn(`${this.#path} is no longer open to all users; let its readers in through its owner or group`)
+      warn(
+        `${this.#path} now has mode ${kept.toString(8)}, so it is no longer open to all users; ` +
+          'let its readers in through its owner or group',
+      )
   }
 
   /** Discards the draft, unless it has replaced the file: its path may then be another process's lock. */

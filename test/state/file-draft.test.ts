@@ -87,7 +87,7 @@ const failFolder = (descriptor) =>
 
 for (const [what, when, functions, before, after, warning = /^$/] of [
   ['the MQTT users', 'of a group', {}, 0o640, 0o640],
-  ['the MQTT users', 'that all can read', {}, 0o644, 0o640, /no longer open to all/],
+  ['the MQTT users', 'that all can read', {}, 0o644, 0o640, /mode 640, so it is no longer open to all/],
   ['the MQTT users', 'under the permission model', { fsyncSync: DENIED, fchmodSync: DENIED }, 0o640, 0o640],
   [
     'the authority file',
