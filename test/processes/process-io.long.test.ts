@@ -14,7 +14,7 @@ import { probe, type Running, type StartOptions, startProgram } from '../support
 import { until } from '../support/mesh.ts'
 import { skip } from '../support/skip.ts'
 
-const MAIN = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url))
+const MAIN = fileURLToPath(new URL('../../../bin/zmqnet.js', import.meta.url))
 
 /** Starts the program, after `before` where something is to be prepared in its process. */
 function start(
