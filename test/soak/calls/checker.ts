@@ -2,7 +2,7 @@
  * Compares two runs of one workload. What succeeded in the old release must succeed in the new one, and
  * begin in the same order.
  *
- * One difference is known, and docs/upgrading/from-0.6.md names it: calls beyond what their link has carried
+ * One difference from 0.6 is known, and docs/upgrading/from-0.6.md names it: calls beyond what their link has carried
  * so far wait for a measurement, so a stall or a shutdown can come before they are sent. The checker counts a
  * failure as such only if both parts of that cause are there.
  */
@@ -14,7 +14,8 @@ const INITIAL_BYTES_PER_MS = 128
 /** A call that needed nearly all of its time in the old release succeeded by chance. */
 const MARGIN = 0.95
 
-export function compare(plan, before, after) {
+/** `isRecent` is false for 0.6. Against a recent release, no failure is excused, and all calls keep their order. */
+export function compare(plan, before, after, isRecent = false) {
   const findings = []
   const counts = { succeeded: 0, firstBurst: 0 }
   const isOk = ({ code }) => code === undefined
@@ -24,21 +25,20 @@ export function compare(plan, before, after) {
     if (!isOk(old)) continue
     if (isOk(now)) both.push(operation)
     else if (old.endedMs - old.madeMs > MARGIN * operation.timeoutMs) continue
-    else if (waitedForMeasurement(plan, before, after, operation)) counts.firstBurst += 1
+    else if (!isRecent && waitedForMeasurement(plan, before, operation)) counts.firstBurst += 1
     else findings.push({ kind: 'failed', code: now.code, operation })
   }
   counts.succeeded = both.length
-  return { findings: [...findings, ...overtakings(both, before.results, after.results)], counts }
+  return { findings: [...findings, ...overtakings(both, [before.results, after.results], isRecent)], counts }
 }
 
 /**
- * The operations that began before an earlier call with `to`, which they followed in the old release. A send
+ * The operations that began before an earlier call, which they followed in the old release. A send
  * does not queue at the worker, so it may pass the calls that arrive in the same millisecond.
  */
-function overtakings(operations, before, after) {
+function overtakings(operations, [before, after], isRecent) {
   const isPassed = (earlier, later) =>
-    earlier.isNamed === true &&
-    later.isNamed !== false &&
+    (isRecent ? earlier.kind === 'call' : earlier.isNamed === true && later.isNamed !== false) &&
     before[earlier.id].rank < before[later.id].rank &&
     (later.kind === 'send'
       ? after[earlier.id].ranMs > after[later.id].ranMs
@@ -49,14 +49,14 @@ function overtakings(operations, before, after) {
   })
 }
 
-function waitedForMeasurement(plan, { results, stalled }, after, call) {
+function waitedForMeasurement(plan, { results, stalled }, call) {
   if (call.kind !== 'call') return false
   const { madeMs, ranMs } = results[call.id]
   const rttMs = 2 * plan.link.delayMs[0] * (plan.role === 'far client' ? 2 : 1)
   const endMs = ranMs + 4 * rttMs
   const isInterrupted =
     plan.closeMs <= endMs || stalled.some(({ atMs, untilMs }) => atMs <= endMs && untilMs >= madeMs)
-  return isInterrupted && unreadBytesAt(plan, results, call) > carriedBytes(plan, after.results, call)
+  return isInterrupted && unreadBytesAt(plan, results, call) > carriedBytes(plan, results, call)
 }
 
 /** The bytes of this call and of the earlier ones that had not begun when it was made. */
@@ -66,7 +66,7 @@ function unreadBytesAt({ operations }, results, { id }) {
   return sumOf(operations.filter((each) => isUnread(each) && !isOver(each)))
 }
 
-/** The first window, or the most that has succeeded of one earlier burst. */
+/** The first window, or the most that the old run carried of one earlier burst. */
 function carriedBytes({ operations }, results, { id, timeoutMs }) {
   const targetMs = Math.min(1000, timeoutMs / 4)
   const bursts = new Map()

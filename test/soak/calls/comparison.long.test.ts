@@ -1,10 +1,13 @@
 /**
- * On a link with room to spare, calls behave as in release 0.6, which had no congestion control.
+ * On a link with room to spare, calls behave as in release 0.6, which had no congestion control, and as in the
+ * last release.
  */
 
 import test from 'ava'
 import { withRelease } from '../../releases/0.6/release.ts'
 import { RELEASE as SEVEN } from '../../releases/0.7/release.ts'
+import { RELEASE as NINE } from '../../releases/0.9/release.ts'
+import { RELEASE as TEN } from '../../releases/0.10/release.ts'
 import { seedCount } from '../../support/long.ts'
 import { simOf, today } from '../../support/release.ts'
 import { compare } from './checker.ts'
@@ -37,3 +40,24 @@ for (const [regression, seed, expected] of [
       t.deepEqual((await compared(seed, old, today)).findings, [])
     }),
   )
+
+async function findingsSince(seed, old, version) {
+  const plan = planOf(seed)
+  return compare(plan, await play(simOf(old), plan, true), await play(simOf(version), plan, true), true)
+    .findings
+}
+
+test.serial('what succeeded in 0.10 succeeds today, in the same order', TEN.withRelease, async (t, ten) => {
+  // In seed 55, the worker blocks right after the first burst of a new link.
+  for (const seed of [1, 2, 3, 16, 55]) t.deepEqual(await findingsSince(seed, ten, today), [], `seed ${seed}`)
+})
+
+test.serial(
+  'the comparison finds that in 0.10 the only worker loses the order',
+  NINE.withRelease,
+  (t, nine) =>
+    TEN.withRelease.exec(t, async (_, ten) => {
+      t.like((await findingsSince(16, nine, ten))[0], { kind: 'overtook' })
+      t.deepEqual(await findingsSince(16, nine, today), [])
+    }),
+)

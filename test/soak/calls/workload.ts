@@ -9,11 +9,14 @@ const DEFAULT_DEADLINE_MS = 10_000
 /** The links are open by then. */
 const START_MS = 2500
 const MAX_BURST_BYTES = 3_000_000
+const SLICES = 30
 
 class Planner {
   readonly operations = []
   readonly stalls = []
   closeMs = Number.POSITIVE_INFINITY
+  /** From when on the clock of `shop` reports long turns, as a real one does. The simulator's has none. */
+  turns = { atMs: Number.POSITIVE_INFINITY, ms: 0 }
   atMs = START_MS
   readonly #random
   readonly link
@@ -100,6 +103,21 @@ class Planner {
     }
   }
 
+  /** The caller computes in slices, and its calls wait for the worker's only slot. */
+  oneSlot() {
+    const sliceMs = this.pick(50, 100, 300)
+    const deadline = this.pick(undefined, 20_000, 60_000)
+    const timeoutMs = deadline ?? DEFAULT_DEADLINE_MS
+    const call = { kind: 'call', verb: 'slot', deadline, timeoutMs, bytes: 10, replyBytes: 0, isNamed: false }
+    this.turns = { atMs: this.atMs + 2 * sliceMs, ms: sliceMs }
+    for (let count = this.pick(20, 100, 250); count > 0; count -= 1)
+      this.#add({ ...call, handlerMs: this.pick(2, 2, 2, 2, 2, 2, 2, 2, 2, 2 * sliceMs) })
+    for (let round = 0; round < SLICES; round += 1) {
+      this.#stall('shop', 1, sliceMs)
+      this.atMs += sliceMs + 1
+    }
+  }
+
   close() {
     const { call, most } = this.#kind()
     this.#add(call, Math.min(most, this.pick(10, 20, 100)))
@@ -114,29 +132,50 @@ export function planOf(seed) {
     planner.atMs += planner.pick(200, 3000, 8000, 20_000)
   }
   if (planner.pick(true, false)) planner.close()
-  const { link, role, operations, stalls, closeMs } = planner
-  return { seed, link, role, operations, stalls, closeMs }
+  else planner.oneSlot()
+  const { link, role, operations, stalls, closeMs, turns } = planner
+  return { seed, link, role, operations, stalls, closeMs, turns }
 }
 
-/** Returns for each operation when it was made, began to run and ended, and its error code, if it failed. */
-export async function play({ simulate }, { seed, link, role, operations, stalls, closeMs }) {
+/**
+ * Returns for each operation when it was made, began to run and ended, and its error code, if it failed.
+ * `hasTurns` needs a simulator of 0.9 or later.
+ */
+export async function play(
+  { simulate },
+  { seed, link, role, operations, stalls, closeMs, turns },
+  hasTurns = false,
+) {
   const others = { member: ['shop'], client: [], 'far client': ['hub'] }[role]
-  const sim = await simulate({ seed, nodes: ['worker', ...others], network: link })
+  let isBusy = () => false
+  const wrapProcess = (name, settings, world) => {
+    if (name === 'shop') world.clock.turnMs = () => (isBusy() ? turns.ms : 0)
+    return [settings, world]
+  }
+  const sim = await simulate({
+    seed,
+    nodes: ['worker', ...others],
+    network: link,
+    ...(hasTurns && { wrapProcess }),
+  })
+  isBusy = () => sim.now >= turns.atMs && sim.now < turns.atMs + (SLICES - 2) * turns.ms
   const shop = role === 'member' ? sim.node('shop') : await sim.client(others[0] ?? 'worker')
   const hostOf = (name) => (name === 'shop' && role !== 'member' ? 'client-1' : name)
   const results = operations.map(() => ({}))
   let [ranCount, endedCount] = [0, 0]
   const worker = sim.node('worker')
-  worker.handle('work', ([id]) => {
+  const work = ([id]) => {
     const { replyBytes, handlerMs, computeMs } = operations[id]
     Object.assign(results[id], { ranMs: sim.now, rank: ranCount++ })
     if (computeMs > 0) sim.stall('worker', computeMs)
     const reply = new Uint8Array(replyBytes)
     return handlerMs === 0 ? reply : sim.sleep(handlerMs, 'worker').then(() => reply)
-  })
-  const start = ({ id, kind, bytes, deadline, isNamed }) => {
+  }
+  worker.handle('work', work)
+  worker.handle('slot', work, { concurrency: 1 })
+  const start = ({ id, kind, verb = 'work', bytes, deadline, isNamed }) => {
     const body = [id, new Uint8Array(bytes)]
-    if (kind === 'call') return shop.call('work', body, { deadline, to: isNamed ? 'worker' : undefined })
+    if (kind === 'call') return shop.call(verb, body, { deadline, to: isNamed ? 'worker' : undefined })
     if (kind === 'send') return shop.send('work', body, { to: 'worker' })
     return shop.broadcast('work', body).then(({ ok }) => ok || Promise.reject({ code: 'MISSING' }))
   }
