@@ -70,7 +70,7 @@ function build(commit: string, folder: string): void {
       command: 'src/cli/main.ts',
       adapter: `${adapters}/socket.io/adapter.ts`,
       yjs: `${adapters}/yjs/provider.ts`,
-      ...(is02 ? {} : { sim: 'src/sim/index.ts' }),
+      ...(is02 ? {} : { sim: 'src/sim/index.ts', http: `${adapters}/http/server.ts` }),
     },
     outExtension: { '.js': '.cjs' },
     alias: is02 ? {} : { 'msgpackr/pack': 'msgpackr/index-no-eval' },
