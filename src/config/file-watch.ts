@@ -3,7 +3,7 @@
  */
 
 import { unwatchFile, watchFile } from 'node:fs'
-import { clearTimeout, setTimeout } from '../transport/os/real-timers.ts'
+import { clearTimeout, setTimeout } from '../event-loop/real-timers.ts'
 
 const POLL_MS = 500
 /** Delay after a change, so that an editor can finish writing the file. */

@@ -8,7 +8,7 @@ import { addressOf } from '../base/endpoint.ts'
 import type { Random } from '../base/random.ts'
 import type { ProtocolCore } from '../core/core.ts'
 import type { Membership } from '../core/membership/membership.ts'
-import { delay } from '../transport/os/real-timers.ts'
+import { delay } from '../event-loop/real-timers.ts'
 import type { LanNode, LanView as LanStatus } from './api.ts'
 import { MulticastSockets } from './multicast.ts'
 import {

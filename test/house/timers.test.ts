@@ -8,7 +8,7 @@ import { lineAt, readSources, type SourceFile, sourceFile } from './source-file.
 const NEEDS_REAL_TIMERS = /^src\/(?:node|transport|features|config|lan|keys|state|compat)\//
 const SOURCES_OF_REAL_ONES = /\/real-timers\.ts'/
 /** Its interval only writes a warning, and its test fakes it. */
-const EXEMPT = ['src/transport/os/descriptors.ts', 'src/transport/os/real-timers.ts']
+const EXEMPT = ['src/transport/os/descriptors.ts', 'src/event-loop/real-timers.ts']
 const NAMES = 'queueMicrotask|nextTick|(?:set|clear)(?:Timeout|Interval|Immediate)'
 
 function globalsIn({ path, code, text }: SourceFile): string[] {
@@ -25,7 +25,7 @@ test('the node and its features use no timer that a test can fake', (t) => {
   const sources = readSources('src').filter(
     ({ path }) => NEEDS_REAL_TIMERS.test(path) && !EXEMPT.includes(path),
   )
-  t.deepEqual(sources.flatMap(globalsIn), [], 'Use transport/os/real-timers.ts, or Promise.resolve().then')
+  t.deepEqual(sources.flatMap(globalsIn), [], 'Use event-loop/real-timers.ts, or Promise.resolve().then')
 })
 
 test('planted uses of the globals are found', (t) => {
@@ -37,6 +37,6 @@ test('planted uses of the globals are found', (t) => {
     'globalThis.setTimeout(f)',
   ])
     t.is(count(text), 1, text)
-  t.is(count("import { nextTick } from '../transport/os/real-timers.ts'\nnextTick(f)"), 0)
+  t.is(count("import { nextTick } from '../event-loop/real-timers.ts'\nnextTick(f)"), 0)
   t.is(count('socket.setTimeout(5)'), 0)
 })

@@ -2,7 +2,7 @@
  * Wait helpers for code above the core. With the timers of a node or client, they also work in the simulator.
  */
 
-import { REAL_CLOCK } from '../../transport/os/real-timers.ts'
+import { REAL_CLOCK } from '../../event-loop/real-timers.ts'
 import { listenTo } from './signals.ts'
 
 export interface Timers {

@@ -3,7 +3,7 @@
  * terminal, and again from each launcher that passes it on, such as npm or concurrently.
  */
 
-import { setImmediate, setTimeout } from '../../transport/os/real-timers.ts'
+import { setImmediate, setTimeout } from '../../event-loop/real-timers.ts'
 
 const DUPLICATE_MS = 250
 /** The signal number of a SIGTERM that `requestStop` has emitted. No real signal has it. */

@@ -4,8 +4,8 @@
  */
 
 import type { OnReadOpts } from 'node:net'
+import { turnMeter } from '../../event-loop/turn-meter.ts'
 import { otherRuntime } from '../os/systems.ts'
-import { turnMeter } from '../turn-meter.ts'
 import type { ZmtpReader } from './zmtp-reader.ts'
 
 /** Read buffer shared by all sockets. Each socket copies its bytes out before the next read. */

@@ -4,7 +4,7 @@
  */
 
 import type { Socket } from 'node:net'
-import { setImmediate } from '../os/real-timers.ts'
+import { setImmediate } from '../../event-loop/real-timers.ts'
 import type { PendingIo } from '../transport.ts'
 import { flushedBytes } from './adopt.ts'
 

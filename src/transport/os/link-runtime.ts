@@ -3,8 +3,8 @@
  * production link in virtual time, from a seed.
  */
 
-import { AfterIoTimer } from './after-io-timer.ts'
-import { performance } from './real-timers.ts'
+import { AfterIoTimer } from '../../event-loop/after-io-timer.ts'
+import { performance } from '../../event-loop/real-timers.ts'
 
 /** A timer that fires after pending I/O has been handled. See `AfterIoTimer`. */
 export type LinkTimer = Pick<AfterIoTimer, 'set' | 'clear'>

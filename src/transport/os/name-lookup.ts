@@ -9,7 +9,7 @@ import type { LookupAddress } from 'node:dns'
 import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { isError } from '../../base/realm.ts'
-import { clearTimeout, setTimeout } from './real-timers.ts'
+import { clearTimeout, setTimeout } from '../../event-loop/real-timers.ts'
 
 /** Delay before the hosts file fallback, so that a healthy system resolver keeps its own source order. */
 const HOSTS_FALLBACK_MS = 100

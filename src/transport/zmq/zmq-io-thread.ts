@@ -7,9 +7,9 @@
  * to one queue per turn. Longer queues would let control messages wait behind more data on a thin link.
  */
 
-import { performance } from '../os/real-timers.ts'
-import { TURN } from '../turn-budget.ts'
-import { turnMeter } from '../turn-meter.ts'
+import { performance } from '../../event-loop/real-timers.ts'
+import { TURN } from '../../event-loop/turn-budget.ts'
+import { turnMeter } from '../../event-loop/turn-meter.ts'
 
 /** Without progress for this part of a turn, the link or the peer is the limit, and the wait was wasted. */
 const PATIENCE = { share: 0.1, maxMs: 30 }

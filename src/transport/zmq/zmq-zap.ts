@@ -10,8 +10,8 @@
  */
 
 import { type Context, Router } from 'zeromq'
+import { delay, performance } from '../../event-loop/real-timers.ts'
 import { describeError } from '../os/error-text.ts'
-import { delay, performance } from '../os/real-timers.ts'
 import { receiveAll } from './zmq-receive.ts'
 import { closeWithWorker } from './zmq-worker.ts'
 

@@ -2,10 +2,10 @@
 
 import { PassThrough } from 'node:stream'
 import test from 'ava'
+import { turnMeter } from '../../../src/event-loop/turn-meter.ts'
 import { DirectConnection } from '../../../src/transport/direct/direct-connection.ts'
 import { readingOf } from '../../../src/transport/direct/direct-reading.ts'
 import { DirectIo } from '../../../src/transport/direct/pending-io.ts'
-import { turnMeter } from '../../../src/transport/turn-meter.ts'
 
 /** Reads an endless flood as libuv does in one turn. Returns the KiB that were read. */
 function readOneTurn(turnMs) {

@@ -2,7 +2,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
-import { TurnMeter, turnMeter } from '../../../src/transport/turn-meter.ts'
+import { TurnMeter, turnMeter } from '../../../src/event-loop/turn-meter.ts'
 import { ZmqDealer } from '../../../src/transport/zmq/zmq-dealer.ts'
 import { ZmqRouter } from '../../../src/transport/zmq/zmq-router.ts'
 

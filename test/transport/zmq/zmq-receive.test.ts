@@ -1,9 +1,9 @@
 /** The receive loop, on a socket that is only a list of messages: it is fair, survives throws, and ends. */
 
 import test from 'ava'
+import { ReadSlice } from '../../../src/event-loop/read-slice.ts'
+import { TURN } from '../../../src/event-loop/turn-budget.ts'
 import { describeError } from '../../../src/transport/os/error-text.ts'
-import { ReadSlice } from '../../../src/transport/read-slice.ts'
-import { TURN } from '../../../src/transport/turn-budget.ts'
 import { receiveAll } from '../../../src/transport/zmq/zmq-receive.ts'
 
 /** A socket that has `count` messages at once, and is closed when they are read. */

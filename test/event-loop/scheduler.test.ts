@@ -2,8 +2,8 @@
 
 import test from 'ava'
 import { SLICE_MS } from '../../src/base/clock.ts'
-import { Scheduler } from '../../src/transport/scheduler.ts'
-import { TURN } from '../../src/transport/turn-budget.ts'
+import { Scheduler } from '../../src/event-loop/scheduler.ts'
+import { TURN } from '../../src/event-loop/turn-budget.ts'
 
 class Loop {
   time = 0

@@ -9,7 +9,7 @@
 
 import { type Lane, SLICE_MS } from '../base/clock.ts'
 import { DeadlineQueue, type Timed, TimerTask } from '../base/deadlines.ts'
-import { nextTick, performance, setImmediate } from './os/real-timers.ts'
+import { nextTick, performance, setImmediate } from './real-timers.ts'
 import { TurnBudget } from './turn-budget.ts'
 
 /** Data has backpressure, but calls expire. A lane's share does not depend on its number of backlogs. */

@@ -5,7 +5,7 @@
  * The measuring starts on demand, and ends when the turns stay short, so an idle process can sleep.
  */
 
-import { performance, setTimeout } from './os/real-timers.ts'
+import { performance, setTimeout } from './real-timers.ts'
 
 const TICK_MS = 10
 /** A shorter turn counts as 0. It may be only the time of other processes on a busy machine. */
