@@ -3,7 +3,7 @@
  * after each pause. It has no timers or side effects.
  */
 
-import { Backoff } from './waits/backoff.ts'
+import { Backoff } from './backoff.ts'
 
 const FAILURE_THRESHOLD = 5
 /** The pause doubles with each failed trial. */

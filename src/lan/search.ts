@@ -7,8 +7,8 @@
  * This state machine does no I/O and adds no members: it only finds addresses to dial.
  */
 
+import { Backoff } from '../base/backoff.ts'
 import type { Random } from '../base/random.ts'
-import { Backoff } from '../base/waits/backoff.ts'
 import { type Announcement, isWanted, type LanPacket, labelOf } from './packet.ts'
 
 /** A live view of this node and its mesh. */

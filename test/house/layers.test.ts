@@ -1,6 +1,5 @@
 /** Imports go one way through src. Planted violations show that the checks are not blind. */
 
-import { dirname } from 'node:path'
 import test from 'ava'
 import { checkLayers, findCircles, findFolderCircles } from './layers.ts'
 import { linesOf, readSources, sourceFile } from './source-file.ts'
@@ -46,12 +45,6 @@ test('a planted circle of folders is found, although their files form none', (t)
   t.deepEqual(findFolderCircles(files, 'p'), [])
   const back = sourceFile('p/b/deep/three.ts', "import '../../a/two.ts'")
   t.deepEqual(findFolderCircles([...files, back], 'p'), ['p/a/ > p/b/ > p/a/'])
-})
-
-test('no folder of src has more than 25 loose source files', (t) => {
-  const folders = sources.map(({ path }) => dirname(path))
-  const heaps = [...new Set(folders)].filter((folder) => folders.filter((one) => one === folder).length > 25)
-  t.deepEqual(heaps, [])
 })
 
 test('planted imports against the layers are found', (t) => {

@@ -4,8 +4,8 @@
  * a bounded number of dials.
  */
 
+import { Backoff } from '../../base/backoff.ts'
 import type { DeadlineQueue, Timed, TimerQueue } from '../../base/deadlines.ts'
-import { Backoff } from '../../base/waits/backoff.ts'
 import type { NodeMetadata } from './metadata.ts'
 import type { Contact, Dialer } from './seed-dialer.ts'
 

@@ -3,7 +3,7 @@
  * of a stalled process answers it, and that of a paused process does not.
  */
 
-import { type WaitClock, waitForPeer } from '../../base/waits/stall-allowance.ts'
+import { type WaitClock, waitForPeer } from '../../base/stall-allowance.ts'
 import { PROBE_TIMES, type ProbeResult } from '../../transport/connections/probe.ts'
 import { createTimer } from '../time/link-runtime.ts'
 import { SimSocket, type SocketDeps } from './socket.ts'

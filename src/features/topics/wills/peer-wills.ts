@@ -4,7 +4,7 @@
  * if the first member has died too.
  */
 
-import { waitForPeer } from '../../../base/waits/stall-allowance.ts'
+import { waitForPeer } from '../../../base/stall-allowance.ts'
 import { bodyAs, type Host } from '../../../node/host.ts'
 import { nameOf, type Writer } from '../retained/entry.ts'
 import {

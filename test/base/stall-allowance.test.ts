@@ -1,8 +1,8 @@
 /** Which stalls of a process extend its wait for a peer. */
 
 import test from 'ava'
-import { StallAllowance, waitForPeer } from '../../../src/base/waits/stall-allowance.ts'
-import { SteppedClock } from '../../support/stepped-clock.ts'
+import { StallAllowance, waitForPeer } from '../../src/base/stall-allowance.ts'
+import { SteppedClock } from '../support/stepped-clock.ts'
 
 function excuse(...stallsMs: number[]): number[] {
   const allowance = new StallAllowance()
