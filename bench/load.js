@@ -2,7 +2,6 @@
  * The loops that all sides share, so that a difference between two sides is theirs and not that of the loop.
  */
 
-import { appendFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 
 /**
@@ -107,26 +106,7 @@ export async function oneWay(send, askArrived, batch) {
   }
 }
 
-/** What a server does for a job: the last of five is slow. A job with a number is noted in the ledger. */
-export function work(index, job) {
-  if (job) note('ran', job)
-  return pause(index === 4 && !job ? 300 : 20)
-}
-
-/** Jobs with numbers, whose outcome is noted in the ledger. */
-export function numbered(call) {
-  let count = 0
-  return async () => {
-    count += 1
-    const job = count
-    await call(job).then(
-      () => note('done', job),
-      ({ outcome = 'failed' }) => note(outcome, job),
-    )
-  }
-}
-
-/** A file, because a server that is killed says nothing more. */
-function note(what, job) {
-  appendFileSync(process.env.ZMQNET_BENCH_LEDGER, `${what} ${job}\n`)
+/** What a server does for a job: the last of five is slow. */
+export function work(index) {
+  return pause(index === 4 ? 300 : 20)
 }

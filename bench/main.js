@@ -9,13 +9,13 @@ import { runSet } from './laps.js'
 import { choose, wholeNumber } from './options.js'
 import { recorder } from './record.js'
 import { SCENARIOS } from './scenarios.js'
-import { chooseAdapters, chooseOthers, install, NOBLE_SIDE, OWN_SIDES, otherBuild } from './sides.js'
+import { chooseOthers, install, NOBLE_SIDE, OWN_SIDES, otherBuild } from './sides.js'
 import { Results } from './table.js'
 
 const HELP = `Usage: npm run bench -- [options]
 
-Compares zmqnet, on libzmq and on direct sockets, with raw zeromq.js, NATS, Moleculer and undici, and its
-adapters with y-websocket and Redis. The exit code is 1 when a side has failed.
+Compares zmqnet, on libzmq and on direct sockets, with raw zeromq.js, NATS, Moleculer and undici.
+The exit code is 1 when a side has failed.
 
   --against DIR   compare with another checkout of zmqnet instead, which must be built; it uses libzmq
   --only TEXT     only the rows whose title contains this text; may be given several times
@@ -63,7 +63,7 @@ function sidesOf({ against, without }, hasSecureRows) {
 
 /** The chosen scenarios, in groups that share their processes. */
 function groupsOf(values) {
-  const all = [...SCENARIOS, ...(values.against === undefined ? chooseAdapters(say) : [])]
+  const all = SCENARIOS
   const titles = choose(
     all.map(({ title }) => title),
     values.only,
@@ -75,13 +75,11 @@ function groupsOf(values) {
   )
   const results = new Results(sides)
   const groups = new Map()
-  for (const { sides: pair, ...scenario } of all.filter(({ title }) => titles.includes(title))) {
+  for (const scenario of all.filter(({ title }) => titles.includes(title))) {
     // The visitors of a gateway need undici, also when only builds are compared.
     if (scenario.isBehindGateway) install(say)
-    const key = pair ? scenario.title : `${scenario.servers} ${scenario.group}`
-    if (!groups.has(key)) {
-      groups.set(key, { sides: pair ?? sides, results: pair ? new Results(pair) : results, scenarios: [] })
-    }
+    const key = `${scenario.servers} ${scenario.group}`
+    if (!groups.has(key)) groups.set(key, { sides, results, scenarios: [] })
     groups.get(key).scenarios.push(scenario)
   }
   return [...groups.values()]

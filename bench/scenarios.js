@@ -6,7 +6,6 @@
  * - `jobs`: any server may do a job, which takes 20 ms at four of them and 300 ms at the last one. The ideal rate is
  *   800 jobs/s
  * - `slowing`: 3,000 quick calls to any server, then 300 that block it for 5 ms. Only the slow ones count
- * - `numbered`: the same with fast servers, for killed.js
  * - `client`: the same as `request`, from a program that is connected to one node and is no member of the mesh
  * - `stream`: read items from a generator of one server
  * - `one-way`: messages without a reply, which count when the handler of the server has them

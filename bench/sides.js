@@ -42,33 +42,6 @@ export function chooseOthers(say) {
   return others
 }
 
-/** What the adapters of zmqnet replace, each with its own figure. */
-export function chooseAdapters(say) {
-  const adapters = [
-    {
-      title: 'document updates to 4 others',
-      ...{ kind: 'document', servers: 4, inFlight: 1, batch: 2000, warmUp: 20_000 },
-      sides: [
-        { name: 'zmqnet/yjs', file: 'document-zmqnet' },
-        { name: 'y-websocket', file: 'document-websocket' },
-      ],
-    },
-  ]
-  if (spawnSync('redis-server', ['--version']).status !== 0) {
-    say('Redis is left out: there is no redis-server on this machine (Debian: apt install redis-server)')
-    return adapters
-  }
-  adapters.push({
-    title: 'Socket.IO broadcast 64 B to 1000 clients of 4 servers',
-    ...{ kind: 'chat', servers: 4, inFlight: 4, bytes: 64, warmUp: 100, leastMs: 1000 },
-    sides: [
-      { name: 'zmqnet/socket.io', file: 'chat-zmqnet' },
-      { name: 'the Redis adapter', file: 'chat-redis' },
-    ],
-  })
-  return adapters
-}
-
 /** Installs the versions that bench/package.json names, unless they are there. */
 export function install(say) {
   const { dependencies } = read('package.json')
@@ -79,7 +52,6 @@ export function install(say) {
     'install',
     '--no-package-lock',
     '--ignore-scripts',
-    // Yjs and Socket.IO are those of the project, because two copies do not understand each other.
     '--legacy-peer-deps',
     '--no-audit',
     '--no-fund',

@@ -41,8 +41,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [client-cost, clients, command, groups, growth, jobs, joining, killed, late, main, mqtt,
-          one-more-peer, page, secure, store, streams, topics, turns]
+        name: [client-cost, clients, command, groups, growth, jobs, joining, main, mqtt, page, secure, store,
+          turns]
         options: ['']
         include:
           - name: growth

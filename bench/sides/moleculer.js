@@ -7,11 +7,9 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { ServiceBroker } from 'moleculer'
 import { bodyOf, check } from '../bodies.js'
-import { numbered, oneWay, work } from '../load.js'
+import { oneWay, work } from '../load.js'
 
 export const CLIENT = 'bench'
-/** The default of zmqnet. */
-const JOB_MS = 2500
 
 export async function start({ client, servers }, nodeID, services = []) {
   const urls = [`${client}/${CLIENT}`, ...servers.map(({ name, address }) => `${address}/${name}`)]
@@ -38,7 +36,7 @@ export async function startServer(places, index) {
     actions: {
       echo: ({ params }) => params,
       count: () => arrived,
-      job: ({ params }) => work(index, params.job),
+      job: () => work(index),
     },
     events: {
       'bench.sink': () => {
@@ -66,10 +64,6 @@ export async function startClient(places) {
       }
       case 'jobs':
         return () => broker.call('bench.job', {})
-      case 'numbered': {
-        const options = { timeout: JOB_MS, retries: idempotent ? 3 : 0 }
-        return numbered((job) => broker.call('bench.job', { job }, options))
-      }
       case 'one-way':
         return oneWay(() => broker.emit('bench.sink', { body }), askArrived, batch)
       case 'publish':

@@ -10,11 +10,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '@nats-io/transport-node'
 import { bodyOf, check } from '../bodies.js'
-import { numbered, oneWay, work } from '../load.js'
+import { oneWay, work } from '../load.js'
 
 const TIMEOUT_MS = 10_000
-/** The default of zmqnet. */
-const JOB_MS = 2500
 
 /** Ends with this process. `settingsOf` gets a temporary folder, and returns more lines of configuration. */
 export function startBroker({ client: address, secrets }, settingsOf = () => '') {
@@ -52,7 +50,7 @@ export async function startServer(places, index) {
   reply('any', ({ data }) => data, 'all')
   reply('echo.json', (message) => JSON.stringify(message.json()))
   reply('any.json', (message) => JSON.stringify(message.json()), 'all')
-  const callbackOfJob = (_, message) => work(index, message.string()).then(() => message.respond())
+  const callbackOfJob = (_, message) => work(index).then(() => message.respond())
   connection.subscribe('job', { queue: 'all', callback: callbackOfJob })
   const callback = () => {
     arrived += 1
@@ -74,7 +72,7 @@ export async function startClient(places) {
     return replies
   }
   const ask = (subject, body) => connection.request(subject, body, { timeout: TIMEOUT_MS })
-  return ({ kind, bytes, object, batch, idempotent }) => {
+  return ({ kind, bytes, object, batch }) => {
     const body = bodyOf({ bytes, object })
     switch (kind) {
       case 'request':
@@ -85,10 +83,6 @@ export async function startClient(places) {
       }
       case 'jobs':
         return () => connection.request('job', '', { timeout: TIMEOUT_MS })
-      case 'numbered':
-        // It has no repeats.
-        if (idempotent) return undefined
-        return numbered((job) => connection.request('job', String(job), { timeout: JOB_MS }))
       case 'one-way':
       case 'publish': {
         const askArrived = async () =>

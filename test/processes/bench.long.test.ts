@@ -29,11 +29,6 @@ test.serial('the benchmark compares a build with itself', async (t) => {
   if (process.platform === 'linux') t.regex(out, /CPU time +\| libzmq \| +[\d,.]+ µs \| +\d+\.\d\d \(/)
 })
 
-test.serial('the benchmark of a late node ends when it has all values', async (t) => {
-  const { out } = await run('late.js', '--values', '20')
-  t.regex(out, /\| 20 values, CPU time of both +\| this build \| +[\d,.]+ ms \|/)
-})
-
 test.serial('the benchmark of clients gives each cost as a ratio to another build', async (t) => {
   if (process.platform !== 'linux') return skip(t, 'only Linux shows the CPU time of another process')
   const short = '--clients 3 --idle-ms 40 --laps 1 --without NATS'.split(' ')
