@@ -7,9 +7,11 @@
  * The rule is not for a limit whose end drops data. Such a limit excuses every stall.
  */
 
+import { STALL_MS } from './clock.ts'
+
 /** One stall can delay a request, a second one its sending, and a third one the reading of its reply. */
 const EXCUSED_STALLS = 3
-/** A wait advances in steps of this length. A step that takes more than twice as long is a stall. */
+/** A wait advances in steps of this length. */
 const STEP_MS = 50
 
 /** The excused stalls of one wait. The longest are chosen, so short ones cannot make a long pause count. */
@@ -39,7 +41,7 @@ export function waitForPeer(clock: WaitClock, timeoutMs: number, onTimeout: () =
   let dueAt = steppedAt + timeoutMs
   const step = (): void => {
     const { now } = clock
-    if (now - steppedAt > 2 * STEP_MS) dueAt += allowance.excuse(now - steppedAt)
+    if (now - steppedAt > STALL_MS) dueAt += allowance.excuse(now - steppedAt)
     steppedAt = now
     if (now >= dueAt) onTimeout()
     else cancel = clock.after(Math.min(STEP_MS, dueAt - now), step)

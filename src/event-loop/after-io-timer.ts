@@ -4,10 +4,8 @@
  * arrived.
  */
 
+import { STALL_MS } from '../base/clock.ts'
 import { clearImmediate, clearTimeout, performance, setImmediate, setTimeout } from './real-timers.ts'
-
-/** A timer that fires more than this late indicates that the event loop was blocked. */
-const STALL_MS = 100
 
 export class AfterIoTimer {
   #timeout: NodeJS.Timeout | undefined

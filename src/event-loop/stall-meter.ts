@@ -6,7 +6,7 @@
  * An alarm that is later than this means that the event loop was blocked. In that case the sockets are read
  * before any deadline is checked.
  */
-export const STALL_MS = 50
+export const LATE_ALARM_MS = 50
 
 export class StallMeter {
   /** Baseline for event-loop lag: when the alarm is due or, until it is set again, when it fired. */
@@ -28,7 +28,7 @@ export class StallMeter {
   /** Returns the total stall time, and notifies the listeners of a new stall. */
   measure(now: number): number {
     const lateMs = now - this.lateFrom
-    if (lateMs <= STALL_MS) return this.#totalMs
+    if (lateMs <= LATE_ALARM_MS) return this.#totalMs
     this.#totalMs += lateMs
     this.#count += 1
     this.#onStall(now, lateMs)
@@ -47,9 +47,9 @@ export class StallMeter {
     return this.#totalMs + Math.max(0, now - this.lateFrom)
   }
 
-  /** Each stall still counts as STALL_MS, so that waits also end in a process whose every turn is long. */
+  /** Each stall still counts as LATE_ALARM_MS, so that waits also end in a process whose every turn is long. */
   awakeMs(now: number): number {
-    return now - this.measure(now) + STALL_MS * this.#count
+    return now - this.measure(now) + LATE_ALARM_MS * this.#count
   }
 
   /** A stall may be measured in parts, so these are summed until `resetSums`. */

@@ -9,8 +9,8 @@
  * failure detector derives a grace period from it (L21).
  */
 
-/** A turn that is at least this late counts as a stall of the local event loop. */
-const STALL_MS = 100
+import { STALL_MS } from '../../base/clock.ts'
+
 /**
  * The lag reported in heartbeats decays to 0 within this time, which is one tick. One heartbeat reports the
  * lag, and a loop that has recovered is not considered busy for long.

@@ -3,10 +3,9 @@
  * sender may have failed over long ago.
  */
 
+import { LONG_STALL_MS } from '../../../base/clock.ts'
 import type { Host } from '../../../node/host.ts'
 
-/** Minimum stall that counts. No sender abandons a request sooner. */
-const STALL_MS = 500
 /** Time allowed for reading the messages that accumulated during a stall. */
 const BACKLOG_MS = 1000
 
@@ -19,7 +18,7 @@ export class ProcessStallDetector {
 
   constructor(clock: StallClock) {
     this.#clock = clock
-    this.end = clock.onStall(STALL_MS, () => {
+    this.end = clock.onStall(LONG_STALL_MS, () => {
       this.#seenAt = clock.now
     })
   }
