@@ -168,3 +168,8 @@ export function asUnsent(failure: Failure): Failure {
       return failure
   }
 }
+
+/** Returns when the operation expires. The wait for its peer may outlast its deadline. */
+export function expiryOf({ time }: PendingRequest): number {
+  return Math.max(time.deadlineAt, time.waitEndsAt)
+}
