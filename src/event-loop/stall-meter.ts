@@ -43,6 +43,7 @@ export class StallMeter {
     return this.#totalMs
   }
 
+  /** Like `measure`, but notifies nobody, so it is safe while the core runs. */
   peek(now: number): number {
     return this.#totalMs + Math.max(0, now - this.lateFrom)
   }
