@@ -8,7 +8,7 @@
 import { type ChildProcess, execFile, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { win32 } from 'node:path'
-import { REAL_TIME, until } from '../node/host.ts'
+import { REAL_TIME, until } from '../node/facades/async.ts'
 
 export const HAS_GROUPS = process.platform !== 'win32'
 

@@ -5,7 +5,7 @@
 
 import { groupBy } from '../base/group-by.ts'
 import type { PeerView } from '../node/api/views.ts'
-import { type NodeStats, OTHER_VERBS, type VerbCounts } from '../node/host.ts'
+import { type NodeStats, OTHER_VERBS, type VerbCounts } from '../node/facades/reports.ts'
 import type { Endpoint, Group, Subscription, Task, Verb, Worker } from './mesh.ts'
 
 /** Errors of calls that never reached a handler, so only the caller counted them. */

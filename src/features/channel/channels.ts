@@ -4,7 +4,8 @@
  */
 
 import type { EventOf } from '../../node/api/events.ts'
-import { type Host, until } from '../../node/host.ts'
+import { until } from '../../node/facades/async.ts'
+import type { Host } from '../../node/host.ts'
 import { BATCH } from './messages.ts'
 import { ChannelSender, RETRY_WINDOW_MS, type Reason } from './sender.ts'
 

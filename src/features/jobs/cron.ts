@@ -5,7 +5,7 @@
 
 import { createRequire } from 'node:module'
 import type * as Croner from 'croner'
-import { cannot, textOfThrown } from '../../node/host.ts'
+import { cannot, textOfThrown } from '../../node/facades/checks.ts'
 
 export interface Schedule {
   readonly cron: string

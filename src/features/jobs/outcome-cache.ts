@@ -3,7 +3,7 @@
  * die between a reply and its commit, so each outcome is kept until a runner has committed it.
  */
 
-import type { Body } from '../../node/host.ts'
+import type { Body } from '../../node/facades/wire.ts'
 import { DROPPED, type Report } from './attempts.ts'
 
 /** Eight times the maximum number of running jobs per verb. */

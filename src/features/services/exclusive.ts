@@ -4,7 +4,8 @@
  */
 
 import type { ZmqnetError } from '../../errors.ts'
-import { cannot, listenTo } from '../../node/host.ts'
+import { listenTo } from '../../node/facades/async.ts'
+import { cannot } from '../../node/facades/checks.ts'
 import type { Lock, Store } from '../store/api.ts'
 import { noteReturn } from '../store/caller/lease.ts'
 import { AS_RUNNER, checkKey, ttlOf } from '../store/protocol/values.ts'

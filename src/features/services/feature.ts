@@ -4,7 +4,8 @@
  */
 
 import type { CallOptions } from '../../node/api/messages.ts'
-import { type Feature, SERVICES_VERB } from '../../node/host.ts'
+import { SERVICES_VERB } from '../../node/facades/wire.ts'
+import type { Feature } from '../../node/host.ts'
 import type { StoreOfParty } from '../store/api.ts'
 import type { MapOptions } from './api.ts'
 import { ServiceCallRouter } from './calls.ts'

@@ -6,22 +6,17 @@
 import { merged } from '../../base/merged.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import { abortable, listenTo, Wakeup } from '../../node/facades/async.ts'
+import { isIterable, signalsOf } from '../../node/facades/calls.ts'
 import {
-  abortable,
-  type ClientHost,
   cannot,
   checkOptions,
   checkVerb,
-  type InnerOptions,
-  isIterable,
   KnownOptionNames,
-  listenTo,
   REQUEST_RETRY_POLICY,
-  type Router,
-  signalsOf,
   timesOf,
-  Wakeup,
-} from '../../node/host.ts'
+} from '../../node/facades/checks.ts'
+import type { ClientHost, InnerOptions, Router } from '../../node/host.ts'
 import type { MapOptions, Mapped } from './api.ts'
 import { checkWhere } from './members.ts'
 import type { Capacity } from './pool.ts'

@@ -4,8 +4,10 @@
  */
 
 import type { PeerView } from '../../node/api/views.ts'
+import { cannot } from '../../node/facades/checks.ts'
+import { CLOSING } from '../../node/facades/wire.ts'
 import type { Host } from '../../node/host.ts'
-import { CLOSING, cannot, MEMBER_CHANGES } from '../../node/host.ts'
+import { MEMBER_CHANGES } from '../../node/host.ts'
 
 export class ServiceMembership {
   readonly #host: Host

@@ -8,20 +8,18 @@ import { TimeBudget } from '../../base/time-budget.ts'
 import { amended, cannot } from '../../base/wording.ts'
 import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
+import { maxRuns, rejection } from '../../node/facades/calls.ts'
 import {
-  type BodySnapshot,
   checkOptions,
-  type Host,
-  type InnerOptions,
-  maxRuns,
   milliseconds,
   NO_OPTIONS,
   REQUEST_RETRY_POLICY,
-  rejection,
   snapshotOf,
   timesOf,
   workMsOf,
-} from '../../node/host.ts'
+} from '../../node/facades/checks.ts'
+import type { BodySnapshot } from '../../node/facades/wire.ts'
+import type { Host, InnerOptions } from '../../node/host.ts'
 import { checkWhere, type Labels } from './members.ts'
 import type { ServiceProvider, Window } from './provider.ts'
 import type { WaitQueue, WaitQueueNode } from './wait-queue.ts'

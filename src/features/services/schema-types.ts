@@ -2,7 +2,7 @@
  * The type of a handler's body if its verb has both a contract and a schema.
  */
 
-import type { StandardSchema } from '../../node/host.ts'
+import type { StandardSchema } from '../../node/facades/checks.ts'
 
 /**
  * A schema that accepts the bodies of a contract, or some of them. That of a transform need not return them.

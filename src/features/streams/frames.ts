@@ -3,7 +3,7 @@
  * id (six bytes), and a payload. The frames of a stream arrive in order and without duplicates.
  */
 
-import type { Body } from '../../node/host.ts'
+import type { Body } from '../../node/facades/wire.ts'
 
 /**
  * `chunk`, `credit` and `end` are sent in both directions, for the items and for the upload. `moved` is a

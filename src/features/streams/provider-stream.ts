@@ -5,14 +5,9 @@
 
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, Handler } from '../../node/api/messages.ts'
-import {
-  destroy,
-  HandlerRefusal,
-  type InnerContext,
-  isStreamed,
-  USE_STREAM_HINT,
-  Wakeup,
-} from '../../node/host.ts'
+import { Wakeup } from '../../node/facades/async.ts'
+import { destroy, HandlerRefusal, isStreamed, USE_STREAM_HINT } from '../../node/facades/calls.ts'
+import type { InnerContext } from '../../node/host.ts'
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import type { Opening } from './messages.ts'
 import { StreamReceiver } from './receiver.ts'

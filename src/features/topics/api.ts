@@ -3,7 +3,8 @@
  */
 
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
-import type { Body, StandardSchema } from '../../node/host.ts'
+import type { StandardSchema } from '../../node/facades/checks.ts'
+import type { Body } from '../../node/facades/wire.ts'
 import type { Gap, GroupGap } from './gap.ts'
 
 export type { Gap, GapReason, GroupGap } from './gap.ts'

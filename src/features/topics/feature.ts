@@ -3,15 +3,9 @@
  */
 
 import type { BodyValue } from '../../node/api/messages.ts'
-import {
-  cannot,
-  checkOptions,
-  type Feature,
-  type Host,
-  KnownOptionNames,
-  NO_OPTIONS,
-  signalsOf,
-} from '../../node/host.ts'
+import { signalsOf } from '../../node/facades/calls.ts'
+import { cannot, checkOptions, KnownOptionNames, NO_OPTIONS } from '../../node/facades/checks.ts'
+import type { Feature, Host } from '../../node/host.ts'
 import type { EngineSource } from '../store/engine.ts'
 import type {
   GroupOptions,

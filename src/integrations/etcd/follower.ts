@@ -6,7 +6,7 @@
 
 import type { IEvent, IWatchResponse } from 'etcd3'
 import type { Revision, Write } from '../../features/store/engine.ts'
-import { REAL_TIME, Wakeup } from '../../node/host.ts'
+import { REAL_TIME, Wakeup } from '../../node/facades/async.ts'
 import type { EtcdCluster } from './cluster.ts'
 import type { EtcdConnection } from './connection.ts'
 import { EtcdError } from './failures.ts'

@@ -7,7 +7,7 @@
  */
 
 import type { IRangeResponse, IResponseHeader } from 'etcd3'
-import { REAL_TIME } from '../../node/host.ts'
+import { REAL_TIME } from '../../node/facades/async.ts'
 import { EtcdConnection, loadEtcd3, type Methods, type Stream } from './connection.ts'
 import { classifyError, EtcdError } from './failures.ts'
 import type { KeyLayout } from './keys.ts'

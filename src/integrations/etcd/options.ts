@@ -6,7 +6,7 @@
 import { isIPv6 } from 'node:net'
 import { configError, describeErrors, type ValidationError } from '../../base/config-error.ts'
 import { isFields } from '../../base/shapes.ts'
-import { KnownOptionNames } from '../../node/host.ts'
+import { KnownOptionNames } from '../../node/facades/checks.ts'
 import { TlsFileReloader } from '../certificates.ts'
 import { portOf, type Report } from '../socket-options.ts'
 

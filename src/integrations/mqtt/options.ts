@@ -5,7 +5,7 @@
 import { isIP } from 'node:net'
 import type { TlsOptions } from 'node:tls'
 import { configError, describeErrors, type ValidationError } from '../../base/config-error.ts'
-import { checkOptions, KnownOptionNames, validateGroupName } from '../../node/host.ts'
+import { checkOptions, KnownOptionNames, validateGroupName } from '../../node/facades/checks.ts'
 import { invalidPortMessage, portOf, type Report, readTls } from '../socket-options.ts'
 import type { MqttOptions, MqttTls } from './api.ts'
 import { type TlsPaths, tlsPathsOf } from './auth/certificate.ts'

@@ -3,7 +3,9 @@
  * soon as a successor can serve it. Whatever one successor refuses is offered to the next.
  */
 
-import { CLOSING, type Host, REAL_TIME, unlessAborted, until, withTimeout } from '../../node/host.ts'
+import { REAL_TIME, unlessAborted, until, withTimeout } from '../../node/facades/async.ts'
+import { CLOSING } from '../../node/facades/wire.ts'
+import type { Host } from '../../node/host.ts'
 import type { MqttBroker } from './broker.ts'
 import { findSuccessor, type Successor } from './cluster/handover/successors.ts'
 import type { DeviceConnection } from './connection/device.ts'

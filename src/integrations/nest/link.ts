@@ -5,7 +5,8 @@
 import { BehaviorSubject, distinctUntilChanged, filter, map, type Observable, skip } from 'rxjs'
 import type { Client, Node } from '../../assembly.ts'
 import { cannot } from '../../base/wording.ts'
-import { type ClientHost, HOST, type Host, hostOf, REAL_TIME, until } from '../../node/host.ts'
+import { REAL_TIME, until } from '../../node/facades/async.ts'
+import { type ClientHost, HOST, type Host, hostOf } from '../../node/host.ts'
 
 type Status = 'connected' | 'disconnected'
 /** What a proxy can reach. `itself`: the node is the first member of a mesh and serves patterns. */

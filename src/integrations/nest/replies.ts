@@ -4,7 +4,7 @@
 
 import { Observable, of, takeWhile } from 'rxjs'
 import type { BodyValue } from '../../node/api/messages.ts'
-import { listenTo, Wakeup } from '../../node/host.ts'
+import { listenTo, Wakeup } from '../../node/facades/async.ts'
 
 /** An Observable has no backpressure, so up to this many values are buffered for a slow reader. */
 export const MAX_WAITING_VALUES = 100_000

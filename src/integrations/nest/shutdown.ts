@@ -5,7 +5,8 @@
  */
 
 import type { Client, Node } from '../../assembly.ts'
-import { hostOf, until } from '../../node/host.ts'
+import { until } from '../../node/facades/async.ts'
+import { hostOf } from '../../node/host.ts'
 import { DRAIN_MS } from './packets.ts'
 
 /** The nodes and clients that an owner must still close, each with the owners that have not released it. */

@@ -5,7 +5,7 @@
 
 import { type ClusterMessage, type ClusterResponse, MessageType } from 'socket.io-adapter'
 import { isInstance } from '../../base/realm.ts'
-import { decodeBody, encodeBody } from '../../node/host.ts'
+import { decodeBody, encodeBody } from '../../node/facades/wire.ts'
 
 export type Message = ClusterMessage | ClusterResponse
 

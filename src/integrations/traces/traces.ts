@@ -19,8 +19,9 @@ import { textOfThrown } from '../../base/wording.ts'
 import { ZmqnetError } from '../../errors.ts'
 import type { About, PublishOptions } from '../../features/topics/api.ts'
 import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
+import { JOB_HEADER } from '../../node/facades/wire.ts'
 import type { ClientHost, InnerContext, Observer } from '../../node/host.ts'
-import { hostOf, JOB_HEADER } from '../../node/host.ts'
+import { hostOf } from '../../node/host.ts'
 
 /** Headers are limited to 4 KiB and baggage may have 8 KiB, so baggage is omitted above this length. */
 const MAX_HEADERS_LENGTH = 3000

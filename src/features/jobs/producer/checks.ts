@@ -8,14 +8,8 @@ import { isInstance } from '../../../base/realm.ts'
 import { misspelt } from '../../../base/spelling.ts'
 import { readTime } from '../../../base/text.ts'
 import type { MessageHeaders } from '../../../node/api/messages.ts'
-import {
-  cannot,
-  checkOptions,
-  checkVerb,
-  isWellFormed,
-  RESERVED_PREFIX,
-  snapshotOf,
-} from '../../../node/host.ts'
+import { cannot, checkOptions, checkVerb, snapshotOf } from '../../../node/facades/checks.ts'
+import { isWellFormed, RESERVED_PREFIX } from '../../../node/facades/wire.ts'
 import { commitOf } from '../../store/caller/transaction.ts'
 import { recordsOf, shown } from '../../store/protocol/values.ts'
 import type { JobLimits, JobOptions } from '../api.ts'

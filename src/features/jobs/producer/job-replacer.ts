@@ -3,7 +3,9 @@
  * to the runner if the id is taken. Replacements of one id run one at a time, so the last one wins.
  */
 
-import { cannot, listenTo, signalsOf } from '../../../node/host.ts'
+import { listenTo } from '../../../node/facades/async.ts'
+import { signalsOf } from '../../../node/facades/calls.ts'
+import { cannot } from '../../../node/facades/checks.ts'
 import type { AddedJob } from '../api.ts'
 import { keyOf } from '../records.ts'
 import type { Add, AddBatcher } from './add-batcher.ts'

@@ -2,7 +2,8 @@
  * Reads the runner's inputs from node metadata: each member's slots, and whether an import is in progress.
  */
 
-import { CLOSING, type Host } from '../../../node/host.ts'
+import { CLOSING } from '../../../node/facades/wire.ts'
+import type { Host } from '../../../node/host.ts'
 import { isAble, limitOf } from '../../services/members.ts'
 import { STORE_KEY, StoreMetadata } from '../../store/protocol/messages.ts'
 import { isLive } from '../candidates.ts'

@@ -3,7 +3,7 @@
  * pages start small, and the scan skips the rest of a verb once it has read enough.
  */
 
-import { encodeBody } from '../../../node/host.ts'
+import { encodeBody } from '../../../node/facades/wire.ts'
 import type { StoreEntry, StorePage } from '../../store/api.ts'
 import { verbIn } from '../records.ts'
 

@@ -7,7 +7,8 @@ import { crc32 } from 'node:zlib'
 import { isBytes } from '../../../base/realm.ts'
 import { encodingOfSettings } from '../../../base/text.ts'
 import type { ZmqnetError } from '../../../errors.ts'
-import { cannot, decodeBody, encodeBody } from '../../../node/host.ts'
+import { cannot } from '../../../node/facades/checks.ts'
+import { decodeBody, encodeBody } from '../../../node/facades/wire.ts'
 import type { Change, KeyWrite, Mark } from '../protocol/messages.ts'
 import {
   checkKey,

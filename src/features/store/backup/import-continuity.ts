@@ -3,7 +3,7 @@
  * removes the keys written so far and the import's mark, although every single commit succeeds.
  */
 
-import { cannot } from '../../../node/host.ts'
+import { cannot } from '../../../node/facades/checks.ts'
 import type { Cursor, Reader } from '../caller/snapshot.ts'
 
 /** Only the reply's cursor is needed, so this lists a prefix that is unlikely to have keys. */

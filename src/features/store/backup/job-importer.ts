@@ -3,7 +3,7 @@
  * already has (W20), and notifies the runner (W1).
  */
 
-import { JOBS_IMPORTED_KEY, JOBS_PREFIX } from '../../../node/host.ts'
+import { JOBS_IMPORTED_KEY, JOBS_PREFIX } from '../../../node/facades/wire.ts'
 import type { Reader } from '../caller/snapshot.ts'
 import type { Mark } from '../protocol/messages.ts'
 import { openValue, sealValue } from '../protocol/values.ts'

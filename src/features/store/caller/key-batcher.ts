@@ -4,7 +4,8 @@
  */
 
 import { type ErrorCode, ZmqnetError } from '../../../errors.ts'
-import { type Answer, listenTo, resultOf } from '../../../node/host.ts'
+import { listenTo } from '../../../node/facades/async.ts'
+import { type Answer, resultOf } from '../../../node/facades/calls.ts'
 import { MAX_BATCH_BYTES } from '../protocol/batches.ts'
 import { asFailure, unavailable } from '../protocol/failures.ts'
 import type { AttemptLimits, KeyWrite, Kind, Reply, Request } from '../protocol/messages.ts'

@@ -4,7 +4,8 @@
  */
 
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { cannot, coalesce, listenTo } from '../../../node/host.ts'
+import { coalesce, listenTo } from '../../../node/facades/async.ts'
+import { cannot } from '../../../node/facades/checks.ts'
 import { type Change, NO_END } from '../protocol/messages.ts'
 import { MAX_KEYS, openValue, shown } from '../protocol/values.ts'
 import { type KeyValueOperations, READ_OPTIONS } from './operations.ts'

@@ -5,7 +5,8 @@
  */
 
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { abortable, cannot, listenTo } from '../../../node/host.ts'
+import { abortable, listenTo } from '../../../node/facades/async.ts'
+import { cannot } from '../../../node/facades/checks.ts'
 import type { StoreChanges, StoreOptions } from '../api.ts'
 import { NO_END } from '../protocol/messages.ts'
 import { byKey, checkPrefix, openValue, shown } from '../protocol/values.ts'

@@ -7,15 +7,14 @@
 import { crc32 } from 'node:zlib'
 import type { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
+import { cannot, milliseconds } from '../../../node/facades/checks.ts'
 import {
   type Body,
-  cannot,
   decodeBody,
   encodeBody,
   isWellFormed,
-  milliseconds,
   repairUserText,
-} from '../../../node/host.ts'
+} from '../../../node/facades/wire.ts'
 import type { KeyTtl } from '../api.ts'
 
 export const MAX_KEY_BYTES = 1024

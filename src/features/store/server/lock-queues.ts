@@ -6,7 +6,8 @@
 
 import { isError } from '../../../base/realm.ts'
 import type { ZmqnetError } from '../../../errors.ts'
-import { type Host, listenTo } from '../../../node/host.ts'
+import { listenTo } from '../../../node/facades/async.ts'
+import type { Host } from '../../../node/host.ts'
 import { asFailure, unavailable } from '../protocol/failures.ts'
 import type { Reply, Request } from '../protocol/messages.ts'
 import type { LockTable, SeenLock } from './lock-table.ts'

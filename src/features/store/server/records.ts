@@ -14,7 +14,7 @@ import {
   text,
   tuple,
 } from '../../../base/shapes.ts'
-import { encodeBody } from '../../../node/host.ts'
+import { encodeBody } from '../../../node/facades/wire.ts'
 import type { Write } from '../engine.ts'
 import { DEFAULT_TTL_MS, openValue, seal } from '../protocol/values.ts'
 

@@ -4,7 +4,8 @@
  * a queue or to end a turn early.
  */
 
-import { type Host, Wakeup } from '../../../node/host.ts'
+import { Wakeup } from '../../../node/facades/async.ts'
+import type { Host } from '../../../node/host.ts'
 import { LONGEST_TURN_MS, TURN_WAIT_MS, type Turn } from '../protocol/messages.ts'
 
 /** An empty queue is kept this long after contention, so that later updates queue instead of conflicting. */

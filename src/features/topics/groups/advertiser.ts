@@ -4,7 +4,8 @@
  */
 
 import { metadataFull } from '../../../base/wording.ts'
-import { cannot, type Host } from '../../../node/host.ts'
+import { cannot } from '../../../node/facades/checks.ts'
+import type { Host } from '../../../node/host.ts'
 import type { Tenant } from '../api.ts'
 import type { GroupDriver } from './driver.ts'
 import { GROUPS, Listing } from './messages.ts'

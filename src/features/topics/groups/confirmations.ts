@@ -3,7 +3,8 @@
  * leaving, including those that join later, and the first confirmation wins.
  */
 
-import { cannot, type Host } from '../../../node/host.ts'
+import { cannot } from '../../../node/facades/checks.ts'
+import type { Host } from '../../../node/host.ts'
 import type { GroupAckTracker } from './ack-tracker.ts'
 import type { MessageId } from './messages.ts'
 import { canConfirm } from './participants.ts'

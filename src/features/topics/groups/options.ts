@@ -3,7 +3,8 @@
  */
 
 import { printable } from '../../../base/text.ts'
-import { cannot, validateFilter, validateGroupName } from '../../../node/host.ts'
+import { cannot, validateGroupName } from '../../../node/facades/checks.ts'
+import { validateFilter } from '../../../node/facades/wire.ts'
 import type { GroupOptions, SubscribeOptions } from '../api.ts'
 
 export { validateGroupName }

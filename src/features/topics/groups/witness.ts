@@ -4,7 +4,8 @@
  */
 
 import { trim } from '../../../base/trim.ts'
-import { coalesce, type Host, MEMBER_CHANGES } from '../../../node/host.ts'
+import { coalesce } from '../../../node/facades/async.ts'
+import { type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import { FilterIndex } from '../protocol/filters.ts'
 import { DEAD_MS } from '../publishing/backpressure.ts'
 import { GROUPS } from './messages.ts'

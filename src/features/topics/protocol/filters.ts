@@ -8,7 +8,7 @@
 
 import type { TopicMap } from './topic-map.ts'
 
-export { covers, MAX_TOPIC_LENGTH, validateFilter, validateTopic } from '../../../node/host.ts'
+export { covers, MAX_TOPIC_LENGTH, validateFilter, validateTopic } from '../../../node/facades/wire.ts'
 
 /** Maximum number of topics with cached match results. The cache is cleared when the filters change. */
 const MAX_CACHED = 10_000

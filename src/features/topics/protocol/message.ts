@@ -4,8 +4,14 @@
  */
 
 import { isBytes } from '../../../base/realm.ts'
-import type { Body } from '../../../node/host.ts'
-import { ByteReader, type ByteWriter, bodyType, HEADER_BLOCK_BYTES, NO_BYTES } from '../../../node/host.ts'
+import type { Body } from '../../../node/facades/wire.ts'
+import {
+  ByteReader,
+  type ByteWriter,
+  bodyType,
+  HEADER_BLOCK_BYTES,
+  NO_BYTES,
+} from '../../../node/facades/wire.ts'
 import { MAX_TOPIC_LENGTH } from './filters.ts'
 
 /** One message of a stream. Times are milliseconds on this node's clock. */

@@ -3,7 +3,7 @@
  * published, and the same bytes serve as the copy that the publisher keeps.
  */
 
-import { ByteWriter, bodyType, HEADER_BLOCK_BYTES, NO_BYTES } from '../../../node/host.ts'
+import { ByteWriter, bodyType, HEADER_BLOCK_BYTES, NO_BYTES } from '../../../node/facades/wire.ts'
 import { type Content, MAX_TOPIC_BYTES, type Message, PackedMessage } from './message.ts'
 
 /** Wire overhead of a message, in addition to its topic, headers and body. */

@@ -3,7 +3,7 @@
  * memory in parts, and the publisher polls the progress of each part. Does no I/O.
  */
 
-import type { Wakeup } from '../../../node/host.ts'
+import type { Wakeup } from '../../../node/facades/async.ts'
 import type { Hold, StreamLog } from '../history/log.ts'
 import { MAX_KEPT_BYTES, type MemoryBudget } from '../history/memory-budget.ts'
 import { Taken } from '../protocol/verbs.ts'

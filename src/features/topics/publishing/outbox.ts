@@ -3,7 +3,9 @@
  * filter (T1, T13). Unacknowledged messages are not resent; the peer fetches them (T4).
  */
 
-import { type Host, NO_HEADERS, Wakeup } from '../../../node/host.ts'
+import { Wakeup } from '../../../node/facades/async.ts'
+import { NO_HEADERS } from '../../../node/facades/wire.ts'
+import type { Host } from '../../../node/host.ts'
 import type { LogRegistry } from '../history/log-registry.ts'
 import type { Content, Message } from '../protocol/message.ts'
 import { MESSAGE_OVERHEAD_BYTES, MessagePacker, selectMessages } from '../protocol/packer.ts'

@@ -6,7 +6,8 @@
 
 import { createHash } from 'node:crypto'
 import { textOfThrown } from '../../../base/wording.ts'
-import { encodeBody, type Host } from '../../../node/host.ts'
+import { encodeBody } from '../../../node/facades/wire.ts'
+import type { Host } from '../../../node/host.ts'
 import type { Engine, Stored, Write } from '../../store/engine.ts'
 import { openValue, seal } from '../../store/protocol/values.ts'
 import type { RetainedCache } from './cache.ts'

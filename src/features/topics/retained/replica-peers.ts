@@ -3,7 +3,8 @@
  */
 
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { CLOSING, type Host, MEMBER_CHANGES } from '../../../node/host.ts'
+import { CLOSING } from '../../../node/facades/wire.ts'
+import { type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import type { RetainedCache } from './cache.ts'
 import { type Entry, hashOf, isNewer } from './entry.ts'
 import { QUERY, Query, QueryReply, RETAINED_KEY, RetainedMetadata, unpacked } from './messages.ts'

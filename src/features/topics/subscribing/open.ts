@@ -3,7 +3,9 @@
  * history and its view of the retained values.
  */
 
-import { coalesce, decodeHeaders, type Host, listenTo, NO_HEADERS } from '../../../node/host.ts'
+import { coalesce, listenTo } from '../../../node/facades/async.ts'
+import { decodeHeaders, NO_HEADERS } from '../../../node/facades/wire.ts'
+import type { Host } from '../../../node/host.ts'
 import type { About, OnMessage, SubscribeOptions } from '../api.ts'
 import type { Message } from '../protocol/message.ts'
 import { checkCount, checkFlag } from '../publishing/publication.ts'

@@ -3,7 +3,8 @@
  * they compare positions when a consumer moves from one to the other.
  */
 
-import { type Host, until } from '../../../node/host.ts'
+import { until } from '../../../node/facades/async.ts'
+import type { Host } from '../../../node/host.ts'
 import type { Attachment, Position } from '../api.ts'
 import type { Subscriber } from './subscriber.ts'
 import type { Feed, Subscription } from './subscription.ts'

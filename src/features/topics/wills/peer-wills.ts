@@ -5,7 +5,8 @@
  */
 
 import { waitForPeer } from '../../../base/stall-allowance.ts'
-import { bodyAs, type Host } from '../../../node/host.ts'
+import { bodyAs } from '../../../node/facades/calls.ts'
+import type { Host } from '../../../node/host.ts'
 import { nameOf, type Writer } from '../retained/entry.ts'
 import {
   Changes,

@@ -5,7 +5,7 @@
 
 import { readTime } from '../../../base/text.ts'
 import type { JobOptions } from '../../../features/jobs/api.ts'
-import { invalid } from '../../../node/host.ts'
+import { invalid } from '../../../node/facades/checks.ts'
 import { JOBS_PATH } from '../listen.ts'
 import { decoded, millisecondsOf } from './call-request.ts'
 

@@ -7,7 +7,8 @@ import * as client from 'prom-client'
 import type { Node } from '../../../assembly.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import { sum } from '../../../monitor/work.ts'
-import { hostOf, type NodeStats } from '../../../node/host.ts'
+import type { NodeStats } from '../../../node/facades/reports.ts'
+import { hostOf } from '../../../node/host.ts'
 
 /** Caps label cardinality, because a counter's series last until the process exits. */
 const MAX_FILTERS = 100

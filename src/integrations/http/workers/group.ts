@@ -7,7 +7,8 @@ import { createHash } from 'node:crypto'
 import type { Node } from '../../../assembly.ts'
 import type { GroupMember, GroupOptions, TopicsForEndpoints } from '../../../features/topics/api.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { HandlerRefusal, type InnerContext } from '../../../node/host.ts'
+import { HandlerRefusal } from '../../../node/facades/calls.ts'
+import type { InnerContext } from '../../../node/host.ts'
 
 /** Passed instead of a verb to make the worker consume messages in a subscription group. */
 export interface GroupSource extends Pick<GroupOptions, 'group' | 'orderBy' | 'prefetch'> {

@@ -12,10 +12,9 @@ import {
   checkVerb,
   count,
   invalid,
-  RESERVED_PREFIX,
-  validateFilter,
   validateGroupName,
-} from '../../../node/host.ts'
+} from '../../../node/facades/checks.ts'
+import { RESERVED_PREFIX, validateFilter } from '../../../node/facades/wire.ts'
 import { type Bigints, checkBigints, endOfString, parseJson, printJson } from '../json.ts'
 import { type GroupSource, nameOf, type WorkContext } from './group.ts'
 

@@ -5,7 +5,7 @@
 
 import { resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { followFiles } from '../../../node/host.ts'
+import { followFiles } from '../../../config/file-watch.ts'
 import { readTls, type TlsFiles } from '../../socket-options.ts'
 
 /** The paths of the TLS options that were given as files. */

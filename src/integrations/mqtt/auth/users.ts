@@ -3,7 +3,7 @@
  */
 
 import { resolve } from 'node:path'
-import { followFiles } from '../../../node/host.ts'
+import { followFiles } from '../../../config/file-watch.ts'
 import type { MqttUsers } from '../api.ts'
 import { quoted } from '../reports.ts'
 import { decoyOf, type LoginSource, NO_HASH, PasswordVerifier } from './passwords.ts'

@@ -5,7 +5,9 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Node } from '../../../assembly.ts'
-import { cannot, closedError, type Host, hostOf } from '../../../node/host.ts'
+import { closedError } from '../../../node/facades/calls.ts'
+import { cannot } from '../../../node/facades/checks.ts'
+import { type Host, hostOf } from '../../../node/host.ts'
 import { afterStep, takeStep } from '../start-order.ts'
 import type { MqttBridge, MqttBridgeOptions } from './api.ts'
 import { MAX_BACKLOG_BYTES, UnackedBacklog } from './backlog.ts'

@@ -2,7 +2,8 @@
  * One run of a bridge's task: connects to the broker and reconnects until `finish` or `abandon` is called.
  */
 
-import { Backoff, REAL_TIME, unlessAborted, until, withTimeout } from '../../../node/host.ts'
+import { Backoff } from '../../../base/backoff.ts'
+import { REAL_TIME, unlessAborted, until, withTimeout } from '../../../node/facades/async.ts'
 import { StallRecovery } from '../stall-recovery.ts'
 import type { BridgeCheckpoint } from './checkpoint.ts'
 import { BridgeInbound, type InboundDeps } from './inbound.ts'

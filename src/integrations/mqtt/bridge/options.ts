@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { checkOptions, invalid, KnownOptionNames } from '../../../node/host.ts'
+import { checkOptions, invalid, KnownOptionNames } from '../../../node/facades/checks.ts'
 import { type Report, readPem, readTls, type TlsFiles } from '../../socket-options.ts'
 import { isFitForMqtt, validateFilter } from '../filters.ts'
 import { PORTS } from '../options.ts'

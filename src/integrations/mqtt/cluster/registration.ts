@@ -2,7 +2,8 @@
  * A node's verbs outlive its endpoint, so each verb delegates to the current endpoint.
  */
 
-import { type Host, invalid, type ReservedHandler } from '../../../node/host.ts'
+import { invalid } from '../../../node/facades/checks.ts'
+import type { Host, ReservedHandler } from '../../../node/host.ts'
 
 /** A registered symbol, because the CLI and the library each have a copy of this module. */
 const HANDLERS = Symbol.for('zmqnet.mqtt')

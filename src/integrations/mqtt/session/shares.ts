@@ -5,7 +5,8 @@
 
 import { createHash } from 'node:crypto'
 import type { EndpointAbout, GroupGap, TopicsForEndpoints } from '../../../features/topics/api.ts'
-import { type Host, validateGroupName } from '../../../node/host.ts'
+import { validateGroupName } from '../../../node/facades/checks.ts'
+import type { Host } from '../../../node/host.ts'
 import type { Message, Outcome, Qos } from '../codec/message.ts'
 import { shareOf } from '../filters.ts'
 import type { Limits } from '../limits.ts'

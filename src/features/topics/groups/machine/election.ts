@@ -3,7 +3,7 @@
  * (G3). There is no vote. No I/O.
  */
 
-import { Backoff } from '../../../../node/host.ts'
+import { Backoff } from '../../../../base/backoff.ts'
 import type { GroupLedger } from '../ledger.ts'
 import { REFUSED, type StateReply } from '../messages.ts'
 import type { Emit, Outcome, StateQueryTask } from './events.ts'

@@ -3,7 +3,7 @@
  * completed entries (G5). No I/O.
  */
 
-import { Backoff } from '../../../../node/host.ts'
+import { Backoff } from '../../../../base/backoff.ts'
 import type { LeaderState } from '../messages.ts'
 import { isMembershipUncertain } from '../participants.ts'
 import { MemberStateQuery, type ReplicaRoleContext } from './election.ts'

@@ -6,7 +6,7 @@
 import type { SpawnOptions } from 'node:child_process'
 import { accessSync, constants, statSync } from 'node:fs'
 import { delimiter, resolve } from 'node:path'
-import { invalid } from '../../../../node/host.ts'
+import { invalid } from '../../../../node/facades/checks.ts'
 import { systemProgram } from '../../../process-group.ts'
 import { findOnWindows, isBatchFile, isWindowsPath, type Search, validateBatchArguments } from './windows.ts'
 

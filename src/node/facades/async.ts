@@ -1,0 +1,8 @@
+/** Waits, signals and iterators, for features and integrations. They also work in the simulator. */
+
+export { coalesce } from '../async/coalesce.ts'
+export { detached, inOwnScope } from '../async/detached.ts'
+export { abortable, DONE, PullIterator } from '../async/iterator.ts'
+export { listenTo } from '../async/signals.ts'
+export { REAL_TIME, unlessAborted, until, withTimeout } from '../async/waiting.ts'
+export { Wakeup } from '../async/wakeup.ts'

@@ -1,0 +1,53 @@
+/** The wire format, for features and integrations: built-in verbs, headers, bodies, filters and limits. */
+
+export { CLOSING } from '../../core/membership/metadata.ts'
+export { BodySnapshot, encodeBody } from '../../core/wire/body.ts'
+export { isWellFormed } from '../../core/wire/body-check.ts'
+export {
+  CALL_VERB,
+  ECHO_VERB,
+  FRAMES_VERB,
+  GROUP_VERB,
+  JOBS_IMPORTED_KEY,
+  JOBS_PREFIX,
+  JOBS_STATUS_VERB,
+  JOBS_V2_VERB,
+  JOBS_V3_VERB,
+  JOBS_VERB,
+  PUBLISH_VERB,
+  RESERVED_PREFIX,
+  RETAINED_VERB,
+  SEND_VERB,
+  SERVICES_VERB,
+  STATUS_VERB,
+  STORE_READ_VERB,
+  STORE_STATUS_VERB,
+  STORE_WRITE_VERB,
+  STREAM_VERB,
+  SUBSCRIBE_VERB,
+} from '../../core/wire/built-in-verbs.ts'
+export { covers, MAX_TOPIC_LENGTH, validateFilter, validateTopic } from '../../core/wire/filters.ts'
+export { bodyType } from '../../core/wire/frequent-messages.ts'
+export {
+  ALLOWED_HEADER,
+  CLIENT_HEADER,
+  decodeHeaders,
+  encodeHeaders,
+  ID_HEADER,
+  JOB_HEADER,
+  NO_HEADERS,
+  STREAM_HEADER,
+  withoutClientName,
+} from '../../core/wire/headers.ts'
+export {
+  HEADER_BLOCK_BYTES,
+  MAX_BODY_DEPTH,
+  MAX_BODY_VALUES,
+  MAX_PUSH_BYTES,
+} from '../../core/wire/limits.ts'
+export type { Body } from '../../core/wire/messages.ts'
+export { isName } from '../../core/wire/names.ts'
+export { ByteReader, NO_BYTES } from '../../core/wire/reader.ts'
+export { ByteWriter } from '../../core/wire/writer.ts'
+export { decodeReceived as decodeBody } from '../bodies/received.ts'
+export { repairUserText } from '../bodies/repair.ts'
