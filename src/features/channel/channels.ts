@@ -44,7 +44,7 @@ interface LastBatch {
 }
 
 export class OrderedChannels {
-  readonly #host: Host
+  readonly #host: Host<'loop' | 'members' | 'identity' | 'shutdown' | 'calls'>
   readonly #settings: ChannelSettings
   /** By peer name. */
   readonly #senders = new Map<string, ChannelSender>()
@@ -52,7 +52,7 @@ export class OrderedChannels {
   #sequence = 0
   #isClosed = false
 
-  constructor(host: Host, settings: ChannelSettings) {
+  constructor(host: Host<'loop' | 'members' | 'identity' | 'shutdown' | 'calls'>, settings: ChannelSettings) {
     this.#host = host
     this.#settings = settings
     host.handleReserved(settings.verb, (body, { from }) => this.#receive(body, from))

@@ -15,10 +15,10 @@ export const RESERVED_MS = 2000
 export type SlotsOfVerb = Pick<JobSlotReservations, 'free' | 'want' | 'release'>
 
 /** Slot lookup, by host. Do not cache its result, because idle dispatchers are evicted. */
-export const attemptSlots = new WeakMap<Host, (verb: string) => SlotsOfVerb>()
+export const attemptSlots = new WeakMap<object, (verb: string) => SlotsOfVerb>()
 
 export class JobSlotReservations {
-  readonly #host: Host
+  readonly #host: Host<'calls'>
   readonly #verb: string
   readonly #pool: CallLoadBalancer
   #isWanted = false
@@ -27,7 +27,7 @@ export class JobSlotReservations {
   /** True if the next contested slot goes to this node's ordinary calls rather than to a job. */
   #isTurnOfCalls = false
 
-  constructor(host: Host, verb: string, pool: CallLoadBalancer) {
+  constructor(host: Host<'calls'>, verb: string, pool: CallLoadBalancer) {
     this.#host = host
     this.#verb = verb
     this.#pool = pool

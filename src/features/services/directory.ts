@@ -12,13 +12,15 @@ import type { Host } from '../../node/host.ts'
 import type { ServiceView } from './api.ts'
 import { isAble, type ServiceMembership } from './members.ts'
 
+type OwnHost = Host<'members' | 'identity' | 'calls'>
+
 /** The metadata key under which a node announces its `needs`. */
 const NEEDS = 'needs'
 /** No peers are known at startup, so a needed verb is reported as missing only after this time. */
 const STARTUP_GRACE_MS = 1000
 
 export class ServiceDirectory {
-  readonly #host: Host
+  readonly #host: OwnHost
   readonly #members: ServiceMembership
   readonly #needs: readonly string[]
   /** The needed verbs that are currently reported as missing. */
@@ -30,7 +32,7 @@ export class ServiceDirectory {
   #isGraceOver = false
   #isClosed = false
 
-  constructor(host: Host, members: ServiceMembership, needs: readonly string[]) {
+  constructor(host: OwnHost, members: ServiceMembership, needs: readonly string[]) {
     for (const verb of needs) checkVerb(`need ${JSON.stringify(verb)}`, verb)
     this.#host = host
     this.#members = members

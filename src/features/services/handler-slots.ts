@@ -30,7 +30,7 @@ interface Waiter {
 }
 
 export class HandlerSlots {
-  readonly #host: Host
+  readonly #host: Host<'members' | 'calls'>
   readonly #settings: Settings
   /** Number of slots that are in use or held for a caller. */
   #taken = 0
@@ -41,7 +41,7 @@ export class HandlerSlots {
   /** Handlers that still occupy a slot long after their deadline. */
   readonly #overdue = new Set<HandlerContext>()
 
-  constructor(host: Host, settings: Settings) {
+  constructor(host: Host<'members' | 'calls'>, settings: Settings) {
     this.#host = host
     this.#settings = settings
   }

@@ -10,10 +10,10 @@ import type { Host } from '../../node/host.ts'
 import { MEMBER_CHANGES } from '../../node/host.ts'
 
 export class ServiceMembership {
-  readonly #host: Host
+  readonly #host: Host<'members' | 'identity'>
   readonly #listeners: (() => void)[] = []
 
-  constructor(host: Host) {
+  constructor(host: Host<'members' | 'identity'>) {
     this.#host = host
     for (const kind of MEMBER_CHANGES) host.on(kind, () => this.changed())
     host.onNameChange(() => this.changed())

@@ -25,14 +25,14 @@ interface Candidates {
 }
 
 export class SlotOverbooking {
-  readonly #host: Host
+  readonly #host: Host<'loop'>
   /** The further calls that each member has earned with the prompt answers of one turn, and when. */
   readonly #answers = new WeakMap<ServiceProvider, { readonly at: number; extra: number }>()
   /** How long the last prompt answer has held its slot. */
   #slotMs = 0
   #neededAt = Number.NEGATIVE_INFINITY
 
-  constructor(host: Host) {
+  constructor(host: Host<'loop'>) {
     this.#host = host
   }
 

@@ -24,6 +24,8 @@ import { checkWhere, type Labels } from './members.ts'
 import type { ServiceProvider, Window } from './provider.ts'
 import type { WaitQueue, WaitQueueNode } from './wait-queue.ts'
 
+type OwnHost = Host<'metrics'>
+
 /** How long a call waits for a member that handles its verb. */
 const DEFAULT_WAIT_MS = 1000
 /** Weight of a call in addition to its body. Large bodies are sent in chunks, which have their own limits. */
@@ -72,7 +74,7 @@ export class PendingCall implements WaitQueueNode<PendingCall> {
   readonly isJobAttempt: boolean
   readonly waitMs: number
   readonly maxRuns: number
-  readonly #host: Host
+  readonly #host: OwnHost
   readonly #resolve: (result: BodyValue) => void
   isSettled = false
   /** The in-flight attempts of an idempotent call. */
@@ -84,7 +86,11 @@ export class PendingCall implements WaitQueueNode<PendingCall> {
   stopWaiting: (() => void) | undefined
 
   /** Takes a snapshot of the arguments (V15). Throws INVALID_ARGUMENT. */
-  constructor(host: Host, { verb, body, options, inner }: CallRequest, resolve: (result: BodyValue) => void) {
+  constructor(
+    host: OwnHost,
+    { verb, body, options, inner }: CallRequest,
+    resolve: (result: BodyValue) => void,
+  ) {
     const { now } = host
     const action = `call "${verb}"`
     checkOptions(action, options)

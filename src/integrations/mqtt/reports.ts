@@ -3,7 +3,7 @@
  */
 
 import { clip } from '../../base/text.ts'
-import type { Host } from '../../node/host.ts'
+import type { BasicHost } from '../../node/host.ts'
 
 /** Ids and topics come from devices, so they are truncated to keep the log readable. */
 const MAX_LOGGED_LENGTH = 100
@@ -19,9 +19,9 @@ export function quoted(text: string): string {
 
 export class EndpointReporter {
   readonly counts = { received: 0, sent: 0, refused: 0, dropped: 0, gaps: 0 }
-  readonly #host: Host
+  readonly #host: BasicHost
 
-  constructor(host: Host) {
+  constructor(host: BasicHost) {
     this.#host = host
   }
 

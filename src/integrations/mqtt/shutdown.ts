@@ -21,7 +21,7 @@ const MAX_FAILURES = 3
 const CHECKPOINT_MS = 1000
 
 export interface ShutdownDeps {
-  readonly host: Host
+  readonly host: Host<'loop' | 'shutdown'>
   readonly broker: MqttBroker
   readonly reports: EndpointReporter
   /** The endpoint's topic filter. */

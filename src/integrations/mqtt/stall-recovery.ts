@@ -6,6 +6,8 @@
 
 import type { Host } from '../../node/host.ts'
 
+type OwnHost = Host<'loop' | 'members'>
+
 /** No device or member considers this node dead after a shorter stall. */
 const STALL_MS = 1500
 const CHECK_MS = 50
@@ -14,7 +16,7 @@ const LINK_TIMEOUT_MS = 2500
 const SETTLE_MS = 500
 
 export class StallRecovery {
-  readonly #host: Host
+  readonly #host: OwnHost
   readonly #onLinked: () => Promise<unknown> | undefined
   #recovery: Promise<void> | undefined
   /** The total length of the stalls that the current recovery covers. */
@@ -22,7 +24,7 @@ export class StallRecovery {
   #mustRestart = false
 
   /** Recovery ends when the promise returned by `onLinked` resolves. */
-  constructor(host: Host, onLinked: () => Promise<unknown> | undefined = () => undefined) {
+  constructor(host: OwnHost, onLinked: () => Promise<unknown> | undefined = () => undefined) {
     this.#host = host
     this.#onLinked = onLinked
   }

@@ -82,12 +82,14 @@ export function listen(node: Node | Client, kind: string, listener: unknown): vo
     .subscribe(() => listener())
 }
 
-function isConnected(host: Host | ClientHost): boolean {
+function isConnected(host: Host<'members' | 'discovery' | 'identity' | 'shutdown'> | ClientHost): boolean {
   if (host.isClosing) return false
   if ('isLinked' in host) return host.isLinked
   return host.isListedAlone || host.peers().some(({ link }) => link === 'open')
 }
 
-function hostOfNodeOrClient(node: Node | Client): Host | ClientHost {
+function hostOfNodeOrClient(
+  node: Node | Client,
+): Host<'members' | 'discovery' | 'identity' | 'shutdown'> | ClientHost {
   return HOST in node ? hostOf(node as Node) : (node as Client & { readonly host: ClientHost }).host
 }

@@ -16,12 +16,12 @@ const RETRY_OPTIONS = { timeout: 2000, retries: 2 }
 type Adapters = ReadonlyMap<string, Receiver & { greet(): void }>
 
 export class LegacyServers {
-  readonly #host: Host
+  readonly #host: Host<'members' | 'calls'>
   readonly #adapters: Adapters
   /** By member: its server's id in each namespace that this node also has. */
   readonly #members = new Map<string, Map<string, string>>()
 
-  constructor(host: Host, adapters: Adapters) {
+  constructor(host: Host<'members' | 'calls'>, adapters: Adapters) {
     this.#host = host
     this.#adapters = adapters
     host.handleReserved(VERB, (body, { from }) => this.#receive(body, from))

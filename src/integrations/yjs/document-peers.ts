@@ -8,11 +8,11 @@ import type { Host } from '../../node/host.ts'
 import { ANY_DOCUMENT, CALL, Message, VERB } from './messages.ts'
 
 export class DocumentPeers {
-  readonly #host: Host
+  readonly #host: Host<'members' | 'calls'>
   /** By member. */
   readonly #answers = new Map<string, Promise<boolean>>()
 
-  constructor(host: Host) {
+  constructor(host: Host<'members' | 'calls'>) {
     this.#host = host
     for (const kind of ['peer:dead', 'peer:left', 'peer:restarted'] as const)
       host.on(kind, ({ peer }) => this.forget(peer))

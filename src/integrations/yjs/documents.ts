@@ -28,7 +28,7 @@ export function documentsOf(node: Node): DocumentRegistry {
 export class DocumentRegistry {
   readonly peers: DocumentPeers
   readonly shutdownFlush: ShutdownFlush
-  readonly #host: Host
+  readonly #host: Host<'members' | 'calls'>
   readonly #byName = new Map<string, SharedDocument>()
 
   constructor(node: Node) {

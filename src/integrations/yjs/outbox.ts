@@ -32,7 +32,7 @@ export interface Delivery {
 }
 
 export class FinalUpdateOutbox {
-  readonly #host: Host
+  readonly #host: Host<'loop' | 'members' | 'shutdown'>
   readonly #peer: string
   readonly #waiting = new Fifo<Delivery>()
   /** Loss counts by reason, reported together when the outbox is empty or the node closes. */
@@ -42,7 +42,7 @@ export class FinalUpdateOutbox {
   #failingSince: number | undefined
   #isEnded = false
 
-  constructor(host: Host, peer: string) {
+  constructor(host: Host<'loop' | 'members' | 'shutdown'>, peer: string) {
     this.#host = host
     this.#peer = peer
   }

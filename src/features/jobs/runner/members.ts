@@ -29,7 +29,7 @@ export function membersOf(host: Pick<Host, 'members'>): WorkerInfo[] {
 }
 
 /** An import writes notification keys before jobs, and any key may be missing until it finishes (P13). */
-export function isImporting(host: Host): boolean {
+export function isImporting(host: Host<'members'>): boolean {
   return host
     .members()
     .filter(isLive)

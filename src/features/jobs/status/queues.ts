@@ -32,7 +32,7 @@ type KindScans = Awaited<ReturnType<typeof readAll>>
 
 /** `only` restricts the result to the verbs in a client's scopes. */
 export async function queuesOf(
-  host: Host,
+  host: Host<'members' | 'calls'>,
   list: List,
   only: readonly string[] | undefined,
 ): Promise<Pick<JobsStatus, 'verbs' | 'more' | 'isIncomplete'>> {
@@ -106,7 +106,7 @@ async function readAll(list: List, only: readonly string[] | undefined, wallNow:
 }
 
 async function queueOf(
-  host: Host,
+  host: Host<'members' | 'calls'>,
   verb: string,
   { all, list, wallNow }: { readonly all: KindScans; readonly list: List; readonly wallNow: number },
 ): Promise<JobQueueStatus> {

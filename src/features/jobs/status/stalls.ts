@@ -27,7 +27,7 @@ interface Progress {
   readonly startedAt: number
 }
 
-export function isStalled(host: Host, progress: Progress): boolean {
+export function isStalled(host: Host<'members' | 'calls'>, progress: Progress): boolean {
   const { verb, wallNow, due, attempts, isRunningCapped, limits } = progress
   const { concurrency = MAX_RUNNING, perSecond = Number.POSITIVE_INFINITY } = limits
   const startedAt = Math.max(progress.startedAt, ...attempts.map((each) => each.startedAt))
@@ -45,7 +45,7 @@ export function isStalled(host: Host, progress: Progress): boolean {
 
 /** Returns the first cause that can be confirmed, if any. Never rejects. */
 export async function stallCauseOf(
-  host: Host,
+  host: Host<'members' | 'calls'>,
   { verb }: JobQueueStatus,
 ): Promise<JobQueueStatus['stallCause']> {
   const live = host.members().filter(isLive)

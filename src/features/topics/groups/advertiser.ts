@@ -30,13 +30,13 @@ interface Slot {
 }
 
 export class GroupAdvertiser {
-  readonly #host: Host
+  readonly #host: Host<'members'>
   readonly #onChange: () => void
   /** Keyed by `keyOf(group)`. */
   readonly #slots = new Map<string, Slot>()
   #announced: string | undefined = '[]'
 
-  constructor(host: Host, onChange: () => void) {
+  constructor(host: Host<'members'>, onChange: () => void) {
     this.#host = host
     this.#onChange = onChange
   }

@@ -4,7 +4,7 @@
  */
 
 import { cannot } from '../../../node/facades/checks.ts'
-import type { Host } from '../../../node/host.ts'
+import type { BasicHost } from '../../../node/host.ts'
 import type { GroupAckTracker } from './ack-tracker.ts'
 import type { MessageId } from './messages.ts'
 import { canConfirm } from './participants.ts'
@@ -23,13 +23,13 @@ interface Pending {
 }
 
 export class PublishConfirmations {
-  readonly #host: Host
+  readonly #host: BasicHost
   readonly #acks: GroupAckTracker
   /** Bounded by the window for messages with `until` (T9). Each has a deadline. */
   readonly #pending = new Set<Pending>()
   #isPolling = false
 
-  constructor(host: Host, acks: GroupAckTracker) {
+  constructor(host: BasicHost, acks: GroupAckTracker) {
     this.#host = host
     this.#acks = acks
   }

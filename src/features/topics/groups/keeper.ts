@@ -23,7 +23,7 @@ const KEEPER_TENANT: Tenant = { name: 'its keeper' }
 type GroupId = Pick<Listing, 'name' | 'filter'>
 
 export interface KeeperDeps {
-  readonly host: Host
+  readonly host: Host<'shutdown'>
   /** Returns the participants of every group in the mesh, by group key. */
   participants(): ReadonlyMap<string, readonly Participant[]>
   get(id: GroupId): GroupDriver | undefined

@@ -36,12 +36,12 @@ interface WorkerProxy {
 }
 
 export class ClientWorkerProxies {
-  readonly #host: Host
+  readonly #host: Host<'members' | 'shutdown' | 'calls'>
   readonly #groups: NodeGroups
   /** Keyed by worker id. */
   readonly #proxies = new Map<string, WorkerProxy>()
 
-  constructor(host: Host, groups: NodeGroups) {
+  constructor(host: Host<'members' | 'shutdown' | 'calls'>, groups: NodeGroups) {
     this.#host = host
     this.#groups = groups
     host.handleReserved(

@@ -41,12 +41,12 @@ interface SeenGroup {
 }
 
 export class GroupWitness {
-  readonly #host: Host
+  readonly #host: Host<'loop' | 'members' | 'discovery' | 'identity' | 'shutdown'>
   readonly #seen = new Map<string, SeenGroup>()
   /** The vanished groups that have had no warning. Undefined before the first, to keep publishing fast. */
   #vanished: FilterIndex<SeenGroup> | undefined
 
-  constructor(host: Host) {
+  constructor(host: Host<'loop' | 'members' | 'discovery' | 'identity' | 'shutdown'>) {
     this.#host = host
     const lookSoon = coalesce(
       (run) => void Promise.resolve().then(run),

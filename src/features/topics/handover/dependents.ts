@@ -11,7 +11,7 @@ export class HandoverDependents {
   /** The nodes of each group or subscriber for which no node has confirmed the messages yet. */
   readonly #waiting = new Map<string, Set<SubscriberNode>>()
 
-  add(host: Host, subscriber: SubscriberNode, filter: string): void {
+  add(host: Host<'members'>, subscriber: SubscriberNode, filter: string): void {
     const { name } = subscriber
     const member = host.peer(name) ?? host.members().find((each) => each.name === name)
     const listed: unknown = member?.announced[GROUPS]

@@ -47,7 +47,7 @@ export interface Batch {
 }
 
 export interface PublisherDeps {
-  readonly host: Host
+  readonly host: Host<'loop' | 'identity' | 'calls' | 'metrics'>
   readonly logRegistry: LogRegistry
   readonly subscribers: SubscriberRegistry
   readonly backpressure: Backpressure

@@ -31,7 +31,7 @@ import type { ReplicaPeers } from './replica-peers.ts'
 import { matcher, sumOf } from './table.ts'
 
 export interface ReplicaHandlerDeps {
-  readonly host: Host
+  readonly host: Host<'shutdown' | 'calls'>
   readonly cache: RetainedCache
   readonly replicas: ReplicaPeers
   readonly disk: RetainedDiskStore

@@ -28,7 +28,7 @@ export class RetainedDiskStore {
   /** Set while values are being loaded from disk. Never rejects. */
   loading: Promise<void> | undefined
   isClosed = false
-  readonly #host: Host
+  readonly #host: Host<'shutdown'>
   readonly #cache: RetainedCache
   readonly #open: () => Engine
   #engine: Engine | undefined
@@ -45,7 +45,7 @@ export class RetainedDiskStore {
   #hasProblem = false
 
   /** `open` throws when this node has no folder. */
-  constructor(host: Host, cache: RetainedCache, open: () => Engine) {
+  constructor(host: Host<'shutdown'>, cache: RetainedCache, open: () => Engine) {
     this.#host = host
     this.#cache = cache
     this.#open = open

@@ -34,14 +34,14 @@ export interface Found {
 }
 
 export class ReplicaPeers {
-  readonly #host: Host
+  readonly #host: Host<'members' | 'calls'>
   readonly #cache: RetainedCache
   /** Members known to be writers from their queries, possibly before their metadata says so. */
   readonly #writers = new Set<string>()
   readonly #cooldownUntil = new Map<string, number>()
   #reachable: readonly Reachable[] | undefined
 
-  constructor(host: Host, cache: RetainedCache) {
+  constructor(host: Host<'members' | 'calls'>, cache: RetainedCache) {
     this.#host = host
     this.#cache = cache
     for (const kind of MEMBER_CHANGES) host.on(kind, () => this.#invalidate())

@@ -20,6 +20,8 @@ import {
 import type { ReplicaPeers } from './replica-peers.ts'
 import { sumOf } from './table.ts'
 
+type OwnHost = Host<'shutdown'>
+
 const CALL_TIMEOUT_MS = 5000
 /** Interval of the periodic sync, which is only a safeguard. It costs one small call per replica. */
 const FULL_SYNC_MS = 30_000
@@ -30,7 +32,7 @@ const HASHES_PER_CALL = 8000
 const EVERYTHING = 'everything'
 
 export class RetainedSync {
-  readonly #host: Host
+  readonly #host: OwnHost
   readonly #cache: RetainedCache
   readonly #replicas: ReplicaPeers
   readonly #disk: RetainedDiskStore
@@ -41,7 +43,10 @@ export class RetainedSync {
   #running: Promise<void> | undefined
   #fullSyncAt: number
 
-  constructor(host: Host, deps: { holding: RetainedCache; holders: ReplicaPeers; disk: RetainedDiskStore }) {
+  constructor(
+    host: OwnHost,
+    deps: { holding: RetainedCache; holders: ReplicaPeers; disk: RetainedDiskStore },
+  ) {
     this.#host = host
     this.#cache = deps.holding
     this.#replicas = deps.holders

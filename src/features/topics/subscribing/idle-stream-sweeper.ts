@@ -25,7 +25,7 @@ const MAX_SILENCE_MS = 20_000
 const KEPT_STREAMS = 100
 
 export interface IdleStreamsDeps {
-  readonly host: Host
+  readonly host: Host<'metrics'>
   /** Resolves with the time on the publisher's clock, or undefined if it does not reply. */
   readClock(source: PublisherState): Promise<number | undefined>
   onForgotten(): void

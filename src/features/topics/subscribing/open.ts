@@ -5,7 +5,7 @@
 
 import { coalesce, listenTo } from '../../../node/facades/async.ts'
 import { decodeHeaders, NO_HEADERS } from '../../../node/facades/wire.ts'
-import type { Host } from '../../../node/host.ts'
+import type { BasicHost } from '../../../node/host.ts'
 import type { About, OnMessage, SubscribeOptions } from '../api.ts'
 import type { Message } from '../protocol/message.ts'
 import { checkCount, checkFlag } from '../publishing/publication.ts'
@@ -20,7 +20,7 @@ import type { Subscription, SubscriptionSettings } from './subscription.ts'
 const IN_FLIGHT_MS = 3000
 
 export interface SubscribingDeps {
-  readonly host: Host
+  readonly host: BasicHost
   readonly retained: RetainedValues
   /** Throws if the filter is invalid or the node has closed. */
   subscribe(settings: SubscriptionSettings): Subscription

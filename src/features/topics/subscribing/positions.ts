@@ -14,7 +14,7 @@ const RECENT_MS = 60_000
 const CHECK_MS = 2
 
 export function positionsOf(
-  host: Host,
+  host: Host<'loop' | 'members'>,
   subscription: Subscription,
   subscriber: Subscriber,
 ): Pick<Attachment, 'positions' | 'reach'> {

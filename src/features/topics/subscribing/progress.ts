@@ -2,7 +2,7 @@
  * Answers a publisher's query about how far this node's handlers have progressed (T9).
  */
 
-import type { Host } from '../../../node/host.ts'
+import type { BasicHost } from '../../../node/host.ts'
 import { type HighWaterMark, type Progress, type ProgressQuery, Taken } from '../protocol/verbs.ts'
 import type { PublisherState } from './publisher-state.ts'
 import type { Feed, Subscription } from './subscription.ts'
@@ -11,7 +11,7 @@ import type { Feed, Subscription } from './subscription.ts'
 const MAX_WAIT_MS = 1000
 
 export interface ProgressDeps {
-  readonly host: Host
+  readonly host: BasicHost
   readonly source: PublisherState
   /** Returns the subscriptions with this filter that receive the publisher's messages. */
   subscriptionsTo(filter: string): readonly Subscription[]

@@ -17,7 +17,7 @@ import { compareClocks, type PeerClock, type SubscriptionSync } from './subscrip
 const MAX_FETCH_STREAMS = 500
 
 export interface RepairDeps {
-  readonly host: Host
+  readonly host: Host<'loop' | 'shutdown' | 'calls' | 'metrics'>
   readonly logRegistry: LogRegistry
   readonly subscribers: SubscriberRegistry
   readonly subscriptionSync: SubscriptionSync

@@ -22,6 +22,8 @@ import {
   WillsPublished,
 } from './messages.ts'
 
+type OwnHost = Host<'members' | 'shutdown' | 'calls'>
+
 /** Time for a successor to appear, or for an unreachable node to return, before its wills are due. */
 const GRACE_MS = 5000
 /**
@@ -43,12 +45,12 @@ export interface WillOwner extends Writer {
 }
 
 export class PeerWills {
-  readonly #host: Host
+  readonly #host: OwnHost
   readonly #execute: (owner: WillOwner, lastSeenAt: number) => Promise<void>
   readonly #owners = new Map<string, WillOwner>()
   #hasBegun = false
 
-  constructor(host: Host, execute: (owner: WillOwner, lastSeenAt: number) => Promise<void>) {
+  constructor(host: OwnHost, execute: (owner: WillOwner, lastSeenAt: number) => Promise<void>) {
     this.#host = host
     this.#execute = execute
     host.handleReserved(WILLS, (body, { from }) => this.#applyChanges(from, bodyAs(Changes, body)))

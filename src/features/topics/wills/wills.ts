@@ -25,12 +25,14 @@ import {
 import { PeerWills, type WillOwner } from './peer-wills.ts'
 import { WillReplicator } from './replicator.ts'
 
+type OwnHost = Host<'members' | 'shutdown' | 'calls'>
+
 type Owner = Pick<WillOwner, 'from' | 'incarnation' | 'wills'>
 
 export class WillManager {
   /** Called when other members have published this node's wills although it is alive. */
   readonly onTakenForDead = new Set<() => void>()
-  readonly #host: Host
+  readonly #host: OwnHost
   readonly #retained: RetainedValues
   readonly #formed: () => Promise<void> | undefined
   readonly #own = new Map<string, Will>()
@@ -44,7 +46,7 @@ export class WillManager {
   readonly finalTopics = new Set<string>()
   #leaving: 'now' | 'done' | undefined
 
-  constructor(host: Host, retained: RetainedValues, formed: () => Promise<void> | undefined) {
+  constructor(host: OwnHost, retained: RetainedValues, formed: () => Promise<void> | undefined) {
     this.#host = host
     this.#retained = retained
     this.#formed = formed

@@ -4,7 +4,7 @@
  */
 
 import { Fifo } from '../../../base/fifo.ts'
-import type { Host } from '../../../node/host.ts'
+import type { BasicHost } from '../../../node/host.ts'
 
 export const MAX_BACKLOG_BYTES = 64 * 2 ** 20
 const RECORD_BYTES = 256
@@ -42,7 +42,7 @@ export class UnackedBacklog {
   onAdd = (): void => {}
   onDrop = (_item: Item): void => {}
   onSettle = (_item: Item): void => {}
-  readonly #host: Host
+  readonly #host: BasicHost
   readonly #queue = new Fifo<Item>()
   /** Items that were in flight when a connection ended. They are sent before the queue. */
   #resend: Item[] = []
@@ -52,7 +52,7 @@ export class UnackedBacklog {
   #isOverrun = false
   #relief: { readonly promise: Promise<void>; end(): void } | undefined
 
-  constructor(host: Host) {
+  constructor(host: BasicHost) {
     this.#host = host
   }
 

@@ -3,7 +3,7 @@
  * kind of loss once a minute, with the number of suppressed cases.
  */
 
-import type { Host } from '../../../node/host.ts'
+import type { BasicHost } from '../../../node/host.ts'
 
 const QUIET_MS = 60_000
 
@@ -15,13 +15,13 @@ export interface BridgeProblem {
 }
 
 export class BridgeReporter {
-  readonly #host: Host
+  readonly #host: BasicHost
   readonly #url: string
   readonly #causes = new Set<string>()
   readonly #losses = new Map<string, { quietUntil: number; unreported: number }>()
   #isConnected = false
 
-  constructor(host: Host, url: string) {
+  constructor(host: BasicHost, url: string) {
     this.#host = host
     this.#url = url
   }

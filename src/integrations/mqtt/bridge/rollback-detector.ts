@@ -5,7 +5,7 @@
  * packet.
  */
 
-import type { Host } from '../../../node/host.ts'
+import type { BasicHost } from '../../../node/host.ts'
 import type { BrokerConnection } from './link.ts'
 
 const BITS = Array.from({ length: 48 }, (_, bit) => `zmqnet/bridge/count/${bit}`)
@@ -41,14 +41,14 @@ export class RetainedCounts {
 
 /** Maintains the count in the broker session during one connection. */
 export class BrokerRollbackDetector {
-  readonly #host: Host
+  readonly #host: BasicHost
   readonly #link: BrokerConnection
   readonly #counts: RetainedCounts
   /** True while a write is in flight, and permanently if the broker cannot store the count. */
   #isBusy = true
   #isBehind = false
 
-  constructor(host: Host, link: BrokerConnection, counts: RetainedCounts) {
+  constructor(host: BasicHost, link: BrokerConnection, counts: RetainedCounts) {
     this.#host = host
     this.#link = link
     this.#counts = counts

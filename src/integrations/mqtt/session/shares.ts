@@ -19,7 +19,7 @@ const GROUP_OVERHEAD_BYTES = 16
 const LINGER_MS = 3000
 
 export interface SharesDeps {
-  readonly host: Host
+  readonly host: Host<'calls'>
   readonly topics: TopicsForEndpoints
   readonly reports: EndpointReporter
   readonly limits: Limits

@@ -93,7 +93,7 @@ interface Settings extends UrlWorkerOptions {
 
 class UrlWorker {
   readonly #node: Node
-  readonly #host: Host
+  readonly #host: Host<'shutdown' | 'calls'>
   readonly #settings: Settings
   /** Origin and path of the URL, for messages. Callers see those, and the rest may contain a password. */
   readonly #server: string
