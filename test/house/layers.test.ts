@@ -57,7 +57,7 @@ test('planted imports against the layers are found', (t) => {
     ['features/new/a.ts', "import type { X } from '../../node/node.ts'"],
     ['integrations/yjs/a.ts', "import { type X, y } from '../../assembly.ts'"],
     ['integrations/yjs/a.ts', "import { ByteReader } from '../../node/facades/wire.ts'"],
-    ['monitor/a.ts', "import { answer } from '../node/facades/calls.ts'"],
+    ['monitor/a.ts', "import { answer } from '../node/facades/wire.ts'"],
     ['event-loop/a.ts', "import '../transport/transport.ts'"],
     ['sim/a.ts', "import '../transport/zmq.ts'"],
     ['cli/a.ts', "await import('../node/node.ts')"],

@@ -5,7 +5,7 @@
 
 import test from 'ava'
 import type { Node } from '../../src/index.ts'
-import { answer, LongPoll } from '../../src/node/facades/calls.ts'
+import { answer, LongPoll } from '../../src/node/facades/wire.ts'
 import { hostOf } from '../../src/node/host.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { errorOf, LogLines, peersOf, startMesh, startNode } from '../support/mesh.ts'

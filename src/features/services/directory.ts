@@ -4,10 +4,9 @@
  */
 
 import { ZmqnetError } from '../../errors.ts'
-import { closedError } from '../../node/facades/calls.ts'
 import { checkVerb } from '../../node/facades/checks.ts'
 import { textsIn } from '../../node/facades/reports.ts'
-import { SERVICES_VERB } from '../../node/facades/wire.ts'
+import { closedError, SERVICES_VERB } from '../../node/facades/wire.ts'
 import type { Host } from '../../node/host.ts'
 import type { ServiceView } from './api.ts'
 import { isAble, type ServiceMembership } from './members.ts'

@@ -8,7 +8,6 @@ import { TimeBudget } from '../../base/time-budget.ts'
 import { amended, cannot } from '../../base/wording.ts'
 import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
-import { maxRuns, rejection } from '../../node/facades/calls.ts'
 import {
   checkOptions,
   milliseconds,
@@ -19,6 +18,7 @@ import {
   workMsOf,
 } from '../../node/facades/checks.ts'
 import type { BodySnapshot } from '../../node/facades/wire.ts'
+import { maxRuns, rejection } from '../../node/facades/wire.ts'
 import type { Host, InnerOptions } from '../../node/host.ts'
 import { checkWhere, type Labels } from './members.ts'
 import type { ServiceProvider, Window } from './provider.ts'

@@ -2,13 +2,11 @@
  * Wait helpers for code above the core. With the timers of a node or client, they also work in the simulator.
  */
 
+import type { WaitClock } from '../../base/stall-allowance.ts'
 import { REAL_CLOCK } from '../../event-loop/real-timers.ts'
 import { listenTo } from './signals.ts'
 
-export interface Timers {
-  /** Runs a task once. Returns a function that cancels it. */
-  after(ms: number, task: () => void): () => void
-}
+export type Timers = Pick<WaitClock, 'after'>
 
 /** Real timers. Unlike a node's timers, they keep running after `close()` and are never simulated. */
 export const REAL_TIME = {

@@ -4,9 +4,8 @@
  */
 
 import type { ZmqnetError } from '../../../errors.ts'
-import { bodyAs, closedError } from '../../../node/facades/calls.ts'
 import { cannot } from '../../../node/facades/checks.ts'
-import { decodeHeaders, encodeHeaders } from '../../../node/facades/wire.ts'
+import { bodyAs, closedError, decodeHeaders, encodeHeaders } from '../../../node/facades/wire.ts'
 import type { Host } from '../../../node/host.ts'
 import { usersHeaders, WILL_HEADER } from '../protocol/headers.ts'
 import { publicationFor } from '../publishing/publication.ts'
