@@ -77,6 +77,8 @@ export class OperationTable<Operation extends Congestible> implements Timed {
   absence: Absence | undefined
   /** False for the local node and for a node that this client has left: no operation awaits their restart. */
   mayRestart = true
+  /** The operations that a client gave up at its hung node. They are canceled when the link opens again. */
+  readonly abandoned: number[] = []
   /** True after this client has slept: its node may be gone, so sending pauses until it responds (L26). */
   isInDoubt = false
   /** When an operation last settled. */

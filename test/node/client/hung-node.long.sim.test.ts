@@ -8,7 +8,7 @@ const MINUTE = { deadline: 60_000 }
 const codeOf = (promise: Promise<unknown>) => promise.catch(({ code }) => code)
 
 /** The client begins at "main". Its handler `report` blocks the event loop, and then waits. */
-async function scene(t, options = {}) {
+async function scene(t, options = {}, seeds = ['main']) {
   const sim = await simulate({ seed: 1, nodes: ['main', 'spare', 'third'], store: ['third'], ...options })
   t.teardown(() => sim.close())
   const runs: string[] = []
@@ -20,7 +20,7 @@ async function scene(t, options = {}) {
   })
   for (const name of ['main', 'spare']) sim.node(name).handle('where', () => name)
   await sim.run(2000)
-  const client = await sim.client({ seeds: ['main'] })
+  const client = await sim.client({ seeds })
   await sim.settle(client.ping())
   await sim.run(100)
   const untilMoved = () => sim.runUntil(() => client.node !== 'main', 15_000)
@@ -32,7 +32,7 @@ for (const secure of [false, true])
     for (const to of [undefined, 'main']) {
       const kind = `${secure ? 'secure' : 'plain'}, turns of ${turnMs} ms, ${to ? 'direct' : 'relayed'}`
       test(`N2: the reply of a handler that blocks for 25 s arrives (${kind})`, async (t) => {
-        const { sim, client, runs } = await scene(t, { secure })
+        const { sim, client, runs } = await scene(t, { secure }, ['main', 'spare'])
         const compute = () => {
           sim.stall('client-1', turnMs)
           sim.after(1, compute, 'client-1')
@@ -109,4 +109,18 @@ test('N2: a client returns to the resumed node if no other is left, and keeps it
   await sim.runUntil(() => client.node === 'main', 5000)
   t.is(await sim.settle(client.call('where', 0, { to: 'main' }), 1000), 'main')
   t.is(await sim.settle(report), 'done')
+})
+
+test('N2: the resumed node does not run what the client has repeated elsewhere', async (t) => {
+  const { sim, client, untilMoved } = await scene(t)
+  const report = client.call('report', [15_000, 5000], MINUTE)
+  await sim.run(6000)
+  const put = codeOf(client.store.put('key', 'old')).then(() => client.store.put('key', 'new'))
+  const locked = client.store.lock('door', () => {})
+  await untilMoved()
+  await sim.settle(Promise.all([put, locked]))
+  t.is(await sim.settle(report), 'done')
+  const { store } = sim.node('third')
+  t.is((await sim.settle(store.get('key'))).value, 'new')
+  t.is(await sim.settle(codeOf(store.lock('door', () => 'free', { wait: 0 }))), 'free')
 })
