@@ -32,13 +32,10 @@ test('a file in good shape has no violation', (t) => {
 })
 
 test('planted faults of shape are found', (t) => {
-  const long = `${HEADER}export function f(\n  a: number,\n): number {\n${'  x()\n'.repeat(57)}}\n`
   for (const [text, message, path] of [
     ['const x = 1\n', 'The file does not start with a comment that says what it is'],
     [HEADER, 'The name utils.ts says nothing; name the file after its idea', 'src/core/rpc/utils.ts'],
-    [HEADER, 'The name Caller.ts is not in lower case with hyphens', 'src/core/rpc/Caller.ts'],
-    [`${HEADER}export * from './a.ts'`, 'Public names are listed one by one; no export *: export *'],
-    [long, 'The function has 61 lines, more than 60'],
+    [`${HEADER}// ${'x'.repeat(108)}`, 'The line has 111 columns'],
   ] as const)
     t.deepEqual(shapeOf(text, path), [message])
 })

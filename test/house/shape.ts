@@ -1,18 +1,17 @@
 /**
- * The shape of files: header comments, names, the length of functions and of lines, and a few constructs that
- * the project does without. CONTRIBUTING.md names the limits.
+ * The rules on the shape of files that Biome lacks: header comments, vague names, the width of comments, and
+ * tests that do not run. Biome finds `test.only`, but not `test.serial.only`.
  */
 
 import { lineAt, type SourceFile, type Violation } from './source-file.ts'
 
 const MAX_COLUMNS = 110
-const MAX_FUNCTION_LINES = 60
 
 type Check = (source: SourceFile) => readonly Violation[]
 
 /** The rules for everything that is written in TypeScript. */
 export function checkShape(sources: readonly SourceFile[]): readonly Violation[] {
-  const checks: readonly Check[] = [header, fileName, constructs, functionSizes, lineWidths]
+  const checks: readonly Check[] = [header, fileName, lineWidths]
   return sources.flatMap((source) => checks.flatMap((check) => check(source)))
 }
 
@@ -40,16 +39,8 @@ function header(source: SourceFile): readonly Violation[] {
 
 function fileName(source: SourceFile): readonly Violation[] {
   const name = source.path.split('/').at(-1) ?? ''
-  if (/^(?:utils?|helpers?|types|common|misc|shared)\./.test(name)) {
-    return [violation(source, 1, `The name ${name} says nothing; name the file after its idea`)]
-  }
-  return /^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z-]+)*\.ts$/.test(name)
-    ? []
-    : [violation(source, 1, `The name ${name} is not in lower case with hyphens`)]
-}
-
-function constructs(source: SourceFile): readonly Violation[] {
-  return [...matches(source, /^[ \t]*export\s*\*/gm, 'Public names are listed one by one; no export *')]
+  if (!/^(?:utils?|helpers?|types|common|misc|shared)\./.test(name)) return []
+  return [violation(source, 1, `The name ${name} says nothing; name the file after its idea`)]
 }
 
 /** The formatter does not break comments and strings. */
@@ -60,31 +51,6 @@ function lineWidths(source: SourceFile): readonly Violation[] {
     .flatMap(({ length }, index) =>
       length > MAX_COLUMNS ? [violation(source, index + 1, `The line has ${length} columns`)] : [],
     )
-}
-
-/** The first line of a declared function, or of a method, as the formatter indents it. */
-const FUNCTION =
-  /^(?:(?:export )?(?:async )?function\b| {2}(?:(?:static|async|get|set|override|private) )*[\w#*[\].]+(?:<[^>]*>)?\().*/
-
-/**
- * Measures declared functions and methods. It relies on the formatter: the closing brace stands where the
- * first line began.
- */
-function functionSizes(source: SourceFile): readonly Violation[] {
-  const lines = source.code.split('\n')
-  return lines.flatMap((first, index) => {
-    if (!FUNCTION.test(first)) return []
-    const indent = /^ */.exec(first)?.[0] ?? ''
-    const length = lines.slice(index + 1).findIndex((line) => isBackAt(line, indent)) + 2
-    const last = lines[index + length - 1] ?? ''
-    if (last !== `${indent}}` || length <= MAX_FUNCTION_LINES) return []
-    return [violation(source, index + 1, `The function has ${length} lines, more than ${MAX_FUNCTION_LINES}`)]
-  })
-}
-
-/** Whether a line ends what began at this indentation; the end of a parameter list does not. */
-function isBackAt(line: string, indent: string): boolean {
-  return line.trim() !== '' && !line.startsWith(`${indent} `) && !line.startsWith(`${indent})`)
 }
 
 function matches(source: SourceFile, pattern: RegExp, message: string): readonly Violation[] {

@@ -38,6 +38,7 @@ test('clip does not cut an emoji, and replaces a half that it is given', (t) => 
 
 scene(
   'a lone surrogate is refused in keys, names, ids, topics, headers and options',
+  // biome-ignore lint/complexity/noExcessiveLinesPerFunction: one scenario, whose steps build on each other
   async (t, { sim, party, far, isClient, failure }) => {
     const ran = []
     for (const verb of ['work', 'message', 'a\ufffd']) far.handle(verb, (body) => void ran.push(body))

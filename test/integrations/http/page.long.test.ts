@@ -66,6 +66,7 @@ test('the page shows who is cut off, and that the mesh has healed', async (t) =>
   )
 })
 
+// biome-ignore lint/complexity/noExcessiveLinesPerFunction: one scenario, whose steps build on each other
 test('the page shows a broken worker and a slow subscriber, and 40 members fit two screens', async (t) => {
   if (BROWSER === undefined) {
     t.log('skipped: there is no Chromium on this machine')
