@@ -101,7 +101,7 @@ export class Scheduler {
     }
   }
 
-  /** Notes that a handler has returned a promise, or that this has settled. Of a relay, only the end counts. */
+  /** Notes that a handler has returned a promise, or that this has settled. A relay only ends a stretch. */
   noteAsyncHandler(event: 'began' | 'ended' | 'relayed'): void {
     if (!this.#isTurnScheduled) return
     if (event === 'began') this.#budget.handlerBegan()

@@ -48,7 +48,7 @@ export class StallMeter {
     return this.#totalMs + Math.max(0, now - this.lateFrom)
   }
 
-  /** Each stall still counts as LATE_ALARM_MS, so that waits also end in a process whose every turn is long. */
+  /** Each stall still counts as LATE_ALARM_MS, so that waits also end if every turn is long. */
   awakeMs(now: number): number {
     return now - this.measure(now) + LATE_ALARM_MS * this.#count
   }
