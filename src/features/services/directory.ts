@@ -4,9 +4,9 @@
  */
 
 import { ZmqnetError } from '../../errors.ts'
-import { checkVerb } from '../../node/facades/checks.ts'
+import { checkVerb, closedError } from '../../node/facades/checks.ts'
 import { textsIn } from '../../node/facades/reports.ts'
-import { closedError, SERVICES_VERB } from '../../node/facades/wire.ts'
+import { SERVICES_VERB } from '../../node/facades/wire.ts'
 import type { Host } from '../../node/host.ts'
 import type { ServiceView } from './api.ts'
 import { isAble, type ServiceMembership } from './members.ts'

@@ -6,7 +6,7 @@
 
 import type { BodyValue, Handler, HandlerContext } from '../../node/api/messages.ts'
 import { unlessAborted, withTimeout } from '../../node/facades/async.ts'
-import { HandlerRefusal } from '../../node/facades/wire.ts'
+import { HandlerRefusal } from '../../node/facades/calls.ts'
 import type { Host, InnerContext } from '../../node/host.ts'
 import { RESERVED_MS } from './attempt-slots.ts'
 import { FREE } from './messages.ts'

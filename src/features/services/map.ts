@@ -6,16 +6,9 @@
 import { merged } from '../../base/merged.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
-import { abortable, listenTo, Wakeup } from '../../node/facades/async.ts'
-import {
-  cannot,
-  checkOptions,
-  checkVerb,
-  KnownOptionNames,
-  REQUEST_RETRY_POLICY,
-  timesOf,
-} from '../../node/facades/checks.ts'
-import { isIterable, signalsOf } from '../../node/facades/wire.ts'
+import { abortable, isIterable, listenTo, Wakeup } from '../../node/facades/async.ts'
+import { REQUEST_RETRY_POLICY, timesOf } from '../../node/facades/calls.ts'
+import { cannot, checkOptions, checkVerb, KnownOptionNames, signalsOf } from '../../node/facades/checks.ts'
 import type { ClientHost, InnerOptions, Router } from '../../node/host.ts'
 import type { MapOptions, Mapped } from './api.ts'
 import { checkWhere } from './members.ts'

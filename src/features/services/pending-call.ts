@@ -9,16 +9,15 @@ import { amended, cannot } from '../../base/wording.ts'
 import type { ErrorCode, ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import {
-  checkOptions,
-  milliseconds,
-  NO_OPTIONS,
+  maxRuns,
   REQUEST_RETRY_POLICY,
+  rejection,
   snapshotOf,
   timesOf,
   workMsOf,
-} from '../../node/facades/checks.ts'
+} from '../../node/facades/calls.ts'
+import { checkOptions, milliseconds, NO_OPTIONS } from '../../node/facades/checks.ts'
 import type { BodySnapshot } from '../../node/facades/wire.ts'
-import { maxRuns, rejection } from '../../node/facades/wire.ts'
 import type { Host, InnerOptions } from '../../node/host.ts'
 import { checkWhere, type Labels } from './members.ts'
 import type { ServiceProvider, Window } from './provider.ts'

@@ -5,8 +5,8 @@
 
 import { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, Handler } from '../../node/api/messages.ts'
-import { Wakeup } from '../../node/facades/async.ts'
-import { destroy, HandlerRefusal, isStreamed, USE_STREAM_HINT } from '../../node/facades/wire.ts'
+import { destroy, isStreamed, USE_STREAM_HINT, Wakeup } from '../../node/facades/async.ts'
+import { HandlerRefusal } from '../../node/facades/calls.ts'
 import type { InnerContext } from '../../node/host.ts'
 import { type Ending, type Frame, textFrame } from './frames.ts'
 import type { Opening } from './messages.ts'

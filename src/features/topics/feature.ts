@@ -3,8 +3,7 @@
  */
 
 import type { BodyValue } from '../../node/api/messages.ts'
-import { cannot, checkOptions, KnownOptionNames, NO_OPTIONS } from '../../node/facades/checks.ts'
-import { signalsOf } from '../../node/facades/wire.ts'
+import { cannot, checkOptions, KnownOptionNames, NO_OPTIONS, signalsOf } from '../../node/facades/checks.ts'
 import type { Feature, Host } from '../../node/host.ts'
 import type { EngineSource } from '../store/engine.ts'
 import type {

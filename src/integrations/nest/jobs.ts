@@ -10,7 +10,7 @@ import { RpcException } from '@nestjs/microservices'
 import { RpcExceptionsHandler } from '@nestjs/microservices/exceptions/rpc-exceptions-handler.js'
 import { EMPTY, lastValueFrom, type Observable } from 'rxjs'
 import type { BodyValue } from '../../node/api/messages.ts'
-import { laterMsOf } from '../../node/facades/wire.ts'
+import { laterMsOf } from '../../node/facades/calls.ts'
 import type { ZmqnetContext } from './context.ts'
 import { bodyOf, failureOf } from './packets.ts'
 

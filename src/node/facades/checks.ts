@@ -3,21 +3,15 @@
 export { validateGroupName } from '../../base/ids.ts'
 export { cannot, textOfThrown } from '../../base/wording.ts'
 export { KnownOptionNames, warnOnce } from '../../mistakes.ts'
+export { signalsOf } from '../calls/abort.ts'
+export { closedError } from '../calls/operations.ts'
 export {
   checkOptions,
   checkVerb,
   count,
-  extraWaitOf,
   invalid,
   MAX_MS,
   milliseconds,
   NO_OPTIONS,
-  REQUEST_RETRY_POLICY,
-  SEND_OPTIONS,
-  SEND_RETRY_POLICY,
-  snapshotOf,
-  timesOf,
-  waitOf,
-  workMsOf,
 } from '../checks/options.ts'
 export { checkSchema, type StandardSchema, validate } from '../checks/schema.ts'

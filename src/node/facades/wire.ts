@@ -1,8 +1,6 @@
-/** The protocol, for features and integrations: verbs, headers, bodies, limits, answers and remote errors. */
+/** The wire format, for features and integrations: built-in verbs, headers, bodies, filters and limits. */
 
 export { CLOSING } from '../../core/membership/metadata.ts'
-export { maxRuns } from '../../core/rpc/caller.ts'
-export { writesJobs } from '../../core/security/scopes.ts'
 export { BodySnapshot, encodeBody } from '../../core/wire/body.ts'
 export { isWellFormed } from '../../core/wire/body-check.ts'
 export {
@@ -53,23 +51,3 @@ export { ByteReader, NO_BYTES } from '../../core/wire/reader.ts'
 export { ByteWriter } from '../../core/wire/writer.ts'
 export { decodeReceived as decodeBody } from '../bodies/received.ts'
 export { repairUserText } from '../bodies/repair.ts'
-export { signalsOf } from '../calls/abort.ts'
-export {
-  type Answer,
-  answer,
-  bodyAs,
-  checkAllowed,
-  checkNeeds,
-  resultOf,
-  timeForClient,
-} from '../calls/answer.ts'
-export { NEWER_JOBS } from '../calls/client-request.ts'
-export { MAX_LATE_MS } from '../calls/inner-options.ts'
-export { closedError } from '../calls/operations.ts'
-export { destroy, isIterable, isStreamed, USE_STREAM_HINT } from '../calls/streaming.ts'
-export { LongPoll } from '../client-sessions/long-poll.ts'
-export { HandlerRefusal } from '../errors/refusal.ts'
-export { rejection } from '../errors/rejection.ts'
-export { interrupted, unpackError, wasInterrupted } from '../errors/remote-error.ts'
-export { laterMsOf } from '../errors/retry-later.ts'
-export { SILENCE_MS } from '../member/handovers.ts'

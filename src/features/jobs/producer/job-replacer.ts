@@ -4,8 +4,7 @@
  */
 
 import { listenTo } from '../../../node/facades/async.ts'
-import { cannot } from '../../../node/facades/checks.ts'
-import { signalsOf } from '../../../node/facades/wire.ts'
+import { cannot, signalsOf } from '../../../node/facades/checks.ts'
 import type { AddedJob } from '../api.ts'
 import { keyOf } from '../records.ts'
 import type { Add, AddBatcher } from './add-batcher.ts'

@@ -5,7 +5,7 @@
 
 import { type ErrorCode, ZmqnetError } from '../../../errors.ts'
 import { listenTo } from '../../../node/facades/async.ts'
-import { type Answer, resultOf } from '../../../node/facades/wire.ts'
+import { type Answer, resultOf } from '../../../node/facades/calls.ts'
 import { MAX_BATCH_BYTES } from '../protocol/batches.ts'
 import { asFailure, unavailable } from '../protocol/failures.ts'
 import type { AttemptLimits, KeyWrite, Kind, Reply, Request } from '../protocol/messages.ts'

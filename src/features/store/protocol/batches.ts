@@ -3,7 +3,7 @@
  * client's node that must pass the operations on singly to an older member.
  */
 
-import { answer } from '../../../node/facades/wire.ts'
+import { answer } from '../../../node/facades/calls.ts'
 import { asFailure } from './failures.ts'
 import type { Reply, Request } from './messages.ts'
 

@@ -3,8 +3,7 @@
  * Small tenants may use a reserve beyond it, which is evicted when other metadata needs the space.
  */
 
-import { metadataFull } from '../../../base/wording.ts'
-import { cannot } from '../../../node/facades/checks.ts'
+import { cannot, metadataFull } from '../../../base/wording.ts'
 import type { Host } from '../../../node/host.ts'
 import type { Tenant } from '../api.ts'
 import type { GroupDriver } from './driver.ts'

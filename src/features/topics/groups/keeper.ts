@@ -3,8 +3,8 @@
  * the members' metadata and keeps every group of that name that has had a worker (G15).
  */
 
-import { cannot } from '../../../node/facades/checks.ts'
-import { closedError, covers } from '../../../node/facades/wire.ts'
+import { cannot, closedError } from '../../../node/facades/checks.ts'
+import { covers } from '../../../node/facades/wire.ts'
 import type { Host } from '../../../node/host.ts'
 import type { KeepOptions, Tenant } from '../api.ts'
 import type { GroupDriver } from './driver.ts'

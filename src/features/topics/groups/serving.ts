@@ -3,8 +3,9 @@
  */
 
 import { clip } from '../../../base/text.ts'
-import { cannot } from '../../../node/facades/checks.ts'
-import { answer, bodyAs, closedError, GROUP_VERB } from '../../../node/facades/wire.ts'
+import { answer, bodyAs } from '../../../node/facades/calls.ts'
+import { cannot, closedError } from '../../../node/facades/checks.ts'
+import { GROUP_VERB } from '../../../node/facades/wire.ts'
 import type { ClientSession, Host, Need } from '../../../node/host.ts'
 import type { Tenant } from '../api.ts'
 import type { GroupDriver } from './driver.ts'

@@ -4,8 +4,8 @@
  */
 
 import { isBytes } from '../../../base/realm.ts'
-import type { Body } from '../../../node/facades/wire.ts'
 import {
+  type Body,
   ByteReader,
   type ByteWriter,
   bodyType,

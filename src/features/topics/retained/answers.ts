@@ -2,7 +2,7 @@
  * Handles requests from other members to query, compare, fetch and push retained values.
  */
 
-import { bodyAs, HandlerRefusal } from '../../../node/facades/wire.ts'
+import { bodyAs, HandlerRefusal } from '../../../node/facades/calls.ts'
 import type { Host } from '../../../node/host.ts'
 import type { RetainedCache } from './cache.ts'
 import type { RetainedDiskStore } from './disk.ts'

@@ -5,7 +5,7 @@
  */
 
 import { waitForPeer } from '../../../base/stall-allowance.ts'
-import { bodyAs } from '../../../node/facades/wire.ts'
+import { bodyAs } from '../../../node/facades/calls.ts'
 import type { Host } from '../../../node/host.ts'
 import { nameOf, type Writer } from '../retained/entry.ts'
 import {

@@ -4,8 +4,9 @@
  */
 
 import type { ZmqnetError } from '../../../errors.ts'
-import { cannot } from '../../../node/facades/checks.ts'
-import { bodyAs, closedError, decodeHeaders, encodeHeaders } from '../../../node/facades/wire.ts'
+import { bodyAs } from '../../../node/facades/calls.ts'
+import { cannot, closedError } from '../../../node/facades/checks.ts'
+import { decodeHeaders, encodeHeaders } from '../../../node/facades/wire.ts'
 import type { Host } from '../../../node/host.ts'
 import { usersHeaders, WILL_HEADER } from '../protocol/headers.ts'
 import { publicationFor } from '../publishing/publication.ts'

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import type { Node } from '../../../assembly.ts'
 import type { GroupMember, GroupOptions, TopicsForEndpoints } from '../../../features/topics/api.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { HandlerRefusal } from '../../../node/facades/wire.ts'
+import { HandlerRefusal } from '../../../node/facades/calls.ts'
 import type { InnerContext } from '../../../node/host.ts'
 
 /** Passed instead of a verb to make the worker consume messages in a subscription group. */

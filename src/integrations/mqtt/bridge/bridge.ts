@@ -5,8 +5,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Node } from '../../../assembly.ts'
-import { cannot } from '../../../node/facades/checks.ts'
-import { closedError } from '../../../node/facades/wire.ts'
+import { cannot, closedError } from '../../../node/facades/checks.ts'
 import { type Host, hostOf } from '../../../node/host.ts'
 import { afterStep, takeStep } from '../start-order.ts'
 import type { MqttBridge, MqttBridgeOptions } from './api.ts'

@@ -4,7 +4,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { BodyValue } from '../../../../node/api/messages.ts'
-import { interrupted } from '../../../../node/facades/wire.ts'
+import { interrupted } from '../../../../node/facades/calls.ts'
 import { type Bigints, parseJson } from '../../json.ts'
 import { itemsOfLines } from '../lines.ts'
 import { collect, failure, guessValue, jsonLimitError } from '../worker.ts'

@@ -4,7 +4,7 @@
  * the two are merged (Q9).
  */
 
-import { HandlerRefusal } from '../../../../node/facades/wire.ts'
+import { HandlerRefusal } from '../../../../node/facades/calls.ts'
 import type { Delivery, Message } from '../../codec/message.ts'
 import type { MqttSession, Pending } from '../../session/session.ts'
 import { catchUp, filtersOf, type HandoverDeps } from './deps.ts'

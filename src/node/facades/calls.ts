@@ -1,0 +1,31 @@
+/** What a feature needs to make or serve a call: time limits, answers, refusals and remote errors. */
+
+export { maxRuns } from '../../core/rpc/caller.ts'
+export { writesJobs } from '../../core/security/scopes.ts'
+export {
+  type Answer,
+  answer,
+  bodyAs,
+  checkAllowed,
+  checkNeeds,
+  resultOf,
+  timeForClient,
+} from '../calls/answer.ts'
+export { NEWER_JOBS } from '../calls/client-request.ts'
+export { MAX_LATE_MS } from '../calls/inner-options.ts'
+export {
+  extraWaitOf,
+  REQUEST_RETRY_POLICY,
+  SEND_OPTIONS,
+  SEND_RETRY_POLICY,
+  snapshotOf,
+  timesOf,
+  waitOf,
+  workMsOf,
+} from '../checks/options.ts'
+export { LongPoll } from '../client-sessions/long-poll.ts'
+export { HandlerRefusal } from '../errors/refusal.ts'
+export { rejection } from '../errors/rejection.ts'
+export { interrupted, unpackError, wasInterrupted } from '../errors/remote-error.ts'
+export { laterMsOf } from '../errors/retry-later.ts'
+export { SILENCE_MS } from '../member/handovers.ts'
