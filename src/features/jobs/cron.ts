@@ -5,7 +5,7 @@
 
 import { createRequire } from 'node:module'
 import type * as Croner from 'croner'
-import { cannot, textOfThrown } from '../../node/facades/checks.ts'
+import { cannot, textOfThrown, unmet } from '../../node/facades/checks.ts'
 
 export interface Schedule {
   readonly cron: string
@@ -24,9 +24,8 @@ let croner: typeof Croner | undefined
 export function nextOf(action: string, { cron, timezone = 'UTC' }: Schedule, afterMs: number): number {
   // croner would parse a string with a colon as a single date.
   if (typeof cron !== 'string' || cron.includes(':'))
-    throw cannot(action, `"cron" is a text with five or six fields, ${EXAMPLE}`)
-  if (!isTimezone(timezone))
-    throw cannot(action, `"timezone" is a name such as "Europe/Berlin", not "${String(timezone)}"`)
+    throw unmet('cron', `a string with five or six fields, ${EXAMPLE}`, cron, action)
+  if (!isTimezone(timezone)) throw unmet('timezone', 'a name such as "Europe/Berlin"', timezone, action)
   croner ??= createRequire(import.meta.filename)('croner') as typeof Croner
   let next: Date | null
   try {
@@ -34,7 +33,7 @@ export function nextOf(action: string, { cron, timezone = 'UTC' }: Schedule, aft
     const options = { timezone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' } as const
     next = new croner.Cron(cron, options).nextRun(new Date(afterMs))
   } catch (cause) {
-    const reason = `"cron" has five or six fields, ${EXAMPLE}, not ${JSON.stringify(cron)}`
+    const reason = `"cron" must have five or six fields, ${EXAMPLE}; found ${JSON.stringify(cron)}`
     throw cannot(action, `${reason} (${textOfThrown(cause)})`, { cause })
   }
   if (next === null) throw cannot(action, `${JSON.stringify(cron)} never matches; correct its day or month`)

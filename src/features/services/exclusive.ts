@@ -5,7 +5,7 @@
 
 import type { ZmqnetError } from '../../errors.ts'
 import { listenTo } from '../../node/facades/async.ts'
-import { cannot } from '../../node/facades/checks.ts'
+import { checkFlag, unmet } from '../../node/facades/checks.ts'
 import type { Lock, Store } from '../store/api.ts'
 import { noteReturn } from '../store/caller/lease.ts'
 import { AS_RUNNER, checkKey, ttlOf } from '../store/protocol/values.ts'
@@ -39,9 +39,9 @@ export interface Candidate {
 /** Throws INVALID_ARGUMENT. */
 export function checkExclusive(name: string, { exclusive = false, copies = 1, ttl }: RunOptions): void {
   const action = `run "${name}"`
-  if (typeof exclusive !== 'boolean') throw cannot(action, '"exclusive" is true or false')
+  checkFlag('exclusive', exclusive, action)
   if (!exclusive) return
-  if (copies !== 1) throw cannot(action, `an exclusive task has one copy, not ${copies}`)
+  if (copies !== 1) throw unmet('copies', '1 for an exclusive task', copies, action)
   checkKey(action, name, 'the name of an exclusive task')
   ttlOf(action, ttl)
 }

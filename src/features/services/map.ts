@@ -8,7 +8,15 @@ import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
 import { abortable, isIterable, listenTo, Wakeup } from '../../node/facades/async.ts'
 import { REQUEST_RETRY_POLICY, timesOf } from '../../node/facades/calls.ts'
-import { cannot, checkOptions, checkVerb, KnownOptionNames, signalsOf } from '../../node/facades/checks.ts'
+import {
+  cannot,
+  checkFlag,
+  checkOptions,
+  checkVerb,
+  KnownOptionNames,
+  signalsOf,
+  unmet,
+} from '../../node/facades/checks.ts'
 import type { ClientHost, InnerOptions, Router } from '../../node/host.ts'
 import type { MapOptions, Mapped } from './api.ts'
 import { checkWhere } from './members.ts'
@@ -53,14 +61,12 @@ async function* run(
   checkOptions(action, options)
   OPTIONS.checkKeys(options)
   checkWhere(action, options.where ?? {})
-  if (!isIterable(inputs))
-    throw cannot(action, `the inputs are an array or another iterable, not ${String(inputs)}`)
+  if (!isIterable(inputs)) throw unmet('the inputs', 'a list or another iterable', inputs, action)
   if (options.id !== undefined && typeof options.id !== 'function')
-    throw cannot(action, '"id" is a function that gives each input its own')
-  if (typeof (options.ordered ?? false) !== 'boolean')
-    throw cannot(action, `"ordered" is true or false, not ${JSON.stringify(options.ordered)}`)
+    throw unmet('id', 'a function that gives each input its own', options.id, action)
+  checkFlag('ordered', options.ordered ?? false, action)
   if (!((options.concurrency ?? 1) >= 1))
-    throw cannot(action, `"concurrency" is at least 1, not ${options.concurrency}`)
+    throw unmet('concurrency', 'at least 1', options.concurrency, action)
   const signals = signalsOf(action, undefined, options)
   const calls = new ParallelMap(farm, verb, options)
   const unlisten = listenTo([...signals, stop], (reason) => calls.end(reason))

@@ -16,7 +16,7 @@ import {
   timesOf,
   workMsOf,
 } from '../../node/facades/calls.ts'
-import { checkOptions, milliseconds, NO_OPTIONS } from '../../node/facades/checks.ts'
+import { checkOptions, milliseconds, NO_OPTIONS, unmet } from '../../node/facades/checks.ts'
 import type { BodySnapshot } from '../../node/facades/wire.ts'
 import type { Host, InnerOptions } from '../../node/host.ts'
 import { checkWhere, type Labels } from './members.ts'
@@ -95,7 +95,7 @@ export class PendingCall implements WaitQueueNode<PendingCall> {
     checkOptions(action, options)
     const { to, key, where, headers, wait = DEFAULT_WAIT_MS } = options
     if (key !== undefined && !['string', 'number', 'bigint'].includes(typeof key))
-      throw cannot(action, `"key" is a text or a number, not ${key === null ? key : typeof key}`)
+      throw unmet('key', 'a string or a number', key, action)
     if (where !== undefined) checkWhere(action, where)
     const { deadlineAt, retries } = timesOf(now, options, REQUEST_RETRY_POLICY)
     // 0 and Infinity are accepted. Version 0.2 checked `wait` only when the call had to wait.

@@ -4,7 +4,7 @@
  */
 
 import { found } from '../../base/found.ts'
-import { invalid } from '../checks/options.ts'
+import { invalid } from '../checks/arguments.ts'
 
 const KEY = 'zmqnet.later'
 /** A shorter delay would let one job keep the store busy. */

@@ -5,11 +5,11 @@ export { cannot, textOfThrown } from '../../base/wording.ts'
 export { KnownOptionNames, warnOnce } from '../../mistakes.ts'
 export { signalsOf } from '../calls/abort.ts'
 export { closedError } from '../calls/operations.ts'
+export { checkFlag, checkFunction, checkInteger, invalid, unmet } from '../checks/arguments.ts'
 export {
   checkOptions,
   checkVerb,
   count,
-  invalid,
   MAX_MS,
   milliseconds,
   NO_OPTIONS,

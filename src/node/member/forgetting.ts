@@ -6,7 +6,7 @@ import { foldName } from '../../base/text.ts'
 import { cannot } from '../../base/wording.ts'
 import { FORGET_VERB } from '../../core/wire/built-in-verbs.ts'
 import { ZmqnetError } from '../../errors.ts'
-import { invalid } from '../checks/options.ts'
+import { invalid } from '../checks/arguments.ts'
 import type { CoreDriver } from '../runtime/driver.ts'
 import type { NodeDeps } from './deps.ts'
 

@@ -9,8 +9,8 @@ import { CLOSING, encodeMetadata, type NodeMetadata } from '../../core/membershi
 import type { BodyValue } from '../api/messages.ts'
 import type { PeerView } from '../api/views.ts'
 import { coalesce } from '../async/coalesce.ts'
+import { invalid } from '../checks/arguments.ts'
 import type { Fallback } from '../checks/metadata-keys.ts'
-import { invalid } from '../checks/options.ts'
 import { HANDLES } from '../report/views.ts'
 import type { NodeDeps } from './deps.ts'
 

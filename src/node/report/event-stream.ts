@@ -65,7 +65,7 @@ export class EventStream {
 
   /** Returns a function that removes the listener. */
   on<K extends ListenedKind>(kind: K, call: (event: EventOf<K>) => void): () => void {
-    if (typeof call !== 'function') throw cannot(`listen to "${kind}"`, 'the listener is not a function')
+    if (typeof call !== 'function') throw cannot(`listen to "${kind}"`, 'the listener must be a function')
     EVENT_NAMES.check(String(kind))
     const listener = { kind, call }
     if (!this.#isEnded) this.#listeners.add(listener)

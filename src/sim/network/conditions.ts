@@ -107,13 +107,13 @@ export function validateLinkFaults(change: Partial<LinkFaults>): string[] {
       const isRange = Number.isSafeInteger(shortest) && Number.isSafeInteger(longest) && 0 <= Number(shortest)
       return isRange && Number(shortest) <= Number(longest)
         ? []
-        : [`delayMs is a range of whole milliseconds, not [${shortest}, ${longest}]`]
+        : [`delayMs must be a range of whole milliseconds; found [${shortest}, ${longest}]`]
     }
     if (name === 'bytesPerSecond')
-      return typeof value === 'number' && value > 0 ? [] : [`bytesPerSecond is above 0, not ${value}`]
+      return typeof value === 'number' && value > 0 ? [] : [`bytesPerSecond must be above 0; found ${value}`]
     if (!Object.hasOwn(CALM, name)) return [`"${name}" is not a property of a network`]
     const isProbability = typeof value === 'number' && value >= 0 && value <= 1
-    return isProbability ? [] : [`${name} is a probability, not ${value}`]
+    return isProbability ? [] : [`${name} must be a probability; found ${value}`]
   })
 }
 

@@ -3,13 +3,12 @@
  * Bodies and `with` values are encoded here, so later mutations by the caller have no effect.
  */
 
-import { found } from '../../../base/found.ts'
 import { isInstance } from '../../../base/realm.ts'
 import { misspelt } from '../../../base/spelling.ts'
 import { readTime } from '../../../base/text.ts'
 import type { MessageHeaders } from '../../../node/api/messages.ts'
 import { snapshotOf } from '../../../node/facades/calls.ts'
-import { cannot, checkOptions, checkVerb } from '../../../node/facades/checks.ts'
+import { cannot, checkFlag, checkOptions, checkVerb, unmet } from '../../../node/facades/checks.ts'
 import { isWellFormed, RESERVED_PREFIX } from '../../../node/facades/wire.ts'
 import { commitOf } from '../../store/caller/transaction.ts'
 import { recordsOf, shown } from '../../store/protocol/values.ts'
@@ -43,22 +42,22 @@ export function checkJobVerb(action: string, verb: string): void {
   checkVerb(action, verb)
   if (verb.startsWith(RESERVED_PREFIX))
     throw cannot(action, `verbs that begin with "${RESERVED_PREFIX}" are reserved`)
-  if (!fitsKey(verb)) throw cannot(action, `the verb of a job is ${NAME_RULE}`)
+  if (!fitsKey(verb)) throw unmet('the verb of a job', NAME_RULE, verb, action)
 }
 
 /** Validates an id. Like `call`, accepts a number and converts it to a string. */
 export function idOf(action: string, given: unknown, maxBytes?: number): string {
   const id = Number.isFinite(given) ? String(given) : given
   if (fitsKey(id, maxBytes)) return id
-  throw cannot(action, `an id is ${NAME_RULE}; ${found(given)}`)
+  throw unmet('an id', NAME_RULE, given, action)
 }
 
 export function numberOf(action: string, name: keyof typeof RANGES, given: unknown): number {
   const isCount = ['attempts', 'concurrency', 'limit', 'priority'].includes(name)
   const value = typeof given === 'number' && !isCount ? Math.ceil(given) : given
   if (isInRange(name, value)) return value
-  const what = isCount ? 'a whole number' : name === 'at' ? AT_FORMS : 'milliseconds'
-  throw cannot(action, `"${name}" is ${what} from ${RANGES[name].join(' to ')}; ${found(given)}`)
+  const what = isCount ? 'a whole number' : name === 'at' ? AT_FORMS : 'a number of milliseconds'
+  throw unmet(name, `${what} from ${RANGES[name].join(' to ')}`, given, action)
 }
 
 export function newJobOf(action: string, body: unknown, options: JobOptions, newId: () => string): NewJob {
@@ -97,12 +96,12 @@ function millisecondsOf(at: Date | number | string): number | string {
 }
 
 function checkReplace(action: string, { replace = false, id, cron, with: transaction }: JobOptions): void {
-  if (typeof replace !== 'boolean') throw cannot(action, `"replace" is true or false; ${found(replace)}`)
+  checkFlag('replace', replace, action)
   if (!replace) return
   if (id === undefined) throw cannot(action, '"replace" needs the "id" of the job that it replaces')
   if (cron !== undefined) throw cannot(action, 'a schedule is replaced by any other one; leave "replace" out')
   if (transaction !== undefined)
-    throw cannot(action, 'it has only one of "replace" and "with"; write first, and then add')
+    throw cannot(action, 'pass only one of "replace" and "with"; write first, and then add')
 }
 
 export function checkSize(action: string, { bytes }: Packed): void {
@@ -124,19 +123,22 @@ function checkNames(action: string, options: object, names: readonly string[]): 
 
 function checkTimes(action: string, { id, delay, at, timezone }: JobOptions, cron: unknown): void {
   if ([delay, at, cron].filter((each) => each !== undefined).length > 1)
-    throw cannot(action, 'it has only one of "delay", "at" and "cron"')
+    throw cannot(action, 'pass only one of "delay", "at" and "cron"')
   if (cron === undefined && timezone !== undefined) throw cannot(action, '"timezone" needs "cron"')
   if (cron === undefined) return
   if (id === undefined)
     throw cannot(action, 'a schedule needs an "id", so that the next start of the program does not double it')
   if (isCronText(cron) && (timezone === undefined || isCronText(timezone))) return
   const example = '{ cron: "30 2 * * *", timezone: "Europe/Berlin" }'
-  throw cannot(action, `"cron" and "timezone" are texts of up to ${MAX_CRON_LENGTH} characters: ${example}`)
+  throw cannot(
+    action,
+    `"cron" and "timezone" must be strings of up to ${MAX_CRON_LENGTH} characters: ${example}`,
+  )
 }
 
 /** Drops reserved headers, which a handler may forward from its own call and would mislead the worker. */
 function headersOf(action: string, given: unknown): MessageHeaders {
-  if (!isHeaders(given)) throw cannot(action, '"headers" are texts by name, such as { tenant: "7" }')
+  if (!isHeaders(given)) throw unmet('headers', 'strings by name, as { tenant: "7" }', given, action)
   const headers = Object.fromEntries(
     Object.entries(given).filter(([name]) => !name.startsWith(RESERVED_PREFIX)),
   )
@@ -172,10 +174,10 @@ export function withOf(action: string, { with: given }: JobOptions): Request<'ad
 
 export function limitsOf(action: string, limits: JobLimits): Request<'limit'> {
   if (typeof limits !== 'object' || limits === null)
-    throw cannot(action, `the limits are an object, such as { concurrency: 4 }; ${found(limits)}`)
+    throw unmet('the limits', 'an object, such as { concurrency: 4 }', limits, action)
   checkNames(action, limits, ['concurrency', 'perSecond'])
   const { concurrency, perSecond } = limits
   if (concurrency !== undefined) numberOf(action, 'concurrency', concurrency)
   if (perSecond === undefined || isRate(perSecond)) return { concurrency, perSecond }
-  throw cannot(action, `"perSecond" is a number from 0 on; ${found(perSecond)}`)
+  throw unmet('perSecond', 'a number from 0', perSecond, action)
 }

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import { isBytes } from '../../../base/realm.ts'
 import { encodingOfSettings } from '../../../base/text.ts'
 import type { ZmqnetError } from '../../../errors.ts'
-import { cannot } from '../../../node/facades/checks.ts'
+import { cannot, unmet } from '../../../node/facades/checks.ts'
 import { decodeBody, encodeBody } from '../../../node/facades/wire.ts'
 import type { Change, KeyWrite, Mark } from '../protocol/messages.ts'
 import {
@@ -166,7 +166,7 @@ async function* textsOf(source: Source): AsyncGenerator<string> {
   let start: Uint8Array = Buffer.alloc(0)
   for await (const chunk of isText ? [source as string | Uint8Array] : source) {
     if (typeof chunk !== 'string' && !isBytes(chunk))
-      throw cannot('import', `the source gives texts or bytes, not ${typeof chunk}`)
+      throw unmet('each part of the source', 'a string or bytes', chunk, 'import')
     if (typeof chunk === 'string') yield chunk
     else if (decoder !== undefined) yield decoder.decode(chunk, { stream: true })
     else {

@@ -7,7 +7,7 @@
 import { crc32 } from 'node:zlib'
 import type { ZmqnetError } from '../../../errors.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
-import { cannot, milliseconds } from '../../../node/facades/checks.ts'
+import { cannot, MAX_MS, milliseconds, unmet } from '../../../node/facades/checks.ts'
 import {
   type Body,
   decodeBody,
@@ -53,7 +53,7 @@ export function shown(key: unknown): string {
 
 /** Throws INVALID_ARGUMENT. */
 export function checkKey(action: string, key: string, what = 'a key'): void {
-  if (!isKey(key)) throw cannot(action, `${what} is a well-formed text of 1 to ${MAX_KEY_BYTES} bytes`)
+  if (!isKey(key)) throw cannot(action, `${what} must be a well-formed string of 1 to ${MAX_KEY_BYTES} bytes`)
 }
 
 /** Throws INVALID_ARGUMENT. */
@@ -64,7 +64,7 @@ export function checkPrefix(action: string, prefix: string, what = 'a prefix'): 
 /** Throws INVALID_ARGUMENT. */
 export function ttlOf(action: string, ttl: number = DEFAULT_TTL_MS): number {
   if (milliseconds('ttl', ttl) >= MIN_TTL_MS) return Math.ceil(ttl)
-  throw cannot(action, `"ttl" is milliseconds from ${MIN_TTL_MS} on, not ${ttl}`)
+  throw unmet('ttl', `a number of milliseconds from ${MIN_TTL_MS} to ${MAX_MS}`, ttl, action)
 }
 
 export function isKeyTtl(ttl: unknown): ttl is KeyTtl {
@@ -75,16 +75,14 @@ export function isKeyTtl(ttl: unknown): ttl is KeyTtl {
 export function keyTtlOf(action: string, given: unknown): KeyTtl | undefined {
   const ttl = typeof given === 'number' ? Math.ceil(given) : given
   if (ttl === undefined || isKeyTtl(ttl)) return ttl
-  const rule = '"ttl" is milliseconds from 1 to a hundred years, or "keep"'
-  throw cannot(action, `${rule}, not ${given === null ? null : shown(given)}; a permanent key has none`)
+  throw unmet('ttl', "1 ms to a hundred years, 'keep', or absent for a permanent key", given, action)
 }
 
 /** Throws INVALID_ARGUMENT. */
 export function lifetimeOf(action: string, given: unknown): number {
   const ttl = typeof given === 'number' ? Math.ceil(given) : undefined
   if (ttl !== undefined && isKeyTtl(ttl)) return ttl
-  const rule = '"ttl" is milliseconds from 1 to a hundred years, as in { ttl: 60_000 }'
-  throw cannot(action, `${rule}, not ${given === null ? null : shown(given)}`)
+  throw unmet('ttl', '1 ms to a hundred years, as in { ttl: 60_000 }', given, action)
 }
 
 /** Returns why `by` cannot be added to this value, or undefined if it can (P15). */

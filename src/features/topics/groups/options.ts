@@ -3,7 +3,7 @@
  */
 
 import { printable } from '../../../base/text.ts'
-import { cannot, validateGroupName } from '../../../node/facades/checks.ts'
+import { cannot, checkInteger, unmet, validateGroupName } from '../../../node/facades/checks.ts'
 import { validateFilter } from '../../../node/facades/wire.ts'
 import type { GroupOptions, SubscribeOptions } from '../api.ts'
 
@@ -41,19 +41,12 @@ export function checkWorker(
   if (history !== 0 || retained !== false)
     throw cannot(action, 'a group has no "history" or "retained"; keepFor() with "group" holds its backlog')
   if (self !== true) throw cannot(action, 'a group cannot leave out the messages of one node; remove "self"')
-  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > MAX_SLOTS)
-    throw cannot(action, `"concurrency" is a whole number from 1 to ${MAX_SLOTS}, not ${shown(concurrency)}`)
-  if (!Number.isInteger(prefetch) || prefetch < 0 || prefetch > MAX_SLOTS)
-    throw cannot(action, `"prefetch" is a whole number from 0 to ${MAX_SLOTS}, not ${shown(prefetch)}`)
+  checkInteger('concurrency', concurrency, [1, MAX_SLOTS], action)
+  checkInteger('prefetch', prefetch, [0, MAX_SLOTS], action)
   if (concurrency > 1 && !hasHandler)
     throw cannot(action, 'a loop takes one message at a time; give a handler, or leave out "concurrency"')
   if (orderBy === undefined || orderBy === 'topic') return orderBy ?? ''
   const header: unknown = orderBy?.header
   if (typeof header === 'string' && header !== '' && header.length <= 256) return HEADER + header
-  throw cannot(action, `"orderBy" is 'topic', or names a header as in { header: 'customer' }`)
-}
-
-/** Quotes strings, so that users notice a number that came from the environment as a string. */
-function shown(value: unknown): string {
-  return typeof value === 'string' ? `the text "${value}"` : String(value)
+  throw unmet('orderBy', "'topic', or a header as in { header: 'customer' }", orderBy, action)
 }

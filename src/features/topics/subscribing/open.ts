@@ -4,11 +4,12 @@
  */
 
 import { coalesce, listenTo } from '../../../node/facades/async.ts'
+import { checkFlag } from '../../../node/facades/checks.ts'
 import { decodeHeaders, NO_HEADERS } from '../../../node/facades/wire.ts'
 import type { BasicHost } from '../../../node/host.ts'
 import type { About, OnMessage, SubscribeOptions } from '../api.ts'
 import type { Message } from '../protocol/message.ts'
-import { checkCount, checkFlag } from '../publishing/publication.ts'
+import { checkCount } from '../publishing/publication.ts'
 import { aboutOf, checkAs, readValue, withoutAuthor } from '../reading.ts'
 import { type Entry, usersHeadersOf } from '../retained/entry.ts'
 import type { InterestHandle, RetainedValues } from '../retained/retained.ts'

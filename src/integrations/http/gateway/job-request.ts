@@ -5,7 +5,7 @@
 
 import { readTime } from '../../../base/text.ts'
 import type { JobOptions } from '../../../features/jobs/api.ts'
-import { invalid } from '../../../node/facades/checks.ts'
+import { invalid, unmet } from '../../../node/facades/checks.ts'
 import { JOBS_PATH } from '../listen.ts'
 import { decoded, millisecondsOf } from './call-request.ts'
 
@@ -31,7 +31,7 @@ export function readJobQuery(text: string): JobOptions {
 
 function readValue(name: string, text: string): string | number | Date {
   const refuse = (rule: string): never => {
-    throw invalid(`"${name}" is ${rule}, not ${JSON.stringify(text)}`)
+    throw unmet(name, rule, text)
   }
   if (name === 'id') return text
   if (name === 'at') return readTime(text) ?? refuse('a time such as 2031-05-04T12:00:00Z, with + as %2B')

@@ -8,6 +8,8 @@ import { isBytes } from '../../../base/realm.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
 import {
   cannot,
+  checkFlag,
+  checkInteger,
   checkOptions,
   checkVerb,
   count,
@@ -68,11 +70,11 @@ export function checkWorker(source: string | GroupSource, options: WorkerOptions
   }
   checkOptions(`handle "${nameOf(source)}"`, options)
   const { concurrency = 1, maxReply = MAX_REPLY_BYTES, lines = false } = options
-  if (typeof lines !== 'boolean') throw invalid(`"lines" is true or false, not ${typeof lines}`)
+  checkFlag('lines', lines)
   checkBigints(options.bigints)
-  if (count('concurrency', concurrency) === 0) throw invalid('"concurrency" is at least 1, not 0')
-  if (Number.isInteger(maxReply) && maxReply > 0 && maxReply <= HIGHEST_MAX_REPLY_BYTES) return maxReply
-  throw invalid(`"maxReply" is a number of bytes from 1 to ${HIGHEST_MAX_REPLY_BYTES}, not ${maxReply}`)
+  count('concurrency', concurrency, 1)
+  checkInteger('maxReply', maxReply, [1, HIGHEST_MAX_REPLY_BYTES])
+  return maxReply
 }
 
 /** Creates an error for the external program, with `fields` for `error.remote`. Omits zmqnet's stack. */

@@ -85,7 +85,9 @@ function parse(given: string): URL {
 function filtersOf(topics: MqttBridgeOptions['topics']): readonly string[] {
   const filters: readonly unknown[] = [topics].flat()
   if (filters.length === 0 || !filters.every((filter) => typeof filter === 'string'))
-    throw argError('"topics" is a filter such as "home/#", or a list of filters; "#" stands for all topics')
+    throw argError(
+      '"topics" must be a filter such as "home/#", or a list of filters; "#" stands for all topics',
+    )
   if (filters.length > MAX_FILTERS)
     throw argError(`"topics" has more than ${MAX_FILTERS} filters; use + and #`)
   for (const filter of filters) {
@@ -102,7 +104,7 @@ function loginOf(url: URL, options: MqttBridgeOptions): { username?: string; pas
   const login: { username?: string; password?: string } = {}
   for (const name of ['username', 'password'] as const) {
     const value = options[name] ?? decoded(url[name])
-    if (typeof value !== 'string') throw argError(`"${name}" is a text, not ${typeof value}`)
+    if (typeof value !== 'string') throw argError(`"${name}" must be a string; found a ${typeof value}`)
     if (value !== '') login[name] = value
   }
   if (login.password !== undefined && login.username === undefined)
@@ -121,7 +123,7 @@ function decoded(text: string): string {
 
 function tlsOf(protocol: keyof typeof PORTS, tls: MqttBridgeOptions['tls']): TlsFiles & { crl?: Buffer } {
   if (tls === undefined) return {}
-  if (typeof tls !== 'object' || tls === null) throw argError('"tls" is an object with ca, cert and key')
+  if (typeof tls !== 'object' || tls === null) throw argError('"tls" must be an object with ca, cert and key')
   TLS_OPTIONS.checkKeys(tls)
   if (protocol === 'mqtt' || protocol === 'ws')
     throw argError(`${protocol}:// is not encrypted; with "tls", the URL begins with ${protocol}s://`)

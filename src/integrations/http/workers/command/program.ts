@@ -22,7 +22,7 @@ export interface Program {
 export function programOf(command: readonly string[], search: Search, platform = process.platform): Program {
   const [program, ...args] = Array.isArray(command) ? command : []
   if (!program || !command.every((word) => typeof word === 'string'))
-    throw invalid('A command is a list of the program and its arguments, such as ["wc", "-c"]')
+    throw invalid('A command must be a list of the program and its arguments, such as ["wc", "-c"]')
   return platform === 'win32' ? onWindows({ program, args }, search) : onPosix({ program, args }, search)
 }
 

@@ -54,7 +54,7 @@ export interface UpstreamResponse {
 
 /** Throws INVALID_ARGUMENT unless every name is a valid header name that callers may set. */
 export function checkHeaders(names: readonly string[]): void {
-  if (!Array.isArray(names)) throw invalid('"passHeaders" is a list of names, such as ["authorization"]')
+  if (!Array.isArray(names)) throw invalid('"passHeaders" must be a list of names, such as ["authorization"]')
   for (const name of names) {
     if (typeof name !== 'string' || !HEADER_NAME.test(name))
       throw invalid(`"${String(name)}" is not the name of a header, such as authorization`)

@@ -10,7 +10,7 @@ import type { Socket } from 'node:net'
 import type { Node } from '../../../../assembly.ts'
 import type { GroupMember } from '../../../../features/topics/api.ts'
 import type { BodyValue } from '../../../../node/api/messages.ts'
-import { invalid, KnownOptionNames } from '../../../../node/facades/checks.ts'
+import { checkFlag, invalid, KnownOptionNames, unmet } from '../../../../node/facades/checks.ts'
 import { type Host, hostOf, type InnerContext } from '../../../../node/host.ts'
 import { type Bigints, bigintsOf } from '../../json.ts'
 import { type GroupSource, joinGroup, nameOf, type WorkContext } from '../group.ts'
@@ -79,9 +79,8 @@ export function checkUrl(given: string | URL): URL {
 /** Validates the options that are specific to `handleUrl`. Throws INVALID_ARGUMENT. */
 export function checkUrlOptions({ passHeaders = [], spool = 1, keepAlive = false }: UrlWorkerOptions): void {
   checkHeaders(passHeaders)
-  if (typeof keepAlive !== 'boolean') throw invalid(`"keepAlive" is true or false, not ${typeof keepAlive}`)
-  if (!Number.isSafeInteger(spool) || spool < 1)
-    throw invalid(`"spool" is the most bytes of an upload, from 1 on, not ${spool}`)
+  checkFlag('keepAlive', keepAlive)
+  if (!Number.isSafeInteger(spool) || spool < 1) throw unmet('spool', 'a positive number of bytes', spool)
 }
 
 interface Settings extends UrlWorkerOptions {
