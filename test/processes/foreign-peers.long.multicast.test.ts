@@ -31,10 +31,12 @@ for (const [sharing, expected] of [
       return createNode({ name, network, peers: file, watch: false, log })
     }
     await using other = await start('other', expected.length > 0 ? peers : peers.slice(1))
-    const events = []
-    for (const kind of ['hello:refused', 'member:joined']) other.on(kind, (event) => events.push(event))
-    await using worker = await start('worker', peers.slice(0, 1))
-    await until(() => events.some(({ name, member }) => (name ?? member) === 'worker'), 'the search arrives')
+    // The nodes of the other tests knock at the default ports too.
+    const [name, events] = [`worker-${expected.length}`, []]
+    for (const kind of ['hello:refused', 'member:joined'])
+      other.on(kind, (event) => (event.name ?? event.member) === name && events.push(event))
+    await using worker = await start(name, peers.slice(0, 1))
+    await until(() => events.length > 0, 'the search arrives')
     const met = () => worker.peers().flatMap(({ name, link }) => (link === 'open' ? [name] : []))
     await until(() => met().length === expected.length, 'the link is open')
     t.deepEqual([met(), events[0].kind], [expected, expected.length > 0 ? 'member:joined' : 'hello:refused'])

@@ -1,7 +1,7 @@
 /** Members whose server has died or is not ready, in the simulator (V16). */
 
 import test from 'ava'
-import { interrupted } from '../../../src/node/facades/wire.ts'
+import { interrupted } from '../../../src/node/facades/calls.ts'
 import { simulate } from '../../../src/sim/index.ts'
 
 /** The members in `loading` are interrupted at each call. `runs` has the member of each run. */

@@ -20,6 +20,7 @@ function routerOf() {
     name: 'user',
     now: 0,
     members: () => ['old', 'new'].map(memberOf),
+    peer: memberOf,
     call: (_verb, _body, { to }) => new Promise((resolve, reject) => calls.push({ to, resolve, reject })),
     on() {},
     onNameChange() {},
