@@ -79,6 +79,8 @@ export interface RemoteError {
   /** The `data` of the thrown error, encoded like a body. At most 32 KiB. */
   // biome-ignore lint/suspicious/noExplicitAny: data of the user's own shape, like a body
   readonly data?: any
+  /** The first cause that is an error of the system, of TLS or of undici, as for "fetch failed". */
+  readonly cause?: { readonly name: string; readonly code: string }
 }
 
 /** One reason why a body does not match its schema. */
@@ -138,6 +140,17 @@ export class ZmqnetError extends Error {
    * With INVALID_BODY: the first 100 issues that the handler's schema has found. Nodes before 0.10 omit them.
    */
   declare readonly issues?: readonly BodyIssue[]
+
+  /**
+   * Also true for the errors of another copy of zmqnet: the node of `serve --load` has the command's own.
+   * @internal
+   */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    const isError = Object.prototype.toString.call(value) === '[object Error]'
+    const isCopy = isError && (value as Error).name === 'ZmqnetError' && 'outcome' in (value as Error)
+    // biome-ignore lint/complexity/noThisInStatic: a subclass inherits this method, and keeps the usual check
+    return (isCopy && this === ZmqnetError) || Function.prototype[Symbol.hasInstance].call(this, value)
+  }
 
   constructor(details: ErrorDetails) {
     super(details.message, details.cause === undefined ? undefined : { cause: details.cause })

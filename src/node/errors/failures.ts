@@ -111,13 +111,14 @@ function detailsOfReject({ isIdempotent, mayHaveRunBefore }: FailedOperation, re
   const { reason, text, code: remoteCode } = reject
   const code = CODES[reason]
   if (reason === 'handler-failed') {
+    const remote = unpackError(reject)
     return {
       code,
       outcome: 'handled',
       safeToRetry: isIdempotent,
-      remote: unpackError(reject),
+      remote,
       ...(remoteCode !== '' && { remoteCode }),
-      why: `its handler failed: ${text}`,
+      why: `its handler failed: ${text}${remote.cause ? ` (${remote.cause.code})` : ''}`,
     }
   }
   // For the other reasons, this incarnation ran no handler.

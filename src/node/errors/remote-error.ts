@@ -1,10 +1,13 @@
 /**
- * Serializes a handler's error for its caller: the message, `name`, `code`, `status` or `statusCode`, and
- * `data`. Other fields are not sent, because libraries put queries, requests and passwords in them.
+ * Serializes a handler's error for its caller: the message, `name`, `code`, `status` or `statusCode`, `data`,
+ * and the code of a cause from the system. Other fields are not sent, because libraries put queries, requests
+ * and passwords in them.
  */
 
+import { constants } from 'node:os'
 import { isError } from '../../base/realm.ts'
 import { listOf, record, text as textShape, where, wholeListOf } from '../../base/shapes.ts'
+import { listCauses } from '../../base/wording.ts'
 import { encodeBody } from '../../core/wire/body.ts'
 import { truncate } from '../../core/wire/fields.ts'
 import { MAX_CODE_BYTES, MAX_DETAILS_BYTES, MAX_TEXT_BYTES } from '../../core/wire/limits.ts'
@@ -20,6 +23,14 @@ const INTERRUPTED = Symbol.for('zmqnet.interrupted')
 /** What `unpackError` has returned, which a handler may throw on. */
 const received = new WeakSet<object>()
 const interruptions = new WeakSet<RemoteError>()
+/** The frames of a job's error. They are no field of it, so that no caller can get them. */
+export const framesOf = new WeakMap<RemoteError, string>()
+const MAX_FRAMES_BYTES = 3072
+/** The codes of DNS, TLS and undici. `constants.errno` has the other codes of the system. */
+const NETWORK_CODES = [
+  /^(ENOTFOUND$|EAI_|UND_ERR_|ERR_TLS_|ERR_SSL_|UNABLE_TO_GET_ISSUER_CERT|UNABLE_TO_VERIFY_LEAF_SIGNATURE$)/,
+  /^(CERT_(HAS_EXPIRED|NOT_YET_VALID|REVOKED|UNTRUSTED)|(DEPTH_ZERO_)?SELF_SIGNED_CERT(_IN_CHAIN)?)$/,
+]
 
 /**
  * Marks a handler's error as an interruption: its backend has died or is not ready. The call did not cause
@@ -35,7 +46,7 @@ export function wasInterrupted(remote: RemoteError | undefined): boolean {
 }
 
 /** Never throws, although a handler may throw any value. */
-export function packError(thrown: unknown): Packed {
+export function packError(thrown: unknown, isJob = false): Packed {
   try {
     const { name, code, status, statusCode, data } = Object(thrown) as Readonly<Record<string, unknown>>
     const statuses = [status, statusCode].map(scalarOf)
@@ -45,6 +56,8 @@ export function packError(thrown: unknown): Packed {
         (isError(thrown) || received.has(thrown as object)) && name !== 'Error' ? scalarOf(name) : undefined,
       code: typeof code === 'number' ? code : undefined,
       status: statuses.find((each) => typeof each === 'number') ?? statuses[0] ?? statuses[1],
+      cause: findSystemCause(thrown),
+      frames: isJob ? readFrames(thrown) : undefined,
       ...(INTERRUPTED in Object(thrown) && { isInterrupted: true }),
     }
     const packed = { code: String(scalarOf(code) ?? ''), text: truncate(messageOf(thrown), MAX_TEXT_BYTES) }
@@ -65,19 +78,40 @@ export function packError(thrown: unknown): Packed {
 export function unpackError({ code, text, details }: Packed): RemoteError {
   const fields = readDetails(details)
   const status = scalarOf(fields.status)
+  const cause = findSystemCause(fields, 1)
   const remote = {
     message: text,
     ...(typeof fields.name === 'string' && { name: truncate(fields.name, MAX_CODE_BYTES) }),
     ...(code !== '' && { code: scalarOf(fields.code) ?? code }),
     ...(status !== undefined && { status }),
     ...(fields.data !== undefined && { data: fields.data }),
+    ...(cause && { cause }),
   }
+  if (typeof fields.frames === 'string') framesOf.set(remote, truncate(fields.frames, MAX_FRAMES_BYTES))
   if (fields.isInterrupted === true) interruptions.add(remote)
   received.add(remote)
   return remote
 }
 
-const Issues = listOf(
+/** A program's own causes, and all messages, may hold secrets. The depth ends a circle of causes. */
+function findSystemCause(thrown: unknown, depth = 5): RemoteError['cause'] {
+  for (const cause of depth === 0 ? [] : listCauses(Object(thrown))) {
+    const [name, code] = [`${scalarOf(Object(cause).name)}`, `${scalarOf(Object(cause).code)}`]
+    const isSystem = Object.hasOwn(constants.errno, code) || NETWORK_CODES.some((each) => each.test(code))
+    const found = isSystem ? { name, code } : findSystemCause(cause, depth - 1)
+    if (found !== undefined) return found
+  }
+  return undefined
+}
+
+/** The stack begins with the message, whose lines may look like frames. */
+function readFrames(thrown: unknown): string | undefined {
+  const stack = isError(thrown) ? String(thrown.stack).replace(thrown.message, '') : ''
+  const frames = stack.match(/(?<=^ {4})at .*/gm)
+  return frames ? truncate(frames.join('\n'), MAX_FRAMES_BYTES) : undefined
+}
+
+export const Issues = listOf(
   record({
     path: wholeListOf(where<string | number>((key) => scalarOf(key) !== undefined)),
     message: textShape,

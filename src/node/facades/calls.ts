@@ -26,6 +26,13 @@ export {
 export { LongPoll } from '../client-sessions/long-poll.ts'
 export { HandlerRefusal } from '../errors/refusal.ts'
 export { rejection } from '../errors/rejection.ts'
-export { interrupted, unpackError, wasInterrupted } from '../errors/remote-error.ts'
+export {
+  framesOf,
+  Issues,
+  interrupted,
+  unpackError,
+  unpackIssues,
+  wasInterrupted,
+} from '../errors/remote-error.ts'
 export { laterMsOf } from '../errors/retry-later.ts'
 export { SILENCE_MS } from '../member/handovers.ts'

@@ -98,3 +98,24 @@ test('B42: INVALID_BODY has the first 100 issues that fit, with only path and me
       t.deepEqual(error.issues, verb === 'long' ? issuesOf(31, long) : issuesOf(100, 'no'))
     }
 })
+
+const coded = (code, cause?) => Object.assign(new Error('at db.internal:5432', { cause }), { code })
+
+test('a caller learns the code of the first cause from the system, TLS or undici, and no message', async (t) => {
+  const circle = coded('E_OWN')
+  circle.cause = circle
+  for (const [cause, code] of [
+    [coded('ECONNREFUSED'), 'ECONNREFUSED'],
+    [coded('E_OWN', coded('ENOTFOUND', coded('EPIPE'))), 'ENOTFOUND'],
+    [new AggregateError([coded('ETIMEDOUT')]), 'ETIMEDOUT'],
+    [coded('CERT_HAS_EXPIRED'), 'CERT_HAS_EXPIRED'],
+    [coded('UND_ERR_SOCKET'), 'UND_ERR_SOCKET'],
+    [coded('ECARDDECLINED'), undefined],
+    [circle, undefined],
+  ])
+    for (const { remote, message } of await errorsOf(new TypeError('fetch failed', { cause }))) {
+      const known = code && { cause: { name: 'Error', code } }
+      t.deepEqual(remote, { message: 'fetch failed', name: 'TypeError', ...known })
+      t.true(message.endsWith(code ? `fetch failed (${code})` : 'fetch failed'), message)
+    }
+})

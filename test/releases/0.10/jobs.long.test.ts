@@ -9,9 +9,10 @@ import { meshOf, WAIT } from '../shared/roles.ts'
 import { RELEASE } from './release.ts'
 
 const THROWN = { name: 'RangeError', code: 'E_STOCK', status: 409 }
+const CAUSE = { name: 'Error', code: 'EPIPE' }
 const BOTH = ['large', 'map']
 const HANDLERS = {
-  fail: () => Promise.reject(Object.assign(new RangeError('no stock'), THROWN)),
+  fail: () => Promise.reject(Object.assign(new RangeError('no stock', { cause: CAUSE }), THROWN)),
   large: () => Buffer.alloc(300_000),
   map: () => new Map(),
 }
@@ -26,7 +27,10 @@ async function runAll(worker, { jobs }) {
 
 async function showsFailure(t, { jobs }) {
   const { code, remoteCode, remote } = await t.throwsAsync(jobs.result('fail', 'j', WAIT))
-  t.deepEqual([code, remoteCode, remote], ['HANDLER_FAILED', 'E_STOCK', { message: 'no stock', ...THROWN }])
+  // The cause arrives only if no release on its way is older.
+  const { cause = CAUSE, ...rest } = remote
+  t.deepEqual([code, remoteCode, rest], ['HANDLER_FAILED', 'E_STOCK', { message: 'no stock', ...THROWN }])
+  t.deepEqual(cause, CAUSE)
 }
 
 /** Asserts that both jobs are done without a result. Returns the verbs of those that have `resultDropped`. */

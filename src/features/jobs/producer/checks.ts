@@ -34,7 +34,7 @@ const ADD_OPTIONS = [
   ...'id headers delay at cron timezone attempts backoff deadline keep'.split(' '),
   ...'keepFailed priority replace with signal'.split(' '),
 ]
-const NAME_RULE = `a well-formed text of 1 to ${MAX_NAME_BYTES} bytes, where "/" and "%" count three times`
+const NAME_RULE = `a well-formed string of 1 to ${MAX_NAME_BYTES} bytes, where "/" and "%" count three times`
 const AT_FORMS = 'a Date, a time with its zone such as "2031-05-04T12:00:00+02:00", or milliseconds'
 const TOO_LARGE = { code: 'TOO_LARGE', safeToRetry: false } as const
 

@@ -1,0 +1,26 @@
+/** One producer's jobs with the same due time start in the order of their adds. */
+
+import test from 'ava'
+import { scene } from './runner/scene.ts'
+
+const ids = Array.from({ length: 120 }, (_, index) => `page-${120 - index}`)
+
+for (const [how, options] of Object.entries({
+  'without a due time': () => ({}),
+  'with a priority': () => ({ priority: 3 }),
+  'with one `at`': (at) => ({ at }),
+}))
+  for (const isAwaited of [false, true])
+    test(`jobs ${how} start in the order of ${isAwaited ? 'awaited' : 'concurrent'} adds`, async (t) => {
+      const { sim, jobs } = await scene(t, { nodes: ['store', 'a', 'w'], jobs: ['a'] })
+      await jobs.add('clock', 0, { id: 'c', delay: 60_000 })
+      const { at } = await jobs.get('clock', 'c')
+      const producer = isAwaited ? sim.node('store') : await sim.client('w')
+      const add = (id) => producer.jobs.add('v', 0, { id, ...options(at) })
+      if (isAwaited) for (const id of ids) await sim.settle(add(id))
+      else await sim.settle(Promise.all(ids.map(add)))
+      const started = []
+      sim.node('w').handle('v', (_body, { id }) => void started.push(id), { concurrency: 1 })
+      await sim.runUntil(() => started.length === ids.length, 120_000)
+      t.deepEqual(started, ids)
+    })
