@@ -246,7 +246,7 @@ export class Authority {
 
   #renew(name: string, oldLine: string, options: Invitee): NewInvitation {
     const stated = { name, client: options.client, allow: options.allow, scopes: scopesIn(options) }
-    const { old, secret } = verifyRenewal(oldLine, stated, {
+    const { old, secret, seeds } = verifyRenewal(oldLine, stated, {
       issuer: this.#issuer,
       revocations: this.#revocations,
     })
@@ -254,6 +254,7 @@ export class Authority {
     const record = this.#invited.find(
       (each) => each.name === name && each.issued === issued && each.role === role,
     )
+    if (record === undefined && !(role === 'node' && options.address)) this.#checkSeedsStay(old, seeds)
     // The file may predate the last renewal, and the record may come from a backup.
     const latest = record && (record.renewed ?? 0) > (old.renewed ?? 0) ? record : old
     const renewed = this.#source.now()
@@ -275,6 +276,17 @@ export class Authority {
     this.#record(certificate, address)
     // A node reads its own address from the seeds, also if a later key has replaced it there.
     return { line: this.#write(secret, signed, [...new Set([...this.seeds, ...own])]), issued }
+  }
+
+  /** A backup from before an invitation may lack its seeds. A seed newer than the file replaces them. */
+  #checkSeedsStay({ name, curveKey, issued, renewed = issued }: Certificate, seeds: readonly string[]): void {
+    const lost = seeds.filter((seed) => !this.seeds.includes(seed))
+    const hasNewer = this.#seeds.some((seed) => (seed.since ?? seed.issued) > renewed)
+    const losesAddress = lost.some((seed) => seed.startsWith(`${curveKey}@`))
+    if (!losesAddress && (hasNewer || lost.length < Math.max(1, seeds.length))) return
+    const loss = `it would lose ${losesAddress ? 'its address' : 'all its seeds'}`
+    const remedy = 'use the latest authority file, or first renew each seed with its --address'
+    refuseRenewal(name, `the authority has no record of it, so ${loss}; ${remedy}`)
   }
 
   #sign(certificate: Certificate): Uint8Array {

@@ -29,10 +29,10 @@ export function verifyRenewal(
   line: string,
   { name, client, allow, scopes }: Stated,
   { issuer, revocations }: { issuer: Issuer; revocations: RevocationList },
-): { readonly old: Certificate; readonly secret: string } {
+): { readonly old: Certificate; readonly secret: string; readonly seeds: readonly string[] } {
   const result = readInvitation(String(line), issuer.verify)
   if (!result.ok) refuseRenewal(name, `the old one ${result.message}`)
-  const { certificate, secret } = result.invitation
+  const { certificate, secret, seeds } = result.invitation
   const old = readCertificate(certificate, issuer)
   if (old === undefined) refuseRenewal(name, 'the old one is of another authority')
   if (typeof secret !== 'string' || signerOf(derive(secret, 'sign')).publicKey !== old.signingKey)
@@ -45,7 +45,7 @@ export function verifyRenewal(
   const stated = { allow: allow ?? old.allow, ...(scopes ?? old.scopes) }
   if (listRights(stated) !== listRights({ allow: old.allow, ...old.scopes }))
     refuseRenewal(name, `a change of its rights ${NEW_KEY}`)
-  return { old, secret }
+  return { old, secret, seeds }
 }
 
 /** `latest` is the last certificate of the key. Without `wanted`, its lifetime begins again. */

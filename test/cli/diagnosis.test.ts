@@ -217,3 +217,9 @@ test('the locks and the store of a revoked member are findings', (t) => {
     /of the revoked "bravo" from a valid/,
   )
 })
+
+test('the refusal of an expired member is no finding once that member is back', (t) => {
+  const refused = [{ name: 'bravo', connection: 'inbound 1', agoMs: 1000, text: 'expired: it has expired' }]
+  t.deepEqual(causesOf(findingsOf({ ...nodeStatus('alpha', []), refused })), ['expired bravo'])
+  t.deepEqual(findingsOf({ ...nodeStatus('alpha', [peerView('bravo')]), refused }), [])
+})

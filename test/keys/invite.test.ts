@@ -40,7 +40,7 @@ for (const [what, options, env, expected] of [
     'cut short',
     { invite: line.slice(0, 300) },
     {},
-    /^CONFIG: The invitation in The option "invite" is cut short/,
+    /^CONFIG: The invitation in the option "invite" is cut short/,
   ],
   [
     'for another network',

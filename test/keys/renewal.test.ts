@@ -112,3 +112,27 @@ test('keys invite explains an emptied file, and keys list escapes control charac
   const { out } = await runFake(['keys', 'list', '--authority', path])
   t.true(out.includes('[2J') && !out.includes('\u001b[2J'))
 })
+
+test('an authority with no record refuses a renewal that would lose its address or all its seeds', (t) => {
+  const authority = Authority.create('farm')
+  const backup = Authority.parse(authority.toFile())
+  const alpha = authority.invite('alpha', { address: 'a:1' }).line
+  const till = authority.invite('till', RIGHTS).line
+  const before = backup.toFile()
+  t.throws(() => backup.invite('alpha', { renew: alpha }), { message: /no record.*lose its address/ })
+  t.throws(() => backup.invite('till', { renew: till }), { message: /no record.*lose all its seeds/ })
+  t.is(backup.toFile(), before)
+  t.is(open(backup.invite('alpha', { renew: alpha, address: 'a:1' }).line).address, 'a:1')
+  t.deepEqual(open(backup.invite('till', { renew: till }).line, 'client').seeds, authority.seeds)
+})
+
+test('keys invite --renew names the new end, and the restart', async (t) => {
+  const { authority, alpha } = scene()
+  const old = join(folderFor(t), 'old')
+  writeFileSync(old, alpha)
+  const files = { 'zmqnet.authority': authority.toFile() }
+  const until = '2090-01-01T00:00:00.000Z'
+  const argv = ['keys', 'invite', 'alpha', '--renew', old, '--until', until]
+  t.regex((await runFake(argv, { files })).err, /^alpha is valid until 2090-01-01T.* Restart its process/)
+  t.is(JSON.parse((await runFake([...argv, '--json'], { files })).out).until, until)
+})

@@ -37,7 +37,7 @@ interface Verdict extends RevokeResult {
 }
 
 interface Step {
-  readonly cause: 'stop' | 'password' | 'store' | 'seed'
+  readonly cause: 'stop' | 'password' | 'store' | 'seed' | 'renewed'
   readonly text: string
 }
 
@@ -71,6 +71,7 @@ export function judgeRevocation(revocation: Revocation, answer: MeshAnswer): Ver
   // A node with a new key may be cut off from its mesh, which then still accepts the old key.
   const isOut = stillValid.length + missing.length + unsaved.length === 0 && !isAlone(name, told)
   const todo = [...stopSteps(revocation, answer), ...storeSteps(revocation, answer), ...seedSteps(revocation)]
+  todo.push(...renewalSteps(revocation))
   return { name, isOut, wasMember, told, missing, connected, unsaved, unconfirmed, stillValid, todo }
 }
 
@@ -115,6 +116,15 @@ function storeSteps(revocation: Revocation, { servers, status, told }: MeshAnswe
   if (shared === undefined) return steps
   const text = `Change the password of the store at ${shared.location}: whoever has it needs no invitation`
   return [{ cause: 'password', text }, ...steps]
+}
+
+/** A renewal keeps the key and its time of issue, so `--before` ends the renewed file too. */
+function renewalSteps({ name, before = Number.POSITIVE_INFINITY, invited }: Revocation): Step[] {
+  const ended = invited.filter(
+    (each) => isFor(name, each.name) && each.issued <= before && (each.renewed ?? 0) > before,
+  )
+  const text = 'has the same key, so it is revoked too. If it is in use, invite it anew'
+  return ended.map((each) => ({ cause: 'renewed', text: `The renewed invitation of ${each.name} ${text}` }))
 }
 
 /** An invitation lists the nodes that had an address and no newer invitation when it was last signed. */

@@ -37,5 +37,8 @@ export function watchExpiry(name: string, deps: Deps): void {
   driver.after(waitMs > 0 ? Math.min(DAY_MS, waitMs) : DAY_MS, () => watchExpiry(name, deps))
   if (waitMs > 0) return
   const when = own.until > now ? `expires in ${formatDuration(own.until - now)}` : 'has expired'
-  reporter.lost('expiry', `the invitation of ${name} ${when}: renew it with ${formatRenewal(own.name)}`)
+  reporter.lost(
+    'expiry',
+    `the invitation of ${name} ${when}: renew it with ${formatRenewal(own.name)}, and then restart`,
+  )
 }

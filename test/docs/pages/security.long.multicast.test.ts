@@ -1,6 +1,14 @@
 /** Each block of the guide to security, in its order, on three machines and with the farm of the examples. */
 
-import { copyFileSync, mkdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { resolve } from 'node:path'
 import test from 'ava'
 import type { Running } from '../../support/child.ts'
@@ -64,8 +72,19 @@ test('the commands of docs/operate/security.md invite, limit, revoke and replace
   t.regex(revoked.out, /^ops +client +revoked/m)
   t.regex(revoked.out, /^checkout +client +valid .* --publish 'shop\/7\/#' .* --write 'checkouts\/7\/'$/m)
 
-  // Renew an invitation. The caller runs with it below.
-  await reader.run(OWN)
+  // Renew an invitation, first without the authority. The caller runs with the result below.
+  const renew = reader.next('sh')
+  const copies = [OWN, FIRST].map((machine) => reader.path(machine, 'farm/caller.invite'))
+  const read = () => copies.map((path) => readFileSync(path, 'utf8'))
+  const [earlier, authority] = [read(), reader.path(OWN, 'farm/zmqnet.authority')]
+  renameSync(authority, `${authority}.away`)
+  // An interactive shell goes on after a failed command.
+  t.not((await reader.start(OWN, `set +e\n${renew}`).ended()).code, 0)
+  t.deepEqual(read(), earlier)
+  renameSync(`${authority}.away`, authority)
+  t.regex((await reader.run(OWN, renew)).err, /Restart its process/)
+  t.notDeepEqual(read(), earlier)
+  t.is(statSync(copies[0]).mode & 0o777, 0o600)
 
   // Replace a key. The old worker is left running, to show that its invitation ends.
   const [, before = ''] = /--before (\S+)/.exec((await reader.run(OWN)).err) ?? []
