@@ -4,6 +4,7 @@
 
 import { NatsContext } from '@nestjs/microservices'
 import type { HandlerContext, MessageHeaders } from '../../node/api/messages.ts'
+import { VALUES } from './packets.ts'
 
 /** A handler's `@Ctx()`: a `NatsContext` with additional details of the call, job or event. */
 export class ZmqnetContext extends NatsContext {
@@ -40,15 +41,12 @@ export class ZmqnetContext extends NatsContext {
 }
 
 /** Adds the methods of NATS's `MsgHdrs` to the headers, which stay readable as properties. */
-function withMethods(given: MessageHeaders): MessageHeaders {
+function withMethods({ [VALUES]: _, ...given }: MessageHeaders): MessageHeaders {
   const has = (name: string): boolean => Object.hasOwn(given, name)
-  return Object.defineProperties(
-    { ...given },
-    {
-      has: { value: has, enumerable: false },
-      get: { value: (name: string) => (has(name) ? given[name] : ''), enumerable: false },
-      keys: { value: () => Object.keys(given), enumerable: false },
-      values: { value: (name: string) => (has(name) ? [given[name]] : []), enumerable: false },
-    },
-  )
+  return Object.defineProperties(given, {
+    has: { value: has, enumerable: false },
+    get: { value: (name: string) => (has(name) ? given[name] : ''), enumerable: false },
+    keys: { value: () => Object.keys(given), enumerable: false },
+    values: { value: (name: string) => (has(name) ? [given[name]] : []), enumerable: false },
+  })
 }

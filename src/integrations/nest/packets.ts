@@ -11,11 +11,16 @@ import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 /** The `code` of a handler error whose `data` is the output of Nest's exception filters. */
 export const NEST_ERROR = 'NEST_ERROR'
 
+/** The header by which a proxy accepts several values in one reply, and the key of their list in it. */
+export const VALUES = 'zmqnet.values'
+
 /** Default drain timeout of a closing application. Kubernetes kills a process 30 s after SIGTERM. */
 export const DRAIN_MS = 20_000
 
 /** Throws if the pattern has a NATS wildcard, which would silently match only itself. */
-export function checkLiteral(pattern: string): void {
+export function checkLiteral(pattern: string, warn: (text: string) => void): void {
+  if (/(^|\/)[+#](\/|$)/.test(pattern))
+    warn(`The pattern "${pattern}" matches only itself; for + and # as wildcards, use node.subscribe()`)
   const wildcard = pattern.split('.').find((token) => token === '*' || token === '>')
   if (wildcard === undefined || pattern.startsWith('{')) return
   const remedy = 'give the decorator a list of literal patterns, or use node.subscribe() with + and #'

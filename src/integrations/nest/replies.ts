@@ -2,9 +2,10 @@
  * Turns the Observable of a controller into the reply of a call, or the items of a stream.
  */
 
-import { Observable, of, takeWhile } from 'rxjs'
+import { Observable, of, Subject, takeUntil, takeWhile } from 'rxjs'
 import type { BodyValue } from '../../node/api/messages.ts'
 import { listenTo, Wakeup } from '../../node/facades/async.ts'
+import { VALUES } from './packets.ts'
 
 /** An Observable has no backpressure, so up to this many values are buffered for a slow reader. */
 export const MAX_WAITING_VALUES = 100_000
@@ -16,16 +17,26 @@ export function abortOf(signal: AbortSignal): Observable<unknown> {
     : new Observable((to) => listenTo([signal], () => to.next(signal.reason)))
 }
 
-/** Resolves with the only value, or with undefined if there is none. Rejects on a second value. */
-export function replyOf(pattern: string, values: Observable<BodyValue>): Promise<BodyValue> {
+/** Resolves with the only value, if any. Several are an error, unless they come at once and `takesList`. */
+export function replyOf(
+  pattern: string,
+  values: Observable<BodyValue>,
+  takesList: boolean,
+): Promise<BodyValue> {
   return new Promise((resolve, reject) => {
     const seen: BodyValue[] = []
     const remedy = `list it in the option "streams" of the ZmqnetClient`
-    const isFirst = (value: BodyValue): boolean => {
-      if (seen.push(value) > 1) reject(new Error(`The pattern "${pattern}" gave several values; ${remedy}`))
-      return seen.length === 1
+    const refuse = (): void => {
+      reject(new Error(`The pattern "${pattern}" gave several values; ${remedy}`))
+      stop.next()
     }
-    values.pipe(takeWhile(isFirst)).subscribe({ error: reject, complete: () => resolve(seen[0]) })
+    const stop = new Subject<void>()
+    const next = (value: BodyValue): void => {
+      if (seen.push(value) > (takesList ? MAX_WAITING_VALUES : 1)) refuse()
+      else if (seen.length === 2) void Promise.resolve().then(refuse)
+    }
+    const complete = (): void => resolve(seen.length > 1 ? { [VALUES]: seen } : seen[0])
+    values.pipe(takeUntil(stop)).subscribe({ next, error: reject, complete })
   })
 }
 

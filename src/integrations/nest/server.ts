@@ -25,7 +25,7 @@ import { ZmqnetContext } from './context.ts'
 import { type Chain, chainsOf, fallBack, prefetchOf } from './events.ts'
 import { outcomeOf } from './jobs.ts'
 import { listen, noteServing } from './link.ts'
-import { bodyOf, checkLiteral, failureOf, topicOf } from './packets.ts'
+import { bodyOf, checkLiteral, failureOf, topicOf, VALUES } from './packets.ts'
 import { abortOf, itemsOf, replyOf } from './replies.ts'
 import { closeForServer } from './shutdown.ts'
 
@@ -97,9 +97,9 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
   /** Validates everything before registering, so that an application that cannot start accepts no work. */
   async #listen(): Promise<void> {
     const all = [...this.messageHandlers]
-    for (const [pattern] of all) checkLiteral(pattern)
     const verbs = all.filter(([, handler]) => !handler.isEventHandler)
     const warn = (text: string): void => this.logger.warn(text)
+    for (const [pattern] of all) checkLiteral(pattern, warn)
     const defaults = { ...this.#options, prefetch: prefetchOf(this.#options, 'the server', warn) ?? 0 }
     const chains = all
       .filter(([, handler]) => handler.isEventHandler)
@@ -148,7 +148,7 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
         return itemsOf(this.#run(handler, body, context).pipe(map(bodyOf)), message.signal)
       const values = this.#run(handler, body, context, () => this.#cutOff(context))
       if ((message as InnerContext).job !== undefined) return outcomeOf(context, values)
-      return replyOf(pattern, values.pipe(map(bodyOf)))
+      return replyOf(pattern, values.pipe(map(bodyOf)), VALUES in message.headers)
     }
     this.#node.handle(pattern, answer, concurrency === undefined ? {} : { concurrency })
   }

@@ -146,7 +146,7 @@ test.serial('the handlers of one event keep their groups, and other extras that 
 test.serial('a later handler whose group is refused warns, and runs with the first', async (t) => {
   const long = (count, tag) => [...Array(count).keys()].map((index) => `${tag}${index}`.padEnd(200, 'x'))
   const cases = [
-    { events: ['bad'], extras: { group: 'audit', concurrency: 0 }, reason: /"bad".*"concurrency" is/ },
+    { events: ['bad'], extras: { group: 'audit', concurrency: 0 }, reason: /"bad".*"concurrency" must be/ },
     { events: long(25, 'e'), reason: /"e\d+x+".*no room/ },
     { events: long(15, 'e'), verbs: long(55, 'v'), reason: /"e\d+x+".*no room/ },
   ]

@@ -1,6 +1,6 @@
 /** The controllers and proxies of Nest work on a mesh as they do on NATS. */
 
-import { ForbiddenException, Get, Header, ParseIntPipe, UseGuards } from '@nestjs/common'
+import { ForbiddenException, Get, Header, Logger, ParseIntPipe, UseGuards } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import {
   ClientsModule,
@@ -21,6 +21,7 @@ import {
   firstValueFrom,
   from,
   lastValueFrom,
+  NEVER,
   Observable,
   of,
   range,
@@ -86,41 +87,40 @@ test.serial('an RpcException arrives whole, and guards and pipes run', async (t)
   }
 })
 
-test.serial(
-  'several values need `streams`, come before an error, and end with the subscription',
-  async (t) => {
-    const ended = gate()
-    const live = () =>
-      new Observable((subscriber) => {
-        subscriber.next('tick')
-        return ended.open
-      })
-    const { alpha, proxy } = await pair(
-      t,
-      {
-        many: [MessagePattern('many'), () => range(0, 3000)],
-        fails: [
-          MessagePattern('fails'),
-          () =>
-            concat(
-              of(1, 2),
-              throwError(() => new RpcException('late')),
-            ),
-        ],
-        live: [MessagePattern({ cmd: 'live' }), live],
-      },
-      { streams: ['many', 'fails', { cmd: 'live' }] },
-    )
-    t.deepEqual(await all(proxy.send('many', 0)), [...Array(3000).keys()])
-    t.regex((await errorOf(new ZmqnetClient(alpha).send('many', 0))).message, /several values; .*"streams"/)
-    const seen = []
-    await new Promise((end) =>
-      proxy.send('fails', 0).subscribe({ next: (n) => seen.push(n), error: end }),
-    ).then((error) => t.deepEqual([seen, error], [[1, 2], { status: 'error', message: 'late' }]))
-    t.is(await firstValueFrom(proxy.send({ cmd: 'live' }, 0)), 'tick')
-    await ended.opened
-  },
-)
+test.serial('the values of a stream come before its error, and end with the subscription', async (t) => {
+  const ended = gate()
+  const live = () =>
+    new Observable((subscriber) => {
+      subscriber.next('tick')
+      return ended.open
+    })
+  const { alpha, proxy } = await pair(
+    t,
+    {
+      many: [MessagePattern('many'), () => range(0, 3000)],
+      fails: [
+        MessagePattern('fails'),
+        () =>
+          concat(
+            of(1, 2),
+            throwError(() => new RpcException('late')),
+          ),
+      ],
+      live: [MessagePattern({ cmd: 'live' }), live],
+    },
+    { streams: ['many', 'fails', { cmd: 'live' }] },
+  )
+  t.deepEqual(await all(proxy.send('many', 0)), [...Array(3000).keys()])
+  t.deepEqual(await all(new ZmqnetClient(alpha).send('many', 0)), [...Array(3000).keys()])
+  // A caller that is no proxy of today accepts no list.
+  t.regex((await t.throwsAsync(alpha.call('many', 0))).message, /several values; .*"streams"/)
+  const seen = []
+  await new Promise((end) =>
+    proxy.send('fails', 0).subscribe({ next: (n) => seen.push(n), error: end }),
+  ).then((error) => t.deepEqual([seen, error], [[1, 2], { status: 'error', message: 'late' }]))
+  t.is(await firstValueFrom(proxy.send({ cmd: 'live' }, 0)), 'tick')
+  await ended.opened
+})
 
 test('the values that wait for a reader have a limit', async (t) => {
   let count = 0
@@ -269,3 +269,35 @@ test.serial(
     await t.throwsAsync(alpha.call('same'), { code: 'CLOSED' })
   },
 )
+
+test.serial('an Observable that stays open fails with a hint about `streams`', async (t) => {
+  const { proxy } = await pair(
+    t,
+    {
+      one: [MessagePattern('one'), () => concat(of(1), NEVER)],
+      two: [MessagePattern('two'), () => concat(of(1, 2), NEVER)],
+    },
+    { deadline: 500 },
+  )
+  const { code, message } = await errorOf(proxy.send('one', 0))
+  t.deepEqual([code, /complete\(\).*"streams"$/.test(message)], ['TIMEOUT', true])
+  t.regex((await errorOf(proxy.send('two', 0))).message, /several values; .*"streams"/)
+})
+
+test.serial('a wildcard of MQTT, and an event for a @MessagePattern, warn once', async (t) => {
+  const warnings = []
+  const { warn } = Logger.prototype
+  Logger.prototype.warn = (text) => void warnings.push(text)
+  t.teardown(() => Object.assign(Logger.prototype, { warn }))
+  const { alpha, proxy } = await pair(t, {
+    wild: [EventPattern('lamps/+/on'), () => {}],
+    plain: [EventPattern('c++'), () => {}],
+    verb: [MessagePattern('sum'), () => 1],
+  })
+  await all(proxy.send('sum', 0))
+  await until(() => alpha.peers()[0].handles.includes('sum'), 'the verb is known')
+  for (const pattern of ['c++', 'nobody', 'sum', 'sum', 'sum']) await all(proxy.emit(pattern, 0))
+  t.is(warnings.length, 2)
+  t.regex(warnings[0], /"lamps\/\+\/on" matches only itself/)
+  t.regex(warnings[1], /^"sum" has a @MessagePattern.*@EventPattern/)
+})
