@@ -66,3 +66,27 @@ test('a worker with direct sockets can be terminated', async (t) => {
   const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
   t.is(out, 'the program goes on\n')
 })
+
+test('a node in a thread of Nitro takes direct sockets, and elsewhere the log names that option', async (t) => {
+  const worker = `
+    import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
+      const { parentPort, workerData } = require('node:worker_threads')
+      const lines = []
+      const log = { debug() {}, info: (line) => lines.push(line), warn() {}, error() {} }
+      const node = await createNode({ name: 'alpha', peers: ${JSON.stringify(await peersOf(['alpha']))}, log, ...workerData })
+      const { sockets } = node.status()
+      if (sockets === 'libzmq') await node.close()
+      parentPort.postMessage(sockets + ' ' + lines.some((line) => line.includes('worker.terminate()')))
+    })`
+  const program = `(async () => {
+    const nitro = { NITRO_DEV_WORKER_ID: '1' }
+    for (const [env, workerData] of [[nitro], [nitro, { sockets: 'libzmq' }], [{}]]) {
+      const options = { eval: true, env: { ...process.env, ...env }, workerData }
+      const worker = new (require('node:worker_threads').Worker)(${JSON.stringify(worker)}, options)
+      console.log(...(await require('node:events').once(worker, 'message')))
+      await worker.terminate()
+    }
+  })()`
+  const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
+  t.is(out, 'direct false\nlibzmq false\nlibzmq true\n')
+})

@@ -1,4 +1,4 @@
-/** The code of the guide to frameworks does what the guide says. Next.js itself does not run here. */
+/** The code of the guide to frameworks does what the guide says. Next.js and Vite do not run here. */
 
 import { existsSync } from 'node:fs'
 import { evaluate, libraryFor, testPage } from '../page.ts'
@@ -20,6 +20,13 @@ testPage('docs/guides/frameworks.md', {
   'next.config.mjs': async (t, code) => {
     const { value } = await evaluate(t, code.replace('export default', 'const config ='), {}, 'config')
     t.true(existsSync(value.outputFileTracingIncludes['/**'][0].replace('**', 'manifest.json')))
+  },
+  'src/worker.js': async (t, code) => {
+    const scope = { globalThis: {} }
+    const first = await evaluate(t, code, scope, 'node')
+    const edited = await evaluate(t, code.replace('250', '300'), scope, 'node')
+    t.true(first.value === edited.value)
+    t.like(await first.value.call('price', 'tea'), { cents: 300 })
   },
   'Fastify()': async (t, code) => {
     await shop(t)
