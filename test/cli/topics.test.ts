@@ -191,3 +191,9 @@ test('publish --until group:NAME asks for that group, whose name may have a colo
   t.deepEqual([exitCode, asked[0][2].until], [0, { group: 'eu:mail' }])
   t.like(await publish(['x', '1', '--until', 'group:']), { exitCode: 2, asked: [] })
 })
+
+test('publish takes headers as call does, and a wait for its node', async (t) => {
+  const argv = ['x', '1', '-H', 'tenant: acme', '--header', 'a=b', '--wait', '1m']
+  const { asked } = await publish(argv, { ok: true, acked: [], behind: [] })
+  t.deepEqual(asked[0]?.[2], { headers: { tenant: 'acme', a: 'b' }, wait: 60_000 })
+})

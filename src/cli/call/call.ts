@@ -13,6 +13,7 @@ import {
   type Context,
   DURATION,
   FLAG,
+  header,
   invite,
   labelsOf,
   name,
@@ -46,11 +47,7 @@ export const options = {
     coerce: labelsOf,
     describe: 'A label that the node must have, such as gpu=yes; may be repeated',
   },
-  header: {
-    ...TEXTS,
-    coerce: readHeaders,
-    describe: 'A header for the handler, such as tenant=acme; may be repeated',
-  },
+  header,
   input: {
     ...TEXT,
     describe: 'A file to upload to the handler, or - for standard input. Not with --lines or --idempotent',
@@ -114,11 +111,6 @@ export async function run(context: Context<typeof options>): Promise<number> {
   }
   await withNode(context, work, mayJoin)
   return EXIT.done
-}
-
-/** Also accepts "name: value", as curl does. */
-function readHeaders(texts: readonly string[]): Record<string, string> {
-  return labelsOf(texts.map((text) => text.replace(/^([^=:]+):\s*/, '$1=')))
 }
 
 function checkInput({ values, words }: Context<typeof options>): void {

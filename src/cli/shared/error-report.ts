@@ -82,6 +82,8 @@ function classify(error: unknown, io: Io, command?: string): ErrorReport {
   }
   if (error instanceof ZmqnetError) {
     const report = { ...codeAndMessageOf(error, io), exitCode: exitCodeOf(error.code) }
+    const more = (error.issues?.length ?? 0) - 1
+    if (more > 0) return { ...report, hint: `And ${more} more; --json lists all issues` }
     return reasonOfProblem(error.problem) === 'refused' ? { ...report, hint: START_HINT } : report
   }
   const { code, message } = codeAndMessageOf(error, io)

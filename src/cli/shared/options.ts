@@ -131,3 +131,11 @@ export function labelsOf(texts: readonly string[]): Record<string, string> {
   })
   return Object.fromEntries(pairs)
 }
+
+/** Also accepts "name: value", as curl does. */
+export const header = {
+  ...TEXTS,
+  alias: 'H',
+  coerce: (texts: readonly string[]) => labelsOf(texts.map((text) => text.replace(/^([^=:]+):\s*/, '$1='))),
+  describe: 'A header, such as tenant=acme; may be repeated',
+} as const

@@ -26,6 +26,7 @@ import {
   type Context,
   DURATION,
   FLAG,
+  header,
   invite,
   name,
   raw,
@@ -77,6 +78,8 @@ export const publishOptions = {
     describe: 'Wait until the subscribing nodes have it: all, majority or a number; or a group: group:NAME',
     coerce: readUntil,
   },
+  header,
+  wait: { ...DURATION, describe: 'How long to wait for its node to return. Default: 5s' },
   timeout,
   invite,
 } as const
@@ -189,8 +192,8 @@ export async function publish(context: Context<typeof publishOptions>): Promise<
   const { out, values, words } = context
   const [topic = ''] = words
   const value = await valueToPublish(context)
-  const { keep, expiry, until, clear } = values
-  const options = withoutUndefined({ keep, expiry, until, retain: clear || values.retain })
+  const { keep, expiry, until, clear, wait, header: headers } = values
+  const options = withoutUndefined({ keep, expiry, until, wait, headers, retain: clear || values.retain })
   return await withNode(context, async (client, call) => {
     await client.ping(call)
     if (values.lines)

@@ -75,7 +75,9 @@ const SUBSCRIBE_OPTIONS = new KnownOptionNames(
   'subscribe()',
   'history retained as self onGap signal group concurrency prefetch orderBy',
 )
-const PUBLISH_OPTIONS = new KnownOptionNames('publish()', 'headers retain keep expiry until whenSlow')
+const PUBLISH_OPTIONS = new KnownOptionNames('publish()', 'headers retain keep expiry until whenSlow', {
+  inner: 'wait',
+})
 const KEEP_OPTIONS = new KnownOptionNames('keepFor()', 'keep persist group')
 const READ_OPTIONS = new KnownOptionNames('retained()', 'as')
 
