@@ -21,7 +21,7 @@ function shown(value: unknown): string {
   return text.length > MAX_SHOWN_CHARACTERS ? `${clip(text, MAX_SHOWN_CHARACTERS)}...` : text
 }
 
-/** States a requirement: `"timeout" must be a number; found the string "5"`. A phrase as `name` is not quoted. */
+/** States a requirement: `"timeout" must be a number; found the string "5"`. A phrase is not quoted. */
 export function mustBe(name: string, rule: string, value: unknown): string {
   const subject = name.includes(' ') ? name : `"${name}"`
   return `${subject} must be ${rule}; found ${typeof value === 'string' ? 'the string ' : ''}${shown(value)}`

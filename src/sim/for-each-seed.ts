@@ -110,7 +110,7 @@ function seedsOf(options: SeedOptions): { readonly from: number; readonly count:
     ...validateWholeNumber('traceLines', traceLines),
     ...(envSeed === undefined || /^\d{1,10}$/.test(envSeed)
       ? []
-      : [`ZMQNET_SEED is a whole number, not "${envSeed}"`]),
+      : [`ZMQNET_SEED must be a whole number; found the string "${envSeed}"`]),
   ])
   return envSeed === undefined ? { from, count } : { from: Number(envSeed), count: 1 }
 }

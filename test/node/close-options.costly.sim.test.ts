@@ -114,10 +114,10 @@ for (const kind of ['node', 'client']) {
     const code = 'INVALID_ARGUMENT'
     await t.throwsAsync(party.close({ background: 'yes' }), {
       code,
-      message: /"background" is true or false/,
+      message: /"background" must be true or false/,
     })
     for (const signal of [5000, null, new AbortController()])
-      await t.throwsAsync(party.close({ signal }), { code, message: /"signal" is an AbortSignal/ })
+      await t.throwsAsync(party.close({ signal }), { code, message: /"signal" must be an AbortSignal/ })
     a.handle('open', () => true)
     t.true(await sim.settle(party.call('open', 0, { to: 'a' })))
   })

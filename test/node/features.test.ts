@@ -5,7 +5,7 @@
 
 import test from 'ava'
 import type { Node } from '../../src/index.ts'
-import { answer, LongPoll } from '../../src/node/facades/wire.ts'
+import { answer, LongPoll } from '../../src/node/facades/calls.ts'
 import { hostOf } from '../../src/node/host.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { errorOf, LogLines, peersOf, startMesh, startNode } from '../support/mesh.ts'
@@ -62,8 +62,8 @@ test('a repeated task follows simulated time, goes on when it fails, and ends wh
   await sim.settle(alpha.close())
   await sim.run(1000)
   t.deepEqual(runs, { good: 10, throws: 11, rejects: 11 })
-  t.throws(() => alpha.every(0, () => {}), { message: /"ms" is milliseconds above 0/ })
-  t.throws(() => alpha.every(1, 5 as never), { message: /it is number, not a function/ })
+  t.throws(() => alpha.every(0, () => {}), { message: /"ms" must be a number of milliseconds from 1/ })
+  t.throws(() => alpha.every(1, 5 as never), { message: /the task must be a function; found 5/ })
 })
 
 test('a node refuses at once what it cannot tell the others, and they learn what comes later', async (t) => {
@@ -106,7 +106,7 @@ test('a broadcast to some peers asks only them, and says what is missing', async
   for (const [to, message] of [
     [['nobody'], /^Cannot broadcast "who" to "nobody": there is no such peer; the peers are bravo/],
     [['alpha'], /a broadcast goes to others/],
-    ['bravo', /"to" is an array of names, not bravo/],
+    ['bravo', /"to" must be a list of names; found the string "bravo"/],
   ] as const) {
     const error = await errorOf(t, alpha.broadcast('who', 1, { to: to as never }))
     t.is(error.code, 'INVALID_ARGUMENT')

@@ -116,7 +116,7 @@ test.serial('wrong options and a wrong variable are told together', async (t) =>
   await t.throwsAsync(forEachSeed({ from: -1, count: 0 }, unlucky), {
     code: 'INVALID_ARGUMENT',
     message:
-      'Cannot play the seeds: from is a whole number from 0, not -1; count is a whole number from 1, not 0; ' +
-      'ZMQNET_SEED is a whole number, not "seven"',
+      'Cannot play the seeds: from must be a whole number from 0; found -1; count must be a whole number from 1; found 0; ' +
+      'ZMQNET_SEED must be a whole number; found the string "seven"',
   })
 })

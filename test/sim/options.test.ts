@@ -4,25 +4,25 @@ import test from 'ava'
 import { type SimOptions, simulate } from '../../src/sim/index.ts'
 
 const CASES: readonly (readonly [string, object, string])[] = [
-  ['no seed', { seed: undefined }, 'seed is a whole number, not undefined'],
-  ['half a seed', { seed: 0.5 }, 'seed is a whole number, not 0.5'],
+  ['no seed', { seed: undefined }, 'seed must be a whole number; found undefined'],
+  ['half a seed', { seed: 0.5 }, 'seed must be a whole number; found 0.5'],
   ['no nodes', { nodes: [] }, 'nodes is a list of 1 to 256 names'],
   ['one name that is no list', { nodes: 'alpha' }, 'nodes is a list of 1 to 256 names'],
   ['a name twice', { nodes: ['alpha', 'alpha'] }, 'two simulated nodes are called "alpha"'],
-  ['a tick of nothing', { tickMs: 0 }, 'tickMs is a whole number from 10, not 0'],
-  ['no room', { queueBytes: -1 }, 'queueBytes is a whole number from 1, not -1'],
+  ['a tick of nothing', { tickMs: 0 }, 'tickMs must be a whole number from 10; found 0'],
+  ['no room', { queueBytes: -1 }, 'queueBytes must be a whole number from 1; found -1'],
   ['a typing error', { tick: 100 }, '"tick" is not an option'],
   ['a setup that is no function', { setup: 'greet' }, 'setup is a function'],
-  ['a loss of 30', { network: { loss: 30 } }, 'loss is a probability, not 30'],
+  ['a loss of 30', { network: { loss: 30 } }, 'loss must be a probability; found 30'],
   [
     'a delay that is no range',
     { network: { delayMs: 5 } },
-    'delayMs is a range of whole milliseconds, not [5, undefined]',
+    'delayMs must be a range of whole milliseconds; found [5, undefined]',
   ],
   [
     'a delay backwards',
     { network: { delayMs: [9, 1] } },
-    'delayMs is a range of whole milliseconds, not [9, 1]',
+    'delayMs must be a range of whole milliseconds; found [9, 1]',
   ],
   ['an unknown fault', { network: { jitter: 1 } }, '"jitter" is not a property of a network'],
   [
@@ -33,7 +33,7 @@ const CASES: readonly (readonly [string, object, string])[] = [
   [
     'a clock that stands',
     { clocks: { alpha: { rate: 0 } } },
-    'clocks.alpha.rate is a number from 0.1 to 10, not 0',
+    'clocks.alpha.rate must be a number from 0.1 to 10; found 0',
   ],
 ]
 
@@ -51,8 +51,8 @@ test('all faults are told together', async (t) => {
   const options = { seed: Number.NaN, nodes: ['Alpha'], tickMs: 1 }
   await t.throwsAsync(simulate(options), {
     message:
-      'Cannot make this simulation: seed is a whole number, not NaN; ' +
-      '"Alpha" is not a name for a simulated node: use lower case; tickMs is a whole number from 10, not 1',
+      'Cannot make this simulation: seed must be a whole number; found NaN; ' +
+      '"Alpha" is not a name for a simulated node: use lower case; tickMs must be a whole number from 10; found 1',
   })
 })
 
@@ -60,15 +60,15 @@ test('wrong numbers at run time are refused, and nothing happens', async (t) => 
   await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   const { now } = sim
   await t.throwsAsync(sim.run(-5), {
-    message: 'Cannot run the simulation: the time is a whole number from 0, not -5',
+    message: 'Cannot run the simulation: the time must be a whole number from 0; found -5',
   })
   t.throws(() => sim.stall('alpha', Number.NaN), {
-    message: /^Cannot stall "alpha": the time is a whole number/,
+    message: /^Cannot stall "alpha": the time must be a whole number/,
   })
   t.throws(() => sim.skew('alpha', { rate: 100, monotonicJumpMs: -1 }), {
     message:
-      'Cannot skew the clocks of "alpha": rate is a number from 0.1 to 10, not 100; ' +
-      'monotonicJumpMs is a whole number from 0, not -1',
+      'Cannot skew the clocks of "alpha": rate must be a number from 0.1 to 10; found 100; ' +
+      'monotonicJumpMs must be a whole number from 0; found -1',
   })
   t.is(sim.now, now)
   t.deepEqual([...new Set(Object.values(sim.injected))], [0])

@@ -147,7 +147,7 @@ test('faults can be changed at any time', async (t) => {
   const before = sim.now
   await sim.settle(sim.node('alpha').call('greet', 'you', { to: 'bravo' }))
   t.true(sim.now - before >= 201)
-  t.throws(() => sim.setFaults({ loss: 2 }), { message: /loss is a probability, not 2/ })
+  t.throws(() => sim.setFaults({ loss: 2 }), { message: /loss must be a probability; found 2/ })
 })
 
 test('what is not reached in time is told with the seed and the time', async (t) => {

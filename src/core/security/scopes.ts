@@ -110,7 +110,7 @@ export function validateScopes(scopes: Scopes, allow: readonly string[] | undefi
   for (const kind of KIND_NAMES) {
     const { word, fault: validate } = KINDS[kind]
     const { [kind]: list = [] } = scopes
-    if (!Array.isArray(list)) return `"${kind}" is a list of texts`
+    if (!Array.isArray(list)) return `"${kind}" must be a list of strings`
     for (const scope of list) {
       const why = validate(scope) ?? validateWildcard(kind, scope)
       if (why !== undefined) return `--${kind} ${shellWord(String(scope))} is not valid: ${why}`

@@ -89,7 +89,7 @@ test('an authority refuses scopes that are not valid, void or too large, and rec
   const many = (count, length) => Array.from({ length: count }, (_, index) => `${index}`.padEnd(length, 'x'))
   for (const [options, message] of [
     [{ client: false, read: ['a'] }, /scopes are for clients/],
-    [{ read: 'a/' }, /"read" is a list of texts/],
+    [{ read: 'a/' }, /"read" must be a list of strings/],
     [{ read: ['flags/*'] }, /a prefix has no wildcard/],
     [{ publish: ['shop.*'] }, /the wildcards are/],
     [{ read: [7] }, /it is number/],

@@ -54,7 +54,7 @@ test('a body that does not match the schema is refused before anything runs, and
 test('a handler with wrong options is refused', async (t) => {
   const { sim, alpha } = await pair(() => {})
   const handle = (options: unknown) => () => alpha.handle('greet', () => {}, options as never)
-  t.throws(handle(null), { message: 'Cannot handle "greet": the options are an object, not null' })
+  t.throws(handle(null), { message: 'Cannot handle "greet": the options must be an object; found null' })
   for (const body of [null, 5, {}]) t.throws(handle({ body }), { message: /the schema does not follow/ })
   await sim.close()
 })
@@ -98,9 +98,9 @@ test('a handler sees the id of a call that may run twice', async (t) => {
 
 test('the options of a handler are checked', async (t) => {
   const { sim, alpha } = await pair(() => {})
-  t.throws(() => alpha.handle('x', () => {}, { concurrency: 0 }), { message: /from 1 to 1000, not 0/ })
-  t.throws(() => alpha.handle('x', () => {}, { concurrency: '4' }), { message: /not the text "4"/ })
-  t.throws(() => alpha.use(5 as never), { message: /A middleware is a function, not number/ })
+  t.throws(() => alpha.handle('x', () => {}, { concurrency: 0 }), { message: /from 1 to 1000; found 0/ })
+  t.throws(() => alpha.handle('x', () => {}, { concurrency: '4' }), { message: /found the string "4"/ })
+  t.throws(() => alpha.use(5 as never), { message: /A middleware must be a function; found 5/ })
   await sim.close()
 })
 

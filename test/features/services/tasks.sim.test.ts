@@ -131,8 +131,10 @@ test('V5: a task that throws starts again after 1 s, and then later each time', 
   t.deepEqual(pauses, [1, 2, 4, 8])
   t.is(failures[0], 'task feed: Error: no feed')
   t.throws(() => sim.node('alpha').run('feed', () => {}), { message: /this node has a task of this name/ })
-  t.throws(() => sim.node('alpha').run('x', () => {}, { copies: 0 }), { message: /"copies" is at least 1/ })
-  t.throws(() => sim.node('alpha').run('x', 5 as never), { message: /the task is not a function/ })
+  t.throws(() => sim.node('alpha').run('x', () => {}, { copies: 0 }), {
+    message: /"copies" must be a whole number from 1/,
+  })
+  t.throws(() => sim.node('alpha').run('x', 5 as never), { message: /the task must be a function/ })
   await sim.close()
 })
 
@@ -144,7 +146,7 @@ test('a task with wrong options is refused, and does not keep others from runnin
       message: /"where" has a text for each/,
     })
   t.throws(() => node.run('first', () => {}, null as never), {
-    message: /the options are an object, not null/,
+    message: /the options must be an object; found null/,
   })
   let runs = 0
   node.run('second', () => {

@@ -286,7 +286,7 @@ test('wrong arguments are refused', async (t) => {
   const make = (name: string, doc: unknown) => () => new ZmqnetProvider(node, name, doc as Y.Doc)
   const refused = { name: 'ZmqnetError', code: 'INVALID_ARGUMENT' }
   t.throws(make('settings', new Y.Doc()), { ...refused, message: /already shares a document of this name$/ })
-  t.throws(make('', new Y.Doc()), { ...refused, message: /its name is a text that is not empty$/ })
+  t.throws(make('', new Y.Doc()), { ...refused, message: /its name must be a non-empty string$/ })
   t.throws(make('other', {}), { ...refused, message: /it is not a Y.Doc/ })
   t.is((await failure(sim, alpha.confirmed('most' as 'all'))).code, 'INVALID_ARGUMENT')
   alpha.destroy()

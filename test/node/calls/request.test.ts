@@ -198,29 +198,44 @@ test.serial('an argument that can never work is refused with a sentence that nam
       () => alpha.call('x', undefined, { to: 'nobody' }),
       /on "nobody": there is no such peer; the peers are bravo/,
     ],
-    [() => alpha.call('', undefined, { to: 'bravo' }), /a verb is a string of 1 to 255 bytes/],
-    [() => alpha.call(long, undefined, { to: 'bravo' }), /a verb is a string of 1 to 255 bytes/],
+    [() => alpha.call('', undefined, { to: 'bravo' }), /a verb must be a string of 1 to 255 bytes/],
+    [() => alpha.call(long, undefined, { to: 'bravo' }), /a verb must be a string of 1 to 255 bytes/],
     [
       () => alpha.call(5 as unknown as string, undefined, { to: 'bravo' }),
-      /a verb is a string of 1 to 255 bytes/,
+      /a verb must be a string of 1 to 255 bytes/,
     ],
     [() => alpha.call('x', () => 1, { to: 'bravo' }), /Cannot call "x" on "bravo": .*function/],
     [() => alpha.call('x', { a: [new Set()] }, { to: 'bravo' }), /a Set .* at a\[0\]/],
-    [() => alpha.call('x', 1, { to: 'bravo', timeout: 0 }), /"timeout" is milliseconds above 0.*not 0/],
-    [() => alpha.call('x', 1, { to: 'bravo', timeout: Number.NaN }), /"timeout".*not NaN/],
-    [() => alpha.call('x', 1, { to: 'bravo', retries: -1 }), /"retries" is a whole number from 0.*not -1/],
-    [() => alpha.call('x', 1, { to: 'bravo', retries: 0.5 }), /"retries".*not 0.5/],
-    [() => alpha.call('x', 1, { to: 'bravo', deadline: -5 }), /"deadline".*not -5/],
-    [() => alpha.call('x', 1, { to: 'bravo', signal: {} as AbortSignal }), /"signal" is an AbortSignal/],
-    [() => alpha.call('x', 1, 'bravo' as never), /Cannot call "x": the options are an object, not bravo/],
-    [() => alpha.call('x', 1, { wait: -1 }), /"wait" is milliseconds above 0/],
+    [
+      () => alpha.call('x', 1, { to: 'bravo', timeout: 0 }),
+      /"timeout" must be a number of milliseconds from 1.*found 0/,
+    ],
+    [() => alpha.call('x', 1, { to: 'bravo', timeout: Number.NaN }), /"timeout".*found NaN/],
+    [
+      () => alpha.call('x', 1, { to: 'bravo', retries: -1 }),
+      /"retries" must be a whole number from 0.*found -1/,
+    ],
+    [() => alpha.call('x', 1, { to: 'bravo', retries: 0.5 }), /"retries".*found 0.5/],
+    [() => alpha.call('x', 1, { to: 'bravo', deadline: -5 }), /"deadline".*found -5/],
+    [() => alpha.call('x', 1, { to: 'bravo', signal: {} as AbortSignal }), /"signal" must be an AbortSignal/],
+    [
+      () => alpha.call('x', 1, 'bravo' as never),
+      /Cannot call "x": the options must be an object; found the string "bravo"/,
+    ],
+    [() => alpha.call('x', 1, { wait: -1 }), /"wait" must be a number of milliseconds from 1/],
     [() => alpha.send('x', 1, { to: 5 } as never), /Cannot send "x" to "5": name the peer/],
     [() => alpha.send('x', undefined, { to: 'nobody' }), /to "nobody": there is no such peer/],
-    [() => alpha.send('x', 1, { to: 'bravo', timeout: 1e12 }), /"timeout".*not 1000000000000/],
-    [() => alpha.broadcast(''), /Cannot broadcast "": a verb is a string/],
-    [() => alpha.broadcast('x', 1, { until: 0 }), /"until" is all, majority or a number from 1 on, not 0/],
-    [() => alpha.broadcast('x', 1, { until: 'most' as 'all' }), /"until" is all, majority.*not most/],
-    [() => alpha.broadcast('x', 1, { signal: {} as AbortSignal }), /"signal" is an AbortSignal/],
+    [() => alpha.send('x', 1, { to: 'bravo', timeout: 1e12 }), /"timeout".*found 1000000000000/],
+    [() => alpha.broadcast(''), /Cannot broadcast "": a verb must be a string/],
+    [
+      () => alpha.broadcast('x', 1, { until: 0 }),
+      /"until" must be 'all', 'majority' or a whole number from 1; found 0/,
+    ],
+    [
+      () => alpha.broadcast('x', 1, { until: 'most' as 'all' }),
+      /"until" must be 'all', 'majority'.*found the string "most"/,
+    ],
+    [() => alpha.broadcast('x', 1, { signal: {} as AbortSignal }), /"signal" must be an AbortSignal/],
   ]
   for (const [call, pattern] of calls) {
     const error = await errorOf(t, call())
@@ -234,7 +249,7 @@ test.serial('a verb of zmqnet itself and a handler that is none are refused', as
   const invalid = { code: 'INVALID_ARGUMENT' }
   t.throws(() => alpha.handle('zmqnet.echo', () => 1), { ...invalid, message: /"zmqnet\." are reserved/ })
   t.throws(() => alpha.handle('', () => 1), { ...invalid, message: /1 to 255 bytes/ })
-  t.throws(() => alpha.handle('x', 'y' as never), { ...invalid, message: /the handler is not a function/ })
+  t.throws(() => alpha.handle('x', 'y' as never), { ...invalid, message: /the handler must be a function/ })
 })
 
 test.serial('an attempt that nobody answers is repeated, and the request times out as unknown', async (t) => {

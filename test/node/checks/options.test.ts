@@ -25,12 +25,12 @@ test('anything else is INVALID_ARGUMENT with the name and the value', (t) => {
   for (const value of wrong) {
     const error = t.throws(() => milliseconds('timeout', value as number), { instanceOf: ZmqnetError })
     t.is(error?.code, 'INVALID_ARGUMENT')
-    t.true(error?.message.startsWith('"timeout" is milliseconds'), error?.message)
-    t.true(error?.message.endsWith(`not ${String(value)}`), error?.message)
+    const found = value === '5' ? 'the string "5"' : value?.constructor === Object ? 'an object' : value
+    t.is(error?.message, `"timeout" must be a number of milliseconds from 1 to 604800000; found ${found}`)
   }
   for (const value of [-1, 1.5, 1001, Number.NaN, '3', undefined]) {
     const error = t.throws(() => count('retries', value as number), { instanceOf: ZmqnetError })
     t.is(error?.code, 'INVALID_ARGUMENT')
-    t.regex(error?.message ?? '', /^"retries" is a whole number from 0 to 1000, not /)
+    t.regex(error?.message ?? '', /^"retries" must be a whole number from 0 to 1000; found /)
   }
 })

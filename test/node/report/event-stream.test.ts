@@ -80,7 +80,7 @@ test('a listener gets the events of its kind until it is removed, and one that t
   stream.on('peer:left', ({ peer }) => seen.push(peer))
   stream.push(event('d'))
   t.deepEqual(seen, ['a'])
-  t.throws(() => stream.on('peer:left', 'x' as never), { message: /the listener is not a function/ })
+  t.throws(() => stream.on('peer:left', 'x' as never), { message: /the listener must be a function/ })
 })
 
 test('a loop that is left gives its reader back', async (t) => {

@@ -165,7 +165,7 @@ test('options that are none are told before anything is sent', async (t) => {
   const wrong = { onProgress: 'often' } as object
   t.is(
     (await errorOf(t, alpha.call('greet', undefined, { to: 'bravo', ...wrong }))).message,
-    'Cannot call "greet" on "bravo": "onProgress" is a function, not string',
+    'Cannot call "greet" on "bravo": "onProgress" must be a function; found the string "often"',
   )
   const signal = AbortSignal.abort()
   const aborted = await errorOf(t, alpha.broadcast('greet', undefined, { signal }))

@@ -162,11 +162,11 @@ test('P14: a wrong ttl is an error with its cure, and writes nothing', async (t)
   for (const [write, message] of [
     ...[0, -1, null, '30m', Number.NaN, 1 / 0, {}].map((ttl) => [
       () => store.put('k', 1, { ttl }),
-      /or "keep"/,
+      /'keep', or absent/,
     ]),
-    [() => store.update('k', t.fail, { ttl: '5' }), /or "keep"/],
+    [() => store.update('k', t.fail, { ttl: '5' }), /'keep', or absent/],
     [() => store.delete('k', { ttl: 5 }), /no option "ttl"/],
-    [() => store.transaction({ put: { k: 1 } }, { ttl: new Date() }), /or "keep"/],
+    [() => store.transaction({ put: { k: 1 } }, { ttl: new Date() }), /'keep', or absent/],
     [() => store.transaction({ put: { k: 1 } }, { ttl: { K: 5 } }), /names "K", which is not in "put"/],
     [() => store.transaction({ put: { k: 1 }, ttl: 6 }, { ttl: 5 }), /"ttl" twice/],
     [() => store.transaction({ put: many }, { ttl: 5 }), /counts twice; split it/],

@@ -237,7 +237,7 @@ test('bad options of a group are refused with the cure', async (t) => {
       [{ group: 'a', self: false }, /remove "self"/],
       [{ group: 'a', concurrency: 0 }, /from 1 to 1024/],
       [{ group: 'a', concurrency: 2 }, /give a handler/],
-      [{ group: 'a', orderBy: 'key' }, /"orderBy" is 'topic', or names a header/],
+      [{ group: 'a', orderBy: 'key' }, /"orderBy" must be 'topic', or a header/],
       [{ group: 'a', orderBy: null }, /"orderBy"/],
     ] as const)
       await t.throwsAsync(party.subscribe('a', options as never), { code: 'INVALID_ARGUMENT', message })

@@ -273,7 +273,7 @@ test('prefetch is a whole number, and needs a group', async (t) => {
   const { sim } = await scene(t, [])
   const subscribe = (options) => sim.settle(sim.node('shop').subscribe('orders/+', () => {}, options))
   for (const prefetch of [-1, 1.5, 1025, '8', true, null, Number.NaN]) {
-    const refusal = { code: 'INVALID_ARGUMENT', message: /"prefetch" is a whole number from 0 to 1024/ }
+    const refusal = { code: 'INVALID_ARGUMENT', message: /"prefetch" must be a whole number from 0 to 1024/ }
     await t.throwsAsync(subscribe({ group: 'mail', prefetch }), refusal)
   }
   await subscribe({ prefetch: 8 })

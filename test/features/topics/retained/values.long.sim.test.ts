@@ -237,13 +237,13 @@ test('wrong uses are errors', async (t) => {
   const { sim, write, read, follow } = await scene(t)
   const wrong = [
     [() => write('a', 'x', 1, { expiry: 5 }), /has no "expiry"/],
-    [() => write('a', 'x', 1, { retain: 'yes' }), /"retain" is true or false/],
+    [() => write('a', 'x', 1, { retain: 'yes' }), /"retain" must be true or false/],
     [() => write('a', 'x', Buffer.alloc(2 ** 22 + 1)), /the limit is 4194304/],
     [() => write('a', 'x', 1, { headers: { long: 'x'.repeat(4000) } }), /headers have more than/],
     [() => read('a', 'x/#'), /only for filters/],
-    [() => read('a', 'x', { as: 'xml' }), /"as" is json or text/],
-    [() => follow('a', 'x', { retained: 1 }), /"retained" is true or false/],
-    [async () => sim.node('a').keepFor('#', { persist: 'yes' }), /"persist" is true or false/],
+    [() => read('a', 'x', { as: 'xml' }), /"as" must be 'json' or 'text'/],
+    [() => follow('a', 'x', { retained: 1 }), /"retained" must be true or false/],
+    [async () => sim.node('a').keepFor('#', { persist: 'yes' }), /"persist" must be true or false/],
     [() => sim.settle(sim.node('a').will('x/+', 1)), /only for filters/],
     [() => sim.settle(sim.node('a').will('x', Buffer.alloc(70_000))), /the limit is 65536/],
   ]

@@ -95,6 +95,6 @@ test('a message returns to the group while its command cannot start', async (t) 
 test('prefetch of a worker reaches the group', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   await t.throwsAsync(handleCommand(alpha, { ...SOURCE, prefetch: 1025 }, [process.execPath]), {
-    message: /"prefetch" is a whole number from 0 to 1024, not 1025/,
+    message: /"prefetch" must be a whole number from 0 to 1024; found 1025/,
   })
 })

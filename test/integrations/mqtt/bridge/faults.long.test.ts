@@ -30,13 +30,13 @@ test('wrong arguments of a bridge are refused with the cure, and without the pas
   for (const [given, options, cure] of [
     ['user:secret@127.0.0.1', { topics }, /like mqtt:\/\/HOST:1883/],
     ['mqtt://user:1/secret@127.0.0.1', { topics }, /percent-encode/],
-    [url, undefined, /options are an object/],
-    [url, {}, /"topics" is a filter/],
-    [url, { topics: [] }, /"topics" is a filter/],
+    [url, undefined, /options must be an object/],
+    [url, {}, /"topics" must be a filter/],
+    [url, { topics: [] }, /"topics" must be a filter/],
     [url, { topics: '$SYS/#' }, /belong to the broker/],
     [url, { topics: ['#', 'a/#/b'] }, /is not a filter/],
     [url, { topics: 'a+' }, /is not a filter/],
-    [url, { topics, password: 5 }, /"password" is a text/],
+    [url, { topics, password: 5 }, /"password" must be a string/],
     [url, { topics, tls: { ca: 'no-such-file' } }, /"tls.ca" is neither PEM nor/],
     [url.replace('mqtts', 'mqtt'), { topics, tls: {} }, /begins with mqtts:/],
   ]) {
