@@ -9,6 +9,8 @@ for (const [how, options] of Object.entries({
   'without a due time': () => ({}),
   'with a priority': () => ({ priority: 3 }),
   'with one `at`': (at) => ({ at }),
+  'of which some have `with` or `keepFailed`': (at, index) =>
+    [{ at }, { at, with: { put: { key: index } } }, { at }, { at, keepFailed: 1000 }][index % 4],
 }))
   for (const isAwaited of [false, true])
     test(`jobs ${how} start in the order of ${isAwaited ? 'awaited' : 'concurrent'} adds`, async (t) => {
@@ -16,7 +18,7 @@ for (const [how, options] of Object.entries({
       await jobs.add('clock', 0, { id: 'c', delay: 60_000 })
       const { at } = await jobs.get('clock', 'c')
       const producer = isAwaited ? sim.node('store') : await sim.client('w')
-      const add = (id) => producer.jobs.add('v', 0, { id, ...options(at) })
+      const add = (id) => producer.jobs.add('v', 0, { id, ...options(at, ids.indexOf(id)) })
       if (isAwaited) for (const id of ids) await sim.settle(add(id))
       else await sim.settle(Promise.all(ids.map(add)))
       const started = []
