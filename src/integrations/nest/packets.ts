@@ -11,7 +11,10 @@ import type { BodyValue, MessageHeaders } from '../../node/api/messages.ts'
 /** The `code` of a handler error whose `data` is the output of Nest's exception filters. */
 export const NEST_ERROR = 'NEST_ERROR'
 
-/** The header by which a proxy accepts several values in one reply, and the key of their list in it. */
+/**
+ * The header by which a proxy accepts several values in one reply, and the key of their list in it. It
+ * names the verb, so that it has no effect when a handler forwards it.
+ */
 export const VALUES = 'zmqnet.values'
 
 /** Default drain timeout of a closing application. Kubernetes kills a process 30 s after SIGTERM. */

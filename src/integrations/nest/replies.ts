@@ -35,7 +35,9 @@ export function replyOf(
       if (seen.push(value) > (takesList ? MAX_WAITING_VALUES : 1)) refuse()
       else if (seen.length === 2) void Promise.resolve().then(refuse)
     }
-    const complete = (): void => resolve(seen.length > 1 ? { [VALUES]: seen } : seen[0])
+    // A list cannot hold undefined, but a field can.
+    const complete = (): void =>
+      resolve(seen.length > 1 ? { [VALUES]: seen.map((value) => ({ value })) } : seen[0])
     values.pipe(takeUntil(stop)).subscribe({ next, error: reject, complete })
   })
 }

@@ -148,7 +148,7 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
         return itemsOf(this.#run(handler, body, context).pipe(map(bodyOf)), message.signal)
       const values = this.#run(handler, body, context, () => this.#cutOff(context))
       if ((message as InnerContext).job !== undefined) return outcomeOf(context, values)
-      return replyOf(pattern, values.pipe(map(bodyOf)), VALUES in message.headers)
+      return replyOf(pattern, values.pipe(map(bodyOf)), message.headers[VALUES] === pattern)
     }
     this.#node.handle(pattern, answer, concurrency === undefined ? {} : { concurrency })
   }

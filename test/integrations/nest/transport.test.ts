@@ -270,6 +270,13 @@ test.serial(
   },
 )
 
+test.serial('several values may be undefined, and a forwarded header asks for no list', async (t) => {
+  const { bravo, proxy } = await pair(t, { some: [MessagePattern('some'), () => of(1, undefined, 3)] })
+  t.deepEqual(await all(proxy.send('some', 0)), [1, undefined, 3])
+  bravo.handle('relay', (body, { headers }) => bravo.call('some', body, { headers }))
+  t.regex((await errorOf(proxy.send('relay', 0))).message, /several values/)
+})
+
 test.serial('an Observable that stays open fails with a hint about `streams`', async (t) => {
   const { proxy } = await pair(
     t,
