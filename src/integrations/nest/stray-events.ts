@@ -34,7 +34,7 @@ export class StrayEvents {
       .map((group) => group[1])
     if (!isVerb || filters.includes(topicOf(pattern)) || this.#counts.get(pattern) === Infinity) return
     this.#counts.set(pattern, Infinity)
-    const text = `"${pattern}" has a @MessagePattern, which gets no events; to run it, use send() or @EventPattern`
+    const text = `"${pattern}" has a @MessagePattern, which gets no events; use send() or @EventPattern`
     new Logger('ZmqnetClient').warn(text)
   }
 }

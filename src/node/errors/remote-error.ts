@@ -46,7 +46,7 @@ export function wasInterrupted(remote: RemoteError | undefined): boolean {
 }
 
 /** Never throws, although a handler may throw any value. */
-export function packError(thrown: unknown, isJob = false): Packed {
+export function packError(thrown: unknown, withFrames = false): Packed {
   try {
     const { name, code, status, statusCode, data } = Object(thrown) as Readonly<Record<string, unknown>>
     const statuses = [status, statusCode].map(scalarOf)
@@ -57,7 +57,7 @@ export function packError(thrown: unknown, isJob = false): Packed {
       code: typeof code === 'number' ? code : undefined,
       status: statuses.find((each) => typeof each === 'number') ?? statuses[0] ?? statuses[1],
       cause: findSystemCause(thrown),
-      frames: isJob ? readFrames(thrown) : undefined,
+      frames: withFrames ? readFrames(thrown) : undefined,
       ...(INTERRUPTED in Object(thrown) && { isInterrupted: true }),
     }
     const packed = { code: String(scalarOf(code) ?? ''), text: truncate(messageOf(thrown), MAX_TEXT_BYTES) }

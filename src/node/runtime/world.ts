@@ -41,6 +41,8 @@ export interface World {
   readonly warnAtExit?: ((loss: () => string | undefined) => () => void) | undefined
   /** Returns the limit of the JavaScript heap. Absent in the simulator, whose runs must not depend on it. */
   readonly heapBytes?: (() => number) | undefined
+  /** Whether a failed job keeps its stack. Not in the simulator, whose runs must not depend on paths. */
+  readonly keepsStacks?: boolean
   /** Starts LAN discovery. Absent in the simulator. */
   readonly joinLan?: ((deps: LanDeps) => Promise<LanDiscovery>) | undefined
   /** Generates the secret for nonces. Default: `randomBytes` of node:crypto. Only the simulator sets it. */

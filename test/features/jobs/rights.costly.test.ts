@@ -155,11 +155,14 @@ test('an invitation refuses a scope of jobs that would permit nothing, or that "
 
 test.serial('the frames of a failed job reach only a client that may do everything', async (t) => {
   const { hub, clientWith } = await shop(t, { jobs: true })
-  hub.handle('mail', () => Promise.reject(new RangeError('no')))
+  const message = 'no\n    at what looks like a frame'
+  hub.handle('mail', function mail() {
+    throw new RangeError(message)
+  })
   await hub.jobs.add('mail', 0, { id: '1', attempts: 1 })
   const { jobs } = await clientWith({ jobs: ['mail'] })
-  t.deepEqual((await errorOf(t, jobs.result('mail', '1'))).remote, { message: 'no', name: 'RangeError' })
+  t.deepEqual((await errorOf(t, jobs.result('mail', '1'))).remote, { message, name: 'RangeError' })
   t.deepEqual((await jobs.get('mail', '1')).thrown, { name: 'RangeError' })
   t.false(JSON.stringify(await jobs.list('mail', 'failed')).includes('stack'))
-  t.regex((await (await clientWith({ allow: ['*'] })).jobs.get('mail', '1')).thrown.stack, /^at /)
+  t.regex((await (await clientWith({ allow: ['*'] })).jobs.get('mail', '1')).thrown.stack, /^at mail /)
 })

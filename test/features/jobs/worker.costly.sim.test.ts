@@ -142,7 +142,10 @@ test('W11: the worker reports each kind of outcome, behind middleware and schema
   await sim.settle(Promise.all(runs.map((run) => start(run, run))))
   t.deepEqual(await ask({ runs }), [
     ...Object.values(cases).map(([, report]) => report),
-    failed('The body does not match the schema of "work": unknown', true),
+    {
+      ...failed('The body does not match the schema of "work": unknown', true),
+      thrown: { issues: [{ message: 'unknown', path: [] }] },
+    },
   ])
   t.deepEqual(seen, Array(runs.length - 1).fill(3))
   t.is(logged(/The job "unencodable" of "work" is done, but its result is dropped/), 1)
