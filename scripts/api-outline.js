@@ -15,7 +15,7 @@ export const SUBJECTS = {
   'Calls and messages': `CallOptions Recipient Handler HandlerContext HandleOptions Middleware StandardSchema
     BodyValue MessageHeaders Progress SendOptions Receipt BroadcastOptions BroadcastResult MissingReason
     MessageResult`,
-  'Jobs, streams and tasks': 'MapOptions Mapped StreamOptions Task ExclusiveTask RunOptions ServiceView',
+  'Maps, streams and tasks': 'MapOptions Mapped StreamOptions Task ExclusiveTask RunOptions ServiceView',
   Topics: `PublishOptions Published ReadOptions SubscribeOptions TopicSubscription About Received Gap
     GroupOptions GroupGap GapReason KeepOptions WillOptions`,
   'The store': `Store StoreOptions WriteOptions StoredValue StoreEntry ListOptions StorePage StoreTransaction
@@ -67,6 +67,65 @@ export const MEMBERS = {
     'name node call map stream publish subscribe retained store jobs send message ping status services close',
   NodeOptions: `name network seeds peers discover bind advertise invite insecure log labels needs store
     storeId jobs stateDir`,
+}
+
+/** The types whose methods have headings, with the guide to each method. */
+export const GUIDES = {
+  Node: {
+    others: 'guides/calls.md',
+    ready: 'operate/connect.md',
+    close: 'guides/failures.md#shut-down-gracefully',
+    use: 'guides/calls.md#run-code-around-every-handler',
+    send: 'guides/calls.md#send-one-way-or-ask-all-nodes',
+    broadcast: 'guides/calls.md#send-one-way-or-ask-all-nodes',
+    map: 'guides/calls.md#work-through-a-long-list',
+    stream: 'guides/streams.md',
+    run: 'guides/locks.md#keep-a-task-running-somewhere',
+    publish: 'guides/topics.md',
+    subscribe: 'guides/topics.md',
+    retained: 'guides/topics.md#give-a-late-subscriber-the-current-value',
+    keepFor: 'guides/groups.md#keep-messages-while-no-worker-runs',
+    will: 'guides/topics.md#show-whether-a-node-is-online',
+    defineTopic: 'guides/calls.md#check-bodies-at-run-time',
+    members: 'operate/monitor.md',
+    peers: 'operate/monitor.md',
+    status: 'operate/monitor.md',
+    on: 'operate/monitor.md',
+    events: 'operate/monitor.md',
+    announce: 'start/concepts.md',
+    setLabels: 'guides/calls.md#choose-the-worker',
+    every: 'guides/locks.md#repeat-something-on-each-node',
+    forget: 'operate/troubleshoot.md',
+    reload: 'operate/connect.md#list-the-members-in-a-file',
+  },
+  Client: {
+    others: 'guides/clients.md',
+    message: 'start/messages.md',
+  },
+  Store: {
+    others: 'guides/store.md',
+    list: 'guides/store.md#list-keys-and-follow-their-changes',
+    watch: 'guides/store.md#list-keys-and-follow-their-changes',
+    update: 'guides/store.md#change-a-value-that-others-change-too',
+    transaction: 'guides/store.md#change-a-value-that-others-change-too',
+    increment: 'guides/store.md#limit-a-rate',
+    touch: 'guides/store.md#keep-a-session-while-it-is-used',
+    lock: 'guides/locks.md',
+    unlock: 'guides/locks.md',
+    export: 'guides/store.md#make-a-backup-or-move-to-another-engine',
+    import: 'guides/store.md#make-a-backup-or-move-to-another-engine',
+  },
+  Jobs: {
+    others: 'guides/jobs.md',
+    cancel: 'guides/jobs.md#run-a-job-later',
+    list: 'guides/jobs.md#retry-a-job-that-fails',
+    retry: 'guides/jobs.md#retry-a-job-that-fails',
+    promote: 'guides/jobs.md#retry-a-job-that-fails',
+    pause: 'guides/jobs.md#limit-or-pause-a-queue',
+    resume: 'guides/jobs.md#limit-or-pause-a-queue',
+    limit: 'guides/jobs.md#limit-or-pause-a-queue',
+    status: 'operate/jobs.md',
+  },
 }
 
 /** Exports that only programs of release 0.1 need. The page names them, and leaves the rest to the editor. */

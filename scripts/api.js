@@ -10,7 +10,7 @@ import { join, normalize } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { SyntaxKind } from 'typescript/unstable/ast'
 import { API, SymbolFlags } from 'typescript/unstable/sync'
-import { ENTRIES, INTRODUCTION, MEMBERS, NOTES, ONLY_NAMED, SUBJECTS } from './api-outline.js'
+import { ENTRIES, GUIDES, INTRODUCTION, MEMBERS, NOTES, ONLY_NAMED, SUBJECTS } from './api-outline.js'
 import {
   commentOf,
   declarationsOf,
@@ -118,7 +118,7 @@ class Page {
     }
     const paragraphs = comment.split(/\n\s*\n/).filter((text) => text !== '')
     const members = this.#describeMembers(symbol)
-    const content = members.length > 0 ? members.join('\n') : this.#describeWhole(declarations)
+    const content = members.length > 0 ? members.join('\n').trimStart() : this.#describeWhole(declarations)
     return [`### ${symbol.name}`, ...paragraphs.map((text) => wrap(prose(text))), content]
   }
 
@@ -138,7 +138,7 @@ class Page {
     const lines = declarations.map((node) => this.#signatures.of(node))
     if (kind !== SyntaxKind.FunctionDeclaration)
       return wrap(code(lines[0].replace(/^(?:type|interface) \w+ (?:= )?/, '')))
-    return ['```ts', ...lines.map((line) => wrap(line, '  ')), '```'].join('\n')
+    return fence('ts', lines.map((line) => wrap(line, '  ')).join('\n'))
   }
 
   /** One type of a union whose types differ in `kind`. */
@@ -156,25 +156,42 @@ class Page {
 
   #describeMembers(symbol) {
     const lines = []
+    const methods = []
     const shared = new Map()
     for (const { name, declarations, isOptional } of inOrder(this.#membersOf(symbol), MEMBERS[symbol.name])) {
       const current = declarations.filter((node) => !commentOf(node).startsWith('@deprecated'))
       for (const node of declarations)
         if (!current.includes(node)) this.#deprecate(`${symbol.name}.`, name, node)
       const text = this.#describeMember(current, isOptional)
+      const isMethod =
+        symbol.name in GUIDES && current.some((node) => /^\w+(?:: )?[<(]/.test(this.#signatures.of(node)))
       // Equal short lines are the same member only when they have the same source.
       const key =
         text.length > 80 ? text : `${text} ${current[0]?.getSourceFile().fileName} ${current[0]?.pos}`
       const owner = this.#described.get(key)
       if (current.length === 0) continue
       if (owner !== undefined) shared.set(owner, [...(shared.get(owner) ?? []), name])
+      else if (isMethod) methods.push(this.#describeMethod(symbol.name, name, current))
       else lines.push(text)
       this.#described.set(key, owner ?? symbol.name)
     }
     const references = [...shared].map(
       ([owner, names]) => `- As in ${link(owner)}: ${names.sort().map(code).join(', ')}.`,
     )
-    return [...references.map((line) => wrap(line, '  ')), ...lines]
+    return [...references.map((line) => wrap(line, '  ')), ...lines, ...methods]
+  }
+
+  /** The description is on the first overload, from which editors take it for the others too. */
+  #describeMethod(owner, name, declarations) {
+    const [description, example] = commentOf(declarations[0]).split(/\s*@example\n/)
+    const guide = GUIDES[owner][name] ?? GUIDES[owner].others
+    const signatures = declarations.map((node) => wrap(this.#signatures.of(node), '  '))
+    return [
+      `\n#### ${owner.toLowerCase()}.${name}`,
+      fence('ts', signatures.join('\n')),
+      wrap(`${prose(description)} See the [guide](../${guide}).`),
+      ...(example === undefined ? [] : [fence('js', example.replace(/^ /gm, ''))]),
+    ].join('\n\n')
   }
 
   /** Each signature has a line of its own, unless it shares the comment of the one before. */
@@ -234,6 +251,10 @@ function wordsOf(text) {
 
 function code(text) {
   return `\`${text}\``
+}
+
+function fence(language, text) {
+  return `\`\`\`${language}\n${text}\n\`\`\``
 }
 
 function link(title) {

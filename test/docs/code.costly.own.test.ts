@@ -22,6 +22,8 @@ declare const createNode: typeof import('zmqnet').createNode, connect: typeof im
 `
 /** Other names, files and packages come from the test of the page, which fails when one is missing. */
 const UNKNOWN = /error TS(?:2304|2552|2593|2834|2835|18004|2307: Cannot find module '(?!zmqnet))/
+/** The examples of the API reference have no such test. */
+const isFault = (line: string): boolean => line.includes('reference api.md') || !UNKNOWN.test(line)
 
 const OPTIONS = {
   target: 'es2023',
@@ -51,11 +53,13 @@ test('the JavaScript of the manual agrees with the types', async (t) => {
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
   writeFileSync(join(folder, 'names.d.ts'), NAMES)
   writeFileSync(join(folder, 'planted.mjs'), "await node.publish('a', 1, { retian: true })")
-  for (const { page, line, language, code } of scripts)
+  const examples = blocksIn('docs/reference/api.md', 'js')
+  t.true(examples.length >= 15)
+  for (const { page, line, language, code } of [...scripts, ...examples])
     writeFileSync(join(folder, `${page.replaceAll('/', ' ')} line ${line}.m${language}`), code)
   const tsc = resolve('node_modules/typescript/bin/tsc')
   const { out } = await runToEnd(process.execPath, [tsc, '--project', folder], { cwd: folder })
-  const errors = out.split('\n').filter((line) => line.includes('error TS') && !UNKNOWN.test(line))
+  const errors = out.split('\n').filter((line) => line.includes('error TS') && isFault(line))
   t.deepEqual(
     errors.map((line) => (line.startsWith('planted.mjs') ? 'planted' : line)),
     ['planted'],

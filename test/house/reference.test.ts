@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { Authority, DEFAULT_CLIENT_ALLOW } from '../../src/keys/authority.ts'
 
-const PAGE = readFileSync('docs/reference/api.md', 'utf8')
+const PAGE = readFileSync('docs/reference/api.md', 'utf8').replace(/^```js$.*?^```$/gms, '')
 
 /** The types of TypeScript and Node.js that the page may use. */
 const KNOWN =
@@ -41,7 +41,10 @@ function undefinedTypes(page: string): string[] {
 
 test('the reference has no numbers of clauses or rules, no files of the source and no tags', (t) => {
   t.deepEqual(matchesOf(PAGE, /\b[A-Z]\d{1,2}\b|\b(?:[Cc]lause|[Rr]ule)s? \w?\d/g), [])
-  t.deepEqual(matchesOf(PAGE, /[\w-]+\.m?ts\b|\bsrc\/|this\.#|@internal|@deprecated|\/\*\*| \/\/ /g), [])
+  t.deepEqual(
+    matchesOf(PAGE, /[\w-]+\.m?ts\b|\bsrc\/|this\.#|@internal|@example|@deprecated|\/\*\*| \/\/ /g),
+    [],
+  )
 })
 
 test('the reference uses no type that it does not define', (t) => {

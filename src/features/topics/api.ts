@@ -181,8 +181,12 @@ export type WillOptions = Pick<PublishOptions, 'retain' | 'headers'>
 /** The topic methods of clients and nodes. */
 export interface TopicsOfClient<Topics = AnyTopics> {
   /**
-   * Joins a group as a worker: each message on a matching topic goes to one worker that has a free slot.
-   * Without `onMessage`, use `for await`.
+   * Calls `onMessage` for each new message on a topic that matches the filter. If it returns a promise, the
+   * next message waits until that settles. Without `onMessage`, use `for await`. With `group`, the
+   * subscription is a worker of that group: each message goes to one worker that has a free slot.
+   * @example
+   * await node.subscribe('site/+/temperature', (value, { topic }) => console.log(topic, value))
+   * await node.subscribe('orders/+', (order) => console.log(order), { group: 'mail', concurrency: 4 })
    */
   subscribe<Filter extends string>(
     filter: Filter,
@@ -193,10 +197,6 @@ export interface TopicsOfClient<Topics = AnyTopics> {
     filter: Filter,
     options: GroupOptions<ValueOf<Topics, Filter>>,
   ): Promise<TopicSubscription<ValueOf<Topics, Filter>, Received<ValueOf<Topics, Filter>> & GroupAbout>>
-  /**
-   * Calls `onMessage` for each new message on a topic that matches the filter. If it returns a promise, the
-   * next message waits until that settles. Without `onMessage`, use `for await`.
-   */
   subscribe<Filter extends string>(
     filter: Filter,
     onMessage: (value: ValueOf<Topics, Filter>, about: About) => unknown,
@@ -208,14 +208,17 @@ export interface TopicsOfClient<Topics = AnyTopics> {
   ): Promise<TopicSubscription<ValueOf<Topics, Filter>>>
   /**
    * Publishes a value. By default it does not wait for subscribers, unless the program publishes so fast that
-   * even the fastest one cannot keep up.
+   * even the fastest one cannot keep up. With `retain`, the value `undefined` clears the topic's retained
+   * value.
+   * @example
+   * await node.publish('site/hall/temperature', 21.5, { retain: true })
+   * await node.publish('orders/new', { id: 7 }, { until: { group: 'mail' } })
    */
   publish<Topic extends keyof Topics & string>(
     topic: Topic,
     value: Topics[Topic],
     options?: PublishOptions,
   ): Promise<Published>
-  /** Clears the retained value of a topic. */
   publish(
     topic: keyof Topics & string,
     value: undefined,
@@ -231,14 +234,12 @@ export interface TopicsOfClient<Topics = AnyTopics> {
 /** The topic methods of nodes, including those that clients do not have. */
 export interface TopicsOfNode<Topics = AnyTopics> extends TopicsOfClient<Topics> {
   /**
-   * Keeps the backlog of every group with this name, whatever its filter, from its first worker until this
-   * node closes. Tracks at most 100 groups per name, and warns if there are more.
+   * With a filter, keeps the retained values of matching topics for other nodes, and the recent messages of
+   * each publisher and topic, even after the publisher is gone. A number is shorthand for `{ keep }`. With
+   * only `group`, keeps the backlog of every group with this name, whatever its filter, from its first worker
+   * until this node closes. It tracks at most 100 groups per name, and warns if there are more.
    */
   keepFor(options: { readonly group: string }): void
-  /**
-   * Keeps the retained values of matching topics for other nodes, and the recent messages of each publisher
-   * and topic, even after the publisher is gone. A number is shorthand for `{ keep }`.
-   */
   keepFor(filter: string, options?: KeepOptions | number): void
   /**
    * Registers a value to publish when this node ends: immediately when it closes, or by another member 5 s
