@@ -40,11 +40,13 @@ const PROGRAMS = {
 /** On Windows, these may be programs of WSL or Git, which take other paths. */
 const POSIX_PROGRAMS = ['bash', 'openssl']
 
-type Feature = keyof typeof LACKS | keyof typeof PROGRAMS
+type Feature = keyof typeof LACKS | keyof typeof PROGRAMS | 'pyzmq'
 
 function findLack(feature: Feature): string | false {
   if (IS_WINDOWS && POSIX_PROGRAMS.includes(feature)) return `Windows has no ${feature}`
-  LACKS[feature] ??= probe(feature, PROGRAMS[feature]).code !== 0 && `${feature} is not installed`
+  const [program, args] =
+    feature === 'pyzmq' ? ['python3', ['-c', 'import zmq, msgpack']] : [feature, PROGRAMS[feature]]
+  LACKS[feature] ??= probe(program, args).code !== 0 && `${feature} is not installed`
   return LACKS[feature]
 }
 

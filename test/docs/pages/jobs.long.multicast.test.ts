@@ -104,6 +104,20 @@ testPage(
       await relay()
       t.deepEqual((await pool.query('SELECT error IS NULL AS waits FROM outbox')).rows, [{ waits: false }])
     },
+    convertPage: async (t, code) => {
+      const { node } = await shop(t)
+      const lines = []
+      let shown = signal()
+      const log = (line) => lines.push(line) && shown.resolve()
+      // Each page waits until the one before is shown, so that the watch misses none.
+      const convertPage = async (page) => {
+        if (lines.length < page - 1) await shown.promise
+        shown = signal()
+      }
+      const { value: id } = await evaluate(t, code, { node, convertPage, console: { log } }, 'id')
+      t.deepEqual(lines, ['page 1 of 3', 'page 2 of 3', 'page 3 of 3'])
+      t.truthy((await node.store.get(`progress/${id}/`)).expiresIn)
+    },
     'replace: true': async (t, code) => {
       const { node } = await shop(t)
       for (const _change of [1, 2]) await evaluate(t, code, { node })

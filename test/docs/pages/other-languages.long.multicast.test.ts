@@ -1,12 +1,12 @@
 /** The guide to other languages and its reference. Their Python runs in python3, with their commands. */
 
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { freePorts, HANGS_MS } from '../../support/mesh.ts'
+import { freePorts, HANGS_MS, startMesh } from '../../support/mesh.ts'
 import { skipsWithout } from '../../support/skip.ts'
 import { blockWith } from '../blocks.ts'
 import { evaluate, libraryFor, testPage } from '../page.ts'
@@ -79,6 +79,25 @@ test.serial('the server of the reference takes a body with a length, and an uplo
   const input = [Buffer.alloc(70_000), Buffer.alloc(3)]
   t.deepEqual(await caller.call('square', null, { ...patient, input }), { size: 70_003 })
 })
+
+test.serial(
+  'the client on pyzmq sends a text and makes a call, and a REQ socket gets no answer',
+  async (t) => {
+    if (skipsWithout(t, 'python3', 'pyzmq')) return
+    t.is(blockWith(GUIDE, 'zmq.DEALER'), readFileSync('examples/client.py', 'utf8'))
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    const texts = []
+    alpha.handle('message', (text) => void texts.push(text))
+    alpha.handle('square', (number) => number ** 2)
+    const { run, start, folder } = await terminalFor(t, [])
+    const address = `tcp://${bravo.address}`
+    t.is(await run(`python3 '${resolve('examples/client.py')}' ${address}`), "True\n{'result': 49}\n")
+    t.deepEqual(texts, ['hello from Python'])
+    const withReq = blockWith(GUIDE, 'zmq.DEALER').replace('DEALER', 'REQ').replace('10_000', '1000')
+    writeFileSync(join(folder, 'req.py'), withReq)
+    t.regex((await start(`python3 req.py ${address}`).ended()).err, /zmq\.error\.Again/)
+  },
+)
 
 async function listen(t: ExecutionContext, listener: RequestListener): Promise<[Server, number]> {
   const server = createServer(listener).listen(0, '127.0.0.1')
