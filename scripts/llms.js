@@ -1,6 +1,6 @@
 /**
  * Writes llms.txt, an index of the manual for language models (https://llmstxt.org), from the README's
- * introduction, table of guides and list of reference pages. A test compares the file with this output.
+ * introduction and the lists of docs/README.md. A test compares the file with this output.
  *
  * Usage: npm run api
  */
@@ -10,14 +10,15 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ROOT } from './setup.js'
 
+const read = (path) => readFileSync(join(ROOT, path), 'utf8').replaceAll('\r\n', '\n')
 const linksIn = (text) => text.match(/\[[^\]]+\]\([^)]+\)/g) ?? []
-const titleOf = (link) => /^# (.*)/m.exec(readFileSync(join(ROOT, /\(([^)#]+)/.exec(link)[1]), 'utf8'))[1]
+const titleOf = (link) => /^# (.*)/m.exec(read(/\(([^)#]+)/.exec(link)[1]))[1]
 
 /** The text of llms.txt. */
 export function describeManual() {
-  const readme = readFileSync(join(ROOT, 'README.md'), 'utf8').replaceAll('\r\n', '\n')
-  const [title, introduction] = readme.split('\n\n')
-  const [table, reference] = readme.split('## Documentation\n\n')[1].split('\n\n')
+  const [title, introduction] = read('README.md').split('\n\n')
+  const index = read('docs/README.md').replaceAll('](', '](docs/').replaceAll('docs/../', '')
+  const [, table, reference] = index.split(/^## .*/m)
   const guides = linksIn(table).map((link) => `- ${link}: ${titleOf(link)}`)
   const sections = [
     title,

@@ -1,4 +1,4 @@
-/** The README leads to each page and has the measured figures. Guides leave options to the reference. */
+/** The index leads to each page, the README has the measured figures, and guides have no tables of options. */
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
@@ -15,10 +15,10 @@ test('no guide has a table of options', (t) => {
   )
 })
 
-test('the README links to each page', (t) => {
+test('docs/README.md links to each page', (t) => {
   // The notes of older releases are one link further.
   const links =
-    textOf('README.md') +
+    textOf('docs/README.md').replaceAll('](', '](docs/') +
     textOf('docs/reference/upgrading.md').replaceAll('](../upgrading', '](docs/upgrading')
   t.deepEqual(
     PAGES.filter((page) => page !== 'README.md' && !links.includes(`](${page}`)),
