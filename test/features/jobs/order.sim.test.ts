@@ -26,3 +26,11 @@ for (const [how, options] of Object.entries({
       await sim.runUntil(() => started.length === ids.length, 120_000)
       t.deepEqual(started, ids)
     })
+
+test('adds with alternating options share their transactions', async (t) => {
+  const { sim } = await scene(t, { nodes: ['store', 'w'], jobs: ['store'] })
+  const add = (id, index) => sim.node('w').jobs.add('v', 0, { id, ...(index % 2 && { keepFailed: 1000 }) })
+  await sim.settle(Promise.all(ids.map(add)))
+  const { entries } = await sim.settle(sim.node('w').store.list('zmqnet/jobs/id/v/'))
+  t.true(new Set(entries.map(({ revision }) => revision)).size <= 5)
+})
