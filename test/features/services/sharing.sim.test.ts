@@ -92,3 +92,18 @@ for (const [workers, quickMs, factor, calls] of [
     const releaseMs = (calls - 1 + factor) * quickMs
     t.true(tookMs <= 1.1 * releaseMs, `${tookMs} ms instead of ${releaseMs}`)
   })
+
+test('a call does not try a distant worker that is too slow for its deadline', async (t) => {
+  const setup = (node, name) => name !== 'caller' && node.handle('work', () => name)
+  const nodes = ['caller', 'near', 'far']
+  await using sim = await simulate({ nodes, seed: 1, network: { delayMs: [1, 1] }, setup })
+  sim.setFaults({ delayMs: [120, 120] }, { from: 'far', to: 'caller' })
+  await sim.run(2000)
+  const workers = new Set()
+  for (let call = 0; call < 20; call += 1) workers.add(await sim.settle(sim.node('caller').call('work')))
+  t.true(workers.has('far'))
+  for (let call = 0; call < 300; call += 1) {
+    t.is(await sim.settle(sim.node('caller').call('work', 0, { deadline: 100 })), 'near')
+    await sim.run(100)
+  }
+})
