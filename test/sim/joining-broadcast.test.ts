@@ -177,3 +177,13 @@ for (const [what, script, cause] of [
       t.notRegex(error.message, /start|give one/)
     }
   })
+
+test('the first of two seeds counts as alone, and its broadcast is ok', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['a', 'b'], seeds: ['a', 'b'] })
+  for (const name of ['a', 'b']) sim.crash(name)
+  await sim.restart('a')
+  for (const ms of [0, 120_000]) {
+    await sim.run(ms)
+    t.like(await sim.settle(sim.node('a').broadcast('x')), { ok: true, expected: 0, problem: undefined })
+  }
+})

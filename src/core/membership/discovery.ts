@@ -105,6 +105,13 @@ export class DiscoveryStateTracker {
     )
   }
 
+  /** True if this node is one of its own seeds, and each other seed has failed. It may be the first. */
+  get isOnlySeed(): boolean {
+    const { known, search } = this.#deps
+    const others = search.seeds.filter(({ answeredBy }) => answeredBy !== known.self.name)
+    return others.length < search.seeds.length && others.every(({ problem }) => problem !== '')
+  }
+
   /** True if the first search of the local network has ended, or if that search is disabled. */
   get hasLooked(): boolean {
     return this.#settings.hasLooked?.() !== false

@@ -12,7 +12,7 @@ export function describeSearch({ mesh, self }: ProtocolCore): string | undefined
   const unmet = [...introduced.values()].find(({ problem }) => problem === '')
   if (unmet !== undefined)
     return `"${self.name}" is still joining its mesh: "${unmet.card.name}" has not answered`
-  if (discovery.hasFoundMesh) return undefined
+  if (discovery.hasFoundMesh || (isAlone && discovery.hasLooked && discovery.isOnlySeed)) return undefined
   const seed = discovery.silentSeed
   if (!isAlone || seed === undefined) return `"${self.name}" is still looking for the members of its mesh`
   return describeUnreached(self.name, `the seed ${addressOf(seed.address)}`, seed.problem)
