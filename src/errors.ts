@@ -79,8 +79,9 @@ export interface RemoteError {
   /** The `data` of the thrown error, encoded like a body. At most 32 KiB. */
   // biome-ignore lint/suspicious/noExplicitAny: data of the user's own shape, like a body
   readonly data?: any
-  /** The first cause that is an error of the system, of TLS or of undici, as for "fetch failed". */
-  readonly cause?: { readonly name: string; readonly code: string }
+  /** `{ name, code }` of the first cause from the system, TLS or undici, as for "fetch failed". */
+  // biome-ignore lint/suspicious/noExplicitAny: an Error, whose `cause` is unknown, must fit this type
+  readonly cause?: any
 }
 
 /** One reason why a body does not match its schema. */

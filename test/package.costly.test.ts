@@ -38,7 +38,7 @@ const COMPILED = {
 
 /** The list of the README, an entry without an address of its own, and the integrations with a contract. */
 const PROGRAM = `
-import { type Client, createNode, type Node, type PeersConfig, ZmqnetError } from 'zmqnet'
+import { type Client, createNode, type Node, type PeersConfig, type RemoteError, ZmqnetError } from 'zmqnet'
 import { serveHttp } from 'zmqnet/http'
 import { bridgeMqtt, serveMqtt } from 'zmqnet/mqtt'
 import { ZmqnetClient, ZmqnetServer } from 'zmqnet/nest'
@@ -54,6 +54,7 @@ const peers: PeersConfig = {
 }
 export const start = () => createNode({ name: 'alpha', peers })
 export const code = (error: unknown): string => (error instanceof ZmqnetError ? error.code : '')
+export const thrown = (error: ZmqnetError): RemoteError => error.remote ?? error
 // @ts-expect-error: a name is a text
 export const wrong = () => createNode({ name: 1 })
 export const cluster = () => simulate({ seed: 1, nodes: ['alpha'] })
