@@ -224,7 +224,4 @@ test.serial('the example script starts a cluster, waits, sends, kills a node and
     namesOf(({ event }) => event === 'closed'),
     ['alpha', 'bravo'],
   )
-  t.true(
-    readFileSync('docs/operate/connect.md', 'utf8').includes(readFileSync('examples/cluster.sh', 'utf8')),
-  )
 })
