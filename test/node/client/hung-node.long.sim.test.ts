@@ -141,4 +141,5 @@ test('a client with an open call at a hung node still falls back to its seeds', 
   await sim.restart('c')
   await sim.run(20_000)
   t.deepEqual([await sim.settle(client.call('who')), await sim.settle(open)], ['c', 'unknown'])
+  sim.crash('a')
 })
