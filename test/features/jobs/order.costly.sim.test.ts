@@ -27,6 +27,19 @@ for (const [how, options] of Object.entries({
       t.deepEqual(started, ids)
     })
 
+test('jobs with and without ids of their own share one order', async (t) => {
+  const { sim } = await scene(t, { nodes: ['store', 'w'], jobs: ['store'] })
+  const { jobs } = sim.node('w')
+  const added = await sim.settle(
+    Promise.all(ids.map((id, index) => jobs.add('v', 0, index % 2 ? { id } : {}))),
+  )
+  const listed = await sim.settle(jobs.list('v', 'waiting', { limit: 1000 }))
+  t.deepEqual(
+    listed.jobs.map(({ id }) => id),
+    added.map(({ id }) => id),
+  )
+})
+
 test('adds with alternating options share their transactions', async (t) => {
   const { sim } = await scene(t, { nodes: ['store', 'w'], jobs: ['store'] })
   const add = (id, index) => sim.node('w').jobs.add('v', 0, { id, ...(index % 2 && { keepFailed: 1000 }) })
