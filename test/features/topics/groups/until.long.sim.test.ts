@@ -249,10 +249,10 @@ test('G16: close() waits for the confirmation, and the end of its drain settles 
 
 both('a wrong group is refused with the cure', [], async (t, { order }) => {
   for (const [until, message] of [
-    ['group:mail', /as in \{ group: 'mail' \}, not group:mail/],
-    [null, /not null/],
-    [{}, /as in \{ group: 'mail' \}/],
-    [{ group: 'mail', count: 2 }, /not \{ group, count \}/],
+    ['group:mail', /or \{ group: 'mail' \}; found group:mail/],
+    [null, /found null/],
+    [{}, /or \{ group: 'mail' \}/],
+    [{ group: 'mail', count: 2 }, /found \{ group, count \}/],
     [{ group: ['mail'] }, /the name of a group has 1 to 64/],
     [{ group: 'a b' }, /the name of a group has 1 to 64/],
   ]) {
