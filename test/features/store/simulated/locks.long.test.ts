@@ -252,7 +252,7 @@ test('an exclusive task without a store does not run, and says why once', async 
   t.deepEqual(runs, [])
   t.is(sim.trace.filter((line) => /event store:problem .*no member serves a store/.test(line)).length, 3)
   const run = (options) => () => sim.node('a').run('t', () => {}, options)
-  t.throws(run({ exclusive: true, copies: 2 }), { message: /one copy/ })
+  t.throws(run({ exclusive: true, copies: 2 }), { message: /"copies" must be 1/ })
   t.throws(run({ exclusive: true, ttl: 10 }), { message: /milliseconds from 500/ })
   t.throws(run({ exclusive: 'yes' }), { code: 'INVALID_ARGUMENT' })
 })
