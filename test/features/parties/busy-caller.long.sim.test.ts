@@ -253,3 +253,27 @@ test.serial(
     t.deepEqual(started, [...started.keys()])
   },
 )
+
+test.serial('F3: a second stall between the streams of one turn enlarges the read-ahead', async (t) => {
+  let recentMs = 0
+  const mesh = new CountedMesh({ reader: { turnMs: (which) => (which === 'recent' ? recentMs : 0) } })
+  const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
+  const counts = [0, 0, 0, 0]
+  worker.handle('endless', async function* (index) {
+    for (;;) {
+      counts[index] += 1
+      yield Buffer.alloc(16 * 1024)
+    }
+  })
+  const openAfter = (ms, index) => {
+    recentMs = ms
+    return reader.stream('endless', index).next()
+  }
+  await mesh.run(Promise.all([openAfter(50, 0), openAfter(51, 1), openAfter(100, 2)]))
+  await mesh.run(openAfter(200, 3))
+  await mesh.settle()
+  t.deepEqual(
+    counts.map((count) => count > 4),
+    [false, false, true, false],
+  )
+})
