@@ -61,19 +61,25 @@ function station(place: Place) {
         grownMb: (1024 * process.resourceUsage().maxRSS - rss) / 1e6,
       }
     },
-    /** The CPU time of each hundred. */
+    /** The CPU time of each hundred, and how many of the subscriptions then got a message. */
     async subscribeMany(hundreds: number) {
       const times: number[] = []
       const all = []
+      const reached = new Set<string>()
       for (let hundred = 0; hundred < hundreds; hundred += 1) {
         const before = process.cpuUsage()
         for (let index = 0; index < 100; index += 1)
-          all.push(await node.subscribe(`device/${hundred}/${index}`, () => {}))
+          all.push(
+            await node.subscribe(`device/${hundred}/${index}`, (_, { topic }) => void reached.add(topic)),
+          )
         const { user, system } = process.cpuUsage(before)
         times.push(user + system)
       }
+      for (let index = 0; index < all.length; index += 1)
+        await node.publish(`device/${Math.floor(index / 100)}/${index % 100}`, index)
+      for (let before = -1; before < reached.size; await sleep(SECOND_MS)) before = reached.size
       for (const each of all) each.close()
-      return times
+      return { times, reached: reached.size }
     },
   }
 }
@@ -175,9 +181,10 @@ const subscriptions = workload(
   async (world) => {
     // The first round only warms the compiler.
     await world.ask('gateway', 'subscribeMany', 50)
-    const times = await world.ask('gateway', 'subscribeMany', 100)
+    const { times, reached } = await world.ask('gateway', 'subscribeMany', 100)
     const median = (five: number[]) => five.sort((one, other) => one - other)[2]
     return [
+      figure('subscriptions that got their message', reached, ['exactly', 10_000]),
       figure('CPU time of the last over the first', median(times.slice(-5)) / median(times.slice(0, 5)), [
         'at most',
         2,
