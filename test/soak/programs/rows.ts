@@ -19,12 +19,14 @@ export const COLUMNS = {
 
 export type Row = Record<keyof typeof COLUMNS, string>
 
-/** Shapes in which a release has failed. They need more than two values, so pairs seldom hit them. */
+/** Shapes that have failed before. They need more than two values, so pairs seldom hit them. */
 const REGRESSIONS = [
   'call member computes-50 unlimited 10B libzmq',
   'group member computes-50 busy-cores 200KB libzmq',
   'stream member computes-50 1MiB direct',
   'stream computes-50 concurrency 200KB',
+  'stream member computes-50 after-await concurrency blocked idle-cores 1MiB direct',
+  'stream client computes-50 before-await concurrency other-subscription idle-cores 200KB secure',
   'one-way client computes-50 1MiB',
   'text bursts timer concurrency',
   'own-node bursts before-await blocked 10B',
