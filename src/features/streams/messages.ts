@@ -16,15 +16,19 @@ export interface Opening {
   readonly hasInput: boolean
   /** True if the reader accepts BUSY_WINDOW_BYTES before its first credit. */
   readonly isBusy: boolean
+  /** True if a busy reader wants them only after its ADVANCE_CREDIT. A provider of 0.10 does not wait. */
+  readonly isDeferred: boolean
 }
 
-export function encodeOpening({ reader, incarnation, id, wantsItems, hasInput, isBusy }: Opening): string {
-  return `${reader} ${incarnation} ${id} ${Number(wantsItems)} ${Number(hasInput)}${isBusy ? ' 1' : ''}`
+export function encodeOpening(opening: Opening): string {
+  const { reader, incarnation, id, wantsItems, hasInput, isBusy, isDeferred } = opening
+  const flags = `${isBusy ? ' 1' : ''}${isBusy && isDeferred ? ' 1' : ''}`
+  return `${reader} ${incarnation} ${id} ${Number(wantsItems)} ${Number(hasInput)}${flags}`
 }
 
 export function decodeOpening(header: string): Opening | undefined {
-  const [, reader, incarnation, id, items, input, busy] =
-    /^(\S+) (\d{1,16}) (\d{1,14}) (\d) (\d)( 1)?/.exec(header) ?? []
+  const [, reader, incarnation, id, items, input, busy, deferred] =
+    /^(\S+) (\d{1,16}) (\d{1,14}) (\d) (\d)( 1)?( 1)?/.exec(header) ?? []
   if (reader === undefined) return undefined
   return {
     reader,
@@ -33,6 +37,7 @@ export function decodeOpening(header: string): Opening | undefined {
     wantsItems: items === '1',
     hasInput: input === '1',
     isBusy: busy !== undefined,
+    isDeferred: deferred !== undefined,
   }
 }
 
@@ -45,6 +50,7 @@ export const ClientStream = shape.tuple({
     wantsItems: shape.flag,
     hasInput: shape.flag,
     isBusy: shape.optional(shape.flag),
+    isDeferred: shape.optional(shape.flag),
     startMs: shape.count,
     workMs: shape.optional(shape.count),
     route: shape.record({

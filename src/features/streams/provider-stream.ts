@@ -12,7 +12,7 @@ import { type Ending, type Frame, textFrame } from './frames.ts'
 import type { Opening } from './messages.ts'
 import { StreamReceiver } from './receiver.ts'
 import { type Source, StreamSender } from './sender.ts'
-import type { Clock, Wire } from './wire.ts'
+import { ADVANCE_CREDIT, type Clock, type Wire } from './wire.ts'
 
 /**
  * Time a generator gets to run its `finally` after its signal aborts. Its slot is then released regardless,
@@ -29,6 +29,8 @@ export interface ProviderStreamDeps {
   readonly wire: Wire
   readonly opening: Opening
   readonly context: InnerContext
+  /** Gives the stream the read-ahead of a busy reader, if the node has room for that. */
+  advance(): void
 }
 
 export class ProviderStream {
@@ -88,7 +90,8 @@ export class ProviderStream {
   }
 
   receive({ kind, payload }: Frame): void {
-    if (kind === 'credit') this.sender.credit(Number(payload.toString()))
+    if (kind === 'credit' && payload.toString() === ADVANCE_CREDIT) this.#deps.advance()
+    else if (kind === 'credit') this.sender.credit(Number(payload.toString()))
     else if (kind === 'ack') this.#acked.wake()
     else if (kind === 'stop') {
       this.#hasReaderLeft = true

@@ -254,26 +254,59 @@ test.serial(
   },
 )
 
-test.serial('F3: a second stall between the streams of one turn enlarges the read-ahead', async (t) => {
-  let recentMs = 0
-  const mesh = new CountedMesh({ reader: { turnMs: (which) => (which === 'recent' ? recentMs : 0) } })
+/** A reader that has stalled once, until the test sets `loop.isSteady`. */
+async function startStalledReader(options) {
+  const loop = { isSteady: false }
+  const turnMs = (which) => (which === 'recent' || loop.isSteady ? TURN_MS : 0)
+  const mesh = new CountedMesh({ reader: { turnMs } })
   const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
-  const counts = [0, 0, 0, 0]
-  worker.handle('endless', async function* (index) {
-    for (;;) {
-      counts[index] += 1
-      yield Buffer.alloc(16 * 1024)
-    }
-  })
-  const openAfter = (ms, index) => {
-    recentMs = ms
-    return reader.stream('endless', index).next()
+  const made = []
+  async function* rows({ index, length }) {
+    for (made[index] = 1; made[index] < length; made[index] += 1) yield Buffer.alloc(16 * 1024)
   }
-  await mesh.run(Promise.all([openAfter(50, 0), openAfter(51, 1), openAfter(100, 2)]))
-  await mesh.run(openAfter(200, 3))
+  worker.handle('rows', rows, options)
+  await mesh.run(reader.ready())
+  await mesh.advance(TURN_MS)
+  const open = (count, length = 64) =>
+    Array.from({ length: count }, (_, index) => reader.stream('rows', { index, length }).next())
+  return { loop, mesh, made, open }
+}
+
+test.serial("F3: the streams of a computing loop's first turn get the large read-ahead", async (t) => {
+  const { loop, mesh, made, open } = await startStalledReader({})
+  const firsts = open(2)
+  loop.isSteady = true
+  await mesh.run(Promise.all(firsts))
   await mesh.settle()
-  t.deepEqual(
-    counts.map((count) => count > 4),
-    [false, false, true, false],
-  )
+  t.deepEqual(made, [64, 64])
+})
+
+test.serial('F3: after a single stall, streams keep a small read-ahead while each has a slot', async (t) => {
+  const { mesh, made, open } = await startStalledReader({ concurrency: 2 })
+  await mesh.run(Promise.all(open(2)))
+  for (let second = 0; second < 4; second += 1) await mesh.advance(1000)
+  t.deepEqual(made, [4, 4])
+})
+
+test.serial(
+  'F3: after a single stall, streams run ahead to free the slots that others wait for',
+  async (t) => {
+    const { mesh, made, open } = await startStalledReader({ concurrency: 2 })
+    const firsts = Promise.all(open(5))
+    for (let second = 0; second < 4; second += 1) await mesh.advance(1000)
+    t.deepEqual(made, [64, 64, 64, 64, 64])
+    await firsts
+  },
+)
+
+test.serial('F3: one claim of the large read-ahead holds for the later streams of that reader', async (t) => {
+  const { loop, mesh, made, open } = await startStalledReader({})
+  const firsts = open(1, 1000)
+  loop.isSteady = true
+  await mesh.run(Promise.all(firsts))
+  await mesh.settle()
+  loop.isSteady = false
+  await mesh.run(Promise.all(open(2)))
+  await mesh.settle()
+  t.deepEqual(made, [64, 64])
 })

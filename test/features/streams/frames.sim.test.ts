@@ -43,6 +43,7 @@ test('any bytes are a frame or none, and any text is an opening or none', (t) =>
       wantsItems: true,
       hasInput: false,
       isBusy,
+      isDeferred: number % 4 === 0,
     }
     t.deepEqual(decodeOpening(encodeOpening(opening)), opening)
   })
