@@ -84,6 +84,7 @@ export const PERMITTED_SLEEPS: PermittedSleeps = {
   'processes/crash': [2, 'gives an outage of a real process its length'],
   'processes/process-io': [1, 'polls a file that another process writes'],
   'releases/0.4/groups': [1, 'paces a load'],
+  'releases/0.10/streams': [1, BLOCKS],
   'transport/process': [2, 'probes as a node does, and polls until a count stands still'],
 }
 
