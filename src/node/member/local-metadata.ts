@@ -8,7 +8,6 @@ import { metadataFull } from '../../base/wording.ts'
 import { CLOSING, encodeMetadata, type NodeMetadata } from '../../core/membership/metadata.ts'
 import type { BodyValue } from '../api/messages.ts'
 import type { PeerView } from '../api/views.ts'
-import { coalesce } from '../async/coalesce.ts'
 import { invalid } from '../checks/arguments.ts'
 import type { Fallback } from '../checks/metadata-keys.ts'
 import { HANDLES } from '../report/views.ts'
@@ -30,6 +29,7 @@ export class LocalMetadata {
   #announced: Readonly<Record<string, BodyValue>> = {}
   /** Fallbacks by the announced key whose value they can replace. */
   readonly #fallbacks = new Map<string, Fallback>()
+  #hasUnsentChange = false
 
   constructor(deps: NodeDeps) {
     this.#deps = deps
@@ -146,12 +146,15 @@ export class LocalMetadata {
   }
 
   /** Coalesces all changes of one event-loop turn into one metadata revision. */
-  readonly #scheduleRevision = coalesce(
-    (run) => this.#deps.driver.inNextTurn(run),
-    () => this.#revise(),
-  )
+  #scheduleRevision(): void {
+    if (!this.#hasUnsentChange) this.#deps.driver.inNextTurn(() => this.flush())
+    this.#hasUnsentChange = true
+  }
 
-  #revise(): void {
+  /** Sends the unsent changes, if any, as one revision. */
+  flush(): void {
+    if (!this.#hasUnsentChange) return
+    this.#hasUnsentChange = false
     try {
       const own = this.#announced
       const announced = own[CLOSING] === true ? { ...own, [HANDLES]: [] } : own

@@ -1,6 +1,7 @@
 /** `until: { group }`: a publisher learns that a group has its message, or why not. In the simulator. */
 
 import test from 'ava'
+import { withholdMetadataTurn } from '../../../support/late-metadata.ts'
 import { scene } from './scene.ts'
 
 const MAIL = { until: { group: 'mail' } }
@@ -82,6 +83,17 @@ both('a full keeper gets nothing, and all that it confirmed runs', ['k', 'a'], a
   t.like(await order(MIB), { ok: true, seq: 21 })
   await sim.run(1000)
   t.is(runs.length, 21)
+})
+
+both('a keeper on a busy event loop is known to be full when it confirms', ['k', 'a'], async (t, parts) => {
+  const { sim, join, order } = parts
+  sim.node('k').keepFor('orders/+', { group: 'mail' })
+  await join('a')
+  await sim.stop('a')
+  for (const _ of numbers(19)) await order(MIB)
+  withholdMetadataTurn(sim.node('k'))
+  t.like(await order(MIB), { ok: true })
+  t.like(await order(MIB), { code: 'QUEUE_FULL', ...UNPUBLISHED })
 })
 
 both('a holder that computes confirms late, or the outcome is unknown', ['a'], async (t, parts) => {

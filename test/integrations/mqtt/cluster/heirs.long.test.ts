@@ -4,6 +4,7 @@ import test from 'ava'
 import { hashPassword } from '../../../../src/integrations/mqtt/auth/passwords.ts'
 import { DeviceWills } from '../../../../src/integrations/mqtt/cluster/wills.ts'
 import { hostOf } from '../../../../src/node/host.ts'
+import { withholdMetadataTurn } from '../../../support/late-metadata.ts'
 import { HANGS_MS, until } from '../../../support/mesh.ts'
 import { device, serve, subscriber } from '../endpoint-scene.ts'
 import { aroundPages, nodesOf, sleeper, wake } from './scene.ts'
@@ -35,6 +36,7 @@ async function beginLongDrain({ node }, caller) {
 
 test('Q8: the members know an endpoint when it has started', async (t) => {
   const [alpha, bravo] = await nodesOf(t, ['alpha', 'bravo'])
+  withholdMetadataTurn(alpha)
   await serve(alpha)
   t.truthy(bravo.peers()[0].announced['zmqnet.mqtt'])
 })
