@@ -3,6 +3,7 @@
  * on a clock that the test moves. `npm run soak -- programs` plays the same operations in real processes.
  */
 
+import { EventEmitter, once } from 'node:events'
 import test from 'ava'
 import { withFeatures } from '../../../src/assembly.ts'
 import { PROMPT_TURNS } from '../../../src/base/clock.ts'
@@ -269,7 +270,7 @@ async function startStalledReader(options) {
   await mesh.advance(TURN_MS)
   const open = (count, length = 64) =>
     Array.from({ length: count }, (_, index) => reader.stream('rows', { index, length }).next())
-  return { loop, mesh, made, open }
+  return { loop, mesh, made, open, reader, worker }
 }
 
 test.serial("F3: the streams of a computing loop's first turn get the large read-ahead", async (t) => {
@@ -310,3 +311,30 @@ test.serial('F3: one claim of the large read-ahead holds for the later streams o
   await mesh.settle()
   t.deepEqual(made, [64, 64])
 })
+
+for (const [title, options, slotMs, outcome] of [
+  ['gets the round trip of its claim added to the start timeout', {}, 11_000, 'started'],
+  ['gets that time with "wait" too', { wait: 5000 }, 11_000, 'started'],
+  ['still times out', {}, 13_000, 'not-sent'],
+  ['gets at most twice a short timeout', { timeout: 400 }, 1400, 'not-sent'],
+])
+  test.serial(`F6: a stream behind one with a deferred read-ahead ${title}`, async (t) => {
+    const { mesh, reader, worker } = await startStalledReader({})
+    const slot = new EventEmitter()
+    const freed = once(slot, 'free')
+    async function* held() {
+      yield await freed
+    }
+    worker.handle('held', held, { concurrency: 1 })
+    await mesh.advance(TURN_MS)
+    const first = reader.stream('held').next()
+    const second = reader.stream('held', 0, options).next()
+    const ended = second.then(
+      () => 'started',
+      (error) => error.outcome,
+    )
+    for (let ms = 0; ms < slotMs; ms += 200) await mesh.advance(200)
+    slot.emit('free')
+    await mesh.run(first)
+    t.is(await mesh.run(ended), outcome)
+  })
