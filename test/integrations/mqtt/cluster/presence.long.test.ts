@@ -2,6 +2,7 @@
 
 import { join } from 'node:path'
 import test from 'ava'
+import { createNode } from '../../../../src/index.ts'
 import { HANDOVER } from '../../../../src/integrations/mqtt/cluster/handover/pages.ts'
 import { addMqttUser, removeMqttUser } from '../../../../src/integrations/mqtt/server.ts'
 import { hostOf } from '../../../../src/node/host.ts'
@@ -31,9 +32,16 @@ import {
   willOf,
 } from '../endpoint-scene.ts'
 
-async function withProcess(t) {
+/** The steady clock loses time on a busy machine, so its ages cannot be compared with another process's. */
+async function startOnRealClock(t, options) {
+  const node = await createNode(options)
+  t.teardown(() => node.close({ drain: 0 }))
+  return node
+}
+
+async function withProcess(t, start = startNode) {
   const peers = await peersOf(['alpha', 'bravo'])
-  const node = await startNode(t, { name: 'bravo', peers })
+  const node = await start(t, { name: 'bravo', peers })
   const alpha = await endpointProcess(t, { name: 'alpha', peers })
   await node.ready(HANGS_MS)
   const bravo = await serve(node)
@@ -247,7 +255,7 @@ test.serial('Q4: what a device left at a frozen node counts for nothing when it 
 test.serial(
   'Q4: after a freeze, a connection that has ended elsewhere is a move if it was newer',
   async (t) => {
-    const { alpha, bravo } = await withProcess(t)
+    const { alpha, bravo } = await withProcess(t, startOnRealClock)
     const { lines } = await subscriber(t, bravo)
     await (await device(t, bravo, { clientId: 'lamp' })).client.endAsync()
     const [lamp, old] = await Promise.all(['lamp', 'valve'].map((clientId) => device(t, alpha, { clientId })))
@@ -258,9 +266,10 @@ test.serial(
     await client.publishAsync('valve', 'SHUT', { qos: 1, retain: true })
     await client.endAsync()
     alpha.continue()
-    await lamp.client.publishAsync('awake', '', { qos: 1 })
-    await lamp.client.publishAsync('end', '', { qos: 1 })
-    await until(() => lines.includes('end  q1'), 'the last message')
+    for (const topic of ['awake', 'end']) {
+      lamp.client.publish(topic, '', { qos: 1 })
+      await until(() => lines.includes(`${topic}  q1`), `the lamp has published "${topic}"`)
+    }
     t.deepEqual(lines.toSorted(), ['awake  q1', 'end  q1', 'valve SHUT q1'])
   },
 )
