@@ -22,6 +22,9 @@ const TYPE_ARGUMENTS: Readonly<Record<string, string>> = {
   ItemOf: "<{ a: (body: 1) => AsyncIterable<2> }, 'a'>",
   ValueOf: "<{ a: 1 }, 'a'>",
   EventOf: "<'peer:dead'>",
+  SchemaFor: '<1, 1, 2>',
+  Validated: '<1, 1, 2>',
+  Given: '<{ a: 1 }>',
 }
 
 /**
