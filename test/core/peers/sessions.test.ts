@@ -59,6 +59,24 @@ test('S10: the same run on another connection takes over', (t) => {
   t.is(sessions.size, 1)
 })
 
+test('S10: the search of a node is answered, and its session stays', (t) => {
+  const { sessions, out } = scene()
+  sessions.hello(0, OLD, run(1))
+  sessions.hello(1, NEW, hello({ expects: '' }))
+  t.deepEqual(told(out), [
+    ['session-opened', OLD],
+    ['search-answered', NEW],
+  ])
+  t.deepEqual([sessions.get(OLD)?.name, sessions.get(NEW)], ['bravo', undefined])
+})
+
+test("S10: a client's Hello without an expected name replaces its session", (t) => {
+  const { sessions } = scene()
+  for (const each of [OLD, NEW])
+    sessions.hello(0, each, hello({ role: 'client', name: 'script', expects: '' }))
+  t.deepEqual([sessions.get(OLD), sessions.get(NEW)?.name], [undefined, 'script'])
+})
+
 test('S8: a client does not take the name of a member, whether that is here or not', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))

@@ -229,8 +229,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a newcomer takes a name without asking its owner',
     clause: 'S11',
     file: 'src/core/peers/sessions.ts',
-    find: 'else this.#claim(now, owner, newSession)',
-    replace: 'else this.#replace(now, owner, newSession)',
+    find: 'hello)) this.#claim(now, owner, newSession)',
+    replace: 'hello)) this.#replace(now, owner, newSession)',
   },
   {
     name: 'a silent session never ends',
