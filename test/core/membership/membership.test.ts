@@ -550,7 +550,7 @@ test('M7: a node that is alone dials all seeds at once, and then one each 0.5 to
   t.is(scene.own.seeds[0]?.problem, 'refused')
 })
 
-test('M7: a node with members dials only where no live member is known, each 15 to 30 s', (t) => {
+test('M7: a node with members dials only where no live member is known, at its share of the rate', (t) => {
   const scene = new Scene({ seeds: ['10.0.0.1:1', '10.0.0.2:1', '10.0.0.3:1'] })
   scene.pass(0)
   const [first, second] = scene.dials.splice(0, 3) as [Contact, Contact]
@@ -560,7 +560,37 @@ test('M7: a node with members dials only where no live member is known, each 15 
   t.like(scene.own.seeds[0], { address: '10.0.0.1:1', answeredBy: 'bravo' })
   const counts = refusedDials(scene, 10 * MINUTE_MS)
   t.deepEqual(Object.keys(counts), ['10.0.0.2:1'])
-  t.true((counts['10.0.0.2:1'] ?? 0) >= 20 && (counts['10.0.0.2:1'] ?? 0) <= 40)
+  // Each of three nodes dials every 1.5 to 3 s.
+  t.true(counts['10.0.0.2:1'] >= 200 && counts['10.0.0.2:1'] <= 400)
+})
+
+for (const [where, members, isOnOneMachine] of [
+  ['in a mesh of 50', 49, false],
+  ['among the guessed ports of one machine', 2, true],
+])
+  test(`M7: ${where}, a node dials a vacant seed each 15 to 30 s`, (t) => {
+    const scene = new Scene({ seeds: ['10.0.0.1:1'], isOnOneMachine })
+    scene.greet(...Array.from({ length: members }, (_, index) => `member-${index}`))
+    const count = refusedDials(scene, 10 * MINUTE_MS)['10.0.0.1:1']
+    t.true(count >= 20 && count <= 41, `${count}`)
+  })
+
+test('M7: beside a vacant seed, a host name and a former member keep their slow rate', (t) => {
+  const scene = new Scene({ seeds: ['workers:1', '10.0.0.1:1'], forgetMs: 0 })
+  scene.greet('bravo', 'gone')
+  scene.own.stateChanged(0, 'gone', 'dead')
+  const times = { 'workers:1': [], '10.0.0.1:1': [], 'gone:1': [] }
+  while (scene.now < 10 * MINUTE_MS) {
+    scene.pass(100)
+    for (const contact of scene.dials.splice(0)) {
+      times[contact.addresses[0]].push(scene.now)
+      if (contact.addresses[0] === 'workers:1') scene.own.greeted(scene.now, cardOf('bravo'), contact)
+      else scene.own.unreachable(scene.now, contact, 'refused')
+    }
+  }
+  for (const slow of [times['workers:1'], times['gone:1']]) t.true(slow.length >= 10 && slow.length <= 21)
+  const vacant = times['10.0.0.1:1']
+  t.true(vacant.length >= 300 && vacant.every((at, index) => at - (vacant[index - 1] ?? 0) <= 2100))
 })
 
 test('M7: a node that loses its last live member dials a seed within a second', (t) => {
@@ -680,10 +710,11 @@ test('M7: members that left are dialed each second for 5 minutes, and workers sh
   const scene = sceneAfterGoodbyes(2, ...workers, cardOf('hub'), cardOf('named'))
   for (let second = 0; second < 290; second += 1) {
     const dialed = failedDials(scene, 1)
-    t.true(dialed.includes('hub:1') && dialed.includes('named:1') && dialed.length <= 4, `${dialed}`)
+    t.true(dialed.includes('hub:1') && dialed.includes('named:1') && dialed.length <= 5, `${dialed}`)
   }
   failedDials(scene, 10)
-  t.true(failedDials(scene, 60).length <= 4)
+  // From now on, only the seed is dialed often.
+  t.true(failedDials(scene, 60).filter((address) => address !== 'hub:1').length <= 4)
 })
 
 test('M7: in a large mesh, each node takes only its share of the dials to a member that left', (t) => {
@@ -754,6 +785,8 @@ for (const state of ['left', 'dead'] as const) {
     scene.own.stateChanged(scene.now, 'seed-7f3a', state)
     t.is(refusedDials(scene, 3500)['10.0.0.1:1'], 3)
     refusedDials(scene, 5 * MINUTE_MS)
-    t.true(refusedDials(scene, MINUTE_MS)['10.0.0.1:1'] <= 4)
+    // Afterwards it is a vacant seed, which each of the two nodes dials every 1 to 2 s.
+    const count = refusedDials(scene, MINUTE_MS)['10.0.0.1:1']
+    t.true(count >= 30 && count <= 50, `${count}`)
   })
 }
