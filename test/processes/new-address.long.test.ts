@@ -2,11 +2,14 @@
  * A machine gets another IP address while its node runs. Real processes in network namespaces.
  */
 
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import test from 'ava'
 import { Authority } from '../../src/index.ts'
 import { startProgram } from '../support/child.ts'
-import { HANGS_MS } from '../support/mesh.ts'
+import { HANGS_MS, temporaryFolder } from '../support/mesh.ts'
 import { Namespaces } from '../support/namespaces.ts'
+import { skip } from '../support/skip.ts'
 
 /** The server changes the address of the device, and then each of them must reach the other. */
 const PROGRAM = `
@@ -49,3 +52,36 @@ for (const moving of ['device', 'server']) {
     t.regex(out, moving === 'device' ? /^21 \S+@10\.78\.0\.9:3264\n/ : /^21 /)
   })
 }
+
+/** Three nodes of one machine call each other before and after it loses its address. */
+const ONE_MACHINE = `
+import { execSync } from 'node:child_process'
+import { createNode } from 'zmqnet'
+const options = { network: 'home', insecure: true, seeds: ['alpha:3264'] }
+const nodes = []
+for (const port of [3264, 3265, 3266])
+  nodes.push(await createNode({ ...options, name: 'n' + port, bind: '*:' + port }))
+for (const node of nodes) node.handle(node.name, () => 1)
+const callAll = () =>
+  Promise.all(nodes.flatMap((from) => nodes.map((to) => from.call(to.name, 0, { wait: ${HANGS_MS} }))))
+await callAll()
+console.log(nodes[0].peers().map(({ addresses }) => addresses[0].split(':')[0]).join())
+console.log(execSync('ss -Htn state established not dst 127.0.0.0/8').length)
+execSync(process.argv[1])
+console.log((await callAll()).length)
+await Promise.all(nodes.map((node) => node.close({ drain: 0 })))`
+
+test('nodes whose seed is the name of their machine link over loopback, and outlive its address', async (t) => {
+  const obstacle = Namespaces.obstacle()
+  if (obstacle !== undefined && skip(t, obstacle)) return
+  const network = Namespaces.open(['alpha'], 'lan')
+  t.teardown(() => network.end())
+  const hosts = join(temporaryFolder(t), 'hosts')
+  writeFileSync(hosts, '127.0.0.1 localhost\n127.0.1.1 alpha\n')
+  const asDebian = `hostname alpha; mount --bind ${hosts} /etc/hosts; exec "$@"`
+  const prefix = [...network.prefixOf('alpha'), 'unshare', '--uts', 'sh', '-ec', asDebian, '-']
+  const address = network.addressOf('alpha')
+  const args = ['--input-type=module', '-e', ONE_MACHINE, `ip addr del ${address}/24 dev eth0`]
+  const { out, err } = await startProgram(t, process.execPath, args, { prefix, cwd: '.' }).ended()
+  t.is(out, `${address},${address}\n0\n9\n`, err)
+})

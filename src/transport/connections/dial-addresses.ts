@@ -29,8 +29,8 @@ export class DialAddresses {
   #callback: ((found: string | Error) => void) | undefined
 
   constructor(endpoints: readonly string[], names: Pick<NameLookup, 'ask'>, runtime = REAL_RUNTIME) {
-    this.#endpoints = endpoints
-    this.#endpoint = endpoints[0] ?? ''
+    this.#endpoints = ownNameFirst(endpoints, runtime)
+    this.#endpoint = this.#endpoints[0] ?? ''
     this.#names = names
     this.#runtime = runtime
     this.#timer = runtime.newTimer()
@@ -48,7 +48,7 @@ export class DialAddresses {
 
   /** Replaces the endpoints. Keeps `#lastGoodAddress`, because every node metadata update calls this. */
   replace(endpoints: readonly string[]): void {
-    this.#endpoints = endpoints
+    this.#endpoints = ownNameFirst(endpoints, this.#runtime)
     this.#untriedAddresses = []
     this.begin()
   }
@@ -121,6 +121,12 @@ export class DialAddresses {
     this.#callback = undefined
     callback?.(found)
   }
+}
+
+/** This machine's own name often leads to loopback, where a link outlives the machine's other addresses. */
+function ownNameFirst(endpoints: readonly string[], { hasOwnName }: LinkRuntime): readonly string[] {
+  if (hasOwnName === undefined || endpoints.length < 2) return endpoints
+  return endpoints.toSorted((one, other) => Number(hasOwnName(other)) - Number(hasOwnName(one)))
 }
 
 function shuffled(endpoints: readonly string[], runtime: LinkRuntime): string[] {

@@ -5,7 +5,7 @@
  */
 
 import { isIP } from 'node:net'
-import { networkInterfaces } from 'node:os'
+import { hostname, networkInterfaces } from 'node:os'
 import { splitKey } from '../../base/keys.ts'
 import { zoneOf } from './systems.ts'
 
@@ -25,6 +25,12 @@ export function checkEndpoint(address: string, isSecure: boolean): void {
 export function hostOf(endpoint: string): string | undefined {
   const host = TCP_ENDPOINT.exec(endpoint)?.[1]
   return host === undefined || host.startsWith('[') || isIP(host) !== 0 ? undefined : host
+}
+
+/** True if the endpoint has this machine's host name, with or without a domain. */
+export function hasOwnName(endpoint: string): boolean {
+  const [label] = hostOf(splitKey(endpoint).endpoint)?.toLowerCase().split('.') ?? []
+  return label !== undefined && label !== 'localhost' && label === hostname().toLowerCase().split('.')[0]
 }
 
 /** Returns the endpoint with its host replaced by an IP address. */

@@ -5,6 +5,7 @@
 
 import { AfterIoTimer } from '../../event-loop/after-io-timer.ts'
 import { performance } from '../../event-loop/real-timers.ts'
+import { hasOwnName } from './endpoint.ts'
 
 /** A timer that fires after pending I/O has been handled. See `AfterIoTimer`. */
 export type LinkTimer = Pick<AfterIoTimer, 'set' | 'clear'>
@@ -15,10 +16,13 @@ export interface LinkRuntime {
   /** A float in [0, 1). */
   random(): number
   newTimer(): LinkTimer
+  /** True if the endpoint has this machine's host name. A simulated machine has none. */
+  hasOwnName?(endpoint: string): boolean
 }
 
 export const REAL_RUNTIME: LinkRuntime = {
   now: () => performance.now(),
   random: () => Math.random(),
   newTimer: () => new AfterIoTimer(),
+  hasOwnName,
 }
