@@ -223,3 +223,34 @@ test('the refusal of an expired member is no finding once that member is back', 
   t.deepEqual(causesOf(findingsOf({ ...nodeStatus('alpha', []), refused })), ['expired bravo'])
   t.deepEqual(findingsOf({ ...nodeStatus('alpha', [peerView('bravo')]), refused }), [])
 })
+
+/** Alpha advertises loopback, and answers at `alphaAt`. Bravo has a link to it. */
+function findingsBesideLoopback(alphaAt, bravoAt, own = []) {
+  const address = '127.0.0.1:7001'
+  const statuses = {
+    [alphaAt]: { ...nodeStatus('alpha', [peerView('bravo', { address: bravoAt })]), address },
+    [bravoAt]: { ...nodeStatus('bravo', [peerView('alpha', { address })]), address: bravoAt },
+  }
+  const answers = Object.entries(statuses).map(([at, status]) => ({ name: undefined, address: at, status }))
+  return diagnose({ answers, lan: [], own })
+}
+
+test('a member that advertises loopback is a finding if another one is on another machine', (t) => {
+  const text = 'alpha tells others the loopback address 127.0.0.1:7001, but bravo is on another machine'
+  for (const [alphaAt, own] of [
+    ['alpha:7001', []],
+    ['alpha:7001', ['10.0.0.2:7001']],
+    ['127.0.0.1:7001', ['127.0.0.1:7001']],
+  ]) {
+    const [found, ...others] = findingsBesideLoopback(alphaAt, '10.0.0.2:7001', own)
+    t.like(found, { cause: 'wrong-address', subject: 'alpha', text })
+    t.regex(found.fix, /--advertise/)
+    t.deepEqual(others, [])
+  }
+})
+
+test('a member that advertises loopback is no finding in a mesh on one machine', (t) => {
+  const own = ['127.0.0.1:7001', '10.0.0.2:7002']
+  t.deepEqual(findingsBesideLoopback(...own, own), [])
+  t.deepEqual(findingsBesideLoopback('10.0.0.2:7001', '10.0.0.2:7002'), [])
+})
