@@ -12,6 +12,7 @@ import { cannot } from '../../base/wording.ts'
 import type { SimProcess } from '../time/process.ts'
 import type { Scheduler } from '../time/scheduler.ts'
 import type { Trace } from '../trace.ts'
+import { AddressBook } from './address-book.ts'
 import { type LinkFaults, NetworkConditions } from './conditions.ts'
 import { type ConnectionObserver, type ConnectionSide, SimConnection } from './connection.ts'
 import { copyOf } from './copies.ts'
@@ -50,6 +51,7 @@ export class SimNetwork implements ConnectionObserver {
   readonly conditions: NetworkConditions
   readonly queueBytes: number
   readonly injections = new InjectedFaultCounter()
+  readonly addressBook = new AddressBook()
   readonly #hosts = new Set<string>()
   readonly #acceptors = new Map<string, Acceptor>()
   readonly #connections = new Set<SimConnection>()
@@ -150,9 +152,9 @@ export function countBytes(frames: readonly Uint8Array[]): number {
   return frames.reduce((sum, frame) => sum + frame.length, 0)
 }
 
-/** Parses "tcp://host:port". */
+/** Parses "tcp://host:port". An IPv6 address keeps its brackets. */
 export function parseEndpoint(endpoint: string): { readonly host: string; readonly port: number } {
-  const match = /^tcp:\/\/([^:/]+):(\d+)$/.exec(endpoint)
+  const match = /^tcp:\/\/([^:/]+|\[.+\]):(\d+)$/.exec(endpoint)
   if (match === null) {
     throw cannot(`use "${endpoint}" in the simulator`, 'not tcp://host:port', { code: 'INVALID_ARGUMENT' })
   }

@@ -27,6 +27,8 @@ export class SimSocket implements DialedSocket, ConnectionSide {
   readonly process: SimProcess
   readonly #network: SimNetwork
   readonly #endpoint: string
+  /** Where the connection arrives. It differs from `#endpoint` if that is forwarded. */
+  readonly #target: string
   readonly #peerHost: string
   readonly #events: SocketEvents
   readonly #isAdmitted: (acceptor: Acceptor) => boolean
@@ -45,7 +47,8 @@ export class SimSocket implements DialedSocket, ConnectionSide {
     this.process = process
     this.#network = network
     this.#endpoint = endpoint
-    this.#peerHost = parseEndpoint(endpoint).host
+    this.#target = network.addressBook.route(endpoint, network.random)
+    this.#peerHost = parseEndpoint(this.#target).host
     this.#events = events
     this.#isAdmitted = isAdmitted
     this.#sendSyn(SYN_RETRY_MS)
@@ -92,7 +95,7 @@ export class SimSocket implements DialedSocket, ConnectionSide {
     this.#synTimer = network.scheduler.at(network.scheduler.nowMs + retryMs, () => this.#sendSyn(2 * retryMs))
     network.sendControl(this.process.host, this.#peerHost, () => {
       if (this.#state !== 'connecting' || !network.hasHost(this.#peerHost)) return
-      const acceptor = network.acceptorAt(this.#endpoint)
+      const acceptor = network.acceptorAt(this.#target)
       network.sendControl(this.#peerHost, this.process.host, () => this.#onSynAnswered(acceptor))
     })
   }
@@ -100,7 +103,7 @@ export class SimSocket implements DialedSocket, ConnectionSide {
   #onSynAnswered(acceptor: Acceptor | undefined): void {
     if (this.#state !== 'connecting') return
     this.#stopConnecting('answered')
-    if (acceptor === undefined || this.#network.acceptorAt(this.#endpoint) !== acceptor) {
+    if (acceptor === undefined || this.#network.acceptorAt(this.#target) !== acceptor) {
       this.#emit(() => this.#events.notConnected('refused'))
       return
     }
