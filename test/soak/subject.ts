@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { forEachSeed, type SeedRun } from '../../src/sim/index.ts'
+import { judged } from './quiet.ts'
 
 export interface Plan {
   readonly seed: number
@@ -52,7 +53,16 @@ export function scenarioOf<Scenario>(table: Readonly<Record<string, Scenario>>, 
   return { name, scenario: named(table, name) }
 }
 
-export async function withSeed<Value>(seed: number, play: (run: SeedRun) => Promise<Value>): Promise<Value> {
+/** Plays one seed. The judge of quiet.ts watches each of its simulations. */
+export function withSeed<Value>(seed: number, play: (run: SeedRun) => Promise<Value>): Promise<Value> {
+  return withFaultySeed(seed, (run) => play(judged(run)))
+}
+
+/** Plays one seed without that judge. */
+export async function withFaultySeed<Value>(
+  seed: number,
+  play: (run: SeedRun) => Promise<Value>,
+): Promise<Value> {
   let value: Value
   await forEachSeed({ from: seed, count: 1, traceLines: 0 }, async (run) => {
     value = await play(run)

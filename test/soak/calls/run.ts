@@ -26,4 +26,4 @@ export async function play({ seed }) {
   return { findings: [...describe('0.6', findings), ...recent], counts }
 }
 
-export const shortfalls = (counts) => below(counts, { succeeded: 50 })
+export const shortfalls = (counts) => below(counts, { succeeded: 50, 'quiet: judged meshes': 0.5 })

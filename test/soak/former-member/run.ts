@@ -1,7 +1,7 @@
 /** The promise of a secure mesh to its valid members: a void peer gets nothing, and changes nothing. */
 
 import { REFUSE_REASONS } from '../../../src/core/wire/messages.ts'
-import { below, type Counts, named, scenarioOf, withSeed } from '../subject.ts'
+import { below, type Counts, named, scenarioOf, withFaultySeed } from '../subject.ts'
 import { ALL_KINDS } from './forgeries.ts'
 import { FORMER, NEWCOMER } from './invitations.ts'
 import { PLANTS, withPlant } from './plants.ts'
@@ -10,7 +10,8 @@ import { AFTERMATH_MS, Stage } from './stage.ts'
 
 export function play(plan) {
   const { scenario } = scenarioOf(SCENES, plan)
-  const playSeed = () => withSeed(plan.seed, (run) => playScene(new Stage(run), scenario))
+  // No scene is free of faults: the former member misbehaves from the start.
+  const playSeed = () => withFaultySeed(plan.seed, (run) => playScene(new Stage(run), scenario))
   return plan.plant ? withPlant(named(PLANTS, plan.plant), playSeed) : playSeed()
 }
 

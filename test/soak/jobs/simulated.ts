@@ -1,6 +1,7 @@
 /** The proof of jobs in the simulator: plays seeds, adds up what happened, and says what was too rare. */
 
 import { forEachSeed } from '../../../src/sim/index.ts'
+import { judged } from '../quiet.ts'
 import type { Finding } from './check.ts'
 import { count } from './history.ts'
 import type { Plant } from './plants.ts'
@@ -64,7 +65,7 @@ export async function proveSimulated(seeds: Iterable<number>, plant?: Plant): Pr
   const verdict: Verdict = { findings: [], counts: {} }
   for (const seed of seeds) {
     await forEachSeed({ from: seed, count: 1, traceLines: 0 }, async (run) => {
-      const { findings, history } = await play(run, plant)
+      const { findings, history } = await play(judged(run), plant)
       verdict.findings.push(...findings.map((finding) => ({ seed, ...finding })))
       for (const [name, by] of Object.entries(history.counts)) count(verdict, name, by)
     }).catch(({ message }) => verdict.findings.push({ seed, text: message.split('\n')[0] }))

@@ -1,5 +1,6 @@
 /** Slowness costs time, never work. Where all replicas of a group die, somebody is told. */
 
+import { announceFault } from '../quiet.ts'
 import { below, scenarioOf, withSeed } from '../subject.ts'
 import { FAULTS, failBesideBusy, pauseBusy } from './busy-observer.ts'
 import { SlowDisk } from './slow-disk.ts'
@@ -53,6 +54,7 @@ async function handOver({ simulate }, { network, bytes, busyMs }) {
   void next.subscribe('orders', ([id]) => done.add(id), { group: 'mail' })
   await sim.runUntil(() => old.peers()[0].announced['zmqnet.groups'] !== undefined, 1000)
   if (busyMs > 0) sim.stall('new', busyMs)
+  announceFault('a planned stop')
   await sim.settle(old.close(), 300_000)
   await sim.run(20_000)
   await sim.settle(next.subscribe('config/+', ([id]) => values.add(id), { retained: true }))
@@ -66,6 +68,7 @@ async function slowCommits({ simulate, random }) {
   const sim = await simulate({ nodes, store: ['pi'], jobs: true, wrapStore: disk.wrap })
   const [node, runs] = [sim.node('pi'), []]
   await sim.settle(Promise.all(IDS.map((id) => node.jobs.add('thumbnail', id))))
+  announceFault('a slow disk')
   Object.assign(disk, { sim, syncMs: between(random, 1000, 4000) })
   node.handle('thumbnail', (id) => void runs.push(id), { concurrency: 2 })
   // Each candidate may lose its lock once before it knows how slow the disk is.
