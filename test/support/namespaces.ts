@@ -108,13 +108,16 @@ export class Namespaces {
     this.#configureAll('resolv.conf', `nameserver ${this.addressOf(name)}\noptions timeout:30\n`)
   }
 
+  /** Writes a file of /etc for one host. A process sees it when there was such a file before it started. */
+  writeEtc(name: string, file: string, text: string): void {
+    const folder = join(ETC, this.#space(name))
+    mkdirSync(folder, { recursive: true })
+    writeFileSync(join(folder, file), text)
+  }
+
   /** Writes a file of /etc for all hosts. */
   #configureAll(file: string, text: string): void {
-    for (const name of this.#hosts.keys()) {
-      const folder = join(ETC, this.#space(name))
-      mkdirSync(folder, { recursive: true })
-      writeFileSync(join(folder, file), text)
-    }
+    for (const name of this.#hosts.keys()) this.writeEtc(name, file, text)
   }
 
   /** Drops packets from now on. In the shape `routed` only. */
