@@ -10,9 +10,11 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { probe } from '../support/child.ts'
 import { hasEtcd } from '../support/etcd.ts'
+import { Namespaces } from '../support/namespaces.ts'
 import { hasPgBouncer, hasPostgres } from '../support/postgres.ts'
 import { startInGroup } from '../support/process-group.ts'
 import { hasPrometheus } from '../support/prometheus.ts'
+import { isInstalled } from './networks/network.ts'
 import { choose, type Run, runsOf, subjectUrl } from './runs.ts'
 import type { Counts, Plan, Result, Subject } from './subject.ts'
 
@@ -25,7 +27,8 @@ const HELP = `Usage: npm run soak -- [RUN...] [OPTIONS]      test/soak/README.md
   --trace      plays one seed of a simulated run, and writes its trace to a file
 
 Some runs also take --seconds N, --size N, --only NAME, --plant NAME or --sockets KIND.
-"programs" plays an earlier release with --release NAME, or on one side with --callers or --workers.`
+"programs" and "networks" play an earlier release with --release NAME, and "programs" also on one side,
+with --callers or --workers.`
 const HAS = { etcd: hasEtcd, postgres: hasPostgres, pgbouncer: hasPgBouncer, prometheus: hasPrometheus }
 const NUMBERS = ['seed', 'seeds', 'seconds', 'size']
 const PLAYER = fileURLToPath(new URL('./player.js', import.meta.url))
@@ -87,9 +90,14 @@ async function playSome(run: Run, waiting: Plan[], onResult: (plan: Plan, result
   await stop()
 }
 
+function isAvailable(need: string): boolean {
+  if (need === 'namespaces') return Namespaces.obstacle() === undefined
+  return HAS[need] ?? isInstalled(need)
+}
+
 /** Returns the text for the table. Only "passed" is a success. */
 async function judge(run: Run, seeds: number): Promise<string> {
-  const missing = run.needs?.filter((server) => !HAS[server]) ?? []
+  const missing = run.needs?.filter((need) => !isAvailable(need)) ?? []
   if (missing.length > 0) return `NOT RUN: no ${missing.join(', ')}`
   const plan = { ...run.options, ...asked.given, part: run.name.split('/').slice(1).join('/') }
   const waiting = Array.from({ length: seeds }, (_, index) => ({ ...plan, seed: asked.seed + index }))

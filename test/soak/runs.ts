@@ -51,6 +51,12 @@ export function runsOf(seed: number): Run[] {
     { name: 'torture', options: { seconds: 210, size: 200, plant, sockets } },
     { name: 'torture/secure', options: { seconds: 210, size: 200, sockets: 'direct', isSecure: true } },
     { name: 'programs', options: { only, release, callers, workers }, minutes: 30 },
+    {
+      name: 'networks',
+      options: { only, release },
+      needs: ['namespaces', 'tc', 'dnsmasq', 'nft', 'haproxy'],
+      minutes: 30,
+    },
     { name: 'workloads', seeds: 50, options: { only }, when: 'named' },
     ...WORKLOADS.map(({ name }) => ({
       name: `workloads/${name}`,
