@@ -27,7 +27,7 @@ export class Mesh {
   readonly #setup: Setup
   readonly #parties = new Map<string, Party>()
   readonly #invitations = new Map<Host, string>()
-  readonly #startedAtMs = performance.now()
+  readonly #startedAtMs = Date.now()
   #peersFile: string | undefined
 
   constructor(network: Network, setup: Setup) {
@@ -98,15 +98,15 @@ export class Mesh {
     return code === 0 ? [] : [...new Set(out.match(/^[a-z-]+(?=: )/gm) ?? [`exit code ${code}`])]
   }
 
-  note(who: string, text: string): void {
-    const seconds = ((performance.now() - this.#startedAtMs) / 1000).toFixed(1)
+  note(who: string, text: string, atMs = Date.now()): void {
+    const seconds = ((atMs - this.#startedAtMs) / 1000).toFixed(2)
     appendFileSync(join(this.#setup.folder, 'log.txt'), `${seconds} ${who} ${text}\n`)
   }
 
   #start(host: Host, role: Role): Promise<void> {
-    const party = new Party(this.#network, this.place(host), role, ({ problem, text }) => {
+    const party = new Party(this.#network, this.place(host), role, ({ problem, text, atMs }) => {
       if (problem !== undefined) this.problems.push(problem)
-      this.note(role.name, problem === undefined ? text : `PROBLEM ${problem}: ${text}`)
+      this.note(role.name, problem === undefined ? text : `PROBLEM ${problem}: ${text}`, atMs)
     })
     this.#parties.set(role.name, party)
     return party.ready()

@@ -23,7 +23,7 @@ const { name, options, library, isClient }: Role = JSON.parse(process.argv[2])
 const work: View['work'] = {}
 let holdsLock: boolean | undefined
 
-const report = (what: Report) => process.send(what)
+const report = (what: Report) => process.send({ ...what, atMs: Date.now() })
 const reportFailure = (action: string) => (error) =>
   report({ problem: `${action} ${error.code ?? 'failed'}`, text: error.message })
 const textOf = (words: unknown[]) => `${words.findLast((word) => typeof word === 'string')}`

@@ -22,6 +22,8 @@ export interface Report {
   readonly text?: string
   /** The kind of problem that the text describes. */
   readonly problem?: string
+  /** The time of the sender. The receiver may be blocked while it sets up another network. */
+  readonly atMs?: number
   readonly id?: number
   readonly result?: unknown
 }
