@@ -3,7 +3,7 @@
 import { appendFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { runOk, runToEnd } from '../../support/child.ts'
-import { findLibrary } from './library.ts'
+import { findLibrary } from '../library.ts'
 import { type Host, MEMBERS, type Network } from './network.ts'
 import { Party, type Role, type View } from './party.ts'
 import { type Shape, seedsOf } from './shapes.ts'

@@ -1,11 +1,9 @@
 /** Ordinary programs in real processes, with default options, on a mesh without faults. */
 
-import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { resolve } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { randomFor } from '../../../src/sim/index.ts'
-import { libraryOf } from '../../support/release-build.ts'
+import { findLibrary } from '../library.ts'
 import { below } from '../subject.ts'
 import { runReal } from '../workloads/real.ts'
 import { type Figure, figure, type Workload, type World } from '../workloads/workload.ts'
@@ -45,15 +43,6 @@ export async function play({ seed, only, release, callers = release, workers = r
 }
 
 export const shortfalls = (counts, { only }) => below(counts, { programs: only === undefined ? ROWS : 1 })
-
-/** `release` is a name of test/releases/commits.ts, or the folder of a built checkout or a package. */
-function findLibrary(release: string | undefined): string | undefined {
-  if (release === undefined) return undefined
-  const built = resolve(release, 'dist/library/index.js')
-  const library = existsSync(built) ? built : libraryOf(release)
-  if (library === undefined) throw new Error(`This clone lacks the commit of ${release}`)
-  return library
-}
 
 function listMembers({ caller }: Row): string[] {
   return caller === 'client' ? WORKERS : [...WORKERS, 'caller']

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { libraryOf } from '../../support/release-build.ts'
+import { libraryOf } from '../support/release-build.ts'
 
 /** `release` is a name of test/releases/commits.ts, or the folder of a built checkout or a package. */
 export function findLibrary(release: string | undefined): string | undefined {
