@@ -67,8 +67,12 @@ const callAll = () =>
 await callAll()
 console.log(nodes[0].peers().map(({ addresses }) => addresses[0].split(':')[0]).join())
 console.log(execSync('ss -Htn state established not dst 127.0.0.0/8').length)
+let downs = 0
+for (const node of nodes) node.on('link:down', () => downs++)
 execSync(process.argv[1])
-console.log((await callAll()).length)
+// The nodes have noticed the loss when they advertise only the name.
+while (nodes.some((node) => node.peers().some(({ addresses }) => addresses.length > 1))) await callAll()
+console.log((await callAll()).length, downs)
 await Promise.all(nodes.map((node) => node.close({ drain: 0 })))`
 
 test('nodes whose seed is the name of their machine link over loopback, and outlive its address', async (t) => {
@@ -83,5 +87,5 @@ test('nodes whose seed is the name of their machine link over loopback, and outl
   const address = network.addressOf('alpha')
   const args = ['--input-type=module', '-e', ONE_MACHINE, `ip addr del ${address}/24 dev eth0`]
   const { out, err } = await startProgram(t, process.execPath, args, { prefix, cwd: '.' }).ended()
-  t.is(out, `${address},${address}\n0\n9\n`, err)
+  t.is(out, `${address},${address}\n0\n9 0\n`, err)
 })
