@@ -236,7 +236,7 @@ function findingsBesideLoopback(alphaAt, bravoAt, own = []) {
 }
 
 test('a member that advertises loopback is a finding if another one is on another machine', (t) => {
-  const text = 'alpha tells others the loopback address 127.0.0.1:7001, but bravo is on another machine'
+  const text = 'alpha tells others the loopback address 127.0.0.1:7001, which other machines cannot reach'
   for (const [alphaAt, own] of [
     ['alpha:7001', []],
     ['alpha:7001', ['10.0.0.2:7001']],
@@ -253,4 +253,20 @@ test('a member that advertises loopback is no finding in a mesh on one machine',
   const own = ['127.0.0.1:7001', '10.0.0.2:7002']
   t.deepEqual(findingsBesideLoopback(...own, own), [])
   t.deepEqual(findingsBesideLoopback('10.0.0.2:7001', '10.0.0.2:7002'), [])
+})
+
+test('a member that advertises loopback is named although only its neighbor has a link to it', (t) => {
+  const [first, second] = ['127.0.0.1:7001', '127.0.0.1:7002']
+  const alpha = { ...nodeStatus('alpha', [peerView('bravo', { address: second })]), address: first }
+  const answers = [
+    { name: undefined, address: 'alpha:7001', status: alpha },
+    { name: 'bravo', address: second, problem: 'refused' },
+    {
+      name: 'charlie',
+      address: 'charlie:1',
+      status: nodeStatus('charlie', [peerView('alpha', { address: first })]),
+    },
+  ]
+  const causes = causesOf(diagnose({ answers, lan: [], own: [second, 'charlie:1'] }))
+  t.deepEqual(causes.slice(0, 2), ['wrong-address bravo', 'wrong-address alpha'])
 })
