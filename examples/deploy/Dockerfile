@@ -1,11 +1,13 @@
 # Build it in a folder with worker.mjs, after npm install ./zmqnet-VERSION.tgz there.
 # The image has no invitation: mount one, and name its file in ZMQNET_INVITE.
-# Not tested with a Docker daemon. What it starts, worker.mjs, is tested.
+# Not tested with a Docker daemon. A test applies its steps as plain commands, and starts the result.
 FROM node:22-slim
 WORKDIR /app
+# COPY keeps the mode of a file. After umask 077, only root could read it, so each copy gets a chmod.
 COPY package.json package-lock.json zmqnet-*.tgz ./
-RUN npm ci --omit=dev
+RUN npm ci --omit=dev && chmod -R a+rX .
 COPY worker.mjs ./
+RUN chmod a+r worker.mjs
 # Mount a volume here. A new volume of Docker gets the owner of this folder.
 RUN install -d -o node -g node /var/lib/zmqnet
 ENV ZMQNET_STATE_DIR=/var/lib/zmqnet

@@ -8,12 +8,12 @@ import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { hasEvent } from '../cli/processes.ts'
-import { runOk, startProgram } from '../support/child.ts'
+import { startProgram } from '../support/child.ts'
 import { freePorts, local, peersOf, temporaryFolder } from '../support/mesh.ts'
 import { skipsWithout } from '../support/skip.ts'
+import { INSTALL_DEADLINE_MS, run, tarball } from '../support/tarball.ts'
 
 const NAMES = ['alpha', 'bravo', 'charlie']
-const INSTALL_DEADLINE_MS = 240_000
 
 const PROGRAM = `
 const assert = require('node:assert')
@@ -27,20 +27,6 @@ require('zmqnet').connect('alpha').then(async (client) => {
 })
 `
 
-async function run(cwd: string, file: string, ...args: readonly string[]): Promise<string> {
-  // Inside a hook of git, its variables would lead each git command to the checkout.
-  const env = Object.fromEntries(
-    Object.keys(process.env).flatMap((name) => (name.startsWith('GIT_') ? [[name, undefined]] : [])),
-  )
-  // As variables, they also reach the npm that builds a git dependency.
-  Object.assign(env, {
-    npm_config_prefer_offline: 'true',
-    npm_config_audit: 'false',
-    npm_config_update_notifier: 'false',
-  })
-  return (await runOk(file, args, { cwd, env, deadlineMs: INSTALL_DEADLINE_MS })).out.trim()
-}
-
 /** A repository with the files as they are now, committed or not. */
 async function gitUrl(t: ExecutionContext): Promise<string> {
   const folder = temporaryFolder(t)
@@ -51,14 +37,6 @@ async function gitUrl(t: ExecutionContext): Promise<string> {
   await run(folder, 'git', 'add', '.')
   await run(folder, 'git', ...settings, 'commit', '--message', 'Add all files')
   return `git+${pathToFileURL(folder)}`
-}
-
-/** Without scripts, because other tests are using the build. */
-async function tarball(t: ExecutionContext): Promise<string> {
-  const folder = temporaryFolder(t)
-  const output = await run('.', 'npm', 'pack', '--ignore-scripts', '--pack-destination', folder)
-  // npm 10 runs `prepare` all the same, and prints that before the name.
-  return join(folder, output.split('\n').at(-1))
 }
 
 for (const [source, make] of Object.entries({ 'a git URL': gitUrl, 'the tarball': tarball })) {
