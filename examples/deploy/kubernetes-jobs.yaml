@@ -50,6 +50,7 @@ spec:
           command: [node, node_modules/zmqnet/bin/zmqnet.js, serve]
           args:
             - --bind=*:7001
+            # In an IPv6 cluster, the probes need --http=[::]:9464 instead.
             - --http=0.0.0.0:9464
             # TLS is verified. For a private authority, mount its certificate and add ?sslrootcert=PATH.
             - --store=postgres://farm@db.example.com/farm
@@ -90,6 +91,7 @@ kind: PodDisruptionBudget # when machines are drained, one pod keeps serving the
 metadata: { name: runners }
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow # pods that are not ready do not block the drain of a machine
   selector: { matchLabels: { app: runners } }
 ---
 apiVersion: networking.k8s.io/v1

@@ -44,6 +44,7 @@ spec:
         - name: worker
           image: registry.example/worker
           env:
+            # In an IPv6 cluster, the probes need: - { name: HTTP_HOST, value: '::' }
             - { name: ZMQNET_INVITE, value: /etc/zmqnet/invite }
             - { name: ZMQNET_STATE_DIR, value: /var/lib/zmqnet }
           volumeMounts:
@@ -75,6 +76,7 @@ kind: PodDisruptionBudget # when machines are drained, only one worker at a time
 metadata: { name: workers }
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow # pods that are not ready do not block the drain of a machine
   selector: { matchLabels: { app: workers } }
 ---
 apiVersion: networking.k8s.io/v1

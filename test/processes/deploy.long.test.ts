@@ -49,6 +49,17 @@ test('no file is insecure, or takes the port of the node exporter', (t) => {
     t.notRegex(readFileSync(join('examples/deploy', name), 'utf8'), /insecure|9100/, name)
 })
 
+test('systemd never gives up on the service, and a pod that is not ready blocks no drain', (t) => {
+  const read = (name) => readFileSync(join('examples/deploy', name), 'utf8')
+  t.regex(read('zmqnet.service').split('[Service]')[0], /^StartLimitIntervalSec=0$/m)
+  for (const name of ['kubernetes.yaml', 'kubernetes-jobs.yaml']) {
+    const budget = read(name)
+      .split('---')
+      .find((part) => part.includes('kind: PodDisruptionBudget'))
+    t.regex(budget, /^ {2}unhealthyPodEvictionPolicy: AlwaysAllow\b/m)
+  }
+})
+
 test('the worker does not start without an invitation', async (t) => {
   const { code, err } = await runToEnd(process.execPath, ['examples/deploy/worker.mjs'], HERE)
   t.is(code, 1)
