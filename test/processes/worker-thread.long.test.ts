@@ -67,20 +67,21 @@ test('a worker with direct sockets can be terminated', async (t) => {
   t.is(out, 'the program goes on\n')
 })
 
-test('a node in a thread of Nitro takes direct sockets, and elsewhere the log names that option', async (t) => {
+test('a node in a thread of Nitro 2 or 3 takes direct sockets, and elsewhere the log names that option', async (t) => {
   const worker = `
     import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
       const { parentPort, workerData } = require('node:worker_threads')
       const lines = []
       const log = { debug() {}, info: (line) => lines.push(line), warn() {}, error() {} }
-      const node = await createNode({ name: 'alpha', peers: ${JSON.stringify(await peersOf(['alpha']))}, log, ...workerData })
+      const node = await createNode({ name: 'alpha', peers: ${JSON.stringify(await peersOf(['alpha']))}, log, sockets: workerData?.sockets })
       const { sockets } = node.status()
       if (sockets === 'libzmq') await node.close()
       parentPort.postMessage(sockets + ' ' + lines.some((line) => line.includes('worker.terminate()')))
     })`
   const program = `(async () => {
     const nitro = { NITRO_DEV_WORKER_ID: '1' }
-    for (const [env, workerData] of [[nitro], [nitro, { sockets: 'libzmq' }], [{}]]) {
+    const named = ['Nitro_0', 'nitro-vite', 'nitrogen'].map((name) => [{}, { name }])
+    for (const [env, workerData] of [[nitro], [nitro, { sockets: 'libzmq' }], [{}], ...named]) {
       const options = { eval: true, env: { ...process.env, ...env }, workerData }
       const worker = new (require('node:worker_threads').Worker)(${JSON.stringify(worker)}, options)
       console.log(...(await require('node:events').once(worker, 'message')))
@@ -88,5 +89,5 @@ test('a node in a thread of Nitro takes direct sockets, and elsewhere the log na
     }
   })()`
   const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
-  t.is(out, 'direct false\nlibzmq false\nlibzmq true\n')
+  t.is(out, 'direct false\nlibzmq false\nlibzmq true\ndirect false\ndirect false\nlibzmq true\n')
 })
