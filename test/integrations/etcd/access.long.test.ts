@@ -4,7 +4,7 @@
 
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import test from 'ava'
 import { etcdStore } from '../../../src/integrations/etcd/store.ts'
@@ -184,4 +184,13 @@ test.serial('without the package etcd3, the error has the command that installs 
   const code = 'await read().catch((error) => console.log(error.code, error.message))'
   const { out } = await runWith({ hosts: `127.0.0.1:${unused.port}` }, code, join(folder, 'src'))
   t.regex(out, /^STORE_FAILED the package etcd3 cannot be loaded .*; run npm install etcd3@1.1.2\n$/)
+
+  // A traced build has the package, but not its .proto files.
+  const etcd3 = join(folder, 'node_modules', 'etcd3')
+  for (const path of ['package.json', 'lib'])
+    cpSync(join('node_modules', 'etcd3', path), join(etcd3, path), { recursive: true })
+  symlinkSync(resolve('node_modules'), join(etcd3, 'node_modules'), 'junction')
+  const traced = await runWith({ hosts: `127.0.0.1:${unused.port}` }, code, join(folder, 'src'))
+  t.regex(traced.out, /^STORE_FAILED the package etcd3 cannot be loaded .*; a build has left out /)
+  t.notRegex(traced.out, /npm install/)
 })
