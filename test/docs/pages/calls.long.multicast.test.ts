@@ -25,6 +25,16 @@ testPage(
       const { printed } = await evaluate(t, code, { caller })
       t.regex(printed.lines.join('\n'), /^1 squared is 1\n2 failed: .*\n3 squared is 9$/)
     },
+    "'squares'": async (t, code) => {
+      const { worker, caller } = await farmFor(t)
+      const seen = []
+      worker.handle(
+        'square',
+        (number, { id, headers }) => seen.push(`${id} ${headers.tenant}`) && number ** 2,
+      )
+      const { printed } = await evaluate(t, code, { worker, caller })
+      t.deepEqual([printed.lines, seen.sort()], [['[ 4, 9 ]'], ['march/0 acme', 'march/1 acme']])
+    },
     'interface Shop': (t, code) => printsItsComments(t, code, { modules: { zod } }),
     defineTopic: async (t, code) => {
       const farm = await farmFor(t)
