@@ -20,6 +20,7 @@ import type { Authority } from '../keys/authority.ts'
 import type { SecurityContext } from '../keys/invite.ts'
 import type { AnyContract, BodyValue, Given } from '../node/api/messages.ts'
 import type { CloseOptions } from '../node/api/node.ts'
+import { catchRejection } from '../node/async/detached.ts'
 import { startClient } from '../node/client/client.ts'
 import { startNode } from '../node/member/node.ts'
 import { type Disorder, type Incident, IncidentLog, type Remains } from './check/incident-log.ts'
@@ -356,10 +357,12 @@ export class Simulation<Contract extends AnyContract = BodyValue> implements Asy
 
   /** Like `restart`, but does not wait, for use in scheduled tasks. A failed start fails the run. */
   launch(name: string): void {
-    this.#startNode(name).catch((error: unknown) => {
-      this.after(0, () => {
-        throw error
-      })
+    this.#startNode(name).catch((error: unknown) => this.#failRun(error))
+  }
+
+  #failRun(error: unknown): void {
+    this.after(0, () => {
+      throw error
     })
   }
 
@@ -386,7 +389,7 @@ export class Simulation<Contract extends AnyContract = BodyValue> implements Asy
     note(`up as incarnation ${node.incarnation} at ${node.address}`)
     const observed = observedNode(node, note)
     this.#nodes.set(name, observed)
-    this.#options.setup?.(observed, name)
+    catchRejection(this.#options.setup?.(observed, name), (error) => this.#failRun(error))
     void followEvents(node, note)
   }
 

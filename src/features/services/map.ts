@@ -6,7 +6,7 @@
 import { merged } from '../../base/merged.ts'
 import type { ZmqnetError } from '../../errors.ts'
 import type { BodyValue, CallOptions } from '../../node/api/messages.ts'
-import { abortable, isIterable, listenTo, Wakeup } from '../../node/facades/async.ts'
+import { abortable, catchRejection, isIterable, listenTo, Wakeup } from '../../node/facades/async.ts'
 import { REQUEST_RETRY_POLICY, timesOf } from '../../node/facades/calls.ts'
 import {
   cannot,
@@ -211,6 +211,8 @@ class ParallelMap {
       return this.#farm.call(this.#verb, input, this.#callOptions, this.#inner)
     try {
       const own = { key: typeof key === 'function' ? key(input) : key, id: id?.(input) } as CallOptions
+      // The call refuses a promise as its key or id.
+      for (const given of [own.key, own.id]) catchRejection(given)
       return this.#farm.call(this.#verb, input, merged(this.#callOptions, own), this.#inner)
     } catch (cause) {
       return Promise.reject(cannot('get the key or id of an input', `${cause}`, { cause }))

@@ -2,9 +2,10 @@
  * Reports whether a node or client is connected to its mesh, as Nest's status values and events.
  */
 
+import { Logger } from '@nestjs/common'
 import { BehaviorSubject, distinctUntilChanged, filter, map, type Observable, skip } from 'rxjs'
 import type { Client, Node } from '../../assembly.ts'
-import { cannot } from '../../base/wording.ts'
+import { cannot, textOfThrown } from '../../base/wording.ts'
 import { REAL_TIME, until } from '../../node/facades/async.ts'
 import { type ClientHost, HOST, type Host, hostOf } from '../../node/host.ts'
 
@@ -79,7 +80,11 @@ export function listen(node: Node | Client, kind: string, listener: unknown): vo
   const isWanted = (status: Status): boolean => status === wanted
   follow(node, (reach) => reach === 'mesh')
     .pipe(skip(1), filter(isWanted))
-    .subscribe(() => listener())
+    .subscribe(() => {
+      new Promise((resolve) => resolve(listener())).catch((error: unknown) =>
+        new Logger('zmqnet').error(`A listener to "${kind}" failed: ${textOfThrown(error)}`),
+      )
+    })
 }
 
 function isConnected(host: Host<'members' | 'discovery' | 'identity' | 'shutdown'> | ClientHost): boolean {

@@ -4,6 +4,7 @@
  */
 
 import { AsyncResource } from 'node:async_hooks'
+import { types } from 'node:util'
 
 /** Created at module load, because a node may be created inside a request's context. */
 const root = new AsyncResource('zmqnet')
@@ -25,4 +26,12 @@ export function inOwnScope<Item, Result>(run: (item: Item) => Result, item: Item
 
 function newScope(): AsyncResource {
   return new AsyncResource('zmqnet')
+}
+
+/**
+ * Handles the rejection of a user's async callback whose result nobody awaits, which would end the process.
+ * Other thenables are left alone, because some query builders run when they are awaited.
+ */
+export function catchRejection(result: unknown, onError: (error: unknown) => void = () => {}): void {
+  if (types.isPromise(result)) result.catch(onError)
 }

@@ -5,7 +5,7 @@
 
 import { cannot } from '../../base/wording.ts'
 import type { EventOf, ListenedKind, NodeEvent } from '../api/events.ts'
-import { detached } from '../async/detached.ts'
+import { catchRejection, detached } from '../async/detached.ts'
 import { DONE, PullIterator } from '../async/iterator.ts'
 import { EVENT_NAMES } from './event-text.ts'
 
@@ -32,7 +32,7 @@ export class EventStream {
   readonly #onFailure: (kind: ListenedKind, error: unknown) => void
   #isEnded = false
 
-  /** `onFailure` is called when a listener throws. */
+  /** `onFailure` is called when a listener throws or rejects. */
   constructor(onFailure: (kind: ListenedKind, error: unknown) => void) {
     this.#onFailure = onFailure
   }
@@ -51,7 +51,7 @@ export class EventStream {
     for (const { kind, call } of this.#listeners) {
       if (kind !== event.kind) continue
       try {
-        detached(call, event as never)
+        catchRejection(detached(call, event as never), (error) => this.#onFailure(kind, error))
       } catch (error) {
         this.#onFailure(kind, error)
       }

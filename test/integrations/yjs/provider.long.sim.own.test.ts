@@ -510,3 +510,19 @@ test('J13: a member that is locked out confirms nothing, also if it knows no oth
   Object.defineProperty(hostOf(sim.node('alpha')), 'lockedOut', { value: 'it has expired' })
   await t.throwsAsync(sim.settle(provider.confirmed()), { code: 'TIMEOUT', message: /it has expired/ })
 })
+
+test('a listener of a provider that throws or rejects is logged, and the others still run', async (t) => {
+  const { sim, share } = await start(t, ['alpha'])
+  const provider = share('alpha')
+  provider.on('sync', () => {
+    throw new Error('thrown')
+  })
+  provider.on('synced', () => Promise.reject(new Error('rejected')))
+  await sim.run(1000)
+  await new Promise((resolve) => process.nextTick(resolve))
+  for (const text of [/"sync" of "settings" failed: thrown/, /"synced" of "settings" failed: rejected/])
+    t.true(
+      sim.trace.some((line) => text.test(line)),
+      `${text}`,
+    )
+})

@@ -10,6 +10,7 @@ import type { Socket } from 'node:net'
 import type { Node } from '../../../../assembly.ts'
 import type { GroupMember } from '../../../../features/topics/api.ts'
 import type { BodyValue } from '../../../../node/api/messages.ts'
+import { catchRejection } from '../../../../node/facades/async.ts'
 import { checkFlag, invalid, KnownOptionNames, unmet } from '../../../../node/facades/checks.ts'
 import { type Host, hostOf, type InnerContext } from '../../../../node/host.ts'
 import { type Bigints, bigintsOf } from '../../json.ts'
@@ -133,12 +134,15 @@ class UrlWorker {
 
   #scheduleProbe(): void {
     if (this.#closed.signal.aborted || this.#host.isClosing) return
-    const context = { verb: this.#settings.verb, from: this.#host.name, kind: 'call' } as const
     this.#stopTimer = this.#host.after(PROBE_MS, () => {
       void this.#probe()
-        .catch((error: unknown) => this.#host.handlerFailed(context, error))
+        .catch((error: unknown) => this.#reportFailure(error))
         .then(() => this.#scheduleProbe())
     })
+  }
+
+  #reportFailure(error: unknown): void {
+    this.#host.handlerFailed({ verb: this.#settings.verb, from: this.#host.name, kind: 'call' }, error)
   }
 
   async #probe(): Promise<void> {
@@ -158,7 +162,8 @@ class UrlWorker {
       this.#node.handle(verb, (body, context) => this.#handle(body, context as InnerContext), limit)
     else if (this.#isOffered) this.#node.unhandle(verb)
     this.#isOffered = isOffered
-    onChange?.(isOffered, `${isOffered ? 'Offering' : 'Not offering'} "${verb}": ${this.#server} ${why}`)
+    const text = `${isOffered ? 'Offering' : 'Not offering'} "${verb}": ${this.#server} ${why}`
+    catchRejection(onChange?.(isOffered, text), (error) => this.#reportFailure(error))
   }
 
   async #handle(body: BodyValue, context: WorkContext): Promise<BodyValue> {

@@ -154,6 +154,17 @@ test('a verb is offered only while its web server accepts connections', async (t
   t.is((await errorOf(t, alpha.call('work', 1, { wait: 1 }))).code, 'NO_PROVIDER')
 })
 
+test('an onChange that rejects is reported, and the verb is still offered', async (t) => {
+  const [{ alpha }, [port]] = await Promise.all([startMesh(t, ['alpha']), freePorts(1)])
+  const failures = []
+  alpha.on('handler:failed', ({ error }) => failures.push(error.message))
+  await listen(t, (_, response) => response.writeHead(204).end(), port)
+  const onChange = () => Promise.reject(new Error('the chat service is down'))
+  await handleUrl(alpha, 'work', `http://127.0.0.1:${port}`, { onChange })
+  t.regex(await until(() => failures[0], 'the report'), /chat service/)
+  t.is(await alpha.call('work', 1, PATIENT), undefined)
+})
+
 test('a call whose connection is refused has not run, and moves on', async (t) => {
   const { alpha, bravo, server, call } = await scene(t, (_, response) => response.end('bravo'))
   t.is(textOf(await call()), 'bravo')
