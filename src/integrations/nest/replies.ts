@@ -35,7 +35,7 @@ export function replyOf(
       if (seen.push(value) > (takesList ? MAX_WAITING_VALUES : 1)) refuse()
       else if (seen.length === 2) void Promise.resolve().then(refuse)
     }
-    // A list cannot hold undefined, but a field can.
+    // A list would turn undefined into null, but a field keeps it.
     const complete = (): void =>
       resolve(seen.length > 1 ? { [VALUES]: seen.map((value) => ({ value })) } : seen[0])
     values.pipe(takeUntil(stop)).subscribe({ next, error: reject, complete })

@@ -115,6 +115,8 @@ test('B53: dates keep their milliseconds from one end of the calendar to the oth
 
 test('B53: what changes on the way changes as the table says', (t) => {
   t.deepEqual(roundTrip({ a: undefined, b: 1 }), { b: 1 })
+  t.deepEqual(roundTrip({ a: [1, undefined], holes: new Array(2) }), { a: [1, null], holes: [null, null] })
+  t.deepEqual([...encodeBody([undefined]).bytes], [0x91, 0xc0])
   t.deepEqual(roundTrip([5n, -5n, 2n ** 53n]), [5, -5, 2 ** 53])
   t.true(Object.is(roundTrip(-0), 0))
   t.deepEqual(roundTrip(Object.assign(Object.create(null), { a: 1 })), { a: 1 })
@@ -141,8 +143,6 @@ test('B53: what cannot come back as it was is an error that names its place', (t
     [() => 1, 'a function'],
     [Symbol('s'), 'a symbol'],
     [{ a: [0, { b: () => 1 }] }, 'a function at a[1].b'],
-    [[1, undefined], 'undefined in an array (it would arrive as null) at [1]'],
-    [new Array(1), 'undefined in an array (it would arrive as null) at [0]'],
     [{ m: new Map() }, 'a Map (make an object of it with Object.fromEntries) at m'],
     [new Set([1]), 'a Set (spread it into an array)'],
     [new Error('x'), 'an instance of Error (use plain data, or give it a method toJSON)'],
