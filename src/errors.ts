@@ -149,8 +149,11 @@ export class ZmqnetError extends Error {
   static override [Symbol.hasInstance](value: unknown): boolean {
     const isError = Object.prototype.toString.call(value) === '[object Error]'
     const isCopy = isError && (value as Error).name === 'ZmqnetError' && 'outcome' in (value as Error)
-    // biome-ignore lint/complexity/noThisInStatic: a subclass inherits this method, and keeps the usual check
-    return (isCopy && this === ZmqnetError) || Function.prototype[Symbol.hasInstance].call(this, value)
+    // This class must not name itself, or esbuild renames it.
+    // biome-ignore lint/complexity/noThisInStatic: a subclass inherits this method
+    const isBase = Object.getPrototypeOf(this) === Error
+    // biome-ignore lint/complexity/noThisInStatic: a subclass keeps the usual check
+    return (isCopy && isBase) || Function.prototype[Symbol.hasInstance].call(this, value)
   }
 
   constructor(details: ErrorDetails) {

@@ -363,6 +363,9 @@ export class Authority {
   }
 }
 
+// esbuild renames a class that names itself.
+Object.defineProperty(Authority, 'name', { value: 'Authority' })
+
 /** JSON has no Infinity. */
 function toEnd(until: number | undefined): number | undefined {
   return until === Number.POSITIVE_INFINITY ? undefined : until

@@ -68,6 +68,9 @@ export class ZmqnetModule {
   }
 }
 
+// esbuild renames a class that names itself.
+Object.defineProperty(ZmqnetModule, 'name', { value: 'ZmqnetModule' })
+
 interface Deps {
   readonly party: Node | Client
   readonly proxy: ZmqnetClient
