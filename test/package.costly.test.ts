@@ -58,7 +58,7 @@ export const thrown = (error: ZmqnetError): RemoteError => error.remote ?? error
 // @ts-expect-error: a name is a text
 export const wrong = () => createNode({ name: 1 })
 export const cluster = () => simulate({ seed: 1, nodes: ['alpha'] })
-const adapter = async () => createAdapter(await start())
+export const adapter = async () => createAdapter(await start())
 export const url = async (): Promise<string> => (await serveHttp(await start(), { port: 9100 })).url
 export const confirm = (provider: ZmqnetProvider): Promise<void> => provider.confirmed('majority')
 interface Contract {
@@ -98,6 +98,32 @@ for (const [name, source] of Object.entries(COMPILED)) {
     for (const each of names) t.is(imported[each], required[each])
   })
 }
+
+test('each exported class of the bundles has the name of its export', async (t) => {
+  const entries = Object.keys(readJson('package.json').exports).filter((path) => !path.endsWith('.json'))
+  const names = entries.map((path) => `zmqnet${path.slice(1)}`)
+  // The entry for Yjs is loaded in one way only, because Yjs warns of its second copy.
+  const required = names.filter((name) => name !== 'zmqnet/yjs').map((name) => require(name))
+  const modules = [...required, ...(await Promise.all(names.map((name) => import(name))))]
+  const exported = modules.flatMap(Object.entries).filter(([, value]) => typeof value === 'function')
+  const classes = exported.filter(([name]) => /^[A-Z]/.test(name))
+  t.true(classes.some(([name]) => name === 'ZmqnetError'))
+  t.deepEqual(
+    classes.map(([, value]) => value.name),
+    classes.map(([name]) => name),
+  )
+})
+
+test('no bundle renames the class of errors', (t) => {
+  const files = ['dist/command', 'dist/library'].flatMap((folder) =>
+    pathsUnder(folder, '.js').concat(pathsUnder(folder, '.cjs')),
+  )
+  const classes = files.flatMap(
+    (path) => readFileSync(path, 'utf8').match(/\w*ZmqnetError = class \w*/g) ?? [],
+  )
+  t.true(classes.length >= 2)
+  t.deepEqual(new Set(classes), new Set(['ZmqnetError = class extends']))
+})
 
 test('an error of the simulator is an instance of ZmqnetError, whichever way both were loaded', async (t) => {
   const { ZmqnetError } = require('zmqnet') as typeof import('../src/index.ts')
