@@ -1,5 +1,6 @@
 /** `zmqnet jobs`, and the jobs in `zmqnet doctor`. The commands talk to a simulated mesh. */
 
+import { once } from 'node:events'
 import test from 'ava'
 import { run } from '../../src/cli/run.ts'
 import { readBody } from '../../src/cli/shared/input.ts'
@@ -109,6 +110,27 @@ test('jobs retry --all retries each job once, although all fail again at once', 
   await sim.run(60_000)
   t.is(runs, 240)
   t.is(jsonLinesOf((await jobs('list', 'mail', 'failed', '--json')).out).length, 120)
+})
+
+test('jobs cancel --all removes the waiting and delayed jobs of one verb, and nothing else', async (t) => {
+  const { sim, hub, jobs } = await scene(t)
+  hub.handle('mail', (_, { signal }) => once(signal, 'abort'), { concurrency: 1 })
+  await sim.settle(hub.jobs.add('mail', 1, { id: 'running' }))
+  await sim.run(1000)
+  const add = (_, index) => hub.jobs.add('mail', 1, { delay: index % 2 ? 3_600_000 : 0, priority: index % 3 })
+  await sim.settle(Promise.all(Array.from({ length: 250 }, add)))
+  await sim.settle(hub.jobs.add('mail', 1, { id: 'nightly', cron: '30 2 * * *' }))
+  await sim.settle(hub.jobs.add('other', 1, { id: 'other' }))
+  t.like(await jobs('cancel', 'mail', '--all'), { exitCode: 0, out: '250 jobs cancelled\n' })
+  const idsOf = async (verb) => jsonLinesOf((await jobs('list', verb, '--json')).out).map(({ id }) => id)
+  t.deepEqual([await idsOf('mail'), await idsOf('other')], [['running', 'nightly'], ['other']])
+  t.deepEqual(jsonOf((await jobs('cancel', 'mail', '--all', '--json')).out), {
+    ok: true,
+    verb: 'mail',
+    cancelled: 0,
+  })
+  for (const words of [['mail'], ['mail', 'nightly', '--all']])
+    t.is((await jobs('cancel', ...words)).exitCode, 2)
 })
 
 test('doctor reports due jobs without a runner or worker, and passes over an old node', async (t) => {

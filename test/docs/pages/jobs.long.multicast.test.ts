@@ -118,6 +118,21 @@ testPage(
       t.deepEqual(lines, ['page 1 of 3', 'page 2 of 3', 'page 3 of 3'])
       t.truthy((await node.store.get(`progress/${id}/`)).expiresIn)
     },
+    'page.next': async (t, code) => {
+      const { node } = await shop(t)
+      await Promise.all(Array.from({ length: 120 }, () => node.jobs.add('mail')))
+      await node.jobs.add('mail', {}, { id: 'nightly', cron: '30 2 * * *' })
+      await evaluate(t, code, { node })
+      t.like((await node.jobs.list('mail', 'waiting')).jobs, [{ id: 'nightly' }, undefined])
+    },
+    "promote('refresh'": async (t, code) => {
+      const { node } = await shop(t)
+      const ran = signal()
+      node.handle('refresh', () => ran.resolve())
+      await evaluate(t, code, { node })
+      await ran.promise
+      t.like(await node.jobs.get('refresh', 'prices'), { cron: '0 3 * * *' })
+    },
     'replace: true': async (t, code) => {
       const { node } = await shop(t)
       for (const _change of [1, 2]) await evaluate(t, code, { node })
@@ -168,4 +183,19 @@ testPage('docs/reference/jobs.md', {
     for (const cents of [100, 200]) await node.call('book', { account: 'ann', cents }, { id: 'first' })
     t.like(await node.store.get('bookings/ann'), { value: 100 })
   },
+})
+
+test('the recipe for progress does not restart its job while the store is away', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['hub', 'worker'], store: ['hub'], jobs: ['hub'] })
+  const node = sim.node('worker')
+  const pages = []
+  const convertPage = (page) => pages.push(page) && sim.sleep(1000, 'worker')
+  await evaluate(t, blockWith(GUIDE, 'convertPage').split('\n\n')[0], { node, convertPage })
+  const { id } = await sim.settle(node.jobs.add('convert', { pages: 3 }))
+  await sim.runUntil(() => pages.length === 2, 60_000)
+  await sim.stop('hub')
+  await sim.run(15_000)
+  await sim.restart('hub')
+  await sim.settle(node.jobs.result('convert', id, { deadline: 100_000 }), 120_000)
+  t.deepEqual(pages, [1, 2, 3])
 })
