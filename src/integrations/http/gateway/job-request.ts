@@ -7,7 +7,7 @@ import { readTime } from '../../../base/text.ts'
 import type { JobOptions } from '../../../features/jobs/api.ts'
 import { invalid, unmet } from '../../../node/facades/checks.ts'
 import { JOBS_PATH } from '../listen.ts'
-import { decoded, millisecondsOf } from './call-request.ts'
+import { decoded, millisecondsOf, parametersOf } from './call-request.ts'
 
 const NAMES = ['id', 'delay', 'at', 'attempts', 'backoff', 'deadline', 'keep', 'priority']
 
@@ -20,7 +20,7 @@ export function jobIn(path: string): { readonly verb: string; readonly id: strin
 /** Throws INVALID_ARGUMENT, even for unknown names: a misspelled "delay" would run the job immediately. */
 export function readJobQuery(text: string): JobOptions {
   const options: Record<string, unknown> = {}
-  for (const [name, value] of new URLSearchParams(text)) {
+  for (const [name, value] of parametersOf(text)) {
     if (!NAMES.includes(name))
       throw invalid(`A job has no parameter ${JSON.stringify(name)}, only ${NAMES.join(', ')}`)
     if (name in options) throw invalid(`"${name}" is given more than once`)

@@ -96,3 +96,21 @@ test('the gateway takes a priority and compound delays, and names the limit of a
   t.regex(refusal, /413.*240 KiB/)
   t.notRegex(refusal, /max-body/)
 })
+
+test('job ids whose percent-encoding is invalid stay different, and can be read', async (t) => {
+  const node = await start(t, { store: { dir: await makeFolder(t) } })
+  await node.store.get('opened', { deadline: HANGS_MS })
+  const { url } = await serveHttp(node, { jobs: ['mail'], token })
+  for (const [written, id] of [
+    ['caf%E9', 'caf%E9'],
+    ['caf%e8', 'caf%E8'],
+    ['caf%C3%A9%20%FF', 'café %FF'],
+    ['caf%EF%BF%BD', 'caf\uFFFD'],
+    ['100%', '100%'],
+    ['50%zz%20off', '50%zz off'],
+  ]) {
+    t.deepEqual(await ask(`${url}/jobs/mail?id=${written}`), { status: 202, id, added: true })
+    t.like(await ask(`${url}/jobs/mail/${encodeURIComponent(id)}`, 'GET'), { status: 200, id })
+  }
+  t.like(await ask(`${url}/jobs/mail?id=a+b%2Bc`), { id: 'a b+c' })
+})
