@@ -9,6 +9,7 @@ import {
   FRAMES_VERB,
   JOBS_STATUS_VERB,
   MEMBERS_VERB,
+  PUBLISH_VERB,
   RESERVED_PREFIX,
   RETAINED_VERB,
   SEND_VERB,
@@ -19,6 +20,7 @@ import {
   STORE_WRITE_VERB,
   STREAM_VERB,
   SUBSCRIBE_VERB,
+  SUBSCRIBED_VERB,
   VERB_OF_WORD,
 } from '../wire/built-in-verbs.ts'
 
@@ -37,6 +39,7 @@ export function compileAllowList(allow: readonly string[] = ['*']): (verb: strin
     MEMBERS_VERB,
     ...allow.flatMap((word) => [word, VERB_OF_WORD[word] ?? word]),
   ])
+  if (verbs.has(PUBLISH_VERB)) verbs.add(SUBSCRIBED_VERB)
   if (verbs.has(SUBSCRIBE_VERB)) verbs.add(RETAINED_VERB)
   // Write implies read: an update reads first, and a transaction's result reveals stored values.
   if (verbs.has(STORE_WRITE_VERB)) verbs.add(STORE_READ_VERB)

@@ -304,7 +304,52 @@ test.serial('a wildcard of MQTT, and an event for a @MessagePattern, warn once',
   await all(proxy.send('sum', 0))
   await until(() => alpha.peers()[0].handles.includes('sum'), 'the verb is known')
   for (const pattern of ['c++', 'nobody', 'sum', 'sum', 'sum']) await all(proxy.emit(pattern, 0))
+  await until(() => warnings.length >= 2, 'the warning about the event')
   t.is(warnings.length, 2)
   t.regex(warnings[0], /"lamps\/\+\/on" matches only itself/)
   t.regex(warnings[1], /^"sum" has a @MessagePattern.*@EventPattern/)
+})
+
+function captureLog(t, level) {
+  const lines = []
+  const original = Logger.prototype[level]
+  Logger.prototype[level] = (text) => void lines.push(text)
+  t.teardown(() => Object.assign(Logger.prototype, { [level]: original }))
+  return lines
+}
+
+for (const role of ['the worker itself', "a client of the worker's node"])
+  test.serial(`an emit of ${role} to a @MessagePattern warns, unless it has a subscriber`, async (t) => {
+    const warnings = captureLog(t, 'warn')
+    const { bravo, peers } = await pair(t, {
+      heard: [MessagePattern('heard'), () => 1],
+      lost: [MessagePattern('lost'), () => 1],
+    })
+    const values = []
+    await bravo.subscribe('heard', (value) => values.push(value))
+    const proxy = new ZmqnetClient(
+      role.startsWith('a client') ? await startClient(t, 'bravo', { peers }) : bravo,
+    )
+    for (const pattern of ['heard', 'lost']) await all(proxy.emit(pattern, 7))
+    await until(() => warnings.length > 0 && values.length > 0, 'the warning and the event')
+    t.deepEqual(values, [7])
+    t.deepEqual(
+      warnings.map((text) => text.split(' ')[0]),
+      ['"lost"'],
+    )
+  })
+
+test.serial('a listener to disconnect that throws or rejects is logged', async (t) => {
+  const errors = captureLog(t, 'error')
+  const { bravo, proxy } = await pair(t, {})
+  proxy.on('disconnect', () => {
+    throw new Error('thrown')
+  })
+  proxy.on('disconnect', () => Promise.reject(new Error('rejected')))
+  await bravo.close()
+  await until(() => errors.length === 2, 'both errors')
+  t.deepEqual(
+    errors,
+    ['thrown', 'rejected'].map((text) => `A listener to "disconnect" failed: ${text}`),
+  )
 })
