@@ -88,7 +88,7 @@ test.serial('a client, a member and a schedule run from a traced build alone', a
   t.deepEqual(app.lines, ['250'])
 })
 
-async function outlivesMissingCroner(t, { library }) {
+async function outlivesMissingCroner(t, version) {
   const broken = temporaryFolder(t)
   cpSync(build, broken, { recursive: true })
   rmSync(join(broken, 'node_modules/croner'), { recursive: true })
@@ -98,15 +98,16 @@ async function outlivesMissingCroner(t, { library }) {
   t.regex(await app.until(() => app.lines[1], 'the refusal'), /package croner cannot be loaded.*install it/)
 
   await hub.jobs.add('report', 0, EACH_SECOND)
-  await app.untilErr((err) => /schedule of "report" waits .* package croner/.test(err), 'the warning')
-  await hub.jobs.add('report', 0, { id: 'ordinary' })
+  await app.untilErr((err) => /schedule ".*" of "report" waits .* package croner/.test(err), 'the warning')
+  const parkedAt = Date.now()
+  await hub.jobs.add('report', 0, { id: 'ordinary', delay: 2000 })
   await hub.jobs.result('report', 'ordinary', PATIENT)
   t.like(await hub.jobs.get('report', 'report', PATIENT), { cron: EACH_SECOND.cron, attempt: 0 })
   t.is(runs.length, 2)
 
   app.kill('SIGTERM')
   await app.ended()
-  const runner = await library.createNode({
+  const runner = await version.library.createNode({
     name: 'runner',
     bind: local(0),
     seeds: [hub.address],
@@ -115,6 +116,9 @@ async function outlivesMissingCroner(t, { library }) {
   t.teardown(() => runner.close({ drain: 0 }))
   await until(() => runs.length >= 5, 'three more runs of the schedule')
   t.is(new Set(runs).size, runs.length)
+  const [first, second] = runs.filter((id) => id !== 'ordinary').map((id) => Date.parse(id.split('@')[1]))
+  // The time that was missed first is the first after the start of the last run. 0.11 goes on from now.
+  if (version === today) t.true(second > first && second <= parkedAt + 1000, runs.join())
 }
 
 test.serial('a runner without croner keeps a schedule, and a complete runner goes on with it', (t) =>
