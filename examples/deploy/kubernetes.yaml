@@ -43,8 +43,8 @@ spec:
       containers:
         - name: worker
           image: registry.example/worker
+          # In an IPv6 cluster, the probes need one more variable: { name: HTTP_HOST, value: '::' }
           env:
-            # In an IPv6 cluster, the probes need: - { name: HTTP_HOST, value: '::' }
             - { name: ZMQNET_INVITE, value: /etc/zmqnet/invite }
             - { name: ZMQNET_STATE_DIR, value: /var/lib/zmqnet }
           volumeMounts:
