@@ -1,0 +1,22 @@
+/**
+ * Binds methods when they are read, so that an instance whose methods nobody reads costs nothing more.
+ * Accessors could do that too, but the mocks of node:test and Sinon replace only ordinary methods.
+ */
+
+/** Moves the methods behind a proxy at the end of the prototype chain. The class must have no base class. */
+export function bindOnRead<Prototype extends object>(
+  prototype: Prototype,
+  names: readonly (keyof Prototype)[],
+): void {
+  const methods = {}
+  for (const name of names) {
+    Object.defineProperty(methods, name, { value: prototype[name], writable: true, configurable: true })
+    Reflect.deleteProperty(prototype, name)
+  }
+  const get = (target: object, name: PropertyKey, receiver: object): unknown => {
+    const value = Reflect.get(target, name, receiver)
+    // A program that wraps a method on the prototype needs the unbound one.
+    return Object.hasOwn(target, name) && receiver !== prototype ? value.bind(receiver) : value
+  }
+  Object.setPrototypeOf(prototype, new Proxy(methods, { get }))
+}
