@@ -10,6 +10,7 @@
  * components: time (scheduler.ts, event-loop-bridge.ts), network (network.ts) and processes (member.ts).
  */
 
+import { types } from 'node:util'
 import { type Client, type Node, withClientFeatures, withFeatures } from '../assembly.ts'
 import { assert } from '../base/assert.ts'
 import { describeEndpoints } from '../base/endpoint.ts'
@@ -246,7 +247,10 @@ export class Simulation<Contract extends AnyContract = BodyValue> implements Asy
    */
   after(ms: number, task: () => void, name?: string): void {
     const process = name === undefined ? undefined : this.#member(name).process
-    this.#scheduler.at(this.now + ms, () => (process === undefined ? task() : process.runTurn(task)))
+    // A plain function may return a promise whose rejection the test expects, and handles elsewhere.
+    const isAsync = types.isAsyncFunction(task)
+    const run = isAsync ? () => catchRejection(task(), (error) => this.#failRun(error)) : task
+    this.#scheduler.at(this.now + ms, () => (process === undefined ? run() : process.runTurn(run)))
   }
 
   /**

@@ -131,6 +131,13 @@ for (const [how, fail] of Object.entries(FAILURES)) {
     }
   })
 
+  test(`if a task of a simulation ${how}, the simulation fails`, async (t) => {
+    const sim = await simulate({ seed: 1, nodes: ['alpha'] })
+    const task = () => fail(new Error('no stock'))
+    sim.after(10, how === 'throws' ? task : async () => await task())
+    await t.throwsAsync(sim.run(1000), { message: /no stock/ })
+  })
+
   test(`if the setup of a simulation ${how}, the simulation fails`, async (t) => {
     const play = async () => {
       const sim = await simulate({ seed: 1, nodes: ['alpha'], setup: () => fail(new Error('no handler')) })
