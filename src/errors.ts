@@ -151,7 +151,7 @@ export class ZmqnetError extends Error {
     const isCopy = isError && (value as Error).name === 'ZmqnetError' && 'outcome' in (value as Error)
     // This class must not name itself, or esbuild renames it.
     // biome-ignore lint/complexity/noThisInStatic: a subclass inherits this method
-    const isBase = Object.getPrototypeOf(this) === Error
+    const isBase = Object.hasOwn(this, Symbol.hasInstance)
     // biome-ignore lint/complexity/noThisInStatic: a subclass keeps the usual check
     return (isCopy && isBase) || Function.prototype[Symbol.hasInstance].call(this, value)
   }
