@@ -40,13 +40,11 @@ test('invited nodes find each other with one invitation for all, and with one fo
     node
       .peers()
       .flatMap(({ name, proven }) => (proven ? name : []))
+      .sort()
       .join()
-  await until(() => namesAt(charlie).length === 'alpha,bravo'.length, 'charlie finds both')
-  t.deepEqual([...namesAt(charlie).split(',')].sort(), ['alpha', 'bravo'])
-  await until(
-    () => namesAt(alpha).length + namesAt(bravo).length === 'bravo,charlie'.length + 'alpha,charlie'.length,
-    'the others find all',
-  )
+  const nodes = [alpha, bravo, charlie]
+  await until(() => nodes.every((node) => namesAt(node).includes(',')), 'each finds two others')
+  t.deepEqual(nodes.map(namesAt), ['bravo,charlie', 'alpha,charlie', 'alpha,bravo'])
 })
 
 test('a search needs a network name and a permission, and the error says how to give them', async (t) => {

@@ -17,7 +17,7 @@ for (const secure of [false, true]) {
       await sim.run(120_000)
       t.deepEqual(
         views().map(({ state, busy, outages }) => [state, busy, outages.count]),
-        views().map(() => ['alive', false, 0]),
+        Array(6).fill(['alive', false, 0]),
         `seed ${seed}`,
       )
       for (const name of NAMES) t.is(sim.node(name).status().counters.resets, 0, `seed ${seed}`)
