@@ -17,6 +17,11 @@ const require = createRequire(import.meta.url)
 export function builtRelease(name: string): string | undefined {
   const commit = COMMITS[name] ?? Object.values(COMMITS).find((each) => each === name)
   if (commit === undefined) throw new Error(`test/releases/commits.ts lacks the release ${name}`)
+  return builtCommit(commit)
+}
+
+/** The folder of the build of a commit, or undefined if this clone lacks it. `commit` is a hash. */
+export function builtCommit(commit: string): string | undefined {
   const recipe = readFileSync(import.meta.filename, 'utf8') + require('esbuild/package.json').version
   const folder = join(CACHE, `${commit}-${createHash('sha256').update(recipe).digest('hex').slice(0, 12)}`)
   if (existsSync(folder)) return folder

@@ -1,0 +1,17 @@
+/** The comparison of traces accepts the same build, and finds a planted change. */
+
+import test from 'ava'
+import * as build from '../../src/sim/index.ts'
+import { compareTraces } from './compare.ts'
+
+test.serial('two plays of the features in one build have the same trace', async (t) => {
+  const { lines, difference } = await compareTraces([build, build], 'features', 2)
+  t.is(difference, undefined)
+  t.true(lines > 1000, `${lines} lines`)
+})
+
+test.serial('the comparison of traces finds a build with a slower network', async (t) => {
+  const slower = { simulate: (options) => build.simulate({ ...options, network: { delayMs: [20, 20] } }) }
+  const { difference } = await compareTraces([build, slower], 'features', 2)
+  t.is(new Set(difference).size, 2)
+})
