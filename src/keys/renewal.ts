@@ -35,7 +35,7 @@ export function verifyRenewal(
   const { certificate, secret, seeds } = result.invitation
   const old = readCertificate(certificate, issuer)
   if (old === undefined) refuseRenewal(name, 'the old one is of another authority')
-  if (typeof secret !== 'string' || signerOf(derive(secret, 'sign')).publicKey !== old.signingKey)
+  if (signerOf(derive(secret, 'sign')).publicKey !== old.signingKey)
     refuseRenewal(name, 'the secret of the old one does not match its certificate')
   if (old.name !== name) refuseRenewal(name, `the old one is for "${old.name}"`)
   if (revocations.voiding(old) !== undefined)

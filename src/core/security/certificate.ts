@@ -69,12 +69,15 @@ export function signStatement(label: Label, content: object, sign: Sign): Statem
   return Buffer.concat([sign(labelled(label, bytes)), bytes])
 }
 
-/** Returns the parsed content of a statement, or undefined if `key` did not sign it. */
+/** Returns the parsed content of a statement, or undefined if `key` did not sign it or it is not JSON. */
 export function readStatement(label: Label, statement: Statement, key: PublicKey, verify: Verify): unknown {
   const [signature, bytes] = [statement.subarray(0, SIGNATURE_BYTES), statement.subarray(SIGNATURE_BYTES)]
-  return verify(key, signature, labelled(label, bytes))
-    ? JSON.parse(Buffer.from(bytes).toString())
-    : undefined
+  if (!verify(key, signature, labelled(label, bytes))) return undefined
+  try {
+    return JSON.parse(Buffer.from(bytes).toString())
+  } catch {
+    return undefined
+  }
 }
 
 /** Returns undefined if the authority did not sign the certificate, or it is for another network. */

@@ -27,6 +27,7 @@ export type InvitationResult =
 
 const PREFIX = 'zmqnet-invite-1.'
 const LABEL = 'zmqnet invitation 1'
+const KEY_BYTES = 32
 
 /** True if the text is an invitation (possibly a corrupted one) rather than a file path. */
 export function isInvitation(text: string): boolean {
@@ -77,7 +78,15 @@ interface Content extends Omit<Invitation, 'certificate' | 'revocations'> {
 function readSelfSigned(statement: Statement, verify: Verify): Content | undefined {
   const [, authority] = /"authority":"([\w-]+)"/.exec(Buffer.from(statement).toString('latin1')) ?? []
   if (authority === undefined) return undefined
-  return readStatement(LABEL, statement, authority, verify) as Content | undefined
+  const content = readStatement(LABEL, statement, authority, verify)
+  return isContent(content, authority) ? content : undefined
+}
+
+function isContent(value: unknown, signer: PublicKey): value is Content {
+  const { authority, gate, secret, certificate, seeds, revocations } = Object(value)
+  const isTextList = (list: unknown) => Array.isArray(list) && list.every((item) => typeof item === 'string')
+  const hasTypes = [[gate, secret, certificate], seeds, revocations].every(isTextList)
+  return hasTypes && authority === signer && toBytes(gate).length === KEY_BYTES
 }
 
 function refuse(message: string): InvitationResult {

@@ -2,10 +2,10 @@
 
 import { inspect } from 'node:util'
 import test from 'ava'
-import { readCertificate } from '../../../src/core/security/certificate.ts'
+import { labelled, readCertificate } from '../../../src/core/security/certificate.ts'
 import { type Invitation, isInvitation, readInvitation } from '../../../src/core/security/invitation.ts'
 import { Authority } from '../../../src/keys/authority.ts'
-import { verifySignature } from '../../../src/keys/keys.ts'
+import { newSecret, signerOf, verifySignature } from '../../../src/keys/keys.ts'
 
 const plant = Authority.create('plant')
 const { line } = plant.invite('alpha', { address: '10.0.0.1:7001' })
@@ -94,4 +94,25 @@ test('an authority says what is wrong with a file, a name or an address', (t) =>
     t.throws(() => plant.invite(name), config(/cannot be invited: a name has/), name)
   t.throws(() => plant.invite('alpha', { address: '10.0.0.1' }), config(/^The address of the node: expected/))
   t.throws(() => plant.invite('alpha', { until: new Date() }), config(/give "until" in milliseconds/))
+})
+
+test('a line that is signed but has wrong content counts as damaged, and causes no exception', (t) => {
+  const { publicKey: authority, sign } = signerOf(newSecret())
+  const signed = (json) => {
+    const content = Buffer.from(json)
+    const statement = Buffer.concat([sign(labelled('zmqnet invitation 1', content)), content])
+    return `zmqnet-invite-1.${statement.toString('base64url')}`
+  }
+  const whole = { authority, gate: newSecret(), secret: 's', certificate: 'c', seeds: [], revocations: [] }
+  t.is(faultOf(signed(JSON.stringify(whole))), '')
+  const changes = [
+    ...['gate', 'secret', 'certificate', 'seeds', 'revocations'].map((field) => ({ [field]: undefined })),
+    ...[{ gate: 'short' }, { secret: 5 }, { seeds: [5] }, { revocations: 'r' }],
+  ]
+  for (const json of [
+    `{"authority":"${authority}",}`,
+    `${JSON.stringify(whole).slice(0, -1)},"authority":"other"}`,
+    ...changes.map((change) => JSON.stringify({ ...whole, ...change })),
+  ])
+    t.is(faultOf(signed(json)), 'is damaged: copy it again', json)
 })
