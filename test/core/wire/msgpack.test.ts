@@ -5,7 +5,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { unpack } from 'msgpackr/unpack'
-import { encodeBody } from '../../../src/core/wire/body.ts'
+import { decodeBody, encodeBody } from '../../../src/core/wire/body.ts'
 import { scanMsgpack } from '../../../src/core/wire/msgpack.ts'
 import { bytesOf } from './vectors.ts'
 
@@ -152,4 +152,10 @@ test('B54: every truncation of a body is refused, every corruption is answered',
     }
   }
   t.true(passed > bytes.length)
+})
+
+test('B57: a timestamp beyond the range of a Date arrives as an invalid Date, beside the other values', (t) => {
+  const bytes = bytesOf('92 c7 0c ff 3b8b87c0 ffff2dffffffffff 07')
+  const [date, other] = decodeBody({ type: 'msgpack', bytes }).value
+  t.deepEqual([date instanceof Date, date.getTime(), other], [true, Number.NaN, 7])
 })
