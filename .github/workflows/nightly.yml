@@ -36,6 +36,22 @@ jobs:
       - run: chown -R root:root .
       - run: bash .ci/run ${{ matrix.command }}
 
+  # Jazzer.js needs a newer glibc than the Debian container has.
+  fuzz:
+    runs-on: ubuntu-latest
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 20
+      - run: npm run fuzz
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz-results
+          path: fuzz/results
+
   # Each benchmark runs once, so that none stops working unnoticed. The figures of a shared runner mean nothing.
   benchmark:
     strategy:

@@ -12,6 +12,7 @@ const documents = [
   'SECURITY.md',
   'llms.txt',
   'bench/README.md',
+  'fuzz/README.md',
   ...pathsUnder('examples', '.md'),
   ...pathsUnder('docs', '.md'),
   ...pathsUnder('src', '.md'),
