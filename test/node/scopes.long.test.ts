@@ -63,6 +63,18 @@ test.serial('T5: a client publishes only inside its scopes, and a refusal holds 
   t.is(await bravo.retained('shop/8/open'), true)
 })
 
+test.serial('T5: a client asks for the subscribers only of topics that it may publish on', async (t) => {
+  const { alpha, till, clientWith } = await shop(t)
+  for (const filter of ['shop/+/open', 'prices/#']) await alpha.subscribe(filter)
+  const ask = (client, topic) => client.call(verbs.SUBSCRIBED_VERB, topic, PATIENT)
+  t.deepEqual([await ask(till, 'shop/7/open'), await ask(till, 'shop/7/closed')], [true, false])
+  for (const topic of ['shop/8/open', 'shop/8/closed', 'prices/tea'])
+    await refuses(t, ask(till, topic), `--publish '${topic}'`)
+  for (const rights of [{ allow: ['subscribe'] }, { subscribe: ['#'] }])
+    await refuses(t, ask(await clientWith(rights), 'shop/7/open'), 'publish')
+  t.true(await ask(await clientWith({ allow: ['publish'] }), 'shop/8/open'))
+})
+
 test.serial('T5: subscriptions, history and retained values lie wholly inside a scope', async (t) => {
   const { bravo, till, clientWith } = await shop(t)
   for (const topic of ['secret', 'prices/tea']) await bravo.publish(topic, topic, { retain: true })

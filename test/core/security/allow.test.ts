@@ -13,6 +13,11 @@ test('J2: every client may ask whether its node answers, and all its commands do
   for (const allow of [[], ['publish']]) t.true(compileAllowList(allow)('zmqnet.echo'))
 })
 
+test('J2: only a client that may publish may ask whether a topic has subscribers', (t) => {
+  t.true(compileAllowList(['publish'])('zmqnet.subscribed'))
+  for (const allow of [[], ['subscribe', 'status']]) t.false(compileAllowList(allow)('zmqnet.subscribed'))
+})
+
 test('J2: members may use every verb, and a client with * too', (t) => {
   for (const mayUse of [compileAllowList(), compileAllowList(['*'])])
     t.true(mayUse('jobs.resize') && mayUse('zmqnet.status'))
