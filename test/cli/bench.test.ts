@@ -177,7 +177,8 @@ test('an interrupt ends early with the results so far', async (t) => {
   const { exitCode, out } = await bench(['--json'], parts)
   t.is(exitCode, 0)
   t.is(resultsOf(out).length, 1)
-  t.true((resultsOf(out)[0]?.count ?? 0) <= 50)
+  // The first 10 calls are the warm-up.
+  t.is(resultsOf(out)[0]?.count, 40)
 })
 
 test('what is measured is said on stderr', async (t) => {

@@ -32,6 +32,7 @@ test('--mqtt gives a URL or a RangeError for any text', (t) => {
     fc.string({ maxLength: 3 }),
     fc.constantFrom('ws://', ':', '/', '[', ']', '::', '80', 'a'),
   )
+  let accepted = 0
   const property = fc.property(fc.array(part, { maxLength: 6 }), (parts) => {
     let url: string
     try {
@@ -41,8 +42,10 @@ test('--mqtt gives a URL or a RangeError for any text', (t) => {
     }
     t.regex(url, /^(mqtt|ws)s?:\/\/[^/@]+:\d+$/)
     t.is(readListener(url), url)
+    accepted += 1
   })
   fc.assert(property, RUNS)
+  t.true(accepted > 0)
 })
 
 test('--mqtt-bridge takes any login out of its URL, and never shows a password', (t) => {

@@ -58,15 +58,18 @@ test('--store makes no folder with a password in its name', (t) => {
 test('--store gives a place or a RangeError for any text, and never shows or keeps a password', (t) => {
   const part = fc.oneof(fc.string({ maxLength: 4 }), fc.constantFrom('etcd://', ':', '/', ',', '[', '2379'))
   const noise = fc.array(part, { maxLength: 5 }).map((parts) => parts.join(''))
+  let accepted = 0
   const property = fc.property(noise, noise, (before, after) => {
     const secret = `etcd://root:${before}hunter2@${after}`
     t.notRegex(t.throws(() => readStoreLocation(secret), { instanceOf: RangeError }).message, /hunter2/)
     try {
       const place = readStoreLocation(before + after)
       t.true(place.kind === 'etcd' ? place.hosts.length > 0 : !place.dir.includes('://'))
+      accepted += 1
     } catch (error) {
       t.true(error instanceof RangeError)
     }
   })
   fc.assert(property, RUNS)
+  t.true(accepted > 0)
 })

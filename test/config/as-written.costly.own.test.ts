@@ -119,7 +119,7 @@ test.serial('a client finds its node behind many addresses where nobody listens'
 test.serial('an option "jobs" that is no boolean causes a warning, and the node starts', async (t) => {
   await newWarnings()
   await using node = await createNode({ name: 'alpha', bind: '127.0.0.1:0', jobs: 4 as never })
-  t.is(node.members()[0]?.announced.tasks, undefined)
+  t.is(node.members()[0]!.announced.tasks, undefined)
   t.deepEqual(await newWarnings(), ['createNode() ignores "jobs": expected true or false, found 4'])
 })
 

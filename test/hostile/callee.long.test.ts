@@ -128,10 +128,11 @@ test('rejects with every byte for a reason settle the request', async (t) => {
 })
 
 test.serial('a Welcome in another name opens no link', async (t) => {
-  const { alpha, events, works } = await startDeceived(t, (message, answer) => {
+  const { alpha, bravo, events, works } = await startDeceived(t, (message, answer) => {
     if (message.kind === 'hello')
       answer(...framesOf(welcome({ name: 'charlie' }), welcome({ name: 'mallory' })))
   })
+  await until(() => bravo.count('hello') > 0, 'the Hello is answered')
   const error = await errorOf(t, alpha.call('x', 1, { to: 'bravo', timeout: 300, retries: 0 }))
   t.like(error, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true })
   t.is(events.count('link:up bravo'), 0)

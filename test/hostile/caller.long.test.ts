@@ -141,6 +141,11 @@ for (const [title, changes, reason, pattern] of badHellos) {
     t.is(events.count('hello:refused'), 2)
     // Meshes with different networks meet on one machine all the time, and ports change their owners.
     t.is(log.matching(pattern).length, reason === 'network' || reason === 'wrong-node' ? 0 : 1)
+    t.deepEqual(
+      node.peers().map(({ name }) => name),
+      ['bravo'],
+      'the sender is no peer',
+    )
     // Suspect at first, and dead when nothing has been heard of it for long; but never alive.
     t.not(node.peers()[0]?.state, 'alive')
   })

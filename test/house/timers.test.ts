@@ -25,6 +25,7 @@ test('the node and its features use no timer that a test can fake', (t) => {
   const sources = readSources('src').filter(
     ({ path }) => NEEDS_REAL_TIMERS.test(path) && !EXEMPT.includes(path),
   )
+  t.not(sources.length, 0)
   t.deepEqual(sources.flatMap(globalsIn), [], 'Use event-loop/real-timers.ts, or Promise.resolve().then')
 })
 

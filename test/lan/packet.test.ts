@@ -67,7 +67,9 @@ test('a tool may ask for a service, for one node, or for its host', (t) => {
 
 test('a node that leaves is not found', (t) => {
   const bytes = encodeAnnouncement(ALPHA, '10.0.0.1', true)
-  t.true(recordsOf(bytes).additionals?.every((record) => 'ttl' in record && record.ttl === 0))
+  const { additionals = [] } = recordsOf(bytes)
+  t.not(additionals.length, 0)
+  t.true(additionals.every((record) => 'ttl' in record && record.ttl === 0))
   t.is(readLanPacket(bytes), undefined)
 })
 

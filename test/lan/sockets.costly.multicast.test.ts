@@ -26,6 +26,8 @@ test('two nodes with a network name and nothing else find each other, and others
   t.deepEqual(other.peers(), [])
   t.like(bravo.status().lan, { addresses: ['127.0.0.1'], problem: '' })
   t.true(bravo.status().seeds.every(({ source }) => source === 'lan'))
+  // Either of them may be the one that has found the other.
+  t.true([alpha, bravo].some((node) => node.status().seeds.some(({ source }) => source === 'lan')))
 })
 
 test('invited nodes find each other with one invitation for all, and with one for each', async (t) => {

@@ -28,7 +28,8 @@ test.serial('a client joins with the scope of the group and the right to subscri
     const client = await clientWith({ group: ['other', group], ...right })
     const orders = await client.subscribe('orders/+', { group })
     await alpha.publish('orders/1', group)
-    for await (const { value } of orders) if (t.is(value, group)) break
+    t.like((await orders.next()).value, { value: group })
+    await orders.return()
     await client.close()
   }
 })

@@ -120,5 +120,6 @@ test('J1: three hosts with one invitation, which names all of them by one host n
   await until(() => nodes.every((node) => met(node).size === 2), 'all have links to all', PATIENCE_MS)
   // Two nodes that dial each other at the same time may have to greet twice.
   const { peers } = await (nodes[0] as NodeProcess).status()
+  t.true(peers.length >= 2)
   t.true(peers.every(({ name, link, proven }) => proven === (link === 'open') && name.startsWith('worker-')))
 })

@@ -66,10 +66,9 @@ test('H8: a client reaches one of several distant seeds, and then dials no more'
   sim.setFaults({ delayMs: [700, 700] }, { from: 'client-1' })
   await sim.settle(client.ping())
   await sim.run(1000)
+  const isDialing = (line: string): boolean => /client-1.* (dial|reset|hang up) /.test(line)
+  t.true(sim.trace.some(isDialing))
   const before = sim.trace.length
   await sim.run(20_000)
-  t.deepEqual(
-    sim.trace.slice(before).filter((line) => /client-1.* (dial|reset|hang up) /.test(line)),
-    [],
-  )
+  t.deepEqual(sim.trace.slice(before).filter(isDialing), [])
 })

@@ -546,6 +546,7 @@ test('M7: a node that is alone dials all seeds at once, and then one each 0.5 to
   const counts = Object.values(refusedDials(scene, MINUTE_MS))
   const total = counts.reduce((sum, count) => sum + count, 0)
   t.true(total >= 60 && total <= 123, `${total}`)
+  t.is(counts.length, 3)
   t.true(Math.max(...counts) - Math.min(...counts) <= 1, 'in turn')
   t.is(scene.own.seeds[0]?.problem, 'refused')
 })

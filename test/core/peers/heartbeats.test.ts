@@ -99,7 +99,9 @@ test('L2: an echo is wanted by the first beat, by every eighth, and when the own
   const wanting = heartbeatsUntil(heartbeats, out, 25_000).filter(([, , wantsReply]) => wantsReply)
   t.deepEqual(wanting.map(([, number]) => number).slice(0, 3), [9, 17, 25])
   isOwed = true
-  t.true(heartbeatsUntil(heartbeats, out, 30_000).every(([, , wantsReply]) => wantsReply))
+  const owed = heartbeatsUntil(heartbeats, out, 30_000)
+  t.true(owed.length >= 5)
+  t.true(owed.every(([, , wantsReply]) => wantsReply))
 })
 
 test('L3: the round trip is measured by the echo of the last beat that wanted one', (t) => {

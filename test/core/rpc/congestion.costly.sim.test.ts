@@ -118,7 +118,7 @@ for (const [link, options, size] of [
     const { sim, call, ran, failures } = await scene(t, options)
     await sim.settle(Promise.all(Array.from({ length: size }, () => call({ to: 'hub' }))))
     t.deepEqual(failures(), [])
-    t.true(ran.every((id, index) => id === index))
+    t.deepEqual(ran, [...Array(size).keys()])
   })
 
 test('R19: on a distant link, a burst whose handlers need most of the deadline does not wait', async (t) => {

@@ -21,9 +21,9 @@ class Pair {
 
   constructor({ takesSingleChunks = true, hasMark = true } = {}) {
     this.sender.transfers.open(LINE, 64 * MIB, takesSingleChunks)
-    const speed = this.sender.transfers.fragmenterOf(LINE)?.throughput
-    speed?.sent(0, MIB, true)
-    if (hasMark) speed?.withdrawn(1, speed.takeMark(0, true)?.transfer ?? 0)
+    const speed = this.sender.transfers.fragmenterOf(LINE)!.throughput
+    speed.sent(0, MIB, true)
+    if (hasMark) speed.withdrawn(1, speed.takeMark(0, true)?.transfer ?? 0)
     this.carry(MIB)
   }
 

@@ -40,6 +40,7 @@ testPage('docs/guides/frameworks.md', {
   'handler(order)': async (t, code) => {
     const orders = await (await shop(t)).subscribe('order.placed')
     await evaluate(t, code, {}, 'handler({ id: 7 })')
-    for await (const { value } of orders) return t.deepEqual(value, { id: 7 })
+    t.deepEqual((await orders.next()).value.value, { id: 7 })
+    await orders.return()
   },
 })

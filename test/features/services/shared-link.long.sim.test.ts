@@ -68,7 +68,10 @@ for (const party of ['member', 'client']) {
       many(10, (index) => itemsOf(caller.stream('job', index, { to: 'a' }))),
     )
     t.deepEqual(items, await many(10, (index) => [index]))
-    t.true(scene.runs.every(({ name }) => name === 'a'))
+    t.deepEqual(
+      scene.runs.map(({ name }) => name),
+      Array(10).fill('a'),
+    )
   })
 
   test(`V17: they also wait for their places after a restart of the worker (${party})`, async (t) => {

@@ -25,10 +25,10 @@ test('T5: a client publishes and ends, and a later subscriber still gets the val
   t.like(await first.publish('site/a', { on: true }), { seq: 1, ok: true })
   await first.close()
   const second = await startClient(t, 'bravo', { peers: mesh.peers })
-  for await (const { value, topic, from } of await second.subscribe('site/#', { history: 1 })) {
-    t.deepEqual([value, topic, from], [{ on: true }, 'site/a', 'alpha'])
-    break
-  }
+  const messages = await second.subscribe('site/#', { history: 1 })
+  const { value, topic, from } = (await messages.next()).value
+  t.deepEqual([value, topic, from], [{ on: true }, 'site/a', 'alpha'])
+  await messages.return()
   await second.close()
 })
 
@@ -216,10 +216,9 @@ test('T5: a client publishes and subscribes only with the words for it in its in
   t.is((await sensor.publish('x', 1)).seq, 1)
   t.is((await errorOf(t, sensor.subscribe('x'))).code, 'NOT_ALLOWED')
   const screen = await start('screen', ['subscribe'])
-  for await (const { value } of await screen.subscribe('x', { history: 1 })) {
-    t.is(value, 1)
-    break
-  }
+  const messages = await screen.subscribe('x', { history: 1 })
+  t.like((await messages.next()).value, { value: 1 })
+  await messages.return()
   t.is((await errorOf(t, screen.publish('x', 1))).code, 'NOT_ALLOWED')
 })
 

@@ -121,11 +121,13 @@ test('for await reads messages one by one, and ends with its signal, with break,
     [0, 1, 2, 3, 4].map((value) => [value, value + 1]),
   )
   const others = await bravo.subscribe('x', { history: 2 })
+  let first: unknown
   for await (const { value } of others) {
-    // It may begin a little earlier than it has to.
-    t.true((value as number) <= 3)
+    first = value
     break
   }
+  // It may begin a little earlier than it has to.
+  t.true((first as number) <= 3)
   t.deepEqual(await others.next(), { done: true, value: undefined })
   const last = await bravo.subscribe('x')
   const end = last.next()

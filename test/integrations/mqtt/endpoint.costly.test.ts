@@ -282,6 +282,7 @@ test('devices over TCP, TLS and WebSocket share the topics, also for a large mes
   const { cert, key, ca } = certificateIn(temporaryFolder(t))
   const listen = ['mqtt', 'mqtts', 'ws', 'wss'].map((scheme) => `${scheme}://127.0.0.1:0`)
   const { urls, node } = await oneEndpoint(t, { listen, tls: { cert, key: readFileSync(key) } })
+  t.is(urls.length, listen.length)
   t.deepEqual(node.members()[0].announced['zmqnet.mqtt'], { urls })
   const devices = await Promise.all(
     urls.map((url) => subscriber(t, { urls: [url] }, { ca: readFileSync(ca) })),

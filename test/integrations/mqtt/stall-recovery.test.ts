@@ -54,6 +54,7 @@ test('a node that keeps stalling still reads its input', async (t) => {
   const node = scene()
   for (const ms of [2000, 2100, 2200, 2300]) {
     node.stall(ms)
+    if (ms === 2000) t.true(node.isHolding(), 'the first stall holds the input')
     await node.endPauses(1)
   }
   t.false(node.isHolding())

@@ -66,7 +66,10 @@ test.serial('K5: a large body travels in a one-way message and to all in a broad
   t.like(await alpha.send('take', body, { to: 'bravo' }), { outcome: 'delivered' })
   const result = await alpha.broadcast('take', body, { timeout: 10_000 })
   t.like(result, { ok: true, expected: 2, missing: [] })
-  t.true(result.acked.every(({ reply }) => reply.bytes.equals(body.subarray(0, 2 * MIB))))
+  t.deepEqual(
+    result.acked.map(({ reply }) => reply.bytes.equals(body.subarray(0, 2 * MIB))),
+    [true, true],
+  )
   t.deepEqual(heard.sort(), ['broadcast bravo true', 'broadcast charlie true', 'send bravo true'])
   await nothingLeft(alpha, bravo, charlie)
 })

@@ -34,6 +34,7 @@ test.serial('a large reply is written before the next slow handler begins', asyn
   await Promise.all(
     Array.from({ length: 6 }, () => caller.call('render', true, PATIENT).then(() => answered++)),
   )
+  t.is(behind.length, 6)
   t.true(Math.max(...behind) <= 2, `unanswered calls at the start of each handler: ${behind}`)
 })
 

@@ -344,6 +344,7 @@ test.serial('an alarm visits the queues that have messages, and no idle one', (t
     wire.sendQueues.flush()
     wire.end('sent')
   }
+  t.is(pushes.mock.callCount(), 99)
   for (const call of pushes.mock.calls)
     Object.defineProperty(call.this, 'expiresAt', { get: () => t.fail('an idle queue was visited') })
   wire.push(2)

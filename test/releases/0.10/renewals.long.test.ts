@@ -19,7 +19,10 @@ bothWays(RELEASE)('a renewal is stored, renewed again, admitted and revoked', as
 
   const read = second.Authority.parse(written.toFile())
   t.like(read.list(), written.list())
-  t.true(read.list().invited.every((each) => each.renewed !== undefined))
+  t.deepEqual(
+    read.list().invited.map((each) => each.renewed !== undefined),
+    [true, true],
+  )
   const invite = read.invite('till', { renew: till, until: until + 2 * YEAR }).line
   t.like(read.list(), first.Authority.parse(read.toFile()).list())
 

@@ -70,11 +70,13 @@ both('a member and a client set, keep and see lifetimes at a serving member', as
     const watch = store.watch('short', { signal: AbortSignal.timeout(HANGS_MS) })
     await watch.next()
     await store.put('short', 1, { ttl: 100 })
+    let deletions = []
     for await (const { changes } of watch)
       if (changes[0].deleted) {
-        t.like(changes, [{ key: 'short', expired: true }])
+        deletions = changes
         break
       }
+    t.like(deletions, [{ key: 'short', expired: true }])
   }
   // Each version imports the export of the other.
   const copy = await start(t, pair.versions[0], newStore(t))

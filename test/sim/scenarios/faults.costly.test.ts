@@ -11,9 +11,11 @@ import { validateSkew } from '../../../src/sim/time/clock.ts'
 const names = ['alpha', 'bravo', 'charlie', 'delta']
 
 test('a plan stays in its time, in order, and names only members', (t) => {
+  let faultCount = 0
   const check = (seed: number, fromMs: number, lengthMs: number): void => {
     const untilMs = fromMs + lengthMs
     const plan = planFaults(randomFor(seed, 'faults'), { names, fromMs, untilMs })
+    faultCount += plan.length
     let beforeMs = fromMs
     for (const fault of plan) {
       t.true(fault.atMs > beforeMs && fault.forMs > 0 && fault.atMs + fault.forMs <= untilMs)
@@ -27,7 +29,7 @@ test('a plan stays in its time, in order, and names only members', (t) => {
     }
   }
   fc.assert(fc.property(fc.nat(), fc.nat(10_000), fc.nat(60_000), check), { seed: 3 })
-  t.pass()
+  t.true(faultCount > 100, `${faultCount} faults`)
 })
 
 test('equal seeds give equal plans, and all kinds of trouble come up', (t) => {

@@ -113,8 +113,9 @@ test('L25: a silent link is kept while its peer only accepts probes, and replace
   await recorder.first(({ kind }) => kind === 'up')
   const answer = (...results: ('lives' | 'accepts')[]): void => {
     for (const result of results) {
+      const next = probes.length
       link.probe(false, 'connection')
-      probes.at(-1)?.over(result)
+      probes[next]!.over(result)
     }
   }
   answer('accepts', 'accepts', 'lives', 'accepts', 'lives')

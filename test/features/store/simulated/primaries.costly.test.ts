@@ -170,6 +170,7 @@ test('P16: a member that starts during a conflict waits for the metadata of the 
       .peers()
       .every(({ link }) => link === 'open'),
   )
+  t.is(sim.node('b').peers().length, sim.names.length - 1)
   const error = await made.failure(storeOf('b').put('early', 1))
   t.regex(error.message, REASON)
 })

@@ -183,6 +183,7 @@ test('a node that sees two stores uses neither and names both, until one has lef
   })
   const { servers, problem } = await sim.settle(storeOf('c').status())
   t.is(problem.code, 'STORE_CONFLICT')
+  t.is(servers.length, 2)
   t.is(sim.trace.filter((line) => /log warn: .*more than one store/.test(line)).length, 2)
   for (const name of ['a', 'b', 'c']) {
     const error = await failure(storeOf(name).put('k', 1), 100)

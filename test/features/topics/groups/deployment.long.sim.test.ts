@@ -114,6 +114,7 @@ test('G11: what the handlers of the last worker publish to their group still run
 })
 
 test('G11: a message that is on its way when the last replica ends is reported', async (t) => {
+  let reportedCount = 0
   for (let seed = 1; seed <= seedCount(10); seed += 1) {
     const { sim, join, values, gaps } = await scene(t, ['a'], { seed })
     await join('a')
@@ -127,12 +128,14 @@ test('G11: a message that is on its way when the last replica ends is reported',
     }
     await sim.settle(closed)
     const reported = gaps.flatMap(({ first, last }) => range(first, last))
+    reportedCount += reported.length
     t.deepEqual([...values(), ...reported].slice(0, count - 1), range(1, count - 1))
     t.deepEqual(
       acked.filter((value) => !values().includes(value)),
       [],
     )
   }
+  t.true(reportedCount > 0, 'some messages were on their way')
 })
 
 test('G11: two workers that close together never both rely on the other, however late frames are', async (t) => {

@@ -113,15 +113,18 @@ test('a query gives options, or an error that says what is wrong', (t) => {
   })
   const random = seededRandom(1)
   const pieces = ['idle=', 'where=', 'key=', '__proto__', '&', '=', '%', '9', '99999999999', 'h', '.', '-']
+  let accepted = 0
   for (let round = 0; round < 2000; round += 1) {
     const query = Array.from({ length: 4 }, () => pieces[random.below(pieces.length)]).join('')
     try {
       const { idle = 1 } = readQuery(query, true)
       t.true(idle > 0 && idle < 2 ** 31, query)
+      accepted += 1
     } catch (error) {
       t.like(error, { code: 'INVALID_ARGUMENT' }, query)
     }
   }
+  t.true(accepted > 0)
 })
 
 test('a closed connection cancels its calls, also those that were sent ahead', async (t) => {

@@ -21,6 +21,7 @@ test('a renewed certificate is used without a restart, and half of a renewal cha
   const { client } = await device(t, alpha, former)
   copyFileSync(renewed.key, key)
   await until(() => faults.includes(undefined), 'the renewal is reported')
+  t.is(alpha.urls.length, listen.length)
   for (const url of alpha.urls) await t.notThrowsAsync(device(t, { urls: [url] }, next))
   await t.notThrowsAsync(client.publishAsync('still', 'here', { qos: 1 }))
   t.deepEqual(alpha.reasons, [])
