@@ -57,14 +57,15 @@ function idOf(body) {
 const range = (from, count) => Array.from({ length: count }, (_, index) => from + index)
 
 /**
- * Runs rounds of ten ids until all faults have happened. A round returns its operations. Returns the ids of
- * the rounds that succeeded, and of those that reported an outage.
+ * Runs rounds of ten ids until all faults have happened, and a round has succeeded. A round returns its
+ * operations. Returns the ids of the rounds that succeeded, and of those that reported an outage.
  */
 async function runRounds(t, { saboteur, user }, round) {
   const [ids, reported] = [[], []]
   const isReported = (error) => OUTAGE_CODES.includes(error.code) || Promise.reject(error)
   const fails = (operation) => operation.then(() => false, isReported)
-  for (let index = 0; index < MAX_ROUNDS && saboteur.count < FAULT_COUNT; index += 1) {
+  const isDone = () => saboteur.count >= FAULT_COUNT && ids.length > 0
+  for (let index = 0; index < MAX_ROUNDS && !isDone(); index += 1) {
     const own = range(10 * index, 10)
     let isCut = (await Promise.all(round(own).map(fails))).includes(true)
     ;(isCut ? reported : ids).push(...own)
@@ -72,6 +73,7 @@ async function runRounds(t, { saboteur, user }, round) {
       isCut = await fails(user.call('echo', 1, PATIENT))
     t.false(isCut, 'the link recovers')
   }
+  t.true(isDone())
   t.is(saboteur.count, FAULT_COUNT)
   t.true(reported.length <= (10 * FAULT_COUNT) / 3, 'an outage takes several faults')
   return { ids, reported }
