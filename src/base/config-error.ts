@@ -21,10 +21,10 @@ export function configError(message: string, cause?: unknown): ZmqnetError {
 /** Formats the errors: a single one on the title line, several on one line each below it. */
 export function describeErrors(title: string, errors: readonly ValidationError[]): string {
   const lines = errors.map(({ path, message }) => (path === '' ? message : `${path}: ${message}`))
-  if (lines.length === 1) return `Fault in ${title}: ${lines[0]}`
+  if (lines.length === 1) return `Error in ${title}: ${lines[0]}`
   const shown = lines.slice(0, MAX_FAULTS_SHOWN)
   const more = lines.length > shown.length ? [`and ${lines.length - shown.length} more`] : []
-  return [`${lines.length} faults in ${title}:`, ...shown, ...more].join('\n  ')
+  return [`${lines.length} errors in ${title}:`, ...shown, ...more].join('\n  ')
 }
 
 /** Capitalizes the first letter. */

@@ -56,7 +56,7 @@ function objectsOf(value: unknown, path: string): readonly Fields[] {
 
 function stringsOf(value: unknown, path: string): readonly string[] {
   if (Array.isArray(value) && value.every((each) => typeof each === 'string')) return value
-  return refuse(path, 'a list of texts', value)
+  return refuse(path, 'a list of strings', value)
 }
 
 function refuse(path: string, expected: string, value: unknown): never {

@@ -56,8 +56,8 @@ export function chooseEnd(
 ): number {
   const { name, issued, renewed = issued, until = Number.POSITIVE_INFINITY } = latest
   const end = wanted ?? Math.max(until, now + until - renewed)
-  if (end < until) refuseRenewal(name, `an earlier end ${NEW_KEY}`)
-  if (end <= now) refuseRenewal(name, 'it would not be valid; give an end in the future (--until)')
+  if (end < until) refuseRenewal(name, `an earlier expiry ${NEW_KEY}`)
+  if (end <= now) refuseRenewal(name, 'it would not be valid; give an expiry in the future (--until)')
   return end
 }
 

@@ -24,13 +24,13 @@ export function groupProblems(group: Group, all: readonly Group[]): GroupProblem
   const isBehind = waiting > 0 && oldestMs >= LONG_WAIT_MS
   const backlog = `${waiting.toLocaleString('en')} waiting, the oldest for ${duration(oldestMs)}`
   if (workers.length === 0 && (keepers.length > 0 || isBehind)) {
-    const text = keepers.length > 0 ? `has only keepers (${list(keepers)})` : 'has no member'
-    const fix = 'start a member with this group and this filter, before the buffers are full'
+    const text = keepers.length > 0 ? `has only keepers (${list(keepers)})` : 'has no worker'
+    const fix = 'start a worker with this group and this filter, before the buffers are full'
     add('no members', waiting > 0 ? `${text}: ${backlog}` : text, fix)
   } else if (isBehind && running === 0 && workers.every(({ slots }) => slots === 0))
-    add('stuck', `has no member with a slot: ${backlog}`, 'check the loops or web servers of its members')
+    add('stuck', `has no worker with a slot: ${backlog}`, 'check the loops or web servers of its workers')
   else if (isBehind)
-    add('slow', `is behind: ${backlog}`, 'add members or concurrency, or look for a handler that hangs')
+    add('slow', `is behind: ${backlog}`, 'add workers or concurrency, or look for a handler that hangs')
   const avoided = new Set(workers.filter(({ isAvoided }) => isAvoided).map((worker) => worker.name))
   if (avoided.size > 0)
     add('broken worker', `fails at ${list([...avoided])}`, 'read the errors of the handler in the log there')

@@ -49,7 +49,7 @@ export function jobProblems(status: JobsStatus): JobProblem[] {
   const found = verbs.flatMap((verb) => problemsOf(verb, status))
   if (!isIncomplete) return found
   const text = `Only ${verbs.length} verbs of jobs are shown, and others may have due or failed jobs too`
-  const fix = 'mend those that are shown first, or use fewer verbs'
+  const fix = 'fix those that are shown first, or use fewer verbs'
   return [...found, { cause: 'jobs-omitted', subject: 'jobs', text, fix }]
 }
 
@@ -83,7 +83,7 @@ export function jobNotes({ verbs }: JobsStatus): JobNote[] {
     if (retrying > 0) {
       const count = counted(retrying, isRetryingCapped)
       const text = `Jobs of "${verb}" wait after an error: ${count}; the newest is: ${retryingError}`
-      const fix = `mend that error, then run ${jobsCommand('promote --retrying', [verb])}`
+      const fix = `fix that error, then run ${jobsCommand('promote --retrying', [verb])}`
       notes.push({ cause: 'retrying', subject: verb, text, fix })
     }
     return notes

@@ -42,7 +42,7 @@ export function storeProblems({ problem, servers }: StoreStatus): StoreProblem[]
   const ofServers = servers.flatMap(({ name, problem: reason, away }) =>
     reason === undefined || away === true || problem?.message.includes(reason)
       ? []
-      : [toProblem('store-server', name, `${name} has trouble with the store: ${reason}`)],
+      : [toProblem('store-server', name, `${name} has a problem with the store: ${reason}`)],
   )
   const warnings = warningsOf(servers).map(({ kind, text }) => toProblem('store-warning', kind, text))
   if (problem === undefined) return [...ofServers, ...warnings]

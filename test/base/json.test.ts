@@ -12,7 +12,7 @@ function jsonFault(text: string) {
 for (const [text, expected] of [
   ['{"a": 1,}', 'line 1, column 9: expected property name, found "}"'],
   ['{"a": 1\n "b": 2}', 'line 2, column 2: expected comma, found "\\"b\\""'],
-  ['{a: 1}', 'line 1, column 2: expected a value, or a text in double quotes, found "a"'],
+  ['{a: 1}', 'line 1, column 2: expected a value, or a string in double quotes, found "a"'],
   ['{\n  // note\n}', 'line 2, column 3: invalid comment token, found "// note"'],
   ['{"a": [1, 2]', 'line 1, column 13: expected close brace, found the end of the file'],
 ] as const) {

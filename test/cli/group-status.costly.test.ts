@@ -58,7 +58,7 @@ test('status names a leader that does not answer, and shows all else', async (t)
   sim.pause('keeper')
   const { out, exitCode } = await status('-n', 'shop')
   t.is(exitCode, 0)
-  t.regex(out, /Groups may be missing: no figures from keeper/)
+  t.regex(out, /Groups may be missing: no statistics from keeper/)
   sim.resume('keeper')
 })
 
@@ -73,7 +73,7 @@ test('status at a node before 0.5 asks a node of a group instead', async (t) => 
   const { out } = await runFake(['status', '-n', 'alpha'], {
     library: libraryOf({ status: async () => old }),
   })
-  t.regex(out, /no figures from bravo/)
+  t.regex(out, /no statistics from bravo/)
 })
 
 test('a client needs the right "status" to see groups, and no other', async (t) => {

@@ -10,7 +10,7 @@ test('wrong arguments for a group are refused before a node or client starts', a
     ['subscribe a --group g --order-by header:', /--order-by: "header:" is not topic or header:NAME/],
     ['subscribe a --group g --history 1', /A group has no --history or --retained/],
     ['subscribe a --group g --retained', /A group has no --history or --retained/],
-    ['serve --group g', /--group needs the filter of its members/],
+    ['serve --group g', /--group needs the filter of its workers/],
     ['serve --keep-for a --group g --persist', /only in memory/],
     ['serve --keep-group g --persist', /only in memory.*add --keep-for '#'/],
     ['serve --keep-group g --keep-group a/b', /--keep-group: .*name/],

@@ -141,7 +141,7 @@ test('a file that is not JSON is told with line and column', (t) => {
   const path = fileWith(t, '{\n  "peers": [\n    {"name": "alpha";}\n  ]\n}\n')
   t.is(
     complaint(t, () => loadPeers(path, {})),
-    `The peers file "${path}" is not JSON: line 3, column 21: expected a value, or a text in double quotes, found ";"`,
+    `The peers file "${path}" is not JSON: line 3, column 21: expected a value, or a string in double quotes, found ";"`,
   )
 })
 
@@ -149,7 +149,7 @@ test('one fault stands on the line of the message, with its path', (t) => {
   const path = fileWith(t, '{"peers": 1}')
   t.is(
     complaint(t, () => loadPeers(path, {})),
-    `Fault in the peers file "${path}": peers: expected a list "replicas" or "peers", or "seeds", found 1`,
+    `Error in the peers file "${path}": peers: expected a list "replicas" or "peers", or "seeds", found 1`,
   )
 })
 
@@ -160,7 +160,7 @@ test('several faults are listed, one on each line', (t) => {
   ]
   const path = fileWith(t, JSON.stringify({ peers }))
   t.deepEqual(complaint(t, () => loadPeers(path, {})).split('\n'), [
-    `3 faults in the peers file "${path}":`,
+    `3 errors in the peers file "${path}":`,
     '  peers[1].name: expected a unique value, found "alpha", which peers[0] has already',
     '  peers[1].port: expected a port from 1 to 65535, found 0',
     '  peers[1].address: expected a unique value, found "tcp://x:1", which peers[0] has already',
@@ -171,7 +171,7 @@ test('of very many faults the first twenty are listed and the rest counted', (t)
   const lines = complaint(t, () => loadPeers({ peers: Array(50).fill({ name: 'a b', address: 'x' }) })).split(
     '\n',
   )
-  t.is(lines[0], '100 faults in the peers option:')
+  t.is(lines[0], '100 errors in the peers option:')
   t.is(lines.length, 22)
   t.is(lines.at(-1), '  and 80 more')
 })
@@ -240,7 +240,7 @@ test('a client with seeds needs no list', (t) => {
 test('all faults of the options come in one message', (t) => {
   const options = { name: 'a/b', peers: PEERS, bind: 'nowhere', tick: 1, statusEvery: Number.NaN }
   t.deepEqual(complaint(t, () => resolveNodeSettings(options, {})).split('\n'), [
-    '4 faults in the node options:',
+    '4 errors in the node options:',
     '  name: expected 1 to 64 characters of a-z, 0-9, ".", "_" and "-", found "a/b"',
     '  bind: expected "host:port" or an endpoint such as "tcp://10.0.0.7:7001", found "nowhere"',
     '  tick: expected a whole number of milliseconds from 10 to 60000, found 1',
@@ -252,15 +252,15 @@ test('options of a wrong type are faults, not crashes', (t) => {
   const options = { name: 7, peers: PEERS, tick: 'soon' } as unknown as NodeOptions
   t.regex(
     complaint(t, () => resolveNodeSettings(options, {})),
-    /^2 faults in the node options:/,
+    /^2 errors in the node options:/,
   )
   t.regex(
     complaint(t, () => loadPeers(null as unknown as LoadedPeers)),
-    /^Fault in the peers option: /,
+    /^Error in the peers option: /,
   )
   t.regex(
     complaint(t, () => loadPeers(7 as unknown as string)),
-    /^Fault in the peers option: /,
+    /^Error in the peers option: /,
   )
 })
 
@@ -268,16 +268,16 @@ test('without options, or with something else, the error shows an example', (t) 
   for (const options of [undefined, null, 'alpha', ['alpha']]) {
     t.regex(
       complaint(t, () => resolveNodeSettings(options as never, {})),
-      /^Fault in the node options: expected options such as { name: "alpha", network: "home" }, found /,
+      /^Error in the node options: expected options such as { name: "alpha", network: "home" }, found /,
     )
     t.regex(
       complaint(t, () => resolveClientSettings(undefined, options as never, {})),
-      /^Fault in the client options: expected the name of a node .*, or options such as { seeds: /,
+      /^Error in the client options: expected the name of a node .*, or options such as { seeds: /,
     )
   }
   t.is(
     complaint(t, () => resolveNodeSettings({ needs: 'square' } as never, {})),
-    'Fault in the node options: needs: expected a list, found "square"',
+    'Error in the node options: needs: expected a list, found "square"',
   )
 })
 
@@ -286,19 +286,19 @@ test('a log that cannot write, and a time that is no number, are faults', (t) =>
   const fault = 'log: expected true, or a logger such as console, found "debug"'
   t.is(
     complaint(t, () => resolveNodeSettings({ log }, {})),
-    `Fault in the node options: ${fault}`,
+    `Error in the node options: ${fault}`,
   )
   t.is(
     complaint(t, () => resolveClientSettings('alpha', { peers: PEERS, log, timeout: '5s' as never }, {})),
-    `2 faults in the client options:\n  ${fault}\n  timeout: expected milliseconds, found "5s"`,
+    `2 errors in the client options:\n  ${fault}\n  timeout: expected milliseconds, found "5s"`,
   )
 })
 
 test('a label that is not a text is a fault of the options', (t) => {
   const faultOf = (labels: unknown): string =>
     complaint(t, () => resolveNodeSettings({ name: 'alpha', labels } as NodeOptions, {}))
-  t.is(faultOf({ zone: 'a', rack: 1 }), 'Fault in the node options: labels.rack: expected a text, found 1')
-  t.regex(faultOf('a'), /labels: expected texts by name, such as { zone: "a" }, found "a"$/)
+  t.is(faultOf({ zone: 'a', rack: 1 }), 'Error in the node options: labels.rack: expected a string, found 1')
+  t.regex(faultOf('a'), /labels: expected strings by name, such as { zone: "a" }, found "a"$/)
 })
 
 test('what may wait for a peer is from 1 MiB to 1 GiB, for nodes and for clients', (t) => {
@@ -332,7 +332,7 @@ test('without an invitation, listening where other machines reach it needs a wor
     const options = { name: 'alpha', peers: PEERS, bind }
     t.regex(
       complaint(t, () => resolveNodeSettings(options, {})),
-      /^Fault in the node options: bind: listening on \S+ without an invitation lets in everybody who reaches it; .*insecure: true/,
+      /^Error in the node options: bind: listening on \S+ without an invitation lets in everybody who reaches it; .*insecure: true/,
     )
     t.true(resolveNodeSettings({ ...options, insecure: true }, {}).isOpen)
   }

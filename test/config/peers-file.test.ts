@@ -177,15 +177,15 @@ const MISTAKES: readonly (readonly [string, unknown, readonly string[]])[] = [
       ],
     },
     [
-      'peers[0].address: expected a text, found 7001',
-      'peers[1].host: expected a text, found 3',
-      'peers[1].address: expected a text, found null',
+      'peers[0].address: expected a string, found 7001',
+      'peers[1].host: expected a string, found 3',
+      'peers[1].address: expected a string, found null',
     ],
   ],
   [
     'a bad pid',
     { peers: [{ ...ALPHA, pid: {} }] },
-    ['peers[0].pid: expected a whole number or a text, found an object'],
+    ['peers[0].pid: expected a whole number or a string, found an object'],
   ],
   [
     'a bad tick',

@@ -46,7 +46,7 @@ const ATTEMPTS = {
   ],
   "the member's public certificate": (mesh) => [
     { ...signedWith(Authority.create('zmqnet').invite('bravo').line, mesh), certificate: mesh.certificate },
-    /signature is not for this greeting/,
+    /signature is not for this handshake/,
   ],
   'a valid invitation for another name': (mesh) => [
     signedWith(mesh.authority.invite('mallory').line, mesh),

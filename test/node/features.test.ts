@@ -76,7 +76,7 @@ test('a node refuses at once what it cannot tell the others, and they learn what
   const tooMuch = /at most 16384 are allowed\. Use fewer or shorter verbs, labels and announced values$/
   refused(() => alpha.announce('text', 'x'.repeat(17_000)), tooMuch)
   refused(() => alpha.announce('map', new Map()), /Map/)
-  refused(() => alpha.setLabels({ rack: 5 as never }), /the labels are not texts$/)
+  refused(() => alpha.setLabels({ rack: 5 as never }), /the labels are not strings$/)
   const verbs = Array.from({ length: 300 }, (_, index) => `${'x'.repeat(50)}${index}`)
   const handleAll = (): void => {
     for (const verb of verbs) alpha.handle(verb, () => verb, { concurrency: 2 })

@@ -22,7 +22,8 @@ export const options = {
   lines: { ...FLAG, describe: 'Make each line of the output an item of a stream, as for NDJSON' },
   bigints: {
     ...FLAG,
-    describe: 'Keep integers beyond 2^53 as JSON numbers. --no-bigints writes texts, and reads them rounded',
+    describe:
+      'Keep integers beyond 2^53 as JSON numbers. --no-bigints writes strings, and reads them rounded',
   },
   'pass-header': {
     ...TEXTS,

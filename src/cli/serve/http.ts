@@ -39,7 +39,7 @@ export const httpOptions = {
   },
   'http-bigints': {
     ...FLAG,
-    describe: 'Keep long integers as JSON numbers. --no-http-bigints writes texts, and reads them rounded',
+    describe: 'Keep long integers as JSON numbers. --no-http-bigints writes strings, and reads them rounded',
   },
 } as const
 

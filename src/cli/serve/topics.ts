@@ -19,7 +19,7 @@ export const topicOptions = {
   group: {
     ...TEXTS,
     describe:
-      'Each --keep-for holds the backlog of this group instead, while no member runs; may be repeated',
+      'Each --keep-for holds the backlog of this group instead, while no worker runs; may be repeated',
   },
   'keep-group': {
     ...TEXTS,
@@ -52,7 +52,7 @@ export function planTopics(context: TopicContext, { hasEndpoint }: { hasEndpoint
   const { 'keep-for': named, group: groups, persist = false, 'will-retain': retain = false } = context.values
   if (groups !== undefined && named === undefined)
     throw new UsageError(
-      "--group needs the filter of its members, such as --keep-for 'orders/+'; or use --keep-group NAME",
+      "--group needs the filter of its workers, such as --keep-for 'orders/+'; or use --keep-group NAME",
     )
   const keptGroups = context.values['keep-group'] ?? []
   for (const flag of ['group', 'keep-group'] as const) {

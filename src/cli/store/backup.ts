@@ -16,7 +16,7 @@ import { operationOptionsOf, options } from './store.ts'
 
 export const importOptions = {
   merge: { ...FLAG, describe: 'Allow a store that has keys: those of the file are replaced, others stay' },
-  'dry-run': { ...FLAG, describe: 'Only check that the file is whole and that the store would take it' },
+  'dry-run': { ...FLAG, describe: 'Only check that the file is complete and that the store would accept it' },
   ...options,
 } as const
 

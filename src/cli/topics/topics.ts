@@ -72,7 +72,7 @@ export const publishOptions = {
     describe: 'Publish each line of standard input, and wait for subscribers that fall behind',
   },
   keep: { ...COUNT, describe: 'How many messages of this topic its node keeps for others. Default: 100' },
-  expiry: { ...DURATION, describe: 'After this time, the message is worthless' },
+  expiry: { ...DURATION, describe: 'The message expires after this time' },
   until: {
     ...TEXT,
     describe: 'Wait until the subscribing nodes have it: all, majority or a number; or a group: group:NAME',

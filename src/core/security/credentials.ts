@@ -118,7 +118,7 @@ export class PeerAuthenticator {
     const { issuer, nonceFor } = this.#identity
     const bytes = signedBytes(this.own.curveKey, nonceFor(connection), proof.hello)
     if (issuer.verify(result.certificate.signingKey, proof.signature, bytes)) return result
-    return refused('its signature is not for this greeting')
+    return refused('its signature is not for this handshake')
   }
 
   /** Returns the failure if the certificate is revoked or expired, or undefined if it is valid. */

@@ -134,7 +134,7 @@ function validateWildcard(kind: keyof Scopes, scope: string): string | undefined
 }
 
 function validateVerb(verb: unknown): string | undefined {
-  if (typeof verb !== 'string' || verb === '' || !isWellFormed(verb)) return 'it is no verb'
+  if (typeof verb !== 'string' || verb === '' || !isWellFormed(verb)) return 'it is not a verb'
   return verb.startsWith(RESERVED_PREFIX)
     ? `verbs that begin with "${RESERVED_PREFIX}" are reserved`
     : undefined

@@ -72,7 +72,7 @@ export type Labels = Readonly<Record<string, string>>
 export function checkWhere(action: string, where: Labels): void {
   const isMap = typeof where === 'object' && where !== null && !(Symbol.iterator in where)
   if (isMap && Object.values(where).every((each) => typeof each === 'string')) return
-  throw cannot(action, '"where" has a text for each label, such as { zone: "a" }')
+  throw cannot(action, '"where" must have a string for each label, such as { zone: "a" }')
 }
 
 export function hasLabels(labels: Labels, where: Labels): boolean {

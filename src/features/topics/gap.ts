@@ -53,7 +53,7 @@ export const REMEDIES: Readonly<Partial<Record<GapReason, string>>> = {
 /** Remedies for the gaps of a group. `failed` has none, because it is reported as a handler error. */
 export const GROUP_REMEDIES: Readonly<Partial<Record<GroupGap['reason'], string>>> = {
   ...REMEDIES,
-  slow: "add members or slots, publish with whenSlow: 'wait', or accept it with onGap",
+  slow: "add workers or slots, publish with whenSlow: 'wait', or accept it with onGap",
   closed: 'let a node keepFor() the group, give close() a longer "drain", or accept it with onGap',
   'group-lost': 'call keepFor({ group }) on a member that stays up, or accept it with onGap',
 }

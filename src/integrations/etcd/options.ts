@@ -81,7 +81,7 @@ function readUser(name: unknown, password: unknown, report: Report): Settings['u
   if (name === undefined && password === undefined) return undefined
   if (isText(name) && isText(password)) return { name, password }
   if (!isText(name)) report('username', 'expected the name of a user of etcd, together with password')
-  if (!isText(password)) report('password', 'expected a text that is not empty, together with username')
+  if (!isText(password)) report('password', 'expected a string that is not empty, together with username')
   return undefined
 }
 
@@ -89,7 +89,7 @@ function readPrefix(prefix: unknown, report: Report): string | undefined {
   if (prefix === undefined) return undefined
   if (isText(prefix) && Buffer.byteLength(prefix) <= MAX_PREFIX_BYTES && !/[\p{Cc}\p{Cs}]/u.test(prefix))
     return prefix
-  report('prefix', `expected a printable text of 1 to ${MAX_PREFIX_BYTES} bytes, such as "zmqnet/shop/"`)
+  report('prefix', `expected a printable string of 1 to ${MAX_PREFIX_BYTES} bytes, such as "zmqnet/shop/"`)
   return undefined
 }
 

@@ -67,7 +67,7 @@ export function settingsOf(options: MqttOptions): Settings {
   const addresses = addressesOf(options, report)
   const exposed = addresses.find(({ host }) => !isLoopback(host))
   if (users !== undefined && anonymous)
-    report('anonymous', 'it would let everybody pass by the "users"; give only one of them')
+    report('anonymous', 'it would let everybody bypass the "users"; give only one of them')
   if (exposed !== undefined && users === undefined && !anonymous)
     report(
       'users',

@@ -68,7 +68,7 @@ export function prefetchOf(
   const prefetch = given?.prefetch
   if (prefetch === undefined) return undefined
   if (Number.isInteger(prefetch) && prefetch >= 0 && prefetch <= MAX_PREFETCH) return prefetch
-  warn(`The "prefetch" of ${owner} is ignored, because it is no whole number from 0 to ${MAX_PREFETCH}`)
+  warn(`The "prefetch" of ${owner} is ignored, because it is not a whole number from 0 to ${MAX_PREFETCH}`)
   return undefined
 }
 
@@ -77,7 +77,7 @@ export function fallBack({ pattern, first, last, options }: Chain, main: Chain, 
   main.last.next = first
   main.last = last
   const reason = isMetadataFull(cause)
-    ? 'The node has no room for the group; use shorter patterns'
+    ? 'The group does not fit into the metadata of the node; use shorter patterns'
     : cause.message
   const group = options?.group ?? false
   return `The handlers of the event "${pattern}" in the group "${group}" run with its first one. ${reason}`

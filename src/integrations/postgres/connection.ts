@@ -157,7 +157,7 @@ export class PostgresConnection {
       this.awaitsPassword = false
     }
     if (typeof password === 'string' && password !== '') return password
-    const remedy = 'give a text in the URL, in PGPASSWORD, or with the option password'
+    const remedy = 'give a string in the URL, in PGPASSWORD, or with the option password'
     throw needsOperator(`${this.#settings.location} wants a password; ${remedy}`)
   }
 

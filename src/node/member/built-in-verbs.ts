@@ -120,7 +120,7 @@ async function revoke(deps: Deps, body: BodyValue, context: CallContext): Promis
  */
 function applyRevocation(deps: Deps, body: BodyValue): RevokeAnswer['connected'] {
   const { name, statement, wantsReceipt } = (body ?? {}) as Record<string, unknown>
-  if (typeof name !== 'string' || !isBytes(statement)) throw new Error('This is no revocation')
+  if (typeof name !== 'string' || !isBytes(statement)) throw new Error('This is not a revocation')
   const connected = deps.driver.revoke(name, statement)
   if (wantsReceipt !== true) return connected
   // Save even if the revocation was already known, because the last save may have failed.

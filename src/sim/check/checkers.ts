@@ -205,7 +205,7 @@ function outcomeViolations(
       ]
     case 'error': {
       const { code, outcome, safeToRetry, text } = settlement
-      if (code === 'UNKNOWN_ERROR') return [`failed with what is no ZmqnetError: ${text}`]
+      if (code === 'UNKNOWN_ERROR') return [`failed with something other than a ZmqnetError: ${text}`]
       const ran = ranAt(callee)
       const denies = outcome === 'not-sent' || outcome === 'rejected' || (safeToRetry && !asked.idempotent)
       if (ran && denies) {

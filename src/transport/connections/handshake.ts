@@ -20,5 +20,5 @@ export function explainHandshakeError({ type, error }: MonitorEvent, isSecure: b
   return isSecure
     ? 'it closed the connection: it has another key than the one that was dialed, ' +
         `is not secure, or was busy; ${text}`
-    : `it closed the connection: it accepts only peers with an invitation, or is no ZeroMQ peer; ${text}`
+    : `it closed the connection: it accepts only peers with an invitation, or is not a ZeroMQ peer; ${text}`
 }

@@ -60,7 +60,7 @@ export class CurveCipher implements Cipher {
 
   decrypt(frame: Buffer): number | string {
     if (frame.length < AT.data || NAME.some((byte, at) => frame[at] !== byte))
-      return 'its frame is no MESSAGE' // M1
+      return 'its frame is not a MESSAGE' // M1
     const count = readCount(frame, AT.nonce)
     if (count !== this.#received + 1) return 'its MESSAGE is out of sequence' // A5
     writeCount(this.#receiveNonce, NONCE.countAt, count)

@@ -91,7 +91,7 @@ test('J5: the sessions admit a signed hello, and refuse one without a signature 
     answers.sentOf('refuse').map(({ reason, text }) => [reason, text]),
     [
       ['not-proven', 'it has no certificate'],
-      ['not-proven', 'its signature is not for this greeting'],
+      ['not-proven', 'its signature is not for this handshake'],
     ],
   )
   sessions.hello(0, LINE, contentOf(said), said)

@@ -82,7 +82,7 @@ for (const [what, from, hello, expected] of [
 
 test('J5: a greeting counts for one connection and one callee, and only whole', (t) => {
   const hello = greeting(alpha, bravo)
-  const isNotForThis = /^its signature is not for this greeting/
+  const isNotForThis = /^its signature is not for this handshake/
   t.regex(judged(bravo, hello, 8 as ConnectionId), isNotForThis, 'it is repeated elsewhere')
   t.regex(judged(worker, hello), isNotForThis, 'bravo passes it on')
   const { name, certificate } = hello

@@ -143,7 +143,7 @@ test('a task with wrong options is refused, and does not keep others from runnin
   const node = sim.node('alpha')
   for (const where of [null, 'a', ['a', 5], { zone: 5 }])
     t.throws(() => node.run('first', () => {}, { where } as never), {
-      message: /"where" has a text for each/,
+      message: /"where" must have a string for each/,
     })
   t.throws(() => node.run('first', () => {}, null as never), {
     message: /the options must be an object; found null/,

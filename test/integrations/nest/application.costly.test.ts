@@ -147,8 +147,8 @@ test.serial('a later handler whose group is refused warns, and runs with the fir
   const long = (count, tag) => [...Array(count).keys()].map((index) => `${tag}${index}`.padEnd(200, 'x'))
   const cases = [
     { events: ['bad'], extras: { group: 'audit', concurrency: 0 }, reason: /"bad".*"concurrency" must be/ },
-    { events: long(25, 'e'), reason: /"e\d+x+".*no room/ },
-    { events: long(15, 'e'), verbs: long(55, 'v'), reason: /"e\d+x+".*no room/ },
+    { events: long(25, 'e'), reason: /"e\d+x+".*does not fit/ },
+    { events: long(15, 'e'), verbs: long(55, 'v'), reason: /"e\d+x+".*does not fit/ },
   ]
   for (const { events, verbs = [], extras = { group: 'audit' }, reason } of cases) {
     const { sim, serve, logged, proxy } = await scene(t)

@@ -107,7 +107,7 @@ test('a wrong option of postgresStore is named with its cure, and shows no passw
     ['postgres://db?connect_timeout=soon', /connect_timeout: expected/],
     ['postgres://db?sslmode=require', /tls: contradicts sslmode=require/, { tls: false }],
     ['postgres://db', /tls: expected true/, { tls: 'hunter2' }],
-    ['postgres://db', /password: expected a text/, { password: Buffer.from('hunter2') }],
+    ['postgres://db', /password: expected a string/, { password: Buffer.from('hunter2') }],
     ...['a"b', "a'b", '$user', 'pg_x', '', 'x'.repeat(64)].map((schema) => [
       'postgres://db',
       /schema: expected/,

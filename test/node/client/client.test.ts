@@ -231,7 +231,7 @@ test('a client that knows a seed need not know the name of the network', async (
 
 test('a seed that is no address, and an empty list, are refused', async (t) => {
   const { message } = await errorOf(t, connect({ seeds: ['x y'] }))
-  t.regex(message, /^Fault in the client options: seeds\[0\]: expected "host:port"/)
+  t.regex(message, /^Error in the client options: seeds\[0\]: expected "host:port"/)
   t.regex((await errorOf(t, connect({ seeds: [] }))).message, /seeds: expected at least one address/)
 })
 

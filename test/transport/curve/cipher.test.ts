@@ -103,8 +103,8 @@ test('CURVE checks M1 to M5 refuse clear commands, wrong sizes and unknown flags
   const command = (text) => (cipher) => cipher.encrypt([Buffer.from(text)], true)
   for (const [fault, make, boxes] of [
     [/wrong flags/, () => framed('\x04PING\0\0', COMMAND)],
-    [/no MESSAGE/, (cipher) => framed(bodyOf(cipher.encrypt(HI)).subarray(0, 32), 0)],
-    [/no MESSAGE/, (cipher) => cipher.encrypt(HI).fill('m', 3, 4)],
+    [/not a MESSAGE/, (cipher) => framed(bodyOf(cipher.encrypt(HI)).subarray(0, 32), 0)],
+    [/not a MESSAGE/, (cipher) => cipher.encrypt(HI).fill('m', 3, 4)],
     [/above the limit/, (cipher) => cipher.encrypt([Buffer.alloc(LIMIT + 1)]).subarray(0, 9)],
     [/above the limit/, () => Buffer.alloc(9, 0xff).fill(2, 0, 1)],
     ...[3, 4].map((flags) => [

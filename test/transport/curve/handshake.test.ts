@@ -19,7 +19,7 @@ const inCommand = (name, change) => inFrame(name, (frame) => framed(change(bodyO
 const inBox = (name, change) => [name, { boxes: { [name]: change } }]
 
 const CASES = [
-  ...[0, 9].map((at) => ['A1', /no ZeroMQ peer/, inFrame('greeting', flip(at))]),
+  ...[0, 9].map((at) => ['A1', /not a ZeroMQ peer/, inFrame('greeting', flip(at))]),
   ['A1', /before 3\.0/, inFrame('greeting', flip(10))],
   ...['NULL\0', 'PLAIN', 'CURVE2'].map((name) => [
     'A1',

@@ -87,7 +87,7 @@ test('damaged bytes never throw, keep the limits, and give the same however they
 
 test('what is no DEALER with NULL, or is too large, is refused at its first bytes', (t) => {
   const cases: [RegExp, ...Buffer[]][] = [
-    [/no ZeroMQ peer/, Buffer.from('G')],
+    [/not a ZeroMQ peer/, Buffer.from('G')],
     [/before 3\.0/, GREETING.subarray(0, 10), Buffer.from([1])],
     [/another mechanism/, GREETING.subarray(0, 12), Buffer.from('CURVE'.padEnd(20, '\0'))],
     [/message before READY/, GREETING, header(1, 0)],

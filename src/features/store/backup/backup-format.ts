@@ -99,7 +99,7 @@ export async function* readExport(source: Source): AsyncGenerator<Mark | Line> {
   }
   if (section === 'head') throw notAnExport('import')
   if (section === 'keys')
-    throw cannot('import', `the export is cut off after line ${number}; use a whole one`)
+    throw cannot('import', `the export is cut off after line ${number}; use a complete export`)
 }
 
 type Fields = Readonly<Record<string, unknown>>
@@ -156,7 +156,7 @@ function changeOf(action: string, fields: Fields): Change {
     return { key, value: sealValue(action, key, decoded) }
   const body = { type: 'msgpack', bytes: decoded } as const
   if (decodeBody(body).ok) return { key, value: seal(key, body) }
-  throw cannot(action, 'its "msgpack" is no valid value')
+  throw cannot(action, 'its "msgpack" is not valid MessagePack')
 }
 
 /** Decodes byte chunks as UTF-8 or UTF-16, depending on the first two bytes. */

@@ -89,7 +89,7 @@ export function lifetimeOf(action: string, given: unknown): number {
 export function incrementError(value: unknown, by: number): string | undefined {
   if (!Number.isSafeInteger(value)) return 'its value is not a safe integer; put one, or use update()'
   if (Number.isSafeInteger((value as number) + by)) return undefined
-  return `adding ${by} to ${value} gives no safe integer; use update() with a bigint`
+  return `adding ${by} to ${value} does not give a safe integer; use update() with a bigint`
 }
 
 /** Returns the number of engine records that these writes need. A `ttl` takes an extra record. */

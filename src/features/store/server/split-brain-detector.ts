@@ -75,7 +75,7 @@ export class SplitBrainDetector {
   refusal(id: string, primary: string | undefined): string | undefined {
     if (this.#hasAgreed || primary === undefined) return undefined
     if (this.#roundsSinceStart <= DISCOVERY_ROUNDS && !this.#hasMetMesh)
-      return `"${this.#host.name}" still meets the mesh`
+      return `"${this.#host.name}" is still joining the mesh`
     const other = this.#reports(id).find(
       (each) => each.primary !== primary && (each.isCurrent || this.#rounds > 0),
     )

@@ -133,7 +133,7 @@ export class GroupKeeper {
       const other = groupIdOf(key)
       if (this.#keeps(other) || !(covers(filter, other.filter) || covers(other.filter, filter))) continue
       const text =
-        `the keeper of the group "${name}" with "${filter}" keeps nothing for the members with ` +
+        `the keeper of the group "${name}" with "${filter}" keeps nothing for the workers with ` +
         `"${other.filter}", because each filter is a group of its own`
       const remedy = `give it their filter, or use keepFor({ group: '${name}' }) (--keep-group ${name})`
       this.#deps.host.lost(`keeper's filter ${name}`, `${text}; ${remedy}`)

@@ -97,7 +97,7 @@ export class ClientWorkerProxies {
     this.#detach(worker)
     checkGroup(action, report.filter, report.name)
     if (this.#proxies.size >= MAX_WORKERS)
-      throw cannot(action, `"${this.#host.name}" serves ${MAX_WORKERS} members of groups; use another node`)
+      throw cannot(action, `"${this.#host.name}" serves ${MAX_WORKERS} group workers; use another node`)
     const group = ofClosing ?? this.#groups.join(action, report, { name: `the client "${client}"` })
     const unlisten = session.onChange((state) => {
       if (!session.isGone) return

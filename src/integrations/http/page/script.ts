@@ -37,7 +37,7 @@ function showSummary({ members, findings, findingCount }: Mesh): void {
         {},
         make('span', { class: 'sign good' }, '✓'),
         text,
-        make('small', {}, 'No call, subscription or task is known to be in trouble'),
+        make('small', {}, 'No call, subscription or task has a known problem'),
       ),
     )
   }
@@ -48,7 +48,9 @@ function showSummary({ members, findings, findingCount }: Mesh): void {
   if (ended.length > 0) note(`Ended without a goodbye: ${list(ended, 5)}`)
   const noStats = present.filter(({ silent, hasFigures }) => !silent && !hasFigures).map(({ name }) => name)
   if (noStats.length > 0)
-    note(`No figures from ${groupedList(noStats)}: calls among such members and their topics are not shown`)
+    note(
+      `No statistics from ${groupedList(noStats)}: calls among such members and their topics are not shown`,
+    )
   find('#summary').className = `is-${findings[0]?.level ?? 'good'}`
   fill(find('#summary'), lines)
 }

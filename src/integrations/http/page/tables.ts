@@ -223,7 +223,7 @@ function showStore({ store }: Mesh, show: <T>(table: Table<T>) => void): void {
       head(name, small(`${engine} · ${location}`)),
       cell(
         level
-          ? tag(storeProblem ? 'unusable' : 'in trouble', level)
+          ? tag(storeProblem ? 'unusable' : 'degraded', level)
           : tag(problem ?? 'serves', problem ? '' : 'good'),
         small(id === undefined ? '' : `id ${id}`),
       ),
@@ -373,7 +373,7 @@ function memberCells(all: readonly [Member, ...Member[]], level: Level, title: C
   }
   if (all.some(({ load }) => load === 'busy')) tags.push(tag('busy', 'warn'))
   const noStats = all.filter((member) => !member.silent && !member.hasFigures).length
-  if (noStats > 0) tags.push(tag(isSingle ? 'no figures' : `${noStats} without figures`))
+  if (noStats > 0) tags.push(tag(isSingle ? 'no statistics' : `${noStats} without statistics`))
   if (silent && state !== 'left') tags.push(small(silent))
   const handles = each((member) => member.handles)
   const documents = each((member) => member.documents)

@@ -74,7 +74,7 @@ function skipReason({ name, hash }: Account, present: ReadonlyMap<string, string
   if (validateUser({ name }, '').length > 0) return 'its name is too long, or has control characters'
   if (name.includes('\ufffd')) return 'its name is not UTF-8; save the file as UTF-8'
   if (!hash.startsWith('$')) return 'its password is not hashed; run mosquitto_passwd -U on the file'
-  if (!isMosquittoHash(hash)) return 'its hash is no whole one of $6$ or $7$; add it with add-user'
+  if (!isMosquittoHash(hash)) return 'its hash is not a complete $6$ or $7$ hash; add it with add-user'
   if ((present.get(name) ?? hash) !== hash)
     return 'the users file has it with another password; to replace it, remove it there first'
   return undefined

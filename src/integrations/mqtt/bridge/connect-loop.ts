@@ -179,7 +179,7 @@ export class BridgeConnectLoop {
     this.#checkpoint.switchClientId()
     const text =
       'another copy of the bridge seems to use its session, so it takes a new one and may miss messages; ' +
-      'mend the network if the mesh is split, or give each mesh at this broker its own "network"'
+      'repair the network if the mesh is split, or give each mesh at this broker its own "network"'
     this.#deps.reports.lost({ kind: 'session', text })
   }
 

@@ -133,7 +133,9 @@ export class PacketFramer {
     this.#length += (byte & 0x7f) << (7 * (this.#headerBytes - 1))
     this.#headerBytes += 1
     if (byte >= 0x80)
-      return this.#headerBytes > 4 ? 'a packet is malformed: its length has no end' : undefined
+      return this.#headerBytes > 4
+        ? 'a packet is malformed: its length field has more than four bytes'
+        : undefined
     this.#headerBytes = 0
     this.#bodyBytes = this.#length
     const limit = this.hasConnect ? this.#limits.packetBytes : this.#limits.connectBytes

@@ -58,7 +58,7 @@ export class PropertyReader {
       value += (byte & 0x7f) << shift
       if (byte < 0x80) return value
     }
-    throw new Error('a length has no end')
+    throw new Error('a length field has more than four bytes')
   }
 
   binary(): Buffer {
@@ -90,7 +90,8 @@ export function readProperties(packet: PropertyReader, isWill: boolean): Message
       users += 1
     } else if (id === WILL_DELAY && isWill) fields.take(4)
     else if (id === TOPIC_ALIAS && !isWill) fields.take(2)
-    else if (header === undefined || header in headers) throw new Error(`the property ${id} is wrong here`)
+    else if (header === undefined || header in headers)
+      throw new Error(`the property ${id} is repeated, or not allowed in this packet`)
     else headers[header] = readValue(id, fields)
   }
   return headers
@@ -100,7 +101,7 @@ function readValue(id: number, fields: PropertyReader): string {
   if (id === CORRELATION_DATA) return fields.binary().toString('base64')
   if (id === EXPIRY) return String(fields.number(4))
   const value = id === FORMAT ? String(fields.number(1)) : fields.text()
-  if (!isValid(id, value)) throw new Error(`the property ${id} has a wrong value`)
+  if (!isValid(id, value)) throw new Error(`the property ${id} has an invalid value`)
   return value
 }
 

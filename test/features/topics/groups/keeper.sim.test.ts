@@ -109,7 +109,7 @@ test('G15: a keeper warns when it keeps nothing for members with another filter'
   t.deepEqual(warnings(sim, /keeps nothing/), [])
   await join('shop')
   await sim.run(3000)
-  const lines = warnings(sim, /keeps nothing for the members with "orders\/\+".*keepFor\({ group: 'mail' }\)/)
+  const lines = warnings(sim, /keeps nothing for the workers with "orders\/\+".*keepFor\({ group: 'mail' }\)/)
   t.deepEqual(lines.map((line) => /wide|narrow|both|apart/.exec(line)[0]).sort(), ['narrow', 'wide'])
 })
 

@@ -63,7 +63,7 @@ test('G8: the oldest member sets the order, and not an older keeper', async (t) 
   t.deepEqual(await faults(true), {})
   t.regex(
     sim.trace.join(),
-    /the group "mail" has orderBy: 'topic', as its oldest member has, and not no orderBy/,
+    /the group "mail" has orderBy: 'topic', as its oldest worker has, and not no orderBy/,
   )
 })
 

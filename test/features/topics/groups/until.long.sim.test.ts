@@ -62,7 +62,7 @@ both('a keeper counts once its group has had a worker', ['k', 'l', 'a'], async (
   sim.node('shop').keepFor('#', { group: 'mail' })
   const error = await order(1)
   t.like(error, { code: 'NO_PROVIDER', ...UNPUBLISHED })
-  t.regex(error.message, /has never had a member/)
+  t.regex(error.message, /has never had a worker/)
   await join('a')
   await sim.stop('a')
   t.like(await order(2), { ok: true, acked: ['k'] })

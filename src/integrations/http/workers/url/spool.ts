@@ -61,5 +61,7 @@ async function* chunksOf(file: FileHandle, context: Pick<InnerContext, 'keepAliv
 }
 
 function throwSpoolError({ code }: NodeJS.ErrnoException): never {
-  throw failure(`Cannot keep the upload in ${tmpdir()}: ${code}; make room there, or set TMPDIR`, { code })
+  throw failure(`Cannot keep the upload in ${tmpdir()}: ${code}; free some space there, or set TMPDIR`, {
+    code,
+  })
 }

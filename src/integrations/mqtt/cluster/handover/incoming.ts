@@ -71,7 +71,7 @@ export class IncomingHandover {
     this.#bytes +=
       32 * (page.deliveries.length + page.positions.length + page.sessions.length + page.wills.length)
     if (this.#bytes > 2 * limits.allQueuesBytes)
-      throw new HandlerRefusal('overloaded', `${host.name} has no room for so many messages`)
+      throw new HandlerRefusal('overloaded', `${host.name} cannot hold so many messages`)
     return arriving.filter(({ session }) => session !== undefined).map(({ id }) => id)
   }
 
