@@ -80,22 +80,48 @@ test.serial('the server of the reference takes a body with a length, and an uplo
   t.deepEqual(await caller.call('square', null, { ...patient, input }), { size: 70_003 })
 })
 
+const CLIENT = `python3 '${resolve('examples/client.py')}'`
+
+test.serial('the client on pyzmq sends a text, and calls a worker', async (t) => {
+  if (skipsWithout(t, 'python3', 'pyzmq')) return
+  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+  const texts = []
+  alpha.handle('message', (text) => void texts.push(text))
+  alpha.handle('square', (number) => number ** 2)
+  const { run } = await terminalFor(t, [])
+  t.is(await run(`${CLIENT} tcp://${bravo.address}`), 'True\n49\n')
+  t.deepEqual(texts, ['hello from Python'])
+})
+
+test.serial('the client on pyzmq sends and receives a body that needs a second frame', async (t) => {
+  if (skipsWithout(t, 'python3', 'pyzmq')) return
+  const { alpha } = await startMesh(t, ['alpha'])
+  alpha.handle('double', (text) => text + text)
+  const { run, folder } = await terminalFor(t, [])
+  writeFileSync(join(folder, 'client.py'), readFileSync('examples/client.py'))
+  const steps = `c = Client("tcp://${alpha.address}"); c.say_hello(); print(len(c.call("double", "x" * 70000)))`
+  t.is(await run(`python3 -c 'from client import Client; ${steps}'`), '140000\n')
+})
+
 test.serial(
-  'the client on pyzmq sends a text and makes a call, and a REQ socket gets no answer',
+  'the client on pyzmq explains a refusal, a missing worker, and that no answer comes',
   async (t) => {
     if (skipsWithout(t, 'python3', 'pyzmq')) return
-    t.is(blockWith(GUIDE, 'zmq.DEALER'), readFileSync('examples/client.py', 'utf8'))
-    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-    const texts = []
-    alpha.handle('message', (text) => void texts.push(text))
-    alpha.handle('square', (number) => number ** 2)
-    const { run, start, folder } = await terminalFor(t, [])
-    const address = `tcp://${bravo.address}`
-    t.is(await run(`python3 '${resolve('examples/client.py')}' ${address}`), "True\n{'result': 49}\n")
-    t.deepEqual(texts, ['hello from Python'])
-    const withReq = blockWith(GUIDE, 'zmq.DEALER').replace('DEALER', 'REQ').replace('10_000', '1000')
-    writeFileSync(join(folder, 'req.py'), withReq)
-    t.regex((await start(`python3 req.py ${address}`).ended()).err, /zmq\.error\.Again/)
+    const { alpha } = await startMesh(t, ['alpha'])
+    const { start, folder } = await terminalFor(t, [])
+    const address = `tcp://${alpha.address}`
+    // A node does not answer a REQ socket.
+    const withReq = readFileSync('examples/client.py', 'utf8').replace('zmq.DEALER', 'zmq.REQ')
+    writeFileSync(join(folder, 'req.py'), withReq.replace('DEADLINE_MS = 5000', 'DEADLINE_MS = 0'))
+    for (const [command, expected] of [
+      [`${CLIENT} ${address} other`, /^The node refuses this client \(reason 1\): This is network .*\n$/],
+      [`${CLIENT} ${address}`, /^NO_PROVIDER: Cannot call "square": no member handles it.*\n$/],
+      [`python3 req.py ${address}`, /^No answer from tcp:.*\n$/],
+    ]) {
+      const { code, err } = await start(command).ended()
+      t.regex(err, expected)
+      t.is(code, 1)
+    }
   },
 )
 
