@@ -19,10 +19,10 @@ import {
   Signatures,
   withoutStars,
 } from './api-signatures.js'
+import { wrap } from './markdown.js'
 import { ROOT } from './setup.js'
 
 const PATH = join(ROOT, 'docs', 'reference', 'api.md')
-const MAX_COLUMNS = 110
 
 /** The text of docs/reference/api.md. */
 export function describeApi() {
@@ -185,11 +185,16 @@ class Page {
   #describeMethod(owner, name, declarations) {
     const [description, example] = commentOf(declarations[0]).split(/\s*@example\n/)
     const guide = GUIDES[owner][name] ?? GUIDES[owner].others
+    // A link to a page that never names the method would mislead.
+    const page = readFileSync(join(ROOT, 'docs', guide.split('#')[0]), 'utf8')
+    const isShown = new RegExp(`\\.${name}\\(|[ \`]${owner.toLowerCase()}[ .]${name}\\b|\`${name}\``).test(
+      page,
+    )
     const signatures = declarations.map((node) => wrap(this.#signatures.of(node), '  '))
     return [
       `\n#### ${owner.toLowerCase()}.${name}`,
       fence('ts', signatures.join('\n')),
-      wrap(`${prose(description)} See the [guide](../${guide}).`),
+      wrap(`${prose(description)} ${isShown ? `See the [guide](../${guide}).` : ''}`),
       ...(example === undefined ? [] : [fence('js', example.replace(/^ /gm, ''))]),
     ].join('\n\n')
   }
@@ -274,17 +279,6 @@ function prose(comment) {
     .replace(/\s+\((?:clauses?\s+)?[A-Z]\d+\)/g, '')
     .replace(/docs\/reference\/([\w-]+\.md)/g, '[$1]($1)')
     .replace(/docs\/(\w+\/[\w-]+\.md)/g, '[$1](../$1)')
-}
-
-/** Breaks lines, and begins each but the first with `indent`. */
-function wrap(text, indent = '') {
-  const lines = ['']
-  for (const word of wordsOf(text)) {
-    const line = lines.at(-1)
-    if (line.length + 1 + word.length > MAX_COLUMNS) lines.push(indent + word)
-    else lines[lines.length - 1] = line === '' ? word : `${line} ${word}`
-  }
-  return lines.join('\n')
 }
 
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === fileURLToPath(import.meta.url)) {

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import test from 'ava'
+import { COMMANDS, GROUPS } from '../../src/cli/commands.ts'
 import { parse } from '../../src/cli/run.ts'
 import { createFakeIo } from '../cli/fake-io.ts'
 import { pathsUnder } from '../house/source-file.ts'
@@ -108,6 +109,22 @@ test('the parser of the command line takes each command of the manual', async (t
 test('docs/reference/api.md is what `npm run api` writes', async (t) => {
   const script = (await import(pathToFileURL(resolve('scripts/api.js')).href)) as { describeApi(): string }
   t.is(readFileSync('docs/reference/api.md', 'utf8'), script.describeApi())
+})
+
+test('docs/reference/flags.md is what `npm run api` writes, and has each flag of each command', async (t) => {
+  const script = await import(pathToFileURL(resolve('scripts/flags.js')).href)
+  const text = readFileSync('docs/reference/flags.md', 'utf8')
+  t.is(text, script.describeFlags())
+  const sections = text.split('\n## ')
+  const inGroups = Object.entries(GROUPS).flatMap(([group, { commands }]) =>
+    Object.entries(commands).map(([action, command]) => [`${group} ${action}`, command]),
+  )
+  const commands = [...Object.entries(COMMANDS), ...inGroups].filter(([, { isDeprecated }]) => !isDeprecated)
+  t.true(commands.length > 40)
+  for (const [title, { options }] of commands) {
+    const section = sections.find((each) => each.startsWith(`${title}\n`))
+    for (const name of Object.keys(options)) t.regex(section, new RegExp(`--${name}[ \`]`), title)
+  }
 })
 
 test('llms.txt is what `npm run api` writes, and lists each guide', async (t) => {
