@@ -71,7 +71,7 @@ export type ProblemReason =
 /** A handler's error as the caller receives it. The stack and all other fields are not transmitted. */
 export interface RemoteError {
   readonly message: string
-  /** The `name` of the thrown error, such as "TypeError". Absent for a plain Error, and before 0.10. */
+  /** The `name` of the thrown error, such as "TypeError". Absent for a plain Error. */
   readonly name?: string
   readonly code?: string | number
   /** The `status` or `statusCode` of the thrown error. A numeric one takes precedence. */
@@ -135,11 +135,9 @@ export class ZmqnetError extends Error {
   readonly remote: RemoteError | undefined
   /** The code of the error that a remote handler threw, as a string, if it had one. */
   readonly remoteCode: string | undefined
-  /** With STORE_FAILED: why the store has no capacity for a write, and the remedy. 0.6 nodes omit it. */
+  /** With STORE_FAILED: why the store has no capacity for a write, and the remedy. */
   declare readonly noRoom?: string
-  /**
-   * With INVALID_BODY: the first 100 issues that the handler's schema has found. Nodes before 0.10 omit them.
-   */
+  /** With INVALID_BODY: the first 100 issues that the handler's schema has found. */
   declare readonly issues?: readonly BodyIssue[]
 
   /**

@@ -42,7 +42,7 @@ export interface Invitee extends Scopes {
   readonly until?: number | undefined
   /**
    * The line of an earlier invitation with this name, which may have expired. The result keeps its key, role
-   * and rights, and has a later end and today's seeds.
+   * and rights, and has a later expiry and today's seeds.
    */
   readonly renew?: string | undefined
 }
@@ -89,7 +89,7 @@ export interface Invited {
 
 /** The invitations and revocations that an authority has on record. */
 export interface Roster {
-  /** Sorted by name, then oldest first. Version 0.2 recorded only nodes with an address. */
+  /** Sorted by name, then oldest first. */
   readonly invited: readonly (Invited & { readonly state: 'valid' | 'expired' | 'revoked' })[]
   /** Each entry revokes the invitations for `name` that were issued at or before `before`. */
   readonly revoked: readonly { readonly name: string; readonly before: number }[]

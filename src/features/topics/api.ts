@@ -111,6 +111,10 @@ export interface GroupOptions<Value = BodyValue> extends ReadOptions {
  */
 export interface TopicSubscription<Value = BodyValue, Message = Received<Value>>
   extends AsyncIterableIterator<Message> {
+  /**
+   * Ends the subscription: a running handler finishes, and no further message arrives. In a group, the other
+   * workers get the messages that have not started.
+   */
   close(): void
 }
 
@@ -183,7 +187,8 @@ export interface TopicsOfClient<Topics = AnyTopics> {
   /**
    * Calls `onMessage` for each new message on a topic that matches the filter. If it returns a promise, the
    * next message waits until that settles. Without `onMessage`, use `for await`. With `group`, the
-   * subscription is a worker of that group: each message goes to one worker that has a free slot.
+   * subscription is a worker of that group: each message goes to one worker that has a free slot. Resolves
+   * with the subscription, which its `close()` ends.
    * @example
    * await node.subscribe('site/+/temperature', (value, { topic }) => console.log(topic, value))
    * await node.subscribe('orders/+', (order) => console.log(order), { group: 'mail', concurrency: 4 })

@@ -58,7 +58,7 @@ export interface MqttOptions {
    */
   readonly groups?: readonly string[] | undefined
   /**
-   * Sends one copy of a message with the identifiers of all matching subscriptions, as zmqnet 0.4 did.
+   * Sends one copy of a message with the identifiers of all matching subscriptions.
    * Default false: one copy per identifier, as mosquitto does and Node-RED requires.
    */
   readonly mergeIdentifiers?: boolean | undefined

@@ -13,8 +13,8 @@ const CENTURY_MS = 36_525 * 86_400_000
 
 /**
  * Throw the result in the handler of a durable job to run the job again after `ms` (at least 100) without
- * using up an attempt. In a plain call, or with a 0.6 runner, it is an ordinary error. Throws
- * INVALID_ARGUMENT if `ms` is not a finite number.
+ * using up an attempt. In a plain call, it is an ordinary error. Throws INVALID_ARGUMENT if `ms` is not a
+ * finite number.
  */
 export function retryLater(ms: number): Error {
   if (!Number.isFinite(ms)) throw invalid(`retryLater() takes milliseconds, such as 30000; ${found(ms)}`)

@@ -7,6 +7,7 @@ import test from 'ava'
 import type { Node } from '../../../src/index.ts'
 import { type HttpOptions, serveHttp } from '../../../src/integrations/http/server.ts'
 import { runOk } from '../../support/child.ts'
+import { HANGS_MS } from '../../support/mesh.ts'
 import { hasPrometheus, NO_PROMETHEUS } from '../../support/prometheus.ts'
 import { skipsWithoutServer } from '../../support/skip.ts'
 import { evaluate, libraryFor, testPage } from '../page.ts'
@@ -29,6 +30,16 @@ testPage(PAGE, {
     const readiness = await fetch(`${url}/readyz`)
     t.is(readiness.status, 503)
     t.regex(await readiness.text(), /square/)
+  },
+  'peer:alive': async (t, code) => {
+    const { createNode } = libraryFor(t)
+    const node = await createNode({ network: 'farm' })
+    const { printed } = await evaluate(t, code, { node })
+    const other = await createNode({ name: 'bravo', network: 'farm' })
+    await printed.first(1)
+    await other.ready(HANGS_MS)
+    await other.close()
+    t.deepEqual(await printed.first(2), ['bravo is up', 'bravo has shut down'])
   },
   'log: console': async (t, code) => {
     const lines: string[] = []
