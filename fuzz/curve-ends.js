@@ -7,7 +7,7 @@
 import assert from 'node:assert'
 import { dial, listen } from '../dist/src/transport/curve/handshake.js'
 import { KEY_BYTES, TAG_BYTES } from '../dist/src/transport/curve/primitives.js'
-import { COMMAND, encodeGreeting, GREETING_BYTES } from '../dist/src/transport/direct/zmtp.js'
+import { COMMAND, encodeGreeting } from '../dist/src/transport/direct/zmtp.js'
 import { ZmtpReader } from '../dist/src/transport/direct/zmtp-reader.js'
 import { checkAgainstTwin } from './zmtp-stream.js'
 
@@ -40,8 +40,8 @@ export function newListener() {
   return { name: 'CURVE', begin: () => listen({ crypto, own: LISTENER, peerKey: GATE.publicKey }) }
 }
 
-/** Returns what each end sends in a handshake, followed by messages and a command. */
-export function recordConnection() {
+/** Returns what each end sends in a handshake, followed by a message: the arguments of `encrypt`. */
+function recordConnection(message) {
   const ends = [newDialer(), newListener()].map((mechanism) => ({
     reader: new ZmtpReader(mechanism, 1000),
     sent: [encodeGreeting('CURVE')],
@@ -57,14 +57,15 @@ export function recordConnection() {
     }
   }
   const [dialer, listener] = ends.map(({ sent, cipher }) =>
-    Buffer.concat([
-      ...sent,
-      cipher.encrypt([Buffer.from('one')]),
-      cipher.encrypt([Buffer.from('\x04PING\0\0context')], true),
-      cipher.encrypt([Buffer.from('head'), Buffer.alloc(300, 'body')]),
-    ]),
+    Buffer.concat([...sent, cipher.encrypt(...message)]),
   )
-  return { dialer, listener, greeting: dialer.subarray(0, GREETING_BYTES) }
+  return { dialer, listener }
+}
+
+/** Connections with one kind of message each. */
+export function recordConnections() {
+  const [one, ping] = ['one', '\x04PING\0\0context'].map((text) => Buffer.from(text))
+  return [[[one]], [[one, one]], [[ping], true], [[Buffer.alloc(300, 'body')]]].map(recordConnection)
 }
 
 /** Checks the items after a handshake against the MESSAGE commands of RFC 26 that follow `nonce`. */

@@ -7,6 +7,13 @@ const SEPARATOR = Buffer.from('\xff||\xff', 'latin1')
 export const FILLER = Buffer.from('\xff**\xff', 'latin1')
 export const FILLER_BYTES = 33_000
 
+/** Mutations of single bytes rarely turn one kind of JSON value into another. */
+export const JSON_WORDS = ['null', 'true', '-1', '1e99', '[]', '{}', '""'].flatMap((value) => [
+  value,
+  `${value},`,
+  `${value},"x":`,
+])
+
 /** Replaces the first FILLER. */
 export function inflate(input) {
   const at = input.indexOf(FILLER)

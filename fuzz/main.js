@@ -40,6 +40,7 @@ async function runTarget(name, [program, ...jazzer], seconds) {
   mkdirSync(corpus, { recursive: true })
   rmSync(coverage, { recursive: true, force: true })
   for (const [index, seed] of target.seeds().entries()) writeFileSync(join(corpus, `seed-${index}`), seed)
+  const dictionary = writeDictionary(join(folder, 'dictionary.txt'), target.dictionary)
   // Coverage of a library leads the fuzzer through it, to our lines behind it.
   const guides = ['dist/src', ...(target.libraries ?? []).map((library) => `node_modules/${library}`)]
   const args = [
@@ -48,7 +49,7 @@ async function runTarget(name, [program, ...jazzer], seconds) {
     ...guides.map((path) => `--includes=${join(ROOT, path, '/')}`),
     ...['--disableBugDetectors=.*', '--coverage', `--cov_dir=${coverage}`, '--cov_reporters=lcov'],
     ...['--', `-max_total_time=${seconds}`, `-max_len=${target.maxBytes}`],
-    ...['-entropic_scale_per_exec_time=1', `-artifact_prefix=${join(folder, '/')}`],
+    ...[...dictionary, '-entropic_scale_per_exec_time=1', `-artifact_prefix=${join(folder, '/')}`],
   ]
   const output = openSync(log, 'w')
   const env = { ...process.env, ZMQNET_FUZZ_TARGET: name, NODE_NO_WARNINGS: '1' }
@@ -68,6 +69,13 @@ async function runTarget(name, [program, ...jazzer], seconds) {
   const [, input] = /Test unit written to (.*)/.exec(text) ?? []
   if (input !== undefined) console.log(`npm run fuzz -- ${name} --replay ${relative(ROOT, input)}`)
   return false
+}
+
+/** Returns the flags that give these words to the fuzzer. */
+function writeDictionary(path, words) {
+  if (words === undefined) return []
+  writeFileSync(path, words.map((word) => `${JSON.stringify(word)}\n`).join(''))
+  return [`-dict=${path}`]
 }
 
 /** Throws if a file has no coverage, because Jazzer.js silently skips one that it cannot instrument. */

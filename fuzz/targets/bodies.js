@@ -11,6 +11,8 @@ const msgpackr = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsTy
 const INVALID_DATE = Symbol('invalid date')
 
 const VALUES = [
+  // Keys of each size modulo four, because a compiled reader compares them by words.
+  ...['a', 'bc', 'def', 'ghij', 'klmnopq'].map((key) => ({ [key]: 1, [key.toUpperCase()]: 'text' })),
   { id: 7, name: 'alpha', tags: ['a', 'grün'], nested: { ok: true, ratio: 0.5, none: null } },
   { 'a key of thirty-one characters.': -1, '': 2 ** 32, 503: -40_000, constructor: 2n ** 63n },
   { a: new Date(0), b: new Date(1_700_000_000_123), c: new Date(-1), bytes: Buffer.alloc(300, 1) },

@@ -1,16 +1,16 @@
 /** What a listener sends to a CURVE dialer: WELCOME, READY or ERROR, and messages. Offsets as in RFC 26. */
 
 import assert from 'node:assert'
-import { encodeCommand } from '../../dist/src/transport/direct/zmtp.js'
-import { checkMessages, isZero, newDialer, PARSER, recordConnection } from '../curve-ends.js'
+import { encodeCommand, encodeGreeting } from '../../dist/src/transport/direct/zmtp.js'
+import { checkMessages, isZero, newDialer, PARSER, recordConnections } from '../curve-ends.js'
 import { plainFrames, readStream } from '../zmtp-stream.js'
 
 export const parser = PARSER
 export const maxBytes = 2048
 
 export function seeds() {
-  const { listener, greeting } = recordConnection()
-  return [listener, Buffer.concat([greeting, encodeCommand('ERROR', Buffer.from('\x03400'))])]
+  const refusal = Buffer.concat([encodeGreeting('CURVE'), encodeCommand('ERROR', Buffer.from('\x03400'))])
+  return [refusal, ...recordConnections().map(({ listener }) => listener)]
 }
 
 export function fuzz(bytes) {

@@ -9,7 +9,7 @@ import {
   newListener,
   PARSER,
   RANDOM_BYTE,
-  recordConnection,
+  recordConnections,
 } from '../curve-ends.js'
 import { plainFrames, readStream } from '../zmtp-stream.js'
 
@@ -17,7 +17,7 @@ export const parser = PARSER
 export const maxBytes = 2048
 
 export function seeds() {
-  return [recordConnection().dialer]
+  return recordConnections().map(({ dialer }) => dialer)
 }
 
 export function fuzz(bytes) {

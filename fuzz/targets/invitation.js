@@ -8,6 +8,7 @@ import { labelled, signStatement } from '../../dist/src/core/security/certificat
 import { isInvitation, readInvitation, writeInvitation } from '../../dist/src/core/security/invitation.js'
 import { readInvite } from '../../dist/src/keys/invite.js'
 import { derive, signerOf, verifySignature } from '../../dist/src/keys/keys.js'
+import { JSON_WORDS } from '../input.js'
 
 const secretOf = (letter) => Buffer.alloc(32, letter).toString('base64url')
 const { publicKey: authority, sign } = signerOf(secretOf('a'))
@@ -26,6 +27,7 @@ const PREFIX = LINE.slice(0, LINE.indexOf('.') + 1)
 const NO_FILES = { load: () => [] }
 
 export const parser = ['core/security/invitation.ts']
+export const dictionary = JSON_WORDS
 export const maxBytes = 4096
 
 export function seeds() {

@@ -22,6 +22,7 @@ export function seeds() {
     encodeQuestion('home'),
     encodeBrowse(),
     encodeAnnouncement(SELF, '10.0.0.5'),
+    encodeAnnouncement({ name: 'a', network: 'n', incarnation: 1, hash: 0, port: 1, key: '' }, '10.0.0.5'),
     encodeAnnouncement(SELF, '10.0.0.5', true),
     encodeAnswer({ ...SELF, name: 'a.b', key: 'k'.repeat(43) }, ['10.0.0.5', 'fe80::1%eth0']),
   ]

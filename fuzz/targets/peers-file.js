@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readJson } from '../../dist/src/base/json.js'
 import { loadPeers } from '../../dist/src/config/config.js'
+import { JSON_WORDS } from '../input.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'zmqnet-fuzz-'))
 const path = join(folder, 'peers.json')
@@ -16,7 +17,7 @@ export const parser = [
   ...['peers-file', 'fields', 'duration'].map((name) => `config/${name}.ts`),
   ...['json', 'endpoint'].map((name) => `base/${name}.ts`),
 ]
-export const libraries = ['jsonc-parser']
+export const dictionary = JSON_WORDS
 export const maxBytes = 4096
 
 export function seeds() {
@@ -26,7 +27,12 @@ export function seeds() {
        {"name": "b", "address": "tcp://[fe80::1%eth0]:7001"}, {"name": "c", "address": "ipc:///run/c"},
        {"name": "d", "host": "localhost", "port": 7002},]}`
   const example = readFileSync(new URL('../../peers.json', import.meta.url))
-  return [example, Buffer.from(other), Buffer.from('\ufeff{"seeds": []}', 'utf16le')]
+  const short = ['{"peers":[{"name":"a","address":"h:1"}]}', '{"seeds":["[::1]:1"],"tick":"1s"}']
+  return [
+    example,
+    ...[other, ...short].map((text) => Buffer.from(text)),
+    Buffer.from('\ufeff{"seeds": []}', 'utf16le'),
+  ]
 }
 
 export function fuzz(bytes) {

@@ -3,9 +3,10 @@
 import assert from 'node:assert'
 import { ExportWriter, readExport } from '../../dist/src/features/store/backup/backup-format.js'
 import { sealValue } from '../../dist/src/features/store/protocol/values.js'
-import { cutIntoChunks } from '../input.js'
+import { cutIntoChunks, JSON_WORDS } from '../input.js'
 
 export const parser = ['features/store/backup/backup-format.ts']
+export const dictionary = JSON_WORDS
 export const maxBytes = 8192
 
 export function seeds() {
@@ -28,6 +29,7 @@ export async function fuzz(bytes) {
   assert.deepStrictEqual(await read(cutIntoChunks(bytes)), result)
   if (result.items.length === 0) return
   const { items } = result
+  for (const { ttl, expiresAt } of items) assert(ttl === undefined || (ttl > 0 && Number.isFinite(expiresAt)))
   assert.deepStrictEqual(await read([write(items)]), { items, error: undefined })
 }
 
