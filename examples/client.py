@@ -1,11 +1,12 @@
 """A client of a plain mesh on ZeroMQ itself. It sends a text to all nodes, and calls "square".
 
     pip install pyzmq msgpack
-    python3 client.py tcp://127.0.0.1:7002
+    python3 client.py tcp://127.0.0.1:7002 [NETWORK]
 
 A node must listen at that address, and a member of its mesh must handle "square". Numbers such as B22 are
-clauses of docs/reference/protocol.md. This client sends no heartbeats, so after a pause of 20 s or more,
-call say_hello() again. One that must survive restarts needs the other steps of "A simple client" there.
+clauses of docs/reference/protocol.md. This client neither sends nor answers heartbeats, so after a pause of
+20 s or more, call say_hello() again. One that must survive restarts and lost connections needs the other
+steps of "A simple client" there.
 """
 
 import os
@@ -27,7 +28,7 @@ FIRST_ATTEMPT = 1
 NOT_A_BROADCAST = 0
 
 # The kinds of messages. Each envelope begins with one of them.
-HELLO, WELCOME, REFUSE = 0x01, 0x02, 0x03
+HELLO, WELCOME, REFUSE, SAY_HELLO = 0x01, 0x02, 0x03, 0x04
 REQUEST, REPLY, REJECT = 0x10, 0x11, 0x12
 
 DEADLINE_MS = 5000  # the time that the mesh gets for a request
@@ -84,6 +85,8 @@ class Client:
     def send(self, kind, fields, body=b''):
         """Sends one envelope. A large body follows it as a second frame (B52)."""
         envelope = bytes([kind]) + b''.join(fields)
+        if len(body) > MAX_BODY_BYTES:
+            raise MeshError(f'The body has {len(body)} bytes, and the limit is {MAX_BODY_BYTES}')
         if len(body) < SECOND_FRAME_BYTES:
             self.socket.send(FRAME_HEADER + sized(envelope + body))
         else:
@@ -108,7 +111,7 @@ class Client:
             bytes([ROLE_CLIENT]),
             sized(self.name.encode()),
             number(self.incarnation),
-            sized(network.encode()),
+            sized(network.lower().encode()),
             sized(b''),  # the name of the node that it expects: any
             number(NO_CAPABILITIES),
             number(MAX_BODY_BYTES),
@@ -137,6 +140,9 @@ class Client:
             bytes([BODY_MSGPACK]),
         ], msgpack.packb(body))
         for kind, fields in self.envelopes():
+            # SAY_HELLO (B30) means that the node no longer knows this client.
+            if kind == SAY_HELLO:
+                raise MeshError(f'The session has ended, and "{verb}" has no answer; call say_hello() again')
             if kind not in (REPLY, REJECT) or fields.number() != self.sequence:
                 continue  # another kind, or the late answer to an earlier request
             # REPLY (B41) has the type of its body, and the body. Any other type is bytes, or nothing.
@@ -148,14 +154,14 @@ class Client:
         raise MeshError(f'No answer to "{verb}" within {TIMEOUT_MS} ms; it may have run')
 
     def message(self, text):
-        """Has the node pass a text on to all others, as "zmqnet send" does. True if all have it."""
+        """Has the node pass a text on to all others, as "zmqnet send" does. True if none is missing."""
         return self.request('zmqnet.message', text)['ok']
 
     def call(self, verb, body):
         """Has the node call any member that handles the verb (U2), and returns the result."""
         reply = self.request('zmqnet.call', [verb, {}, body])
         if 'error' in reply:  # such as NO_PROVIDER, if no worker runs (U1)
-            raise MeshError(f"{reply['error']['code']}: {reply['error']['message']}")
+            raise MeshError('{code}: {message} (safe to retry: {safeToRetry})'.format(**reply['error']))
         return reply.get('result')
 
 

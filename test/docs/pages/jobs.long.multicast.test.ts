@@ -150,7 +150,8 @@ testPage(
   shop,
 )
 
-test('the cron expressions of the guide run when it says', (t) => {
+test('the cron expressions of the manual run when it says', (t) => {
+  const manual = [GUIDE, 'docs/reference/jobs.md'].map((page) => readFileSync(page, 'utf8')).join('')
   // The next two times after 17:40 on Friday, January 3, 2031.
   const times = {
     '*/15 9-17 * * MON-FRI': '01-03T17:45:00 01-06T09:00:00',
@@ -168,7 +169,7 @@ test('the cron expressions of the guide run when it says', (t) => {
     '@yearly': '01-01T00:00:00 01-01T00:00:00',
   }
   for (const [cron, expected] of Object.entries(times)) {
-    t.true(readFileSync(GUIDE, 'utf8').includes(`\`${cron}\``), cron)
+    t.true(manual.includes(`\`${cron}\``), cron)
     const first = nextOf('add', { cron }, Date.UTC(2031, 0, 3, 17, 40))
     const both = [first, nextOf('add', { cron }, first)].map((ms) => new Date(ms).toISOString().slice(5, 19))
     t.is(both.join(' '), expected, cron)

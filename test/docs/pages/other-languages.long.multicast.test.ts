@@ -115,7 +115,7 @@ test.serial(
     writeFileSync(join(folder, 'req.py'), withReq.replace('DEADLINE_MS = 5000', 'DEADLINE_MS = 0'))
     for (const [command, expected] of [
       [`${CLIENT} ${address} other`, /^The node refuses this client \(reason 1\): This is network .*\n$/],
-      [`${CLIENT} ${address}`, /^NO_PROVIDER: Cannot call "square": no member handles it.*\n$/],
+      [`${CLIENT} ${address}`, /^NO_PROVIDER: Cannot call "square": no member handles it.*retry: True\)\n$/],
       [`python3 req.py ${address}`, /^No answer from tcp:.*\n$/],
     ]) {
       const { code, err } = await start(command).ended()
