@@ -17,10 +17,17 @@ export interface Sent {
   readonly at: number
   /** Whether `until` has said that the group holds it. */
   readonly isConfirmed: boolean
-  /** The replica that confirmed it. */
-  readonly holder?: string
-  /** Whether its publisher has closed. */
-  hasClosed?: boolean
+  /** When its publisher had finished closing. */
+  closedAt?: number
+}
+
+/** A time in which a node was a replica. `to` stays Infinity when its process has died. */
+export interface Replica {
+  readonly by: string
+  readonly from: number
+  to: number
+  /** The `keyOf` of each message that it has had. */
+  readonly messages: Set<string>
 }
 
 /** `endedAt` stays Infinity when its process has died. */
@@ -34,11 +41,13 @@ export interface Run {
   endedAt: number
 }
 
-interface Period {
+export interface Period {
   readonly from: number
   to: number
   /** For a fault: nobody was frozen or cut off. */
   readonly isOnlyCrash?: boolean
+  /** For a partition: the processes on each side. */
+  sides?: readonly (readonly string[])[]
 }
 
 type TimedGap = (Gap | GroupGap) & { readonly at: number }
@@ -62,6 +71,7 @@ export function newChronicle(isOrdered: boolean) {
     sent: new Map<number, Sent>(),
     rejections: [] as (Period & { value: number; code: string; safeToRetry: boolean })[],
     runs: [] as Run[],
+    replicas: [] as Replica[],
     gaps: [] as TimedGap[],
     readings: [] as Reading[],
     warnings: [] as { by: string; text: string; at: number }[],
@@ -187,8 +197,8 @@ function lateMovesOf({ blocks, closes }: Chronicle): Chronicle['blocks'] {
 /** The messages that the group or a subscriber lacks without a gap, a warning or a crash of all holders. */
 function unreported({ sent, runs, gaps, readings, warnings, wipes }: Chronicle) {
   const ended = endedValues(runs)
-  const isWiped = ({ at, hasClosed }: Sent) =>
-    wipes.some((wipe) => at <= wipe.at && (at < wipe.since + SUBSCRIBE_MS || hasClosed))
+  const isWiped = ({ at, closedAt }: Sent) =>
+    wipes.some((wipe) => at <= wipe.at && (at < wipe.since + SUBSCRIBE_MS || closedAt !== undefined))
   const group = { whose: 'the group', got: ended, gaps, isOwed: (one: Sent) => !isWiped(one) }
   const subscribers = readings
     .filter(({ stays }) => stays)
@@ -306,31 +316,57 @@ function judgeRejections(chronicle: Chronicle): string[] {
 }
 
 /** A confirmed message runs, unless its holders have crashed, or the last of them has closed with it. */
-function judgeConfirmed(chronicle: Chronicle, { incidents }: Pick<Simulation, 'incidents'>): string[] {
+function judgeConfirmed(chronicle: Chronicle, sim: Pick<Simulation, 'incidents'>): string[] {
+  return confirmedLosses(chronicle, sim)
+    .filter(({ excuse }) => excuse === undefined)
+    .map(({ value, one }) => `${value} of ${one.from} at ${one.at} is lost, although it was confirmed`)
+}
+
+/** For the summary: how many confirmed messages were lost without a gap, by their excuse. */
+export function countExcuses(chronicle: Chronicle, sim: Pick<Simulation, 'incidents'>) {
+  const losses = confirmedLosses(chronicle, sim)
+  const count = (wanted: string) => losses.filter(({ excuse }) => excuse === wanted).length
+  return { confirmedLostWithSide: count('side'), confirmedLostWithAllReplicas: count('wipe') }
+}
+
+/** The confirmed messages that no handler has finished. */
+function confirmedLosses(chronicle: Chronicle, { incidents }: Pick<Simulation, 'incidents'>) {
   const { sent, runs, gaps, wipes } = chronicle
   const ended = endedValues(runs)
-  // In a partition, only the publisher's side has the message.
-  const isLostWithSide = ({ at, holder, hasClosed }: Sent) =>
-    hasClosed === true &&
-    splitsOf(chronicle).some(
-      ({ from, to }) =>
-        from <= at &&
-        incidents.some(
-          ({ kind, name, atMs }) => kind === 'crash' && name === holder && atMs >= at && atMs <= to,
-        ),
-    )
-  const isExcused = (one: Sent) => {
+  const excuseOf = (one: Sent) => {
     const hadCrash = incidents.some(({ kind, atMs }) => kind === 'crash' && atMs >= one.at)
     const reasons = hadCrash ? ['closed', 'failed', 'group-lost', 'publisher-gone'] : ['closed']
-    return (
-      wipes.some(({ at }) => at >= one.at) ||
-      isLostWithSide(one) ||
-      gaps.some((gap) => reasons.includes(gap.reason) && covers(gap, one))
-    )
+    if (gaps.some((gap) => reasons.includes(gap.reason) && covers(gap, one))) return 'gap'
+    if (isLostWithSide(chronicle, incidents, one)) return 'side'
+    return wipes.some(({ at }) => at >= one.at) ? 'wipe' : undefined
   }
   return [...sent]
-    .filter(([value, one]) => one.isConfirmed && !ended.has(value) && !isExcused(one))
-    .map(([value, { from, at }]) => `${value} of ${from} at ${at} is lost, although it was confirmed`)
+    .filter(([value, one]) => one.isConfirmed && !ended.has(value))
+    .map(([value, one]) => ({ value, one, excuse: excuseOf(one) }))
+}
+
+/**
+ * The reference on a partition: "A message that reached only one side is lost without a gap if that side's
+ * replicas crash, and its publisher ends, before the partition does."
+ */
+function isLostWithSide({ faults, replicas }: Chronicle, incidents: Simulation['incidents'], one: Sent) {
+  const partition = faults.find(({ from, to, sides }) => sides && from <= one.at && one.at <= to)
+  const side = partition?.sides.find((names) => names.includes(one.from))
+  if (side === undefined) return false
+  const crashOf = (by: string, since: number): number =>
+    incidents.find(({ kind, name, atMs }) => kind === 'crash' && name === by && atMs >= since)?.atMs ??
+    Infinity
+  const endOf = ({ by, from, to }: Replica): number => Math.min(to, crashOf(by, from))
+  const crashesInTime = ({ by, from, to }: Replica) => crashOf(by, from) <= Math.min(to, partition.to)
+  const holders = replicas.filter(({ messages }) => messages.has(keyOf(one)))
+  const lostAt = Math.max(...holders.map(endOf))
+  // A node that had ceased to be a replica by then, or became one later, could not have saved the message.
+  const last = replicas.filter(
+    (each) => side.includes(each.by) && each.from <= lostAt && endOf(each) >= lostAt,
+  )
+  const reachedOneSide = holders.length > 0 && holders.every(({ by }) => side.includes(by))
+  const publisherEndedAt = one.closedAt ?? crashOf(one.from, one.at)
+  return reachedOneSide && last.every(crashesInTime) && publisherEndedAt <= partition.to
 }
 
 /** A subscriber gets each stream in order and once, whatever the faults. */
@@ -345,6 +381,10 @@ function judgeReading({ sent }: Chronicle, { by, values }: Reading): string[] {
   })
 }
 
-function streamOf({ from, incarnation, topic }: Sent): string {
+export function keyOf(message: Pick<Sent, 'from' | 'incarnation' | 'topic' | 'seq'>): string {
+  return `${streamOf(message)} ${message.seq}`
+}
+
+function streamOf({ from, incarnation, topic }: Pick<Sent, 'from' | 'incarnation' | 'topic'>): string {
   return `${from} ${incarnation} ${topic}`
 }

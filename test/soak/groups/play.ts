@@ -8,7 +8,15 @@
 import { withFeatures } from '../../../src/assembly.ts'
 import { startNode } from '../../../src/node/member/node.ts'
 import type { SeedRun, Simulation } from '../../../src/sim/index.ts'
-import { type Chronicle, isSettled, judge, MEET_MS, newChronicle } from './judge.ts'
+import {
+  type Chronicle,
+  countExcuses,
+  isSettled,
+  judge,
+  MEET_MS,
+  newChronicle,
+  type Period,
+} from './judge.ts'
 import { FILTER, Programs, pick } from './programs.ts'
 
 const PUBLISHERS = ['p1', 'p2']
@@ -20,7 +28,7 @@ const STEPS = 5
 const isWorker = (name: string): boolean => /^[a-j]$/.test(name)
 const isScript = (name: string): boolean => name.startsWith('script-')
 
-export async function play(run: SeedRun): Promise<{ faults: string[]; chronicle: Chronicle }> {
+export async function play(run: SeedRun) {
   const { random, seed } = run
   const workers = ['a', 'b', 'c', 'd', 'e'].slice(0, pick(random, [1, 1, 2, 2, 3, 4, 5]))
   const keepers = random.below(3) === 0 ? ['k'] : []
@@ -51,7 +59,7 @@ export async function play(run: SeedRun): Promise<{ faults: string[]; chronicle:
   const isWorking = () => chronicle.runs.some(({ startedAt }) => sim.now - startedAt < 1000)
   await sim.run(5000)
   while (sim.now < endsAt && (isWorking() || !(isQuiet() && isSettled(chronicle)))) await sim.run(1000)
-  return { faults: judge(chronicle, sim), chronicle }
+  return { faults: judge(chronicle, sim), chronicle, excuses: countExcuses(chronicle, sim) }
 }
 
 /** A peers file lists only the first nodes. Those that come later join through the publishers. */
@@ -169,7 +177,7 @@ class Game {
     const sim = this.#sim
     const ms = this.#pick([100, 800, 2500, 6000])
     const kind = this.#random.below(4)
-    const fault = { from: sim.now, to: Number.POSITIVE_INFINITY, isOnlyCrash: kind === 0 }
+    const fault: Period = { from: sim.now, to: Number.POSITIVE_INFINITY, isOnlyCrash: kind === 0 }
     this.chronicle.faults.push(fault)
     if (kind === 0) await this.#crash(ms)
     else {
@@ -179,6 +187,7 @@ class Game {
       if (kind === 1) await this.#partition([...all, ...scripts])
       else if (kind === 2) sim.cut(one, other)
       else if (this.#out.add(one)) sim.pause(one)
+      fault.sides = this.#sides
       await sim.run(ms / 2)
       if (kind !== 3 && this.#random.below(3) === 0) await this.#crash(ms / 2)
       else await sim.run(ms / 2)

@@ -7,7 +7,8 @@ import type { Client, GroupAbout, Node, TopicSubscription } from '../../../src/i
 import { EventReporter } from '../../../src/node/report/reporter.ts'
 import type { SeedRun, Simulation } from '../../../src/sim/index.ts'
 import { SimMember as Party } from '../../../src/sim/member.ts'
-import type { Chronicle, Reading } from './judge.ts'
+import { type Chronicle, keyOf, type Reading } from './judge.ts'
+import { watchReplicas } from './replicas.ts'
 
 export const FILTER = 'orders/+'
 const HANDLER_MS = [0, 20, 150, 400]
@@ -63,6 +64,7 @@ export class Programs {
     this.hasPrefetch = [2, 3, 4].includes(seed % 7)
     chronicle.situations.seedsWithPrefetch = Number(this.hasPrefetch)
     onWarning = (by, text) => chronicle.warnings.push({ by, text, at: sim.now })
+    watchReplicas(chronicle.replicas, () => sim.now)
   }
 
   join(name: string, client?: Client): void {
@@ -120,22 +122,18 @@ export class Programs {
   /** Never rejects. With `confirms`, it waits until the group holds the message. */
   async publish(from: string, confirms: boolean): Promise<void> {
     const sim = this.#sim
-    const { sent, rejections } = this.#chronicle
+    const { sent, rejections, replicas } = this.#chronicle
     const node = sim.node(from)
     const topics = this.hasPrefetch ? PREFETCH.topics : 6
     const [value, at, topic] = [++this.#value, sim.now, `orders/${this.#random.below(topics)}`]
     this.publishing += 1
     await node.publish(topic, value, confirms ? { until: { group: 'mail' } } : {}).then(
-      ({ seq, acked: [holder] = [] }) =>
-        sent.set(value, {
-          from,
-          incarnation: node.incarnation,
-          topic,
-          seq,
-          at,
-          holder,
-          isConfirmed: confirms,
-        }),
+      ({ seq, acked: [holder] = [] }) => {
+        const one = { from, incarnation: node.incarnation, topic, seq, at, isConfirmed: confirms }
+        sent.set(value, one)
+        // A replica may confirm a message that its ledger has not read yet.
+        if (confirms) replicas.findLast(({ by }) => by === holder)?.messages.add(keyOf(one))
+      },
       ({ code, safeToRetry }) => rejections.push({ value, code, safeToRetry, from: at, to: sim.now }),
     )
     this.publishing -= 1
@@ -172,7 +170,7 @@ export class Programs {
     const isYoung = sim.now - startedAt < 100
     await sim.stop(name, { drain })
     const own = [...sent.values()].filter((one) => one.from === name && one.incarnation === incarnation)
-    for (const one of own) one.hasClosed = true
+    for (const one of own) one.closedAt = sim.now
     situations.closesRightAfterStart += Number(isYoung && own.length > 0)
   }
 

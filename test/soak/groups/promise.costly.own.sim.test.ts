@@ -14,7 +14,7 @@ import { OrderedStreamReader } from '../../../src/features/topics/subscribing/re
 import { Subscriber } from '../../../src/features/topics/subscribing/subscriber.ts'
 import { forEachSeed } from '../../../src/sim/index.ts'
 import { longTest, seedCount } from '../../support/long.ts'
-import { judge, newChronicle } from './judge.ts'
+import { judge, keyOf, newChronicle } from './judge.ts'
 import { play } from './play.ts'
 
 test.serial(
@@ -81,20 +81,23 @@ test.serial('the judge lets a partition last while a node is blocked that has to
   t.deepEqual([judgeRepeat(4000), judgeRepeat(6000)], [[], ['1 ran twice at 12100']])
 })
 
-test.serial('the judge accepts a lost confirmed message only if its holder crashed in the partition', (t) => {
-  const judgeLoss = (name: string, atMs: number) => {
-    const chronicle = newChronicle(false)
-    chronicle.faults.push({ from: 1000, to: 5000 })
-    const sent = { from: 'script', incarnation: 1, topic: 'a', seq: 1, at: 2000, holder: 'b' }
-    chronicle.sent.set(1, { ...sent, isConfirmed: true, hasClosed: true })
-    const incidents = [
-      { kind: 'up', name: 'script', atMs: 0 },
-      { kind: 'crash', name, atMs },
-    ]
-    return judge(chronicle, { incidents, trace: [], errors: [] }).some((each) => /confirmed/.test(each))
-  }
-  t.deepEqual([judgeLoss('b', 3000), judgeLoss('a', 3000), judgeLoss('b', 6000)], [false, true, true])
-})
+test.serial(
+  'the chronicle names the replicas of a seed, and one that had each handled message',
+  async (t) => {
+    await forEachSeed({ count: 1 }, async (run) => {
+      const { sent, runs, replicas } = (await play(run)).chronicle
+      const holdersOf = (value: number) =>
+        replicas.filter(({ messages }) => messages.has(keyOf(sent.get(value))))
+      const handled = runs.map(({ value }) => value).filter((value) => sent.has(value))
+      t.true(handled.length > 0)
+      t.deepEqual(
+        handled.filter((value) => holdersOf(value).length === 0),
+        [],
+      )
+      for (const { by } of replicas) t.regex(by, /^([a-k]|p[12]|r)$/)
+    })
+  },
+)
 
 const { take, remove, deal } = GroupDispatcher.prototype
 const { merge } = GroupLedger.prototype

@@ -5,8 +5,8 @@ import { type Chronicle, hangsOf } from './judge.ts'
 import { play as playOne } from './play.ts'
 
 export async function play({ seed }) {
-  const { faults, chronicle } = await withSeed(seed, playOne)
-  return { findings: faults, counts: countsOf(chronicle) }
+  const { faults, chronicle, excuses } = await withSeed(seed, playOne)
+  return { findings: faults, counts: { ...countsOf(chronicle), ...excuses } }
 }
 
 export const shortfalls = (counts) => below(counts, { handled: 100 })
