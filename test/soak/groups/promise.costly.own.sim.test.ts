@@ -14,8 +14,9 @@ import { OrderedStreamReader } from '../../../src/features/topics/subscribing/re
 import { Subscriber } from '../../../src/features/topics/subscribing/subscriber.ts'
 import { forEachSeed } from '../../../src/sim/index.ts'
 import { longTest, seedCount } from '../../support/long.ts'
-import { judge, keyOf, newChronicle } from './judge.ts'
+import { countExcuses, judge, keyOf, newChronicle } from './judge.ts'
 import { play } from './play.ts'
+import { FILTER, Programs } from './programs.ts'
 
 test.serial(
   'a group loses nothing without a gap, and only a fault repeats or overlaps messages',
@@ -95,6 +96,34 @@ test.serial(
         [],
       )
       for (const { by } of replicas) t.regex(by, /^([a-k]|p[12]|r)$/)
+    })
+  },
+)
+
+test.serial(
+  'the judge excuses a real loss with a side whose keeper crashed and publisher closed',
+  async (t) => {
+    await forEachSeed({ count: 1 }, async (run) => {
+      const sides = [
+        ['k', 'p2'],
+        ['a', 'p1'],
+      ]
+      const sim = await run.simulate({ nodes: sides.flat() })
+      const chronicle = newChronicle(false)
+      const programs = new Programs(sim, run, chronicle)
+      sim.node('k').keepFor(FILTER, { group: 'mail' })
+      programs.join('a')
+      await sim.run(3000)
+      const from = sim.now
+      sim.partition(sides[0], sides[1])
+      await sim.settle(programs.publish('p2', true))
+      await programs.stop('p2')
+      sim.crash('k')
+      chronicle.faults.push({ from, to: sim.now, sides })
+      sim.heal()
+      await sim.run(30_000)
+      t.deepEqual(judge(chronicle, sim), [])
+      t.is(countExcuses(chronicle, sim).confirmedLostWithSide, 1)
     })
   },
 )
