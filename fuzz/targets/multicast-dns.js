@@ -13,7 +13,7 @@ import {
 
 const SELF = { name: 'alpha', network: 'home', incarnation: 1_700_000_000_000, hash: 7, port: 3264, key: '' }
 
-export const parser = ['lan/packet.ts']
+export const parser = ['lan/packet.ts', 'lan/records.ts']
 export const libraries = ['dns-packet']
 export const maxBytes = 9100
 

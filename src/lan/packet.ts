@@ -6,9 +6,10 @@
  */
 
 import { createHash } from 'node:crypto'
-import { type Answer, AUTHORITATIVE_ANSWER, decode, encode, type Packet } from 'dns-packet'
+import { type Answer, AUTHORITATIVE_ANSWER, encode, type Packet } from 'dns-packet'
 import { isCount } from '../base/shapes.ts'
 import { isName } from '../core/wire/names.ts'
+import { decodePacket } from './records.ts'
 
 /** A node's description of itself. */
 export interface Announcement {
@@ -110,7 +111,7 @@ export function readLanPacket(bytes: Uint8Array): LanPacket | undefined {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   if (!PREFILTER.test(buffer.toString('latin1'))) return undefined
   try {
-    const packet = decode(buffer)
+    const packet = decodePacket(buffer)
     return packet.type === 'response' ? readAnnouncement(packet) : readQuestion(packet)
   } catch {
     return undefined

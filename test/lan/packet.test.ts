@@ -121,6 +121,28 @@ test('malformed packets are ignored', (t) => {
   t.pass()
 })
 
+test('a packet whose counts and lengths lead beyond its end is refused, and not read again and again', (t) => {
+  // It claims 131,000 records. The first, an HINFO, ends outside the packet.
+  const bytes = Buffer.from(
+    '009d8400000000f9ffffff03095f7365727669636573075f646e732d7364045f756470056c6f63616c00' +
+      '000d00000003092d2d686f6d65075f7a6d716e457404ce746301000000000000000000000a000070054f',
+    'hex',
+  )
+  t.is(readLanPacket(bytes), undefined)
+  const asQuery = bytes.fill(0, 2, 3)
+  t.is(readLanPacket(asQuery), undefined)
+})
+
+test('a record of a type that discovery does not use is skipped by its length', (t) => {
+  const { additionals } = recordsOf(encodeAnnouncement(ALPHA, '10.0.0.1'))
+  const answers = [{ name: 'a', type: 'NULL', data: Buffer.of(0xff) }]
+  const bytes = encode({ type: 'response', answers, additionals })
+  // The low byte of the type, after the header and the name.
+  for (let type = 0; type < 256; type += 1)
+    if (![12, 16, 33].includes(type))
+      t.like(readLanPacket(bytes.fill(type, 16, 17)), { announcement: ALPHA }, `type ${type}`)
+})
+
 function instanceOf(name: string, network: string): string {
   const { additionals = [] } = recordsOf(encodeAnnouncement({ ...ALPHA, name, network }, '10.0.0.1'))
   return additionals[0]?.name ?? ''
