@@ -116,3 +116,8 @@ test('a host and a port that stand apart are joined, IPv6 with and without brack
     t.is(result.ok ? dialEndpoint(result.address) : result.message, endpoint)
   }
 })
+
+// A pattern that backtracks in cubic time would need days for this.
+test('a long run of colons is refused', (t) => {
+  t.regex(parseAddress(`${':'.repeat(100_000)}x`).message, /^expected "host:port"/)
+})
