@@ -10,8 +10,9 @@ function defineCounter() {
       this.#count += step
       return this.#count
     }
+    static has = (value) => #count in value
   }
-  bindOnRead(Counter.prototype, ['add'])
+  bindOnRead(Counter.prototype, ['add'], Counter.has)
   return Counter
 }
 
@@ -41,4 +42,20 @@ test('a bound method can be wrapped on the prototype', (t) => {
     return -add.call(this, step)
   }
   t.is(new Counter().add(2), -2)
+})
+
+test('each read of a bound method gives the same function', (t) => {
+  const counter = new (defineCounter())()
+  t.is(counter.add, counter.add)
+})
+
+test('a wrapper of an instance can bind its methods to that instance', (t) => {
+  const Counter = defineCounter()
+  const [one, other] = [new Counter(), new Counter()]
+  const derived = Object.create(one)
+  derived.add = derived.add.bind(one)
+  const proxy = new Proxy(other, {
+    get: (target, name, receiver) => Reflect.get(target, name, receiver).bind(target),
+  })
+  t.deepEqual([derived.add(2), proxy.add(3)], [2, 3])
 })
