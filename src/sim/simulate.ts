@@ -247,9 +247,7 @@ export class Simulation<Contract extends AnyContract = BodyValue> implements Asy
    */
   after(ms: number, task: () => void, name?: string): void {
     const process = name === undefined ? undefined : this.#member(name).process
-    // A plain function may return a promise whose rejection the test expects, and handles elsewhere.
-    const isAsync = types.isAsyncFunction(task)
-    const run = isAsync ? () => catchRejection(task(), (error) => this.#failRun(error)) : task
+    const run = () => this.#watch(task, task())
     this.#scheduler.at(this.now + ms, () => (process === undefined ? run() : process.runTurn(run)))
   }
 
@@ -364,6 +362,11 @@ export class Simulation<Contract extends AnyContract = BodyValue> implements Asy
     this.#startNode(name).catch((error: unknown) => this.#failRun(error))
   }
 
+  /** A plain function may return a promise whose rejection the test expects, and handles elsewhere. */
+  #watch(callback: unknown, result: unknown): void {
+    if (types.isAsyncFunction(callback)) catchRejection(result, (error) => this.#failRun(error))
+  }
+
   #failRun(error: unknown): void {
     this.after(0, () => {
       throw error
@@ -393,7 +396,7 @@ export class Simulation<Contract extends AnyContract = BodyValue> implements Asy
     note(`up as incarnation ${node.incarnation} at ${node.address}`)
     const observed = observedNode(node, note)
     this.#nodes.set(name, observed)
-    catchRejection(this.#options.setup?.(observed, name), (error) => this.#failRun(error))
+    this.#watch(this.#options.setup, this.#options.setup?.(observed, name))
     void followEvents(node, note)
   }
 

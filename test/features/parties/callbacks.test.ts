@@ -140,9 +140,22 @@ for (const [how, fail] of Object.entries(FAILURES)) {
 
   test(`if the setup of a simulation ${how}, the simulation fails`, async (t) => {
     const play = async () => {
-      const sim = await simulate({ seed: 1, nodes: ['alpha'], setup: () => fail(new Error('no handler')) })
+      const task = () => fail(new Error('no handler'))
+      const setup = how === 'throws' ? task : async () => await task()
+      const sim = await simulate({ seed: 1, nodes: ['alpha'], setup })
       await sim.run(1000)
     }
     await t.throwsAsync(play, { message: /no handler/ })
   })
 }
+
+test('the setup of a simulation may return a promise whose rejection the test handles', async (t) => {
+  let call: Promise<unknown>
+  const setup = (node) => {
+    call = node.call('missing', 1, { deadline: 500 })
+    return call
+  }
+  await using sim = await simulate({ seed: 1, nodes: ['alpha'], setup })
+  t.is(await sim.settle(call.catch(({ code }) => code)), 'NO_PROVIDER')
+  await t.notThrowsAsync(sim.run(100))
+})
