@@ -64,6 +64,17 @@ test('it exits with 4 when there is a problem, and gives a sentence and a fix', 
   t.like((json.findings as object[])[0], { cause: 'packets-dropped', subject: 'bravo' })
 })
 
+test('a neighbor on loopback is no problem for a node whose public address leads to this machine', async (t) => {
+  const [near, far] = ['127.0.0.1:2', 'alpha:1']
+  const first = nodeStatus('alpha', [peerView('bravo', { address: near })])
+  const library = mesh(first, { ...bravo, address: near })
+  const doctor = (connect) => runFake(['doctor', '--seed', far], { library: { connect } })
+  const alsoOnLoopback = (name, { seeds: [seed] }) =>
+    library.connect(name, { seeds: [seed === '127.0.0.1:1' ? far : seed] })
+  t.like(await doctor(alsoOnLoopback), { exitCode: 0 })
+  t.regex((await doctor(library.connect)).out, /^wrong-address: bravo tells others the loopback address/m)
+})
+
 /** There is no peers file. */
 function loadPeers(): never {
   const cause = Object.assign(new Error(), { code: 'ENOENT' })
