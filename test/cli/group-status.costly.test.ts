@@ -38,7 +38,7 @@ for (const secure of [false, true]) {
       t.is(exitCode, 0)
       t.regex(
         out,
-        /^mail +orders\/\+ +keeper +5 +0 +3\S*s +0 +none +keeper\n.*only keepers.*; start a member/m,
+        /^mail +orders\/\+ +keeper +5 +0 +3\S*s +0 +none +keeper\n.*only keepers.*; start a worker/m,
       )
       const { groups } = jsonOf((await status(...argv, '--json')).out)
       t.like(groups, [{ name: 'mail', leader: 'keeper', waiting: 5, problems: [{ cause: 'no members' }] }])

@@ -149,7 +149,7 @@ test('an invitation refuses a scope of jobs that would permit nothing, or that "
   const invite = (rights) => () => Authority.create('shop').invite('till', { client: true, ...rights })
   t.throws(invite({ jobs: ['mail.*'] }), { message: /name each verb/ })
   t.throws(invite({ jobs: ['zmqnet.revoke'] }), { message: /reserved/ })
-  t.throws(invite({ jobs: [''] }), { message: /no verb/ })
+  t.throws(invite({ jobs: [''] }), { message: /not a verb/ })
   t.throws(invite({ jobs: ['mail'], allow: ['*'] }), { message: /permits all that --jobs/ })
 })
 

@@ -31,7 +31,7 @@ test('a group with only keepers is a problem until a member has handled its back
   t.like(mesh.groups, [{ name: 'mail', leader: 'keeper', workers: [], keepers: ['keeper'], waiting: 5 }])
   t.like(mesh.findings, [{ level: 'bad', group: 'mail', filter: 'orders/+' }])
   t.regex(String(mesh.findings[0]?.text), /has only keepers \(keeper\): 5 waiting, the oldest for 4/)
-  t.regex(String(mesh.findings[0]?.detail), /start a member/)
+  t.regex(String(mesh.findings[0]?.detail), /start a worker/)
   t.regex(
     await measure(sim, 'keeper'),
     /members{group="mail",filter="orders\/\+"} 0$.*keepers\S+ 1$.*waiting\S+ 5$.*oldest\S+ 4\b/ms,

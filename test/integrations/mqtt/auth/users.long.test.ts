@@ -134,7 +134,7 @@ test('adding a user keeps the comments and its former filters, and only the owne
   t.regex(readFileSync(path, 'utf8'), /^\/\/ The hall/)
   t.is(statSync(path).mode & 0o777, 0o600)
   t.regex((await errorOf(t, removeMqttUser(path, 'nobody'))).message, /has no such user/)
-  t.regex((await errorOf(t, addMqttUser(path, { name: '', password: '' }))).message, /^2 faults/)
+  t.regex((await errorOf(t, addMqttUser(path, { name: '', password: '' }))).message, /^2 errors/)
   t.false(existsSync(`${path}.new`))
 })
 
