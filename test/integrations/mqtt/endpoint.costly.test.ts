@@ -320,7 +320,7 @@ test('wrong options are refused together, and a node can serve again after a fai
   const alpha = await oneEndpoint(t)
   const wrong = { listen: ['mqtts://0.0.0.0:1', 'tcp://x'], topics: 'a/#/b' }
   const { message } = await errorOf(t, serveMqtt(alpha.node, wrong))
-  t.regex(message, /^4 faults.*topics: .*listen\[1\]: .*users: other machines.*tls: /s)
+  t.regex(message, /^4 errors.*topics: .*listen\[1\]: .*users: other machines.*tls: /s)
   t.regex((await errorOf(t, serveMqtt(alpha.node, { port: 0 }))).message, /has an endpoint already/)
   const other = await oneEndpoint(t)
   await alpha.close()
