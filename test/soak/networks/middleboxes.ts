@@ -85,6 +85,9 @@ function setChains(
   )
   const script = [table, `flush ${table}`, `${table} {`, ...texts, '}', ''].join('\n')
   network.run(host, ['nft', '-f', network.write(`${host}.nft`, script)])
+  // A healthy mesh would pass some shapes without their rules.
+  const ruleset = network.run(host, ['nft', 'list', 'ruleset'])
+  if (!ruleset.includes(table)) throw new Error(`nft has set no rules on ${host}`)
 }
 
 /** HAProxy, with the timeouts of Debian's haproxy.cfg. */

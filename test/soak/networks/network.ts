@@ -17,8 +17,7 @@ export const ROUTER_IP = '10.78.0.254'
 export const VIRTUAL_IP = '10.96.0.1'
 export const SECOND_IP = '10.78.0.101'
 const MOVED_IP = '10.78.0.11'
-/** Debian has tc, dnsmasq, nft and haproxy there. */
-const PATH = `${process.env.PATH}:/usr/sbin`
+const PATH = toSystemPath(process.env.PATH)
 
 export const numberOf = (host: Host): number => HOSTS.indexOf(host) + 1
 export const firstIpOf = (host: Host): string => `10.78.0.${numberOf(host)}`
@@ -33,6 +32,14 @@ export interface Naming {
   readonly isDebian?: boolean
   /** The names are in the hosts files, so dnsmasq is not needed. */
   readonly lacksNameServer?: boolean
+}
+
+/**
+ * Debian has tc, dnsmasq, nft and haproxy in /usr/sbin. npm puts the commands of packages first, and
+ * `@vercel/nft` has one named `nft`, which succeeds without setting a rule.
+ */
+export function toSystemPath(path: string): string {
+  return [...path.split(':').filter((folder) => !folder.endsWith('node_modules/.bin')), '/usr/sbin'].join(':')
 }
 
 export function isInstalled(program: string): boolean {
