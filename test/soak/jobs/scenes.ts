@@ -1,6 +1,7 @@
 /** Situations in which jobs could stop beside healthy workers. A seed has one instead of its faults. */
 
 import type { Random, Simulation } from '../../../src/sim/index.ts'
+import { announceFault } from '../quiet.ts'
 import type { Faults, Layout } from './faults.ts'
 import { count, type History, SCENE_VERB } from './history.ts'
 import { COME_BACK_MS } from './liveness.ts'
@@ -142,6 +143,7 @@ async function standStill({ sim, random, layout, history, programs }: Stage): Pr
     if (cause === 'no-slot') await add({ ms: STILL_MS, ignoresSignal: true }, { deadline: 2000, attempts: 1 })
     else if (cause === undefined) await add({ ms: STILL_MS })
     else {
+      announceFault('removal of the workers')
       sim.node(worker).unhandle(SCENE_VERB)
       history.slots.push({ worker, verb: SCENE_VERB, concurrency: 0, from: sim.now })
     }
