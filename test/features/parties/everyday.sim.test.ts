@@ -47,6 +47,19 @@ scene(
 )
 
 scene(
+  'an id that is not a string leaves the forwarded one in place, and warns',
+  async (t, { sim, party, far }) => {
+    const warnings = () => sim.trace.filter((line) => line.includes('"id" of a call is not a string'))
+    far.handle('who', (_, { id }) => id)
+    await sim.run(1000)
+    const idOf = (id) => sim.settle(party.call('who', 0, { ...FORWARDED, id }))
+    t.deepEqual([await idOf(null), await idOf(7), warnings().length], ['outer', '7', 0])
+    t.deepEqual([await idOf(7n), await idOf({ order: 7 }), warnings().length], ['outer', 'outer', 1])
+  },
+  PLAIN,
+)
+
+scene(
   'the methods of a context work when they are taken out of it',
   async (t, { sim, party, hub, far }) => {
     far.handle('price', () => 4)
