@@ -164,13 +164,16 @@ test('a Hello in the name of a peer that is connected is refused while that peer
   const bravo = await startNode(t, { name: 'bravo', peers })
   bravo.handle('who', () => 'the true bravo')
   await Promise.all([node.ready(), bravo.ready()])
+  // If bravo started slowly, alpha has reported it dead before.
+  const losses = () => events.count('peer:restarted bravo') + events.count('peer:dead bravo')
+  const earlierLosses = losses()
   await dealer.say(hello({ role: 'node', name: 'bravo', expects: 'alpha', incarnation: 5 as Incarnation }))
   const refuse = await dealer.first('refuse')
   t.is(refuse.reason, 'name-taken')
   t.is(await node.call('who', undefined, { to: 'bravo' }), 'the true bravo')
   t.is(await bravo.call('echo', 1, { to: 'alpha' }), 1)
   t.like(node.peers()[0], { state: 'alive', incarnation: bravo.incarnation })
-  t.is(events.count('peer:restarted bravo') + events.count('peer:dead bravo'), 0)
+  t.is(losses(), earlierLosses)
   t.is(node.status().counters.violations, 0)
 })
 
