@@ -4,7 +4,7 @@
  */
 
 import { chmodSync, copyFileSync, mkdirSync, readFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import test from 'ava'
 import { Authority } from '../../src/index.ts'
 import { startProgram } from '../support/child.ts'
@@ -18,6 +18,21 @@ const USER = 1000
 const STATE = '/var/lib/zmqnet'
 
 const strictly = (cwd, script) => run(cwd, 'sh', '-ec', `umask 077; ${script}`)
+
+/**
+ * Copies Node.js, because its own folder may be one that only root can enter. Some builds need the shared
+ * libraries that are installed with them.
+ */
+function copyNode(root) {
+  const folder = resolve(process.execPath, '../../lib')
+  const libraries = process.report
+    .getReport()
+    .sharedObjects.filter((path) => resolve(dirname(path)) === folder)
+  for (const path of [process.execPath, ...libraries]) {
+    copyFileSync(path, join(root, basename(path)))
+    chmodSync(join(root, basename(path)), 0o755)
+  }
+}
 
 /** Applies the steps below `root`. Returns the command of the image. */
 async function buildImage(context, root) {
@@ -42,9 +57,8 @@ test('the image of the guide starts as its user, after a build under umask 077',
   const files = `${resolve('examples/deploy/worker.mjs')} ${await tarball(t)}`
   await strictly(context, `cp ${files} .; echo {} >package.json; npm install ./zmqnet-*.tgz`)
   mkdirSync(join(root, 'app'))
-  // Node.js itself may be in a folder that only root can enter.
-  copyFileSync(process.execPath, join(root, 'node'))
-  for (const path of ['.', 'app', 'node']) chmodSync(join(root, path), 0o755)
+  copyNode(root)
+  for (const path of ['.', 'app']) chmodSync(join(root, path), 0o755)
   const [program, ...args] = await buildImage(context, root)
 
   const authority = Authority.create('farm')
@@ -60,6 +74,7 @@ test('the image of the guide starts as its user, after a build under umask 077',
     BIND: local(0),
     HTTP_HOST: '127.0.0.1',
     HTTP_PORT: '0',
+    LD_LIBRARY_PATH: root,
   }
   const options = { cwd: join(root, 'app'), env, isBare: true, uid: USER, gid: USER, deadlineMs: HANGS_MS }
   const worker = startProgram(t, join(root, program), args, options)
