@@ -11,6 +11,8 @@ export interface Mutant {
   readonly file: string
   readonly find: string
   readonly replace: string
+  /** The test that is tried first, if too many others would wait for their deadlines. `title` is a pattern. */
+  readonly test?: { readonly file: string; readonly title: string }
 }
 
 export const MUTANTS: readonly Mutant[] = [
@@ -273,6 +275,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/transport/zmq/zmq-sockets.ts',
     find: '        zapDomain: ZAP_DOMAIN,\n',
     replace: '',
+    test: { file: 'transport/curve/links.test.js', title: '*a stranger that knows the key of the node*' },
   },
   {
     name: 'a peer that is added again gets numbers that it had before',

@@ -60,7 +60,7 @@ function compile({ file, find, replace }: Mutant): string {
   return code.replace(/(from "\.[^"]*)\.ts"/g, '$1.js"')
 }
 
-function checksOf(file: string): Check[] {
+function checksOf({ file, test }: Mutant): Check[] {
   const [name, count] = file.startsWith('src/features/jobs/') ? ['jobs', JOB_SEEDS] : ['simulator', SEEDS]
   const seeds = ['dist/test/soak/main.js', name, '--seed', '0', '--seeds', `${count}`, '--bail']
   const part = dirname(file).slice('src/'.length)
@@ -71,8 +71,9 @@ function checksOf(file: string): Check[] {
   )
   // What joins the state machines is also tested through the node.
   const parts = part === 'core' ? ['core', 'node'] : [part.replace(/^transport\/.*/, 'transport')]
-  const tests = (pattern: string): Check => ({ by: 'tests', argv: [...AVA, pattern] })
+  const tests = (...argv: string[]): Check => ({ by: 'tests', argv: [...AVA, ...argv] })
   return [
+    ...(test === undefined ? [] : [tests(`dist/test/${test.file}`, '--match', test.title)]),
     ...own.map((each) => tests(`${folder}/${each}`)),
     { by: 'seeds', argv: seeds },
     ...parts.map((each) => tests(`dist/test/${each}/**/*.test.js`)),
@@ -96,7 +97,7 @@ async function judge(folder: string, mutant: Mutant): Promise<{ by?: string; dou
   const path = join(folder, 'dist', mutant.file.replace(/\.ts$/, '.js'))
   const [right, wrong] = [readFileSync(path), compile(mutant)]
   const doubts: string[] = []
-  for (const check of checksOf(mutant.file)) {
+  for (const check of checksOf(mutant)) {
     const command = `node ${check.argv.join(' ')}`
     writeFileSync(path, wrong)
     const outcome = await run(folder, check)
