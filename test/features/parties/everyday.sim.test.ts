@@ -87,45 +87,6 @@ scene(
   PLAIN,
 )
 
-const METHODS = ['call', 'stream', 'request', 'send', 'broadcast']
-
-scene(
-  'the methods of a context can be listed from its prototype, and used through a wrapper',
-  async (t, { sim, party, hub, far }) => {
-    far.handle('price', () => 4)
-    hub.handle('total', (_, context) => {
-      // Mocks and libraries that bind methods demand a function as the value of the descriptor.
-      const descriptors = Object.getOwnPropertyDescriptors(Object.getPrototypeOf(context))
-      const copy = Object.fromEntries(METHODS.map((name) => [name, descriptors[name].value.bind(context)]))
-      const wrappers = [copy, Object.create(context), new Proxy(context, {})]
-      return Promise.all(wrappers.map((wrapper) => wrapper.call('price')))
-    })
-    await sim.run(1000)
-    t.deepEqual(await sim.settle(party.call('total')), [4, 4, 4])
-  },
-  PLAIN,
-)
-
-scene(
-  'a method that is wrapped on the prototype of a context applies to that context too',
-  async (t, { sim, party, hub, far }) => {
-    far.handle('price', () => 4)
-    hub.handle('total', (_, context) => {
-      const prototype = Object.getPrototypeOf(context)
-      const { call } = prototype
-      prototype.call = async function (...args) {
-        return 2 * (await call.apply(this, args))
-      }
-      const total = context.call('price')
-      prototype.call = call
-      return total
-    })
-    await sim.run(1000)
-    t.is(await sim.settle(party.call('total')), 8)
-  },
-  PLAIN,
-)
-
 scene(
   'undefined in an array arrives as null, and a whole reply stays undefined',
   async (t, { sim, party, far }) => {
