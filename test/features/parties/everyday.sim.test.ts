@@ -47,14 +47,15 @@ scene(
 )
 
 scene(
-  'an id that is not a string leaves the forwarded one in place, and warns',
+  'an id that is empty or not a string leaves the forwarded one in place, and warns',
   async (t, { sim, party, far }) => {
-    const warnings = () => sim.trace.filter((line) => line.includes('"id" of a call is not a string'))
+    const warnings = () => sim.trace.filter((line) => line.includes('"id" of a call is empty or not'))
     far.handle('who', (_, { id }) => id)
     await sim.run(1000)
     const idOf = (id) => sim.settle(party.call('who', 0, { ...FORWARDED, id }))
     t.deepEqual([await idOf(null), await idOf(7), warnings().length], ['outer', '7', 0])
-    t.deepEqual([await idOf(7n), await idOf({ order: 7 }), warnings().length], ['outer', 'outer', 1])
+    for (const id of [7n, { order: 7 }, '', Number.NaN]) t.is(await idOf(id), 'outer')
+    t.is(warnings().length, 1)
   },
   PLAIN,
 )
