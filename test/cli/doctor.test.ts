@@ -64,6 +64,22 @@ test('it exits with 4 when there is a problem, and gives a sentence and a fix', 
   t.like((json.findings as object[])[0], { cause: 'packets-dropped', subject: 'bravo' })
 })
 
+test('it asks a member at its other addresses if the first one does not answer', async (t) => {
+  const addresses = ['private:1', 'alpha:1', 'bravo:1']
+  const first = nodeStatus('alpha', [peerView('bravo', { address: addresses[0], addresses })])
+  const doctor = async (...nodes) =>
+    jsonOf((await runFake(['doctor', '--seed', 'alpha:1', '--json'], { library: mesh(...nodes) })).out)
+  t.like(await doctor(first, bravo), {
+    ok: true,
+    nodes: [{ name: 'alpha' }, { name: 'bravo', address: 'bravo:1' }],
+  })
+  // Another node at one of these addresses does not count as bravo.
+  t.like(await doctor(first), {
+    ok: false,
+    findings: [{ text: 'this machine cannot reach bravo at private:1: no answer' }],
+  })
+})
+
 test('a neighbor on loopback is no problem for a node whose public address leads to this machine', async (t) => {
   const [near, far] = ['127.0.0.1:2', 'alpha:1']
   const first = nodeStatus('alpha', [peerView('bravo', { address: near })])
