@@ -27,8 +27,8 @@ const HELP = `Usage: npm run soak -- [RUN...] [OPTIONS]      test/soak/README.md
   --trace      plays one seed of a simulated run, and writes its trace to a file
 
 Some runs also take --seconds N, --size N, --only NAME, --plant NAME or --sockets KIND.
-"programs" and "networks" play an earlier release with --release NAME, and "programs" also on one side,
-with --callers or --workers.`
+"impatience", "programs" and "networks" play an earlier release with --release NAME, and "programs" also on
+one side, with --callers or --workers.`
 const HAS = { etcd: hasEtcd, postgres: hasPostgres, pgbouncer: hasPgBouncer, prometheus: hasPrometheus }
 const NUMBERS = ['seed', 'seeds', 'seconds', 'size']
 const PLAYER = fileURLToPath(new URL('./player.js', import.meta.url))

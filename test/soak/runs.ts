@@ -30,6 +30,7 @@ export function runsOf(seed: number): Run[] {
     { name: 'topics', seeds: 100, options: { only } },
     { name: 'groups', seeds: 150 },
     { name: 'slowness', seeds: 120, options: { only } },
+    { name: 'impatience', seeds: 400, options: { only, release } },
     { name: 'yjs', seeds: 100, options: { only } },
     { name: 'former-member', seeds: 280, options: { only, plant } },
     { name: 'jobs', seeds: 300, options: { plant } },

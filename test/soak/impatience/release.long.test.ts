@@ -1,0 +1,11 @@
+/** The judges of the run `impatience` find the faults of release 0.12. */
+
+import test from 'ava'
+import { loadRelease } from '../../support/release.ts'
+import { GATE_CELLS } from './gate-cells.ts'
+import { play } from './run.ts'
+
+for (const [only, seed] of Object.entries(GATE_CELLS))
+  test.serial(`release 0.12 fails the cell ${only}`, loadRelease('0.12'), async (t) => {
+    t.not((await play({ seed, only, release: '0.12' })).findings.length, 0)
+  })
