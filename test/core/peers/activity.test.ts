@@ -27,3 +27,20 @@ test('L23: the slower a transfer is, the longer it may pause', (t) => {
   t.true(mayPause(165, 3000), '100 kbit/s')
   t.false(mayPause(5000, 8000), 'the upper limit')
 })
+
+test('L23: a credit excuses a silence for the time of the bytes that it allows, and at most for 8 s', (t) => {
+  /** The last of three credits, 200 ms and `stepBytes` apart, allows `allowedBytes` more. */
+  const isExcused = (stepBytes: number, allowedBytes: number, pauseMs: number): boolean => {
+    const flow = new PeerActivity()
+    for (const step of [1, 2, 3]) {
+      const [receivedBytes, limitBytes] = [step * stepBytes, step * stepBytes + allowedBytes]
+      flow.note(step * 200, [{ kind: 'credit', transfer: 1, receivedBytes, limitBytes, goBack: false }])
+    }
+    return flow.mayBeQueued(600 + pauseMs)
+  }
+  t.true(isExcused(25_000, 512 * 1024, 4000), 'a whole window at 1 Mbit/s')
+  t.false(isExcused(25_000, 512 * 1024, 5000))
+  t.false(isExcused(25_000, 0, 500), 'the end of the transfer')
+  t.false(isExcused(2500, 512 * 1024, 8000), 'the upper limit')
+  t.false(isExcused(2_500_000, 512 * 1024, 100), '100 Mbit/s')
+})

@@ -75,3 +75,16 @@ test('a peer is quiet after the plain time, also when the detector still waits',
   life.isSilent = false
   t.deepEqual([health.isQuiet(2499), health.isQuiet(2500), probe()], [false, true, 'wait'])
 })
+
+test('L30: a heartbeat reply is missing only if the peer was heard elsewhere after its round trip', (t) => {
+  const { health } = silent()
+  health.asked(1000, 600)
+  health.asked(1900, 600)
+  health.heardElsewhere(1600)
+  t.false(health.missesReply(9000), 'the peer may have been blocked since')
+  health.heardElsewhere(1601)
+  t.deepEqual([health.missesReply(1800), health.missesReply(1801)], [false, true])
+  health.heardOnLink()
+  health.heardElsewhere(9000)
+  t.false(health.missesReply(20_000))
+})
