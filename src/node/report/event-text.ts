@@ -33,7 +33,7 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
   // Logged as debug because the status line also shows it.
   'peer:busy': ({ peer, busy }) => [
     'debug',
-    `peer ${peer} is ${busy ? 'busy: its event loop lags' : 'not busy'}`,
+    `peer ${peer} is ${busy ? 'busy: it is silent, or reports that its event loop lags' : 'not busy'}`,
   ],
   'peer:hung': ({ peer, quietMs }) => [
     'warn',
@@ -41,7 +41,7 @@ const LINES: { readonly [K in NodeEvent['kind']]: (event: EventOf<K>) => Line } 
   ],
   'peer:slow': ({ peer, slow, queuedBytes }) =>
     slow
-      ? ['warn', `peer ${peer} is slow: it does not read its messages (${queuedBytes} bytes)`]
+      ? ['warn', `peer ${peer} is slow: ${queuedBytes} bytes wait for it, or for the network`]
       : ['info', `peer ${peer} is no longer slow`],
   'peer:restarted': ({ peer }) => ['info', `peer ${peer} restarted`],
   'link:up': ({ peer }) => ['debug', `link to ${peer} is open`],
