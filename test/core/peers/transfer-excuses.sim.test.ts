@@ -116,3 +116,16 @@ test('R19: small calls pass the congestion window while an upload fills the link
   await sim.runUntil(() => codes.length === 100)
   t.deepEqual([...new Set(codes)], ['ok'])
 })
+
+test('a call whose worker vanishes in the middle of its upload goes to another worker', async (t) => {
+  const network = { delayMs: [20, 20], bytesPerSecond: 125_000 }
+  const sim = await simulate({ seed: 1, nodes: ['edge', 'first', 'second'], network })
+  t.teardown(() => sim.close())
+  sim.node('first').handle('save', () => 'first')
+  await sim.run(3000)
+  const call = sim.node('edge').call('save', new Uint8Array(1_500_000), { deadline: 60_000 })
+  await sim.run(2400)
+  sim.node('second').handle('save', () => 'second')
+  sim.partition(['edge', 'second'], ['first'])
+  t.is(await sim.settle(call), 'second')
+})
