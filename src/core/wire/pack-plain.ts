@@ -7,7 +7,7 @@
 
 import { isBytes, isPlain } from '../../base/realm.ts'
 import { isWellFormed } from './body-check.ts'
-import { MAX_BODY_DEPTH, MAX_BODY_VALUES } from './limits.ts'
+import { DEFAULT_MAX_BODY_BYTES, MAX_BODY_DEPTH, MAX_BODY_VALUES } from './limits.ts'
 
 /**
  * Many bodies share one buffer. A buffer that grew beyond MAX_BUFFER_BYTES is not reused, so that a small,
@@ -21,6 +21,8 @@ const MAX_PREALLOC_BYTES = 1024 * 1024
 const LONG_STRING = 64
 /** Size of the largest encoded number or type header. */
 const MAX_HEADER_BYTES = 9
+/** Objects are checked for cycles from this depth on, so that typical bodies do not pay for it. */
+const CYCLE_DEPTH = 4
 
 /** Cache of encoded map keys. Keys repeat, and copying their bytes is faster than encoding them again. */
 const KEY_SLOTS = 512
@@ -39,6 +41,8 @@ export class PlainPacker {
   #values = 0
   #lastLargeBytes = 0
   #isBusy = false
+  /** The open objects from CYCLE_DEPTH on. */
+  readonly #parents: object[] = []
 
   /** `packLeaf` encodes bigints and non-plain objects, or returns undefined if it cannot. */
   constructor(packLeaf: (value: object | bigint) => Uint8Array | undefined) {
@@ -62,6 +66,7 @@ export class PlainPacker {
       return this.#bytes.subarray(this.#start, this.#position)
     } finally {
       this.#isBusy = false
+      if (this.#parents.length > 0) this.#parents.length = 0
       if (this.#bytes.length > MAX_BUFFER_BYTES) {
         this.#lastLargeBytes = Math.min(this.#position - this.#start, MAX_PREALLOC_BYTES)
         this.#start = this.#position
@@ -86,7 +91,14 @@ export class PlainPacker {
     if (Array.isArray(value)) return this.#items(value, depth)
     if (!isPlain(value)) return this.#leaf(value)
     const fields = value as Record<string, unknown>
-    return typeof fields.toJSON !== 'function' && this.#fields(fields, depth)
+    if (typeof fields.toJSON === 'function') return false
+    if (depth < CYCLE_DEPTH) return this.#fields(fields, depth)
+    // Each round through a cycle would hold another list of a large object's keys.
+    if (this.#parents.includes(fields)) return false
+    this.#parents.push(fields)
+    const isPacked = this.#fields(fields, depth)
+    this.#parents.pop()
+    return isPacked
   }
 
   #items(items: readonly unknown[], depth: number): boolean {
@@ -180,6 +192,7 @@ export class PlainPacker {
   #utf8String(text: string): boolean {
     if (!isWellFormed(text)) return false
     const size = Buffer.byteLength(text)
+    if (this.#isHuge(size)) return false
     this.#reserve(MAX_HEADER_BYTES + size)
     if (size < 32) this.#bytes[this.#position++] = 0xa0 | size
     else if (size < 0x100) this.#byteHeader(0xd9, size)
@@ -207,7 +220,7 @@ export class PlainPacker {
   #leaf(value: object | bigint): boolean {
     const isBinary = isBytes(value)
     const bytes = isBinary ? value : this.#packLeaf(value)
-    if (bytes === undefined) return false
+    if (bytes === undefined || this.#isHuge(bytes.length)) return false
     this.#reserve(MAX_HEADER_BYTES + bytes.length)
     if (isBinary && bytes.length < 0x100) this.#byteHeader(0xc4, bytes.length)
     else if (isBinary) this.#wideHeader(0xc5, bytes.length)
@@ -228,6 +241,11 @@ export class PlainPacker {
     if (isShort) this.#view.setUint16(this.#position + 1, number)
     else this.#view.setUint32(this.#position + 1, number)
     this.#position += isShort ? 3 : 5
+  }
+
+  /** A huge body takes the slow path, which measures it before it allocates anything. */
+  #isHuge(size: number): boolean {
+    return this.#position - this.#start + size > DEFAULT_MAX_BODY_BYTES
   }
 
   #reserve(size: number): void {

@@ -171,7 +171,7 @@ test('B55: 32 levels travel, a 33rd and a cycle are errors', (t) => {
   cycle.self = cycle
   t.throws(() => encodeBody(cycle), {
     instanceOf: TypeError,
-    message: /contains itself at self\.self.*\.\.\.$/,
+    message: /contains itself at self$/,
   })
 })
 
