@@ -12,13 +12,13 @@ import { secureFiles } from '../../support/secure-mesh.ts'
 const CONFIRMED = { retain: true, until: 'all' }
 
 /** A keeper that meets nobody. */
-async function keeper(t, stateDir, name = 'hub') {
+async function keeper(t, stateDir, name = 'hub', log = new LogLines()) {
   const node = await startNode(t, {
     name,
     stateDir,
     peers: { peers: [] },
     bind: '127.0.0.1:0',
-    log: new LogLines(),
+    log,
   })
   const problems = []
   node.on('retained:problem', ({ text }) => problems.push(text))
@@ -115,4 +115,19 @@ test('values of 4 MiB are there after a restart', async (t) => {
   await first.close({ drain: HANGS_MS })
   const second = await keeper(t, folder)
   for (const value of values) t.true(value.equals(await second.retained(`${value[0]}`)))
+})
+
+test('with a damaged folder, close() names that cause, and advises neither a drain nor a backup', async (t) => {
+  const folder = temporaryFolder(t)
+  const first = await keeper(t, folder)
+  await first.publish('lamp', 'ON', CONFIRMED)
+  await first.close({ drain: HANGS_MS })
+  writeFileSync(join(folder, 'zmqnet', 'nodes', 'hub', 'retained', 'data.mdb'), '')
+  const log = new LogLines()
+  const second = await keeper(t, folder, 'hub', log)
+  t.like(await second.publish('lamp', 'OFF', CONFIRMED), { ok: false })
+  await second.close()
+  const text = log.lines.join('\n')
+  t.regex(text, /waited for the disk are not saved: 1; .* is damaged .* move the folder away/)
+  t.notRegex(text, /backup|drain/)
 })

@@ -6,6 +6,7 @@
 
 import { createHash } from 'node:crypto'
 import { textOfThrown } from '../../../base/wording.ts'
+import type { ZmqnetError } from '../../../errors.ts'
 import { encodeBody } from '../../../node/facades/wire.ts'
 import type { Host } from '../../../node/host.ts'
 import type { Engine, Stored, Write } from '../../store/engine.ts'
@@ -28,6 +29,8 @@ export class RetainedDiskStore {
   /** Set while values are being loaded from disk. Never rejects. */
   loading: Promise<void> | undefined
   isClosed = false
+  /** Why the last load or write has failed. Undefined after a write has succeeded. */
+  problem: string | undefined
   readonly #host: Host<'shutdown'>
   readonly #cache: RetainedCache
   readonly #open: () => Engine
@@ -42,7 +45,6 @@ export class RetainedDiskStore {
   /** `#writing` is the flush in flight. `#next` is the queued flush, which will write the dirty topics. */
   #writing: Promise<boolean> | undefined
   #next: Promise<boolean> | undefined
-  #hasProblem = false
 
   /** `open` throws when this node has no folder. */
   constructor(host: Host<'shutdown'>, cache: RetainedCache, open: () => Engine) {
@@ -52,7 +54,7 @@ export class RetainedDiskStore {
     cache.table.onChange = (topic) => {
       if (!this.covers(topic)) return
       this.#dirty.add(topic)
-      if (!this.#hasProblem) void this.saved()
+      if (this.problem === undefined) void this.saved()
     }
   }
 
@@ -69,7 +71,7 @@ export class RetainedDiskStore {
 
   /** Retries a failed load or write. Called every second. */
   refresh(): void {
-    if (this.#engine === undefined || this.isClosed || !this.#hasProblem) return
+    if (this.#engine === undefined || this.isClosed || this.problem === undefined) return
     if (!this.#isLoaded) this.#load()
     else void this.saved()
   }
@@ -193,7 +195,7 @@ export class RetainedDiskStore {
     const loops = Array.from({ length: Math.min(MAX_IN_FLIGHT, Math.ceil(topics.size / 50)) }, commitLoop)
     const failure = (await Promise.allSettled(loops)).find((end) => end.status === 'rejected')
     if (failure === undefined) {
-      this.#hasProblem = false
+      this.problem = undefined
       return true
     }
     for (const topic of topics) this.#dirty.add(topic)
@@ -231,9 +233,11 @@ export class RetainedDiskStore {
   }
 
   #reportFailure(what: string, error: unknown): void {
-    const isQuiet = this.#hasProblem || this.isClosed
-    this.#hasProblem = true
+    // Closing the engine also fails the requests that were only slow.
+    if (this.isClosed && (error as ZmqnetError).code === 'STORE_UNAVAILABLE') return
+    const isQuiet = this.problem !== undefined || this.isClosed
     const text = `retained values ${what}: ${textOfThrown(error)}`
+    this.problem = text
     if (!isQuiet)
       this.#host.reportLoss({ kind: 'retained:problem', text }, 'they are only in memory meanwhile')
   }
