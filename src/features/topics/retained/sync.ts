@@ -3,6 +3,7 @@
  * Replicas are synced one at a time, so that no value is fetched twice.
  */
 
+import { trim } from '../../../base/trim.ts'
 import type { Host } from '../../../node/host.ts'
 import type { RetainedCache } from './cache.ts'
 import type { RetainedDiskStore } from './disk.ts'
@@ -29,6 +30,9 @@ const FULL_SYNC_MS = 30_000
 const BUCKETS_PER_CALL = 64
 const HASHES_PER_CALL = 8000
 
+/** Replicas with a name pattern have a new name after each restart. */
+const MAX_MET = 4096
+
 const EVERYTHING = 'everything'
 
 export class RetainedSync {
@@ -40,6 +44,8 @@ export class RetainedSync {
   readonly #pending = new Map<string, Set<string> | typeof EVERYTHING>()
   /** Replicas seen on their current link, each with the last hash sum that was fully fetched, or 0. */
   readonly #syncedSums = new Map<string, number>()
+  /** The replicas with which this process has ever completed a full sync. */
+  readonly #met = new Map<string, true>()
   #running: Promise<void> | undefined
   #fullSyncAt: number
 
@@ -52,6 +58,11 @@ export class RetainedSync {
     this.#replicas = deps.holders
     this.#disk = deps.disk
     this.#fullSyncAt = host.now + FULL_SYNC_MS
+  }
+
+  /** True while a reachable replica may still hold values from before this process that it has not seen. */
+  get isMeetingReplica(): boolean {
+    return this.#replicas.all.some(({ name }) => !this.#met.has(name))
   }
 
   /** Called on first use, so that a node without retained values does no sync work. */
@@ -112,7 +123,9 @@ export class RetainedSync {
       if (this.#host.isClosing) continue
       try {
         await this.#fetch(name, pending === EVERYTHING ? this.#cache.filters : [...pending])
-        if (pending === EVERYTHING) await this.#checkOwnValues(name)
+        if (pending !== EVERYTHING) continue
+        await this.#checkOwnValues(name)
+        trim(this.#met.set(name, true), MAX_MET)
       } catch {
         // The next `refresh` retries with a full sync.
         this.#syncedSums.delete(name)

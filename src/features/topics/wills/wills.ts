@@ -6,9 +6,8 @@
 import type { ZmqnetError } from '../../../errors.ts'
 import { bodyAs } from '../../../node/facades/calls.ts'
 import { cannot, closedError } from '../../../node/facades/checks.ts'
-import { decodeHeaders, encodeHeaders } from '../../../node/facades/wire.ts'
 import type { Host } from '../../../node/host.ts'
-import { usersHeaders, WILL_HEADER } from '../protocol/headers.ts'
+import { WILL_HEADER } from '../protocol/headers.ts'
 import { publicationFor } from '../publishing/publication.ts'
 import { type Entry, nameOf, willOwnerOf, withHeader } from '../retained/entry.ts'
 import type { RetainedValues } from '../retained/retained.ts'
@@ -179,17 +178,10 @@ export class WillManager {
       current === undefined || willOwnerOf(current) !== self
     const values =
       only === undefined ? [...this.#lastValues.values()] : [this.#lastValues.get(only) ?? []].flat()
-    for (const { topic, body, headers } of this.#leaving === undefined ? values : []) {
-      const publication = publicationFor({
-        topic,
-        body,
-        retain: true,
-        headers: headers && encodeHeaders(usersHeaders(decodeHeaders(headers))),
-      })
-      new Promise((resolve) =>
-        resolve(this.#retained.writes.publishIf(publication, { unless, yields: false })),
-      ).catch((error) => this.#reportFailure(topic, error))
-    }
+    for (const entry of this.#leaving === undefined ? values : [])
+      this.#retained.writes
+        .publishAgain(entry, unless)
+        .catch((error) => this.#reportFailure(entry.topic, error))
     if (publishedAt <= this.#revivedAt) return
     this.#revivedAt = this.#host.now
     for (const listener of this.onTakenForDead) listener()
