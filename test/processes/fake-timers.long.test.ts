@@ -1,0 +1,35 @@
+/** The fake timers of Sinon do not stop a node or client (supported.md). */
+
+import test from 'ava'
+import { runToEnd } from '../support/child.ts'
+import { HANGS_MS, temporaryFolder } from '../support/mesh.ts'
+
+const LOADERS = {
+  commonjs: "const { connect, createNode } = require('zmqnet'), timers = require('@sinonjs/fake-timers')",
+  module: "import { connect, createNode } from 'zmqnet'; import timers from '@sinonjs/fake-timers'",
+}
+
+const PROGRAM = `
+timers.install({ toNotFake: ['nextTick'] })
+async function main() {
+  const options = { name: 'hub', bind: '127.0.0.1:0', seeds: [], log: false, jobs: true }
+  const node = await createNode({ ...options, store: { dir: process.argv[1] } })
+  node.handle('price', () => 7)
+  const client = await connect({ seeds: [node.address], timeout: ${HANGS_MS} })
+  for (const caller of [node, client])
+    console.log(await caller.call('nobody', 1, { wait: 50 }).catch(({ code }) => code))
+  const { id } = await client.jobs.add('price', 1)
+  console.log(await client.jobs.result('price', id, { deadline: ${HANGS_MS} }))
+  await client.close()
+  await node.close()
+}
+main()`
+
+for (const [type, loader] of Object.entries(LOADERS))
+  test(`time limits end and jobs run under the fake timers of Sinon, in a ${type} program`, async (t) => {
+    const args = [`--input-type=${type}`, '-e', `${loader}\n${PROGRAM}`, temporaryFolder(t)]
+    t.like(await runToEnd(process.execPath, args, { cwd: '.' }), {
+      code: 0,
+      out: 'NO_PROVIDER\nNO_PROVIDER\n7\n',
+    })
+  })
