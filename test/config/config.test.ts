@@ -377,6 +377,12 @@ test('D4: without a list and seeds, a node looks on its own machine, and only wh
   t.is(resolveNodeSettings({ insecure: true }, {}).bind, 'tcp://*:3264-4287')
 })
 
+test("a seed with the machine's own name is refused without being called another machine", (t) => {
+  const text = complaint(t, () => resolveNodeSettings({ seeds: ['Laptop:1'] }, {}, 'laptop'))
+  t.regex(text, /laptop:1 has the name of this machine.*write 127\.0\.0\.1/i)
+  t.notRegex(text, /another machine/)
+})
+
 test('a node that nobody on the machine of its seed could reach does not start', (t) => {
   const text = complaint(t, () => resolveNodeSettings({ seeds: ['10.0.0.5:1'] }, {}))
   t.regex(text, /seeds: 10\.0\.0\.5:1 is on another machine.*keys.*insecure/)
