@@ -121,7 +121,10 @@ test('jobs cancel --all removes the waiting and delayed jobs of one verb, and no
   await sim.settle(Promise.all(Array.from({ length: 250 }, add)))
   await sim.settle(hub.jobs.add('mail', 1, { id: 'nightly', cron: '30 2 * * *' }))
   await sim.settle(hub.jobs.add('other', 1, { id: 'other' }))
-  t.like(await jobs('cancel', 'mail', '--all'), { exitCode: 0, out: '250 jobs cancelled\n' })
+  const cancelled = await jobs('cancel', 'mail', '--all')
+  t.like(cancelled, { exitCode: 0, out: '250 jobs cancelled\n' })
+  t.regex(cancelled.err, /^Kept 1 schedule;/m)
+  t.notRegex((await jobs('cancel', 'none', '--all')).err, /Kept/)
   const idsOf = async (verb) => jsonLinesOf((await jobs('list', verb, '--json')).out).map(({ id }) => id)
   t.deepEqual([await idsOf('mail'), await idsOf('other')], [['running', 'nightly'], ['other']])
   t.deepEqual(jsonOf((await jobs('cancel', 'mail', '--all', '--json')).out), {
