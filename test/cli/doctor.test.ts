@@ -80,6 +80,30 @@ test('it asks a member at its other addresses if the first one does not answer',
   })
 })
 
+async function examineBravoAt(addresses, nodes, knocks = {}) {
+  const first = nodeStatus('alpha', [peerView('bravo', { address: addresses[0], addresses })])
+  const library = mesh(first, ...nodes)
+  return jsonOf((await runFake(['doctor', '--seed', 'alpha:1', '--json'], { library, knocks })).out)
+}
+
+test('a member is found at its second address if another node answers at its first', async (t) => {
+  for (const address of ['alpha:1', 'stranger:1']) {
+    const { ok, nodes } = await examineBravoAt([address, 'bravo:1'], [bravo, nodeStatus('stranger', [])])
+    t.deepEqual([ok, nodes.map((node) => node.address)], [true, ['alpha:1', 'bravo:1']])
+  }
+})
+
+test('a member at whose only address another node answers is a finding', async (t) => {
+  const text = 'this machine cannot reach bravo at alpha:1: wrong-node: "alpha" answers there'
+  t.like(await examineBravoAt(['alpha:1'], [bravo]), { findings: [{ cause: 'wrong-address', text }] })
+})
+
+test('a hung member is reported at the address that accepts connections', async (t) => {
+  t.like(await examineBravoAt(['private:1', 'bravo:1'], [], { 'bravo:1': 'greets' }), {
+    findings: [{ cause: 'hanging', text: 'this machine cannot reach bravo at bravo:1: no answer' }],
+  })
+})
+
 test('a neighbor on loopback is no problem for a node whose public address leads to this machine', async (t) => {
   const [near, far] = ['127.0.0.1:2', 'alpha:1']
   const first = nodeStatus('alpha', [peerView('bravo', { address: near })])
