@@ -1,7 +1,7 @@
 """A client of a plain mesh on ZeroMQ itself. It sends a text to all nodes, and calls "square".
 
     pip install pyzmq msgpack
-    python3 client.py tcp://127.0.0.1:7002 [NETWORK]
+    python3 client.py 127.0.0.1:7002 [NETWORK]
 
 A node must listen at that address, and a member of its mesh must handle "square". Numbers such as B22 are
 clauses of docs/reference/protocol.md. This client neither sends nor answers heartbeats, so after a pause of
@@ -80,7 +80,7 @@ class Client:
         self.sequence = 0
         self.socket = zmq.Context.instance().socket(zmq.DEALER)  # a REQ socket would get no answer
         self.socket.linger = 0
-        self.socket.connect(address)
+        self.socket.connect(address if '://' in address else 'tcp://' + address)
 
     def send(self, kind, fields, body=b''):
         """Sends one envelope. A large body follows it as a second frame (B52)."""
@@ -155,7 +155,12 @@ class Client:
 
     def message(self, text):
         """Has the node pass a text on to all others, as "zmqnet send" does. True if none is missing."""
-        return self.request('zmqnet.message', text)['ok']
+        result = self.request('zmqnet.message', text)
+        for missing in result['missing']:
+            print('Missing: {peer} ({reason}): {text}'.format(**missing), file=sys.stderr)
+        if result.get('problem'):  # the node may not know all members yet
+            print(result['problem'], file=sys.stderr)
+        return result['ok']
 
     def call(self, verb, body):
         """Has the node call any member that handles the verb (U2), and returns the result."""
@@ -167,7 +172,7 @@ class Client:
 
 def main():
     if len(sys.argv) not in (2, 3):
-        sys.exit('Usage: python3 client.py tcp://HOST:PORT [NETWORK]')
+        sys.exit('Usage: python3 client.py HOST:PORT [NETWORK]')
     address, *network = sys.argv[1:]
     try:
         client = Client(address)

@@ -6,7 +6,7 @@ import { createServer, type RequestListener, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { freePorts, HANGS_MS, startMesh } from '../../support/mesh.ts'
+import { freePorts, HANGS_MS, peersOf, startMesh, startNode } from '../../support/mesh.ts'
 import { skipsWithout } from '../../support/skip.ts'
 import { blockWith } from '../blocks.ts'
 import { evaluate, libraryFor, testPage } from '../page.ts'
@@ -91,6 +91,16 @@ test.serial('the client on pyzmq sends a text, and calls a worker', async (t) =>
   const { run } = await terminalFor(t, [])
   t.is(await run(`${CLIENT} tcp://${bravo.address}`), 'True\n49\n')
   t.deepEqual(texts, ['hello from Python'])
+})
+
+test.serial('the client on pyzmq takes an address without tcp://, and names a missing member', async (t) => {
+  if (skipsWithout(t, 'python3', 'pyzmq')) return
+  const alpha = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha', 'bravo']) })
+  alpha.handle('square', (number) => number ** 2)
+  const { start } = await terminalFor(t, [])
+  const { code, out, err } = await start(`${CLIENT} ${alpha.address}`).ended()
+  t.deepEqual([code, out], [0, 'False\n49\n'])
+  t.regex(err, /^Missing: bravo \(/)
 })
 
 test.serial('the client on pyzmq sends and receives a body that needs a second frame', async (t) => {
