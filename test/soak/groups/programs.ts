@@ -7,6 +7,7 @@ import type { Client, GroupAbout, Node, TopicSubscription } from '../../../src/i
 import { EventReporter } from '../../../src/node/report/reporter.ts'
 import type { SeedRun, Simulation } from '../../../src/sim/index.ts'
 import { SimMember as Party } from '../../../src/sim/member.ts'
+import { watchElections } from './elections.ts'
 import { type Chronicle, keyOf, type Reading } from './judge.ts'
 import { watchReplicas } from './replicas.ts'
 
@@ -65,6 +66,7 @@ export class Programs {
     chronicle.situations.seedsWithPrefetch = Number(this.hasPrefetch)
     onWarning = (by, text) => chronicle.warnings.push({ by, text, at: sim.now })
     watchReplicas(chronicle.replicas, () => sim.now)
+    watchElections(chronicle.slowClockElections, () => sim.now)
   }
 
   join(name: string, client?: Client): void {

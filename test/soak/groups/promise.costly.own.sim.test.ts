@@ -42,6 +42,51 @@ test.serial('the judge accepts a needless `repeated` at any time after a fault, 
   t.deepEqual(judgeFlags([], [[500, true]]), ['1 is repeated at 500 without a fault'])
 })
 
+test.serial(
+  'the judge accepts a needless `repeated` only for messages that were open when a slower clock won',
+  (t) => {
+    const judgeRuns = (sentAt: number, starts: readonly number[]) => {
+      const chronicle = { ...newChronicle(false), slowClockElections: [1000] }
+      chronicle.sent.set(1, {
+        from: 'p1',
+        incarnation: 1,
+        topic: 'a',
+        seq: 1,
+        at: sentAt,
+        isConfirmed: false,
+      })
+      for (const startedAt of starts)
+        chronicle.runs.push({ value: 1, by: 'a', since: 0, isRepeated: true, startedAt, endedAt: startedAt })
+      return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
+    }
+    t.deepEqual([judgeRuns(900, [1100]), judgeRuns(1050, [1100]), judgeRuns(900, [950])], [0, 1, 1])
+    t.not(judgeRuns(900, [1100, 1200]), 0, 'a real second run')
+  },
+)
+
+test.serial(
+  'the judge accepts the gap `closed` of a plain subscription only after its own node was blocked',
+  (t) => {
+    const judgeGap = (reason: string, by: string) => {
+      const readings = [
+        { by: 'r', since: 0, values: [], gaps: [{ reason, from: 'p1', at: 9000 }], stays: false },
+      ]
+      const chronicle = { ...newChronicle(false), readings, blocks: [{ by, from: 1000, to: 8000 }] }
+      return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
+    }
+    t.deepEqual([judgeGap('closed', 'r'), judgeGap('closed', 'a'), judgeGap('slow', 'r')], [0, 1, 1])
+  },
+)
+
+for (const [fault, seed] of [
+  ['a node that is meeting the mesh warns of no worker', 593374761],
+  ['close() takes the survey of a group for a handler', 593376180],
+  ['a leader that subscribes again in its handover runs a message twice', 593376282],
+])
+  longTest(`the seed in which 0.12 had this fault passes: ${fault}`, async (t) => {
+    await forEachSeed({ from: seed, count: 1 }, async (run) => t.deepEqual((await play(run)).faults, []))
+  })
+
 test.serial('the judge rejects a second run without `repeated`, also after a crash', (t) => {
   const first: [number, boolean] = [500, false]
   t.deepEqual(judgeFlags([1000], [first, [2000, true]]), [])

@@ -1,6 +1,7 @@
 /** A member that outlives all replicas of a group reports their loss (G21). */
 
 import test from 'ava'
+import { hostOf } from '../../../../src/node/host.ts'
 import { simulate } from '../../../../src/sim/index.ts'
 import { scene } from './scene.ts'
 
@@ -160,3 +161,25 @@ test('G21: a deferred warning of no worker comes when the unreachable replica tu
   await sim.run(15_000)
   t.is(warningsOf(sim, /no worker/).length, 1)
 })
+
+for (const end of ['has met the mesh', 'closes'])
+  test(`G21: a node that publishes once while it meets the mesh warns of no worker when it ${end}`, async (t) => {
+    const { sim, join } = await scene(t, ['a', 'far'], { seeds: ['shop', 'far'] })
+    await join('a')
+    await sim.run(1000)
+    // The silent seed keeps the script meeting its mesh.
+    sim.partition(['far'], ['shop', 'a'])
+    const adding = sim.add('script')
+    sim.partition(['far'], ['script'])
+    const script = await adding
+    await sim.runUntil(() => script.peers().some(({ announced }) => announced['zmqnet.groups']))
+    await sim.stop('a')
+    await sim.run(30)
+    const published = script.publish('orders/1', 1)
+    t.is(hostOf(script).discovery, 'meeting')
+    await sim.run(30)
+    t.deepEqual(warningsOf(sim, /no worker/), [])
+    await sim.settle(published)
+    await (end === 'closes' ? sim.stop('script') : sim.run(15_000))
+    t.is(warningsOf(sim, /script .*no worker/).length, 1)
+  })
