@@ -23,8 +23,28 @@ test('a period passes only if it is quiet and its work is done', (t) => {
 })
 
 test('a mesh that forms may warn, but may not lose a link', (t) => {
-  t.deepEqual(judgeForming(['warning']), [])
-  t.deepEqual(judgeForming(['link:down']), ['1 link:down while the mesh formed'])
+  t.deepEqual(judgeForming(['warning'], false), [])
+  t.deepEqual(judgeForming(['link:down'], false), ['1 link:down while the mesh formed'])
+})
+
+test('only a mesh without invitations may lose one link as forgotten while it forms', (t) => {
+  const late = 'link:down as forgotten'
+  t.deepEqual(judgeForming([late], false), [])
+  t.deepEqual(judgeForming([late, late], false), ['1 link:down while the mesh formed'])
+  t.deepEqual(judgeForming([late], true), ['1 link:down while the mesh formed'])
+  t.deepEqual(judgeWith({}, { problems: [late] }), [`1 ${late}`])
+})
+
+test('a sudden fall may cost one reset with its stream and a lock, but nothing more', (t) => {
+  const cost = ['link:reset', 'reset warning', 'link:down', 'stream PEER_DOWN', 'lost lock', 'lock LOCK_LOST']
+  const judgeFall = (problems, view = {}) => judgeWith(view, { problems, hasFallen: true })
+  t.deepEqual(judgeFall(cost, { outages: 2 }), [])
+  t.deepEqual(judgeFall([...cost, 'link:down'], { outages: 3 }), ['1 link:down', '1 outages'])
+  t.deepEqual(judgeFall([...cost, 'call TIMEOUT', 'peer:dead']), ['1 call TIMEOUT', '1 peer:dead'])
+  t.deepEqual(judgeFall(['stream PEER_DOWN']), ['1 stream PEER_DOWN'])
+  const upload = { sizeBytes: 100, sentBytes: 150, hasFallen: true }
+  t.deepEqual(judgeUpload({ ...upload, outcome: 100 }), [])
+  t.deepEqual(judgeUpload({ ...upload, outcome: 'TIMEOUT' }), ['the upload ended with TIMEOUT'])
 })
 
 test('an upload passes only if it arrives through the throttle, and is sent once', (t) => {

@@ -31,7 +31,8 @@ const note = (...words: unknown[]) => report({ text: textOf(words) })
 
 function warn(...words: unknown[]): void {
   const text = textOf(words)
-  report({ problem: EXPECTED_WARNING.test(text) ? undefined : 'warning', text })
+  const kind = /^link to .* is reset/.test(text) ? 'reset warning' : 'warning'
+  report({ problem: EXPECTED_WARNING.test(text) ? undefined : kind, text })
 }
 
 process.on('disconnect', () => process.exit(0))
@@ -54,7 +55,9 @@ async function serve(): Promise<void> {
   }
   for await (const event of node.events()) {
     const isProblem = PROBLEM_EVENTS.some((pattern) => pattern.test(event.kind))
-    if (isProblem) report({ problem: event.kind, text: JSON.stringify(event) })
+    const isForgotten = event.kind === 'link:down' && event.cause === 'forgotten'
+    if (isProblem)
+      report({ problem: isForgotten ? 'link:down as forgotten' : event.kind, text: JSON.stringify(event) })
   }
 }
 

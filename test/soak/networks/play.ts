@@ -43,18 +43,21 @@ class Play {
   readonly #mesh: Mesh
   readonly #shape: Setup['shape']
   readonly #pace: Pace
+  readonly #hasInvitations: boolean
 
   constructor(network: Network, setup: Setup, pace: Pace) {
     this.#network = network
     this.#mesh = new Mesh(network, setup)
     this.#shape = setup.shape
     this.#pace = pace
+    this.#hasInvitations = setup.hasInvitations
   }
 
   async run(): Promise<void> {
     const { quietSeconds, afterRestartSeconds } = this.#pace
     await this.#network.open()
     this.#shape.setUp?.(this.#network)
+    if (!this.#shape.fallsSuddenly) this.#throttle()
     await this.#mesh.startMembers()
     if (this.#shape.diagnosis) return await this.#expectDiagnosis(this.#shape.diagnosis)
     await this.#expectWhole('at the start')
@@ -62,7 +65,7 @@ class Play {
       await Promise.all(['busy', 'idle'].map((name) => this.#mesh.startClient(name)))
     await Promise.all([...MEMBERS, 'busy'].map((name) => this.#mesh.party(name)?.ask('work')))
     await sleep(WARM_UP_MS)
-    this.findings.push(...judgeForming(this.#mesh.problems))
+    this.findings.push(...judgeForming(this.#mesh.problems, this.#hasInvitations))
     this.findings.push(...(await this.#watch(quietSeconds, () => this.#upload())))
     if (afterRestartSeconds === undefined) return
     await this.#restartAlpha()
@@ -118,7 +121,11 @@ class Play {
     mesh.note('judge', 'the period ends')
     const countCalls = ({ views }: Snapshot) => views.reduce((sum, { work }) => sum + (work.calls ?? 0), 0)
     this.counts.calls += countCalls(after) - countCalls(before)
-    return [...judgePeriod({ seconds, before, after, problems: mesh.problems, diagnosis }), ...ofTask]
+    const hasFallen = task !== undefined && this.#shape.fallsSuddenly
+    return [
+      ...judgePeriod({ seconds, before, after, problems: mesh.problems, diagnosis, hasFallen }),
+      ...ofTask,
+    ]
   }
 
   /** Has the fewest connections of some samples, because a search or a health check opens one briefly. */
@@ -131,18 +138,29 @@ class Play {
     return { ...samples.at(-1), connections: Math.min(...samples.map(({ connections }) => connections)) }
   }
 
-  /** Sends one body to alpha through a throttle, whose counter shows whether the body has started again. */
+  /** Sends one body to alpha through the throttle, whose counter shows whether the body has started again. */
   async #upload(): Promise<string[]> {
-    const { sizeBytes, throttle, deadlineMs } = this.#pace.upload
-    const [sender, host] = this.#shape.clientSeed ? ['busy', 'app'] : ['charlie', 'charlie']
-    const device = this.#shape.isOneHost ? 'lo' : 'eth0'
-    const tc = (words: string) => this.#network.run(this.#mesh.place(host), ['tc', ...words.split(' ')])
-    tc(`qdisc add dev ${device} root tbf ${throttle}`)
-    const outcome = await this.#mesh.party(sender).ask<number | string>('upload', { sizeBytes, deadlineMs })
-    const statistics = tc(`-s qdisc show dev ${device}`).match(/Sent (\d+).*/)
-    tc(`qdisc del dev ${device} root`)
-    this.#mesh.note('upload', `${outcome}; ${statistics[0]}`)
+    const { sizeBytes, deadlineMs } = this.#pace.upload
+    const { clientSeed, fallsSuddenly: hasFallen } = this.#shape
+    if (hasFallen) this.#throttle()
+    const readCounter = () => this.#runTc('-s qdisc show').match(/Sent (\d+).*/)
+    const before = readCounter()
+    const sender = this.#mesh.party(clientSeed ? 'busy' : 'charlie')
+    const outcome = await sender.ask<number | string>('upload', { sizeBytes, deadlineMs })
+    const after = readCounter()
+    this.#mesh.note('upload', `${outcome}; ${after[0]}`)
     if (outcome === sizeBytes) this.counts.uploads += 1
-    return judgeUpload({ sizeBytes, outcome, sentBytes: Number(statistics[1]) })
+    return judgeUpload({ sizeBytes, outcome, sentBytes: after[1] - before[1], hasFallen })
+  }
+
+  #throttle(): void {
+    this.#runTc('qdisc add', `root tbf ${this.#pace.upload.throttle}`)
+  }
+
+  /** Runs tc for the interface of the uploader. */
+  #runTc(command: string, parameters = ''): string {
+    const host = this.#mesh.place(this.#shape.clientSeed ? 'app' : 'charlie')
+    const words = `${command} dev ${this.#shape.isOneHost ? 'lo' : 'eth0'} ${parameters}`.trim().split(' ')
+    return this.#network.run(host, ['tc', ...words])
   }
 }

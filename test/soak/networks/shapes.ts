@@ -38,6 +38,8 @@ export interface Shape extends Naming {
   readonly isOneHost?: boolean
   /** Alpha restarts at another address. */
   readonly moves?: boolean
+  /** The uploader's link is fast until the upload begins. In other shapes, it is slow from the start. */
+  readonly fallsSuddenly?: boolean
   /** Alpha runs this release. Such a shape is played only without invitations. */
   readonly oldRelease?: string
   /** The manual does not support the shape, so it is only judged by this finding of `doctor`. */
@@ -105,6 +107,8 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
   'health-check': { seeds: FIRST_TWO.map(byIp), invited: byIp, setUp: startHealthCheck },
   discover: { seeds: FIRST_TWO.map(byIp), invited: byIp, discover: true },
   'discover-moves': { seeds: [byIp('bravo')], discover: true, moves: true },
+  'sudden-fall': { seeds: FIRST_TWO.map(byIp), invited: byIp, fallsSuddenly: true },
+  'client-sudden-fall': { seeds: LAST_TWO.map(byIp), clientSeed: 'workers:7001', fallsSuddenly: true },
   'outbound-nat': { seeds: FIRST_TWO.map(byIp), setUp: allowOnlyOutbound, diagnosis: 'packets-dropped' },
 }
 
