@@ -33,7 +33,7 @@ jobs:
     # .ci/run needs root and Debian: its mirror has Node.js for ARM, and Ubuntu's Chromium is only a snap.
     # The tests make network namespaces, which takes privileges, and need an init process that reaps orphans.
     container:
-      image: node:20-bookworm
+      image: node:24-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v6

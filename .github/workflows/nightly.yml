@@ -15,13 +15,17 @@ jobs:
       matrix:
         include:
           # The commit may be that of last night, so the number of the run gives the seeds.
-          - node: 20
+          - name: soak
+            node: 20
             command: npm run soak -- --seed ${{ github.run_number }}000
-          - node: 20
+          - name: large-soak
+            node: 20
             command: npm run soak -- --large --seed ${{ github.run_number }}000
-          - node: 22
+          - name: gate-20
+            node: 20
             command: npm test -- --all
-          - node: 24
+          - name: gate-22
+            node: 22
             command: npm test -- --all
     runs-on: ubuntu-latest
     timeout-minutes: 120
@@ -34,7 +38,17 @@ jobs:
         with:
           fetch-depth: 0
       - run: chown -R root:root .
-      - run: bash .ci/run ${{ matrix.command }}
+      # With `shell: bash`, a failure before the pipe fails the step.
+      - shell: bash
+        run: bash .ci/run ${{ matrix.command }} 2>&1 | tee /tmp/results.txt
+      # A run that fails leaves its files in such a folder.
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.name }}
+          path: |
+            /tmp/results.txt
+            /tmp/zmqnet-soak-*
 
   # Jazzer.js needs a newer glibc than the Debian container has.
   fuzz:
@@ -45,7 +59,18 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 20
+      # A cache cannot change, so each night saves its own, and begins with the latest.
+      - uses: actions/cache/restore@v4
+        with:
+          path: fuzz/results/*/corpus
+          key: fuzz-corpus-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: fuzz-corpus-
       - run: npm run fuzz
+      - if: ${{ !cancelled() }}
+        uses: actions/cache/save@v4
+        with:
+          path: fuzz/results/*/corpus
+          key: fuzz-corpus-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
