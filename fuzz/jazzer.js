@@ -8,7 +8,7 @@ const HERE = import.meta.dirname
 const MODULES = join(HERE, 'node_modules', '@jazzer.js')
 const OLD_GLIBC = `Jazzer.js needs glibc 2.38 or later. On an older Linux for x64, give it a copy of its own:
   micromamba create -y -p /tmp/sysroot -c conda-forge sysroot_linux-64=2.39 libstdcxx
-  npm run fuzz -- --sysroot /tmp/sysroot`
+  npm run fuzz -- --sysroot /tmp/sysroot    # or set FUZZ_SYSROOT`
 
 /** Returns the program and the arguments that start Jazzer.js. Throws if it cannot run. */
 export function prepareJazzer(sysroot) {

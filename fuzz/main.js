@@ -26,7 +26,7 @@ function readOptions() {
     [seconds, jobs].every((number) => Number.isInteger(number) && number > 0) &&
     (values.replay === undefined || positionals.length === 1)
   if (!isValid) throw new Error(USAGE)
-  const [sysroot, replay] = [values.sysroot, values.replay].map(
+  const [sysroot, replay] = [values.sysroot ?? process.env.FUZZ_SYSROOT, values.replay].map(
     (path) => path && resolve(process.env.INIT_CWD ?? '.', path),
   )
   return { names: positionals.length > 0 ? positionals : TARGETS, seconds, jobs, sysroot, replay }
@@ -91,13 +91,25 @@ function describeCoverage(folder, files) {
   return `${reached} of ${all} lines (${Math.floor((100 * reached) / all)} %)`
 }
 
+/** The exit code 3 tells a fuzzer that cannot start from a finding. */
+function tryJazzer(sysroot) {
+  try {
+    return prepareJazzer(sysroot)
+  } catch ({ message }) {
+    console.error(`NOT RUN: ${message}`)
+    process.exitCode = 3
+    return undefined
+  }
+}
+
 async function main() {
   const { names, seconds, jobs, sysroot, replay } = readOptions()
   if (replay !== undefined) {
     await (await import(`./targets/${names[0]}.js`)).fuzz(readFileSync(replay))
     return console.log(`ok ${names[0]}`)
   }
-  const jazzer = prepareJazzer(sysroot)
+  const jazzer = tryJazzer(sysroot)
+  if (jazzer === undefined) return
   const waiting = names.values()
   let failed = 0
   const work = async () => {

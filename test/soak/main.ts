@@ -1,6 +1,6 @@
 /**
  * `npm run soak`: plays the long runs of runs.ts in turn, and prints their findings and a table. The exit code
- * is 1 unless each has passed, and 2 for a wrong argument.
+ * is 1 if one has failed, 2 for a wrong argument, and 3 if none has failed, but one lacks a program.
  */
 
 import { once } from 'node:events'
@@ -98,7 +98,10 @@ function isAvailable(need: string): boolean {
 /** Returns the text for the table. Only "passed" is a success. */
 async function judge(run: Run, seeds: number): Promise<string> {
   const missing = run.needs?.filter((need) => !isAvailable(need)) ?? []
-  if (missing.length > 0) return `NOT RUN: no ${missing.join(', ')}`
+  if (missing.length > 0) {
+    console.log(`NOT RUN: install ${missing.join(', ')}, or use .ci/run as root on Debian`)
+    return 'NOT RUN'
+  }
   const plan = { ...run.options, ...asked.given, part: run.name.split('/').slice(1).join('/') }
   const waiting = Array.from({ length: seeds }, (_, index) => ({ ...plan, seed: asked.seed + index }))
   const sums: Counts = {}
@@ -141,7 +144,7 @@ if (asked.help) {
 // Only an orderly exit ends the current run.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1))
 const rows: string[] = []
-let passed = 0
+let [passed, notRun] = [0, 0]
 for (const run of asked.runs) {
   const [seeds, startedAt] = [asked.seeds ?? run.seeds ?? 1, process.uptime()]
   console.log(`\n${run.name}`)
@@ -149,10 +152,11 @@ for (const run of asked.runs) {
   const time = clock(process.uptime() - startedAt)
   rows.push(`${time.padStart(6)}  ${result.padEnd(20)}  ${commandOf(run, asked.seed, seeds)}`)
   console.log(rows.at(-1))
+  if (result === 'NOT RUN') notRun += 1
   if (result === 'passed') passed += 1
   else if (asked.bail) break
 }
 if (asked.trace) console.log(`The trace is in ${TRACE}`)
 if (rows.length > 1) console.log(`\n${rows.join('\n')}`)
 console.log(`${passed} of ${asked.runs.length} runs passed, in ${clock(process.uptime())}`)
-process.exitCode = passed === asked.runs.length ? 0 : 1
+if (passed < asked.runs.length) process.exitCode = passed + notRun === asked.runs.length ? 3 : 1

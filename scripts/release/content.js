@@ -1,0 +1,43 @@
+/**
+ * Identifies what a step has checked by hashes of the files, not by a commit. So a result still counts after
+ * the commit that records it, and in another clone.
+ */
+
+import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { ROOT } from '../setup.js'
+
+export const RECORD_PATH = 'docs/internals/release-results.jsonl'
+export const VERDICTS_PATH = 'docs/internals/release-verdicts.md'
+
+const MANUAL = /\.md$|^llms\.txt$|^docs\/.*\.(png|svg)$/
+
+export function git(...args) {
+  return execFileSync('git', args, { cwd: ROOT, encoding: 'utf8', maxBuffer: 2 ** 26 })
+}
+
+/** `code` is the hash of all files but the manual, and `all` includes it. Uncommitted changes count. */
+export function readContent() {
+  const listed = git('ls-files', '-z', '--cached', '--others', '--exclude-standard').split('\0')
+  const paths = [...new Set(listed)]
+    .filter((path) => path !== '' && path !== RECORD_PATH && path !== VERDICTS_PATH)
+    .filter((path) => existsSync(join(ROOT, path)))
+    .sort()
+  const changes = git('status', '--porcelain', '--', '.', `:!${RECORD_PATH}`, `:!${VERDICTS_PATH}`)
+  return {
+    code: hashFiles(paths.filter((path) => !MANUAL.test(path))),
+    all: hashFiles(paths),
+    commit: git('rev-parse', '--short=8', 'HEAD').trim() + (changes === '' ? '' : ' with changes'),
+  }
+}
+
+function hashFiles(paths) {
+  const hash = createHash('sha256')
+  for (const path of paths) {
+    const bytes = readFileSync(join(ROOT, path))
+    hash.update(`${path} ${bytes.length}\n`).update(bytes)
+  }
+  return hash.digest('hex').slice(0, 16)
+}
