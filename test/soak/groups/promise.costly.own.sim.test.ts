@@ -102,6 +102,21 @@ test.serial('the judge accepts the warning of a long handover only beside a bloc
   t.deepEqual([judgeWarning(slow, blocks), judgeWarning(slow, []), judgeWarning('lost', blocks)], [0, 1, 1])
 })
 
+test.serial(
+  "the judge accepts a closing keeper's warning of missing messages only while a node is hung",
+  (t) => {
+    const judgeWarning = (from: number, to: number) => {
+      const warnings = [{ by: 'k', text: 'messages of p1 are missing: no member is left', at: 20_000 }]
+      const chronicle = { ...newChronicle(false), blocks: [{ by: 'a', from, to }], warnings }
+      return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
+    }
+    t.deepEqual(
+      [judgeWarning(5000, 21_000), judgeWarning(15_000, 21_000), judgeWarning(5000, 19_000)],
+      [0, 1, 1],
+    )
+  },
+)
+
 test.serial('the judge accepts the end of a group only if a client was blocked through its move', (t) => {
   const judgeGap = (reason: string, by: string, to: number) => {
     const happened = { closes: [{ from: 2000, to: 7000 }], blocks: [{ by, from: 1000, to }] }
