@@ -67,6 +67,16 @@ test('N4: an idempotent call that may have run keeps the outcome unknown at the 
   t.like(await sim.settle(call), { outcome: 'unknown' })
 })
 
+test('N4: an idempotent call that may have run keeps the outcome unknown at the restarted node', async (t) => {
+  const { sim, client, runs } = await scene(t)
+  const call = failure(client.call('job', 60_000, { idempotent: true, deadline: 8000 }))
+  await sim.runUntil(() => runs.length === 1, 1000)
+  sim.crash('worker')
+  sim.crash('seed')
+  await sim.restart('seed')
+  t.like(await sim.settle(call), { code: 'NO_PROVIDER', outcome: 'unknown' })
+})
+
 test('N2, N3: a client leaves a node that begins to close, which still answers what it took', async (t) => {
   const { sim, client, runs } = await scene(t)
   const long = client.call('job', 15_000, { deadline: 60_000 })
