@@ -25,6 +25,10 @@ test.serial(
   },
 )
 
+test.serial('J13: a revoked node tells a client whose reply it is just sending', async (t) => {
+  t.deepEqual((await play({ seed: 270_104_209 })).findings, [])
+})
+
 for (const [plant, { scene, finds }] of Object.entries(PLANTS))
   longTest(`the run of the former member fails when ${plant}`, async (t) => {
     let missed = finds
