@@ -1,6 +1,7 @@
 /**
  * Durable jobs beside BullMQ and pg-boss. The server, the producer and each worker are processes. README.md
- * has the method. The exit code is 1 when an aim is missed, or when zmqnet loses a job.
+ * has the method. The exit code is 1 when an aim is missed, or when zmqnet loses a job. `speed` also compares
+ * with the built checkout that the variable AGAINST names.
  *
  *     node bench/jobs.js [speed] [--jobs 5000] [--laps 7]
  *     node bench/jobs.js postgres [--jobs 5000] [--laps 7]
@@ -23,7 +24,7 @@ import { ask, askAll, obey, start } from './hosts.js'
 import { shuffled } from './laps.js'
 import { choose, wholeNumber } from './options.js'
 import { hasRedis, NO_REDIS, spawnRedis } from './redis.js'
-import { install, OWN_SIDES } from './sides.js'
+import { install, OWN_SIDES, otherBuild } from './sides.js'
 import { intervalOf, median, round, withRange } from './table.js'
 import { freeAddress } from './team.js'
 
@@ -35,10 +36,10 @@ const BODY = { to: 'ann@example.com', template: 'receipt', order: 4711 }
 const SLOTS = 25
 const ROWS = ['add, one at a time', 'add, 100 in flight', 'completed, 4 x 25 slots']
 /** pg-boss has no method that awaits a result. */
-const RESULT_ROW = 'add, then result, 100 in flight'
+const RESULT_ROWS = ['add, then result, 100 in flight', 'add, then result, one at a time']
 /** For each row: the least ratio to the other side, or the least rate. */
 const AIMS = {
-  embedded: [{}, { ratio: 0.5 }, { ratio: 0.6 }, {}],
+  embedded: [{}, { ratio: 0.5 }, { ratio: 0.6 }, {}, {}],
   postgres: [{}, {}, { rate: 1000 }],
 }
 const WARM_UP_LAPS = 2
@@ -176,9 +177,9 @@ class Crew {
     })
   }
 
-  addAndAwait(count) {
+  addAndAwait(count, inFlight) {
     this.handled += count
-    return this.measure(count, () => ask(this.producer, 'add', { count, inFlight: 100, awaits: true }))
+    return this.measure(count, () => ask(this.producer, 'add', { count, inFlight, awaits: true }))
   }
 
   /** One figure for each of ROWS. */
@@ -216,25 +217,40 @@ async function compare(all, aims, { jobs, laps }) {
   for (let lap = -WARM_UP_LAPS; lap < laps && (lap <= 0 || Date.now() < endsAt); lap += 1)
     for (const crew of shuffled(crews)) {
       const figures = await crew.lap(jobs)
-      if (aims.length > ROWS.length) figures.push(await crew.addAndAwait(Math.ceil(jobs / 5)))
+      if (aims.length > ROWS.length) {
+        figures.push(await crew.addAndAwait(Math.ceil(jobs / 5), 100))
+        figures.push(await crew.addAndAwait(Math.ceil(jobs / 25), 1))
+      }
       if (lap >= 0) taken.get(crew).push(figures)
     }
+  const [own, ...others] = crews
+  for (const pair of others.length > 0 ? others.map((other) => [own, other]) : [[own]])
+    printPair(pair, taken, aims)
+  await Promise.all(crews.map((crew) => crew.close()))
+}
+
+function printPair(crews, taken, aims) {
   printHead('', ...crews.flatMap(({ side }) => [side.name, 'CPU time']), 'ratio of rates', 'aim')
-  for (const [row, title] of [...ROWS, RESULT_ROW].slice(0, aims.length).entries()) {
+  for (const [row, title] of [...ROWS, ...RESULT_ROWS].slice(0, aims.length).entries()) {
     const [own, other] = crews.map((crew) => taken.get(crew).map((figures) => figures[row]))
     const middle = (all, name) => round(median(all.map((figure) => figure[name])))
     const cellsOf = (all) => (all ? [`${middle(all, 'perSecond')} /s`, `${middle(all, 'cpuUs')} µs`] : [])
     const ratio = other && intervalOf(own.map(({ perSecond }, lap) => perSecond / other[lap].perSecond))
-    const aim = aims[row]
+    // The aims are about other systems, and not about another build.
+    const aim = crews[1]?.side.isOwn ? {} : aims[row]
     const least = aim.rate ? `${round(aim.rate)} /s` : aim.ratio
     print(title, ...cellsOf(own), ...cellsOf(other), withRange(ratio), least ? `at least ${least}` : '')
     if (ratio?.middle < aim.ratio || median(own.map(({ perSecond }) => perSecond)) < aim.rate)
       process.exitCode = 1
   }
-  await Promise.all(crews.map((crew) => crew.close()))
+  console.log()
 }
 
-const speed = (sizes) => compare(sides(), AIMS.embedded, sizes)
+function speed(sizes) {
+  const { AGAINST } = process.env
+  const builds = AGAINST === undefined ? [] : [{ ...OWN, ...otherBuild(AGAINST) }]
+  return compare([...sides(), ...builds], AIMS.embedded, sizes)
+}
 
 function postgres(sizes) {
   install(console.error)
