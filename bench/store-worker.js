@@ -23,10 +23,16 @@ async function engineAt({ dir, hosts, postgres }, root) {
   return dir && { dir }
 }
 
-async function member({ seeds = [], root = '..', ...place }) {
+async function member({ seeds = [], root = '..', sockets, ...place }) {
   const { createNode } = await import(`${root}/dist/library/index.js`)
   const engine = await engineAt(place, root)
-  const node = await createNode({ network: 'bench-store', bind: '127.0.0.1:0', seeds, store: engine })
+  const node = await createNode({
+    network: 'bench-store',
+    bind: '127.0.0.1:0',
+    seeds,
+    store: engine,
+    sockets,
+  })
   const { store } = node
   await store.get('first', { deadline: 60_000 })
   return {

@@ -2,7 +2,8 @@
  * The store beside Redis, and beside the client etcd3 on three local etcd processes:
  * node bench/store.js [PART...]
  *
- * - costs: rate and CPU time of the embedded store, beside Redis and the checkout that AGAINST names.
+ * - costs: rate and CPU time of the embedded store, beside Redis, direct sockets and the checkout that AGAINST
+ *   names.
  * - writes: 100 in flight, embedded and through the mesh to etcd.
  * - engines: the same puts and gets on LMDB, on one etcd and on one PostgreSQL.
  * - locks: from the release of a lock to its waiter in another process, beside the election of etcd3.
@@ -28,7 +29,7 @@ import { hasPostgres, PostgresServer } from '../dist/test/support/postgres.js'
 import { cpuUsOf } from './cpu.js'
 import { shuffled } from './laps.js'
 import { hasRedis, NO_REDIS, spawnRedis } from './redis.js'
-import { buildsOf, install } from './sides.js'
+import { buildsOf, install, OWN_SIDES } from './sides.js'
 import { intervalOf, median, round, withRange } from './table.js'
 
 const LAPS = 7
@@ -116,10 +117,11 @@ function ratioOf(above, below) {
 
 const startCallers = (options) => Promise.all(Array.from({ length: 4 }, () => start(options)))
 
-async function meshOf({ name, build }) {
+async function meshOf({ name, build, sockets }) {
   const { href: root } = pathToFileURL(resolve(build))
-  const server = await start({ ...(await newPlace('embedded')), root })
-  return { name, server, callers: await startCallers({ seeds: server.seeds, root }), warmMs: COSTS.warmMs }
+  const server = await start({ ...(await newPlace('embedded')), root, sockets })
+  const callers = await startCallers({ seeds: server.seeds, root, sockets })
+  return { name, server, callers, warmMs: COSTS.warmMs }
 }
 
 /** Redis has its file on the same disk as the store. */
@@ -169,6 +171,7 @@ async function costs() {
   const sides = []
   for (const build of buildsOf(process.env.AGAINST)) sides.push(await meshOf(build))
   const [own, other] = sides
+  sides.push(await meshOf({ ...OWN_SIDES[1], name: 'direct sockets' }))
   if (hasRedis()) sides.push(await startRedis())
   else console.log(`${NO_REDIS}\n`)
   for (const { callers } of sides) await callers[0].ask('seed')
