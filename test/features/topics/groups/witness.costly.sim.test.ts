@@ -162,29 +162,8 @@ test('G21: a deferred warning of no worker comes when the unreachable replica tu
   t.is(warningsOf(sim, /no worker/).length, 1)
 })
 
-for (const end of ['has met the mesh', 'closes'])
-  test(`G21: a node that publishes once while it meets the mesh warns of no worker when it ${end}`, async (t) => {
-    const { sim, join } = await scene(t, ['a', 'far'], { seeds: ['shop', 'far'] })
-    await join('a')
-    await sim.run(1000)
-    // The silent seed keeps the script meeting its mesh.
-    sim.partition(['far'], ['shop', 'a'])
-    const adding = sim.add('script')
-    sim.partition(['far'], ['script'])
-    const script = await adding
-    await sim.runUntil(() => script.peers().some(({ announced }) => announced['zmqnet.groups']))
-    await sim.stop('a')
-    await sim.run(30)
-    const published = script.publish('orders/1', 1)
-    t.is(hostOf(script).discovery, 'meeting')
-    await sim.run(30)
-    t.deepEqual(warningsOf(sim, /no worker/), [])
-    await sim.settle(published)
-    await (end === 'closes' ? sim.stop('script') : sim.run(15_000))
-    t.is(warningsOf(sim, /script .*no worker/).length, 1)
-  })
-
-test('G21: a worker that starts later at a known member does not cancel the warning of an early node', async (t) => {
+/** A script that sees the last worker leave, and publishes while a silent seed keeps it meeting its mesh. */
+async function publishEarly(t) {
   const { sim, join } = await scene(t, ['a', 'far'], { seeds: ['shop', 'far'] })
   await join('a')
   await sim.run(1000)
@@ -195,7 +174,22 @@ test('G21: a worker that starts later at a known member does not cancel the warn
   await sim.runUntil(() => script.peers().some(({ announced }) => announced['zmqnet.groups']))
   await sim.stop('a')
   await sim.run(30)
-  const published = script.publish('orders/1', 1)
+  return { sim, join, script, published: script.publish('orders/1', 1) }
+}
+
+for (const end of ['has met the mesh', 'closes'])
+  test(`G21: a node that publishes once while it meets the mesh warns of no worker when it ${end}`, async (t) => {
+    const { sim, script, published } = await publishEarly(t)
+    t.is(hostOf(script).discovery, 'meeting')
+    await sim.run(30)
+    t.deepEqual(warningsOf(sim, /no worker/), [])
+    await sim.settle(published)
+    await (end === 'closes' ? sim.stop('script') : sim.run(15_000))
+    t.is(warningsOf(sim, /script .*no worker/).length, 1)
+  })
+
+test('G21: a worker that starts later at a known member does not cancel the warning of an early node', async (t) => {
+  const { sim, join, script, published } = await publishEarly(t)
   await sim.run(100)
   await join('shop')
   t.is(hostOf(script).discovery, 'meeting')
