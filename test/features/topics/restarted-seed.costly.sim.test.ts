@@ -77,3 +77,29 @@ test('T21: a seed that has just restarted takes the messages for the members tha
   t.deepEqual(got.sort(), ['a', 'b'])
   t.notRegex(sim.trace.join(), /may have missed/)
 })
+
+/** The seed `s` knows nobody and closes, and its clock hides that it has just started. */
+async function closeBesideNewSeed(t, { seedStays = false, subscribes = false } = {}) {
+  const clocks = { s: { wallAheadMs: -60_000 } }
+  const sim = await simulate({ seed: 1, nodes: ['s', 'far', 'job'], seeds: ['s', 'far'], clocks })
+  t.teardown(() => sim.close())
+  await sim.settle(sim.node('far').subscribe('t', () => {}))
+  await Promise.all([sim.stop('job'), sim.stop('s')])
+  sim.partition(['far'], ['s', 'job'])
+  await sim.restart('s')
+  if (subscribes) await sim.settle(sim.node('s').subscribe('t', () => {}))
+  await sim.restart('job')
+  await sim.settle(sim.node('job').ready())
+  await sim.settle(sim.node('job').publish('t', 1))
+  await Promise.all([!seedStays && sim.stop('s'), sim.stop('job')])
+  return sim.trace.join('\n')
+}
+
+test('T7: a new publisher warns if one seed is silent, and the other closes and has a wrong clock', async (t) => {
+  t.regex(await closeBesideNewSeed(t), /job .*may have missed subscribers, because the seed far:7000 did not/)
+})
+
+test('T7: a silent seed causes no warning if a member takes the handover or has subscribed', async (t) => {
+  t.notRegex(await closeBesideNewSeed(t, { seedStays: true }), /because the seed /)
+  t.notRegex(await closeBesideNewSeed(t, { subscribes: true }), /because the seed /)
+})
