@@ -1,4 +1,4 @@
-/** The code of the guide to jobs, and of their reference, does what these pages say. */
+/** The code of the guides to jobs, and of their reference, does what these pages say. */
 
 import { readFileSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
@@ -11,6 +11,8 @@ import { blockWith } from '../blocks.ts'
 import { evaluate, libraryFor, testPage } from '../page.ts'
 
 const GUIDE = 'docs/guides/jobs.md'
+const OUTBOX = 'docs/guides/outbox.md'
+const BULLMQ = 'docs/guides/from-bullmq.md'
 
 async function shop(t: ExecutionContext) {
   const node = await libraryFor(t).createNode({ network: 'shop', store: true, jobs: true })
@@ -69,41 +71,6 @@ testPage(
       }
       t.deepEqual(await schedules(), [['nightly', '45 3 * * *']])
     },
-    mailLater: async (t, code) => {
-      if (skipsWithoutPostgres(t)) return
-      const pool = new pg.Pool({ connectionString: (await PostgresServer.start(t)).url })
-      t.teardown(() => pool.end())
-      await pool.query(blockWith(GUIDE, 'CREATE TABLE'))
-      const { node } = await shop(t)
-      const mailed: string[] = []
-      node.handle('mail', ({ to }) => void mailed.push(to))
-      const replicaWith = async (pool) => {
-        const relays = []
-        const scope = { pool, node: { jobs: node.jobs, every: (_ms, relay) => relays.push(relay) } }
-        return { mailLater: (await evaluate(t, code, scope, 'mailLater')).value, relay: relays[0] }
-      }
-      const { mailLater, relay } = await replicaWith(pool)
-      const connection = await pool.connect()
-      t.teardown(() => connection.release())
-      for (const [to, end] of Object.entries({ bob: 'ROLLBACK', ann: 'COMMIT' })) {
-        await connection.query('BEGIN')
-        await mailLater(connection, { to })
-        await relay()
-        await connection.query(end)
-      }
-      const rows = async () => (await pool.query('SELECT id FROM outbox')).rows
-      const [{ id }] = await rows()
-      const query = (sql) => (sql.startsWith('DELETE') ? Promise.reject(new Error('Crash')) : pool.query(sql))
-      await t.throwsAsync((await replicaWith({ query })).relay(), { message: 'Crash' })
-      await node.jobs.result('mail', id)
-      await Promise.all([relay(), relay()])
-      t.deepEqual(await rows(), [])
-      t.like(await node.jobs.get('mail', id), { state: 'done' })
-      t.deepEqual(mailed, ['ann'])
-      for (const to of ['x'.repeat(300_000), 'eve']) await mailLater(connection, { to })
-      await relay()
-      t.deepEqual((await pool.query('SELECT error IS NULL AS waits FROM outbox')).rows, [{ waits: false }])
-    },
     convertPage: async (t, code) => {
       const { node } = await shop(t)
       const lines = []
@@ -150,8 +117,46 @@ testPage(
   shop,
 )
 
+testPage(OUTBOX, {
+  mailLater: async (t, code) => {
+    if (skipsWithoutPostgres(t)) return
+    const pool = new pg.Pool({ connectionString: (await PostgresServer.start(t)).url })
+    t.teardown(() => pool.end())
+    await pool.query(blockWith(OUTBOX, 'CREATE TABLE'))
+    const { node } = await shop(t)
+    const mailed: string[] = []
+    node.handle('mail', ({ to }) => void mailed.push(to))
+    const replicaWith = async (pool) => {
+      const relays = []
+      const scope = { pool, node: { jobs: node.jobs, every: (_ms, relay) => relays.push(relay) } }
+      return { mailLater: (await evaluate(t, code, scope, 'mailLater')).value, relay: relays[0] }
+    }
+    const { mailLater, relay } = await replicaWith(pool)
+    const connection = await pool.connect()
+    t.teardown(() => connection.release())
+    for (const [to, end] of Object.entries({ bob: 'ROLLBACK', ann: 'COMMIT' })) {
+      await connection.query('BEGIN')
+      await mailLater(connection, { to })
+      await relay()
+      await connection.query(end)
+    }
+    const rows = async () => (await pool.query('SELECT id FROM outbox')).rows
+    const [{ id }] = await rows()
+    const query = (sql) => (sql.startsWith('DELETE') ? Promise.reject(new Error('Crash')) : pool.query(sql))
+    await t.throwsAsync((await replicaWith({ query })).relay(), { message: 'Crash' })
+    await node.jobs.result('mail', id)
+    await Promise.all([relay(), relay()])
+    t.deepEqual(await rows(), [])
+    t.like(await node.jobs.get('mail', id), { state: 'done' })
+    t.deepEqual(mailed, ['ann'])
+    for (const to of ['x'.repeat(300_000), 'eve']) await mailLater(connection, { to })
+    await relay()
+    t.deepEqual((await pool.query('SELECT error IS NULL AS waits FROM outbox')).rows, [{ waits: false }])
+  },
+})
+
 test('the cron expressions of the manual run when it says', (t) => {
-  const manual = [GUIDE, 'docs/reference/jobs.md'].map((page) => readFileSync(page, 'utf8')).join('')
+  const manual = [BULLMQ, 'docs/reference/jobs.md'].map((page) => readFileSync(page, 'utf8')).join('')
   // The next two times after 17:40 on Friday, January 3, 2031.
   const times = {
     '*/15 9-17 * * MON-FRI': '01-03T17:45:00 01-06T09:00:00',
