@@ -42,7 +42,7 @@ const OPTIONS = {
 
 const scripts = PAGES.flatMap((page) => blocksIn(page, 'js', 'ts'))
 
-test('the JavaScript of the manual agrees with the types', async (t) => {
+test('the js and ts blocks of the manual type-check against the published types', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'zmqnet-docs-'))
   t.teardown(() => rmSync(folder, { recursive: true }))
   symlinkSync(resolve('node_modules'), join(folder, 'node_modules'), 'junction')
@@ -67,7 +67,7 @@ test('the JavaScript of the manual agrees with the types', async (t) => {
   )
 })
 
-test('each page with JavaScript has a test in pages/', (t) => {
+test('each page of the manual with JavaScript has a test in test/docs/pages/', (t) => {
   const tests = pathsUnder('test/docs/pages', '.test.ts').map((path) => readFileSync(path, 'utf8'))
   const pages = new Set(scripts.filter(({ code }) => !isExample(code)).map(({ page }) => page))
   t.deepEqual(
@@ -76,7 +76,7 @@ test('each page with JavaScript has a test in pages/', (t) => {
   )
 })
 
-test('the code of docs/internals/worked-fix.md is that of its files', (t) => {
+test('the code blocks of docs/internals/worked-fix.md match the files that they quote', (t) => {
   const files = ['test/features/parties/send-order.long.sim.test.ts', 'src/node/client/forward.ts']
   t.deepEqual(
     blocksIn('docs/internals/worked-fix.md', 'ts').map(({ code }) =>
@@ -96,7 +96,7 @@ function commandsIn(code: string): string[][] {
   })
 }
 
-test('the parser of the command line takes each command of the manual', async (t) => {
+test('each zmqnet command in the manual is accepted by the argument parser', async (t) => {
   const commands = PAGES.flatMap((page) =>
     blocksIn(page, 'sh', 'console').flatMap(({ code }) => commandsIn(code).map((argv) => ({ page, argv }))),
   )

@@ -26,7 +26,7 @@ test('docs/README.md links to each page', (t) => {
   )
 })
 
-test('only the rows of tables are longer than a line', (t) => {
+test('no line of the manual exceeds 110 columns, except for table rows', (t) => {
   const long = PAGES.flatMap((page) =>
     textOf(page)
       .split('\n')
@@ -36,7 +36,7 @@ test('only the rows of tables are longer than a line', (t) => {
   t.deepEqual(long, [])
 })
 
-test('the figures of the README are those of the page on performance, and no interval includes 1', (t) => {
+test('the README\'s figures match performance.md, with "no clear winner" where an interval includes 1', (t) => {
   const ratiosOf = (row: string) =>
     [...row.matchAll(/\*\*(\S+)\*\* \((\S+) to (\S+)\)/g)]
       .map(([, ratio, low, high]) => (Number(low) <= 1 && Number(high) >= 1 ? 'no clear winner' : ratio))

@@ -24,7 +24,7 @@ function linksIn(document: string): string[] {
   return [...links].map(([, link = '']) => link)
 }
 
-test('every link in the documents leads to a file', (t) => {
+test('every relative link in the Markdown files points to an existing file', (t) => {
   for (const document of documents) {
     for (const link of linksIn(document)) {
       const target = resolve(dirname(document), link)
@@ -44,7 +44,7 @@ function anchorsOf(page: string): string[] {
   )
 }
 
-test('every link to a part of a page leads to a heading', (t) => {
+test('every link with an #anchor points to an existing heading', (t) => {
   for (const document of documents) {
     const links = readFileSync(document, 'utf8').matchAll(/\]\((?!https?:)([^)#]*)#([^)]+)\)/g)
     for (const [link, path = '', anchor = ''] of links) {
@@ -54,7 +54,7 @@ test('every link to a part of a page leads to a heading', (t) => {
   }
 })
 
-test('every alert has a duration, a severity, a summary, and a runbook that leads to a heading', (t) => {
+test('every Prometheus alert has a duration, a severity, a summary, and a valid runbook link', (t) => {
   const rules = readFileSync('examples/deploy/alerts.yml', 'utf8').split('- alert: ').slice(1)
   t.true(rules.length > 10)
   for (const rule of rules) {
@@ -64,7 +64,7 @@ test('every alert has a duration, a severity, a summary, and a runbook that lead
   }
 })
 
-test('the documents of the package link only to files of the package', (t) => {
+test('Markdown files in the npm package link only to files that the package includes', (t) => {
   const { files } = JSON.parse(readFileSync('package.json', 'utf8')) as { files: string[] }
   const isPacked = (path: string): boolean =>
     path === 'README.md' || files.some((packed) => path === packed || path.startsWith(`${packed}/`))
@@ -76,7 +76,7 @@ test('the documents of the package link only to files of the package', (t) => {
   t.deepEqual(dead, [])
 })
 
-test('every page that the source or an example names is there', (t) => {
+test('every docs page that the source or an example mentions exists', (t) => {
   const files = [...pathsUnder('src', '.ts'), ...pathsUnder('examples', '')]
   const named = files.flatMap((file) =>
     [...readFileSync(file, 'utf8').matchAll(/docs\/[\w/-]+\.md/g)].map(([page]) => ({ file, page })),

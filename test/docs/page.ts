@@ -102,7 +102,7 @@ export function testPage(
   scene?: (t: ExecutionContext) => Promise<Scope>,
 ): void {
   const blocks = blocksIn(page, 'js', 'ts')
-  test.serial(`each check of ${page} belongs to one block`, (t) => {
+  test.serial(`each custom check for ${page} matches exactly one of its code blocks`, (t) => {
     const countOf = (text: string) => blocks.filter(({ code }) => code.includes(text)).length
     t.deepEqual(
       Object.keys(checks).filter((text) => countOf(text) !== 1),
@@ -112,7 +112,7 @@ export function testPage(
   for (const { line, code } of blocks) {
     const [, check] = Object.entries(checks).find(([text]) => code.includes(text)) ?? []
     if (check === undefined && isExample(code)) continue
-    test.serial(`the block in line ${line} of ${page} works`, async (t) => {
+    test.serial(`the code block in line ${line} of ${page} works as the page says`, async (t) => {
       if (check !== undefined) await check(t, code)
       else await printsItsComments(t, code, /^import .*createNode/m.test(code) ? {} : await scene?.(t))
     })

@@ -7,7 +7,7 @@ import { EXIT } from '../../src/cli/shared/exit-code.ts'
 import { parsePeersFile } from '../../src/config/peers-file.ts'
 import { blocksIn, PAGES } from './blocks.ts'
 
-test('the documents show peers files that are valid', (t) => {
+test('each peers file that the manual shows is valid', (t) => {
   const files = PAGES.flatMap((page) => blocksIn(page, 'json')).filter(({ code }) => code.includes('"peers"'))
   t.true(files.length > 0)
   for (const file of files) {
@@ -48,7 +48,7 @@ test('every folder of the source is in the diagram of docs/internals/architectur
   )
 })
 
-test('every file that docs/internals/architecture.md names is there', (t) => {
+test('every source file that docs/internals/architecture.md mentions exists', (t) => {
   const text = readFileSync('docs/internals/architecture.md', 'utf8')
   const names = [...text.matchAll(/`((?:[\w-]+\/)*[\w-]+\.ts)`/g)].map((match) => match[1] ?? '')
   t.true(names.length > 20)

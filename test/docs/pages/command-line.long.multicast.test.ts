@@ -9,7 +9,7 @@ function optionsOf({ options = {}, commands = {} }: Entry): string[] {
   return [...Object.keys(options), ...Object.values(commands).flatMap(optionsOf)]
 }
 
-test('each option in the text of docs/reference/command-line.md is one of the command', (t) => {
+test('each flag that docs/reference/command-line.md mentions exists in the command', (t) => {
   const known = ['help', ...Object.keys(globalOptions), ...optionsOf(PROGRAM)]
   const named = [...readFileSync('docs/reference/command-line.md', 'utf8').matchAll(/[ `]--([a-z][\w-]*)/g)]
   t.true(named.length > 20)

@@ -18,13 +18,13 @@ const example = (name: string): string => readFileSync(join('examples/deploy', n
 testPage(DEPLOY)
 testPage(UPGRADE)
 
-test('the YAML of the guide is a part of the examples', (t) => {
+test('each YAML block of the deployment guide is an excerpt of a file in examples/deploy', (t) => {
   const withoutIndent = (text: string): string => text.replace(/^ +/gm, '')
   const files = withoutIndent(example('compose.yaml') + example('kubernetes.yaml'))
   for (const { code } of blocksIn(DEPLOY, 'yaml')) t.true(files.includes(withoutIndent(code)), code)
 })
 
-test('with the invitations of the guide, a worker and the dashboard of Compose form a mesh', async (t) => {
+test("the Compose example's worker and dashboard form a mesh with the invitations of the guide", async (t) => {
   const cwd = temporaryFolder(t)
   const address = local((await freePorts(1))[0])
   writeFileSync(join(cwd, 'zmqnet'), `exec '${process.execPath}' '${programPath}' "$@"`)

@@ -12,7 +12,7 @@ import { blockWith } from '../blocks.ts'
 const PAGE = 'docs/operate/jobs.md'
 const MANIFEST = readFileSync('examples/deploy/kubernetes-jobs.yaml', 'utf8')
 
-test('the pod runs jobs, is ready only with its own store, and survives a restore', async (t) => {
+test('the Kubernetes job runner is ready only with the right store id, and survives a PostgreSQL restore', async (t) => {
   if (skipsWithoutPostgres(t)) return
   const database = await PostgresServer.start(t, { password: 'secret' })
   const cwd = temporaryFolder(t)

@@ -155,7 +155,7 @@ testPage(OUTBOX, {
   },
 })
 
-test('the cron expressions of the manual run when it says', (t) => {
+test('each cron expression in the manual fires at the documented times', (t) => {
   const manual = [BULLMQ, 'docs/reference/jobs.md'].map((page) => readFileSync(page, 'utf8')).join('')
   // The next two times after 17:40 on Friday, January 3, 2031.
   const times = {
@@ -191,7 +191,7 @@ testPage('docs/reference/jobs.md', {
   },
 })
 
-test('the recipe for progress does not restart its job while the store is away', async (t) => {
+test("the guide's progress example does not restart its job while the store is down", async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['hub', 'worker'], store: ['hub'], jobs: ['hub'] })
   const node = sim.node('worker')
   const pages = []

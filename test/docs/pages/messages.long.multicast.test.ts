@@ -24,7 +24,7 @@ function comparable(lines: readonly string[]): string[] {
   return lines.map((line) => line.replace(/ in \d.*|(?<=\(dead).*/, '')).sort()
 }
 
-shellTest('send prints what the page shows, and exits with 0, 4 and 3', async (t) => {
+shellTest('zmqnet send prints the output that messages.md shows, and exits with 0, 4 and 3', async (t) => {
   const { start, run } = await terminalWithPeers(t)
   const checkSend = async (text: string, exitCode: number): Promise<void> => {
     const [command = '', ...shown] = commandsWith(PAGE, text)
@@ -46,7 +46,7 @@ shellTest('send prints what the page shows, and exits with 0, 4 and 3', async (t
   t.like(await start(blockWith(PAGE, 'anyone there?')).ended(), { code: 3 })
 })
 
-shellTest('the script starts a cluster, sends to it, and stops it', async (t) => {
+shellTest('the shell script of messages.md starts a cluster, sends to it, and stops it', async (t) => {
   const { folder } = await terminalWithPeers(t)
   const bin = join(folder, 'node_modules', '.bin')
   mkdirSync(bin, { recursive: true })

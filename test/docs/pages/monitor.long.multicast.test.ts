@@ -49,7 +49,7 @@ testPage(PAGE, {
   },
 })
 
-test('each metric of the alerts and of the Grafana dashboard is one that a node has', async (t) => {
+test('the Prometheus alerts and the Grafana dashboard use only metrics that a node exports', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'zmqnet-docs-'))
   t.teardown(() => rmSync(dir, { recursive: true }))
   const node = await libraryFor(t).createNode({ network: 'farm', store: { dir } })
@@ -67,7 +67,7 @@ test('each metric of the alerts and of the Grafana dashboard is one that a node 
   }
 })
 
-test('promtool accepts the alerts', async (t) => {
+test('promtool accepts the example alert rules', async (t) => {
   if (skipsWithoutServer(t, hasPrometheus, NO_PROMETHEUS)) return
   const { out } = await runOk('promtool', ['check', 'rules', '--lint-fatal', ALERTS], { cwd: '.' })
   t.regex(out, /SUCCESS: [1-9]\d* rules found/)

@@ -39,19 +39,24 @@ testPage(GUIDE, {
   },
 })
 
-test.serial('the lamp may publish only its own status, and read only its own topic', async (t) => {
-  const terminal = await terminalFor(t, [1883])
-  const [addUser = '', serve = ''] = commandsWith(GUIDE, 'add-user lamp')
-  await terminal.run(addUser, 'secret\n')
-  const { url } = await startHub(terminal, serve)
-  const login = { username: 'lamp', password: 'secret', clientId: 'lamp-1', protocolVersion: 5 } as const
-  const lamp = await connect(t, url, 'hall/lamp', login)
-  await lamp.publishAsync('status/lamp-1', 'online', { qos: 1 })
-  await t.throwsAsync(lamp.publishAsync('status/other', 'online', { qos: 1 }), { message: /Not authorized/ })
-  await t.throwsAsync(lamp.subscribeAsync('hall/door'), { message: /Not authorized/ })
-})
+test.serial(
+  'the MQTT guide\'s user "lamp" may publish only its own status, and read only its own topic',
+  async (t) => {
+    const terminal = await terminalFor(t, [1883])
+    const [addUser = '', serve = ''] = commandsWith(GUIDE, 'add-user lamp')
+    await terminal.run(addUser, 'secret\n')
+    const { url } = await startHub(terminal, serve)
+    const login = { username: 'lamp', password: 'secret', clientId: 'lamp-1', protocolVersion: 5 } as const
+    const lamp = await connect(t, url, 'hall/lamp', login)
+    await lamp.publishAsync('status/lamp-1', 'online', { qos: 1 })
+    await t.throwsAsync(lamp.publishAsync('status/other', 'online', { qos: 1 }), {
+      message: /Not authorized/,
+    })
+    await t.throwsAsync(lamp.subscribeAsync('hall/door'), { message: /Not authorized/ })
+  },
+)
 
-test.serial('the bridge carries retained values in both directions', async (t) => {
+test.serial("the MQTT guide's bridge forwards retained values in both directions", async (t) => {
   const { createNode } = libraryFor(t)
   const broker = await createNode({ network: 'broker' })
   const { port } = await serveMqtt(broker, { port: 0 })
@@ -74,7 +79,7 @@ function setting(name: string): [string, string] {
   return value.split(' on ') as [string, string]
 }
 
-test.serial('birth, will and discovery of Home Assistant work, also after a restart', async (t) => {
+test.serial("Home Assistant's birth, will and discovery messages work, also after a restart", async (t) => {
   const terminal = await terminalFor(t, [Number(setting('Port')[0])])
   const [addUser = '', serve = ''] = commandsWith(GUIDE, 'add-user homeassistant')
   t.true(serve.includes(`0.0.0.0:${setting('Port')[0]}`))

@@ -89,7 +89,7 @@ function load(path, names, modules = {}) {
 
 test.after.always(() => rmSync(folder, { recursive: true }))
 
-test.serial('the files of the guide compile as a CommonJS project', async (t) => {
+test.serial('the files of the NestJS guide compile as a CommonJS project', async (t) => {
   const write = (path, text) => {
     mkdirSync(dirname(join(folder, path)), { recursive: true })
     writeFileSync(join(folder, path), text)
@@ -116,7 +116,7 @@ test.serial('the files of the guide compile as a CommonJS project', async (t) =>
 })
 
 test.serial(
-  'the application is healthy, runs a job, and gets an event that came while it was away',
+  "the NestJS guide's application is healthy, runs a job, and gets an event sent while it was down",
   async (t) => {
     const network = networkOf(t, 'shop')
     const hub = await zmqnet.createNode({ network, store: { dir: join(folder, 'store') }, jobs: true })
@@ -151,31 +151,34 @@ test.serial(
   },
 )
 
-test.serial('the worker starts while PostgreSQL is down, then adds its schedule and runs it', async (t) => {
-  if (skipsWithoutPostgres(t)) return
-  const database = await PostgresServer.start(t)
-  await database.stop()
-  const printed = new EventEmitter()
-  const names = {
-    process: { env: { NETWORK: networkOf(t, 'shop'), DATABASE_URL: database.url } },
-    console: { log: (line) => printed.emit(line) },
-  }
-  const apps = []
-  const createMicroservice = async (root, options) =>
-    apps[apps.push(await NestFactory.createMicroservice(root, { ...options, logger: false })) - 1]
-  await load('src/worker', names, { '@nestjs/core': { NestFactory: { createMicroservice } } }).started
-  t.teardown(() => apps[0].close())
+test.serial(
+  "the NestJS guide's worker starts while PostgreSQL is down, then adds its schedule and runs it",
+  async (t) => {
+    if (skipsWithoutPostgres(t)) return
+    const database = await PostgresServer.start(t)
+    await database.stop()
+    const printed = new EventEmitter()
+    const names = {
+      process: { env: { NETWORK: networkOf(t, 'shop'), DATABASE_URL: database.url } },
+      console: { log: (line) => printed.emit(line) },
+    }
+    const apps = []
+    const createMicroservice = async (root, options) =>
+      apps[apps.push(await NestFactory.createMicroservice(root, { ...options, logger: false })) - 1]
+    await load('src/worker', names, { '@nestjs/core': { NestFactory: { createMicroservice } } }).started
+    t.teardown(() => apps[0].close())
 
-  await database.restart()
-  const node = apps[0].get(nest.ZMQNET_NODE)
-  const signal = AbortSignal.timeout(HANGS_MS)
-  for await (const { changes } of node.store.watch('zmqnet/jobs/cron/', { signal }))
-    if (changes.length > 0) break
-  t.like(await node.jobs.get('digest', 'daily'), { cron: '0 6 * * *' })
-  await Promise.all([once(printed, 'daily digest'), node.jobs.promote('digest', 'daily')])
-})
+    await database.restart()
+    const node = apps[0].get(nest.ZMQNET_NODE)
+    const signal = AbortSignal.timeout(HANGS_MS)
+    for await (const { changes } of node.store.watch('zmqnet/jobs/cron/', { signal }))
+      if (changes.length > 0) break
+    t.like(await node.jobs.get('digest', 'daily'), { cron: '0 6 * * *' })
+    await Promise.all([once(printed, 'daily digest'), node.jobs.promote('digest', 'daily')])
+  },
+)
 
-test.serial('the end-to-end test of the guide passes', async (t) => {
+test.serial('the end-to-end test that the NestJS guide shows passes', async (t) => {
   const steps = {}
   const step =
     (name) =>

@@ -37,7 +37,7 @@ function post(url: string, body: string, more: Record<string, string> = {}): Pro
   return fetch(url, { method: 'POST', headers, body })
 }
 
-test.serial('the caller in Python and curl get a square from the worker in Python', async (t) => {
+test.serial('the guide\'s Python caller and curl get the result of the Python worker "square"', async (t) => {
   if (skipsWithout(t, 'python3', 'curl')) return
   const { terminal, handle } = await startWorker(t, WORKER)
   await startGateway(terminal, SERVE)
@@ -51,7 +51,7 @@ test.serial('the caller in Python and curl get a square from the worker in Pytho
   t.like(await response.json(), error)
 })
 
-test.serial('curl gets the events of the worker that streams', async (t) => {
+test.serial("curl receives the events of the guide's streaming worker", async (t) => {
   if (skipsWithout(t, 'python3', 'curl')) return
   const method = blockWith(GUIDE, 'last + 1')
   const { terminal } = await startWorker(t, WORKER.replace(/^ {4}def do_POST.*\n(?: .*\n)+/m, method))
@@ -61,7 +61,7 @@ test.serial('curl gets the events of the worker that streams', async (t) => {
   t.is((await terminal.run(blockWith(GUIDE, 'curl -N'))).trim(), blockWith(GUIDE, 'data: 4').trim())
 })
 
-test.serial('a command is a worker', async (t) => {
+test.serial('zmqnet handle serves calls with a shell command, as the guide shows', async (t) => {
   if (skipsWithout(t, 'python3')) return
   const terminal = await terminalFor(t, [])
   const [handle = '', call = ''] = commandsWith(GUIDE, 'handle cube')
@@ -70,19 +70,22 @@ test.serial('a command is a worker', async (t) => {
   t.is((await terminal.run(call)).trim(), '27')
 })
 
-test.serial('the server of the reference takes a body with a length, and an upload in chunks', async (t) => {
-  if (skipsWithout(t, 'python3')) return
-  await startWorker(t, blockWith(REFERENCE, 'def pieces'))
-  const caller = await libraryFor(t).createNode({ network: 'farm' })
-  const patient = { wait: HANGS_MS, deadline: HANGS_MS }
-  t.deepEqual(await caller.call('square', Buffer.alloc(5), patient), { size: 5 })
-  const input = [Buffer.alloc(70_000), Buffer.alloc(3)]
-  t.deepEqual(await caller.call('square', null, { ...patient, input }), { size: 70_003 })
-})
+test.serial(
+  "the reference's HTTP worker accepts both a body with Content-Length and a chunked upload",
+  async (t) => {
+    if (skipsWithout(t, 'python3')) return
+    await startWorker(t, blockWith(REFERENCE, 'def pieces'))
+    const caller = await libraryFor(t).createNode({ network: 'farm' })
+    const patient = { wait: HANGS_MS, deadline: HANGS_MS }
+    t.deepEqual(await caller.call('square', Buffer.alloc(5), patient), { size: 5 })
+    const input = [Buffer.alloc(70_000), Buffer.alloc(3)]
+    t.deepEqual(await caller.call('square', null, { ...patient, input }), { size: 70_003 })
+  },
+)
 
 const CLIENT = `python3 '${resolve('examples/client.py')}'`
 
-test.serial('the client on pyzmq sends a text, and calls a worker', async (t) => {
+test.serial('examples/client.py broadcasts a text, and calls a worker', async (t) => {
   if (skipsWithout(t, 'python3', 'pyzmq')) return
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const texts = []
@@ -93,7 +96,7 @@ test.serial('the client on pyzmq sends a text, and calls a worker', async (t) =>
   t.deepEqual(texts, ['hello from Python'])
 })
 
-test.serial('the client on pyzmq takes an address without tcp://, and names a missing member', async (t) => {
+test.serial('examples/client.py accepts an address without tcp://, and names a missing member', async (t) => {
   if (skipsWithout(t, 'python3', 'pyzmq')) return
   const alpha = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha', 'bravo']) })
   alpha.handle('square', (number) => number ** 2)
@@ -103,7 +106,7 @@ test.serial('the client on pyzmq takes an address without tcp://, and names a mi
   t.regex(err, /^Missing: bravo \(/)
 })
 
-test.serial('the client on pyzmq sends and receives a body that needs a second frame', async (t) => {
+test.serial('examples/client.py sends and receives a body that needs a second frame', async (t) => {
   if (skipsWithout(t, 'python3', 'pyzmq')) return
   const { alpha } = await startMesh(t, ['alpha'])
   alpha.handle('double', (text) => text + text)
@@ -114,7 +117,7 @@ test.serial('the client on pyzmq sends and receives a body that needs a second f
 })
 
 test.serial(
-  'the client on pyzmq explains a refusal, a missing worker, and that no answer comes',
+  'examples/client.py prints clear errors for a refusal, a missing worker and a timeout',
   async (t) => {
     if (skipsWithout(t, 'python3', 'pyzmq')) return
     const { alpha } = await startMesh(t, ['alpha'])

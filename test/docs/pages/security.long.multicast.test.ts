@@ -30,7 +30,7 @@ function install(reader: Reader, machine: string): void {
 
 const logs = (node: Running, text: string) => node.untilErr((err) => err.includes(text), text)
 
-test('the commands of docs/operate/security.md invite, limit, revoke and replace', async (t) => {
+test('the commands of the security guide invite nodes, limit clients, revoke and replace keys', async (t) => {
   const obstacle = Namespaces.obstacle()
   if (obstacle !== undefined && skip(t, obstacle)) return
   const reader = new Reader(t, 'docs/operate/security.md', [FIRST, SECOND, OWN])

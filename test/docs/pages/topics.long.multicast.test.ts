@@ -102,18 +102,21 @@ testPage('docs/guides/topics.md', {
   },
 })
 
-test.serial('in a rolling update, only the will of the last process comes', async (t) => {
-  const { sensor, panel } = await home(t)
-  const next = await libraryFor(t).createNode({ name: 'next', network: 'home' })
-  await next.ready(HANGS_MS)
-  const states = await panel.subscribe('status/sensor', { retained: true })
-  for (const node of [sensor, next]) {
-    await node.will('status/sensor', 'offline', { retain: true })
-    await node.publish('status/sensor', 'online', { retain: true })
-    t.like((await states.next()).value, { value: 'online', from: node.name })
-  }
-  await sensor.close()
-  t.is(await panel.retained('status/sensor'), 'online')
-  await next.close()
-  t.like((await states.next()).value, { value: 'offline', from: 'next' })
-})
+test.serial(
+  "in a rolling update of the guide's example, only the last process's will is published",
+  async (t) => {
+    const { sensor, panel } = await home(t)
+    const next = await libraryFor(t).createNode({ name: 'next', network: 'home' })
+    await next.ready(HANGS_MS)
+    const states = await panel.subscribe('status/sensor', { retained: true })
+    for (const node of [sensor, next]) {
+      await node.will('status/sensor', 'offline', { retain: true })
+      await node.publish('status/sensor', 'online', { retain: true })
+      t.like((await states.next()).value, { value: 'online', from: node.name })
+    }
+    await sensor.close()
+    t.is(await panel.retained('status/sensor'), 'online')
+    await next.close()
+    t.like((await states.next()).value, { value: 'offline', from: 'next' })
+  },
+)

@@ -38,7 +38,7 @@ async function isQuoted(t: ExecutionContext, code: string, work: Promise<unknown
   )
 }
 
-test.serial('the page quotes why a node does not start or join', async (t) => {
+test.serial('troubleshoot.md quotes the real errors of a node that cannot start or join', async (t) => {
   const { createNode } = libraryFor(t)
   const { address } = await createNode({ name: 'bravo', network: 'farm', bind: '127.0.0.1:0' })
   await isQuoted(t, 'ADDRESS_IN_USE', createNode({ name: 'alpha', network: 'farm', bind: address }))
@@ -47,7 +47,7 @@ test.serial('the page quotes why a node does not start or join', async (t) => {
   await isQuoted(t, 'NAME_TAKEN', second.ready())
 })
 
-test.serial('the page quotes why a call fails', async (t) => {
+test.serial('troubleshoot.md quotes the real errors of failed calls', async (t) => {
   const { createNode } = libraryFor(t)
   const worker = await createNode({
     name: 'worker-a',
