@@ -134,12 +134,12 @@ function testOf(alert, [minute, input]) {
   return { interval: '1m', input_series, promql_expr_test: minute ? [quiet, firing] : [quiet] }
 }
 
-test('each alert has an input that fires it, and one that does not', (t) => {
+test('each rule in alerts.yml has a test case that fires it, and one that does not', (t) => {
   t.deepEqual(Object.keys(CASES), readFileSync(RULES, 'utf8').match(/(?<=- alert: Zmqnet)\w+/g))
   for (const cases of Object.values(CASES)) t.is(new Set(cases.map(([minute]) => !minute)).size, 2)
 })
 
-test('promtool finds that each alert fires at its duration, and only then', async (t) => {
+test('under promtool, each rule in alerts.yml fires at the expected minute, and not before', async (t) => {
   if (skipsWithoutServer(t, hasPrometheus, NO_PROMETHEUS)) return
   const tests = Object.entries(CASES).flatMap(([alert, cases]) => cases.map((each) => testOf(alert, each)))
   const file = join(temporaryFolder(t), 'test.yml')

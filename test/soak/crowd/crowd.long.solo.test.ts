@@ -11,21 +11,21 @@ import { type Entry, faultsOf } from './check.ts'
 const run = (args: string, prefix: string[] = []) =>
   runToEnd(process.execPath, ['dist/test/soak/main.js', ...args.split(' ')], { cwd: '.', prefix })
 
-test('a small crowd gets each publication, and goes through a rolling restart', async (t) => {
+test('the soak run "crowd" at size 21 delivers every message, and passes a rolling restart', async (t) => {
   const { code, out, err } = await run('crowd --size 21')
   t.is(code, 0, out + err)
   t.regex(out, /gaps: 0\n +0 calls\n +210 deliveries\n +10 publications\n/)
   t.regex(out, /gaps: \d+ \(interrupted: \d+\)\n +[1-9]\d* calls\n/)
 })
 
-test('the crowd does not begin when ulimit -n is too low', async (t) => {
+test('the soak run "crowd" exits with 1 and names the needed limit if ulimit -n is too low', async (t) => {
   if (process.platform === 'win32') return skip(t, 'Windows has no ulimit')
   const { code, out } = await run('crowd/subscribers --size 100', ['sh', '-c', 'ulimit -n 250 && "$@"', 'sh'])
   t.is(code, 1)
   t.regex(out, /ulimit -n is 250, but a member needs 300/)
 })
 
-test('the checker of the crowd finds each planted fault, and accepts what is promised', (t) => {
+test('faultsOf() reports missing, duplicate and reordered messages, but accepts a loss with a gap', (t) => {
   const moved: Entry = { reason: 'interrupted' }
   const oneLost: Entry = { reason: 'slow', first: 7, last: 7 }
   const cases: [entries: (number | Entry)[], faults: string[]][] = [

@@ -13,7 +13,7 @@ const SEEDS = IS_QUICK ? NAMES.indexOf('revoked runner') + 1 : 4 * NAMES.length
 const MAX_SEEDS_PER_PLANT = 30
 
 test.serial(
-  'a void peer gets nothing and changes nothing, and the valid ones finish their work',
+  'a revoked or expired peer receives and changes nothing, and valid peers finish their work',
   async (t) => {
     const sums = { seeds: SEEDS }
     for (let seed = 0; seed < SEEDS; seed += 1) {
@@ -25,12 +25,15 @@ test.serial(
   },
 )
 
-test.serial('J13: a revoked node tells a client whose reply it is just sending', async (t) => {
-  t.deepEqual((await play({ seed: 270_104_209 })).findings, [])
-})
+test.serial(
+  'J13: a revoked node notifies a client of the revocation even while it sends that client a reply',
+  async (t) => {
+    t.deepEqual((await play({ seed: 270_104_209 })).findings, [])
+  },
+)
 
 for (const [plant, { scene, finds }] of Object.entries(PLANTS))
-  longTest(`the run of the former member fails when ${plant}`, async (t) => {
+  longTest(`the soak run "former-member" detects the injected bug that ${plant}`, async (t) => {
     let missed = finds
     for (let seed = 0; seed < MAX_SEEDS_PER_PLANT && missed.length > 0; seed += 1) {
       const { findings } = await play({ seed, only: scene, plant })
@@ -39,7 +42,7 @@ for (const [plant, { scene, finds }] of Object.entries(PLANTS))
     t.deepEqual(missed, [])
   })
 
-test('a run of the former member fails if a kind of message has not reached one of the ends', (t) => {
+test('the soak run "former-member" fails if a message type never reached the dialer or the listener', (t) => {
   const lacks = shortfalls({ seeds: 1, 'goodbye at a listener': 1 })
   t.true(lacks.includes('no goodbye at a dialer'))
   t.false(lacks.includes('no goodbye at a listener'))

@@ -46,7 +46,7 @@ const ACCEPTED: Record<string, Partial<typeof WHOLE>> = {
 }
 
 const REFUSED: Record<string, Partial<typeof WHOLE>> = {
-  'the fault was a freeze or a one-way cut, and no partition': { sides: undefined },
+  'the fault was a freeze or a one-way link failure, not a partition': { sides: undefined },
   'it also reached a replica on the other side of the partition': {
     replicas: [replica('a', true), replica('b', true), replica('c', true)],
   },
@@ -71,12 +71,12 @@ const REFUSED: Record<string, Partial<typeof WHOLE>> = {
 }
 
 for (const [situation, changes] of Object.entries(ACCEPTED))
-  test(`the judge accepts the loss of a confirmed message if ${situation}`, (t) => {
+  test(`judge() accepts the loss of a confirmed message if ${situation}`, (t) => {
     t.deepEqual(judge(...historyOf(changes)), [])
     t.is(countExcuses(...historyOf(changes)).confirmedLostWithSide, 1)
   })
 
 for (const [situation, changes] of Object.entries(REFUSED))
-  test(`the judge refuses the loss of a confirmed message if ${situation}`, (t) => {
+  test(`judge() reports the loss of a confirmed message if ${situation}`, (t) => {
     t.deepEqual(judge(...historyOf(changes)), LOST)
   })

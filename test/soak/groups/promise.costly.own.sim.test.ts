@@ -19,7 +19,7 @@ import { play } from './play.ts'
 import { FILTER, Programs } from './programs.ts'
 
 test.serial(
-  'a group loses nothing without a gap, and only a fault repeats or overlaps messages',
+  'a group reports each lost message as a gap, and repeats or overlaps messages only after a fault',
   async (t) => {
     await forEachSeed({ count: seedCount(12), report: t.log }, async (run) =>
       t.deepEqual((await play(run)).faults, []),
@@ -36,14 +36,17 @@ function judgeFlags(crashes: readonly number[], runs: readonly [number, boolean]
   return judge(chronicle, { incidents: [], trace: [], errors: [] })
 }
 
-test.serial('the judge accepts a needless `repeated` at any time after a fault, and never before', (t) => {
-  t.deepEqual(judgeFlags([1000], [[600_000, true]]), [])
-  t.deepEqual(judgeFlags([1000], [[500, true]]), ['1 is repeated at 500 without a fault'])
-  t.deepEqual(judgeFlags([], [[500, true]]), ['1 is repeated at 500 without a fault'])
-})
+test.serial(
+  'judge() accepts the flag "repeated" on a first delivery after an injected fault, but not before',
+  (t) => {
+    t.deepEqual(judgeFlags([1000], [[600_000, true]]), [])
+    t.deepEqual(judgeFlags([1000], [[500, true]]), ['1 is repeated at 500 without a fault'])
+    t.deepEqual(judgeFlags([], [[500, true]]), ['1 is repeated at 500 without a fault'])
+  },
+)
 
 test.serial(
-  'the judge accepts a needless `repeated` only for messages that were open when a slower clock won',
+  'after a node with a slower clock wins an election, judge() accepts "repeated" only on pending messages',
   (t) => {
     const judgeRuns = (sentAt: number, starts: readonly number[]) => {
       const chronicle = { ...newChronicle(false), slowClockElections: [1000] }
@@ -65,7 +68,7 @@ test.serial(
 )
 
 test.serial(
-  'the judge accepts the gap `closed` of a plain subscription only after its own node was blocked',
+  'judge() accepts the gap "closed" on a plain subscription only if its own node was blocked',
   (t) => {
     const judgeGap = (reason: string, by: string) => {
       const readings = [
@@ -79,31 +82,34 @@ test.serial(
 )
 
 for (const [fault, seed] of [
-  ['a node that is meeting the mesh warns of no worker', 593374761],
-  ['close() takes the survey of a group for a handler', 593376180],
-  ['a leader that subscribes again in its handover runs a message twice', 593376282],
+  ['a joining node wrongly warns that a group has no worker', 593374761],
+  ["close() mistakes a group's internal survey for a running handler", 593376180],
+  ['a leader that resubscribes during its handover runs a message twice', 593376282],
 ])
-  longTest(`the seed in which 0.12 had this fault passes: ${fault}`, async (t) => {
+  longTest(`the seed that exposed this bug in 0.12 now passes: ${fault}`, async (t) => {
     await forEachSeed({ from: seed, count: 1 }, async (run) => t.deepEqual((await play(run)).faults, []))
   })
 
-test.serial('the judge rejects a second run without `repeated`, also after a crash', (t) => {
+test.serial('judge() reports a redelivery without the flag "repeated", even after a crash', (t) => {
   const first: [number, boolean] = [500, false]
   t.deepEqual(judgeFlags([1000], [first, [2000, true]]), [])
   t.deepEqual(judgeFlags([1000], [first, [2000, false]]), ['1 ran again at 2000 without the flag repeated'])
 })
 
-test.serial('the judge accepts the warning of a long handover only beside a blocked member', (t) => {
-  const judgeWarning = (text: string, blocks) => {
-    const chronicle = { ...newChronicle(false), blocks, warnings: [{ by: 'script', text, at: 9000 }] }
-    return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
-  }
-  const [slow, blocks] = ['"script" is still handing over', [{ by: 'a', from: 1000, to: 8000 }]]
-  t.deepEqual([judgeWarning(slow, blocks), judgeWarning(slow, []), judgeWarning('lost', blocks)], [0, 1, 1])
-})
+test.serial(
+  'judge() accepts the warning "still handing over" only if a member\'s event loop was blocked',
+  (t) => {
+    const judgeWarning = (text: string, blocks) => {
+      const chronicle = { ...newChronicle(false), blocks, warnings: [{ by: 'script', text, at: 9000 }] }
+      return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
+    }
+    const [slow, blocks] = ['"script" is still handing over', [{ by: 'a', from: 1000, to: 8000 }]]
+    t.deepEqual([judgeWarning(slow, blocks), judgeWarning(slow, []), judgeWarning('lost', blocks)], [0, 1, 1])
+  },
+)
 
 test.serial(
-  "the judge accepts a closing keeper's warning of missing messages only while a node is hung",
+  "judge() accepts a closing keeper's warning about missing messages only while a node is hung",
   (t) => {
     const judgeWarning = (from: number, to: number) => {
       const warnings = [{ by: 'k', text: 'messages of p1 are missing: no member is left', at: 20_000 }]
@@ -117,33 +123,39 @@ test.serial(
   },
 )
 
-test.serial('the judge accepts the end of a group only if a client was blocked through its move', (t) => {
-  const judgeGap = (reason: string, by: string, to: number) => {
-    const happened = { closes: [{ from: 2000, to: 7000 }], blocks: [{ by, from: 1000, to }] }
-    const chronicle = { ...newChronicle(false), ...happened, gaps: [{ reason, from: 'p1', at: 7000 }] }
-    return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
-  }
-  t.is(judgeGap('closed', 'client-1', 9000), 0)
-  t.is(judgeGap('closed', 'client-1', 3000), 1)
-  t.is(judgeGap('closed', 'a', 9000), 1)
-  t.is(judgeGap('expired', 'client-1', 9000), 1)
-})
-
-test.serial('the judge lets a partition last while a node is blocked that has to reconnect', (t) => {
-  const judgeRepeat = (blockedFrom: number) => {
-    const chronicle = newChronicle(false)
-    chronicle.faults.push({ from: 1000, to: 2000 })
-    chronicle.blocks.push({ by: 'a', from: blockedFrom, to: 12_000 })
-    chronicle.sent.set(1, { from: 'p1', incarnation: 1, topic: 'a', seq: 1, at: 0, isConfirmed: false })
-    for (const startedAt of [11_900, 12_100])
-      chronicle.runs.push({ value: 1, by: 'a', since: 0, isRepeated: true, startedAt, endedAt: startedAt })
-    return judge(chronicle, { incidents: [], trace: [], errors: [] })
-  }
-  t.deepEqual([judgeRepeat(4000), judgeRepeat(6000)], [[], ['1 ran twice at 12100']])
-})
+test.serial(
+  'judge() accepts a group\'s gap "closed" only if a client was blocked throughout its failover',
+  (t) => {
+    const judgeGap = (reason: string, by: string, to: number) => {
+      const happened = { closes: [{ from: 2000, to: 7000 }], blocks: [{ by, from: 1000, to }] }
+      const chronicle = { ...newChronicle(false), ...happened, gaps: [{ reason, from: 'p1', at: 7000 }] }
+      return judge(chronicle, { incidents: [], trace: [], errors: [] }).length
+    }
+    t.is(judgeGap('closed', 'client-1', 9000), 0)
+    t.is(judgeGap('closed', 'client-1', 3000), 1)
+    t.is(judgeGap('closed', 'a', 9000), 1)
+    t.is(judgeGap('expired', 'client-1', 9000), 1)
+  },
+)
 
 test.serial(
-  'the chronicle names the replicas of a seed, and one that had each handled message',
+  'judge() accepts a redelivery long after a partition if a node was blocked before it could reconnect',
+  (t) => {
+    const judgeRepeat = (blockedFrom: number) => {
+      const chronicle = newChronicle(false)
+      chronicle.faults.push({ from: 1000, to: 2000 })
+      chronicle.blocks.push({ by: 'a', from: blockedFrom, to: 12_000 })
+      chronicle.sent.set(1, { from: 'p1', incarnation: 1, topic: 'a', seq: 1, at: 0, isConfirmed: false })
+      for (const startedAt of [11_900, 12_100])
+        chronicle.runs.push({ value: 1, by: 'a', since: 0, isRepeated: true, startedAt, endedAt: startedAt })
+      return judge(chronicle, { incidents: [], trace: [], errors: [] })
+    }
+    t.deepEqual([judgeRepeat(4000), judgeRepeat(6000)], [[], ['1 ran twice at 12100']])
+  },
+)
+
+test.serial(
+  'the recorded history of a simulation lists at least one replica for each handled message',
   async (t) => {
     await forEachSeed({ count: 1 }, async (run) => {
       const { sent, runs, replicas } = (await play(run)).chronicle
@@ -161,7 +173,7 @@ test.serial(
 )
 
 test.serial(
-  'the judge excuses a real loss with a side whose keeper crashed and publisher closed',
+  'judge() accepts a simulated loss in a partition whose only keeper crashed and publisher closed',
   async (t) => {
     await forEachSeed({ count: 1 }, async (run) => {
       const sides = [
@@ -194,9 +206,14 @@ const { learn } = Subscriber.prototype
 const { add, take: takeNext } = OrderedStreamReader.prototype
 const NO_HANDOVER = { handOver() {}, end() {} }
 const PLANTED = [
-  ['a leader that tells no holder what is done', /ran twice/, FollowerReplicator, { notify() {} }],
   [
-    'a leader that takes the messages of a crashed worker for done',
+    'a leader that does not tell replicas which messages are done',
+    /ran twice/,
+    FollowerReplicator,
+    { notify() {} },
+  ],
+  [
+    "a leader that marks a crashed worker's messages as done",
     /lost without a gap/,
     GroupDispatcher,
     {
@@ -207,7 +224,7 @@ const PLANTED = [
     },
   ],
   [
-    'a copy without its entries',
+    'a backlog that is replicated without its messages',
     /lost without a gap/,
     GroupLedger,
     {
@@ -221,7 +238,7 @@ const PLANTED = [
     },
   ],
   [
-    'a leader that ignores the order',
+    'a leader that ignores the ordering key',
     /ran beside/,
     GroupDispatcher,
     {
@@ -231,25 +248,25 @@ const PLANTED = [
     },
   ],
   [
-    'a ledger that takes each early number for done',
+    'a ledger that treats sequence number 7 as already done',
     /lost without a gap/,
     CompletedRanges,
     { has: (_, first) => first === 7 },
   ],
   [
-    'a script that leaves a busy group in silence',
+    'a publisher that exits without handover or warning to a busy group',
     /of script.* without a gap for the group/,
     HandoverSender,
     NO_HANDOVER,
   ],
   [
-    'a script that leaves a busy subscriber in silence',
+    'a publisher that exits without handover or warning to a busy subscriber',
     /of script.* without a gap for \w\b/,
     HandoverSender,
     NO_HANDOVER,
   ],
   [
-    'a script that warns instead of its handover',
+    'a closing publisher that warns instead of handing over',
     /warning of script.* had no fault/,
     HandoverSender,
     { handOver() {} },
@@ -265,7 +282,7 @@ const PLANTED = [
     },
   ],
   [
-    'a subscriber that passes old messages on',
+    'a subscriber that delivers duplicates',
     /twice or out of order/,
     OrderedStreamReader,
     {
@@ -281,7 +298,7 @@ const PLANTED = [
     },
   ],
   [
-    'a member that hides repeats',
+    'a leader that omits the flag "repeated" on redeliveries',
     /without the flag repeated/,
     GroupDispatcher,
     {
@@ -293,7 +310,7 @@ const PLANTED = [
     },
   ],
   [
-    'a published message whose rejection says that a retry is safe',
+    'a publish() that rejects with safeToRetry although it has published',
     /was safe to retry/,
     PublishConfirmations,
     { awaitReplica: () => Promise.reject({ code: 'NO_PROVIDER', safeToRetry: true }) },
@@ -308,16 +325,16 @@ const PLANTED = [
 
 /** The rarest fault shows in one seed of 50. New timing moves it, and the search then goes on from here. */
 const FIRST_FINDS = {
-  'a leader that tells no holder what is done': 6,
-  'a leader that takes the messages of a crashed worker for done': 7,
-  'a copy without its entries': 6,
-  'a script that leaves a busy group in silence': 28,
-  'a script that leaves a busy subscriber in silence': 8,
-  'a member that hides repeats': 49,
+  'a leader that does not tell replicas which messages are done': 6,
+  "a leader that marks a crashed worker's messages as done": 7,
+  'a backlog that is replicated without its messages': 6,
+  'a publisher that exits without handover or warning to a busy group': 28,
+  'a publisher that exits without handover or warning to a busy subscriber': 8,
+  'a leader that omits the flag "repeated" on redeliveries': 49,
 }
 
 for (const [title, expected, { prototype }, methods] of PLANTED) {
-  longTest(`the judge notices ${title}`, async (t) => {
+  longTest(`judge() detects the injected bug of ${title}`, async (t) => {
     const before = Object.fromEntries(Object.keys(methods).map((name) => [name, prototype[name]]))
     t.teardown(() => void Object.assign(prototype, before))
     Object.assign(prototype, methods)

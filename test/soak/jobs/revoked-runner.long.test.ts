@@ -46,44 +46,47 @@ async function workerOfNewJob({ jobs }) {
 }
 
 for (const [engine, open] of Object.entries(ENGINES))
-  test.serial(`J13: a revoked runner on ${engine} gives way within 15 s, and stays away`, async (t) => {
-    t.timeout(10 * HANGS_MS)
-    const storeOf = await open(t)
-    if (storeOf === undefined) return
-    const authority = Authority.create('plant')
-    const start = async (name) => {
-      const bind = local((await freePorts(1))[0])
-      const invite = authority.invite(name, { address: bind }).line
-      const options = { invite, bind, stateDir: temporaryFolder(t), log: new LogLines() }
-      const node = await startNode(t, { ...options, store: storeOf(), jobs: true })
-      node.handle('who', () => name)
-      return node
-    }
-    const former = await start('former')
-    t.is(await workerOfNewJob(former), 'former')
-    const valid = await start('valid')
-    await until(
-      () => former.peers()[0]?.link === 'open' && valid.peers()[0]?.link === 'open',
-      'both are linked',
-    )
-    t.like(await valid.jobs.status(), { runner: 'former' })
+  test.serial(
+    `J13: a revoked job runner on ${engine} is replaced within 15 s, and never retakes the lock`,
+    async (t) => {
+      t.timeout(10 * HANGS_MS)
+      const storeOf = await open(t)
+      if (storeOf === undefined) return
+      const authority = Authority.create('plant')
+      const start = async (name) => {
+        const bind = local((await freePorts(1))[0])
+        const invite = authority.invite(name, { address: bind }).line
+        const options = { invite, bind, stateDir: temporaryFolder(t), log: new LogLines() }
+        const node = await startNode(t, { ...options, store: storeOf(), jobs: true })
+        node.handle('who', () => name)
+        return node
+      }
+      const former = await start('former')
+      t.is(await workerOfNewJob(former), 'former')
+      const valid = await start('valid')
+      await until(
+        () => former.peers()[0]?.link === 'open' && valid.peers()[0]?.link === 'open',
+        'both are linked',
+      )
+      t.like(await valid.jobs.status(), { runner: 'former' })
 
-    const elapsedMs = stopwatch()
-    await valid.call(
-      'zmqnet.revoke',
-      { name: 'former', statement: authority.revoke('former') },
-      { to: 'valid' },
-    )
-    await until(() => former.status().problem !== '', 'the runner has stood down')
-    t.is(await workerOfNewJob(valid), 'valid')
-    t.true(elapsedMs() < TAKEOVER_MS, `${elapsedMs()} ms`)
-    t.like(await valid.jobs.status(), { runner: 'valid' })
+      const elapsedMs = stopwatch()
+      await valid.call(
+        'zmqnet.revoke',
+        { name: 'former', statement: authority.revoke('former') },
+        { to: 'valid' },
+      )
+      await until(() => former.status().problem !== '', 'the runner has stood down')
+      t.is(await workerOfNewJob(valid), 'valid')
+      t.true(elapsedMs() < TAKEOVER_MS, `${elapsedMs()} ms`)
+      t.like(await valid.jobs.status(), { runner: 'valid' })
 
-    // A candidate that still waited for the lock would get it now, and so before one that starts later.
-    await valid.close()
-    const { id } = await former.jobs.add('who')
-    t.like(await former.store.status(), { lockCount: 0 })
-    const successor = await start('successor')
-    t.is(await successor.jobs.result('who', id, PATIENT), 'successor')
-    t.like(await successor.jobs.status(), { runner: 'successor' })
-  })
+      // A candidate that still waited for the lock would get it now, and so before one that starts later.
+      await valid.close()
+      const { id } = await former.jobs.add('who')
+      t.like(await former.store.status(), { lockCount: 0 })
+      const successor = await start('successor')
+      t.is(await successor.jobs.result('who', id, PATIENT), 'successor')
+      t.like(await successor.jobs.status(), { runner: 'successor' })
+    },
+  )

@@ -23,7 +23,7 @@ const shape = { ...SHAPES['dns-seed'], lacksNameServer: true }
 
 for (const hasInvitations of [false, true]) {
   const mode = hasInvitations ? 'with invitations' : 'without invitations'
-  test(`a mesh with a DNS name as its seed is quiet, ${mode}`, async (t) => {
+  test(`a mesh with a DNS name as its seed has no link failures or warnings, ${mode}`, async (t) => {
     const obstacle = Namespaces.obstacle() ?? (isInstalled('tc') ? undefined : 'tc is not installed')
     if (obstacle !== undefined) return void skip(t, obstacle)
     const folder = temporaryFolder(t)

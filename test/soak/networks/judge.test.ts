@@ -11,7 +11,7 @@ function judgeWith(view: object, period: object = {}, connections = 4): string[]
   return judgePeriod({ seconds: 40, before, after, problems: [], diagnosis: [], ...period })
 }
 
-test('a period passes only if it is quiet and its work is done', (t) => {
+test('judgePeriod() reports link failures, extra connections, a lost lock and too few calls', (t) => {
   t.deepEqual(judgeWith({}), [])
   t.deepEqual(judgeWith({}, { problems: ['link:down', 'link:down'] }), ['2 link:down'])
   t.deepEqual(judgeWith({}, { diagnosis: ['packets-dropped'] }), ['doctor finds packets-dropped'])
@@ -22,12 +22,12 @@ test('a period passes only if it is quiet and its work is done', (t) => {
   t.deepEqual(judgeWith({ work: { calls: 9, messages: 20 } }), ['charlie has only 9 of 10 calls'])
 })
 
-test('a mesh that forms may warn, but may not lose a link', (t) => {
+test('judgeForming() accepts a warning while the mesh forms, but reports link:down', (t) => {
   t.deepEqual(judgeForming(['warning'], false), [])
   t.deepEqual(judgeForming(['link:down'], false), ['1 link:down while the mesh formed'])
 })
 
-test('only a mesh without invitations may lose one link as forgotten while it forms', (t) => {
+test('judgeForming() accepts one link:down as "forgotten", but only in a mesh without invitations', (t) => {
   const late = 'link:down as forgotten'
   t.deepEqual(judgeForming([late], false), [])
   t.deepEqual(judgeForming([late, late], false), ['1 link:down while the mesh formed'])
@@ -35,7 +35,7 @@ test('only a mesh without invitations may lose one link as forgotten while it fo
   t.deepEqual(judgeWith({}, { problems: [late] }), [`1 ${late}`])
 })
 
-test('a sudden fall may cost one reset with its stream and a lock, but nothing more', (t) => {
+test('after a sudden bandwidth drop, judgePeriod() accepts only one link reset, its stream and a lock loss', (t) => {
   const cost = ['link:reset', 'reset warning', 'link:down', 'stream PEER_DOWN', 'lost lock', 'lock LOCK_LOST']
   const judgeFall = (problems, view = {}) => judgeWith(view, { problems, hasFallen: true })
   t.deepEqual(judgeFall(cost, { outages: 2 }), [])
@@ -47,7 +47,7 @@ test('a sudden fall may cost one reset with its stream and a lock, but nothing m
   t.deepEqual(judgeUpload({ ...upload, outcome: 'TIMEOUT' }), ['the upload ended with TIMEOUT'])
 })
 
-test('an upload passes only if it arrives through the throttle, and is sent once', (t) => {
+test('judgeUpload() reports an upload that fails, bypasses the throttle or is partly sent twice', (t) => {
   const judge = (outcome, sentBytes) => judgeUpload({ sizeBytes: 100, outcome, sentBytes })
   t.deepEqual(judge(100, 110), [])
   t.deepEqual(judge('TIMEOUT', 110), ['the upload ended with TIMEOUT'])

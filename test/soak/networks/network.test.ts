@@ -3,7 +3,7 @@
 import test from 'ava'
 import { toSystemPath } from './network.ts'
 
-test('the commands of npm packages do not hide those of the system, such as nft', (t) => {
+test('toSystemPath() removes node_modules/.bin from PATH, so npm packages cannot shadow nft', (t) => {
   const path = '/app/node_modules/.bin:/node_modules/.bin:/opt/bin:/usr/bin'
   t.is(toSystemPath(path), '/opt/bin:/usr/bin:/usr/sbin')
 })

@@ -12,14 +12,14 @@ function historyOf(tookMs = () => 250) {
   return { round: began, began, ended, ran: [...ended], failed: [] }
 }
 
-test('a run has each possible pair of values, and each row can be replayed from its words', (t) => {
+test('chooseRows() covers every pair of parameter values, and parseRow() reverses formatRow()', (t) => {
   const rows = chooseRows(seededRandom(1), 1)
   t.deepEqual(...[rows, listRows()].map((some) => [...new Set(some.flatMap(listPairs))].sort()))
   t.deepEqual(rows.map(formatRow).map(parseRow), rows)
   t.throws(() => parseRow('call nothing'), { message: /no value "nothing"/ })
 })
 
-test('the checker finds failed, lost, repeated and reordered work', (t) => {
+test('check() reports failed, lost, repeated and reordered work items', (t) => {
   const missesAfter = (plant) => {
     const history = historyOf()
     plant(history)
@@ -49,14 +49,14 @@ test('the checker finds failed, lost, repeated and reordered work', (t) => {
   )
 })
 
-test('the checker tells a growing backlog from a steady one', (t) => {
+test('isGrowing() is true for a growing backlog, and false for a steady one', (t) => {
   t.deepEqual(
     [historyOf(), historyOf((id) => 20 * id)].map((history) => isGrowing(history, 1)),
     [false, true],
   )
 })
 
-test('the capacity is the rate of finished items, not of begun ones', (t) => {
+test('measureRate() counts finished items, not started ones', (t) => {
   const halved = historyOf((id) => 100 * id)
   t.is(measureRate(halved, 1, { fromMs: 1000, untilMs: 3000 }), 5)
 })

@@ -16,13 +16,13 @@ async function faultsOf(idempotent: boolean, counts: Counts): Promise<string[]> 
   return faults
 }
 
-test('V3: while workers crash and are cut off, no job runs twice, and each one that may have run is unknown', async (t) => {
+test('V3: under crashes and partitions no call runs twice, and a failed one that may have run is "unknown"', async (t) => {
   const counts = { done: 0, unknown: 0, again: 0 }
   t.deepEqual(await faultsOf(false, counts), [])
   t.true(counts.done > 1000 * SEEDS && counts.unknown > 5 * SEEDS, JSON.stringify(counts))
 })
 
-test('V3: while workers crash and are cut off, no idempotent job is lost', async (t) => {
+test('V3: no idempotent call is lost while workers crash or are partitioned', async (t) => {
   const counts = { done: 0, unknown: 0, again: 0 }
   t.deepEqual(await faultsOf(true, counts), [])
   t.true(counts.done > 1000 * SEEDS && counts.again > 0, JSON.stringify(counts))

@@ -8,19 +8,19 @@ import { play, SCENARIOS } from './run.ts'
 import { SlowDisk } from './slow-disk.ts'
 
 for (const only of Object.keys(SCENARIOS))
-  test(`the scenario ${only} loses no work in silence`, async (t) => {
+  test(`the slowness scenario ${only} loses no work without reporting it`, async (t) => {
     t.deepEqual((await play({ seed: 2, only })).findings, [])
   })
 
 for (const role of ['client', 'member'])
   for (const fault of Object.keys(FAULTS))
-    test(`L10: a ${role} with turns of 1 s notices within 25 s that a peer is ${fault}`, async (t) => {
+    test(`L10: a ${role} with event loop turns of 1 s detects a ${fault} peer within 25 s`, async (t) => {
       const { findings } = await withSeed(1, (run) => failBesideBusy(run, { role, fault, turnsMs: [1000] }))
       t.deepEqual(findings, [])
     })
 
 for (const when of ['before', 'after'])
-  test(`P5: a lock that is taken ${when} commits slow down to 2.3 s holds`, async (t) => {
+  test(`P5: a lock acquired ${when} store commits slow down to 2.3 s is still held after 90 s`, async (t) => {
     const disk = new SlowDisk()
     const { sim, storeOf } = await scene(t, { wrapStore: disk.wrap })
     Object.assign(disk, { sim, syncMs: when === 'after' ? 2300 : 0 })
@@ -32,7 +32,7 @@ for (const when of ['before', 'after'])
     disk.syncMs = 0
   })
 
-test('a crashed runner is replaced within the default ttl once the disk has recovered', async (t) => {
+test('a crashed job runner is replaced within the default lock ttl once a slow disk has recovered', async (t) => {
   const disk = new SlowDisk()
   const { sim } = await scene(t, {
     nodes: ['a', 'b', 'c'],

@@ -53,37 +53,68 @@ const ALLOWED = {
     watch(1, 4),
     watch(undefined, 4).map((entry) => ({ ...entry, id: 'late' })),
   ],
-  'a batch in any order': [add([1, 4], 1, 13), add([1, 5], 3, 3), add([2, 3], 9, 12), watch(13)],
-  'an unknown increment that never happens': [ONE, add([3, 4], 3, UNKNOWN), get([5, 6], 1)],
-  'an unknown increment that happens after later ones': [add([0, 0], 3, UNKNOWN), ONE, get([5, 6], 4)],
-  'a key that only an unknown increment can have made': [add([1, 2], 1, UNKNOWN), touch([3, 4], 50, true)],
+  'concurrent increments that are applied in any order': [
+    add([1, 4], 1, 13),
+    add([1, 5], 3, 3),
+    add([2, 3], 9, 12),
+    watch(13),
+  ],
+  'an increment with unknown outcome that is never applied': [ONE, add([3, 4], 3, UNKNOWN), get([5, 6], 1)],
+  'an increment with unknown outcome that is applied after later ones': [
+    add([0, 0], 3, UNKNOWN),
+    ONE,
+    get([5, 6], 4),
+  ],
+  'a key that only an increment with unknown outcome can have created': [
+    add([1, 2], 1, UNKNOWN),
+    touch([3, 4], 50, true),
+  ],
   'an increment of a value that was put': [ONE, put([3, 4], 3), add([5, 6], 9, 12)],
-  'an increment that makes a deleted key again': [ONE, remove([3, 6]), add([4, 5], 3, 3)],
-  'a new window after an expiry': [MORTAL, add([300, 301], 3, 3, { ttl: 500 }), get([400, 401], 3, 400)],
-  'an increment that leaves the lifetime': [
+  'an increment that recreates a deleted key': [ONE, remove([3, 6]), add([4, 5], 3, 3)],
+  'an increment that restarts an expired counter with a new TTL': [
+    MORTAL,
+    add([300, 301], 3, 3, { ttl: 500 }),
+    get([400, 401], 3, 400),
+  ],
+  'an increment that leaves an existing TTL unchanged': [
     MORTAL,
     add([99, 100], 3, 4, { ttl: 900 }),
     get([101, 102], 4, 100),
   ],
-  'a touch that extends a lifetime': [MORTAL, touch([100, 101], 500, true), get([400, 401], 1, 200)],
-  'a touch that ends a permanent key': [ONE, touch([3, 4], 50, true), get([100, 101]), final()],
-  'a touch that misses an expired key': [MORTAL, touch([300, 301], 500, false), get([302, 303])],
-  'a touch before a put at the same time': [ONE, touch([3, 6], 50, true), put([4, 5], 3), get([99, 100], 3)],
-  'an unknown touch that happens late': [ONE, touch([3, 4], 50, UNKNOWN), get([99, 100], 1), get([200, 201])],
-  'many unknown calls that all happen': [ONE, OUTAGE, get([5, 6], ALL, 105), get([900, 901])],
+  'a touch that extends a TTL': [MORTAL, touch([100, 101], 500, true), get([400, 401], 1, 200)],
+  'a touch that makes a permanent key expire': [ONE, touch([3, 4], 50, true), get([100, 101]), final()],
+  'a touch that returns false for an expired key': [MORTAL, touch([300, 301], 500, false), get([302, 303])],
+  'a touch whose TTL is removed by a concurrent put': [
+    ONE,
+    touch([3, 6], 50, true),
+    put([4, 5], 3),
+    get([99, 100], 3),
+  ],
+  'a touch with unknown outcome that is applied late': [
+    ONE,
+    touch([3, 4], 50, UNKNOWN),
+    get([99, 100], 1),
+    get([200, 201]),
+  ],
+  'many operations with unknown outcome that are all applied': [
+    ONE,
+    OUTAGE,
+    get([5, 6], ALL, 105),
+    get([900, 901]),
+  ],
 }
 
 const FOUND = {
   order: {
     'two increments that began from one value': [ONE, add([3, 6], 3, 4), add([4, 5], 9, 10)],
-    'two increments with the value of their batch': [add([1, 4], 1, 4), add([2, 3], 3, 4)],
+    'two concurrent increments that both return the final sum': [add([1, 4], 1, 4), add([2, 3], 3, 4)],
     'an increment that is ordered before an earlier one': [add([1, 2], 1, 4), add([3, 4], 3, 3)],
     'a read that lacks a confirmed increment': [ONE, add([3, 4], 3, 4), get([5, 6], 1)],
     'an increment that is lost at the end': [ONE, add([3, 4], 3, 4), final({ key, count: 1, revision: 1 })],
     'a counter that is absent at the end': [ONE, final()],
     'an increment that ignores a put': [ONE, put([3, 4], 3), add([5, 6], 9, 10)],
     'an increment that ignores a deletion': [ONE, remove([3, 4]), add([5, 6], 3, 4)],
-    'an unknown increment that is read again after a deletion': [
+    'an increment with unknown outcome that reappears after a deletion': [
       add([1, 2], 1, UNKNOWN),
       get([3, 4], 1),
       remove([5, 6]),
@@ -95,46 +126,60 @@ const FOUND = {
       remove([4, 5]),
       get([7, 8], 1, 88),
     ],
-    'an unknown touch that brings back a deleted key': [
+    'a touch with unknown outcome that brings back a deleted key': [
       ONE,
       touch([3, 4], 90, UNKNOWN),
       remove([5, 6]),
       get([7, 8], 1, 88),
     ],
     'a touch that undoes an increment': [ONE, touch([3, 6], 90, true), add([4, 5], 3, 4), get([7, 8], 1, 88)],
-    'a touch that misses a key that exists': [ONE, touch([3, 4], 50, false)],
-    'a touch that finds a key that nobody made': [touch([3, 4], 50, true)],
-    'a lost increment among many unknown calls': [ONE, OUTAGE, get([5, 6], 4), get([7, 8], 1)],
+    'a touch that returns false for a key that exists': [ONE, touch([3, 4], 50, false)],
+    'a touch that returns true for a key that was never created': [touch([3, 4], 50, true)],
+    'a lost increment among many operations with unknown outcome': [
+      ONE,
+      OUTAGE,
+      get([5, 6], 4),
+      get([7, 8], 1),
+    ],
   },
   lifetime: {
-    'an increment that renews a lifetime': [
+    'an increment that renews an existing TTL': [
       MORTAL,
       add([99, 100], 3, 4, { ttl: 200 }),
       get([101, 102], 4, 199),
     ],
     'an increment that makes a key permanent': [MORTAL, add([3, 4], 3, 4), get([5, 6], 4)],
-    'an increment that gives a permanent key a lifetime': [
-      ONE,
-      add([3, 4], 3, 4, { ttl: 9 }),
-      get([5, 6], 4, 8),
-    ],
-    'a batch with the lifetime of its second increment': [
+    'an increment that gives a permanent key a TTL': [ONE, add([3, 4], 3, 4, { ttl: 9 }), get([5, 6], 4, 8)],
+    'a new counter that gets the TTL of its second increment': [
       MORTAL,
       add([1, 2], 3, 4, { ttl: 900 }),
       get([101, 102], 4, 800),
     ],
     'an increment of an expired value': [MORTAL, add([300, 301], 3, 4)],
-    'a window that begins early': [MORTAL, add([100, 101], 3, 3)],
+    'a counter that restarts before its TTL has expired': [MORTAL, add([100, 101], 3, 3)],
     'a touch that brings back an expired key': [MORTAL, touch([300, 301], 500, true)],
-    'a touch that gives no new lifetime': [MORTAL, touch([100, 101], 500, true), get([300, 301])],
+    'a successful touch that does not extend the TTL': [
+      MORTAL,
+      touch([100, 101], 500, true),
+      get([300, 301]),
+    ],
     'a touch that leaves a key permanent': [ONE, touch([3, 4], 500, true), get([5, 6], 1)],
-    'a refused touch that happens': [MORTAL, touch([100, 101], 500, NOT_SENT), get([300, 301], 1, 300)],
+    'a touch that is applied although it failed as "not-sent"': [
+      MORTAL,
+      touch([100, 101], 500, NOT_SENT),
+      get([300, 301], 1, 300),
+    ],
   },
   twice: {
-    'an unknown increment that is added twice': [add([1, 2], 1, UNKNOWN), watch(2)],
-    'an unknown increment that a watch sees again': [add([1, 2], 1, UNKNOWN), watch(1, undefined, 1)],
+    'an increment with unknown outcome that is added twice': [add([1, 2], 1, UNKNOWN), watch(2)],
+    'an increment with unknown outcome that a watch sees twice': [
+      add([1, 2], 1, UNKNOWN),
+      watch(1, undefined, 1),
+    ],
   },
-  denied: { 'an increment that happened after "not sent"': [add([1, 2], 1, NOT_SENT), watch(1)] },
+  denied: {
+    'an increment that is applied although it failed as "not-sent"': [add([1, 2], 1, NOT_SENT), watch(1)],
+  },
   invented: { 'a value that is no sum of increments': [ONE, watch(1, 4)] },
   fence: {
     'an increment under a lock that has a later holder': [
@@ -148,10 +193,10 @@ const FOUND = {
 }
 
 for (const [title, parts] of Object.entries(ALLOWED))
-  test(`the checker of counters allows ${title}`, (t) => t.deepEqual(check(parts.flat()), []))
+  test(`the counter history checker accepts ${title}`, (t) => t.deepEqual(check(parts.flat()), []))
 
 for (const [kind, cases] of Object.entries(FOUND))
   for (const [title, parts] of Object.entries(cases))
-    test(`the checker of counters finds ${title}`, (t) => {
+    test(`the counter history checker reports ${title}`, (t) => {
       t.deepEqual([...new Set(check(parts.flat()).map((finding) => finding.kind))], [kind])
     })

@@ -10,9 +10,12 @@ import { proveReal } from './real.ts'
 const SKIPS = { lmdb: () => false, etcd: skipsWithoutEtcd, pgbouncer: skipsWithoutPgBouncer }
 
 for (const [engine, skips] of Object.entries(SKIPS))
-  test.serial(`five processes on ${engine} keep the promises of the store under all faults`, async (t) => {
-    if (skips(t)) return
-    const plan = { seed: 1, paceMs: 150, hasCounters: false }
-    const { findings, shortfalls } = await proveReal(engine, plan, temporaryFolder(t))
-    t.deepEqual([...findings.map(({ kind, text }) => `${kind}: ${text}`), ...shortfalls], [])
-  })
+  test.serial(
+    `the store on ${engine} stays consistent for five real processes under each injected fault`,
+    async (t) => {
+      if (skips(t)) return
+      const plan = { seed: 1, paceMs: 150, hasCounters: false }
+      const { findings, shortfalls } = await proveReal(engine, plan, temporaryFolder(t))
+      t.deepEqual([...findings.map(({ kind, text }) => `${kind}: ${text}`), ...shortfalls], [])
+    },
+  )

@@ -34,12 +34,12 @@ async function start(t, store) {
 }
 
 const PROOFS = Object.entries({
-  'the promises of the store': proveRestore,
+  'consistency guarantees': proveRestore,
   lifetimes: proveRestoredLifetimes,
 })
 
 for (const [what, prove] of PROOFS)
-  test.serial(`a folder that is put back keeps ${what}`, async (t) => {
+  test.serial(`restoring a copy of the LMDB folder preserves the keys' ${what}`, async (t) => {
     const folder = temporaryFolder(t)
     const [dir, copy] = [join(folder, 'store'), join(folder, 'copy')]
     const site = await start(t, { dir })
@@ -55,7 +55,7 @@ for (const [what, prove] of PROOFS)
 for (const [what, prove] of PROOFS)
   for (const bumps of [0, 30])
     test.serial(
-      `a snapshot of etcd under running members, and ${bumps} writes of others: ${what}`,
+      `a live etcd snapshot restore, then ${bumps} unrelated writes, preserves the keys' ${what}`,
       async (t) => {
         if (skipsWithoutEtcd(t)) return
         const cluster = await EtcdCluster.start(t, { size: 1 })
@@ -104,12 +104,15 @@ for (const [what, prove] of PROOFS)
     for (const isPooled of [false, true]) {
       // Lifetimes take 10 s, so each restore and each route has them once.
       if (prove === proveRestoredLifetimes && isPooled !== (backupOf === dumpOf)) continue
-      test.serial(`${how} ${isPooled ? 'behind PgBouncer' : 'of PostgreSQL'} keeps ${what}`, async (t) => {
-        if ((isPooled ? skipsWithoutPgBouncer : skipsWithoutPostgres)(t)) return
-        const server = await PostgresServer.start(t)
-        const address = await TcpProxy.start(t, server.port)
-        const { port } = isPooled ? await PgBouncer.start(t, server, address.port) : address
-        const site = await start(t, postgresStore({ url: server.urlAt(port) }))
-        t.deepEqual(await prove({ ...site, ...backupOf(t, server, address) }), [])
-      })
+      test.serial(
+        `${how} ${isPooled ? 'behind PgBouncer' : 'of PostgreSQL'} preserves the keys' ${what}`,
+        async (t) => {
+          if ((isPooled ? skipsWithoutPgBouncer : skipsWithoutPostgres)(t)) return
+          const server = await PostgresServer.start(t)
+          const address = await TcpProxy.start(t, server.port)
+          const { port } = isPooled ? await PgBouncer.start(t, server, address.port) : address
+          const site = await start(t, postgresStore({ url: server.urlAt(port) }))
+          t.deepEqual(await prove({ ...site, ...backupOf(t, server, address) }), [])
+        },
+      )
     }

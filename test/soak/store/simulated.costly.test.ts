@@ -7,15 +7,18 @@ import { proveSimulated } from './simulated.ts'
 import { judge } from './verdict.ts'
 
 for (const seed of IS_QUICK ? [1] : [1, 2])
-  test.serial(`a simulated store keeps its promises under all faults, with seed ${seed}`, async (t) => {
-    const { findings, shortfalls, work } = await proveSimulated({ seed, paceMs: 400 })
-    t.deepEqual({ findings, shortfalls }, { findings: [], shortfalls: [] })
-    t.true(work['increments in a batch with another party'] > 0)
-    t.true(work['touches that found their key'] > 0)
-  })
+  test.serial(
+    `a simulated store stays consistent under all injected faults, with seed ${seed}`,
+    async (t) => {
+      const { findings, shortfalls, work } = await proveSimulated({ seed, paceMs: 400 })
+      t.deepEqual({ findings, shortfalls }, { findings: [], shortfalls: [] })
+      t.true(work['increments in a batch with another party'] > 0)
+      t.true(work['touches that found their key'] > 0)
+    },
+  )
 
 for (const [plant, { finds }] of Object.entries(PLANTS))
-  longTest(`the proof of the store finds the planted fault ${plant}`, async (t) => {
+  longTest(`the store soak run detects the injected bug ${plant}`, async (t) => {
     const { findings } = await proveSimulated({
       seed: 1,
       paceMs: 200,
@@ -30,7 +33,7 @@ for (const [plant, { finds }] of Object.entries(PLANTS))
     )
   })
 
-test('a run without work and without its faults proves nothing', (t) => {
+test('judge() reports shortfalls for a run without writes and without its planned fault', (t) => {
   const { findings, shortfalls } = judge([], ['server killed'])
   t.deepEqual(findings, [])
   t.true(shortfalls.includes('0 of 100 confirmed writes'))
@@ -39,7 +42,7 @@ test('a run without work and without its faults proves nothing', (t) => {
   t.true(shortfalls.includes('"server killed" did not happen'))
 })
 
-test('a cut that its victim gets around fails the run', (t) => {
+test('judge() reports a node that still reached the store while it should have been partitioned', (t) => {
   const { shortfalls } = judge(
     [
       { type: 'begin', id: 'get', atMs: 500, party: 'delta', request: { kind: 'get', key: 'x' } },

@@ -36,20 +36,20 @@ async function start(t, change = () => ({})) {
 const RESTORES = {
   'while its members are down': ({ disk, restart }) => restart(() => disk.restore()),
   'under running members': ({ disk, sim }) => sim.sleep(DOWN_MS).then(() => disk.restore()),
-  'and written past its old revision before a member looks': async ({ disk, sim }) => {
+  'and written past its old revision before a member notices': async ({ disk, sim }) => {
     await sim.sleep(DOWN_MS)
     await disk.restore(100)
   },
 }
 
 for (const [how, restore] of Object.entries(RESTORES))
-  test.serial(`a store that is restored ${how} keeps its promises`, async (t) => {
+  test.serial(`a store that is restored ${how} keeps its consistency guarantees`, async (t) => {
     const scene = await start(t)
     t.deepEqual(await scene.prove(() => restore(scene)), [])
   })
 
 for (const [how, restore] of Object.entries(RESTORES))
-  test.serial(`a store that is restored ${how} keeps lifetimes`, async (t) => {
+  test.serial(`a store that is restored ${how} keeps the TTLs of its keys`, async (t) => {
     const scene = await start(t)
     t.deepEqual(await scene.prove(() => restore(scene), proveRestoredLifetimes), [])
   })
@@ -74,7 +74,7 @@ for (const { finds, change } of [
   PLANTS['ignored-ttl'],
   PLANTS['no-sweep'],
 ])
-  test.serial(`the proof of restored lifetimes finds a planted fault of the kind "${finds}"`, async (t) => {
+  test.serial(`proveRestoredLifetimes() detects an injected expiry bug of the kind "${finds}"`, async (t) => {
     const { disk, restart, prove } = await start(t, change)
     const findings = await prove(() => restart(() => disk.restore()), proveRestoredLifetimes)
     t.true(
@@ -99,13 +99,13 @@ function denyRestores(engine) {
   }
 }
 
-test.serial('the proof of restores finds the planted fault', async (t) => {
+test.serial('proveRestore() reports watch and token violations if the engine hides a restore', async (t) => {
   const { disk, restart, prove } = await start(t, denyRestores)
   const findings = await prove(() => restart(() => disk.restore()))
   t.deepEqual([...new Set(findings.map(({ kind }) => kind))], ['watch', 'token'])
 })
 
-test.serial('a restart and an import neither reset a watch nor end a lock', async (t) => {
+test.serial('a store restart and store.import() neither reset a watch nor release a lock', async (t) => {
   const { stores, restart, run } = await start(t)
   const [store] = stores
   const copy = new Copy(stores[2])
@@ -123,114 +123,129 @@ test.serial('a restart and an import neither reset a watch nor end a lock', asyn
   t.like(copy, { resets: 1, values: { 'flags/before': 1, 'flags/after': 2 } })
 })
 
-test.serial('an old holder cannot write under a later lock that has the same revision', async (t) => {
-  const { disk, stores, restart, run } = await start(t)
-  const [store, other] = stores
-  const ownerRevision = async () =>
-    (await disk.source.connect('').read({ from: 'o/leader', limit: 1 })).entries[0].revision
-  await run(async () => {
-    await store.put('a', 1)
-    disk.backUp()
-    await restart()
-    const work = async (lock) => {
-      const revision = await ownerRevision()
-      await restart(() => disk.restore())
-      await other.lock('leader', async () => {
-        t.is(await ownerRevision(), revision)
-        await t.throwsAsync(store.put('a', 2, { lock }), { code: 'LOCK_LOST' })
-      })
-    }
-    await store.lock('leader', work, { ttl: 600_000 })
-  })
-})
+test.serial(
+  'after a restore, a former lock holder gets LOCK_LOST even if the new lock has the same revision',
+  async (t) => {
+    const { disk, stores, restart, run } = await start(t)
+    const [store, other] = stores
+    const ownerRevision = async () =>
+      (await disk.source.connect('').read({ from: 'o/leader', limit: 1 })).entries[0].revision
+    await run(async () => {
+      await store.put('a', 1)
+      disk.backUp()
+      await restart()
+      const work = async (lock) => {
+        const revision = await ownerRevision()
+        await restart(() => disk.restore())
+        await other.lock('leader', async () => {
+          t.is(await ownerRevision(), revision)
+          await t.throwsAsync(store.put('a', 2, { lock }), { code: 'LOCK_LOST' })
+        })
+      }
+      await store.lock('leader', work, { ttl: 600_000 })
+    })
+  },
+)
 
-test.serial('a full store opens for reads, and raises its tokens before the first lock', async (t) => {
-  const { disk, stores, restart, run } = await start(t)
-  const [store] = stores
-  const tokenOf = () => store.lock('x', ({ token }) => token)
-  await run(async () => {
-    await store.put('a', 1)
-    disk.backUp()
-    await restart()
-    const before = await tokenOf()
-    disk.isFull = true
-    await restart(() => disk.restore())
-    t.like(await store.get('a'), { value: 1 })
-    await t.throwsAsync(tokenOf(), { code: 'STORE_FAILED' })
-    disk.isFull = false
-    t.true((await tokenOf()) > before)
-  })
-})
+test.serial(
+  'a store restored on a full disk serves reads, and grants locks only once it can raise its tokens',
+  async (t) => {
+    const { disk, stores, restart, run } = await start(t)
+    const [store] = stores
+    const tokenOf = () => store.lock('x', ({ token }) => token)
+    await run(async () => {
+      await store.put('a', 1)
+      disk.backUp()
+      await restart()
+      const before = await tokenOf()
+      disk.isFull = true
+      await restart(() => disk.restore())
+      t.like(await store.get('a'), { value: 1 })
+      await t.throwsAsync(tokenOf(), { code: 'STORE_FAILED' })
+      disk.isFull = false
+      t.true((await tokenOf()) > before)
+    })
+  },
+)
 
 for (const [how, restore] of Object.entries(RESTORES).slice(0, 2))
-  test.serial(`an update runs again when the store is restored ${how}, at the same revision`, async (t) => {
-    const scene = await start(t)
-    const [other, , store] = scene.stores
-    const seen: string[] = []
-    await scene.run(async () => {
-      let lost = await other.put('a', 'first')
-      scene.disk.backUp()
-      for (let count = 0; count < 6; count++) lost = await other.put('a', 'lost')
-      const change = async (value) => {
-        if (seen.push(value) === 1) {
-          await restore(scene)
-          await scene.sim.sleep(REJOIN_MS)
-          let revision = 0
-          while (revision < lost.revision) revision = (await other.put('a', 'confirmed')).revision
-          t.is(revision, lost.revision)
+  test.serial(
+    `store.update() runs again if the store is restored ${how}, even at the same revision`,
+    async (t) => {
+      const scene = await start(t)
+      const [other, , store] = scene.stores
+      const seen: string[] = []
+      await scene.run(async () => {
+        let lost = await other.put('a', 'first')
+        scene.disk.backUp()
+        for (let count = 0; count < 6; count++) lost = await other.put('a', 'lost')
+        const change = async (value) => {
+          if (seen.push(value) === 1) {
+            await restore(scene)
+            await scene.sim.sleep(REJOIN_MS)
+            let revision = 0
+            while (revision < lost.revision) revision = (await other.put('a', 'confirmed')).revision
+            t.is(revision, lost.revision)
+          }
+          return `${value}, changed`
         }
-        return `${value}, changed`
-      }
-      await store.update('a', change, { deadline: 60_000 })
-      t.like(await other.get('a'), { value: 'confirmed, changed' })
-    })
-    t.deepEqual(seen, ['lost', 'confirmed'])
-  })
-
-test.serial('a restart does not make an update run again', async (t) => {
-  const { stores, restart, run } = await start(t)
-  let runs = 0
-  await run(async () => {
-    await stores[0].put('a', 0)
-    await stores[0].update('a', () => restart().then(() => ++runs), { deadline: 60_000 })
-  })
-  t.is(runs, 1)
-})
-
-test.serial('a member that was cut off since before the backup keeps the promises', async (t) => {
-  let [engines, isCut] = [0, false]
-  const reach = (): void => {
-    if (isCut) throw unavailable('it is cut off')
-  }
-  const cuttable = (engine) => ({
-    read: async (range, ms) => reach() ?? engine.read(range, ms),
-    commit: async (transaction, ms) => reach() ?? engine.commit(transaction, ms),
-    async *follow(after, signal) {
-      for await (const item of engine.follow(after, signal)) yield reach() ?? item
+        await store.update('a', change, { deadline: 60_000 })
+        t.like(await other.get('a'), { value: 'confirmed, changed' })
+      })
+      t.deepEqual(seen, ['lost', 'confirmed'])
     },
-  })
-  const { sim, disk, run } = await start(t, (engine) => (engines++ === 0 ? cuttable(engine) : {}))
-  const { store } = sim.node('c')
-  const copy = new Copy(store)
-  const tokenOf = () => store.lock('x', ({ token }) => token)
-  await run(async () => {
-    await sim.sleep(REJOIN_MS)
-    isCut = true
-    await sim.sleep(REJOIN_MS)
-    await store.put('flags/kept', 1)
-    disk.backUp()
-    await tokenOf()
-    const highest = await tokenOf()
-    await store.put('flags/lost', 1)
-    await copy.readUntil('flags/lost')
-    await sim.stop('b')
-    await disk.restore()
-    isCut = false
-    await sim.sleep(REJOIN_MS)
-    const token = await tokenOf()
-    for (let count = 0; count < 10; count++) await store.put('other', count)
-    await store.put('flags/last', 1)
-    await copy.readUntil('flags/last')
-    t.deepEqual([token > highest, Object.keys(copy.values)], [true, ['flags/kept', 'flags/last']])
-  })
-})
+  )
+
+test.serial(
+  'store.update() does not run its callback again after a plain restart of the store',
+  async (t) => {
+    const { stores, restart, run } = await start(t)
+    let runs = 0
+    await run(async () => {
+      await stores[0].put('a', 0)
+      await stores[0].update('a', () => restart().then(() => ++runs), { deadline: 60_000 })
+    })
+    t.is(runs, 1)
+  },
+)
+
+test.serial(
+  'a member disconnected since before the backup detects a restore: tokens rise, watches drop lost keys',
+  async (t) => {
+    let [engines, isCut] = [0, false]
+    const reach = (): void => {
+      if (isCut) throw unavailable('it is cut off')
+    }
+    const cuttable = (engine) => ({
+      read: async (range, ms) => reach() ?? engine.read(range, ms),
+      commit: async (transaction, ms) => reach() ?? engine.commit(transaction, ms),
+      async *follow(after, signal) {
+        for await (const item of engine.follow(after, signal)) yield reach() ?? item
+      },
+    })
+    const { sim, disk, run } = await start(t, (engine) => (engines++ === 0 ? cuttable(engine) : {}))
+    const { store } = sim.node('c')
+    const copy = new Copy(store)
+    const tokenOf = () => store.lock('x', ({ token }) => token)
+    await run(async () => {
+      await sim.sleep(REJOIN_MS)
+      isCut = true
+      await sim.sleep(REJOIN_MS)
+      await store.put('flags/kept', 1)
+      disk.backUp()
+      await tokenOf()
+      const highest = await tokenOf()
+      await store.put('flags/lost', 1)
+      await copy.readUntil('flags/lost')
+      await sim.stop('b')
+      await disk.restore()
+      isCut = false
+      await sim.sleep(REJOIN_MS)
+      const token = await tokenOf()
+      for (let count = 0; count < 10; count++) await store.put('other', count)
+      await store.put('flags/last', 1)
+      await copy.readUntil('flags/last')
+      t.deepEqual([token > highest, Object.keys(copy.values)], [true, ['flags/kept', 'flags/last']])
+    })
+  },
+)

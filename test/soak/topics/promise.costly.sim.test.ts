@@ -23,12 +23,12 @@ async function failures(scenario: Scenario, attach: (node: Node) => Tested, coun
 
 for (const [title, scenario] of Object.entries(SCENARIOS)) {
   const declare = scenario.hasCrash ? test : longTest
-  declare(`T2, T3: everything or a gap, for who subscribes ${title}`, async (t) => {
+  declare(`T2, T3: each message arrives or is reported as a gap if a node subscribes ${title}`, async (t) => {
     t.deepEqual(await failures(scenario, (node) => node), [])
   })
 }
 
-longTest('50 subscribers that join at once get everything', async (t) => {
+longTest('50 subscribers that join at once each receive every message', async (t) => {
   t.deepEqual(
     await failures(
       { keep: 1000, late: 50, calmAtMs: 5000, isWhole: true },
@@ -39,7 +39,7 @@ longTest('50 subscribers that join at once get everything', async (t) => {
   )
 })
 
-longTest('messages that are only sent break the promise in each scenario', async (t) => {
+longTest('the topic checker fails each scenario if messages are sent without recovery', async (t) => {
   for (const [title, scenario] of Object.entries(SCENARIOS))
     t.is((await failures(scenario, plain, 1)).length, 1, title)
 })

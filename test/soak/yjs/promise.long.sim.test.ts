@@ -19,12 +19,12 @@ async function failures(scenario: Scenario, share?: Share, count = SEEDS): Promi
 }
 
 for (const [title, scenario] of Object.entries(SCENARIOS)) {
-  test(`all documents are equal and confirmed changes are there after ${title}`, async (t) => {
+  test(`all Yjs documents converge and keep every confirmed change after ${title}`, async (t) => {
     t.deepEqual(await failures(scenario), [])
   })
 }
 
-test('documents that only broadcast their changes differ after each scenario', async (t) => {
+test('the Yjs checker fails each scenario if documents only broadcast their changes', async (t) => {
   for (const [title, scenario] of Object.entries(SCENARIOS))
     t.is((await failures(scenario, broadcasted, 1)).length, 1, title)
 })
