@@ -41,7 +41,7 @@ function hasTest(file: string, title: string): boolean {
   return ["'", '"', '`'].some((quote) => source.includes(`${quote}${title}${quote}`))
 }
 
-test('the list of tests quotes each "cannot" of the security reference', (t) => {
+test('test/hostile/README.md quotes each claim in security.md about what an attacker cannot do', (t) => {
   const table = parseTable(read('docs/reference/security.md').split('## What an attacker can do')[1])
   t.deepEqual(
     readSections().map(({ who, cannot }) => [who, cannot]),
@@ -49,7 +49,7 @@ test('the list of tests quotes each "cannot" of the security reference', (t) => 
   )
 })
 
-test('each "cannot" has tests, and each of them exists', (t) => {
+test('test/hostile/README.md lists tests for each security claim, and all of them exist', (t) => {
   for (const { who, rows } of readSections()) {
     t.not(rows.length, 0, who)
     t.deepEqual(

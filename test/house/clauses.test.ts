@@ -19,7 +19,7 @@ function unknown(clauses: readonly string[]): readonly string[] {
   return clauses.filter((clause) => !defined.has(clause))
 }
 
-test('each clause that the name of a test begins with is defined, in docs/ or beside the code', (t) => {
+test('each rule number (such as B12) in a test title, vector or mutant is defined in docs/ or src/', (t) => {
   const titles = pathsUnder('test', '.test.ts').flatMap((path) => [
     ...readFileSync(path, 'utf8').matchAll(/^ *(?:test(?:\.serial)?\()?['`]((?:[A-Z]\d+(?:, )?)+): /gm),
   ])
@@ -29,13 +29,13 @@ test('each clause that the name of a test begins with is defined, in docs/ or be
   t.deepEqual(unknown(MUTANTS.flatMap(({ clause }) => clause ?? [])), [])
 })
 
-test('docs/reference/protocol.md refers only to clauses that it has', (t) => {
+test('each rule number that docs/reference/protocol.md mentions is defined', (t) => {
   const named = [...page.matchAll(/\b[BCJKLMORSUX]\d{1,2}\b/g)].map(([clause]) => clause)
   t.true(named.length > 100)
   t.deepEqual(unknown(named), [])
 })
 
-test('no number of a clause is defined in two places', (t) => {
+test('no rule number (such as B12) is defined twice in the documentation', (t) => {
   const doubles = definitions.filter((one) =>
     definitions.some((other) => other !== one && other.clause === one.clause),
   )

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import test from 'ava'
 
 for (const file of readdirSync('fuzz/targets')) {
-  test(`the fuzz target ${file} passes with its first inputs, whole and cut short`, async (t) => {
+  test(`the fuzz target ${file} does not throw on its seed inputs, whole or truncated`, async (t) => {
     const { parser, seeds, fuzz, maxBytes } = await import(pathToFileURL(`fuzz/targets/${file}`).href)
     for (const source of parser) t.true(existsSync(`src/${source}`), source)
     const inputs = seeds().map((seed) => Buffer.from(seed.subarray(0, maxBytes)))

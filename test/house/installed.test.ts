@@ -33,16 +33,16 @@ async function checkoutWith(t, names, changes = {}) {
 
 const ALL = ['library', 'compiler', 'compiler-linux']
 
-test("the user's own npm ci is not repeated", async (t) => {
+test('isInstalled() accepts a complete npm ci, for both the product and the build tools', async (t) => {
   t.deepEqual((await checkoutWith(t, ALL)).serves(), ['product', 'tools'])
 })
 
-test('an install without the tools of this system runs the product, and cannot build it', async (t) => {
+test("isInstalled() accepts the product but not the tools if this platform's dev packages are missing", async (t) => {
   t.deepEqual((await checkoutWith(t, ['library'])).serves(), ['product'])
   t.deepEqual((await checkoutWith(t, ALL)).serves({ platform: 'win32', arch: 'x64' }), ['product'])
 })
 
-test('a changed lock file, a deleted package and an interrupted install need a new install', async (t) => {
+test('isInstalled() is false after a lock file change, a deleted package or an interrupted install', async (t) => {
   const newer = { 'node_modules/library': { version: '2', integrity: 'b' } }
   t.deepEqual((await checkoutWith(t, ALL, newer)).serves(), [])
   for (const path of ['library', '.package-lock.json']) {

@@ -6,15 +6,15 @@ import { linesOf, readSources, sourceFile } from './source-file.ts'
 
 const sources = readSources('src')
 
-test('every import in src follows the layers', (t) => {
+test('every import in src obeys the layering rules', (t) => {
   t.deepEqual(linesOf(checkLayers(sources)), [])
 })
 
-test('no files of src import each other in a circle, not even for types', (t) => {
+test('src has no circular imports between files, not even for types', (t) => {
   t.deepEqual(findCircles(sources), [])
 })
 
-test('L28: no feature decides from the last problem of a link whether a process has ended', (t) => {
+test("L28: no feature or integration reads a link's problem.reason to decide that a process has ended", (t) => {
   const isAboveNode = ({ path }) => /^src\/(features|integrations)\//.test(path)
   const readers = sources.filter(isAboveNode).filter(({ code }) => /\bproblem\??\.reason\b/.test(code))
   t.deepEqual(
@@ -23,7 +23,7 @@ test('L28: no feature decides from the last problem of a link whether a process 
   )
 })
 
-test('the subfolders of a part import each other in no circle', (t) => {
+test('the subfolders of node, transport and other large modules have no circular imports', (t) => {
   const parts = [
     'node',
     'transport',
@@ -37,7 +37,7 @@ test('the subfolders of a part import each other in no circle', (t) => {
   for (const part of parts) t.deepEqual(findFolderCircles(sources, `src/${part}`), [], part)
 })
 
-test('a planted circle of folders is found, although their files form none', (t) => {
+test('findFolderCircles() reports an import cycle between folders whose files form no cycle', (t) => {
   const files = [
     sourceFile('p/a/one.ts', "import '../b/one.ts'"),
     sourceFile('p/b/two.ts', "import './one.ts'"),
@@ -47,7 +47,7 @@ test('a planted circle of folders is found, although their files form none', (t)
   t.deepEqual(findFolderCircles([...files, back], 'p'), ['p/a/ > p/b/ > p/a/'])
 })
 
-test('planted imports against the layers are found', (t) => {
+test('checkLayers() reports each sample import that violates the layering rules', (t) => {
   for (const [path, text] of [
     ['base/a.ts', "export { x } from '../core/wire/messages.ts'"],
     ['core/a.ts', "import 'node:fs'"],
@@ -68,13 +68,13 @@ test('planted imports against the layers are found', (t) => {
     t.is(checkLayers([sourceFile(`src/${path}`, text)]).length, 1, `${path}: ${text}`)
 })
 
-test('a new feature needs no row in the table of imports', (t) => {
+test('checkLayers() accepts a new feature folder without an entry in the table of allowed imports', (t) => {
   const text =
     "import './b.ts'\nimport '../../node/host.ts'\nimport type { X } from '../../node/api/views.ts'"
   t.deepEqual(checkLayers([sourceFile('src/features/new/a.ts', text)]), [])
 })
 
-test('a planted circle is found, and two ways to one file are none', (t) => {
+test('findCircles() reports an import cycle, but not two import paths to the same file', (t) => {
   const files = [
     sourceFile('a.ts', "import './b.ts'\nimport './c.ts'"),
     sourceFile('b.ts', "import './c.ts'"),

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { MUTANTS } from '../soak/mutants/list.ts'
 
-test('each planted fault has exactly one place in the source', (t) => {
+test('the search string of each mutant in test/soak/mutants occurs exactly once in its source file', (t) => {
   const lost = MUTANTS.filter(({ file, find }) => readFileSync(file, 'utf8').split(find).length !== 2)
   t.deepEqual(
     lost.map(({ name, file }) => `${name} (${file})`),

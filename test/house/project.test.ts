@@ -4,11 +4,11 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { readSources } from './source-file.ts'
 
-test('the lock file records no download addresses', (t) => {
+test('package-lock.json contains no "resolved" URLs', (t) => {
   t.false(readFileSync('package-lock.json', 'utf8').includes('"resolved":'))
 })
 
-test('one file starts the processes of all tests', (t) => {
+test('test/support/child.ts is the only file in test/ that imports child_process', (t) => {
   // A user's program stands in a string, so its imports do not count.
   const starters = readSources('test').filter(({ imports }) =>
     imports.some(({ specifier }) => specifier?.replace('node:', '') === 'child_process'),
@@ -19,7 +19,7 @@ test('one file starts the processes of all tests', (t) => {
   )
 })
 
-test('each value of errors.ts is public, because the bundles of the entries take it from there', async (t) => {
+test('index.ts re-exports every value of errors.ts, because the other bundles import them from there', async (t) => {
   const [errors, index] = await Promise.all([import('../../src/errors.ts'), import('../../src/index.ts')])
   t.like({ ...index }, { ...errors })
 })

@@ -7,12 +7,12 @@ import test from 'ava'
 import { checkPurity } from './purity.ts'
 import { linesOf, readSources, sourceFile } from './source-file.ts'
 
-test('no pure file in src uses time, chance or the world', (t) => {
+test('the pure modules in src use no clock, timers, randomness or Node.js APIs', (t) => {
   const sources = readSources('src')
   t.deepEqual(linesOf(checkPurity(sources)), [])
 })
 
-test('planted impure code is found', (t) => {
+test('checkPurity() reports Date.now, setTimeout, Math.random, async and process in sample code', (t) => {
   for (const [text, what] of [
     ['const now = Date.now()', 'time: Date.now'],
     ['setTimeout(f, 1)', 'a timer: setTimeout'],
@@ -25,7 +25,7 @@ test('planted impure code is found', (t) => {
   }
 })
 
-test('what only looks impure passes', (t) => {
+test('checkPurity() accepts forbidden words in comments and strings, and a copy of a Date', (t) => {
   for (const text of [
     '// Date.now() is not called here, and nothing is async',
     "throw new Error('Promise of a process')",

@@ -20,12 +20,12 @@ function placesIn({ path, code }: SourceFile): string[] {
   return found.map((match) => `${path}:${lineAt(code, match.index)}: ${match[0]}`)
 }
 
-test('src recognizes errors and data of every realm', (t) => {
+test('src tests for built-in classes only through base/realm.ts, which works across realms (Jest)', (t) => {
   const sources = readSources('src').filter(({ path }) => path !== 'src/base/realm.ts')
   t.deepEqual(sources.flatMap(placesIn), [], 'Use src/base/realm.ts')
 })
 
-test('planted checks that know only one realm are found', (t) => {
+test('the realm check reports instanceof and prototype comparisons with built-in classes in sample code', (t) => {
   const count = (text) => placesIn(sourceFile('src/a.ts', text)).length
   for (const name of ['Error', 'TypeError', 'Uint8Array', 'ArrayBuffer', 'Date', 'Map', 'Promise', 'Object'])
     t.is(count(`a instanceof ${name}`), 1, name)

@@ -39,7 +39,7 @@ function undefinedTypes(page: string): string[] {
   return [...new Set(used)].filter((name) => !defined.includes(name) && !parameters.includes(name))
 }
 
-test('the reference has no numbers of clauses or rules, no files of the source and no tags', (t) => {
+test('docs/reference/api.md contains no rule numbers, source file names or JSDoc tags', (t) => {
   t.deepEqual(matchesOf(PAGE, /\b[A-Z]\d{1,2}\b|\b(?:[Cc]lause|[Rr]ule)s? \w?\d/g), [])
   t.deepEqual(
     matchesOf(PAGE, /[\w-]+\.m?ts\b|\bsrc\/|this\.#|@internal|@example|@deprecated|\/\*\*| \/\/ /g),
@@ -47,13 +47,13 @@ test('the reference has no numbers of clauses or rules, no files of the source a
   )
 })
 
-test('the reference uses no type that it does not define', (t) => {
+test('docs/reference/api.md uses no type that it does not define', (t) => {
   t.deepEqual(undefinedTypes(PAGE), [])
   const planted = PAGE.replace('\n### Node\n', '$&\n- `wrap(source: EngineSource): ServicesOfNode<T>`\n')
   t.deepEqual(undefinedTypes(planted), ['EngineSource', 'ServicesOfNode', 'T'])
 })
 
-test('the reference gives the default of allow that an invitation really gets', (t) => {
+test('docs/reference/api.md states the real default of "allow" for a client invitation', (t) => {
   const stated = /### Invitee\n[^#]+?- `allow\?[^#]+?Default:([^.]+)/.exec(PAGE)?.[1] ?? ''
   const authority = Authority.create('home')
   authority.invite('panel', { client: true })

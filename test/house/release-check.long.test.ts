@@ -90,7 +90,7 @@ class Repository {
 const skips = (t) => skipsWithout(t, 'git', 'signals')
 
 for (const signal of ['SIGKILL', 'SIGTERM'])
-  test(`after a ${signal} in a step, another clone goes on from that step with the same seed`, async (t) => {
+  test(`after a ${signal} during a step, release-check resumes there in another clone, with the same seed`, async (t) => {
     if (skips(t)) return
     const first = await Repository.create(t)
     // The step ends when its reader is gone, because nothing can pass a SIGKILL on.
@@ -122,7 +122,7 @@ for (const signal of ['SIGKILL', 'SIGTERM'])
     t.regex(second.read('docs/internals/release-verdicts.md'), /^3 of \d+ steps have passed/m)
   })
 
-test('a change of the manual repeats only its tests, and a change of code repeats all steps', async (t) => {
+test('release-check reruns only the docs tests after a docs change, and all steps after a code change', async (t) => {
   if (skips(t)) return
   const repository = await Repository.create(t)
   const ranAfter = async (files) => {
@@ -136,7 +136,7 @@ test('a change of the manual repeats only its tests, and a change of code repeat
   t.deepEqual(await ranAfter({ 'src/new.ts': '' }), ['test test/docs', 'smoke'])
 })
 
-test('a failed step runs again, and the page shows it with its note', async (t) => {
+test('release-check reruns a failed step, and shows it with its --note in release-verdicts.md', async (t) => {
   if (skips(t)) return
   const repository = await Repository.create(t)
   t.like(await repository.check(['soak'], { two: 'process.exit(1)' }), {
@@ -150,7 +150,7 @@ test('a failed step runs again, and the page shows it with its note', async (t) 
   t.like(await repository.check(['soak']), { code: 0, ran: ['soak two'] })
 })
 
-test('a step that lacks a program is not run, names it, and gives the exit code 3', async (t) => {
+test('release-check records "not run" and exits with 3 if a step needs a missing program', async (t) => {
   if (skips(t)) return
   const repository = await Repository.create(t)
   for (const [step, behavior] of [
@@ -167,7 +167,7 @@ test('a step that lacks a program is not run, names it, and gives the exit code 
   t.regex(out, /^not run +gate\/999 .*\n +install Node.js 999/m)
 })
 
-test('a step during which a file changes has no result', async (t) => {
+test('release-check records no result and exits with 3 if a file changes during a step', async (t) => {
   if (skips(t)) return
   const repository = await Repository.create(t)
   const edit = "process.getBuiltinModule('node:fs').writeFileSync('new.ts', '')"
@@ -175,7 +175,7 @@ test('a step during which a file changes has no result', async (t) => {
   t.is(repository.entries.length, 1)
 })
 
-test('a new version begins the record anew, and --list and a wrong name change nothing', async (t) => {
+test('release-check starts a new record for a new version; --list and an unknown step leave it unchanged', async (t) => {
   if (skips(t)) return
   const repository = await Repository.create(t)
   await repository.check(['smoke'])
@@ -188,7 +188,7 @@ test('a new version begins the record anew, and --list and a wrong name change n
   t.like(repository.entries, [{ version: '1.1.0' }, { step: 'soak/one' }])
 })
 
-test('the steps have each version of Node.js that supported.md names', async (t) => {
+test('release-check has steps for each Node.js version that supported.md names', async (t) => {
   const { listSteps } = await import(`${new URL('../../../scripts/release/steps.js', import.meta.url)}`)
   const steps = await listSteps(1)
   const versionsOf = (group) =>

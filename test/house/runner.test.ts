@@ -24,7 +24,7 @@ const SAMPLES = {
     test.serial('${SELF}.ts › crashes', () => new Promise(() => setImmediate(() => missing())))`,
 }
 
-test('the gate counts each result of ava, and names the place and command of each failure', async (t) => {
+test('parseReport() reads each ava result, and gives the location and rerun command of each failure', async (t) => {
   const cwd = temporaryFolder(t)
   symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'), 'junction')
   const ava = { files: ['dist/**/*.js'], workerThreads: false, timeout: '5m' }
@@ -54,7 +54,7 @@ test('the gate counts each result of ava, and names the place and command of eac
   t.regex(failed.find(({ title }) => title.startsWith('Uncaught')).details, /missing is not defined/)
 })
 
-test('the gate names a test that hangs, and the line of its title', async (t) => {
+test('parseReport() names a test that timed out, and the source line of its title', async (t) => {
   const report = `  ✘ Timed out while running tests\n\n  ◌ pure › ${SELF}.ts › the gate names a test that hangs\n`
   const [{ title, followUp }] = (await load('test-results')).parseReport(report, [])
   t.deepEqual(
@@ -63,7 +63,7 @@ test('the gate names a test that hangs, and the line of its title', async (t) =>
   )
 })
 
-test('each mark in the name of a file of tests is known, and each file runs in one process', async (t) => {
+test('test file names have only known suffixes (such as .long), and each file runs in exactly one process', async (t) => {
   const { hasMark, MARKS, toProcesses } = await load('test-plan')
   const files = pathsUnder('test', '.test.ts').map((path) => path.slice('test/'.length))
   // Words that say what a file is about, and not how it runs.
@@ -80,7 +80,7 @@ test('each mark in the name of a file of tests is known, and each file runs in o
   t.deepEqual(toProcesses(files).flat().sort(), files.toSorted())
 })
 
-test('small folders share a process, and files with the mark long or own do not', async (t) => {
+test('toProcesses() puts small folders in one process, but gives .long and .own files their own', async (t) => {
   const { isQuickFile, toProcesses } = await load('test-plan')
   const [quick, costly, long, own] = [
     'a/x.test.js',
@@ -92,7 +92,7 @@ test('small folders share a process, and files with the mark long or own do not'
   t.deepEqual([quick, costly, long, own].filter(isQuickFile), [quick, own])
 })
 
-test('a quick file is named as costly by its share of the CPU time', async (t) => {
+test('findCostly() reports a quick test file that takes too large a share of the CPU time', async (t) => {
   const { findCostly } = await load('test-plan')
   const costs = {
     'test/a.test.ts': 1,
@@ -104,7 +104,7 @@ test('a quick file is named as costly by its share of the CPU time', async (t) =
   t.deepEqual(findCostly(times), [times[1]])
 })
 
-test('a file that only simulates has the mark sim', async (t) => {
+test('each test file that uses only the simulator has .sim in its name', async (t) => {
   const { hasMark } = await load('test-plan')
   const isReal =
     /\b(start(Node|Mesh|Client|Program)|createNode|realWorld|runToEnd|runOk|withRelease)\b|@nestjs/

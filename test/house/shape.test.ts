@@ -17,21 +17,21 @@ function shapeOf(text: string, path = 'src/core/rpc/a.ts'): readonly string[] {
   return messagesOf(checkShape([sourceFile(path, text)]))
 }
 
-test('every file of the project keeps to the shape', (t) => {
+test('every file in src and test obeys the rules for header comments, file names and line length', (t) => {
   t.deepEqual(linesOf(checkShape(['src', 'test'].flatMap(readSources))), [])
 })
 
-test('every test of the project runs, and none sleeps', (t) => {
+test('no test uses only(), skip() or a real-time sleep that is not in PERMITTED_SLEEPS', (t) => {
   const sources = readSources('test')
   t.deepEqual(linesOf([...checkTests(sources), ...checkSleeps(sources, PERMITTED_SLEEPS)]), [])
 })
 
-test('a file in good shape has no violation', (t) => {
+test('checkShape() reports nothing for a well-formed sample file', (t) => {
   const method = 'class A {\n  #x = 1\n  get(a: number): { b: number } {\n    return { b: a }\n  }\n}\n'
   t.deepEqual(shapeOf(`${HEADER}${method}export function f() {\n  return 1\n}\n`), [])
 })
 
-test('planted faults of shape are found', (t) => {
+test('checkShape() reports a missing header comment, a vague file name and an overlong line', (t) => {
   for (const [text, message, path] of [
     ['const x = 1\n', 'The file does not start with a comment that says what it is'],
     [HEADER, 'The name utils.ts says nothing; name the file after its idea', 'src/core/rpc/utils.ts'],
@@ -40,7 +40,7 @@ test('planted faults of shape are found', (t) => {
     t.deepEqual(shapeOf(text, path), [message])
 })
 
-test('planted tests that do not run, or that sleep, are found', (t) => {
+test('checkTests() and checkSleeps() report only(), skip() and each form of sleep in sample code', (t) => {
   for (const text of ["test.only('x', f)", "test.serial.skip('x', f)", '// @ts-expect-error'])
     t.is(checkTests([sourceFile('test/a.test.ts', text)]).length, 1, text)
   for (const text of [
@@ -61,7 +61,7 @@ test('planted tests that do not run, or that sleep, are found', (t) => {
   t.deepEqual(checkSleeps([sourceFile('test/a.test.ts', 'await sim.sleep(5)')], {}), [])
 })
 
-test('a listed file may sleep exactly as often as listed, whatever follows the first dot of its name', (t) => {
+test('checkSleeps() requires exactly the permitted number of sleeps, and ignores file name suffixes', (t) => {
   const check = (text: string) =>
     checkSleeps([sourceFile('test/0.4/a.long.test.ts', text)], { '0.4/a': [1, 'a reason'] }).length
   t.deepEqual(['', 'quiet(1)', 'quiet(1); quiet(2)'].map(check), [1, 0, 2])

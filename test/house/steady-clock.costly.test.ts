@@ -16,7 +16,7 @@ async function run(program) {
   return JSON.parse((await runOk(process.execPath, ['--input-type=module', '-e', PRELUDE + program])).out)
 }
 
-test('the steady clock counts computing and blocking, but not a freeze', async (t) => {
+test("the tests' stopwatch() counts CPU time and blocking, but not time under SIGSTOP", async (t) => {
   if (skipsWithout(t, 'signals')) return
   const [frozenMs, blockedMs, computedMs] = await run(`
     const compute = () => { for (const from = process.cpuUsage(); process.cpuUsage(from).user < 400_000; ); }
@@ -24,7 +24,7 @@ test('the steady clock counts computing and blocking, but not a freeze', async (
   t.true(frozenMs < 1000 && blockedMs > 190 && computedMs > 190, `${[frozenMs, blockedMs, computedMs]}`)
 })
 
-test('a call survives a freeze that outlasts its deadline', async (t) => {
+test("on the tests' steady clock, a call succeeds although a SIGSTOP outlasts its deadline", async (t) => {
   if (skipsWithout(t, 'signals')) return
   const remainingMs = await run(`
     import { connect, createNode } from ${urlOf('steady-world')}
@@ -36,7 +36,7 @@ test('a call survives a freeze that outlasts its deadline', async (t) => {
   t.true(remainingMs > 0)
 })
 
-test('progress renews a deadline against hangs, but not a short bound', async (t) => {
+test('noteProgress() restarts a 30 s deadline of startDeadline(), but not a 5 s one', async (t) => {
   const [hangMs, boundMs] = await run(`
     const deadlines = [30_000, 5000].map(startDeadline)
     block(500)

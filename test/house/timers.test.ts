@@ -21,7 +21,7 @@ function globalsIn({ path, code, text }: SourceFile): string[] {
     .map((match) => `${path}:${lineAt(code, match.index)}: ${match[0]}`)
 }
 
-test('the node and its features use no timer that a test can fake', (t) => {
+test('the node and its features use no global timer function that fake timers would replace', (t) => {
   const sources = readSources('src').filter(
     ({ path }) => NEEDS_REAL_TIMERS.test(path) && !EXEMPT.includes(path),
   )
@@ -29,7 +29,7 @@ test('the node and its features use no timer that a test can fake', (t) => {
   t.deepEqual(sources.flatMap(globalsIn), [], 'Use event-loop/real-timers.ts, or Promise.resolve().then')
 })
 
-test('planted uses of the globals are found', (t) => {
+test('the timer check reports global timer functions in sample code, but not those of real-timers.ts', (t) => {
   const count = (text) => globalsIn(sourceFile('src/node/a.ts', text)).length
   for (const text of [
     'queueMicrotask(f)',
