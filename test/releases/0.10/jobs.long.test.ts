@@ -45,17 +45,20 @@ async function listDropped(t, { jobs }) {
   return verbs
 }
 
-bothWays(RELEASE)('the stored ends of jobs open', async (t, { versions: [writer, reader] }) => {
-  const options = { store: { dir: temporaryFolder(t) }, jobs: true }
-  const old = await start(t, writer, options)
-  await runAll(old, old)
-  await old.close()
-  const node = await start(t, reader, options)
-  await showsFailure(t, node)
-  t.deepEqual(await listDropped(t, node), [])
-  await node.close()
-  t.deepEqual(await listDropped(t, await start(t, today, options)), writer === today ? BOTH : [])
-})
+bothWays(RELEASE)(
+  'the other version reads stored job errors and jobs whose result was dropped',
+  async (t, { versions: [writer, reader] }) => {
+    const options = { store: { dir: temporaryFolder(t) }, jobs: true }
+    const old = await start(t, writer, options)
+    await runAll(old, old)
+    await old.close()
+    const node = await start(t, reader, options)
+    await showsFailure(t, node)
+    t.deepEqual(await listDropped(t, node), [])
+    await node.close()
+    t.deepEqual(await listDropped(t, await start(t, today, options)), writer === today ? BOTH : [])
+  },
+)
 
 // The hub is the client's node, and reads the records for it.
 for (const [names, atProducer, atClient] of [
@@ -64,9 +67,13 @@ for (const [names, atProducer, atClient] of [
   [['hub'], BOTH, []],
   [['producer', 'client'], [], BOTH],
 ])
-  test.serial(`the ends of jobs arrive, with 0.10 as ${names}`, RELEASE.withRelease, async (t, release) => {
-    const { worker, producer, client } = await meshOf(t, (name) => (names.includes(name) ? release : today))
-    await runAll(worker, producer)
-    for (const user of [producer, client]) await showsFailure(t, user)
-    t.deepEqual([await listDropped(t, producer), await listDropped(t, client)], [atProducer, atClient])
-  })
+  test.serial(
+    `job errors and dropped results reach the producer and the client, with 0.10 as ${names}`,
+    RELEASE.withRelease,
+    async (t, release) => {
+      const { worker, producer, client } = await meshOf(t, (name) => (names.includes(name) ? release : today))
+      await runAll(worker, producer)
+      for (const user of [producer, client]) await showsFailure(t, user)
+      t.deepEqual([await listDropped(t, producer), await listDropped(t, client)], [atProducer, atClient])
+    },
+  )

@@ -30,7 +30,7 @@ async function merge(readers, workers) {
 }
 
 test(
-  'a reader that has stalled once merges more streams than the worker has slots',
+  'after one event loop stall, a reader can merge more streams than the worker has slots, as in 0.10',
   RELEASE.withRelease,
   async (t, old) => {
     for (const reader of [old, today])

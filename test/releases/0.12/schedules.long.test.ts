@@ -18,24 +18,28 @@ function forgetTimezone() {
   }).mock
 }
 
-bothWays(RELEASE)('a postponed schedule makes up its missed run', async (t, { versions }) => {
-  const options = { store: { dir: temporaryFolder(t) }, jobs: true, log: false }
-  const writer = await start(t, versions[0], options)
-  await writer.jobs.add('report', 'daily', SCHEDULE)
-  const forgetting = forgetTimezone()
-  t.teardown(() => forgetting.restore())
-  writer.handle('report', () => {})
-  const nextYear = async () => (await writer.jobs.status(WAIT)).verbs[0]?.schedules[0]?.next.getUTCFullYear()
-  await eventually(async () => (await nextYear()) > 9000)
-  await writer.close()
-  forgetting.restore()
+bothWays(RELEASE)(
+  'a schedule postponed for an unknown time zone catches up in the other version',
+  async (t, { versions }) => {
+    const options = { store: { dir: temporaryFolder(t) }, jobs: true, log: false }
+    const writer = await start(t, versions[0], options)
+    await writer.jobs.add('report', 'daily', SCHEDULE)
+    const forgetting = forgetTimezone()
+    t.teardown(() => forgetting.restore())
+    writer.handle('report', () => {})
+    const nextYear = async () =>
+      (await writer.jobs.status(WAIT)).verbs[0]?.schedules[0]?.next.getUTCFullYear()
+    await eventually(async () => (await nextYear()) > 9000)
+    await writer.close()
+    forgetting.restore()
 
-  const closedAt = Date.now()
-  const reader = await start(t, versions[1], options)
-  const runs = []
-  reader.handle('report', (body, { id }) => void runs.push({ body, at: Date.parse(id.split('@')[1]) }))
-  await until(() => runs.length >= 2, 'two runs of the schedule')
-  t.is(runs[0].body, 'daily')
-  t.true(runs[0].at <= closedAt + 1000)
-  t.true(runs[1].at > runs[0].at)
-})
+    const closedAt = Date.now()
+    const reader = await start(t, versions[1], options)
+    const runs = []
+    reader.handle('report', (body, { id }) => void runs.push({ body, at: Date.parse(id.split('@')[1]) }))
+    await until(() => runs.length >= 2, 'two runs of the schedule')
+    t.is(runs[0].body, 'daily')
+    t.true(runs[0].at <= closedAt + 1000)
+    t.true(runs[1].at > runs[0].at)
+  },
+)

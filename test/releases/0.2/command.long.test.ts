@@ -31,7 +31,7 @@ const JSON_LINES = [
   'keys invite alpha',
 ]
 
-test.serial('each command has the flags of 0.2', withRelease, async (t, release) => {
+test.serial('each CLI command still has all flags that it had in 0.2', withRelease, async (t, release) => {
   const only = { commands: COMMANDS, isOnlyNew: true }
   assertKept(t, ...(await Promise.all([flagsOf(t, release, only), flagsOf(t, today, only)])))
   t.regex(await new Project(t).run([today.command, 'completion']), /zmqnet/)
@@ -64,7 +64,7 @@ async function outputOf(t: ExecutionContext, { command }: Version): Promise<stri
 }
 
 test.serial(
-  'the JSON keys, exit codes, routes and metrics of 0.2 are there',
+  'the CLI still has the JSON keys, exit codes, HTTP routes and metrics of 0.2',
   withRelease,
   async (t, release) => {
     const [before, now] = await Promise.all([outputOf(t, release), outputOf(t, today)])
@@ -78,7 +78,7 @@ test.serial(
 )
 
 test.serial(
-  'the authority, the invitations and the revocations of 0.2 open',
+  'the authority file, invitations and revocations written by 0.2 still work',
   withRelease,
   async (t, release) => {
     const project = new Project(t)
@@ -113,21 +113,25 @@ test.serial(
   },
 )
 
-test.serial('a member of 0.2 passes on who could not save a revocation', withRelease, async (t, release) => {
-  const project = new Project(t)
-  const plant = today.library.Authority.create('plant')
-  const address = local((await freePorts(1))[0])
-  const old = await release.library.createNode({ invite: plant.invite('old', { address }).line })
-  t.teardown(() => old.close({ drain: 0 }))
-  const invite = plant.invite('new').line
-  project.write('zmqnet.authority', plant.toFile())
-  const stateDir = join(project.folder, 'zmqnet.authority', 'below-a-file')
-  const log = { debug() {}, info() {}, warn() {}, error() {} }
-  const node = await today.library.createNode({ invite, bind: local(0), stateDir, log })
-  t.teardown(() => node.close({ drain: 0 }))
-  await until(() => old.peers().some(({ link }) => link === 'open'), 'both have met')
-  const command = project.start([today.command, 'keys', 'revoke', 'gone', '--json'])
-  const { code, out } = await command.ended()
-  t.is(code, 4)
-  t.like(JSON.parse(out), { unsaved: [{ peer: 'new' }], unconfirmed: ['old'] })
-})
+test.serial(
+  'zmqnet keys revoke reports, through a 0.2 member, which node could not save the revocation',
+  withRelease,
+  async (t, release) => {
+    const project = new Project(t)
+    const plant = today.library.Authority.create('plant')
+    const address = local((await freePorts(1))[0])
+    const old = await release.library.createNode({ invite: plant.invite('old', { address }).line })
+    t.teardown(() => old.close({ drain: 0 }))
+    const invite = plant.invite('new').line
+    project.write('zmqnet.authority', plant.toFile())
+    const stateDir = join(project.folder, 'zmqnet.authority', 'below-a-file')
+    const log = { debug() {}, info() {}, warn() {}, error() {} }
+    const node = await today.library.createNode({ invite, bind: local(0), stateDir, log })
+    t.teardown(() => node.close({ drain: 0 }))
+    await until(() => old.peers().some(({ link }) => link === 'open'), 'both have met')
+    const command = project.start([today.command, 'keys', 'revoke', 'gone', '--json'])
+    const { code, out } = await command.ended()
+    t.is(code, 4)
+    t.like(JSON.parse(out), { unsaved: [{ peer: 'new' }], unconfirmed: ['old'] })
+  },
+)

@@ -86,7 +86,7 @@ async function mixedMesh(t: ExecutionContext, earlier: Library, entry: Entry) {
 
 for (const [mode, enter] of Object.entries({ plain, secure })) {
   test.serial(
-    `calls, services and topics cross the versions in a ${mode} mesh`,
+    `calls, sends, broadcasts and topics work between 0.2 and current nodes in a ${mode} mesh`,
     withRelease,
     async (t, { library }) => {
       const { nodes, heard } = await mixedMesh(t, library, enter(library))
@@ -114,32 +114,36 @@ for (const [mode, enter] of Object.entries({ plain, secure })) {
   )
 
   // Not serial, because a task waits for seconds before it moves.
-  test(`a task moves between the versions in a ${mode} mesh`, withRelease, async (t, { library }) => {
-    const { nodes } = await mixedMesh(t, library, enter(library))
-    const running = new Set<Node>()
-    const offer = (node: Node) =>
-      node.run('clock', async (signal) => {
-        running.add(node)
-        await once(signal, 'abort')
-        running.delete(node)
-      })
-    const offers = new Map(nodes.map((node) => [node, offer(node)]))
-    while (offers.size > 0) {
-      const runner = await until(
-        () => running.size === 1 && [...running].find((node) => offers.has(node)),
-        'exactly one runs the task',
-      )
-      // A version that does not understand the offers of the other one starts a second copy.
-      await Promise.all(nodes.map((node) => node.broadcast('greet', 'all')))
-      await until(() => running.size === 1, 'there is no second copy')
-      offers.get(runner)?.()
-      offers.delete(runner)
-    }
-    await t.notThrowsAsync(until(() => running.size === 0, 'the task ends'))
-  })
+  test(
+    `a task of run() moves between 0.2 and current nodes as one instance, in a ${mode} mesh`,
+    withRelease,
+    async (t, { library }) => {
+      const { nodes } = await mixedMesh(t, library, enter(library))
+      const running = new Set<Node>()
+      const offer = (node: Node) =>
+        node.run('clock', async (signal) => {
+          running.add(node)
+          await once(signal, 'abort')
+          running.delete(node)
+        })
+      const offers = new Map(nodes.map((node) => [node, offer(node)]))
+      while (offers.size > 0) {
+        const runner = await until(
+          () => running.size === 1 && [...running].find((node) => offers.has(node)),
+          'exactly one runs the task',
+        )
+        // A version that does not understand the offers of the other one starts a second copy.
+        await Promise.all(nodes.map((node) => node.broadcast('greet', 'all')))
+        await until(() => running.size === 1, 'there is no second copy')
+        offers.get(runner)?.()
+        offers.delete(runner)
+      }
+      await t.notThrowsAsync(until(() => running.size === 0, 'the task ends'))
+    },
+  )
 
   test.serial(
-    `clients use the other version, and a node is updated, in a ${mode} mesh`,
+    `clients work at nodes of the other version, and a 0.2 node can be upgraded, in a ${mode} mesh`,
     withRelease,
     async (t, { library }) => {
       // Here the invitations are of today, so 0.2 must read them.
@@ -165,26 +169,30 @@ for (const [mode, enter] of Object.entries({ plain, secure })) {
 }
 
 for (const makeEntry of [plain, secure]) {
-  test(`a client moves on from its only seed of 0.2: ${makeEntry.name}`, withRelease, async (t, release) => {
-    const entry = makeEntry(release.library)
-    const seed = await join(t, release.library, { ...entry.node, name: 'seed' }, [])
-    const seeds = [seed.address]
-    const other = await join(t, release.library, { ...entry.node, name: 'other', seeds }, [])
-    await other.ready(HANGS_MS)
-    await seed.call('greet', 'hello', { to: 'other' })
-    const client = await today.library.connect({ ...entry.client, seeds, timeout: HANGS_MS })
-    t.teardown(() => client.close({ drain: 0 }))
-    // The client has asked two questions of its own when these are answered.
-    await client.ping()
-    await client.ping()
-    await seed.close()
-    t.is(await client.call('echo.other', 7, { idempotent: true, deadline: HANGS_MS }), 7)
-    t.is(client.node, 'other')
-  })
+  test(
+    `a client fails over to another 0.2 node when its only seed closes (${makeEntry.name} mesh)`,
+    withRelease,
+    async (t, release) => {
+      const entry = makeEntry(release.library)
+      const seed = await join(t, release.library, { ...entry.node, name: 'seed' }, [])
+      const seeds = [seed.address]
+      const other = await join(t, release.library, { ...entry.node, name: 'other', seeds }, [])
+      await other.ready(HANGS_MS)
+      await seed.call('greet', 'hello', { to: 'other' })
+      const client = await today.library.connect({ ...entry.client, seeds, timeout: HANGS_MS })
+      t.teardown(() => client.close({ drain: 0 }))
+      // The client has asked two questions of its own when these are answered.
+      await client.ping()
+      await client.ping()
+      await seed.close()
+      t.is(await client.call('echo.other', 7, { idempotent: true, deadline: HANGS_MS }), 7)
+      t.is(client.node, 'other')
+    },
+  )
 }
 
 test(
-  'the simple client of docs/protocol.md also works at a node of 0.2',
+  'the minimal client described in protocol.md can call, subscribe and publish at a 0.2 node',
   withRelease,
   async (t, { library }) => {
     const peers = await peersOf(['old'])

@@ -23,19 +23,19 @@ const ENTRIES = {
   'zmqnet/http': ['http/server', 'serveHttp'],
 } as const
 
-test.serial('require and import give all that 0.2 exported', async (t) => {
+test.serial('require and import still provide every export of 0.2', async (t) => {
   await hasExports(t, ENTRIES)
   for (const file of ['peers.schema.json', 'package.json']) t.truthy(require(`zmqnet/${file}`))
 })
 
 test.serial(
-  'the types of 0.2 have lost nothing, and the code of its manual compiles',
+  'the current types include all types of 0.2, and the code samples of its manual compile',
   withRelease,
   (t, release) => checkTypes(t, release, ENTRIES),
 )
 
 test.serial(
-  'nodes and clients have all members that the reference of 0.2 lists',
+  'Node and Client still have every method and property in the API reference of 0.2',
   withRelease,
   async (t, { folder }) => {
     const node = await today.library.createNode({ name: 'alpha', bind: local(0) })
@@ -76,30 +76,34 @@ for (const [file, expected] of Object.entries({
   })
 }
 
-test.serial('the workers, the jobs and the client of 0.2 run unchanged', withRelease, async (t, release) => {
-  const { project, peers } = await examplesOf(t, release, ['bravo'])
-  project.write('peers.json', { ...peers, network: 'farm' })
-  const bravo = await today.library.createNode({ name: 'bravo', network: 'farm', peers })
-  t.teardown(() => bravo.close({ drain: 0 }))
-  project.start(['worker.mjs'], WITH_PEERS)
-  t.regex(String(await bravo.call('square', 3, { wait: HANGS_MS, timeout: HANGS_MS })), /^9, says worker-/)
-  t.regex(await project.run(['client.js']), /^worker-\S+ has it after \d+ ms\nbravo is up for \d+ s/)
-  const env = { SEED: bravo.address, BIND: local(0), HTTP_HOST: '127.0.0.1', HTTP_PORT: '0' }
-  const deployed = project.start(['deploy/worker.mjs'], env)
-  await deployed.until((out) => out.includes('http://'), 'address')
-  t.is((await project.run(['jobs.mjs'], WITH_PEERS)).match(/^\d squared is \d+/gm)?.length, 9)
-  deployed.kill('SIGTERM')
-  t.like(await deployed.ended(), { code: 0 })
-})
+test.serial(
+  'the examples worker.mjs, jobs.mjs and client.js of 0.2 run unchanged',
+  withRelease,
+  async (t, release) => {
+    const { project, peers } = await examplesOf(t, release, ['bravo'])
+    project.write('peers.json', { ...peers, network: 'farm' })
+    const bravo = await today.library.createNode({ name: 'bravo', network: 'farm', peers })
+    t.teardown(() => bravo.close({ drain: 0 }))
+    project.start(['worker.mjs'], WITH_PEERS)
+    t.regex(String(await bravo.call('square', 3, { wait: HANGS_MS, timeout: HANGS_MS })), /^9, says worker-/)
+    t.regex(await project.run(['client.js']), /^worker-\S+ has it after \d+ ms\nbravo is up for \d+ s/)
+    const env = { SEED: bravo.address, BIND: local(0), HTTP_HOST: '127.0.0.1', HTTP_PORT: '0' }
+    const deployed = project.start(['deploy/worker.mjs'], env)
+    await deployed.until((out) => out.includes('http://'), 'address')
+    t.is((await project.run(['jobs.mjs'], WITH_PEERS)).match(/^\d squared is \d+/gm)?.length, 9)
+    deployed.kill('SIGTERM')
+    t.like(await deployed.ended(), { code: 0 })
+  },
+)
 
-test.serial('the shared settings of 0.2 run unchanged', withRelease, async (t, release) => {
+test.serial('the example settings.mjs of 0.2 runs unchanged', withRelease, async (t, release) => {
   const { project } = await examplesOf(t, release, ['alpha'])
   const settings = project.start(['settings.mjs'], WITH_PEERS)
   settings.endInput('limit 5\n')
   t.like(await settings.ended(), { code: 0, out: '{"limit":"5"}\na majority has it\n' })
 })
 
-test.serial('the chat of 0.2 runs unchanged', withRelease, async (t, release) => {
+test.serial('the example chat.mjs of 0.2 runs unchanged', withRelease, async (t, release) => {
   const [port] = await freePorts(1)
   const { project } = await examplesOf(t, release, [`chat-${port}`])
   await project

@@ -7,7 +7,7 @@ import { loadRelease, today } from '../../support/release.ts'
 const withRelease = loadRelease('0.2')
 
 test(
-  'a node of 0.2 gets retained values and wills as messages, and its clients get a clear error',
+  'a 0.2 node gets retained values and wills as plain messages, and its clients get a version error',
   withRelease,
   async (t, release) => {
     const old = await release.library.createNode({ name: 'old', bind: local(0), seeds: [] })

@@ -27,7 +27,7 @@ async function askAround(servers: readonly Server[]): Promise<string[]> {
 }
 
 test(
-  'Socket.IO servers of 0.2 work with those of today, and are updated',
+  'Socket.IO servers on 0.2 and current nodes answer each other, before and after an upgrade',
   withRelease,
   async (t, release) => {
     const peers = await peersOf(NAMES)

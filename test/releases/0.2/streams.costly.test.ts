@@ -8,7 +8,7 @@ import { loadRelease, today } from '../../support/release.ts'
 const withRelease = loadRelease('0.2')
 
 test(
-  'F7: a handler of 0.2 gives one item, and what it cannot do is an error',
+  'F7: stream() gets one item from a 0.2 handler; uploads to 0.2 and its calls to a generator fail',
   withRelease,
   async (t, release) => {
     const old = await release.library.createNode({ name: 'old', bind: local(0), seeds: [] })

@@ -9,7 +9,7 @@ import { RELEASE, skipsWithoutAedes, withRelease } from './release.ts'
 testMesh(RELEASE, { skipsMqtt: skipsWithoutAedes })
 
 test.serial(
-  'at a node of 0.3, a client finishes its messages when it closes',
+  'at a 0.3 node, client.close() first handles the messages that have already arrived',
   withRelease,
   async (t, release) => {
     const { there, client } = await mixedMesh(t, { versions: [today, release] })
@@ -21,7 +21,7 @@ test.serial(
 )
 
 test.serial(
-  'a publisher of 0.3 does not wait for an iterator that nobody reads',
+  'a 0.3 publisher is not blocked by a subscription whose iterator is never read',
   withRelease,
   async (t, release) => {
     const { here, there } = await mixedMesh(t, { versions: [today, release] })

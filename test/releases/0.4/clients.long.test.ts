@@ -52,7 +52,7 @@ async function outlastsUpgrade(t, pair) {
 
 for (const kind of ['libzmq', 'direct'] as const) {
   const both = bothWays(RELEASE, [kind, kind])
-  both('a client sends through its node to another member, and drains when it closes', passesOn)
-  both('a client moves with its subscription to another member when its node closes', movesOn)
-  both('a call by name waits for a node that restarts with the other version', outlastsUpgrade)
+  both('client.send() reaches another member through its node, and client.close() drains', passesOn)
+  both('a client fails over with its subscription to another member when its node closes', movesOn)
+  both('a call to a named node waits while that node restarts with the other version', outlastsUpgrade)
 }

@@ -13,37 +13,41 @@ const PASSWORDS = { lamp: 'sécret', panel: 'other', door: 'größer 1' }
 
 testData(RELEASE)
 
-test('an MQTT users file of version 2 keeps its hashes and placeholders', withRelease, async (t, release) => {
-  const project = new Project(t)
-  const users = join(project.folder, 'users.json')
-  const text = await recorded('mqtt-users-2.txt', async () => {
-    for (const [name, content] of Object.entries(MOSQUITTO_FILES)) project.write(name, content)
-    await project.start([release.command, ...IMPORT_USERS.split(' ')]).ended()
-    const rights = { publish: ['status/%c'], subscribe: ['inbox/%u'] }
-    await mqttOf(release).addMqttUser(users, { name: 'door', password: PASSWORDS.door, ...rights })
-    return readFileSync(users, 'utf8')
-  })
-  t.like(JSON.parse(text), { version: 2 })
-  project.write('users.json', text)
-  // Today's must also keep the version when it writes the file.
-  await mqttOf(today).addMqttUser(users, { name: 'later', password: 'secret' })
-  const node = await start(t, today, {})
-  const endpoint = await mqttOf(today).serveMqtt(node, { port: 0, users })
-  for (const [username, password] of Object.entries(PASSWORDS)) {
-    const clientId = `${username}-1`
-    await t.throwsAsync(connectDevice(t, endpoint, { username, password: 'wrong' }), { message: /refused/ })
-    const { client } = await connectDevice(t, endpoint, { username, password, clientId })
-    t.like(await client.subscribeAsync(`inbox/${username}`), [{ qos: 0 }])
-    await t.throwsAsync(client.subscribeAsync('inbox/later'))
-    for (const id of [clientId, 'other'])
-      await client.publishAsync(`status/${id}`, 'on', { qos: 1, retain: true })
-    t.is(await node.retained(`status/${clientId}`, { as: 'text' }), 'on')
-    t.is(await node.retained('status/other'), undefined)
-  }
-})
+test(
+  'the passwords and %c and %u placeholders of an MQTT users file in format 2 still work',
+  withRelease,
+  async (t, release) => {
+    const project = new Project(t)
+    const users = join(project.folder, 'users.json')
+    const text = await recorded('mqtt-users-2.txt', async () => {
+      for (const [name, content] of Object.entries(MOSQUITTO_FILES)) project.write(name, content)
+      await project.start([release.command, ...IMPORT_USERS.split(' ')]).ended()
+      const rights = { publish: ['status/%c'], subscribe: ['inbox/%u'] }
+      await mqttOf(release).addMqttUser(users, { name: 'door', password: PASSWORDS.door, ...rights })
+      return readFileSync(users, 'utf8')
+    })
+    t.like(JSON.parse(text), { version: 2 })
+    project.write('users.json', text)
+    // Today's must also keep the version when it writes the file.
+    await mqttOf(today).addMqttUser(users, { name: 'later', password: 'secret' })
+    const node = await start(t, today, {})
+    const endpoint = await mqttOf(today).serveMqtt(node, { port: 0, users })
+    for (const [username, password] of Object.entries(PASSWORDS)) {
+      const clientId = `${username}-1`
+      await t.throwsAsync(connectDevice(t, endpoint, { username, password: 'wrong' }), { message: /refused/ })
+      const { client } = await connectDevice(t, endpoint, { username, password, clientId })
+      t.like(await client.subscribeAsync(`inbox/${username}`), [{ qos: 0 }])
+      await t.throwsAsync(client.subscribeAsync('inbox/later'))
+      for (const id of [clientId, 'other'])
+        await client.publishAsync(`status/${id}`, 'on', { qos: 1, retain: true })
+      t.is(await node.retained(`status/${clientId}`, { as: 'text' }), 'on')
+      t.is(await node.retained('status/other'), undefined)
+    }
+  },
+)
 
 test(
-  'a retained message of 4 MiB that a hub of 0.4 persisted keeps its properties of MQTT 5',
+  'a 4 MiB retained message persisted by 0.4 keeps its MQTT 5 properties after an upgrade',
   withRelease,
   async (t, release) => {
     const stateDir = temporaryFolder(t)

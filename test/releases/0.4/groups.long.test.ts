@@ -123,24 +123,28 @@ function clientsFirst(one, other) {
 }
 
 test.serial(
-  'events of a publisher of 0.4 pass a rolling restart of three members and two clients, each once',
+  'a group handles each message of a 0.4 publisher once during a rolling restart of its workers',
   withRelease,
   passesRollingRestart,
 )
 
-test.serial('a client that joins a group at a node of 0.4 gets the cure', withRelease, async (t, release) => {
-  const node = await release.library.createNode({ name: 'old', bind: local(0), seeds: [] })
-  t.teardown(() => node.close({ drain: 0 }))
-  const client = await today.library.connect({ seeds: [node.address], timeout: HANGS_MS })
-  t.teardown(() => client.close({ drain: 0 }))
-  for (const handler of [[() => t.fail()], []]) {
-    // The code says that the node has refused it, and that no deadline has passed.
-    await t.throwsAsync(client.subscribe('orders/+', ...handler, { group: 'mail' }), {
-      code: 'UNKNOWN_VERB',
-      message: /in the group "mail": "old" runs a release without groups; upgrade it$/,
-    })
-  }
-  const plain = await client.subscribe('orders/+')
-  await node.publish('orders/1', 1)
-  t.like((await plain.next()).value, { value: 1 })
-})
+test.serial(
+  'subscribe() with a group at a 0.4 node rejects with UNKNOWN_VERB and asks for an upgrade',
+  withRelease,
+  async (t, release) => {
+    const node = await release.library.createNode({ name: 'old', bind: local(0), seeds: [] })
+    t.teardown(() => node.close({ drain: 0 }))
+    const client = await today.library.connect({ seeds: [node.address], timeout: HANGS_MS })
+    t.teardown(() => client.close({ drain: 0 }))
+    for (const handler of [[() => t.fail()], []]) {
+      // The code says that the node has refused it, and that no deadline has passed.
+      await t.throwsAsync(client.subscribe('orders/+', ...handler, { group: 'mail' }), {
+        code: 'UNKNOWN_VERB',
+        message: /in the group "mail": "old" runs a release without groups; upgrade it$/,
+      })
+    }
+    const plain = await client.subscribe('orders/+')
+    await node.publish('orders/1', 1)
+    t.like((await plain.next()).value, { value: 1 })
+  },
+)

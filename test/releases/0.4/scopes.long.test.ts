@@ -26,34 +26,42 @@ for (const [name, macro] of [
   ['0.3', with03],
   ['0.4', withRelease],
 ]) {
-  test.serial(`a node of ${name} gives a client with scopes only its allow`, macro, async (t, release) => {
-    for (const allow of [undefined, ['greet']]) {
-      const authority = today.library.Authority.create('shop')
-      const { line } = authority.invite('till', { client: true, allow, ...SCOPES })
-      const till = await clientAt(t, { ofNode: release, ofClient: today }, authority, line)
-      t.is(await outcomes(till.ping(), till.call('greet')), allow ? 'ok ok' : 'ok NOT_ALLOWED')
-      const tries = [till.publish('a/b', 1), till.subscribe('a/b'), till.store.get('a/b'), till.status()]
-      t.is(await outcomes(...tries), 'NOT_ALLOWED NOT_ALLOWED NOT_ALLOWED NOT_ALLOWED')
-    }
-  })
+  test.serial(
+    `a ${name} node ignores a client's scopes, and permits only the verbs in its allow list`,
+    macro,
+    async (t, release) => {
+      for (const allow of [undefined, ['greet']]) {
+        const authority = today.library.Authority.create('shop')
+        const { line } = authority.invite('till', { client: true, allow, ...SCOPES })
+        const till = await clientAt(t, { ofNode: release, ofClient: today }, authority, line)
+        t.is(await outcomes(till.ping(), till.call('greet')), allow ? 'ok ok' : 'ok NOT_ALLOWED')
+        const tries = [till.publish('a/b', 1), till.subscribe('a/b'), till.store.get('a/b'), till.status()]
+        t.is(await outcomes(...tries), 'NOT_ALLOWED NOT_ALLOWED NOT_ALLOWED NOT_ALLOWED')
+      }
+    },
+  )
 
-  test.serial(`scopes hold for a client of ${name}, and its authority opens`, macro, async (t, release) => {
-    const old = release.library.Authority.create('shop')
-    const former = old.invite('sensor', { client: true, allow: ['publish'] }).line
-    const authority = today.library.Authority.parse(old.toFile())
-    const versions = { ofNode: today, ofClient: release }
-    const till = await clientAt(
-      t,
-      versions,
-      authority,
-      authority.invite('till', { client: true, ...SCOPES }).line,
-    )
-    const sensor = await clientAt(t, versions, authority, former)
-    const tries = [till.publish('a/b', 1), till.subscribe('a/+', () => {}), sensor.publish('b', 1)]
-    t.is(await outcomes(...tries), 'ok ok ok')
-    t.is(await outcomes(till.publish('b', 1), till.subscribe('#')), 'NOT_ALLOWED NOT_ALLOWED')
-    t.notThrows(() => release.library.Authority.parse(authority.toFile()))
-  })
+  test.serial(
+    `scopes are enforced for a ${name} client, and both versions read each other's authority file`,
+    macro,
+    async (t, release) => {
+      const old = release.library.Authority.create('shop')
+      const former = old.invite('sensor', { client: true, allow: ['publish'] }).line
+      const authority = today.library.Authority.parse(old.toFile())
+      const versions = { ofNode: today, ofClient: release }
+      const till = await clientAt(
+        t,
+        versions,
+        authority,
+        authority.invite('till', { client: true, ...SCOPES }).line,
+      )
+      const sensor = await clientAt(t, versions, authority, former)
+      const tries = [till.publish('a/b', 1), till.subscribe('a/+', () => {}), sensor.publish('b', 1)]
+      t.is(await outcomes(...tries), 'ok ok ok')
+      t.is(await outcomes(till.publish('b', 1), till.subscribe('#')), 'NOT_ALLOWED NOT_ALLOWED')
+      t.notThrows(() => release.library.Authority.parse(authority.toFile()))
+    },
+  )
 }
 
 /** A secure mesh with a node for each release. Its clients reach the first one, and may move. */
@@ -94,7 +102,7 @@ const SCOPED = {
 }
 
 test.serial(
-  'N8: what a node of 0.4 refuses for a scope succeeds at a new one',
+  'N8: when a 0.4 node refuses a scoped operation, the client retries it at a newer node',
   withRelease,
   async (t, old) => {
     const { nodes, connect } = await meshOf(t, { old, other: old, new: today })
@@ -107,19 +115,23 @@ test.serial(
   },
 )
 
-test.serial('N8: the publications that 0.4 has refused keep their order', withRelease, async (t, old) => {
-  const { nodes, connect } = await meshOf(t, { old, new: today })
-  const got = []
-  await nodes.new.subscribe('a/b', (number) => void got.push(number))
-  const till = await connect(SCOPES)
-  const numbers = Array.from({ length: 200 }, (_, number) => number)
-  await Promise.all(numbers.map((number) => till.publish('a/b', number)))
-  await until(() => got.length >= numbers.length, 'all have arrived')
-  t.deepEqual(got, numbers)
-})
+test.serial(
+  'N8: publishes that a 0.4 node refuses for lack of scopes arrive in order through a newer node',
+  withRelease,
+  async (t, old) => {
+    const { nodes, connect } = await meshOf(t, { old, new: today })
+    const got = []
+    await nodes.new.subscribe('a/b', (number) => void got.push(number))
+    const till = await connect(SCOPES)
+    const numbers = Array.from({ length: 200 }, (_, number) => number)
+    await Promise.all(numbers.map((number) => till.publish('a/b', number)))
+    await until(() => got.length >= numbers.length, 'all have arrived')
+    t.deepEqual(got, numbers)
+  },
+)
 
 test.serial(
-  'N8: without a newer node, the error says to upgrade the old one',
+  'N8: with only 0.4 nodes, a scoped operation rejects with NOT_ALLOWED and asks for an upgrade',
   withRelease,
   async (t, old) => {
     const { connect } = await meshOf(t, { old, other: old })
@@ -133,7 +145,7 @@ test.serial(
 )
 
 test.serial(
-  'N8: among nodes of 0.4, a refusal does not interrupt what is allowed',
+  'N8: with only 0.4 nodes, a refused scoped publish does not interrupt an allowed subscription',
   withRelease,
   async (t, old) => {
     const { nodes, connect } = await meshOf(t, { old, other: old })
@@ -148,7 +160,7 @@ test.serial(
 )
 
 test.serial(
-  'N8: a scoped client at 0.4 awaits the restart of the only new node',
+  'N8: a scoped publish at a 0.4 node waits until the only newer node has restarted',
   withRelease,
   async (t, old) => {
     const { nodes, connect, restart } = await meshOf(t, { old, new: today })
@@ -168,27 +180,35 @@ test.serial(
   },
 )
 
-test.serial('N8: a client stays at 0.4 until it needs a scope', withRelease, async (t, old) => {
-  const { nodes, connect } = await meshOf(t, { old, new: today })
-  const till = await connect({ allow: ['subscribe'], publish: ['a/#'] })
-  const got = []
-  await till.subscribe('a/b', (value) => void got.push(value), { history: 1, onGap: () => {} })
-  t.is(await outcomes(till.status()), 'NOT_ALLOWED')
-  t.is(till.node, 'old')
-  await till.publish('a/b', 1)
-  await until(() => got.length > 0, 'the subscription has followed')
-  t.deepEqual([till.node, got], [nodes.new.name, [1]])
-})
+test.serial(
+  'N8: a client stays at a 0.4 node until an operation needs a scope, then moves to a newer one',
+  withRelease,
+  async (t, old) => {
+    const { nodes, connect } = await meshOf(t, { old, new: today })
+    const till = await connect({ allow: ['subscribe'], publish: ['a/#'] })
+    const got = []
+    await till.subscribe('a/b', (value) => void got.push(value), { history: 1, onGap: () => {} })
+    t.is(await outcomes(till.status()), 'NOT_ALLOWED')
+    t.is(till.node, 'old')
+    await till.publish('a/b', 1)
+    await until(() => got.length > 0, 'the subscription has followed')
+    t.deepEqual([till.node, got], [nodes.new.name, [1]])
+  },
+)
 
 for (const [name, macro, allow] of [
   ['0.2', loadRelease('0.2'), ['status']],
   ['0.3', with03, []],
 ])
-  test.serial(`N8: a client with scopes also leaves a node of ${name}`, macro, async (t, old) => {
-    const { connect } = await meshOf(t, { old, new: today })
-    for (const use of [SCOPED.publish, SCOPED.put]) {
-      const till = await connect({ allow, ...SCOPES })
-      await use(till)
-      t.is(till.node, 'new')
-    }
-  })
+  test.serial(
+    `N8: a scoped client moves from a ${name} node to a newer one for publish() and store.put()`,
+    macro,
+    async (t, old) => {
+      const { connect } = await meshOf(t, { old, new: today })
+      for (const use of [SCOPED.publish, SCOPED.put]) {
+        const till = await connect({ allow, ...SCOPES })
+        await use(till)
+        t.is(till.node, 'new')
+      }
+    },
+  )

@@ -26,7 +26,7 @@ async function twoHubs(t, pair) {
   return hubs
 }
 
-both('a session of MQTT 5 moves with its queue, subscription options and properties', async (t, pair) => {
+both('an MQTT 5 session moves to another node with its queue, options and properties', async (t, pair) => {
   const [from, to] = await twoHubs(t, pair)
   const valve = { ...VALVE, protocolVersion: 5, properties: { sessionExpiryInterval: 600 } }
   const { client } = await connectDevice(t, from, valve)
@@ -44,27 +44,30 @@ both('a session of MQTT 5 moves with its queue, subscription options and propert
   t.true(packets[0].properties.messageExpiryInterval <= 500)
 })
 
-both('a session moves with its unacknowledged message and a queue of many pages', async (t, pair) => {
-  const [from, to] = await twoHubs(t, pair)
-  const first = await connectDevice(t, from, VALVE)
-  await first.client.subscribeAsync('firmware', { qos: 1 })
-  // Without its callback, MQTT.js sends no PUBACK, and reads no further.
-  first.client.handleMessage = () => {}
-  await from.node.publish('firmware', 'begin')
-  const [{ messageId }] = await first.upTo(1)
-  first.client.stream.destroy()
-  const parts = PARTS.map((part) => part.subarray(0, 25_000))
-  for (const part of parts) await from.node.publish('firmware', part, CONFIRMED)
-  const moved = await connectDevice(t, to, VALVE)
-  await to.node.publish('firmware', 'end')
-  const [again, ...rest] = await moved.upTo(parts.length + 2)
-  t.like(again, { messageId, dup: true, payload: Buffer.from('begin') })
-  t.true(
-    Buffer.concat(rest.map(({ payload }) => payload)).equals(Buffer.concat([...parts, Buffer.from('end')])),
-  )
-})
+both(
+  'an MQTT session moves to another node with an unacknowledged message and a large queue',
+  async (t, pair) => {
+    const [from, to] = await twoHubs(t, pair)
+    const first = await connectDevice(t, from, VALVE)
+    await first.client.subscribeAsync('firmware', { qos: 1 })
+    // Without its callback, MQTT.js sends no PUBACK, and reads no further.
+    first.client.handleMessage = () => {}
+    await from.node.publish('firmware', 'begin')
+    const [{ messageId }] = await first.upTo(1)
+    first.client.stream.destroy()
+    const parts = PARTS.map((part) => part.subarray(0, 25_000))
+    for (const part of parts) await from.node.publish('firmware', part, CONFIRMED)
+    const moved = await connectDevice(t, to, VALVE)
+    await to.node.publish('firmware', 'end')
+    const [again, ...rest] = await moved.upTo(parts.length + 2)
+    t.like(again, { messageId, dup: true, payload: Buffer.from('begin') })
+    t.true(
+      Buffer.concat(rest.map(({ payload }) => payload)).equals(Buffer.concat([...parts, Buffer.from('end')])),
+    )
+  },
+)
 
-both('a hub that closes hands over its sessions and wills', async (t, pair) => {
+both('a closing node hands its MQTT sessions and wills over to another node', async (t, pair) => {
   const [from, to] = await twoHubs(t, pair)
   const panel = await connectDevice(t, to)
   await panel.client.subscribeAsync('status/+', { qos: 1 })

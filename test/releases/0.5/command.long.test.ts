@@ -31,19 +31,22 @@ const MAILER = `const { ZMQNET_TOPIC: topic } = process.env
 const value = require('fs').readFileSync(0, 'utf8').trim()
 require('fs').appendFileSync('done', topic + ' ' + value + '\\n')`
 
-bothWays(RELEASE)('handle --group runs the backlog of serve --keep-for --group', async (t, { versions }) => {
-  const project = new Project(t)
-  project.write('peers.json', await peersOf(['alpha', 'bravo']))
-  project.write('mailer.cjs', MAILER)
-  project.write('done', '')
-  const [keeper, member] = versions.map(({ command }) => (line) => [command, ...line.split(' ')])
-  const env = { ZMQNET_STATE_DIR: project.folder }
-  const alpha = project.start(keeper('serve -n alpha --keep-for orders/+ --group mail --json'), env)
-  await alpha.until(hasEvent('listening'), 'start')
-  await project.run(member('publish -n alpha orders/1 7'), env)
-  const handle = member('handle -n bravo --topic orders/+ --group mail --order-by topic --')
-  project.start([...handle, process.execPath, 'mailer.cjs'], env)
-  const done = () => readFileSync(join(project.folder, 'done'), 'utf8')
-  await until(() => done().endsWith('\n'), 'the message')
-  t.is(done(), 'orders/1 7\n')
-})
+bothWays(RELEASE)(
+  'zmqnet handle --group processes the backlog kept by serve --keep-for --group',
+  async (t, { versions }) => {
+    const project = new Project(t)
+    project.write('peers.json', await peersOf(['alpha', 'bravo']))
+    project.write('mailer.cjs', MAILER)
+    project.write('done', '')
+    const [keeper, member] = versions.map(({ command }) => (line) => [command, ...line.split(' ')])
+    const env = { ZMQNET_STATE_DIR: project.folder }
+    const alpha = project.start(keeper('serve -n alpha --keep-for orders/+ --group mail --json'), env)
+    await alpha.until(hasEvent('listening'), 'start')
+    await project.run(member('publish -n alpha orders/1 7'), env)
+    const handle = member('handle -n bravo --topic orders/+ --group mail --order-by topic --')
+    project.start([...handle, process.execPath, 'mailer.cjs'], env)
+    const done = () => readFileSync(join(project.folder, 'done'), 'utf8')
+    await until(() => done().endsWith('\n'), 'the message')
+    t.is(done(), 'orders/1 7\n')
+  },
+)

@@ -16,7 +16,7 @@ async function clientAt(t, { name, address }) {
 
 for (const serving of ['0.5', 'today'])
   test.serial(
-    `a member and clients count and touch while ${serving} serves`,
+    `store.increment() and touch() work in a mesh with 0.5 nodes (store server: ${serving})`,
     withRelease,
     async (t, release) => {
       const storeOf = (name) => name === serving && { dir: temporaryFolder(t) }

@@ -21,7 +21,7 @@ async function lifetimesIn(store, prefix = '') {
   )
 }
 
-both('lifetimes stay in a store that the other version opens, and end there', async (t, { versions }) => {
+both('keys keep their TTL and expire when the other version opens the store', async (t, { versions }) => {
   const options = newStore(t)
   const first = await start(t, versions[0], options)
   const put = { short: 1, long: 2, permanent: 3, saved: 4 }
@@ -35,51 +35,60 @@ both('lifetimes stay in a store that the other version opens, and end there', as
   t.deepEqual(await lifetimesIn(store), { long: 1, permanent: undefined, saved: undefined })
 })
 
-test.serial('an export of 0.5 is imported with the ends of its keys', withRelease, async (t, release) => {
-  const text = await recorded('export-lifetimes.jsonl', async () => {
-    const { store } = await start(t, release, newStore(t))
-    const put = { bytes: Buffer.from([0, 255]), permanent: 1, session: { user: 'ann' } }
-    await store.transaction({ put }, { ttl: { bytes: 80 * YEAR, session: 90 * YEAR } })
-    return (await all(store.export())).join('')
-  })
-  const imported = async (version) => {
-    const { store } = await start(t, version, newStore(t))
-    t.like(await store.import([text]), { keys: 3 })
-    return (await store.list()).entries
-  }
-  const [before, now] = [await imported(release), await imported(today)]
-  t.like(now, [
-    { value: Buffer.from([0, 255]) },
-    { value: 1, expiresIn: undefined },
-    { value: { user: 'ann' } },
-  ])
-  for (const index of [0, 2]) t.true(Math.abs(now[index].expiresIn - before[index].expiresIn) < HOUR)
-})
+test.serial(
+  'store.import() of a 0.5 export keeps the expiry times of its keys',
+  withRelease,
+  async (t, release) => {
+    const text = await recorded('export-lifetimes.jsonl', async () => {
+      const { store } = await start(t, release, newStore(t))
+      const put = { bytes: Buffer.from([0, 255]), permanent: 1, session: { user: 'ann' } }
+      await store.transaction({ put }, { ttl: { bytes: 80 * YEAR, session: 90 * YEAR } })
+      return (await all(store.export())).join('')
+    })
+    const imported = async (version) => {
+      const { store } = await start(t, version, newStore(t))
+      t.like(await store.import([text]), { keys: 3 })
+      return (await store.list()).entries
+    }
+    const [before, now] = [await imported(release), await imported(today)]
+    t.like(now, [
+      { value: Buffer.from([0, 255]) },
+      { value: 1, expiresIn: undefined },
+      { value: { user: 'ann' } },
+    ])
+    for (const index of [0, 2]) t.true(Math.abs(now[index].expiresIn - before[index].expiresIn) < HOUR)
+  },
+)
 
-both('a member and a client set, keep and see lifetimes at a serving member', async (t, pair) => {
-  const { here, there, client } = await mixedMesh(t, pair, newStore(t))
-  for (const [name, { store }] of Object.entries({ member: here, client })) {
-    const [put, updated, listed, plain] = ['put', 'updated', 'listed', 'plain'].map((key) => `${name}/${key}`)
-    await store.put(put, 1, { ttl: HOUR })
-    await store.put(put, 2, { ttl: 'keep' })
-    await store.update(updated, () => 1, { ttl: 2 * HOUR })
-    await store.transaction({ put: { [listed]: 1, [plain]: 1 } }, { ttl: { [listed]: 3 * HOUR } })
-    const lifetimes = { [put]: 1, [updated]: 2, [listed]: 3, [plain]: undefined }
-    for (const reader of [store, there.store]) t.deepEqual(await lifetimesIn(reader, `${name}/`), lifetimes)
-    t.is(Math.round((await store.get(put)).expiresIn / HOUR), 1)
-    const watch = store.watch('short', { signal: AbortSignal.timeout(HANGS_MS) })
-    await watch.next()
-    await store.put('short', 1, { ttl: 100 })
-    let deletions = []
-    for await (const { changes } of watch)
-      if (changes[0].deleted) {
-        deletions = changes
-        break
-      }
-    t.like(deletions, [{ key: 'short', expired: true }])
-  }
-  // Each version imports the export of the other.
-  const copy = await start(t, pair.versions[0], newStore(t))
-  await copy.store.import(there.store.export())
-  t.deepEqual(await lifetimesIn(copy.store), await lifetimesIn(there.store))
-})
+both(
+  'a member and a client set, keep and read TTLs in a store served by the other version',
+  async (t, pair) => {
+    const { here, there, client } = await mixedMesh(t, pair, newStore(t))
+    for (const [name, { store }] of Object.entries({ member: here, client })) {
+      const [put, updated, listed, plain] = ['put', 'updated', 'listed', 'plain'].map(
+        (key) => `${name}/${key}`,
+      )
+      await store.put(put, 1, { ttl: HOUR })
+      await store.put(put, 2, { ttl: 'keep' })
+      await store.update(updated, () => 1, { ttl: 2 * HOUR })
+      await store.transaction({ put: { [listed]: 1, [plain]: 1 } }, { ttl: { [listed]: 3 * HOUR } })
+      const lifetimes = { [put]: 1, [updated]: 2, [listed]: 3, [plain]: undefined }
+      for (const reader of [store, there.store]) t.deepEqual(await lifetimesIn(reader, `${name}/`), lifetimes)
+      t.is(Math.round((await store.get(put)).expiresIn / HOUR), 1)
+      const watch = store.watch('short', { signal: AbortSignal.timeout(HANGS_MS) })
+      await watch.next()
+      await store.put('short', 1, { ttl: 100 })
+      let deletions = []
+      for await (const { changes } of watch)
+        if (changes[0].deleted) {
+          deletions = changes
+          break
+        }
+      t.like(deletions, [{ key: 'short', expired: true }])
+    }
+    // Each version imports the export of the other.
+    const copy = await start(t, pair.versions[0], newStore(t))
+    await copy.store.import(there.store.export())
+    t.deepEqual(await lifetimesIn(copy.store), await lifetimesIn(there.store))
+  },
+)

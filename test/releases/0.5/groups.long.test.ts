@@ -14,26 +14,29 @@ function both(title, check) {
   bothWays(RELEASE)(title, async (t, { versions }) => check(t, await Scene.create(t, versions), ...versions))
 }
 
-both('members and clients fill their slots, in order for each topic', async (t, scene, own, other) => {
-  const options = { concurrency: 2 }
-  const nodes = [await scene.member(own, 'leader', options), await scene.member(other, 'follower', options)]
-  const parties = [...nodes]
-  for (const node of nodes)
-    for (const version of [own, other])
-      parties.push(await scene.join(await scene.client(version, node), options))
-  await scene.ledBy(nodes[0], { workers: 6 })
-  scene.hold(...parties)
-  await scene.publish(60, { keys: 5 })
-  await scene.ledBy(nodes[0], { running: 5, waiting: 55 })
-  await scene.publish(240, { keys: 15 })
-  await scene.ledBy(nodes[0], { running: 12, waiting: 288 })
-  await until(() => scene.runs.length >= 12, 'all slots')
-  for (const party of parties) t.is(scene.runsAt(party).length, 2)
-  await scene.assertEachOnce()
-})
+both(
+  'group workers on nodes and clients use their full concurrency, in order per topic',
+  async (t, scene, own, other) => {
+    const options = { concurrency: 2 }
+    const nodes = [await scene.member(own, 'leader', options), await scene.member(other, 'follower', options)]
+    const parties = [...nodes]
+    for (const node of nodes)
+      for (const version of [own, other])
+        parties.push(await scene.join(await scene.client(version, node), options))
+    await scene.ledBy(nodes[0], { workers: 6 })
+    scene.hold(...parties)
+    await scene.publish(60, { keys: 5 })
+    await scene.ledBy(nodes[0], { running: 5, waiting: 55 })
+    await scene.publish(240, { keys: 15 })
+    await scene.ledBy(nodes[0], { running: 12, waiting: 288 })
+    await until(() => scene.runs.length >= 12, 'all slots')
+    for (const party of parties) t.is(scene.runsAt(party).length, 2)
+    await scene.assertEachOnce()
+  },
+)
 
 both(
-  'members with prefetch work beside 0.5, also through a change of the leader',
+  'a group with prefetch handles each message once, even across a leader change',
   async (_, scene, own, other) => {
     const optionsOf = (version) => (version === today ? { prefetch: 64 } : {})
     const leader = await scene.member(own, 'leader', optionsOf(own))
@@ -46,7 +49,7 @@ both(
   },
 )
 
-both('a member sets the order by a header at the keeper that leads', async (_, scene, own, other) => {
+both("a worker's orderBy header takes effect when a keeper leads the group", async (_, scene, own, other) => {
   const keeper = await scene.keeper(own, 'keeper')
   await scene.ledBy(keeper)
   const options = { concurrency: 4, orderBy: { header: 'customer' } }
@@ -56,7 +59,7 @@ both('a member sets the order by a header at the keeper that leads', async (_, s
   await scene.assertEachOnce()
 })
 
-both('a keeper of a name holds the backlog while no member runs', async (_, scene, own, other) => {
+both('keepFor({ group }) keeps the backlog while the group has no worker', async (_, scene, own, other) => {
   const member = await scene.member(own, 'member')
   const keeper = await scene.node(today, 'keeper')
   keeper.keepFor({ group: 'mail' })
@@ -68,114 +71,132 @@ both('a keeper of a name holds the backlog while no member runs', async (_, scen
   await scene.assertEachOnce()
 })
 
-both('a member and a client get the gaps "expired" and "failed"', async (t, scene, own, other) => {
-  const keeper = await scene.keeper(own, 'keeper')
-  await scene.ledBy(keeper)
-  const fail = () => Promise.reject(new Error('no stock'))
-  for (const party of [await scene.node(other, 'member'), await scene.client(other, keeper)]) {
-    const [gaps, shop] = [[], scene.shops[0]]
-    await keeper.publish('orders/old', 1, { expiry: 1 })
-    await shop.publish('orders/1', BODY, { ...CONFIRMED, headers: { tenant: 'a' } })
-    const member = await party.subscribe(FILTER, fail, { group: 'mail', onGap: (gap) => gaps.push(gap) })
-    await until(() => gaps.length === 2, 'both gaps')
-    // The messages of two publishers have no order.
-    gaps.sort((one, next) => one.reason.localeCompare(next.reason))
-    t.like(gaps, [
-      { group: 'mail', reason: 'expired', topic: 'orders/old', from: 'keeper' },
-      {
-        reason: 'failed',
-        from: shop.name,
-        value: BODY,
-        headers: { tenant: 'a' },
-        error: { message: 'no stock' },
-      },
-    ])
-    await member.close()
-    await scene.ledBy(keeper, { workers: 0, running: 0, waiting: 0 })
-  }
-  await scene.ledBy(keeper, { failed: 2 })
-})
-
-both('a keeper hands 3 MB over to a keeper, and a loop reads them', async (t, scene, own, other) => {
-  const first = await scene.keeper(own, 'first')
-  await scene.ledBy(first)
-  const values = [BODY, ...PARTS]
-  for (const value of values)
-    await scene.shops[1].publish('orders/1', value, { ...CONFIRMED, headers: { a: 'b' } })
-  const heir = await scene.keeper(other, 'heir')
-  await scene.ledBy(first, { keepers: 2 })
-  await scene.close(first)
-  await scene.ledBy(heir, { waiting: values.length })
-  const loop = await (await scene.node(own, 'reader')).subscribe(FILTER, { group: 'mail' })
-  const messages = await within(HANGS_MS, all(loop, values.length), 'the backlog')
-  t.deepEqual(
-    messages.map(({ value, topic, from, seq, headers }, index) => [
-      isDeepStrictEqual(value, values[index]),
-      topic,
-      from,
-      seq,
-      headers.a,
-    ]),
-    values.map((_, index) => [true, 'orders/1', 'shop-1', index + 1, 'b']),
-  )
-  await scene.ledBy(heir, { running: 0, waiting: 0 })
-})
-
-both('a leader finishes its handler, and hands its backlog to a new member', async (_, scene, own, other) => {
-  const leader = await scene.member(own, 'leader')
-  await scene.ledBy(leader)
-  await scene.blockAt(leader)
-  await scene.publish(200)
-  // The heir has seen none of the messages, so it needs the leader's copy.
-  await scene.member(other, 'heir')
-  await scene.ledBy(leader, { workers: 2, running: 1, waiting: 200 })
-  const closed = scene.close(leader)
-  await scene.publish(20)
-  scene.release()
-  await closed
-  await scene.assertEachOnce()
-})
-
-both('a fourth member inherits the backlog, and keeps its running message', async (_, scene, own, other) => {
-  const holders = []
-  for (const name of ['first', 'second', 'third']) holders.push(await scene.member(own, name))
-  const heir = await scene.member(other, 'heir')
-  await scene.ledBy(holders[0], { workers: 4 })
-  await scene.blockAt(heir)
-  await scene.publish(200)
-  await Promise.all(holders.map((holder) => scene.close(holder)))
-  await scene.ledBy(heir, { workers: 1, running: 1, waiting: 200 })
-  await scene.assertEachOnce()
-})
-
-both('a client keeps its running message when its node closes', async (_, scene, own, other) => {
-  const [leader, heir] = [await scene.member(own, 'leader'), await scene.member(other, 'heir')]
-  const client = await scene.join(await scene.client(other, leader))
-  await scene.ledBy(leader, { workers: 3 })
-  await scene.blockAt(client)
-  await scene.publish(50)
-  await scene.close(leader)
-  await scene.ledBy(heir, { workers: 2, running: 1, waiting: 50 })
-  await scene.assertEachOnce()
-})
-
-both('the heir of a crashed leader runs its message and its backlog', async (_, scene, own, other) => {
-  const leader = await scene.doomed(own, 'leader')
-  const heir = await scene.keeper(other, 'heir')
-  await scene.ledBy(leader, { keepers: 1 })
-  // The leader's member starts when the heir has its copy. No message ends, because that one might run again.
-  await scene.publish(100)
-  await leader.running.until((out) => out.includes('runs '), 'message')
-  await scene.join(heir)
-  await scene.member(own, 'third')
-  await scene.ledBy(leader, { workers: 3, running: 1, waiting: 99 })
-  await leader.running.end()
-  await scene.ledBy(heir, { workers: 2 })
-  await scene.assertEachOnce()
-})
+both(
+  'group workers on a node and on a client get the gaps "expired" and "failed"',
+  async (t, scene, own, other) => {
+    const keeper = await scene.keeper(own, 'keeper')
+    await scene.ledBy(keeper)
+    const fail = () => Promise.reject(new Error('no stock'))
+    for (const party of [await scene.node(other, 'member'), await scene.client(other, keeper)]) {
+      const [gaps, shop] = [[], scene.shops[0]]
+      await keeper.publish('orders/old', 1, { expiry: 1 })
+      await shop.publish('orders/1', BODY, { ...CONFIRMED, headers: { tenant: 'a' } })
+      const member = await party.subscribe(FILTER, fail, { group: 'mail', onGap: (gap) => gaps.push(gap) })
+      await until(() => gaps.length === 2, 'both gaps')
+      // The messages of two publishers have no order.
+      gaps.sort((one, next) => one.reason.localeCompare(next.reason))
+      t.like(gaps, [
+        { group: 'mail', reason: 'expired', topic: 'orders/old', from: 'keeper' },
+        {
+          reason: 'failed',
+          from: shop.name,
+          value: BODY,
+          headers: { tenant: 'a' },
+          error: { message: 'no stock' },
+        },
+      ])
+      await member.close()
+      await scene.ledBy(keeper, { workers: 0, running: 0, waiting: 0 })
+    }
+    await scene.ledBy(keeper, { failed: 2 })
+  },
+)
 
 both(
-  'only a leader and a member of today mark the message of a crashed member',
+  'a closing keeper hands a 3 MB backlog to another keeper, and an iterator reads it all',
+  async (t, scene, own, other) => {
+    const first = await scene.keeper(own, 'first')
+    await scene.ledBy(first)
+    const values = [BODY, ...PARTS]
+    for (const value of values)
+      await scene.shops[1].publish('orders/1', value, { ...CONFIRMED, headers: { a: 'b' } })
+    const heir = await scene.keeper(other, 'heir')
+    await scene.ledBy(first, { keepers: 2 })
+    await scene.close(first)
+    await scene.ledBy(heir, { waiting: values.length })
+    const loop = await (await scene.node(own, 'reader')).subscribe(FILTER, { group: 'mail' })
+    const messages = await within(HANGS_MS, all(loop, values.length), 'the backlog')
+    t.deepEqual(
+      messages.map(({ value, topic, from, seq, headers }, index) => [
+        isDeepStrictEqual(value, values[index]),
+        topic,
+        from,
+        seq,
+        headers.a,
+      ]),
+      values.map((_, index) => [true, 'orders/1', 'shop-1', index + 1, 'b']),
+    )
+    await scene.ledBy(heir, { running: 0, waiting: 0 })
+  },
+)
+
+both(
+  'a closing group leader finishes its handler, and hands its backlog to a new worker',
+  async (_, scene, own, other) => {
+    const leader = await scene.member(own, 'leader')
+    await scene.ledBy(leader)
+    await scene.blockAt(leader)
+    await scene.publish(200)
+    // The heir has seen none of the messages, so it needs the leader's copy.
+    await scene.member(other, 'heir')
+    await scene.ledBy(leader, { workers: 2, running: 1, waiting: 200 })
+    const closed = scene.close(leader)
+    await scene.publish(20)
+    scene.release()
+    await closed
+    await scene.assertEachOnce()
+  },
+)
+
+both(
+  'when all three replicas close, a fourth worker takes the backlog and repeats nothing',
+  async (_, scene, own, other) => {
+    const holders = []
+    for (const name of ['first', 'second', 'third']) holders.push(await scene.member(own, name))
+    const heir = await scene.member(other, 'heir')
+    await scene.ledBy(holders[0], { workers: 4 })
+    await scene.blockAt(heir)
+    await scene.publish(200)
+    await Promise.all(holders.map((holder) => scene.close(holder)))
+    await scene.ledBy(heir, { workers: 1, running: 1, waiting: 200 })
+    await scene.assertEachOnce()
+  },
+)
+
+both(
+  "a group message running at a client is not redelivered when the client's node closes",
+  async (_, scene, own, other) => {
+    const [leader, heir] = [await scene.member(own, 'leader'), await scene.member(other, 'heir')]
+    const client = await scene.join(await scene.client(other, leader))
+    await scene.ledBy(leader, { workers: 3 })
+    await scene.blockAt(client)
+    await scene.publish(50)
+    await scene.close(leader)
+    await scene.ledBy(heir, { workers: 2, running: 1, waiting: 50 })
+    await scene.assertEachOnce()
+  },
+)
+
+both(
+  'after a group leader crashes, its successor dispatches its running message and backlog',
+  async (_, scene, own, other) => {
+    const leader = await scene.doomed(own, 'leader')
+    const heir = await scene.keeper(other, 'heir')
+    await scene.ledBy(leader, { keepers: 1 })
+    // The leader's member starts when the heir has its copy. No message ends, because that one might run again.
+    await scene.publish(100)
+    await leader.running.until((out) => out.includes('runs '), 'message')
+    await scene.join(heir)
+    await scene.member(own, 'third')
+    await scene.ledBy(leader, { workers: 3, running: 1, waiting: 99 })
+    await leader.running.end()
+    await scene.ledBy(heir, { workers: 2 })
+    await scene.assertEachOnce()
+  },
+)
+
+both(
+  'a crashed worker\'s message is flagged "repeated" only if the leader is current',
   async (t, scene, own, other) => {
     const keeper = await scene.keeper(own, 'keeper')
     await scene.ledBy(keeper)
@@ -189,16 +210,19 @@ both(
   },
 )
 
-both('a client gets "group-lost" when the only holder has crashed', async (t, scene, own, other) => {
-  const leader = await scene.doomed(own, 'leader')
-  await scene.join(await scene.client(other, leader))
-  await scene.ledBy(leader, { workers: 2 })
-  await leader.running.end()
-  await until(() => scene.gaps.length > 0, 'the gap')
-  t.like(scene.gaps, [{ group: 'mail', reason: 'group-lost' }])
-})
+both(
+  'a client gets the gap "group-lost" when the group\'s only replica crashes',
+  async (t, scene, own, other) => {
+    const leader = await scene.doomed(own, 'leader')
+    await scene.join(await scene.client(other, leader))
+    await scene.ledBy(leader, { workers: 2 })
+    await leader.running.end()
+    await until(() => scene.gaps.length > 0, 'the gap')
+    t.like(scene.gaps, [{ group: 'mail', reason: 'group-lost' }])
+  },
+)
 
-both('a shared subscription of an MQTT device takes the backlog', async (t, scene, own, other) => {
+both('an MQTT shared subscription receives the backlog of a group', async (t, scene, own, other) => {
   const keeper = await scene.keeper(own, 'keeper')
   await scene.ledBy(keeper)
   await scene.publish(20)
@@ -219,7 +243,7 @@ both('a shared subscription of an MQTT device takes the backlog', async (t, scen
 })
 
 both(
-  'each event runs once while three members and two clients change their version',
+  'a group handles each message once while its five workers change version one by one',
   async (_, scene, own, other) => {
     const options = { concurrency: 3 }
     const members = []

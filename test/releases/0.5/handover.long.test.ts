@@ -11,7 +11,7 @@ import { withRelease } from './release.ts'
 const DRAIN = { drain: HANGS_MS }
 
 test.serial(
-  'T22: a subscriber of 0.5 fetches from a taker, and gets no history',
+  "T22: a 0.5 subscriber fetches a closed publisher's message from its successor, but not as history",
   withRelease,
   async (t, old) => {
     const hub = await start(t, today, { name: 'hub' })
@@ -35,7 +35,7 @@ test.serial(
 )
 
 test.serial(
-  'T21: a seed of 0.5 takes no handover, and gets the message itself',
+  'T21: a publisher whose only peer is a 0.5 subscriber delivers its message, and closes without warning',
   withRelease,
   async (t, old) => {
     const hub = await start(t, old, { name: 'hub' })
@@ -57,7 +57,7 @@ test.serial(
 )
 
 test.serial(
-  'T21: among members of 0.5, a script warns of a frozen subscriber that only they know',
+  'T21: a closing publisher warns about a frozen subscriber that only a 0.5 member knows',
   withRelease,
   async (t, old) => {
     if (skipsWithout(t, 'signals')) return

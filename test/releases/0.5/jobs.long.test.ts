@@ -18,7 +18,7 @@ async function clientAt(t, { library }, { name, address }) {
 }
 
 test.serial(
-  'a worker of 0.5 does jobs, and repeats one when the runner moves',
+  'a 0.5 worker runs jobs, and runs an unfinished one again when the job runner changes',
   withRelease,
   async (t, release) => {
     const old = await start(t, release, { name: 'old', store: { dir: temporaryFolder(t) } })
@@ -41,7 +41,7 @@ test.serial(
 )
 
 test.serial(
-  'W14: a member of 0.5 that passes the header on makes no job',
+  'W14: a call with the zmqnet.job header that a 0.5 member forwards is not treated as a job',
   withRelease,
   async (t, release) => {
     const old = await start(t, release, { name: 'old' })
@@ -58,10 +58,14 @@ test.serial(
   },
 )
 
-test.serial("W14: a node refuses the runner's lock to a client of 0.5", withRelease, async (t, release) => {
-  const node = await start(t, today, { name: 'new', store: { dir: temporaryFolder(t) } })
-  await node.store.get('opened', { deadline: HANGS_MS })
-  const { store } = await clientAt(t, release, node)
-  await t.throwsAsync(store.lock('zmqnet.jobs', String), { code: 'NOT_ALLOWED', message: /runner of jobs/ })
-  t.is(await store.lock('jobs', () => 'held'), 'held')
-})
+test.serial(
+  "W14: store.lock('zmqnet.jobs') from a 0.5 client rejects with NOT_ALLOWED",
+  withRelease,
+  async (t, release) => {
+    const node = await start(t, today, { name: 'new', store: { dir: temporaryFolder(t) } })
+    await node.store.get('opened', { deadline: HANGS_MS })
+    const { store } = await clientAt(t, release, node)
+    await t.throwsAsync(store.lock('zmqnet.jobs', String), { code: 'NOT_ALLOWED', message: /runner of jobs/ })
+    t.is(await store.lock('jobs', () => 'held'), 'held')
+  },
+)

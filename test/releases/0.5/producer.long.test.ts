@@ -15,7 +15,7 @@ async function clientAt(t, node, options = {}) {
 }
 
 test.serial(
-  'jobs wait in a store of 0.5, and a client there is told to upgrade it',
+  'jobs.add() works with a store served by 0.5, but asks for an upgrade at a client of that node',
   withRelease,
   async (t, release) => {
     const old = await start(t, release, { store: { dir: temporaryFolder(t) } })
@@ -30,7 +30,7 @@ test.serial(
 
 for (const isSecure of [false, true])
   test.serial(
-    `N8: a ${isSecure ? 'scoped' : 'plain'} client leaves a node of 0.5 for its jobs`,
+    `N8: a ${isSecure ? 'scoped' : 'plain'} client moves from a 0.5 node to a newer one to use jobs`,
     withRelease,
     async (t, release) => {
       const authority = today.library.Authority.create('shop')
@@ -55,7 +55,7 @@ for (const isSecure of [false, true])
   )
 
 test.serial(
-  'the scope "jobs" permits nothing at 0.5, and its authority opens',
+  'the scope "jobs" permits nothing at a 0.5 node, and 0.5 can parse an authority file with it',
   withRelease,
   async (t, release) => {
     const authority = today.library.Authority.create('shop')

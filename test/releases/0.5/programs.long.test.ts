@@ -21,7 +21,11 @@ declare module 'zod'
 
 testManual(RELEASE, NAMES, { 'zmqnet/nest': ['integrations/nest/index', 'ZmqnetClient ZmqnetServer'] })
 
-test('the outbox of 0.5 sets a failed job aside, and runs the next', withRelease, async (t, release) => {
-  const outbox = examplesOf(t, release).start('outbox.mjs nobody ann@example.com')
-  t.is(await printed(outbox, /^mailed (\S+) jobs\//m), 'ann@example.com')
-})
+test(
+  'the example outbox.mjs of 0.5 continues with the next job after one fails',
+  withRelease,
+  async (t, release) => {
+    const outbox = examplesOf(t, release).start('outbox.mjs nobody ann@example.com')
+    t.is(await printed(outbox, /^mailed (\S+) jobs\//m), 'ann@example.com')
+  },
+)

@@ -48,12 +48,15 @@ async function assertScopes(t, [ofClient, ofNode], invites) {
   }
 }
 
-bothWays(RELEASE)('a client with recorded scopes at a node', async (t, { versions }) => {
-  await assertScopes(t, versions, await recordedKeys(versions.find((version) => version !== today)))
-})
+bothWays(RELEASE)(
+  'a node enforces the scopes of a client invitation issued by 0.5',
+  async (t, { versions }) => {
+    await assertScopes(t, versions, await recordedKeys(versions.find((version) => version !== today)))
+  },
+)
 
 test.serial(
-  'the authority file of 0.5 opens, and its new scopes hold at 0.5',
+  'Authority.parse() reads a 0.5 authority file, and 0.5 enforces the scopes of its new invitations',
   withRelease,
   async (t, release) => {
     const keys = await recordedKeys(release)

@@ -28,7 +28,7 @@ async function meshOf(t, hubVersion = today) {
 }
 
 test(
-  'a runner of 0.6 runs jobs with the new options, and keeps these for the next',
+  'a 0.6 job runner runs jobs that have newer options, and preserves these for a newer runner',
   withRelease,
   async (t, old) => {
     const { hub, runner, warnings } = await meshOf(t)
@@ -60,7 +60,7 @@ test(
 )
 
 test(
-  'after a rollback, a runner of 0.6 obeys a pause, and runs a replacement',
+  'after a rollback, a 0.6 job runner obeys jobs.pause() and runs the new body of a replaced job',
   withRelease,
   async (t, old) => {
     const { hub, join, runner } = await meshOf(t)
@@ -83,17 +83,21 @@ test(
   },
 )
 
-test('a client at a node of 0.6 says to upgrade it, or moves to a newer one', withRelease, async (t, old) => {
-  const { hub, join } = await meshOf(t, old)
-  const client = await today.library.connect({ seeds: [hub.address], timeout: HANGS_MS })
-  t.teardown(() => client.close({ drain: 0 }))
-  const { jobs } = client
-  const adds = [jobs.add('v', 1), jobs.add('v', 2, { priority: 1 }), jobs.pause('v')]
-  const ends = await Promise.all(adds.map((each) => each.catch(({ message }) => message)))
-  t.true(ends[0].added)
-  for (const message of ends.slice(1)) t.regex(message, /"hub" runs a release without .*; upgrade it/)
-  t.is((await jobs.status()).verbs[0].retrying, undefined)
-  await join(today, 'new')
-  await eventually(() => jobs.add('v', 3, { id: 'j', priority: 1 }).then(Boolean, () => false))
-  t.is(client.node, 'new')
-})
+test(
+  'at a 0.6 node, newer job features ask for an upgrade until the client can move to a newer node',
+  withRelease,
+  async (t, old) => {
+    const { hub, join } = await meshOf(t, old)
+    const client = await today.library.connect({ seeds: [hub.address], timeout: HANGS_MS })
+    t.teardown(() => client.close({ drain: 0 }))
+    const { jobs } = client
+    const adds = [jobs.add('v', 1), jobs.add('v', 2, { priority: 1 }), jobs.pause('v')]
+    const ends = await Promise.all(adds.map((each) => each.catch(({ message }) => message)))
+    t.true(ends[0].added)
+    for (const message of ends.slice(1)) t.regex(message, /"hub" runs a release without .*; upgrade it/)
+    t.is((await jobs.status()).verbs[0].retrying, undefined)
+    await join(today, 'new')
+    await eventually(() => jobs.add('v', 3, { id: 'j', priority: 1 }).then(Boolean, () => false))
+    t.is(client.node, 'new')
+  },
+)

@@ -77,7 +77,7 @@ async function runsShop(t, { versions }) {
   await t.throwsAsync(mesh.call('remind'), { code: 'CLOSED' })
 }
 
-test.serial('an application with the Nest module of 0.6 runs', (t) =>
+test.serial('an application written for the NestJS module of 0.6 runs on the current version', (t) =>
   runsShop(t, { versions: [today, today] }),
 )
-bothWays(RELEASE)('Nest modules exchange replies, streams, errors, events and jobs', runsShop)
+bothWays(RELEASE)('NestJS modules exchange replies, streams, errors, events and jobs', runsShop)

@@ -87,22 +87,25 @@ async function waitsForGroup(t, { worker }, user, group) {
 
 testRoles(RELEASE, 'jobs, counters and groups', [addsAndRetries, pausesAndCancels, counts, waitsForGroup])
 
-bothWays(RELEASE)('a running job and a schedule outlive a change of the runner', async (t, { versions }) => {
-  const { worker, producer, runner, join } = await meshOf(t, (name) => versions[Number(name === 'next')])
-  const [gate, attempts] = [signal(), []]
-  worker.handle('work', (_, { attempt }) => attempts.push(attempt) && gate.promise)
-  const schedule = { id: 'tick', cron: '* * * * * *' }
-  await producer.jobs.add('tick', 'first', schedule)
-  await producer.jobs.add('work', 1, { id: 'long' })
-  await until(() => attempts.length > 0, 'the job runs')
-  const { jobs } = await join('next', { jobs: true })
-  await runner.close({ drain: HANGS_MS })
-  gate.resolve('done')
-  t.is(await jobs.result('work', 'long', WAIT), 'done')
-  t.deepEqual(attempts, [1])
-  t.like(await jobs.add('tick', 'first', schedule), { added: false, reason: 'exists' })
-  t.like(await producer.jobs.add('tick', 'second', schedule), { added: true })
-  const ticked = signal()
-  worker.handle('tick', (body, { id }) => void (body === 'second' && ticked.resolve(id)))
-  t.regex(await within(HANGS_MS, ticked.promise, 'the changed schedule'), /^tick@\d{4}-.*Z$/)
-})
+bothWays(RELEASE)(
+  'a running job and a schedule survive a change of the job runner',
+  async (t, { versions }) => {
+    const { worker, producer, runner, join } = await meshOf(t, (name) => versions[Number(name === 'next')])
+    const [gate, attempts] = [signal(), []]
+    worker.handle('work', (_, { attempt }) => attempts.push(attempt) && gate.promise)
+    const schedule = { id: 'tick', cron: '* * * * * *' }
+    await producer.jobs.add('tick', 'first', schedule)
+    await producer.jobs.add('work', 1, { id: 'long' })
+    await until(() => attempts.length > 0, 'the job runs')
+    const { jobs } = await join('next', { jobs: true })
+    await runner.close({ drain: HANGS_MS })
+    gate.resolve('done')
+    t.is(await jobs.result('work', 'long', WAIT), 'done')
+    t.deepEqual(attempts, [1])
+    t.like(await jobs.add('tick', 'first', schedule), { added: false, reason: 'exists' })
+    t.like(await producer.jobs.add('tick', 'second', schedule), { added: true })
+    const ticked = signal()
+    worker.handle('tick', (body, { id }) => void (body === 'second' && ticked.resolve(id)))
+    t.regex(await within(HANGS_MS, ticked.promise, 'the changed schedule'), /^tick@\d{4}-.*Z$/)
+  },
+)

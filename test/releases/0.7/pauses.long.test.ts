@@ -8,7 +8,7 @@ import { eventually, WAIT } from '../shared/roles.ts'
 import { RELEASE } from './release.ts'
 
 test(
-  'a node of 0.7 refuses keepPause, and resumes what a newer one has stored',
+  'a 0.7 node refuses jobs.limit() with keepPause, but resume() applies a limit set via a newer node',
   RELEASE.withRelease,
   async (t, old) => {
     const hub = await start(t, old, { name: 'hub', store: { dir: temporaryFolder(t) } })

@@ -45,7 +45,7 @@ async function waitsAndExpires(t, { worker, versionOf }, { jobs }, verb) {
   t.deepEqual(runs, ['1 of 2', '1 of 2', '2 of 2'])
 }
 
-testRoles(RELEASE, 'priorities, replacements and pauses', [
+testRoles(RELEASE, 'job priorities, replacements and pauses', [
   ordersByPriority,
   replacesRunning,
   waitsAndExpires,

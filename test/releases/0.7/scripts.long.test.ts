@@ -28,7 +28,7 @@ async function started(t, command, module = 'export default () => {}') {
   return { running, client, send: (text) => client.message(text, { deadline: 60_000 }) }
 }
 
-test.serial('/metrics has the default labels of the program', async (t) => {
+test.serial("/metrics applies prom-client default labels to the program's metrics only", async (t) => {
   t.teardown(() => register.clear())
   register.setDefaultLabels({ service: 'shop' })
   new Counter({ name: 'orders_total', help: 'Orders' }).inc(3)
@@ -39,7 +39,7 @@ test.serial('/metrics has the default labels of the program', async (t) => {
   t.regex(text, /^zmqnet_transfers 0$/m)
 })
 
-test.serial('the first line of serve --json is "listening", and earlier texts follow it', async (t) => {
+test.serial('serve --json prints "listening" first, even if a message arrives during startup', async (t) => {
   const slow = "export default (node) => new Promise((resolve) => node.handle('started', resolve))"
   const { running, client, send } = await started(t, 'serve', slow)
   await send('early')
@@ -52,26 +52,32 @@ test.serial('the first line of serve --json is "listening", and earlier texts fo
 })
 
 for (const command of ['serve', 'scripts/cluster']) {
-  test.serial(`${command}: a closed pipe stops the node at an event, but not at a text`, async (t) => {
-    const { running, client, send } = await started(t, command)
-    await running.until(hasEvent('listening'), 'listening')
-    running.closeOut()
-    for (const text of ['one', 'two', 'three']) t.like(await send(text), { ok: true })
-    t.notRegex(running.err, /EPIPE/)
-    await using _other = await createNode({ bind: '127.0.0.1:0', seeds: [(await client.status()).address] })
-    t.like(await running.ended(), { code: 0 })
-    t.regex(running.err, /EPIPE/)
-  })
+  test.serial(
+    `${command}: with stdout closed, the node exits at its next mesh event, but not at a message`,
+    async (t) => {
+      const { running, client, send } = await started(t, command)
+      await running.until(hasEvent('listening'), 'listening')
+      running.closeOut()
+      for (const text of ['one', 'two', 'three']) t.like(await send(text), { ok: true })
+      t.notRegex(running.err, /EPIPE/)
+      await using _other = await createNode({ bind: '127.0.0.1:0', seeds: [(await client.status()).address] })
+      t.like(await running.ended(), { code: 0 })
+      t.regex(running.err, /EPIPE/)
+    },
+  )
 
-  test.serial(`${command}: output that nobody reads does not block SIGTERM`, async (t) => {
-    if (skipsWithout(t, 'signals')) return
-    const { running, send } = await started(t, command)
-    await running.until(hasEvent('listening'), 'listening')
-    running.process.stdout.pause()
-    await send('x'.repeat(2_000_000))
-    running.kill('SIGTERM')
-    t.deepEqual(await once(running.process, 'exit', { signal: AbortSignal.timeout(60_000) }), [0, null])
-  })
+  test.serial(
+    `${command}: SIGTERM ends the process with code 0 even if nobody reads its stdout`,
+    async (t) => {
+      if (skipsWithout(t, 'signals')) return
+      const { running, send } = await started(t, command)
+      await running.until(hasEvent('listening'), 'listening')
+      running.process.stdout.pause()
+      await send('x'.repeat(2_000_000))
+      running.kill('SIGTERM')
+      t.deepEqual(await once(running.process, 'exit', { signal: AbortSignal.timeout(60_000) }), [0, null])
+    },
+  )
 }
 
 test.serial('scripts/cluster exits with 0 after SIGHUP', async (t) => {
@@ -98,7 +104,7 @@ test.serial(
   },
 )
 
-test.serial('sslnegotiation in the URL of PostgreSQL wins over the environment', async (t) => {
+test.serial('sslnegotiation in a PostgreSQL URL overrides the variable PGSSLNEGOTIATION', async (t) => {
   process.env.PGSSLNEGOTIATION = 'direct'
   t.teardown(() => delete process.env.PGSSLNEGOTIATION)
   const firstBytes = []

@@ -8,7 +8,7 @@ import { NAMES, restartUnderCalls, startMesh } from '../shared/rolling-restart.t
 import { RELEASE } from './release.ts'
 
 test.serial(
-  'J8: a rolling upgrade of a secure mesh, to libzmq and direct sockets, loses no call',
+  'J8: a rolling upgrade of a secure 0.7 mesh loses no call, with libzmq and direct sockets',
   RELEASE.withRelease,
   async (t, release) => {
     // In the second round, each node changes its kind of socket.
@@ -25,7 +25,7 @@ test.serial(
 )
 
 test.serial(
-  'doctor notes the members before 0.8 of a secure mesh',
+  'zmqnet doctor notes each 0.7 member of a secure mesh as "unsealed"',
   RELEASE.withRelease,
   async (t, release) => {
     const { authority, nodes, start } = await startMesh(t, { version: release })

@@ -11,5 +11,5 @@ testCommand(RELEASE, {
   serveFlags: ['--jobs'],
 })
 
-testRecorded(RELEASE, 'cluster, status --wait and received texts', 'cluster.txt', observeCluster)
+testRecorded(RELEASE, 'cluster, status --wait and received messages', 'cluster.txt', observeCluster)
 testRecorded(RELEASE, 'keys and status in a secure mesh', 'secure.txt', observeSecureMesh)

@@ -55,7 +55,7 @@ for (const { name, withRelease } of [
   RELEASE,
 ])
   test.serial(
-    `J6: a connected client of ${name} takes a revocation for no violation`,
+    `J6: a connected ${name} client does not treat a revocation notice as a protocol violation`,
     withRelease,
     async (t, release) => {
       const { authority, alpha, connect, revokeBravo, inviteClient } = await startPair(t)
@@ -78,7 +78,7 @@ for (const { name, withRelease } of [
   )
 
 test.serial(
-  'J13: a node and a client of 0.8 go on to the next seed after one that has stood down',
+  'J13: a 0.8 node and a 0.8 client join through the next seed if the first one is revoked',
   RELEASE.withRelease,
   async (t, release) => {
     const { authority, bravo, handled, start, connect, revokeBravo, inviteClient } = await startPair(t)
@@ -105,7 +105,7 @@ test.serial(
 )
 
 test.serial(
-  'J13: a revoked member of 0.8 is refused, and gets no call and no message',
+  'J13: a revoked 0.8 member is refused, and receives no calls or topic messages',
   RELEASE.withRelease,
   async (t, release) => {
     const { alpha, bravo, handled, revokeBravo } = await startPair(t, release)
@@ -129,7 +129,7 @@ test.serial(
 )
 
 test.serial(
-  'doctor finds a revoked member of 0.8 until it is stopped, because it keeps its clients',
+  'zmqnet doctor reports a revoked 0.8 member until it is stopped, because it still serves clients',
   RELEASE.withRelease,
   async (t, release) => {
     const { alpha, bravo, revokeBravo } = await startPair(t, release)

@@ -19,4 +19,4 @@ async function keepsPause(t, { worker }, { jobs }, verb) {
   t.deepEqual(await limits(), { concurrency: 4 })
 }
 
-testRoles(RELEASE, 'limits that keep a pause', [keepsPause])
+testRoles(RELEASE, 'job limits with keepPause', [keepsPause])

@@ -33,7 +33,7 @@ async function callAll(names, serve) {
 }
 
 for (const concurrency of [1, 2])
-  test(`V20: a burst that fits its deadline starts in order at one worker with ${concurrency} slots`, async (t) => {
+  test(`V20: a burst of calls starts in order at a single worker with concurrency ${concurrency}`, async (t) => {
     const started = []
     await callAll(['worker'], ({ node, host }) =>
       node.handle('work', (id) => started.push(id) && host.pause(30), { concurrency }),
@@ -41,7 +41,7 @@ for (const concurrency of [1, 2])
     t.deepEqual(started, IDS)
   })
 
-test('V20: no call waits behind a blocking handler with one slot, while another worker is idle', async (t) => {
+test('V20: no call queues behind a blocked worker with concurrency 1 while another worker is idle', async (t) => {
   const outcomes = await callAll(['one', 'other'], ({ node, mesh }) => {
     const work = (id) => {
       if (id !== 2) return id
@@ -53,7 +53,7 @@ test('V20: no call waits behind a blocking handler with one slot, while another 
   t.deepEqual(new Set(outcomes), new Set(IDS.filter((id) => id !== 2)))
 })
 
-test('a schema issue whose path is null gives INVALID_BODY', async (t) => {
+test('a call rejects with INVALID_BODY if its schema reports an issue whose path is null', async (t) => {
   const body = { '~standard': { validate: () => ({ issues: [{ message: 'wrong', path: null }] }) } }
   const outcomes = await callAll(['worker'], ({ node }) => node.handle('work', () => {}, { body }))
   t.deepEqual([...new Set(outcomes)], ['INVALID_BODY'])

@@ -11,5 +11,5 @@ testCommand(RELEASE, {
 })
 
 // New in 0.9: a received text has `client`, a member has `revoked`, and every secure node has `cipher`.
-testRecorded(RELEASE, 'cluster, status --wait and received texts', 'cluster.txt', observeCluster)
+testRecorded(RELEASE, 'cluster, status --wait and received messages', 'cluster.txt', observeCluster)
 testRecorded(RELEASE, 'keys and status in a secure mesh', 'secure.txt', observeSecureMesh)

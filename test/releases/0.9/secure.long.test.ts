@@ -27,29 +27,39 @@ async function startMesh(t, [first, second]) {
   return { authority, alpha, bravo, client }
 }
 
-both('J13: a revoked member stands down, and its client moves', async (t, { versions }) => {
-  const { authority, alpha, bravo, client } = await startMesh(t, versions)
-  const reasons = []
-  bravo.on('security:stood-down', ({ reason }) => reasons.push(reason))
-  alpha.handle('who', () => 'alpha')
-  await alpha.call('zmqnet.revoke', { name: 'bravo', statement: authority.revoke('bravo') }, { to: 'alpha' })
-  await until(
-    () => reasons.length > 0 && client.node === 'alpha',
-    'bravo has stood down, and lost its client',
-  )
-  t.deepEqual(reasons, ['revoked'])
-  t.like(alpha.peers(), [{ name: 'bravo', revoked: true }])
-  t.is(await client.call('who', undefined, PATIENT), 'alpha')
-  t.is(alpha.status().counters.violations, 0)
-})
+both(
+  'J13: a revoked member emits security:stood-down, and its client fails over',
+  async (t, { versions }) => {
+    const { authority, alpha, bravo, client } = await startMesh(t, versions)
+    const reasons = []
+    bravo.on('security:stood-down', ({ reason }) => reasons.push(reason))
+    alpha.handle('who', () => 'alpha')
+    await alpha.call(
+      'zmqnet.revoke',
+      { name: 'bravo', statement: authority.revoke('bravo') },
+      { to: 'alpha' },
+    )
+    await until(
+      () => reasons.length > 0 && client.node === 'alpha',
+      'bravo has stood down, and lost its client',
+    )
+    t.deepEqual(reasons, ['revoked'])
+    t.like(alpha.peers(), [{ name: 'bravo', revoked: true }])
+    t.is(await client.call('who', undefined, PATIENT), 'alpha')
+    t.is(alpha.status().counters.violations, 0)
+  },
+)
 
-both('a text names its client at the other member', async (t, { versions }) => {
-  const { alpha, bravo, client } = await startMesh(t, versions)
-  const other = client.node === 'alpha' ? bravo : alpha
-  const [events, clients] = [[], []]
-  other.on('message', (event) => events.push(event))
-  other.handle('message', (_, context) => void clients.push(context.client))
-  t.like(await client.message('hello', { timeout: HANGS_MS }), { ok: true })
-  t.like(events, [{ from: client.node, client: 'ops', body: 'hello' }])
-  t.deepEqual(clients, ['ops'])
-})
+both(
+  'client.message() reaches another member with the name of the sending client',
+  async (t, { versions }) => {
+    const { alpha, bravo, client } = await startMesh(t, versions)
+    const other = client.node === 'alpha' ? bravo : alpha
+    const [events, clients] = [[], []]
+    other.on('message', (event) => events.push(event))
+    other.handle('message', (_, context) => void clients.push(context.client))
+    t.like(await client.message('hello', { timeout: HANGS_MS }), { ok: true })
+    t.like(events, [{ from: client.node, client: 'ops', body: 'hello' }])
+    t.deepEqual(clients, ['ops'])
+  },
+)

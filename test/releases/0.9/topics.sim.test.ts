@@ -5,7 +5,7 @@ import { withFeatures } from '../../../src/assembly.ts'
 import { CountedMesh } from '../../support/counted-mesh.ts'
 
 for (const count of [2, 20])
-  test(`filters that join ${count} subscriptions together get a message widest first`, async (t) => {
+  test(`filters subscribed at once beside ${count} existing subscriptions get a message widest filter first`, async (t) => {
     const mesh = new CountedMesh()
     const [office, shop] = (await mesh.start('office', 'shop')).map((node) => withFeatures(node))
     const publish = () => mesh.run(office.publish('price/tea', 1, { until: 'all' }))

@@ -149,7 +149,7 @@ function compareWith({ recorded }: Release, file: string, observe) {
 
 /** For commands that need another mesh than the one node of `testCommand`. */
 export function testRecorded(release: Release, subject: string, file: string, observe): void {
-  const title = `${subject} have the JSON keys and exit codes of ${release.name}`
+  const title = `the CLI output for ${subject} still has the JSON keys and exit codes of ${release.name}`
   test.serial(title, release.withRelease, compareWith(release, file, observe))
 }
 
@@ -157,9 +157,13 @@ export function testCommand(release: Release, additions: Additions = {}): void {
   const { name, withRelease } = release
   const compare = (file, observe) =>
     compareWith(release, file, (t, version) => observe(t, version, additions))
-  test.serial(`each command has the flags of ${name}`, withRelease, compare('flags.txt', flagsOf))
   test.serial(
-    `the JSON keys, exit codes, routes and metrics of ${name} are there`,
+    `each CLI command still has all flags that it had in ${name}`,
+    withRelease,
+    compare('flags.txt', flagsOf),
+  )
+  test.serial(
+    `the CLI still has the JSON keys, exit codes, HTTP routes and metrics of ${name}`,
     withRelease,
     compare('output.txt', outputOf),
   )

@@ -108,14 +108,22 @@ async function readsUsers(t, release, recorded) {
 }
 
 export function testData({ name, withRelease, recorded }: Release): void {
-  test(`a store of ${name} keeps its id, values and revisions, and its tokens rise`, withRelease, opensStore)
-  test(`an export of ${name} is imported`, withRelease, (t, release) => importsExport(t, release, recorded))
   test(
-    `retained values that ${name} persisted are there, and cleared ones are not`,
+    `a store written by ${name} keeps its id, values and revisions, and fencing tokens keep rising`,
+    withRelease,
+    opensStore,
+  )
+  test(`store.import() restores all values of an export written by ${name}`, withRelease, (t, release) =>
+    importsExport(t, release, recorded),
+  )
+  test(
+    `retained values persisted by ${name} survive an upgrade, and cleared ones stay cleared`,
     withRelease,
     opensRetained,
   )
-  test(`an MQTT users file of ${name} keeps its passwords and rights`, withRelease, (t, release) =>
-    readsUsers(t, release, recorded),
+  test(
+    `the passwords and permissions of an MQTT users file written by ${name} still work`,
+    withRelease,
+    (t, release) => readsUsers(t, release, recorded),
   )
 }

@@ -35,25 +35,33 @@ async function serveHttpFrom(t, command: string, entry: string) {
 }
 
 export function testHost({ name, withRelease }: Release): void {
-  test(`zmqnet/http of ${name} works in today's serve --load`, withRelease, (t, old) =>
-    serveHttpFrom(t, today.command, join(old.folder, 'http.cjs')),
+  test(
+    `zmqnet/http of ${name} works in a module loaded by the current zmqnet serve --load`,
+    withRelease,
+    (t, old) => serveHttpFrom(t, today.command, join(old.folder, 'http.cjs')),
   )
 
-  test(`today's zmqnet/http works in serve --load of ${name}`, withRelease, (t, old) =>
-    serveHttpFrom(t, old.command, 'zmqnet/http'),
+  test(
+    `the current zmqnet/http works in a module loaded by zmqnet serve --load of ${name}`,
+    withRelease,
+    (t, old) => serveHttpFrom(t, old.command, 'zmqnet/http'),
   )
 
-  test(`the host has each member that it had in ${name}`, withRelease, async (t, old) => {
-    const membersOf = async ({ library }) => {
-      await using node = await library.createNode({ name: 'alpha', peers: await peersOf(['alpha']) })
-      const host = node[Symbol.for('zmqnet.host')]
-      return [host, Object.getPrototypeOf(host)].flatMap((each) => Object.getOwnPropertyNames(each))
-    }
-    const [before, now] = [await membersOf(old), await membersOf(today)]
-    t.true(before.length > 60)
-    t.deepEqual(
-      before.filter((member) => !now.includes(member)),
-      [],
-    )
-  })
+  test(
+    `node[Symbol.for('zmqnet.host')] still has every property that it had in ${name}`,
+    withRelease,
+    async (t, old) => {
+      const membersOf = async ({ library }) => {
+        await using node = await library.createNode({ name: 'alpha', peers: await peersOf(['alpha']) })
+        const host = node[Symbol.for('zmqnet.host')]
+        return [host, Object.getPrototypeOf(host)].flatMap((each) => Object.getOwnPropertyNames(each))
+      }
+      const [before, now] = [await membersOf(old), await membersOf(today)]
+      t.true(before.length > 60)
+      t.deepEqual(
+        before.filter((member) => !now.includes(member)),
+        [],
+      )
+    },
+  )
 }

@@ -15,7 +15,7 @@ const ids = Array.from({ length: 12 }, (_, index) => `page/${12 - index}`)
 
 for (const { name, withRelease } of [V06, V07, V08, V09, V010])
   test.serial(
-    `a runner of ${name} lists, cancels and runs today's jobs in order`,
+    `a ${name} job runner lists, cancels and runs jobs stored by the current version, in order`,
     withRelease,
     async (t, old) => {
       const options = { store: { dir: temporaryFolder(t) } }

@@ -243,10 +243,10 @@ async function joinsDevices(t, pair) {
 export function bothWays({ name, withRelease }: Release, sockets?: Pair['sockets']) {
   const kinds = sockets ? ` (sockets: ${sockets.join(' with ')})` : ''
   return (title: string, check: Check): void => {
-    test.serial(`${title}: today with ${name}${kinds}`, withRelease, (t, release) =>
+    test.serial(`${title} (current with ${name})${kinds}`, withRelease, (t, release) =>
       check(t, { versions: [today, release], sockets }),
     )
-    test.serial(`${title}: ${name} with today${kinds}`, withRelease, (t, release) =>
+    test.serial(`${title} (${name} with current)${kinds}`, withRelease, (t, release) =>
       check(t, { versions: [release, today], sockets }),
     )
   }
@@ -260,15 +260,20 @@ interface MeshOptions {
 
 export function testMesh(release: Release, { sockets, skipsMqtt }: MeshOptions = {}): void {
   const both = bothWays(release, sockets)
-  both('calls, streams and uploads in a plain mesh', servesCalls)
+  both('calls, streams and uploads work across versions in a plain mesh', servesCalls)
   // Direct sockets cannot be used with an invitation.
   if (!sockets?.includes('direct'))
-    both('calls, streams and uploads in a secure mesh', (t, pair) => servesCalls(t, pair, { isSecure: true }))
-  both('a burst on a topic arrives whole and in order, and then as history', carriesBurst)
-  both('retained values are read, replaced, cleared and handed over, and a will comes', sharesRetained)
-  both('the store and its locks', sharesStore)
-  both('a node that closes finishes the calls and messages that it has accepted', drains)
-  both('MQTT devices at endpoints of both versions', async (t, pair) => {
+    both('calls, streams and uploads work across versions in a secure mesh', (t, pair) =>
+      servesCalls(t, pair, { isSecure: true }),
+    )
+  both('a burst of topic messages arrives complete and in order, and history is replayed', carriesBurst)
+  both(
+    'retained values can be read, replaced, cleared and handed over, and a will is delivered',
+    sharesRetained,
+  )
+  both('store reads, writes, watches and locks work across versions', sharesStore)
+  both('node.close() first finishes the calls and messages that the node has accepted', drains)
+  both('MQTT devices at endpoints of different versions exchange messages and wills', async (t, pair) => {
     if (!skipsMqtt?.(t)) await joinsDevices(t, pair)
   })
 }

@@ -160,21 +160,37 @@ async function runsHome(t, release) {
 /** `names` declares what the code of its manual uses without an import. */
 export function testManual({ name, withRelease }: Release, names: string, newEntries = {}): void {
   const entries = { ...ENTRIES, ...newEntries }
-  test.serial(`require and import give all that ${name} exported`, (t) => hasExports(t, entries))
+  test.serial(`require and import still provide every export of ${name}`, (t) => hasExports(t, entries))
   test.serial(
-    `the types of ${name} have lost nothing, and the code of its manual compiles`,
+    `the current types include all types of ${name}, and the code samples of its manual compile`,
     withRelease,
     (t, release) => checkTypes(t, release, entries, names),
   )
-  test.serial(`the programs in the manual of ${name} print what their comments say`, withRelease, runsManual)
+  test.serial(
+    `the programs in the manual of ${name} still print the output that their comments show`,
+    withRelease,
+    runsManual,
+  )
 }
 
 /** The manual and the examples of 0.3. `globals` are names of another program, such as a test runner. */
 export function testPrograms(release: Release, globals: readonly string[] = []): void {
   const { name, withRelease } = release
   testManual(release, globals.map((each) => `declare const ${each}: any\n`).join(''))
-  test(`the examples of ${name} for the store run unchanged`, withRelease, runsStoreExamples)
-  test(`the file transfer of ${name} runs unchanged`, withRelease, runsTransfer)
-  test(`the gateway of ${name} streams the tokens of its worker`, withRelease, runsGateway)
-  test(`the home of ${name} switches its lamp`, withRelease, runsHome)
+  test(
+    `the store examples of ${name} (flags.mjs, invoice.mjs, nightly.mjs) run unchanged`,
+    withRelease,
+    runsStoreExamples,
+  )
+  test(`the example transfer.mjs of ${name} still uploads and downloads a file`, withRelease, runsTransfer)
+  test(
+    `the example tokens/gateway.mjs of ${name} still streams its worker's output over HTTP`,
+    withRelease,
+    runsGateway,
+  )
+  test(
+    `the MQTT example home.mjs of ${name} still toggles the lamp when the switch is pressed`,
+    withRelease,
+    runsHome,
+  )
 }

@@ -43,9 +43,11 @@ export function testRoles(release: Release, subject: string, programs): void {
     )
     await Promise.all(runs)
   }
-  test.serial(`the programs of ${release.name} for ${subject} run`, (t) => run(t, () => today))
+  test.serial(`code written for ${release.name} that uses ${subject} runs on the current version`, (t) =>
+    run(t, () => today),
+  )
   // The runner and the hub have one version, and the producer, the worker and the client have the other.
-  bothWays(release)(`${subject} work in a mixed mesh`, (t, { versions }) =>
+  bothWays(release)(`${subject} work in a mixed-version mesh`, (t, { versions }) =>
     run(t, (name) => versions[Number(name === 'runner' || name === 'hub')]),
   )
 }

@@ -28,19 +28,23 @@ async function searchThroughProxy(t, searcherVersion, listenerVersion) {
   return downs
 }
 
-test('a search of today keeps its link to a node of today', async (t) => {
+test('a node keeps its link to a peer when it discovers the same peer at a second seed address', async (t) => {
   t.deepEqual(await searchThroughProxy(t, today, today), [])
 })
 
 for (const name of ['0.2', '0.11']) {
   const withRelease = loadRelease(name)
 
-  test(`a search of ${name} keeps its link to a node of today`, withRelease, async (t, old) => {
-    t.deepEqual(await searchThroughProxy(t, old, today), [])
-  })
+  test(
+    `a ${name} node keeps its link to a current peer when it discovers it at a second seed address`,
+    withRelease,
+    async (t, old) => {
+      t.deepEqual(await searchThroughProxy(t, old, today), [])
+    },
+  )
 
   test(
-    `a search of today through a proxy loses no call to a node of ${name}`,
+    `calls to a ${name} peer still succeed after a node discovers it at a second seed address`,
     withRelease,
     async (t, old) => {
       await searchThroughProxy(t, today, old)

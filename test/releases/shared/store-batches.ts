@@ -23,29 +23,33 @@ async function useInBursts(t, { store, jobs }, prefix) {
 
 /** `names` has the release's name or "today" for the server, the node and the client. */
 export function testBursts({ withRelease }: Release, names: readonly string[]): void {
-  test.serial(`bursts work with a server, node and client of ${names}`, withRelease, async (t, old) => {
-    const [ofServer, ofNode, ofClient] = names.map((name) => (name === 'today' ? today : old).library)
-    const store = { dir: join(temporaryFolder(t), 'store') }
-    await using server = await ofServer.createNode({
-      name: 'server',
-      bind: local(0),
-      seeds: [],
-      store,
-      jobs: true,
-    })
-    server.handle('echo', (body) => body)
-    await using node = await ofNode.createNode({ name: 'node', bind: local(0), seeds: [server.address] })
-    await node.store.get('first', PATIENT)
-    await using client = await ofClient.connect('node', { seeds: [node.address], timeout: HANGS_MS })
-    const requests = recordStore(node)
-    const isBatching = () =>
-      requests.splice(0).some(({ kind, keys }) => kind === 'puts' || keys !== undefined)
-    await useInBursts(t, node, 'node')
-    t.is(isBatching(), !names.slice(0, 2).includes('0.8'))
-    await useInBursts(t, client, 'client')
-    t.is(
-      requests.some(({ kind }) => kind === 'puts'),
-      !names.includes('0.8'),
-    )
-  })
+  test.serial(
+    `bursts of put(), get() and jobs.result() succeed (versions of server, node, client: ${names})`,
+    withRelease,
+    async (t, old) => {
+      const [ofServer, ofNode, ofClient] = names.map((name) => (name === 'today' ? today : old).library)
+      const store = { dir: join(temporaryFolder(t), 'store') }
+      await using server = await ofServer.createNode({
+        name: 'server',
+        bind: local(0),
+        seeds: [],
+        store,
+        jobs: true,
+      })
+      server.handle('echo', (body) => body)
+      await using node = await ofNode.createNode({ name: 'node', bind: local(0), seeds: [server.address] })
+      await node.store.get('first', PATIENT)
+      await using client = await ofClient.connect('node', { seeds: [node.address], timeout: HANGS_MS })
+      const requests = recordStore(node)
+      const isBatching = () =>
+        requests.splice(0).some(({ kind, keys }) => kind === 'puts' || keys !== undefined)
+      await useInBursts(t, node, 'node')
+      t.is(isBatching(), !names.slice(0, 2).includes('0.8'))
+      await useInBursts(t, client, 'client')
+      t.is(
+        requests.some(({ kind }) => kind === 'puts'),
+        !names.includes('0.8'),
+      )
+    },
+  )
 }

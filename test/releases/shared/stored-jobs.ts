@@ -26,18 +26,22 @@ export function testStoredJobs<Shown>({ name, withRelease }: Release, steps: Ste
     return { shown, lines }
   }
 
-  test(`the jobs of ${name} on LMDB`, withRelease, async (t, release) => {
+  test(`the current version runs the jobs that ${name} stored in LMDB`, withRelease, async (t, release) => {
     const options = { store: { dir: temporaryFolder(t) } }
     const { shown } = await filled(t, release, options)
     await steps.worksOff(t, await start(t, today, options), shown)
   })
 
-  test(`the jobs of ${name} in an export`, withRelease, async (t, release) => {
-    const { shown, lines } = await filled(t, release, { store: { dir: temporaryFolder(t) } })
-    const node = await start(t, today, { store: { dir: temporaryFolder(t) } })
-    await node.store.import(lines)
-    await steps.worksOff(t, node, shown)
-  })
+  test(
+    `the current version runs the jobs imported from a store export of ${name}`,
+    withRelease,
+    async (t, release) => {
+      const { shown, lines } = await filled(t, release, { store: { dir: temporaryFolder(t) } })
+      const node = await start(t, today, { store: { dir: temporaryFolder(t) } })
+      await node.store.import(lines)
+      await steps.worksOff(t, node, shown)
+    },
+  )
 
   const opensSchema = async (t, release, settings) => {
     const optionsOf = (version) => ({ store: postgresOf(version).postgresStore(settings) })
@@ -47,7 +51,7 @@ export function testStoredJobs<Shown>({ name, withRelease }: Release, steps: Ste
     await steps.usesAgain(t, await start(t, release, optionsOf(release)), node)
   }
 
-  const title = `the jobs of ${name} in PostgreSQL, also in the schema of an administrator`
+  const title = `the current version runs the jobs that ${name} stored in PostgreSQL, even without DDL rights`
   test(title, withRelease, async (t, release) => {
     if (skipsWithoutPostgres(t)) return
     const server = await PostgresServer.start(t)

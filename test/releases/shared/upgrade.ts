@@ -11,7 +11,7 @@ export function testUpgrade({ name, withRelease }: Release): void {
   for (const mode of ['secure', 'plain'])
     for (const sockets of SOCKETS)
       test.serial(
-        `a ${mode} mesh on ${sockets} sockets goes from ${name} to today and back, and runs each call once`,
+        `a rolling upgrade from ${name} and back runs each call once (${mode} mesh, ${sockets} sockets)`,
         withRelease,
         async (t, release) => {
           const mesh = await startMesh(t, { version: release, sockets }, { isSecure: mode === 'secure' })
