@@ -32,11 +32,14 @@ const TABLE = {
 }
 
 for (const name of Object.keys(OPERATIONS))
-  test.serial(`round trips: ${name}`, async (t) => {
-    t.deepEqual(await measureRow(simulator, name), TABLE[name])
-  })
+  test.serial(
+    `the operation "${name}" takes exactly the expected number of network round trips`,
+    async (t) => {
+      t.deepEqual(await measureRow(simulator, name), TABLE[name])
+    },
+  )
 
-test('performance.md has the pinned round trips', (t) => {
+test('the round trip counts in performance.md match the table in this test', (t) => {
   const [, section] = /\n## Round trips\n(.*?)\n## /s.exec(
     readFileSync('docs/reference/performance.md', 'utf8'),
   )
