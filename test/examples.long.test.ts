@@ -47,7 +47,7 @@ const [app = '', worker = '', caller = ''] = ['app', 'worker', 'caller'].map((na
   readFileSync(`examples/${name}.mjs`, 'utf8'),
 )
 
-test('the first program prints what its comments say', async (t) => {
+test('examples/app.mjs prints the output that its comments show', async (t) => {
   const expected = [...app.matchAll(/console\.log\(.*\) \/\/ (.*)$/gm)].map((match) => match[1])
   t.not(expected.length, 0)
   const folder = folderWith(t, await peersOf([]))
@@ -57,7 +57,7 @@ test('the first program prints what its comments say', async (t) => {
   t.deepEqual(await run(folder, path), expected)
 })
 
-test('the farm of the examples completes every call while workers are added and killed', async (t) => {
+test('examples/caller.mjs completes every call while workers are added and killed', async (t) => {
   const folder = folderWith(t, await peersOf([]))
   const start = (name: string, code: string) => {
     const path = join(folder, name)
@@ -85,7 +85,7 @@ test('the farm of the examples completes every call while workers are added and 
   )
 })
 
-test('the example of a worker restart retries only the idempotent call', async (t) => {
+test('examples/worker-restart.js retries only the idempotent call', async (t) => {
   const lines = await run(tmpdir(), 'examples/worker-restart.js')
   t.deepEqual(lines, [
     'cat.png is resized (worker instance 2)',
@@ -93,7 +93,7 @@ test('the example of a worker restart retries only the idempotent call', async (
   ])
 })
 
-test('the example of a majority runs and waits for nobody else', async (t) => {
+test('examples/majority.js succeeds with 3 of 5 acknowledgments, without waiting for the rest', async (t) => {
   const lines = await run(tmpdir(), 'examples/majority.js')
   // On a slow machine, foxtrot may be known as dead before the majority has agreed.
   t.regex(lines.pop() ?? '', /^ {2}foxtrot is missing: (not-awaited|dead)$/)
@@ -106,12 +106,12 @@ test('the example of a majority runs and waits for nobody else', async (t) => {
   ])
 })
 
-test('the example of topics shows the current values', async (t) => {
+test('examples/topics.js prints the current value of each topic', async (t) => {
   const lines = await run(tmpdir(), 'examples/topics.js')
   t.deepEqual(lines, ['It is hot, says kitchen', 'site/hall/temperature: 18', 'site/kitchen/temperature: 25'])
 })
 
-test('the example of a client runs against a mesh and prints the tally', async (t) => {
+test('examples/client.js prints which nodes of a running mesh received its message', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const nodes = await Promise.all(['alpha', 'bravo'].map((name) => createNode({ name, peers })))
   t.teardown(() => Promise.all(nodes.map((node) => node.close())))
@@ -122,7 +122,7 @@ test('the example of a client runs against a mesh and prints the tally', async (
   t.regex(lines[1] ?? '', /^bravo is up for \d+ s and sees 1 peers$/)
 })
 
-test('the example of an application in the simulator passes, and finds the bug in the hasty one', async (t) => {
+test('examples/replicated-counter.test.js passes, and fails with a replay seed if COUNTER=hasty', async (t) => {
   const lines = await run(tmpdir(), 'examples/replicated-counter.test.js')
   t.regex(lines.join('\n'), /^. pass 1\n. fail 0$/m)
   process.env.COUNTER = 'hasty'
@@ -137,12 +137,12 @@ test('the example of an application in the simulator passes, and finds the bug i
   t.regex(out, /The last 20 lines of its trace/)
 })
 
-test('the example of the farm in the simulator passes', async (t) => {
+test('examples/farm.test.js passes in the simulator', async (t) => {
   const lines = await run(tmpdir(), 'examples/farm.test.js')
   t.regex(lines.join('\n'), /^. pass 1\n. fail 0$/m)
 })
 
-test('each example has a test here and a line in its README', (t) => {
+test('each example is listed in this test file and in examples/README.md', (t) => {
   const names = readdirSync('examples').filter((name) => /\.m?js$/.test(name) && !PARTS.includes(name))
   const readme = readFileSync('examples/README.md', 'utf8')
   t.deepEqual(names.sort(), [
@@ -165,7 +165,7 @@ test('each example has a test here and a line in its README', (t) => {
   for (const name of names) t.true(readme.includes(`node examples/${name}`))
 })
 
-test('the examples claim their ports as the tests do, so neither gets a port of the other', async (t) => {
+test('freePort() of the examples reserves its port with a UDP socket, as the tests do', async (t) => {
   const { freePort } = await import(pathToFileURL('examples/free-port.js').href)
   const other = createSocket('udp4')
   t.teardown(() => other.close())

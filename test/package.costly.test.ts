@@ -90,7 +90,7 @@ function packageOf(t: ExecutionContext, type: 'commonjs' | 'module'): string {
 }
 
 for (const [name, source] of Object.entries(COMPILED)) {
-  test(`require and import give the same ${name}, with all the names of its source`, async (t) => {
+  test(`require and import of ${name} give identical values for all exports of its source`, async (t) => {
     const required = require(name) as Record<string, unknown>
     const imported = (await import(name)) as Record<string, unknown>
     const names = Object.keys((await import(source)) as object).sort()
@@ -99,7 +99,7 @@ for (const [name, source] of Object.entries(COMPILED)) {
   })
 }
 
-test('each exported class of the bundles has the name of its export', async (t) => {
+test('each class that the bundles export has a name property equal to its export name', async (t) => {
   const entries = Object.keys(readJson('package.json').exports).filter((path) => !path.endsWith('.json'))
   const names = entries.map((path) => `zmqnet${path.slice(1)}`)
   // The entry for Yjs is loaded in one way only, because Yjs warns of its second copy.
@@ -114,7 +114,7 @@ test('each exported class of the bundles has the name of its export', async (t) 
   )
 })
 
-test('no bundle renames the class of errors', (t) => {
+test('no bundle renames the class ZmqnetError', (t) => {
   const files = ['dist/command', 'dist/library'].flatMap((folder) =>
     pathsUnder(folder, '.js').concat(pathsUnder(folder, '.cjs')),
   )
@@ -125,7 +125,7 @@ test('no bundle renames the class of errors', (t) => {
   t.deepEqual(new Set(classes), new Set(['ZmqnetError = class extends']))
 })
 
-test('an error of the simulator is an instance of ZmqnetError, whichever way both were loaded', async (t) => {
+test("an error from import('zmqnet/sim') is an instance of the ZmqnetError from require('zmqnet')", async (t) => {
   const { ZmqnetError } = require('zmqnet') as typeof import('../src/index.ts')
   const { simulate } = (await import('zmqnet/sim' as string)) as typeof import('../src/sim/index.ts')
   const cluster = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
@@ -141,7 +141,7 @@ test('an error of the simulator is an instance of ZmqnetError, whichever way bot
   t.is((error as { code?: string }).code, 'UNKNOWN_VERB')
 })
 
-test('the bundle serves the live page as one document, with its style and its script', async (t) => {
+test('the bundled serveHttp() serves the live page as one HTML document with inline style and script', async (t) => {
   await using node = await require('zmqnet').createNode({ name: 'alpha', bind: '127.0.0.1:0' })
   const { url } = await require('zmqnet/http').serveHttp(node, { port: 0 })
   const page = await (await fetch(url)).text()
@@ -165,7 +165,7 @@ const LOADING = {
 }
 
 for (const [how, code] of Object.entries(LOADING)) {
-  test(`the provider uses the same copy of Yjs as a program that loads it with ${how}`, async (t) => {
+  test(`ZmqnetProvider uses the same copy of Yjs as a program that loads it with ${how}`, async (t) => {
     const folder = packageOf(t, how === 'import' ? 'module' : 'commonjs')
     symlinkSync(resolve('node_modules/yjs'), join(folder, 'node_modules', 'yjs'), 'junction')
     writeFileSync(join(folder, 'app.js'), SHARING + code)
@@ -173,11 +173,11 @@ for (const [how, code] of Object.entries(LOADING)) {
   })
 }
 
-test('the main entry loads no package that is optional', (t) => {
+test('the main bundle does not require the optional packages for Yjs and Socket.IO', (t) => {
   t.notRegex(readFileSync('dist/library/zmqnet.js', 'utf8'), /require\("(yjs|y-protocols|socket\.io)/)
 })
 
-test('the bundles hold our code and @noble/ciphers with its license, and load only declared packages', (t) => {
+test('the bundles inline only our code and @noble/ciphers with its license, and load only declared packages', (t) => {
   const { dependencies, optionalDependencies, peerDependencies } = readJson('package.json') as Manifest
   const text = ['dist/command', 'dist/library']
     .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
@@ -198,7 +198,7 @@ test('the bundles hold our code and @noble/ciphers with its license, and load on
   )
 })
 
-test('the library has no import(), which Jest does not know in CommonJS', (t) => {
+test('the library bundle has no dynamic import(), which Jest does not support in CommonJS', (t) => {
   t.notRegex(readFileSync('dist/library/zmqnet.js', 'utf8'), /\bimport\(/)
 })
 
@@ -213,7 +213,7 @@ function asProgram(path: string): string {
 
 // Most users have version 5, which refuses some programs that our version accepts.
 for (const compiler of IS_QUICK ? ['typescript'] : ['typescript', 'typescript-5']) {
-  test(`programs in CommonJS and in ES modules compile with ${compiler}`, async (t) => {
+  test(`CommonJS and ES module programs type-check against the package with ${compiler}`, async (t) => {
     const folder = packageOf(t, 'commonjs')
     for (const name of ['zod', 'valibot'])
       symlinkSync(resolve('node_modules', name), join(folder, 'node_modules', name), 'junction')
@@ -228,11 +228,11 @@ for (const compiler of IS_QUICK ? ['typescript'] : ['typescript', 'typescript-5'
   })
 }
 
-test('a node reports the version of the package', (t) => {
+test('VERSION equals the version in package.json', (t) => {
   t.is(VERSION, JSON.parse(readFileSync('package.json', 'utf8')).version)
 })
 
-test('publint has nothing to say about the package', async (t) => {
+test('publint reports no problem with the package', async (t) => {
   const { messages } = await publint({ pkgDir: '.', pack: false, strict: true })
   t.deepEqual(messages, [])
 })
@@ -257,7 +257,7 @@ function sizeOf(path: string): number {
   return readdirSync(path).reduce((sum, name) => sum + sizeOf(join(path, name)), 0)
 }
 
-test('the README says how many packages an installation brings, and how much space they take', (t) => {
+test("the README's package count and install size are within 10% of the real values", (t) => {
   if (skipsWithout(t, 'Linux binaries')) return
   const [, packages, megabytes] =
     /brings about (\d+) packages\. Together they take\s\[(\d+) MiB/.exec(readFileSync('README.md', 'utf8')) ??
