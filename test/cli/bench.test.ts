@@ -67,7 +67,7 @@ interface Result {
 
 const resultsOf = (out: string) => jsonOf(out).results as Result[]
 
-test('all modes run one after the other, against a node of the file', async (t) => {
+test('bench runs echo, oneway and broadcast in order, against a node of the peers file', async (t) => {
   const { exitCode, out, asked } = await bench(['--json'])
   t.is(exitCode, 0)
   t.deepEqual(
@@ -78,7 +78,7 @@ test('all modes run one after the other, against a node of the file', async (t) 
   t.like(jsonOf(out), { node: 'alpha', durationMs: 100, concurrency: 1, sizeBytes: 100 })
 })
 
-test('operations are counted by their time, after the warm-up', async (t) => {
+test('bench reports count, rate and latency of the operations after the warm-up', async (t) => {
   const { out } = await bench(['--json', '-n', 'bravo'])
   const [result] = resultsOf(out)
   t.is(result?.count, 100)
@@ -89,7 +89,7 @@ test('operations are counted by their time, after the warm-up', async (t) => {
   t.true((result?.latency.p999Ms ?? 0) >= 1 && (result?.latency.maxMs ?? 9) < 1.01)
 })
 
-test('the table has a line for each mode', async (t) => {
+test('bench prints a table with one row for each mode', async (t) => {
   const { out } = await bench([])
   t.regex(out, /^alpha: 1 in flight, bodies of 100 bytes\n/)
   t.regex(out, /MODE +PER SECOND +COUNT +MEAN +P50 +P90 +P99 +P99\.9 +MAX +ERRORS/)
@@ -97,7 +97,7 @@ test('the table has a line for each mode', async (t) => {
   t.regex(out, /\nbroadcast +1,000 /)
 })
 
-test('as many are in flight as were asked for', async (t) => {
+test('bench -c sets the number of operations in flight', async (t) => {
   let inFlight = 0
   let most = 0
   const parts = (io: FakeIo): Partial<Client> => ({
@@ -113,7 +113,7 @@ test('as many are in flight as were asked for', async (t) => {
   t.is(most, 7)
 })
 
-test('the body has the size that was asked for', async (t) => {
+test('bench --size sets the size of the request body', async (t) => {
   const sizes = new Set<number>()
   const parts = (io: FakeIo): Partial<Client> => ({
     call: async (_verb, body: BodyValue) => {
@@ -126,7 +126,7 @@ test('the body has the size that was asked for', async (t) => {
   t.deepEqual([...sizes], [1234])
 })
 
-test('errors are counted by code, paused after, and exit with 4', async (t) => {
+test('bench counts errors by code, pauses 50 ms after an error, and exits with 4', async (t) => {
   let count = 0
   const parts = (io: FakeIo): Partial<Client> => ({
     call: async (_verb, body) => {
@@ -141,14 +141,14 @@ test('errors are counted by code, paused after, and exit with 4', async (t) => {
   t.true(io.sleeps.includes(50))
 })
 
-test('when nothing succeeds it exits with 3, and has no times', async (t) => {
+test('bench exits with 3 and shows a count of 0 when no operation succeeds', async (t) => {
   const refuse = () => Promise.reject(unreachable('alpha'))
   const { exitCode, out } = await bench([], () => ({ send: refuse, call: refuse }))
   t.is(exitCode, 3)
   t.regex(out, /oneway +0 +0 .* NOT_SENT/)
 })
 
-test('a wrong reply and a partial broadcast are errors', async (t) => {
+test('bench counts a wrong echo as WRONG_REPLY and an incomplete broadcast as PARTIAL', async (t) => {
   const wrong = (io: FakeIo): Partial<Client> => ({
     call: async (verb) => {
       io.advance(1)
@@ -159,13 +159,13 @@ test('a wrong reply and a partial broadcast are errors', async (t) => {
   t.true((echo?.errors.WRONG_REPLY ?? 0) > 0 && (broadcast?.errors.PARTIAL ?? 0) > 0)
 })
 
-test('a node that is not there is one error, and exits with 3', async (t) => {
+test('bench prints one error and exits with 3 when the node is unreachable', async (t) => {
   const { exitCode, err } = await runFake(['bench', '-n', 'bravo'])
   t.is(exitCode, 3)
   t.is(err, 'Cannot reach "bravo": nobody answers\n')
 })
 
-test('an interrupt ends early with the results so far', async (t) => {
+test('bench stops on SIGINT, prints the results so far and exits with 0', async (t) => {
   let count = 0
   const parts = (io: FakeIo): Partial<Client> => ({
     call: async (_verb, body) => {
@@ -181,6 +181,6 @@ test('an interrupt ends early with the results so far', async (t) => {
   t.is(resultsOf(out)[0]?.count, 40)
 })
 
-test('what is measured is said on stderr', async (t) => {
+test('bench prints each mode and its duration on stderr', async (t) => {
   t.is((await bench(['-d', '5s'])).err, 'echo: 5s\noneway: 5s\nbroadcast: 5s\n')
 })

@@ -25,20 +25,20 @@ function streaming(items: Iterable<BodyValue | Error>) {
 const call = (flags: readonly string[], items: readonly (BodyValue | Error)[], settings: FakeSettings = {}) =>
   runFake(['call', 'verb', ...flags], { library: streaming(items), ...settings })
 
-test('each item gets one line, and with --raw texts are joined', async (t) => {
+test('call prints each stream item on its own line, and concatenates strings with --raw', async (t) => {
   const items = ['a', 'b\n', '', { c: [1] }, undefined]
   t.is((await call([], items)).out, 'a\nb\n\n{"c":[1]}\nnull\n')
   t.is((await call(['--raw'], ['Hel', 'lo'])).out, 'Hello')
   t.like(await call([], []), { exitCode: 0, out: '' })
 })
 
-test('a terminal gets streamed bytes as text without control characters, and a last newline', async (t) => {
+test('call prints streamed bytes to a terminal as text with escaped control characters and a final newline', async (t) => {
   const bytes = Buffer.from('ä\n\u001b[2J')
   const { out } = await call([], [bytes.subarray(0, 1), bytes.subarray(1)], { isTTY: true })
   t.is(out, 'ä\n\\u001b[2J\n')
 })
 
-test('with --json each item is a line, and so is the error of a stream that was cut', async (t) => {
+test('call --json prints one line for each stream item, and one for the error that ends the stream', async (t) => {
   const { out, exitCode } = await call(['--json'], ['a', Buffer.from('hi'), unreachable('bravo')])
   t.deepEqual(jsonLinesOf(out), [
     { ok: true, node: 'alpha', verb: 'verb', index: 0, item: 'a' },
@@ -48,7 +48,7 @@ test('with --json each item is a line, and so is the error of a stream that was 
   t.is(exitCode, 3)
 })
 
-test('the next item is taken only when stdout has room', async (t) => {
+test('call waits for stdout to drain before it reads the next stream item', async (t) => {
   const io = createFakeIo(['call', 'verb'], { library: streaming([1, 2]) })
   const drained = async () => {
     await new Promise(setImmediate)
@@ -58,13 +58,13 @@ test('the next item is taken only when stdout has room', async (t) => {
   t.is(io.out(), '1\nroom\n2\nroom\n')
 })
 
-test('an upload shows its progress only on a terminal', async (t) => {
+test('call --input shows the upload progress only on a terminal', async (t) => {
   const files = { film: 'x'.repeat(200_000) }
   t.regex((await call(['--input', 'film'], [], { files, isTTY: true })).err, /0\.2 of 0\.2 MB \(100%\) sent/)
   t.is((await call(['--input', 'film'], [], { files })).err, '')
 })
 
-test('--input refuses what cannot go with it', async (t) => {
+test('call --input exits with 2 when combined with --lines, --idempotent or a body from stdin', async (t) => {
   for (const words of [['--lines'], ['--idempotent'], ['-']]) {
     const { exitCode, err } = await call(['--input', '-', ...words], [])
     t.is(exitCode, 2)

@@ -34,7 +34,7 @@ test('call --lines prints a reply for each line, and names the lines that failed
   )
 })
 
-test('the lines of the input are the same in each encoding, wherever a chunk ends', async (t) => {
+test('linesOf yields the same lines for UTF-8 and UTF-16 input, at any chunk boundary', async (t) => {
   const lines = fc.array(fc.string({ unit: 'grapheme' }))
   const property = fc.asyncProperty(
     lines,

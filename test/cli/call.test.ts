@@ -21,17 +21,17 @@ async function call(argv: readonly string[], reply: BodyValue = undefined, setti
 const bodies: readonly (readonly [string, readonly string[], BodyValue])[] = [
   ['JSON', ['{"name":"x","n":[1,2]}'], { name: 'x', n: [1, 2] }],
   ['a number', ['7'], 7],
-  ['a negative number behind --', ['--', '-7'], -7],
+  ['a negative number after --', ['--', '-7'], -7],
   ['null', ['null'], null],
   ['a JSON string', ['"7"'], '7'],
-  ['a text that is no JSON', ['hello world'], 'hello world'],
+  ['text that is not JSON', ['hello world'], 'hello world'],
   ['broken JSON', ['{"a'], '{"a'],
-  ['nothing', [], undefined],
-  ['an empty text', [''], ''],
+  ['no argument', [], undefined],
+  ['an empty string', [''], ''],
 ]
 
 for (const [name, words, body] of bodies) {
-  test(`${name} as body`, async (t) => {
+  test(`call builds the request body from its argument: ${name}`, async (t) => {
     const { asked, exitCode } = await call(['greet', ...words])
     t.is(exitCode, 0)
     t.is(asked[0]?.verb, 'greet')
@@ -39,31 +39,31 @@ for (const [name, words, body] of bodies) {
   })
 }
 
-test('a dash reads the body from standard input', async (t) => {
+test('call reads the body from stdin when the body argument is a dash', async (t) => {
   t.deepEqual((await call(['greet', '-'], undefined, { input: '{"a":1}\n' })).asked[0]?.body, { a: 1 })
 })
 
-test('a verb that starts with a dash goes behind --', async (t) => {
+test('call accepts a verb that starts with a dash after --', async (t) => {
   t.is((await call(['--', '-odd', '1'])).asked[0]?.verb, '-odd')
 })
 
 const replies: readonly (readonly [string, BodyValue, string])[] = [
-  ['a text is printed as it is', 'hello x', 'hello x\n'],
+  ['a string is printed unchanged', 'hello x', 'hello x\n'],
   ['an object is printed as JSON', { a: [1] }, '{\n  "a": [\n    1\n  ]\n}\n'],
   ['null is printed', null, 'null\n'],
-  ['nothing prints nothing', undefined, ''],
+  ['undefined prints nothing', undefined, ''],
   ['bytes are printed in base64', Buffer.from('hi'), '{\n  "base64": "aGk="\n}\n'],
-  ['a big integer is printed as text', 2n ** 70n, '"1180591620717411303424"\n'],
-  ['a map is printed as an object', new Map([['a', 1]]), '{\n  "a": 1\n}\n'],
+  ['a BigInt is printed as a JSON string', 2n ** 70n, '"1180591620717411303424"\n'],
+  ['a Map is printed as an object', new Map([['a', 1]]), '{\n  "a": 1\n}\n'],
 ]
 
 for (const [name, reply, printed] of replies) {
-  test(`reply: ${name}`, async (t) => {
+  test(`call output for a reply: ${name}`, async (t) => {
     t.is((await call(['greet'], reply)).out, printed)
   })
 }
 
-test('with --json the reply stands in an object with stable keys', async (t) => {
+test('call --json wraps the reply in an object with ok, node, verb, reply and ms', async (t) => {
   const { out } = await call(['greet', '--json'], { a: Buffer.from('hi'), b: undefined })
   t.deepEqual(jsonOf(out), {
     ok: true,
@@ -75,7 +75,7 @@ test('with --json the reply stands in an object with stable keys', async (t) => 
   t.is(jsonOf((await call(['greet', '--json'])).out).reply, null)
 })
 
-test('options reach the library', async (t) => {
+test('call passes -n, -t, -r, --idempotent and --wait on to client.call', async (t) => {
   const { asked, io } = await call(['greet', '-t', '1s', '-r', '5', '--idempotent', '--wait', '9s'])
   const expected = {
     signal: io.interrupt,
@@ -88,25 +88,25 @@ test('options reach the library', async (t) => {
   t.deepEqual(asked[0]?.options, expected)
 })
 
-test('without -n, any node may do the work', async (t) => {
+test('call without -n sets no target node, so any worker may handle it', async (t) => {
   const seen: unknown[] = []
   const library = libraryOf({ call: async (_verb, _body, options) => seen.push(options?.to) })
   t.is((await runFake(['call', 'greet'], { library })).exitCode, 0)
   t.deepEqual(seen, [undefined])
 })
 
-test('an unreachable node exits with 3', async (t) => {
+test('call exits with 3 when the node is unreachable', async (t) => {
   const { exitCode, err } = await runFake(['call', '-n', 'bravo', 'greet'])
   t.is(exitCode, 3)
   t.is(err, 'Cannot reach "bravo": nobody answers\n')
 })
 
-test('a reply that looks like an address with a key is printed unchanged', async (t) => {
+test('call does not mask a reply that looks like a KEY@HOST address', async (t) => {
   const reply = 'bounces-550e8400-e29b-41d4-a716-446655440000@example.com'
   t.is((await call(['who'], reply)).out, `${reply}\n`)
 })
 
-test('a handler error that mentions streams does not repeat the call as a stream', async (t) => {
+test("call does not retry as a stream when a handler's error message mentions streams", async (t) => {
   const reason = 'its handler failed: "save" streams to a full disk'
   const library = libraryOf({
     call: () => Promise.reject(cannot('call "save" on "bravo"', reason, { code: 'HANDLER_FAILED' })),

@@ -25,7 +25,7 @@ function alphaWithout(text: string, parts: Partial<Parameters<typeof peerView>[1
   return nodeStatus('alpha', [peerView('bravo', { state: 'dead', link: 'down', problem, ...parts })])
 }
 
-test('a mesh without problems has no findings', (t) => {
+test('diagnose reports no findings for a healthy mesh', (t) => {
   const [alpha, bravo] = [
     nodeStatus('alpha', [peerView('bravo')]),
     nodeStatus('bravo', [peerView('alpha'), peerView('old', { state: 'left', link: 'down' })]),
@@ -55,7 +55,7 @@ const REASONS: readonly (readonly [string, Cause])[] = [
 ]
 
 for (const [text, cause] of REASONS) {
-  test(`a peer that is not reached, because of "${text.slice(0, 60)}", is a case of ${cause}`, (t) => {
+  test(`diagnose reports ${cause} for a peer unreachable with "${text.slice(0, 60)}"`, (t) => {
     const [finding, ...others] = findingsOf(alphaWithout(text, { lastSeenMs: undefined }))
     t.deepEqual(others, [])
     t.like(finding, { cause, subject: cause === 'descriptors' ? 'alpha' : 'bravo' })
@@ -64,7 +64,7 @@ for (const [text, cause] of REASONS) {
   })
 }
 
-test('a dead member whose address answers under another name is no finding, unless it runs', (t) => {
+test("diagnose reports another node at a member's address as wrong-address, unless that member has died", (t) => {
   const text = 'wrong-node: This is "new", not "bravo"'
   const alpha = alphaWithout(text, { lastSeenMs: 9000 })
   const refused = [{ name: 'alpha', connection: 'alpha:2', text, agoMs: 100 }]
@@ -74,19 +74,19 @@ test('a dead member whose address answers under another name is no finding, unle
   t.deepEqual(causesOf(findingsOf(alphaWithout(text, { lastSeenMs: undefined }))), ['wrong-address bravo'])
 })
 
-test('a dial of a former owner is no finding after the dialer has left, or in another network', (t) => {
+test('diagnose ignores refused dials to a reused address, if the dialer has left or the networks differ', (t) => {
   const refused = [{ name: 'gone', connection: 'gone:2', text: 'wrong-node: This is "new"', agoMs: 100 }]
   t.deepEqual(findingsOf({ ...nodeStatus('new', []), refused }), [])
   t.deepEqual(findingsOf(alphaWithout('network: This is network "other"', { lastSeenMs: 9000 })), [])
 })
 
-test('a dead member whose port belongs to a live member with another key is no finding', (t) => {
+test('diagnose ignores a dead member whose port now belongs to a live member with another key', (t) => {
   const at = (letter: string): string => `${letter.repeat(42)}A@bravo:1`
   const { peers } = alphaWithout('no handshake', { address: at('a'), lastSeenMs: 9000 })
   t.deepEqual(findingsOf(nodeStatus('alpha', [...peers, peerView('new', { address: at('b') })])), [])
 })
 
-test('a node that runs and that nobody reaches gives a wrong address', (t) => {
+test('diagnose reports wrong-address for a running node that no member can reach', (t) => {
   for (const text of ['refused', 'no route'])
     t.deepEqual(causesOf(findingsOf(alphaWithout(text, { state: 'alive' }))), ['wrong-address bravo'])
   const inContainer = { state: 'alive', address: '172.17.0.2:7001' } as const
@@ -100,19 +100,19 @@ test('a node that runs and that nobody reaches gives a wrong address', (t) => {
   t.deepEqual(causesOf(findingsOf({ ...charlie, introduced })), ['wrong-address delta'])
 })
 
-test('a node that answers nothing hangs when no firewall can be the cause, or when others say so', (t) => {
+test('diagnose reports an unresponsive node as hanging if it is on loopback or a peer sees it as hung', (t) => {
   t.deepEqual(causesOf(findingsOf(alphaWithout('no answer', { address: '[::1]:7001' }))), ['hanging bravo'])
   const charlie = nodeStatus('charlie', [peerView('bravo', { hung: true })])
   t.deepEqual(causesOf(findingsOf(alphaWithout('no answer'), charlie)), ['hanging bravo'])
 })
 
-test('a record in the local network that leads to nobody matters only to a node that is alone', (t) => {
+test('diagnose reports an unreachable address from LAN discovery only for a node without peers', (t) => {
   const seeds = [{ address: '10.0.0.9:1', source: 'lan', answeredBy: '', problem: 'refused' }] as const
   t.deepEqual(causesOf(findingsOf({ ...nodeStatus('alpha', []), seeds })), ['port-closed 10.0.0.9:1'])
   t.deepEqual(findingsOf({ ...nodeStatus('alpha', [peerView('bravo')]), seeds }), [])
 })
 
-test('a seed that was down at the last dial is no finding once its node has joined', (t) => {
+test('diagnose ignores a seed that was down at the last dial once its node has joined', (t) => {
   const bravo = peerView('bravo')
   const seeds = [{ address: bravo.address, source: 'settings', answeredBy: '', problem: 'refused' }] as const
   t.deepEqual(findingsOf({ ...nodeStatus('alpha', [bravo]), seeds }), [])
@@ -122,7 +122,7 @@ test('a seed that was down at the last dial is no finding once its node has join
   t.deepEqual(findingsOf({ ...nodeStatus('alpha', [withTwoAddresses]), seeds }), [])
 })
 
-test('who was refused a short time ago is reported, and a mesh of another network is not', (t) => {
+test("diagnose reports recently refused handshakes, but not old ones or those of a separate network's mesh", (t) => {
   const refusal = { name: 'bravo', connection: 'inbound 1', agoMs: 1000 }
   const taken = { ...refusal, text: 'name-taken: Another running process has the name "bravo"' }
   const stranger = { ...refusal, name: undefined, text: 'not-proven: it has no invitation to this mesh' }
@@ -142,7 +142,7 @@ test('who was refused a short time ago is reported, and a mesh of another networ
   ])
 })
 
-test('clocks that differ and large messages that are lost are measured', (t) => {
+test('diagnose reports clock skew beyond the round-trip error, and dropped large packets', (t) => {
   const status = nodeStatus('alpha', [])
   const check = (parts: Partial<Answer>): readonly string[] =>
     causesOf(diagnose({ answers: [{ name: 'alpha', address: 'alpha:1', status, ...parts }], lan: [] }))
@@ -151,7 +151,7 @@ test('clocks that differ and large messages that are lost are measured', (t) => 
   t.deepEqual(check({ isLargeLost: true }), ['large-packets-dropped alpha'])
 })
 
-test('a node that searches the local network and is not heard there has no multicast', (t) => {
+test('diagnose reports a multicast problem for a node that uses LAN discovery but is not discovered', (t) => {
   const lan = { addresses: ['10.0.0.1'], problem: '', heardMs: undefined }
   const status = { ...nodeStatus('alpha', []), network: 'home', lan }
   const answers = [{ name: 'alpha', address: '10.0.0.1:1', status }]
@@ -162,7 +162,7 @@ test('a node that searches the local network and is not heard there has no multi
   t.regex(findingsOf({ ...status, lan: { ...lan, problem: 'eth0: EPERM' } })[0]?.text ?? '', /eth0: EPERM/)
 })
 
-test('nodes of one network that know nothing of each other are separate meshes', (t) => {
+test('diagnose reports separate-meshes for nodes of one network that do not know each other', (t) => {
   const pair = [nodeStatus('alpha', [peerView('bravo')]), nodeStatus('bravo', [peerView('alpha')])]
   const lonely = nodeStatus('lonely', [])
   const findings = findingsOf(lonely, ...pair)
@@ -173,12 +173,12 @@ test('nodes of one network that know nothing of each other are separate meshes',
   t.deepEqual(findingsOf(pair[0], nodeStatus('charlie', [peerView('bravo')])), [])
 })
 
-test('the refusal of a revoked member is no finding once it is back with a new invitation', (t) => {
+test("diagnose ignores a revoked member's refused handshake once it has rejoined with a new invitation", (t) => {
   const refused = [{ name: 'bravo', connection: 'inbound 1', text: 'revoked: it was revoked', agoMs: 0 }]
   t.deepEqual(findingsOf({ ...nodeStatus('alpha', [peerView('bravo')]), refused }), [])
 })
 
-test('a seed with the former key of a running member gets that hint', (t) => {
+test('doctor suggests renewing invitations when a seed has the old key of a running member', (t) => {
   const [former, current] = ['A', 'B'].map((letter) => `${letter.repeat(43)}@10.0.0.2:7001`)
   const seeds = [{ address: former, source: 'settings', answeredBy: '', problem: 'no handshake' }]
   const status = { ...nodeStatus('alpha', [peerView('bravo', { address: current })]), seeds }
@@ -188,7 +188,7 @@ test('a seed with the former key of a running member gets that hint', (t) => {
   t.regex(fix, /has a new key; renew the invitations/)
 })
 
-test('a forgotten revoked member is a note, unless its release does not stand down', (t) => {
+test('a refused revoked ex-member is a doctor note, but a finding if its version (0.8) keeps serving', (t) => {
   for (const [version, findings] of [
     [undefined, 0],
     ['0.10.0', 0],
@@ -200,7 +200,7 @@ test('a forgotten revoked member is a note, unless its release does not stand do
   }
 })
 
-test('the locks and the store of a revoked member are findings', (t) => {
+test('diagnose reports a revoked member that serves the store, or holds locks and runs version 0.8', (t) => {
   const fixesOf = (version, store) => {
     const status = nodeStatus('alpha', [peerView('bravo', { state: 'dead', revoked: true, version })])
     const answers = [
@@ -218,7 +218,7 @@ test('the locks and the store of a revoked member are findings', (t) => {
   )
 })
 
-test('the refusal of an expired member is no finding once that member is back', (t) => {
+test("diagnose ignores an expired member's refused handshake once that member has rejoined", (t) => {
   const refused = [{ name: 'bravo', connection: 'inbound 1', agoMs: 1000, text: 'expired: it has expired' }]
   t.deepEqual(causesOf(findingsOf({ ...nodeStatus('alpha', []), refused })), ['expired bravo'])
   t.deepEqual(findingsOf({ ...nodeStatus('alpha', [peerView('bravo')]), refused }), [])
@@ -235,7 +235,7 @@ function findingsBesideLoopback(alphaAt, bravoAt, own = []) {
   return diagnose({ answers, lan: [], own })
 }
 
-test('a member that advertises loopback is a finding if another one is on another machine', (t) => {
+test('diagnose reports wrong-address for a member that advertises loopback in a multi-machine mesh', (t) => {
   const text = 'alpha tells others the loopback address 127.0.0.1:7001, which other machines cannot reach'
   for (const [alphaAt, own] of [
     ['alpha:7001', []],
@@ -249,13 +249,13 @@ test('a member that advertises loopback is a finding if another one is on anothe
   }
 })
 
-test('a member that advertises loopback is no finding in a mesh on one machine', (t) => {
+test('diagnose accepts a member that advertises loopback in a single-machine mesh', (t) => {
   const own = ['127.0.0.1:7001', '10.0.0.2:7002']
   t.deepEqual(findingsBesideLoopback(...own, own), [])
   t.deepEqual(findingsBesideLoopback('10.0.0.2:7001', '10.0.0.2:7002'), [])
 })
 
-test('a member that advertises loopback is named although only its neighbor has a link to it', (t) => {
+test('diagnose reports a member that advertises loopback even if only a same-host peer links to it', (t) => {
   const [first, second] = ['127.0.0.1:7001', '127.0.0.1:7002']
   const alpha = { ...nodeStatus('alpha', [peerView('bravo', { address: second })]), address: first }
   const answers = [

@@ -29,7 +29,7 @@ function mesh(...nodes: readonly Required<NodeStatus>[]) {
   }
 }
 
-test('it asks all members that the first one knows, and says that all is well', async (t) => {
+test('doctor queries every member that the seed knows, and reports 0 problems for a healthy mesh', async (t) => {
   const library = mesh(alpha, bravo)
   const { out, exitCode } = await runFake(['doctor', '--seed', 'alpha:1'], { library })
   t.deepEqual(library.asked, ['alpha:1', 'bravo:1'])
@@ -43,14 +43,14 @@ test('it asks all members that the first one knows, and says that all is well', 
   ])
 })
 
-test('it ends when a member has the address of another one', async (t) => {
+test('doctor queries an address only once when two members share it', async (t) => {
   const both = nodeStatus('alpha', [{ ...peerView('ghost'), address: 'alpha:1' }])
   const library = mesh(both)
   const { out } = await runFake(['doctor', '--seed', 'alpha:1'], { library })
   t.deepEqual(library.asked, ['alpha:1'], out)
 })
 
-test('it exits with 4 when there is a problem, and gives a sentence and a fix', async (t) => {
+test('doctor exits with 4 and prints the cause and a fix when a member is unreachable', async (t) => {
   const { out, exitCode } = await runFake(['doctor', '--seed', 'alpha:1'], { library: mesh(alpha) })
   t.is(exitCode, 4)
   t.regex(
@@ -64,7 +64,7 @@ test('it exits with 4 when there is a problem, and gives a sentence and a fix', 
   t.like((json.findings as object[])[0], { cause: 'packets-dropped', subject: 'bravo' })
 })
 
-test('it asks a member at its other addresses if the first one does not answer', async (t) => {
+test("doctor tries a member's other addresses if the first one does not answer", async (t) => {
   const addresses = ['private:1', 'alpha:1', 'bravo:1']
   const first = nodeStatus('alpha', [peerView('bravo', { address: addresses[0], addresses })])
   const doctor = async (...nodes) =>
@@ -86,25 +86,25 @@ async function examineBravoAt(addresses, nodes, knocks = {}) {
   return jsonOf((await runFake(['doctor', '--seed', 'alpha:1', '--json'], { library, knocks })).out)
 }
 
-test('a member is found at its second address if another node answers at its first', async (t) => {
+test('doctor finds a member at its second address if another node answers at its first', async (t) => {
   for (const address of ['alpha:1', 'stranger:1']) {
     const { ok, nodes } = await examineBravoAt([address, 'bravo:1'], [bravo, nodeStatus('stranger', [])])
     t.deepEqual([ok, nodes.map((node) => node.address)], [true, ['alpha:1', 'bravo:1']])
   }
 })
 
-test('a member at whose only address another node answers is a finding', async (t) => {
+test("doctor reports wrong-address when another node answers at a member's only address", async (t) => {
   const text = 'this machine cannot reach bravo at alpha:1: wrong-node: "alpha" answers there'
   t.like(await examineBravoAt(['alpha:1'], [bravo]), { findings: [{ cause: 'wrong-address', text }] })
 })
 
-test('a hung member is reported at the address that accepts connections', async (t) => {
+test('doctor reports a hung member at the address that accepts connections', async (t) => {
   t.like(await examineBravoAt(['private:1', 'bravo:1'], [], { 'bravo:1': 'greets' }), {
     findings: [{ cause: 'hanging', text: 'this machine cannot reach bravo at bravo:1: no answer' }],
   })
 })
 
-test('a neighbor on loopback is no problem for a node whose public address leads to this machine', async (t) => {
+test('doctor accepts a peer on loopback only if the seed node also runs on this machine', async (t) => {
   const [near, far] = ['127.0.0.1:2', 'alpha:1']
   const first = nodeStatus('alpha', [peerView('bravo', { address: near })])
   const library = mesh(first, { ...bravo, address: near })
@@ -121,14 +121,14 @@ function loadPeers(): never {
   throw Object.assign(new Error('no file'), { cause })
 }
 
-test('it exits with 3 when there is no node, and says how to go on', async (t) => {
+test('doctor exits with 3 and suggests starting a node or --seed when no node answers', async (t) => {
   const connect = () => Promise.reject(unreachable('', 'refused'))
   const { out, exitCode } = await runFake(['doctor'], { library: { connect, loadPeers } })
   t.is(exitCode, 3)
   t.is(out, 'No node answers. Start one, or give the address of a member: --seed HOST:PORT\n')
 })
 
-test('a node of this machine that hangs is a problem, whether or not another one answers', async (t) => {
+test('doctor reports a hung local node as hanging, whether or not another node answers', async (t) => {
   const text = (who: string) => new RegExp(`^hanging: this machine cannot reach ${who}: no answer`, 'm')
   const alone = await runFake(['doctor'], { library: { ...mesh(), loadPeers } })
   t.is(alone.exitCode, 3)
@@ -142,7 +142,7 @@ test('a node of this machine that hangs is a problem, whether or not another one
   t.regex(both.out, text(`bravo at ${HANGING}`))
 })
 
-test('two networks on one machine are no problem', async (t) => {
+test('doctor accepts two networks on one machine, unless a node has a seed in the other network', async (t) => {
   const refused = [{ name: 'two', connection: 'inbound 1', text: 'network: This is network "aa"', agoMs: 9 }]
   const one = { ...nodeStatus('one', []), address: '127.0.0.1:3264', refused }
   const two = { ...nodeStatus('two', []), network: 'bb', address: '127.0.0.1:3265' }
@@ -160,7 +160,7 @@ test('two networks on one machine are no problem', async (t) => {
   }
 })
 
-test('without a file and a seed, it looks on this machine and in the local network', async (t) => {
+test('doctor without a peers file or seed searches the local ports and the LAN', async (t) => {
   const library = {
     ...mesh({ ...alpha, address: '127.0.0.1:3264' }, bravo),
     browse: async () => [{ name: 'bravo', network: 'zmqnet', address: 'bravo:1' }],
@@ -174,7 +174,7 @@ test('without a file and a seed, it looks on this machine and in the local netwo
   t.is(library.asked.length, 33)
 })
 
-test('with a seed, other networks do not matter, and separate nodes of the same network do', async (t) => {
+test('doctor --seed lists LAN nodes of the same network and ignores those of other networks', async (t) => {
   const lonely = { ...nodeStatus('lonely', []), network: 'zmqnet' }
   const library = {
     ...mesh(alpha, bravo, lonely),
@@ -188,7 +188,7 @@ test('with a seed, other networks do not matter, and separate nodes of the same 
   t.false(out.includes('stranger'))
 })
 
-test('a knock tells a stopped process from a firewall, and from a refusal that comes late', async (t) => {
+test('doctor uses a TCP probe to distinguish hanging, packets-dropped and port-closed', async (t) => {
   const causes = async (node: Required<NodeStatus>, knock: 'mute' | 'greets' | 'refused' | 'nothing') => {
     const settings = { library: mesh(node), knocks: { 'bravo:1': knock } }
     const { out } = await runFake(['doctor', '--json', '--seed', 'alpha:1'], settings)
@@ -207,7 +207,7 @@ test('a knock tells a stopped process from a firewall, and from a refusal that c
   t.regex((await runFake(['doctor', '--seed', HANGING], late)).out, /^port-closed: /m)
 })
 
-test('a secure node of this machine is listed, and is a problem when no other one answers', async (t) => {
+test('doctor without --invite lists a secure local node, and fails only if no other node answers', async (t) => {
   const withSecure = ({ connect }) => ({
     loadPeers,
     connect: (name, options) =>
@@ -222,7 +222,7 @@ test('a secure node of this machine is listed, and is a problem when no other on
   t.regex(beside.out, /3264 .*a secure node needs --invite/)
 })
 
-test('a revoked member that can stand down is a note and no problem, whether it still runs or not', async (t) => {
+test('doctor exits with 0 and only adds a note for a revoked 0.9 member, whether it still runs or not', async (t) => {
   const revoked = `revoked: the certificate of "bravo" was revoked; invite it again: zmqnet keys invite 'bravo'`
   for (const text of [revoked, 'refused']) {
     const gone = peerView('bravo', {
@@ -244,7 +244,7 @@ test('a revoked member that can stand down is a note and no problem, whether it 
   }
 })
 
-test('after a failed handshake, it asks for an invitation only if it has none', async (t) => {
+test('doctor suggests --invite after a failed handshake only if no invitation was given', async (t) => {
   const library = { connect: () => Promise.reject(unreachable('alpha:1', 'no handshake')) }
   const doctor = async (...flags) => (await runFake(['doctor', ...flags], { library })).out
   t.regex(await doctor('--seed', 'alpha:1'), /needs --invite[\s\S]*run doctor with --invite/)

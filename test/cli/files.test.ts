@@ -9,7 +9,7 @@ import { isPublic, replaceFile, updateFile } from '../../src/cli/shared/files.ts
 import { skipsWithout, systemHas } from '../support/skip.ts'
 import { makeFolder } from './processes.ts'
 
-test('a file keeps its mode when it is replaced, and nothing is left beside it', async (t) => {
+test('replaceFile keeps the file mode and leaves no temporary file', async (t) => {
   const folder = await makeFolder(t)
   const path = join(folder, 'peers.json')
   await writeFile(path, 'old')
@@ -23,7 +23,7 @@ test('a file keeps its mode when it is replaced, and nothing is left beside it',
   t.deepEqual(await readdir(folder), ['peers.json'])
 })
 
-test('a file is public when all users can read it', async (t) => {
+test('isPublic is true only for a world-readable file', async (t) => {
   if (skipsWithout(t, 'file modes')) return
   const path = join(await makeFolder(t), 'alpha.invite')
   t.false(await isPublic(path))
@@ -34,7 +34,7 @@ test('a file is public when all users can read it', async (t) => {
   t.false(await isPublic(path))
 })
 
-test('behind a symbolic link the file is replaced, and the link stays', async (t) => {
+test('replaceFile replaces the target of a symbolic link and keeps the link', async (t) => {
   if (skipsWithout(t, 'symlinks')) return
   const folder = await makeFolder(t)
   await writeFile(join(folder, 'real.json'), 'old')
@@ -44,7 +44,7 @@ test('behind a symbolic link the file is replaced, and the link stays', async (t
   t.deepEqual((await readdir(folder)).sort(), ['link.json', 'real.json'])
 })
 
-test('a file that is not there is made, and a folder that is not there is a fault that names the path', async (t) => {
+test('replaceFile creates a missing file with mode 600, and throws CONFIG for a missing folder', async (t) => {
   const folder = await makeFolder(t)
   await replaceFile(join(folder, 'plant.authority'), 'text')
   t.is(await readFile(join(folder, 'plant.authority'), 'utf8'), 'text')
@@ -57,7 +57,7 @@ test('a file that is not there is made, and a folder that is not there is a faul
 })
 
 // Serial, because other tests block this process for longer than a command waits for the lock.
-test.serial('changes of one file at the same time are all kept', async (t) => {
+test.serial('concurrent updateFile calls on one file lose no update', async (t) => {
   const folder = await makeFolder(t)
   const path = join(folder, 'plant.authority')
   await Promise.all([...'abcdef'].map((letter) => updateFile(path, (text = '') => text + letter)))
@@ -65,7 +65,7 @@ test.serial('changes of one file at the same time are all kept', async (t) => {
   t.deepEqual(await readdir(folder), ['plant.authority'])
 })
 
-test('a file that cannot be read is not taken for a missing one', async (t) => {
+test('updateFile rejects an unreadable file instead of treating it as missing', async (t) => {
   if (skipsWithout(t, 'symlinks')) return
   const path = join(await makeFolder(t), 'plant.authority')
   await symlink(path, path)

@@ -31,7 +31,7 @@ async function kept(t, options = {}) {
 }
 
 for (const secure of [false, true]) {
-  test(`status shows a group and its problem at any node${secure ? ', securely' : ''}`, async (t) => {
+  test(`status at any node shows a subscription group and warns that it has no worker${secure ? ', securely' : ''}`, async (t) => {
     const { sim, join, status } = await kept(t, { secure })
     for (const argv of [['-n', 'shop'], ['-n', 'keeper'], []]) {
       const { out, exitCode } = await status(...argv)
@@ -49,7 +49,7 @@ for (const secure of [false, true]) {
   })
 }
 
-test('status names a leader that does not answer, and shows all else', async (t) => {
+test('status names a group leader that does not answer, and still exits with 0', async (t) => {
   const { sim, status } = await kept(t)
   sim.pause('keeper')
   t.like(jsonOf((await status('-n', 'shop', '--json')).out), { name: 'shop', groupsSilent: ['keeper'] })
@@ -62,7 +62,7 @@ test('status names a leader that does not answer, and shows all else', async (t)
   sim.resume('keeper')
 })
 
-test('status at a node before 0.5 asks a node of a group instead', async (t) => {
+test("status gets group statistics from a group's node when the queried node is older than 0.5", async (t) => {
   const old = nodeStatus('alpha', [peerView('bravo', { announced: { 'zmqnet.groups': [[]] } })])
   const counts = { waiting: 0, running: 0, oldestMs: 0, handled: 0, failed: 0 }
   const group = { name: 'mail', filter: 'a\u001b', leader: 'bravo', workers: [], keepers: [], ...counts }
@@ -76,7 +76,7 @@ test('status at a node before 0.5 asks a node of a group instead', async (t) => 
   t.regex(out, /no statistics from bravo/)
 })
 
-test('a client needs the right "status" to see groups, and no other', async (t) => {
+test('a client can read group statistics with the "status" permission, but not with "message"', async (t) => {
   const { authority, peers, invite } = await secureFiles(t, ['alpha'])
   const alpha = await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })
   await alpha.subscribe('orders', () => {}, { group: 'mail' })

@@ -4,7 +4,7 @@ import test from 'ava'
 import type { GroupOptions } from '../../src/index.ts'
 import { eventsOf, libraryOf, runFake } from './fake-io.ts'
 
-test('wrong arguments for a group are refused before a node or client starts', async (t) => {
+test('subscribe, serve and handle exit with 2 for invalid group arguments', async (t) => {
   const cases: [string, RegExp][] = [
     ['subscribe a --order-by topic', /--order-by needs --group/],
     ['subscribe a --group g --order-by header:', /--order-by: "header:" is not topic or header:NAME/],
@@ -32,7 +32,7 @@ test('wrong arguments for a group are refused before a node or client starts', a
   }
 })
 
-test('subscribe --group passes its order on, and prints the gaps of the group', async (t) => {
+test("subscribe --group passes --order-by on, and prints the group's gaps on stderr", async (t) => {
   const library = libraryOf({
     ping: async () => 1,
     async subscribe(_filter: string, _handler: unknown, options: GroupOptions) {

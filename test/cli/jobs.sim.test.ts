@@ -26,7 +26,7 @@ async function scene(t, options = { jobs: true }) {
   return { sim, hub: sim.node('hub'), client, jobs }
 }
 
-test('jobs add passes each option of a job on', async (t) => {
+test('jobs add passes each of its flags on as an option of jobs.add', async (t) => {
   const given = []
   const add = async (verb, body, { signal: _, ...options }) => {
     given.push([verb, body, options])
@@ -53,7 +53,7 @@ test('jobs get shows that a result was dropped', async (t) => {
   t.like(jsonOf((await jobs('get', 'mail', 'a', '--json')).out), { state: 'done', resultDropped: true })
 })
 
-test('the ids of jobs stay text, and so do bodies that are raw or no JSON', async (t) => {
+test('jobs commands keep IDs such as 007 as strings, and also --raw or non-JSON bodies', async (t) => {
   const { jobs } = await scene(t)
   for (const id of ['007', '-1', 'true', 'a b', '1e3', 'help']) {
     t.is((await jobs('add', 'mail', '--raw', '--id', id, '--', id)).out, `${id}\n`)
@@ -64,7 +64,7 @@ test('the ids of jobs stay text, and so do bodies that are raw or no JSON', asyn
   t.regex((await jobs('get', '--', 'mail', '-x')).out, /^id +-x\n.*^body +007$/ms)
 })
 
-test('the actions of jobs have exit codes for a missing job, a taken id and wrong usage', async (t) => {
+test('jobs commands exit with 5 for a missing job, 6 for a duplicate ID and 2 for wrong usage', async (t) => {
   const { jobs } = await scene(t)
   for (const [exitCode, line] of [
     [0, 'add mail --id a'],
@@ -87,7 +87,7 @@ test('the actions of jobs have exit codes for a missing job, a taken id and wron
     t.is((await jobs(...line.split(' ').map((word) => word.replaceAll('_', ' ')))).exitCode, exitCode, line)
 })
 
-test('jobs limit pauses a verb, and jobs list shows that', async (t) => {
+test('jobs limit --concurrency 0 pauses a verb until --clear, and jobs list shows the limit', async (t) => {
   const { sim, hub, jobs } = await scene(t)
   hub.handle('mail', () => 'sent')
   await jobs('limit', 'mail', '--concurrency', '0', '--per-second', '0.5')
@@ -136,7 +136,7 @@ test('jobs cancel --all removes the waiting and delayed jobs of one verb, and no
     t.is((await jobs('cancel', ...words)).exitCode, 2)
 })
 
-test('doctor reports due jobs without a runner or worker, and passes over an old node', async (t) => {
+test('doctor reports no-runner and no-worker for due jobs, and skips a node too old for jobs', async (t) => {
   const { sim, hub, client } = await scene(t, { jobs: false })
   await sim.settle(hub.jobs.add('mail'))
   const old = { status: () => Promise.reject(new ZmqnetError({ code: 'UNKNOWN_VERB', message: 'old' })) }
@@ -161,12 +161,12 @@ async function added(line: string, settings = {}, get = async () => undefined) {
   return { ...(await runFake(['jobs', 'add', 'v', ...line.split(' ')], { library, ...settings })), ...seen }
 }
 
-test('jobs add takes a priority, a replacement and a negative delay', async (t) => {
+test('jobs add accepts --priority, --replace and a negative --delay, which becomes 0', async (t) => {
   const { options, err } = await added('--delay -5s --priority 9 --replace --keep-failed 1s')
   t.deepEqual([options, err], [{ delay: 0, priority: 9, replace: true, keepFailed: 1000 }, ''])
 })
 
-test('jobs add shows the due time on a terminal, and does without it', async (t) => {
+test('jobs add shows the due time on a terminal, and still succeeds if the lookup fails', async (t) => {
   const get = async () => ({ state: 'waiting', at: new Date('2026-01-01T02:00:01Z') })
   const err = 'Due in 2h, at 2026-01-01T02:00:01.000Z\n'
   t.like(await added('--delay 2h', { isTTY: true }, get), { out: 'x\n', err })
@@ -174,7 +174,7 @@ test('jobs add shows the due time on a terminal, and does without it', async (t)
   t.like(await added('1', { isTTY: true }, fail), { exitCode: 0, out: 'x\n', err: '' })
 })
 
-test('jobs add warns of a body that is probably not the intended one', async (t) => {
+test('jobs add warns of a likely wrong body: not UTF-8, unread stdin or a stray duration', async (t) => {
   const input = Buffer.from('{"to":"Jörg"}', 'latin1')
   for (const [line, settings, body, warning] of [
     ['-', { input }, input, /not UTF-8 \(perhaps Windows-1252\)/],
@@ -190,7 +190,7 @@ test('jobs add warns of a body that is probably not the intended one', async (t)
   }
 })
 
-test('jobs promote --retrying starts each job in backoff once, and no planned one', async (t) => {
+test('jobs promote --retrying runs each job in backoff once, and skips delayed jobs', async (t) => {
   const { sim, hub, client } = await scene(t)
   const library = libraryOf({ ping: async () => 1, jobs: client.jobs })
   let runs = 0
@@ -215,7 +215,7 @@ test('jobs promote --retrying starts each job in backoff once, and no planned on
     t.regex(await jobs(...argv, `mial-${argv[0]}`), /\nWarning: no worker handles mial-/)
 })
 
-test('jobs list does not show 0 for what a node of 0.6 does not count', async (t) => {
+test('jobs list shows "unknown" instead of 0 for a count that a 0.6 node does not report', async (t) => {
   const verbs = [
     { verb: 'v', due: 0, oldestDueMs: 0, running: 0, failed: 0, done: 0, workers: 0, limits: {} },
   ]
@@ -223,7 +223,7 @@ test('jobs list does not show 0 for what a node of 0.6 does not count', async (t
   t.regex((await runFake(['jobs', 'list'], { library })).out, /unknown +none/)
 })
 
-test('the reader of call warns of the same encoding, and keeps its value', async (t) => {
+test('readBody warns of input that is not UTF-8, and still parses it as JSON', async (t) => {
   const io = createFakeIo([], { input: Buffer.from('{"to":"Jörg"}\r\n', 'latin1') })
   t.deepEqual(await readBody(io, '-'), { to: 'J\ufffdrg' })
   t.regex(io.err(), /not UTF-8/)

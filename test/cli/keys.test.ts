@@ -24,22 +24,22 @@ function authority(): Authority {
 }
 
 const FAULTS: readonly (readonly [string, readonly string[], RegExp])[] = [
-  ['an unknown action', ['invte'], /^Unknown command: keys invte\. Did you mean keys invite\?\n/],
+  ['an unknown subcommand', ['invte'], /^Unknown command: keys invte\. Did you mean keys invite\?\n/],
   ['invite without a name', ['invite'], /^Missing argument: NAME/],
   ['invite with two names', ['invite', 'alpha', 'bravo'], /^Unexpected argument "bravo"/],
-  ['an authority without a network', ['authority'], /^Missing required argument: network/],
-  ['an option of another action', ['invite', 'alpha', '--before', '2030-01-01'], /^Unknown argument: before/],
+  ['authority without --network', ['authority'], /^Missing required argument: network/],
+  ['an option of another subcommand', ['invite', 'alpha', '--before', '2030-01-01'], /^Unknown argument: before/],
   ['--allow for a node', ['invite', 'alpha', '--allow', 'x'], /^--allow is for clients/],
-  ['an end in the past', ['invite', 'alpha', '--until', '2020-01-01'], /^The time of --until is over/],
+  ['an --until in the past', ['invite', 'alpha', '--until', '2020-01-01'], /^The time of --until is over/],
   [
-    'a time that is none',
+    'an --until that is not a date',
     ['invite', 'alpha', '--until', 'soon'],
     /^--until: "soon" is not a time such as 2030-12-31/,
   ],
 ]
 
 for (const [name, argv, expected] of FAULTS) {
-  test(`${name} is a fault of the command line`, async (t) => {
+  test(`keys exits with 2 and a usage error for ${name}`, async (t) => {
     const { exitCode, out, err } = await runFake(['keys', ...argv], {
       files: { [PATH]: authority().toFile() },
     })
@@ -48,7 +48,7 @@ for (const [name, argv, expected] of FAULTS) {
   })
 }
 
-test('authority writes its file, and never replaces one', async (t) => {
+test('keys authority writes the authority file, and refuses to overwrite an existing one', async (t) => {
   const { exitCode, io } = await runFake(['keys', 'authority', '--network', 'plant'])
   t.is(exitCode, 0)
   const text = io.files.get(PATH) ?? ''
@@ -59,7 +59,7 @@ test('authority writes its file, and never replaces one', async (t) => {
   t.is(again.io.files.get(PATH), text)
 })
 
-test('invite prints the line alone, and says how to end an earlier invitation only if there is one', async (t) => {
+test('keys invite prints only the invitation, and a revoke hint if the name was invited before', async (t) => {
   const files = { [PATH]: authority().toFile() }
   const argv = ['keys', 'invite', 'charlie', '--address', '10.0.0.3:7001', '--until', '2030-12-31']
   const { exitCode, out, err, io } = await runFake(argv, { files })
@@ -74,7 +74,7 @@ test('invite prints the line alone, and says how to end an earlier invitation on
   t.is(Date.parse(before), (readInvite('node', { invite: again.out }, {})?.certificate.issued ?? 0) - 1)
 })
 
-test('a client is invited for its verbs', async (t) => {
+test("keys invite --client --allow puts the allowed verbs into the client's certificate", async (t) => {
   const files = { [PATH]: authority().toFile() }
   const { out } = await runFake(
     ['keys', 'invite', 'ops', '--client', '--allow', 'message, jobs.*', '--json'],
@@ -113,7 +113,7 @@ async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>, m
   return { ...result, asked }
 }
 
-test('revoke tells a member that the authority knows, which tells the others', async (t) => {
+test('keys revoke saves the revocation and sends it to one member, which forwards it', async (t) => {
   const { exitCode, out, asked, io } = await revoke(['bravo'], { told: ['alpha', 'charlie'] })
   t.deepEqual([exitCode, out], [0, 'bravo is out: alpha, charlie will not admit it\n'])
   t.deepEqual(asked, ['10.0.0.1:7001'])
@@ -121,14 +121,14 @@ test('revoke tells a member that the authority knows, which tells the others', a
   t.is((JSON.parse(text) as { revocations: unknown[] }).revocations.length, 1)
 })
 
-test('revoke says when no member has the name, because it may be misspelt', async (t) => {
+test('keys revoke warns of a possible typo when no member has the name', async (t) => {
   const { exitCode, out } = await revoke(['dleta'], {})
   t.is(exitCode, 0)
   t.regex(out, /^No member has the name dleta now\. Check its spelling/)
   t.regex((await revoke(['worker-*'], {})).out, /^worker-\* is out/)
 })
 
-test('revoke names the invitation that a member has, when that is another one', async (t) => {
+test('keys revoke exits with 4 and names the wildcard invitation that keeps the member connected', async (t) => {
   const connected = [{ name: 'worker-7', invitation: 'worker-*', issued: NOW - 1000 }]
   // Two members have reported it.
   const { exitCode, out } = await revoke(['worker-7'], { connected: [...connected, ...connected] })
@@ -140,7 +140,7 @@ test('revoke names the invitation that a member has, when that is another one', 
   )
 })
 
-test('revoke with --before leaves the newer invitation in', async (t) => {
+test('keys revoke --before revokes only the earlier invitation, and exits with 0', async (t) => {
   const connected = [{ name: 'charlie', invitation: 'charlie', issued: NOW }]
   const before = new Date(NOW - 1).toISOString()
   const { exitCode, out } = await revoke(['charlie', '--before', before], { connected })
@@ -148,7 +148,7 @@ test('revoke with --before leaves the newer invitation in', async (t) => {
   t.regex(out, /^The earlier invitation of charlie is out/)
 })
 
-test('revoke says when members do not know it yet', async (t) => {
+test('keys revoke exits with 4 if some members missed the revocation, and with 3 if all did', async (t) => {
   const missing = [{ peer: 'charlie', text: 'no reply' }]
   const some = await revoke(['bravo'], { missing })
   t.is(some.exitCode, 4)
@@ -166,7 +166,7 @@ function earlierAuthority() {
   return plant
 }
 
-test('revoke never says "is out" while a member does not know it, unless that one is void', async (t) => {
+test('keys revoke does not report success while a member that is not revoked or expired has missed it', async (t) => {
   const plant = earlierAuthority()
   for (const name of ['charlie', 'old']) plant.invite(name)
   plant.invite('over', { until: NOW - 1 })
@@ -178,7 +178,7 @@ test('revoke never says "is out" while a member does not know it, unless that on
   t.is((await revoke(['charlie'], { missing }, { plant })).exitCode, 0)
 })
 
-test('revoke names a valid invitation that covers the name, also if nobody uses it now', async (t) => {
+test('keys revoke exits with 4 if a valid wildcard invitation covers the name, even an unused one', async (t) => {
   const plant = earlierAuthority()
   const { issued } = plant.invite('field-*')
   const { exitCode, out } = await revoke(['field-7'], {}, { plant })
@@ -193,7 +193,7 @@ test('revoke names a valid invitation that covers the name, also if nobody uses 
   t.is((await revoke(['field-*'], {}, { plant })).exitCode, 0)
 })
 
-test('a pattern for nodes does not cover a client that has its own invitation', async (t) => {
+test('keys revoke of a client succeeds although a wildcard invitation for nodes matches its name', async (t) => {
   const plant = earlierAuthority()
   plant.invite('field-*')
   plant.invite('field-admin', { client: true })
@@ -202,7 +202,7 @@ test('a pattern for nodes does not cover a client that has its own invitation', 
   t.is((await revoke(['field-7'], {}, { plant })).exitCode, 4)
 })
 
-test('revoke also ends an invitation that is dated in the future', async (t) => {
+test('keys revoke also revokes an invitation that is dated in the future', async (t) => {
   const plant = earlierAuthority()
   plant.revoke('bravo', NOW + 1_000_000)
   plant.invite('bravo')
@@ -211,7 +211,7 @@ test('revoke also ends an invitation that is dated in the future', async (t) => 
   t.like(Authority.parse(io.files.get(PATH)).list().invited.at(-1), { name: 'bravo', state: 'revoked' })
 })
 
-test('revoke says what only the operator can do, where that applies', async (t) => {
+test('keys revoke lists the manual follow-up steps that apply: password, seed, store, old version', async (t) => {
   const plant = earlierAuthority()
   plant.invite('bravo', { address: '10.0.0.2:7001' })
   for (const name of ['charlie', 'laptop']) plant.invite(name)
@@ -238,13 +238,13 @@ test('revoke says what only the operator can do, where that applies', async (t) 
   )
 })
 
-test('revoke does not report success when only the revoked node has heard of it', async (t) => {
+test('keys revoke exits with 4 when only the revoked node has received the revocation', async (t) => {
   const { exitCode, out } = await revoke(['alpha'], { told: ['alpha'] })
   t.is(exitCode, 4)
   t.regex(out, /^Only alpha itself knows it/)
 })
 
-test('invite warns when it replaces the only key to which invitations lead', async (t) => {
+test('keys invite warns when it replaces the key of the only seed in existing invitations', async (t) => {
   const single = Authority.create('plant')
   single.invite('alpha', { address: '10.0.0.1:7001' })
   const warns = async (name: string, plant: Authority): Promise<boolean> => {
@@ -257,12 +257,12 @@ test('invite warns when it replaces the only key to which invitations lead', asy
   )
 })
 
-test('a seed may have a key that begins with a dash', async (t) => {
+test('keys revoke --seed accepts an address whose key begins with a dash', async (t) => {
   const { exitCode, asked } = await revoke(['bravo', '--seed', `-${'A'.repeat(42)}@10.0.0.9:7001`], {})
   t.deepEqual([exitCode, asked], [0, ['10.0.0.9:7001']])
 })
 
-test('revoke names the members that could not save it, and those that do not say', async (t) => {
+test('keys revoke names the members that failed to save the revocation or did not confirm it', async (t) => {
   const told = ['alpha', 'bravo', 'charlie', 'old']
   const connected = [
     { peer: 'alpha' },
@@ -278,7 +278,7 @@ test('revoke names the members that could not save it, and those that do not say
   t.deepEqual(report.connected, [])
 })
 
-test('list shows who is invited, expired and revoked, also from a file of 0.2', async (t) => {
+test('keys list shows valid, expired and revoked invitations, also from a 0.2 authority file', async (t) => {
   const { invited: _, ...old } = JSON.parse(authority().toFile())
   let now = Date.now() + 1000
   const plant = Authority.parse(JSON.stringify(old), { secret: () => 'A'.repeat(43), now: () => now++ })
@@ -297,7 +297,7 @@ test('list shows who is invited, expired and revoked, also from a file of 0.2', 
   t.regex((await runFake(['keys', 'list', '--authority', `${path}.not`])).err, /^There is no /)
 })
 
-test('invite takes each scope several times, and list shows them', async (t) => {
+test('keys invite accepts repeated scope flags such as --publish, and keys list shows them', async (t) => {
   const flags = '--publish a/# --publish b --subscribe c/+ --read 007 --write d,e/ --allow status'.split(' ')
   const files = { [PATH]: authority().toFile() }
   const invited = await runFake(['keys', 'invite', '--client', ...flags, 'till'], { files })
@@ -316,7 +316,7 @@ test('invite takes each scope several times, and list shows them', async (t) => 
   )
 })
 
-test('invite takes --group several times, and list shows the groups', async (t) => {
+test('keys invite accepts repeated --group, and keys list shows the groups', async (t) => {
   const invite = (flags: string) =>
     runFake(['keys', 'invite', 'mailer', ...flags.split(' ')], { files: { [PATH]: authority().toFile() } })
   const { out } = await invite('--client --subscribe orders/+ --group mail --group 007')
@@ -334,7 +334,7 @@ test('invite takes --group several times, and list shows the groups', async (t) 
   t.deepEqual(JSON.parse(await list('--json')).invited.at(-1).scopes, scopes)
 })
 
-test('invite takes --jobs several times, and list shows the verbs', async (t) => {
+test('keys invite accepts repeated --jobs, and keys list shows the verbs', async (t) => {
   const argv = ['keys', 'invite', 'shop', '--client', '--jobs', 'mail', '--jobs', '007']
   const { out } = await runFake(argv, { files: { [PATH]: authority().toFile() } })
   const scopes = { jobs: ['mail', '007'] }
@@ -346,7 +346,7 @@ test('invite takes --jobs several times, and list shows the verbs', async (t) =>
   t.regex((await runFake(['keys', 'list', '--authority', path])).out, / --jobs 'mail' --jobs '007'\n$/)
 })
 
-test('invite prints nothing for an empty prefix, or for a scope of a node', async (t) => {
+test('keys invite exits with 2 for an empty --write prefix, or a scope without --client', async (t) => {
   const invite = (...flags: string[]) =>
     runFake(['keys', 'invite', 'till', ...flags], { files: { [PATH]: authority().toFile() } })
   for (const flags of [

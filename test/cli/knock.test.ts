@@ -11,7 +11,7 @@ for (const [expected, serve] of [
   ['mute', () => {}],
   ['nothing', (socket: Socket) => socket.end()],
 ] as const) {
-  test(`a knock at a port that accepts can find "${expected}"`, async (t) => {
+  test(`probeTcp returns "${expected}" for the matching behavior of a server that accepts connections`, async (t) => {
     const server = createServer((socket) => serve(socket.on('error', () => {}))).listen(0, '127.0.0.1')
     t.teardown(() => server.close())
     await once(server, 'listening')
@@ -19,7 +19,7 @@ for (const [expected, serve] of [
   })
 }
 
-test('a knock finds a closed port, and nothing where there is no address', async (t) => {
+test('probeTcp returns "refused" for a closed port and "nothing" for an invalid address', async (t) => {
   const [closed] = await freePorts(1)
   t.is(await probeTcp(local(closed)), 'refused')
   t.is(await probeTcp('no address'), 'nothing')

@@ -7,7 +7,7 @@ import { readBroker, readListener } from '../../src/cli/serve/mqtt-address.ts'
 const RUNS = { seed: 35, numRuns: 300 }
 const PORTS = { mqtt: 1883, mqtts: 8883, ws: 80, wss: 443 }
 
-test('--mqtt reads a port, an address and a URL, and its result reads as itself', (t) => {
+test('--mqtt normalizes a port, HOST:PORT or URL to a URL with scheme, host and port', (t) => {
   const hosts = fc.oneof(fc.domain(), fc.ipV4(), fc.constantFrom('[::]', '[fe80::1:2]', 'localhost'))
   const schemes = fc.constantFrom(...Object.entries(PORTS))
   const property = fc.property(schemes, hosts, fc.nat(65_535), ([scheme, usual], host, port) => {
@@ -19,7 +19,7 @@ test('--mqtt reads a port, an address and a URL, and its result reads as itself'
   fc.assert(property, RUNS)
 })
 
-test('--mqtt takes no mistake for an address', (t) => {
+test('--mqtt rejects malformed addresses with a RangeError', (t) => {
   const wrong =
     'resize 0.0.0.0 65536 a:65536 :1883 a: ::1:1883 [::1 [1]:2 http://a:1 mqtt:// mqtt://1883 mqtt:/a:1 ' +
     'ws://a:1/mqtt mqtt://a:1?x 1883,1884 -1 1.5 false constructor://a mqtt://u:p@a:1'
@@ -27,7 +27,7 @@ test('--mqtt takes no mistake for an address', (t) => {
     t.throws(() => readListener(text), { instanceOf: RangeError }, text)
 })
 
-test('--mqtt gives a URL or a RangeError for any text', (t) => {
+test('--mqtt parses any string to a normalized URL or throws a RangeError', (t) => {
   const part = fc.oneof(
     fc.string({ maxLength: 3 }),
     fc.constantFrom('ws://', ':', '/', '[', ']', '::', '80', 'a'),
@@ -48,7 +48,7 @@ test('--mqtt gives a URL or a RangeError for any text', (t) => {
   t.true(accepted > 0)
 })
 
-test('--mqtt-bridge takes any login out of its URL, and never shows a password', (t) => {
+test('--mqtt-bridge extracts the credentials from its URL, and never shows the password', (t) => {
   const property = fc.property(fc.string(), fc.string(), (before, after) => {
     const password = `${before}hunter2${after}`
     const expected = { url: 'wss://broker:9001/mqtt', username: 'a@b', password }

@@ -12,7 +12,7 @@ async function mqtt(line: string, settings: FakeSettings = {}) {
   return { ...(await runFake(['mqtt', ...line.split(' ')], { library, ...settings })), calls }
 }
 
-test('add-user takes the password from standard input or from two prompts', async (t) => {
+test('mqtt add-user reads the password from stdin or from two prompts', async (t) => {
   const user = { name: 'lamp', password: ' s3 ', publish: ['a', 'b'], subscribe: ['c'] }
   for (const settings of [{ input: ' s3 \r\n' }, { typed: [' s3 ', ' s3 '] }]) {
     const line = 'add-user --publish a --publish b --subscribe c lamp --users u.json --json'
@@ -23,7 +23,7 @@ test('add-user takes the password from standard input or from two prompts', asyn
   t.deepEqual((await mqtt('remove-user lamp --users u.json')).calls, [['u.json', 'lamp']])
 })
 
-test('add-user writes nothing without a file and one sure password', async (t) => {
+test('mqtt add-user exits with 2 without --users, or for an empty, mismatched or command-line password', async (t) => {
   for (const [rest, settings, message] of [
     ['', { input: 's3' }, /Missing required argument: users/],
     [' --users u.json', { input: '\n' }, /is empty/],
@@ -38,7 +38,7 @@ test('add-user writes nothing without a file and one sure password', async (t) =
   }
 })
 
-test('import-users lists what it has left out, and warns without an ACL file', async (t) => {
+test('mqtt import-users lists the lines that it skipped, and warns without an ACL file', async (t) => {
   const importMqttUsers = async (_file: string, { passwords, acl }) => ({
     imported: [passwords],
     omitted: acl ? [{ file: acl, line: 3, text: 'why' }] : [],
@@ -51,7 +51,7 @@ test('import-users lists what it has left out, and warns without an ACL file', a
   t.deepEqual(jsonOf(await run(' --json')), { ok: true, file: 'u.json', imported: ['pw'], omitted: [] })
 })
 
-test('the hidden prompt shows no key, knows backspace, and ends at Ctrl-C and Ctrl-D', async (t) => {
+test('askHidden echoes no input, handles backspace, and ends on Ctrl-C and Ctrl-D', async (t) => {
   const type = async (keys: string) => {
     const [stdin, shown] = [new PassThrough(), [] as unknown[]]
     const asking = askHidden(

@@ -6,13 +6,13 @@ import { styleText } from 'node:util'
 import test from 'ava'
 import { layOut, plural, stringify } from '../../src/cli/shared/output.ts'
 
-test('numbers have groups of three, and words their plural', (t) => {
+test('plural adds thousands separators and pluralizes the noun', (t) => {
   t.is(plural(1, 'peer'), '1 peer')
   t.is(plural(0, 'peer'), '0 peers')
   t.is(plural(1234, 'peer'), '1,234 peers')
 })
 
-test('columns are aligned, numbers to the right, and no line ends in blanks', (t) => {
+test('layOut aligns columns, right-aligns numbers and leaves no trailing spaces', (t) => {
   const rows = [
     ['a', '1ms', 'long text'],
     ['bbb', '2m30s ago', ''],
@@ -21,7 +21,7 @@ test('columns are aligned, numbers to the right, and no line ends in blanks', (t
   t.deepEqual(layOut(rows), ['a          1ms  long text', 'bbb  2m30s ago', '         1,204  10.0.0.1:7001'])
 })
 
-test('a color does not count for the width, and the key of an address is not shown', (t) => {
+test('layOut ignores color codes in column widths, and hides the key of an address', (t) => {
   const red = styleText('red', 'a', { validateStream: false })
   const rows = [
     [red, 'b'],
@@ -30,7 +30,7 @@ test('a color does not count for the width, and the key of an address is not sho
   t.deepEqual(layOut(rows), [`${red}    b`, 'h:1  d'])
 })
 
-test('JSON carries everything that a body may be', (t) => {
+test('stringify converts undefined, BigInt, Buffer, Map, Set and Date to JSON', (t) => {
   t.is(
     stringify({ a: undefined, b: 1n, c: Buffer.from('hi'), d: new Map([['k', new Set([1])]]) }),
     '{"a":null,"b":"1","c":{"base64":"aGk="},"d":{"k":[1]}}',

@@ -7,7 +7,7 @@ import { findLocalEntry } from '../../src/cli/serve/own-entry.ts'
 
 const entry = (name, more = {}) => ({ name, address: `ipc://${name}`, ...more })
 
-test('the host name selects by name, with or without its domain, unless a host matches', async (t) => {
+test('findLocalEntry matches the host name to a peer name, with or without domain, unless a host field matches', async (t) => {
   const of = (hostName, ...peers) => findLocalEntry({ peers }, hostName)
   t.is(await of('Bravo.example', entry('alpha'), entry('bravo')), 'bravo')
   t.is(await of('bravo.b', entry('bravo.a'), entry('bravo.b')), 'bravo.b')
@@ -15,7 +15,7 @@ test('the host name selects by name, with or without its domain, unless a host m
   t.is(await of('bravo', entry('alpha', { host: 'bravo.example' }), entry('bravo')), undefined)
 })
 
-test('its address must be free, and on this machine', async (t) => {
+test('findLocalEntry selects an entry only if its address is local and not in use', async (t) => {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   const { port } = server.address()

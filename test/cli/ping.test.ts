@@ -38,7 +38,7 @@ async function ping(
   return { exitCode, out: io.out(), io }
 }
 
-test('ping and status take no answer from a node that was not asked', async (t) => {
+test('ping and status connect with failover disabled, so only the requested node answers', async (t) => {
   for (const command of ['ping', 'status']) {
     const moves = []
     const connect = async (_name, { move }) => {
@@ -50,7 +50,7 @@ test('ping and status take no answer from a node that was not asked', async (t) 
   }
 })
 
-test('each answer is a line, and the summary is that of ping(8)', async (t) => {
+test('ping prints one line for each reply and a summary like ping(8)', async (t) => {
   const { out, exitCode } = await ping(['-n', 'bravo', '-c', '3'], { bravo: [1, 2, 3] })
   t.is(exitCode, 0)
   t.deepEqual(out.split('\n'), [
@@ -66,31 +66,31 @@ test('each answer is a line, and the summary is that of ping(8)', async (t) => {
   ])
 })
 
-test('the interval is kept between pings and not after the last', async (t) => {
+test('ping -i waits between pings, but not after the last one', async (t) => {
   const { io } = await ping(['-n', 'bravo', '-c', '3', '-i', '200ms'], { bravo: [1, 1, 1] })
   t.deepEqual(io.sleeps, [199, 199])
 })
 
-test('four are sent by default', async (t) => {
+test('ping sends four pings by default', async (t) => {
   const { out } = await ping(['-n', 'bravo'], { bravo: [1, 1, 1, 1, 1] })
   t.regex(out, /\n4 sent, 4 answered/)
 })
 
-test('some losses exit with 4, and say why', async (t) => {
+test('ping exits with 4 and prints the reason when some pings are lost', async (t) => {
   const { out, exitCode } = await ping(['-n', 'bravo', '-c', '3'], { bravo: [1, undefined, 3] })
   t.is(exitCode, 4)
   t.regex(out, /seq=2 Cannot reach "bravo"/)
   t.regex(out, /3 sent, 2 answered, 33.3% lost/)
 })
 
-test('no answer at all exits with 3, and has no times', async (t) => {
+test('ping exits with 3 and prints no round-trip times when all pings are lost', async (t) => {
   const { out, exitCode } = await ping(['-n', 'bravo', '-c', '2'], { bravo: [undefined, undefined] })
   t.is(exitCode, 3)
   t.regex(out, /2 sent, 0 answered, 100% lost/)
   t.notRegex(out, /rtt/)
 })
 
-test('with -c 0 it goes on until the interrupt, and then prints the summary', async (t) => {
+test('ping -c 0 runs until SIGINT, and then prints the summary', async (t) => {
   let count = 0
   const { out, exitCode } = await ping(
     ['-n', 'bravo', '-c', '0'],
@@ -105,7 +105,7 @@ test('with -c 0 it goes on until the interrupt, and then prints the summary', as
   t.regex(out, /\n20 sent, 20 answered, 0% lost/)
 })
 
-test('an interrupt before the first answer exits with 3', async (t) => {
+test('ping exits with 3 when it is interrupted before the first reply', async (t) => {
   const library: Partial<Library> = {
     connect: async (node = '') =>
       createFakeClient(node, {
@@ -121,7 +121,7 @@ test('an interrupt before the first answer exits with 3', async (t) => {
   t.is(io.err(), '')
 })
 
-test('the JSON is one object per ping and a summary', async (t) => {
+test('ping --json prints one object for each ping, and a summary', async (t) => {
   const { out } = await ping(['-n', 'bravo', '-c', '2', '--json'], { bravo: [1.5, undefined] })
   t.deepEqual(jsonLinesOf(out), [
     { node: 'bravo', seq: 1, ms: 1.5, transport: 'tcp' },
@@ -142,13 +142,13 @@ test('the JSON is one object per ping and a summary', async (t) => {
   ])
 })
 
-test('without -n there is one line per node of the file', async (t) => {
+test('ping without -n prints one line for each node of the peers file', async (t) => {
   const { out, exitCode } = await ping([], { alpha: [1], bravo: [1], charlie: [1] })
   t.is(exitCode, 0)
   t.regex(out, /^alpha +tcp:\/\/127\.0\.0\.1:3001 +\d\.00ms\nbravo .*\ncharlie .*\n$/)
 })
 
-test('without -n, some nodes missing exit with 4 and all missing with 3', async (t) => {
+test('ping without -n exits with 4 if some nodes are unreachable, and with 3 if all are', async (t) => {
   const some = await ping([], { alpha: [0.5], bravo: [1], charlie: [undefined] })
   t.is(some.exitCode, 4)
   t.regex(some.out, /charlie +tcp:\S+ +no answer +Cannot reach "charlie"/)
@@ -156,7 +156,7 @@ test('without -n, some nodes missing exit with 4 and all missing with 3', async 
   t.is(none.exitCode, 3)
 })
 
-test('without -n the JSON has a summary for each node', async (t) => {
+test('ping --json without -n prints a summary for each node', async (t) => {
   const { out } = await ping(['--json', '-c', '2'], { alpha: [1, 1], bravo: [1, undefined], charlie: [] })
   const lines = jsonLinesOf(out)
   t.like(lines[0], { summary: { node: 'alpha', sent: 2, answered: 2 } })

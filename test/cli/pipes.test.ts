@@ -40,7 +40,7 @@ for (const [cause, message] of [
   ['publication', /^Stopped at line 3; .*\ncannot be encoded\n$/],
   ['reader', /^A line is too long\n/],
 ] as const) {
-  test(`publish --lines finishes the earlier lines after an error of the ${cause}`, async (t) => {
+  test(`publish --lines waits for the earlier lines before it exits after a ${cause} error`, async (t) => {
     const { io, exitCode, waiting, seen } = await stopAtThirdLine(cause)
     t.false(seen.isClosed)
     for (const { resolve } of waiting) resolve({ ok: true })
@@ -48,7 +48,7 @@ for (const [cause, message] of [
     t.regex(io.err(), message)
   })
 
-  test(`publish --lines names an earlier line that fails after an error of the ${cause}`, async (t) => {
+  test(`publish --lines reports an earlier line that fails after a later line's ${cause} error`, async (t) => {
     const { io, exitCode, waiting } = await stopAtThirdLine(cause)
     waiting[1].reject(new ZmqnetError({ code: 'TIMEOUT', message: 'no answer' }))
     waiting[0].resolve({ ok: true })
@@ -56,7 +56,7 @@ for (const [cause, message] of [
     t.regex(io.err(), /^Stopped at line 2; .*\nno answer\n$/)
   })
 
-  test(`a signal ends publish --lines while it finishes after an error of the ${cause}`, async (t) => {
+  test(`publish --lines exits with 130 on SIGINT while it awaits earlier lines after a ${cause} error`, async (t) => {
     const { io, exitCode } = await stopAtThirdLine(cause)
     io.interruptBy('SIGINT')
     t.is(await exitCode, 130)
@@ -107,7 +107,7 @@ async function feedSlowReader(line: string, failure?: Error) {
 const itemsUpTo = (length: number): string[] => Array.from({ length }, (_, index) => `item-${index + 1}`)
 
 for (const command of ['subscribe log', 'store watch']) {
-  test(`${command} buffers 32 MiB, and then takes one item for each that is read`, async (t) => {
+  test(`${command} buffers 32 MiB for a slow stdout reader, and then applies backpressure`, async (t) => {
     const { exitCode, seen, read, readAll } = await feedSlowReader(command)
     for (const more of [0, 1, 2]) {
       t.is(seen.taken, TAKEN_UNREAD + more)
@@ -117,21 +117,21 @@ for (const command of ['subscribe log', 'store watch']) {
     t.is(await exitCode, 0)
   })
 
-  test(`${command} ends at a signal while its buffer is full, and writes all that it took`, async (t) => {
+  test(`${command} exits on SIGTERM while its output buffer is full, and writes all buffered items`, async (t) => {
     const { io, exitCode, readAll } = await feedSlowReader(command)
     io.interruptBy('SIGTERM')
     t.is(await exitCode, 0)
     t.deepEqual(await readAll(), itemsUpTo(TAKEN_UNREAD))
   })
 
-  test(`${command} ends at --count without waiting, and writes all that it took`, async (t) => {
+  test(`${command} --count finishes without waiting for a slow reader, and writes all buffered items`, async (t) => {
     const { exitCode, readAll } = await feedSlowReader(`${command} --count ${TAKEN_UNREAD}`)
     t.is(await exitCode, 0)
     t.deepEqual(await readAll(), itemsUpTo(TAKEN_UNREAD))
   })
 }
 
-test('with --json, the error of a feed follows its buffered lines', async (t) => {
+test("subscribe --json prints a subscription's error after the buffered lines", async (t) => {
   const { exitCode, readAll } = await feedSlowReader('subscribe log --json', REFUSAL)
   t.deepEqual(await readAll(), [...itemsUpTo(ITEMS), 'error'])
   t.is(await exitCode, 2)

@@ -24,7 +24,7 @@ import {
 
 const COMMANDS = ['serve', 'send', 'call', 'ping', 'status', 'services', 'forget', 'bench', 'keys']
 
-test('the help of the program lists every command and the exit codes, on stdout', async (t) => {
+test('zmqnet --help lists every command and the exit codes on stdout', async (t) => {
   const { exitCode, out, err } = await runFake(['--help'])
   t.is(exitCode, 0)
   t.is(err, '')
@@ -33,7 +33,7 @@ test('the help of the program lists every command and the exit codes, on stdout'
 })
 
 for (const name of [...COMMANDS, 'keys revoke']) {
-  test(`the help of ${name} has examples, and the options that all commands share`, async (t) => {
+  test(`${name} --help has examples and the global options`, async (t) => {
     const { exitCode, out } = await runFake([...name.split(' '), '--help'])
     t.is(exitCode, 0)
     t.regex(out, /^Examples:\n +zmqnet /m)
@@ -41,7 +41,7 @@ for (const name of [...COMMANDS, 'keys revoke']) {
   })
 }
 
-test('help is a command at the beginning, and a word of the text at the end', async (t) => {
+test('"help" is a command as the first argument, but plain text after send', async (t) => {
   const texts: string[] = []
   const library = libraryOf({
     message: async (text) => {
@@ -54,7 +54,7 @@ test('help is a command at the beginning, and a word of the text at the end', as
   t.deepEqual(texts, ['please help'])
 })
 
-test('options may stand before the command, among the words and behind them', async (t) => {
+test('options are accepted before the command, between its arguments and after them', async (t) => {
   const texts: string[] = []
   const library = libraryOf({
     message: async (text) => {
@@ -92,7 +92,7 @@ const MESSAGES: readonly (readonly [readonly string[], string])[] = [
 ]
 
 for (const [argv, message] of MESSAGES) {
-  test(`${JSON.stringify(argv)} is answered with a message that helps`, async (t) => {
+  test(`the command line ${JSON.stringify(argv)} exits with 2 and a specific usage message`, async (t) => {
     const { exitCode, err } = await runFake(argv)
     t.is(exitCode, 2)
     const command = COMMANDS.find((name) => name === argv[0])
@@ -125,7 +125,7 @@ test('--seed selects a node by its address, and no peers file is read', async (t
   ])
 })
 
-test('a node that has just said goodbye is awaited, and an unknown one is not', async (t) => {
+test('send -n waits for a node that has just left and may return, but exits with 2 for an unknown name', async (t) => {
   const run = (name) => {
     let asked = 0
     const connect = async (node) =>
@@ -143,7 +143,7 @@ test('a node that has just said goodbye is awaited, and an unknown one is not', 
   t.like(await run('bravi'), { exitCode: 2 })
 })
 
-test('a node that is not at the seed, or not in the file, is found by asking a member', async (t) => {
+test('send -n asks a member for the address of a node that is not a seed or in the peers file', async (t) => {
   const dialed: unknown[] = []
   const library = {
     connect: async (node: string | undefined, { seeds }: ConnectOptions) => {
@@ -170,7 +170,7 @@ test('a node that is not at the seed, or not in the file, is found by asking a m
   t.regex(err, /^Unknown node "echo": the members of network zmqnet at a:1 are alpha, delta\n/)
 })
 
-test('a node that is known to be dead is not dialed', async (t) => {
+test('commands exit with 3 without dialing a node that a member reports as dead', async (t) => {
   const dialed: unknown[] = []
   const library = {
     connect: async (node: string | undefined) => {
@@ -187,7 +187,7 @@ test('a node that is known to be dead is not dialed', async (t) => {
   t.deepEqual(dialed, [undefined, undefined, undefined, undefined])
 })
 
-test('a dead node is forgotten through any member, or the reason is printed', async (t) => {
+test('forget removes a dead node through any member, or prints the refusal and exits with 2', async (t) => {
   const calls: unknown[] = []
   const library = (reply: unknown) =>
     libraryOf({
@@ -206,7 +206,7 @@ test('a dead node is forgotten through any member, or the reason is printed', as
   ])
 })
 
-test('a command is told that a secure mesh needs an invitation, and the key of the node', async (t) => {
+test("a command's handshake error hints at a missing invitation, or a missing or wrong node key", async (t) => {
   const refuse = () =>
     Promise.reject(new ZmqnetError({ code: 'NOT_SENT', message: 'Not reached', problem: 'no handshake' }))
   const library = libraryOf({ message: refuse, ping: refuse })
@@ -223,12 +223,12 @@ test('a command is told that a secure mesh needs an invitation, and the key of t
   }
 })
 
-test('a duration without a unit is answered with the two that may be meant', async (t) => {
+test('the error for --timeout 5 without a unit suggests "5ms" or "5s"', async (t) => {
   const { err } = await runFake(['send', '-n', 'bravo', '-t', '5', 'x'])
   t.regex(err, /^--timeout: .* found "5"; a number needs its unit: "5ms" or "5s"\n/)
 })
 
-test('behind -n and forget, the shell offers the names of the peers file', async (t) => {
+test('shell completion offers the names of the peers file after -n and forget', async (t) => {
   const complete = async (...words: string[]) =>
     (await runFake(['--get-yargs-completions', 'zmqnet', ...words])).out.trim().split('\n')
   t.deepEqual(await complete('send', '-n', ''), ['alpha', 'bravo', 'charlie'])
@@ -239,7 +239,7 @@ test('behind -n and forget, the shell offers the names of the peers file', async
   t.true((await complete('keys', '')).includes('revoke'))
 })
 
-test('the shell gets no text when nothing completes a word', async (t) => {
+test('shell completion prints nothing when there is no match', async (t) => {
   for (const words of [
     ['send', 'hello'],
     ['send', '-n', 'x'],
@@ -249,7 +249,7 @@ test('the shell gets no text when nothing completes a word', async (t) => {
   }
 })
 
-test('the version is that of the package', async (t) => {
+test('--version prints the package version', async (t) => {
   t.deepEqual(await runFake(['--version']).then(({ exitCode, out }) => ({ exitCode, out })), {
     exitCode: 0,
     out: '9.9.9\n',
@@ -279,14 +279,14 @@ const usageFaults: readonly (readonly string[])[] = [
 ]
 
 for (const argv of usageFaults) {
-  test(`${JSON.stringify(argv)} exits with 2 and one message on stderr`, async (t) => {
+  test(`the command line ${JSON.stringify(argv)} exits with 2 and one message on stderr`, async (t) => {
     const { exitCode, out, err } = await runFake(argv)
     t.is(exitCode, 2)
     t.is(out, '')
     t.regex(err, /^(.+\n)+See: zmqnet (\w+ )?--help\n$/)
     t.notRegex(err, / at .*:\d+/)
   })
-  test(`${JSON.stringify(['--json', ...argv])} exits with 2 and one object on stdout`, async (t) => {
+  test(`the command line ${JSON.stringify(['--json', ...argv])} exits with 2 and one object on stdout`, async (t) => {
     const { exitCode, out, err } = await runFake(['--json', ...argv])
     t.is(exitCode, 2)
     t.is(err, '')
@@ -318,7 +318,7 @@ test('without a peers file, a command asks any node of this machine', async (t) 
   t.is((await runFake(['send', 'x'], { library, env: { PEERS_PATH: 'a.json' } })).exitCode, 2)
 })
 
-test('the node that answers a command is asked there again, also when its own address leads nowhere', async (t) => {
+test("status --all reuses the seed address for the seed's node instead of its advertised address", async (t) => {
   const seen: unknown[] = []
   const library = {
     connect: async (node: string | undefined, { seeds }: ConnectOptions) => {
@@ -334,14 +334,14 @@ test('the node that answers a command is asked there again, also when its own ad
   ])
 })
 
-test('where no node runs, a command says how to start one', async (t) => {
+test('status exits with 3 and suggests zmqnet serve when the connection is refused', async (t) => {
   const status = () => Promise.reject(unreachable('alpha', 'refused'))
   const { err, exitCode } = await runFake(['status', '--seed', 'alpha:1'], { library: libraryOf({ status }) })
   t.is(exitCode, 3)
   t.regex(err, /\nNo node runs there: start one with zmqnet serve, or name a member with --seed HOST:PORT\n$/)
 })
 
-test('a peers file with faults exits with 2 and all that the library says about it', async (t) => {
+test('commands exit with 2 and print the full CONFIG message for an invalid peers file', async (t) => {
   const library = {
     loadPeers: () => {
       throw new ZmqnetError({ code: 'CONFIG', message: 'The peers file "x" has 2 faults:\n  a\n  b' })
@@ -354,7 +354,7 @@ test('a peers file with faults exits with 2 and all that the library says about 
   }
 })
 
-test('the path of -p and the environment reach the library', async (t) => {
+test('the path of -p and PEERS_PATH are passed to loadPeers', async (t) => {
   const seen: unknown[] = []
   const library = {
     loadPeers: (source: string | undefined, env: Readonly<Record<string, string | undefined>>) => {
@@ -393,7 +393,7 @@ const exitCodes: Readonly<Record<ErrorCode, number>> = {
 }
 
 for (const [code, expected] of Object.entries(exitCodes)) {
-  test(`the error ${code} exits with ${expected}`, async (t) => {
+  test(`a command that fails with ${code} exits with ${expected}`, async (t) => {
     const fail = () => Promise.reject(new ZmqnetError({ code: code as ErrorCode, message: 'It failed' }))
     const human = await runFake(['send', '-n', 'bravo', 'x'], { library: libraryOf({ message: fail }) })
     t.is(human.exitCode, expected)
@@ -407,7 +407,7 @@ for (const [code, expected] of Object.entries(exitCodes)) {
   })
 }
 
-test('a fault of our own exits with 1, without a stack but with the way to get one', async (t) => {
+test('an unexpected internal error exits with 1, and suggests --debug instead of printing a stack', async (t) => {
   const library = libraryOf({ message: () => Promise.reject(new TypeError('x is not a function')) })
   const plain = await runFake(['send', '-n', 'bravo', 'x'], { library })
   t.is(plain.exitCode, 1)
@@ -423,7 +423,7 @@ test('--debug prints the stack and the cause', async (t) => {
   t.regex(byFlag.err, /Error: outer\n +at [\s\S]*caused by Error: inner\n +at /)
 })
 
-test('an interrupt exits as the shell expects it, and the client is closed', async (t) => {
+test('an interrupted command closes its client and exits with 130 (SIGINT), 143 (SIGTERM) or 0 (EPIPE)', async (t) => {
   for (const [signal, code] of [
     ['SIGINT', 130],
     ['SIGTERM', 143],
@@ -449,7 +449,7 @@ test('an interrupt exits as the shell expects it, and the client is closed', asy
   }
 })
 
-test('a client is closed after success, too', async (t) => {
+test('a successful command closes its client without draining', async (t) => {
   const closed: unknown[] = []
   const library = libraryOf({
     message: async () => messageResult(),
@@ -471,7 +471,7 @@ test('an error names a built-in verb only when the user has typed it', async (t)
   t.is((await runFake(['call', '-n', 'bravo', 'zmqnet.message'], { library })).err, `${message}\n`)
 })
 
-test('a secure node is noticed among addresses that refuse', async (t) => {
+test('status and send suggest --invite when one seed is a secure node and the others refuse connections', async (t) => {
   const connect = async (_, { seeds }) => {
     const fail = () =>
       Promise.reject(unreachable(seeds.join(), seeds.join() === 'a:1' ? 'no handshake' : 'refused'))

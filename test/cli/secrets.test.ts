@@ -32,7 +32,7 @@ for (const line of [
   'store sql S3cr3t-of-postgres',
   'mqtt add-user lamp S3cr3t --users users.json',
 ]) {
-  test(`the error of "${line.slice(0, 50)}" has no secret, as text, JSON or stack`, async (t) => {
+  test(`the error for "${line.slice(0, 50)}" leaks no secret as text, JSON or stack`, async (t) => {
     const env = { ZMQNET_HTTP_TOKEN: 'S3cr3t-of-the-variable', PGPASSWORD: 'S3cr3t-of-postgres' }
     const settings = { env, library: { loadPeers, postgresStore } }
     for (const more of [[], ['--json'], ['--debug']]) {
@@ -43,7 +43,7 @@ for (const line of [
   })
 }
 
-test('addresses with a public key, and the rest of a URL, stay readable', (t) => {
+test('masked hides only the password of a URL, and leaves KEY@HOST addresses unchanged', (t) => {
   const mask = (word) => masked(`found "${word}"`, { argv: [word], env: {} })
   for (const word of ['KEY@host:7001', 'tcp://KEY@host:7001', 'http://host:80/a'])
     t.is(mask(word), `found "${word}"`)

@@ -30,29 +30,29 @@ async function send(argv: readonly string[], result = messageResult(), settings:
   return { ...(await runFake(['send', '-n', 'bravo', ...argv], { library, ...settings })), sent }
 }
 
-test('words are joined by a blank', async (t) => {
+test('send joins its arguments with a space', async (t) => {
   const { sent, exitCode } = await send(['this', 'is  a', 'test'])
   t.is(exitCode, 0)
   t.is(sent[0]?.body, 'this is  a test')
 })
 
-test('a text may start with a dash behind --', async (t) => {
+test('send accepts a text that starts with a dash after --', async (t) => {
   t.is((await send(['--', '-text-with-dash'])).sent[0]?.body, '-text-with-dash')
 })
 
-test('a single dash reads standard input without its last newline', async (t) => {
+test('send - reads the text from stdin and strips the final newline', async (t) => {
   t.is((await send(['-'], messageResult(), { input: 'two\nlines\n' })).sent[0]?.body, 'two\nlines')
   t.is((await send(['-'], messageResult(), { input: '\n' })).exitCode, 2)
 })
 
-test('timeout, retries and the interrupt reach the library, and have defaults', async (t) => {
+test('send passes timeout, retries and the abort signal to client.message, with defaults', async (t) => {
   const { sent, io } = await send(['-t', '750ms', '-r', '0', 'x'])
   t.deepEqual(sent[0]?.options, { signal: io.interrupt, timeout: 750, retries: 0 })
   const plain = await send(['x'])
   t.deepEqual(plain.sent[0]?.options, { signal: plain.io.interrupt, timeout: 2500, retries: 3 })
 })
 
-test('the tally is a table with a line for each peer', async (t) => {
+test("send prints a table with each peer's ack time", async (t) => {
   const { out } = await send(['x'])
   t.is(
     out,
@@ -72,7 +72,7 @@ const partial = messageResult({
   ms: 2001,
 })
 
-test('a missing peer is named with its reason, and exits with 4', async (t) => {
+test('send names a peer that did not ack, with the reason, and exits with 4', async (t) => {
   const { out, exitCode } = await send(['x'], partial)
   t.is(exitCode, 4)
   t.is(
@@ -86,7 +86,7 @@ test('a missing peer is named with its reason, and exits with 4', async (t) => {
   )
 })
 
-test('the JSON has exactly the keys of the contract', async (t) => {
+test('send --json prints exactly the specified keys', async (t) => {
   const whole = await send(['--json', 'x'])
   t.deepEqual(jsonOf(whole.out), {
     ok: true,
@@ -105,18 +105,18 @@ test('the JSON has exactly the keys of the contract', async (t) => {
   t.like(jsonOf(part.out), { ok: false, missing: [{ peer: 'charlie', reason: 'timeout' }] })
 })
 
-test('when all others have left, nobody is said to have it', async (t) => {
+test('send exits with 0 and reports no acks when the node has no peers', async (t) => {
   const { out, exitCode } = await send(['x'], messageResult({ expected: 0, acked: [] }))
   t.is(exitCode, 0)
   t.regex(out, /no peer to pass it on to/)
   t.notRegex(out, /acked/)
 })
 
-test('a result that is not ok is never a success', async (t) => {
+test('send exits with 4 when the broadcast result is not ok', async (t) => {
   t.is((await send(['x'], messageResult({ ok: false }))).exitCode, 4)
 })
 
-test('a failure of the node itself is shown, and only --strict counts it', async (t) => {
+test('send shows a handler error on the target node, and exits with 4 only with --strict', async (t) => {
   const failed = messageResult({ handlerError: 'disk full' })
   const plain = await send(['x'], failed)
   t.is(plain.exitCode, 0)
@@ -129,7 +129,7 @@ test('a failure of the node itself is shown, and only --strict counts it', async
   t.regex(alone.out, /disk full/)
 })
 
-test('a node without its mesh is named, and only --strict counts it', async (t) => {
+test('send warns if the node has not reached its mesh, and exits with 4 only with --strict', async (t) => {
   const problem = '"bravo" has not reached its mesh'
   const alone = messageResult({ ok: false, problem })
   t.like(await send(['x'], alone), {
@@ -142,7 +142,7 @@ test('a node without its mesh is named, and only --strict counts it', async (t) 
   t.like(jsonOf(strict.out), { ok: false, missing: [], problem })
 })
 
-test('a text that is not UTF-8 gets a warning', async (t) => {
+test('send warns of a text that is not UTF-8', async (t) => {
   const errOf = async (word, input?) => (await send([word], messageResult(), { input })).err
   t.regex(await errOf('-', Buffer.from('Café', 'latin1')), /^Warning: the input is not UTF-8/)
   t.regex(await errOf('Caf\ufffd'), /^Warning: the text is not UTF-8/)
@@ -150,7 +150,7 @@ test('a text that is not UTF-8 gets a warning', async (t) => {
   t.is(await errOf('-', 'Café \ufffd'), '')
 })
 
-test('an error says that peers may have the text, unless nothing was sent', async (t) => {
+test('an error of send warns that peers may have received the text, unless the outcome is not-sent', async (t) => {
   const errOf = async (code, outcome) => {
     const error = cannot('call "zmqnet.message" on "bravo"', 'it died', { code, outcome, peer: 'bravo' })
     const library = libraryOf({ message: () => Promise.reject(error) })
@@ -160,7 +160,7 @@ test('an error says that peers may have the text, unless nothing was sent', asyn
   t.notRegex(await errOf('NOT_SENT', 'not-sent'), /may have/)
 })
 
-test('a wait of over 3 s is explained once, on a terminal and in a pipe', async (t) => {
+test('send prints one "Still waiting" line after 3 s, on a terminal and in a pipe', async (t) => {
   const line = 'Still waiting for "bravo" to take the text and pass it on (up to 4 attempts of 2.5s)\n'
   for (const [answerMs, isTTY, expected] of [
     [9000, true, line],
@@ -174,7 +174,7 @@ test('a wait of over 3 s is explained once, on a terminal and in a pipe', async 
   }
 })
 
-test('an unknown name is asked for again only while the mesh is forming', async (t) => {
+test('send -n retries the lookup of an unknown node only while the mesh is forming', async (t) => {
   const exitCodeOf = async (state, joinsAfter) => {
     let asked = 0
     const status = async () => ({
@@ -190,7 +190,7 @@ test('an unknown name is asked for again only while the mesh is forming', async 
   t.is(await exitCodeOf({}, 1), 2)
 })
 
-test('--strict reads the peers file once, because it may be a pipe', async (t) => {
+test('send --strict reads the peers file only once, because it may be a pipe', async (t) => {
   let reads = 0
   const loadPeers = () => {
     reads += 1
@@ -201,7 +201,7 @@ test('--strict reads the peers file once, because it may be a pipe', async (t) =
   t.is(reads, 1)
 })
 
-test('a listed node that has left is named on stderr, unless --json or --strict is given', async (t) => {
+test('send warns on stderr of a listed node that has left, unless --json or --strict is given', async (t) => {
   const result = messageResult({ expected: 1, acked: [{ peer: 'alpha', ms: 1 }] })
   const { exitCode, out, err } = await send(['x'], result)
   t.is(exitCode, 0)
@@ -211,7 +211,7 @@ test('a listed node that has left is named on stderr, unless --json or --strict 
   t.like(await send(['--strict', 'x'], result), { exitCode: 4, err: '' })
 })
 
-test('no node is named as left from a peers file that the command does not use', async (t) => {
+test('send does not warn of nodes from a peers file that --seed or --network overrides', async (t) => {
   const sendWith = (flags, loadPeers) => {
     const library = { ...libraryOf({ message: async () => messageResult({ acked: [] }) }), loadPeers }
     return runFake(['send', ...flags, 'x'], { library })

@@ -32,7 +32,7 @@ async function serve(line: string, { failing, ...settings }: FakeSettings & { fa
   return { ...result, calls }
 }
 
-test('--keep-group may be repeated, and stands beside --keep-for', async (t) => {
+test('serve --keep-group can be repeated and combined with --keep-for', async (t) => {
   t.deepEqual((await serve('--keep-group a --keep-group b --keep-for x --persist')).calls, [
     ['keepFor', 'x', { persist: true }],
     ['keepFor', { group: 'a' }],
@@ -41,7 +41,7 @@ test('--keep-group may be repeated, and stands beside --keep-for', async (t) => 
   ])
 })
 
-test('--persist is for --keep-for and the endpoint, and for all topics without both', async (t) => {
+test('serve --persist applies to --keep-for and --mqtt, or to all topics if neither is given', async (t) => {
   const persist = true
   t.deepEqual((await serve('--persist')).calls, [['keepFor', '#', { persist }], ['close']])
   t.like((await serve('--keep-for a --keep-for b --persist --mqtt 0')).calls, [
@@ -52,20 +52,20 @@ test('--persist is for --keep-for and the endpoint, and for all topics without b
   t.like((await serve('--persist --mqtt 0')).calls, [['endpoint', { persist }], ['close']])
 })
 
-test('--persist without its package starts no node, and names the cure', async (t) => {
+test('serve --persist without the lmdb package exits with 2 and prints the install command', async (t) => {
   const { exitCode, err, calls } = await serve('--persist', { missingPackages: ['lmdb@3'] })
   t.deepEqual([exitCode, calls], [2, []])
   t.regex(err, /npm install lmdb@3 --include=optional/)
 })
 
-test('--will takes JSON or text after the first equals sign', async (t) => {
+test('serve --will parses the value after the first equals sign as JSON or text', async (t) => {
   t.like((await serve('--will a=x=1 --will b={"on":false} --will-retain')).calls, [
     ['will', 'a', 'x=1', { retain: true }],
     ['will', 'b', { on: false }, { retain: true }],
   ])
 })
 
-test('--mqtt may be repeated and stand alone, and the log and JSON say where it listens', async (t) => {
+test('serve --mqtt can be repeated or given without a value, and its URLs are in the log and JSON', async (t) => {
   const { calls, out, err } = await serve('--mqtt --mqtt ws://[::1]:9001 --mqtt-users u.json --json')
   const listen = ['mqtt://127.0.0.1:1883', 'ws://[::1]:9001']
   t.deepEqual(calls[0], ['endpoint', { listen, users: 'u.json' }])
@@ -74,7 +74,7 @@ test('--mqtt may be repeated and stand alone, and the log and JSON say where it 
   t.deepEqual((await serve('--mqtt')).calls[0], ['endpoint', { listen: [listen[0]] }])
 })
 
-test('--mqtt-topics is first for the bridge, and the files of TLS first for the endpoint', async (t) => {
+test('serve applies --mqtt-topics to the bridge first, and the TLS files to the MQTT endpoint first', async (t) => {
   const [topics, tls] = [['home/#'], { cert: 'c', key: 'k', ca: 'a' }]
   t.like((await serve('--mqtt 0 --mqtt-topics a/#')).calls, [['endpoint', { topics: 'a/#' }]])
   const rest = `${BRIDGE} mqtts://broker --mqtt-cert c --mqtt-key k --mqtt-ca a`
@@ -88,7 +88,7 @@ test('--mqtt-topics is first for the bridge, and the files of TLS first for the 
   ])
 })
 
-test('the password of the bridge comes from its URL or the environment, and is not shown', async (t) => {
+test('serve --mqtt-bridge takes the password from its URL or the environment, and never prints it', async (t) => {
   const expected = ['bridge', 'mqtt://broker', { topics: ['home/#'], username: 'me', password: 'hunter2' }]
   const env = { ZMQNET_MQTT_PASSWORD: 'hunter2' }
   t.deepEqual((await serve(`${BRIDGE} mqtt://me@broker`, { env })).calls[0], expected)
@@ -101,7 +101,7 @@ test('the password of the bridge comes from its URL or the environment, and is n
   }
 })
 
-test('a flag for topics or MQTT that is wrong or has no effect starts no node', async (t) => {
+test('serve exits with 2 before starting a node if a --will or --mqtt flag is invalid or has no effect', async (t) => {
   for (const [line, message] of Object.entries({
     '--will offline': /TOPIC=VALUE/,
     '--will a=1 --will a=2': /only one will/,
@@ -125,7 +125,7 @@ test('a flag for topics or MQTT that is wrong or has no effect starts no node', 
   }
 })
 
-test('a start that fails closes the node, leaves no will, and does not say that it listens', async (t) => {
+test('a failed startup of serve closes the node, withdraws its wills and prints no listening line', async (t) => {
   const line = `--keep-for k --mqtt 0 ${BRIDGE} mqtt://broker --will a=1 --will b=2`
   for (const [failing, expected] of Object.entries({
     keepFor: 'keepFor close',

@@ -45,7 +45,7 @@ async function serve(
   return { ...result, made, closed }
 }
 
-test('it listens, says so in one line, and stops when the uptime is over', async (t) => {
+test('serve prints its listening address, and exits with 0 when the uptime (-u) has elapsed', async (t) => {
   const { exitCode, out, io, closed } = await serve(['-n', 'alpha', '-u', '10s'])
   t.is(exitCode, 0)
   t.is(out, 'alpha listens on 127.0.0.1:3001\n')
@@ -53,24 +53,24 @@ test('it listens, says so in one line, and stops when the uptime is over', async
   t.deepEqual(closed, [{ drain: 1000 }])
 })
 
-test('on a terminal only the log says that it listens', async (t) => {
+test('serve prints no listening line to stdout on a terminal', async (t) => {
   t.is((await serve(['-n', 'alpha', '-u', '1s'], { isTTY: true })).out, '')
 })
 
-test('the options reach the node', async (t) => {
+test('serve passes -n, --bind and the peers file to createNode, and --drain to close()', async (t) => {
   const { made, closed } = await serve(['-n', 'alpha', '-u', '1s', '--bind', '0.0.0.0:0', '--drain', '5s'])
   t.like(made[0], { name: 'alpha', bind: '0.0.0.0:0' })
   t.is(made[0]?.peers, CONFIG)
   t.deepEqual(closed, [{ drain: 5000 }])
 })
 
-test('what is not given is left to the library', async (t) => {
+test('serve passes no option to createNode for flags that were not given', async (t) => {
   const { made } = await serve(['-n', 'alpha', '-u', '1s'])
   t.deepEqual(Object.keys(made[0] ?? {}).sort(), ['log', 'name', 'peers'])
 })
 
 for (const signal of ['SIGINT', 'SIGTERM', 'EPIPE']) {
-  test(`${signal} drains and exits with 0`, async (t) => {
+  test(`serve closes the node gracefully and exits with 0 on ${signal}`, async (t) => {
     const { exitCode, closed, out } = await serve(['-n', 'alpha', '-u', '1h', '--json'], {
       onSleep: (_ms, io) => io.interruptBy(signal),
     })
@@ -80,7 +80,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'EPIPE']) {
   })
 }
 
-test('without an uptime it serves until a signal comes', async (t) => {
+test('serve without -u runs until it receives a signal', async (t) => {
   const io = createFakeIo(['serve', '-n', 'alpha', '--json'], {
     library: { createNode: async () => createFakeNode({ events: () => eventsOf([]) }) },
   })
@@ -90,7 +90,7 @@ test('without an uptime it serves until a signal comes', async (t) => {
   t.like(jsonLinesOf(io.out()).at(-1), { event: 'closed', cause: 'SIGINT' })
 })
 
-test('a signal that comes while the node starts stops it as soon as it has started', async (t) => {
+test('serve closes the node right after startup if SIGTERM arrives during startup', async (t) => {
   let closes = 0
   const library = {
     createNode: async () => {
@@ -107,7 +107,7 @@ test('a signal that comes while the node starts stops it as soon as it has start
   t.is(closes, 1)
 })
 
-test('with --json there is a line for listening, for each event and for the end', async (t) => {
+test('serve --json prints one line when it listens, one for each event and one when it closes', async (t) => {
   const { out } = await serve(['-n', 'alpha', '-u', '1s', '--json'])
   t.deepEqual(jsonLinesOf(out), [
     {
@@ -123,14 +123,14 @@ test('with --json there is a line for listening, for each event and for the end'
   ])
 })
 
-test('--invite and --insecure reach the node', async (t) => {
+test('serve passes --invite and --insecure to createNode', async (t) => {
   const { made } = await serve(['-n', 'alpha', '-u', '1s', '--invite', 'safe/alpha.invite', '--insecure'])
   t.like(made[0], { invite: 'safe/alpha.invite', insecure: true })
   const bare = await serve(['-n', 'alpha', '-u', '1s'])
   t.false('invite' in (bare.made[0] ?? {}) || 'insecure' in (bare.made[0] ?? {}))
 })
 
-test('an invitation that all users can read is worth a warning', async (t) => {
+test('serve warns if the invitation file is world-readable', async (t) => {
   const text = /warn {2}All users of this machine can read the invitation: chmod 600 public\/a\.invite\n/
   const path = 'public/a.invite'
   t.regex((await serve(['-n', 'alpha', '-u', '1s', '--invite', path])).err, text)
@@ -138,7 +138,7 @@ test('an invitation that all users can read is worth a warning', async (t) => {
   t.notRegex((await serve(['-n', 'alpha', '-u', '1s', '--invite', 'safe/a.invite'])).err, /chmod/)
 })
 
-test('an address in use exits with 2, and the error of a listed name says who may have taken the entry', async (t) => {
+test('serve exits with 2 on ADDRESS_IN_USE, and adds a hint for a name from the peers file', async (t) => {
   const message = 'Cannot listen on tcp://127.0.0.1:3001: the address is in use'
   const library = { createNode: () => Promise.reject(new ZmqnetError({ code: 'ADDRESS_IN_USE', message })) }
   const { exitCode, err } = await runFake(['serve', '-n', 'alpha'], { library })
@@ -150,7 +150,7 @@ test('an address in use exits with 2, and the error of a listed name says who ma
   t.deepEqual(jsonOf(json.out), { error: { code: 'ADDRESS_IN_USE', message } })
 })
 
-test('a wrong option is reported before there is a node', async (t) => {
+test('serve exits with 2 for an unusable --http or --label before it creates a node', async (t) => {
   const other = createServer().listen(0, '127.0.0.1')
   await once(other, 'listening')
   t.teardown(() => other.close())
@@ -165,7 +165,7 @@ test('a wrong option is reported before there is a node', async (t) => {
   }
 })
 
-test('what says how to join reaches the node, and without -n the library chooses the name', async (t) => {
+test('serve passes --seed, --network, --advertise and --label to createNode, and no name without -n', async (t) => {
   const seeds = ['--seed', 'a:1', '--seed', 'b:2']
   const rest = [
     '--network',
@@ -186,7 +186,7 @@ test('what says how to join reaches the node, and without -n the library chooses
   t.false('name' in (made[0] ?? {}))
 })
 
-test('./peers.json is read if it exists and there is no seed, and a file that is named always', async (t) => {
+test('serve reads ./peers.json only if it exists and there is no --seed, but always reads an explicit file', async (t) => {
   const cause = Object.assign(new Error('no file'), { code: 'ENOENT' })
   const made: NodeOptions[] = []
   const library = (hasFile: boolean) => ({
@@ -230,7 +230,7 @@ async function logWith(
   return await runFake(['serve', '-n', 'alpha', '-u', '1s', ...argv], { library, ...settings })
 }
 
-test('the log is on stderr, with time and level', async (t) => {
+test('serve logs to stderr with a timestamp and level', async (t) => {
   const { out, err } = await logWith([], 'info')
   t.regex(err, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3} info {2}bravo is alive\n/)
   t.regex((await logWith([], 'info', { isTTY: true })).err, /^\S{0,4}\d\d:\d\d:\d\d\.\d{3}/)
@@ -238,40 +238,40 @@ test('the log is on stderr, with time and level', async (t) => {
   t.notRegex(out, /alive/)
 })
 
-test('with --log-json each line of the log is an object', async (t) => {
+test('serve --log-json writes each log line as a JSON object', async (t) => {
   const { err } = await logWith(['--log-json'], 'warn')
   t.like(jsonLinesOf(err)[0], { level: 'warn', message: 'bravo is alive', node: 'alpha' })
   t.regex(String(jsonLinesOf(err)[0]?.timestamp), /^\d{4}-\d\d-\d\dT/)
 })
 
 const levels: readonly (readonly [string, readonly string[], number | undefined, keyof Logger, boolean])[] = [
-  ['debug is silent by default', [], undefined, 'debug', false],
-  ['--log-level debug shows it', ['--log-level', 'debug'], undefined, 'debug', true],
-  ['the level of the file counts', [], 1, 'info', false],
-  ['the option wins over the file', ['--log-level', 'info'], 0, 'info', true],
+  ['debug lines are hidden by default', [], undefined, 'debug', false],
+  ['--log-level debug shows debug lines', ['--log-level', 'debug'], undefined, 'debug', true],
+  ['the level in the peers file applies', [], 1, 'info', false],
+  ['--log-level overrides the peers file', ['--log-level', 'info'], 0, 'info', true],
   ['the level error shows errors', ['--log-level', 'error'], undefined, 'error', true],
   ['the level error hides warnings', ['--log-level', 'error'], undefined, 'warn', false],
 ]
 
 for (const [name, argv, fileLevel, level, isShown] of levels) {
-  test(`log level: ${name}`, async (t) => {
+  test(`serve log level: ${name}`, async (t) => {
     const { err } = await logWith(argv, level, {}, fileLevel)
     t.is(err.includes('bravo is alive'), isShown)
   })
 }
 
-test('an uptime may be longer than the longest timer of Node.js', async (t) => {
+test('serve -u accepts an uptime beyond the maximum delay of setTimeout', async (t) => {
   const { io } = await serve(['-n', 'alpha', '-u', '30d'])
   t.deepEqual(io.sleeps, [2 ** 31 - 1, 30 * 86_400_000 - (2 ** 31 - 1)])
 })
 
-test('a node stops although the function of its module never returns', async (t) => {
+test("serve --load stops the node even if the module's function never resolves", async (t) => {
   const path = join(await makeFolder(t), 'app.mjs')
   await writeFile(path, 'export default () => new Promise(() => {})')
   t.like(await serve(['-n', 'alpha', '-u', '1s', '--load', path]), { exitCode: 0, closed: [{ drain: 1000 }] })
 })
 
-test('-c names the peers file, as -p does', async (t) => {
+test('serve accepts -c as an alias of -p for the peers file', async (t) => {
   const paths = []
   const loadPeers = (path) => {
     paths.push(path)
@@ -283,12 +283,12 @@ test('-c names the peers file, as -p does', async (t) => {
   t.deepEqual(paths, ['a.json', 'a.json', 'a.json'])
 })
 
-test('without -n, it is the entry that is named after the machine', async (t) => {
+test('serve without -n uses the peers file entry that matches the host name', async (t) => {
   t.is((await serve(['-u', '1s'], { ownEntry: 'bravo' })).made[0].name, 'bravo')
   t.is((await serve(['-u', '1s', '-n', 'alpha'], { ownEntry: 'bravo' })).made[0].name, 'alpha')
 })
 
-test('when it cannot be that entry, it runs without it and says why', async (t) => {
+test("serve without -n warns and starts without its host's peers file entry if that address is in use", async (t) => {
   const createNode = async ({ name }) => {
     if (name === undefined) return createFakeNode({ name: 'unnamed' })
     throw new ZmqnetError({ code: 'ADDRESS_IN_USE', message: 'the address is in use' })
@@ -301,7 +301,7 @@ test('when it cannot be that entry, it runs without it and says why', async (t) 
   t.regex(err, /does not run as "bravo" of the peers file: the address is in use/)
 })
 
-test('a node without a peers file points out a config.json that lists peers', async (t) => {
+test('serve without a peers file suggests -p config.json if that file lists peers', async (t) => {
   const errWith = async (config) => {
     const loadPeers = (path) => {
       if (path === 'config.json') return config

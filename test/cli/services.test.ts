@@ -21,7 +21,7 @@ const PRINT: ServiceView = {
   missing: 'no member handles it',
 }
 
-test('services shows who offers and needs what, and exits with 4 when something is missing', async (t) => {
+test('services lists who offers and needs each verb, and exits with 4 if a needed verb has no worker', async (t) => {
   const whole = await runFake(['services'], { library: libraryOf({ services: async () => [RESIZE] }) })
   t.is(whole.exitCode, 0)
   t.is(whole.out, 'VERB    OFFERED BY      NEEDED BY\nresize  bravo, charlie  alpha\n')
@@ -34,7 +34,7 @@ test('services shows who offers and needs what, and exits with 4 when something 
   t.is(none.out, 'No member handles or needs a verb\n')
 })
 
-test('the module of --load exports a function, or the error says so', async (t) => {
+test("loadApp returns the module's default function, and rejects a missing module or export", async (t) => {
   const folder = temporaryFolder(t)
   const write = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text)
@@ -51,15 +51,18 @@ test('the module of --load exports a function, or the error says so', async (t) 
 })
 
 // Serial, because a process has one such module.
-test.serial('an error of the module of --load is shown as such, with its stack', async (t) => {
-  const folder = temporaryFolder(t)
-  const library = { createNode: async () => createFakeNode({}) }
-  for (const [name, before] of Object.entries({ inside: 'export default () => {', outside: '{' })) {
-    const path = join(folder, `${name}.mjs`)
-    writeFileSync(path, `${before} throw new Error('oops') }`)
-    const { exitCode, err } = await runFake(['serve', '--load', path], { library })
-    t.is(exitCode, 1)
-    t.regex(err, /^Your module ".*side\.mjs" failed: oops\nError: oops\n +at .*side\.mjs:1:\d+/m)
-    t.false(err.includes('bug in zmqnet'))
-  }
-})
+test.serial(
+  "serve --load reports a module's exception as a user error with its stack, and exits with 1",
+  async (t) => {
+    const folder = temporaryFolder(t)
+    const library = { createNode: async () => createFakeNode({}) }
+    for (const [name, before] of Object.entries({ inside: 'export default () => {', outside: '{' })) {
+      const path = join(folder, `${name}.mjs`)
+      writeFileSync(path, `${before} throw new Error('oops') }`)
+      const { exitCode, err } = await runFake(['serve', '--load', path], { library })
+      t.is(exitCode, 1)
+      t.regex(err, /^Your module ".*side\.mjs" failed: oops\nError: oops\n +at .*side\.mjs:1:\d+/m)
+      t.false(err.includes('bug in zmqnet'))
+    }
+  },
+)

@@ -44,7 +44,7 @@ const bravo = nodeStatus('bravo', [
 ])
 const charlie = nodeStatus('charlie', [peerView('alpha'), peerView('bravo', { link: 'down' })])
 
-test('the view of one node is a table with states, times and outages', async (t) => {
+test("status -n prints a table of the node's peers with states, times and outages", async (t) => {
   const { out, exitCode } = await runFake(['status', '-n', 'bravo'], { library: nodes([bravo]) })
   t.is(exitCode, 0)
   t.deepEqual(out.split('\n'), [
@@ -57,7 +57,7 @@ test('the view of one node is a table with states, times and outages', async (t)
   ])
 })
 
-test('nodes that were only introduced, seeds, and refused parties are shown with their problems', async (t) => {
+test('status shows nodes not yet joined, seeds and refused peers, each with its problem', async (t) => {
   const status = {
     ...nodeStatus('bravo', []),
     refused: [{ name: 'echo', connection: 'inbound 1', text: 'network: no', agoMs: 20 }],
@@ -80,7 +80,7 @@ test('nodes that were only introduced, seeds, and refused parties are shown with
   ])
 })
 
-test('the latest events of a node are shown, the newest last', async (t) => {
+test("status -n shows the node's 10 latest events, the newest last", async (t) => {
   const events = Array.from({ length: 12 }, (_, index) => ({
     text: `event ${index}`,
     agoMs: 12_000 - index * 1000,
@@ -91,7 +91,7 @@ test('the latest events of a node are shown, the newest last', async (t) => {
   t.deepEqual([lines[0], lines[9]], ['10s ago  event 2', '1s ago  event 11'])
 })
 
-test('the matrix also has the members that are not in the peers file', async (t) => {
+test('the status matrix includes members that are not in the peers file', async (t) => {
   const names = ['alpha', 'bravo', 'charlie', 'delta']
   const all = names.map((name) =>
     nodeStatus(
@@ -106,7 +106,7 @@ test('the matrix also has the members that are not in the peers file', async (t)
   t.regex(out, /\n4 of 4 nodes answered, and all see each other\n$/)
 })
 
-test('with --all, a seed is enough to show how all nodes see each other', async (t) => {
+test('status --all needs only a seed to show how all nodes see each other', async (t) => {
   const names = ['alpha', 'bravo']
   const all = names.map((name) =>
     nodeStatus(
@@ -119,14 +119,14 @@ test('with --all, a seed is enough to show how all nodes see each other', async 
   t.regex(out, /\n2 of 2 nodes answered, and all see each other\n$/)
 })
 
-test('the JSON of one node has all that the node said, with null for what is not known', async (t) => {
+test("status -n --json prints the node's full status, with null for unknown values", async (t) => {
   const { out } = await runFake(['status', '-n', 'bravo', '--json'], { library: nodes([bravo]) })
   const peers = jsonOf(out).peers as Record<string, unknown>[]
   t.like(jsonOf(out), { name: 'bravo', incarnation: 5, counters: { sent: 1204, resets: 1 } })
   t.like(peers[1], { name: 'charlie', state: 'dead', rttMs: null, openMs: null })
 })
 
-test('a link that is encrypted and proven is shown as such', async (t) => {
+test('status shows an encrypted and authenticated link as "proven"', async (t) => {
   const secure = nodeStatus('bravo', [peerView('alpha', { encrypted: true, proven: true })])
   const { out } = await runFake(['status', '-n', 'bravo'], { library: nodes([secure]) })
   t.regex(out, /^alpha .* open {2}proven {5}/m)
@@ -134,13 +134,13 @@ test('a link that is encrypted and proven is shown as such', async (t) => {
   t.like((jsonOf(json.out).peers as Record<string, unknown>[])[0], { encrypted: true, proven: true })
 })
 
-test('a node that does not answer exits with 3', async (t) => {
+test('status -n exits with 3 when the node does not answer', async (t) => {
   const { exitCode, err } = await runFake(['status', '-n', 'bravo'], { library: nodes([]) })
   t.is(exitCode, 3)
   t.is(err, 'Cannot reach "bravo": nobody answers\n')
 })
 
-test('the matrix shows a cut in one direction, and a link that is down under a living peer', async (t) => {
+test('the status matrix shows a one-way partition, and a link that is down to a live peer', async (t) => {
   const { out, exitCode } = await runFake(['status'], { library: nodes([alpha, bravo, charlie]) })
   t.is(exitCode, 0)
   t.deepEqual(out.split('\n'), [
@@ -155,26 +155,26 @@ test('the matrix shows a cut in one direction, and a link that is down under a l
   ])
 })
 
-test('a peer whose loop hangs is shown as hung', async (t) => {
+test('status shows a peer with a blocked event loop as hung', async (t) => {
   const hung = nodeStatus('alpha', [peerView('bravo', { busy: true, hung: true })])
   t.regex((await runFake(['status'], { library: nodes([hung]) })).out, /alive, hung/)
   t.regex((await runFake(['status', '-n', 'alpha'], { library: nodes([hung]) })).out, /alive, hung/)
 })
 
-test('a node that does not answer stands in the matrix as such, and exits with 4', async (t) => {
+test('status shows "?" in the matrix row of an unreachable node, and exits with 4', async (t) => {
   const { out, exitCode } = await runFake(['status'], { library: nodes([alpha, bravo]) })
   t.is(exitCode, 4)
   t.regex(out, /\ncharlie +\? +\? +self\n/)
   t.regex(out, /\ncharlie does not answer: Cannot reach "charlie": nobody answers\n2 of 3 nodes answered/)
 })
 
-test('when nobody answers it exits with 3, and still shows the matrix', async (t) => {
+test('status exits with 3 and still prints its summary when no node answers', async (t) => {
   const { out, exitCode } = await runFake(['status'], { library: nodes([]) })
   t.is(exitCode, 3)
   t.regex(out, /0 of 3 nodes answered/)
 })
 
-test('the JSON of all is complete, and ok only when everybody sees everybody alive', async (t) => {
+test('status --json lists every node, and ok is true only if all see each other alive', async (t) => {
   const { out } = await runFake(['status', '--json'], { library: nodes([alpha, bravo]) })
   const { ok, nodes: rows } = jsonOf(out) as { ok: boolean; nodes: Record<string, unknown>[] }
   t.false(ok)
@@ -190,7 +190,7 @@ test('the JSON of all is complete, and ok only when everybody sees everybody ali
   t.is(jsonOf((await runFake(['status', '--json'], { library: nodes(whole) })).out).ok, true)
 })
 
-test('--watch asks again and again until the interrupt, and survives a node that does not answer', async (t) => {
+test('status --watch polls until SIGINT, and continues after a poll fails', async (t) => {
   let rounds = 0
   const { out, io, exitCode } = await runFake(['status', '-n', 'bravo', '--watch', '--json'], {
     library: {
@@ -213,7 +213,7 @@ test('--watch asks again and again until the interrupt, and survives a node that
   t.like(lines[1], { error: { code: 'NOT_SENT' } })
 })
 
-test('--watch goes on when nobody answers for a while', async (t) => {
+test('status --watch --all prints the error and keeps running when no node answers', async (t) => {
   const { out, exitCode } = await runFake(['status', '--all', '--seed', 'alpha:1', '--watch'], {
     library: nodes([]),
     onSleep: (_ms, fake) => fake.interruptBy('SIGINT'),
@@ -221,7 +221,7 @@ test('--watch goes on when nobody answers for a while', async (t) => {
   t.deepEqual([exitCode, out], [0, 'Cannot reach "alpha": nobody answers\n'])
 })
 
-test('--watch shows what each node offers and does, who cannot reach whom, and why', async (t) => {
+test("status --watch shows each node's rates and verbs, and which nodes cannot reach which and why", async (t) => {
   const problem = { text: 'refused', agoMs: 100 }
   const lost = peerView('delta', { state: 'dead', link: 'down', problem })
   const announced = { documents: ['settings'] }
@@ -254,7 +254,7 @@ test('--watch shows what each node offers and does, who cannot reach whom, and w
   t.regex(out, /^2s ago {2}alpha, bravo: peer delta is dead: refused$/m)
 })
 
-test('--wait asks until all nodes see each other, and fails when its time is over', async (t) => {
+test('status --wait polls until all nodes see each other, and exits with 3 or 4 on timeout', async (t) => {
   const names = CONFIG.peers.map(({ name }) => name)
   const viewOf = (name, state) =>
     nodeStatus(
@@ -275,7 +275,7 @@ test('--wait asks until all nodes see each other, and fails when its time is ove
   }
 })
 
-test('a revoked member is shown as revoked, is not asked, and fails no wait', async (t) => {
+test('status shows a revoked member as revoked, does not query it, and ignores it for --wait', async (t) => {
   const gone = peerView('charlie', { state: 'dead', link: 'refused', revoked: true })
   const library = nodes([
     nodeStatus('alpha', [peerView('bravo'), gone]),

@@ -23,7 +23,7 @@ async function served(flags: string, settings: FakeSettings = {}) {
   return { ...options, output: out + err }
 }
 
-test('serve --store takes the state folder, a folder or etcd', async (t) => {
+test('serve --store accepts no value (the state folder), a folder or an etcd URL', async (t) => {
   t.like(await served('--store'), { store: true, storeId: undefined })
   t.like(await served('--store data --store-id 00ff'), { store: { dir: 'data' }, storeId: '00ff' })
   t.like(await served('--store-id 00ff'), { store: undefined, storeId: '00ff' })
@@ -31,21 +31,21 @@ test('serve --store takes the state folder, a folder or etcd', async (t) => {
   t.deepEqual((await served('--store etcds://a:1/p')).store, { hosts: ['a:1'], prefix: 'p/', tls: true })
 })
 
-test('serve --store takes a folder that exists, also if its name looks like an address', async (t) => {
+test('serve --store accepts an existing folder even if its name looks like an address', async (t) => {
   const dir = join(await makeFolder(t), 'a;dbname=shop')
   t.regex((await served(`--store ${dir}`)).output, /looks like an address/)
   await mkdir(dir)
   t.deepEqual((await served(`--store ${dir}`)).store, { dir })
 })
 
-test('serve --store takes a URL of PostgreSQL, and a schema', async (t) => {
+test('serve --store accepts a PostgreSQL URL, with an optional --postgres-schema', async (t) => {
   for (const url of ['postgres://shop@db/shop', 'postgresql://shop:hunter2@db/shop?sslmode=require']) {
     t.deepEqual((await served(`--store ${url}`)).store, { url })
     t.deepEqual((await served(`--store ${url} --postgres-schema s`)).store, { url, schema: 's' })
   }
 })
 
-test('serve passes the files and the password on to etcd, and does not show the password', async (t) => {
+test('serve passes the TLS files and the password to etcdStore, and does not print the password', async (t) => {
   const { store, output } = await served(
     '--store etcd://a:1 --etcd-ca ca --etcd-cert cert --etcd-key key --etcd-user root --json',
     { env: { ZMQNET_ETCD_PASSWORD: 'hunter2' } },
@@ -55,7 +55,7 @@ test('serve passes the files and the password on to etcd, and does not show the 
   t.notRegex(output, /hunter/)
 })
 
-test('wrong flags and words of the store are errors of usage, before any node starts', async (t) => {
+test('invalid store arguments of serve, store and lock exit with 2 and a usage error', async (t) => {
   for (const [line, message] of [
     ['serve --store ', /--store: expected a folder/],
     ['serve --store=', /--store: expected a folder/],
@@ -85,7 +85,7 @@ test('wrong flags and words of the store are errors of usage, before any node st
   }
 })
 
-test('what store get prints, store put reads as the same value', async (t) => {
+test('any value that store get prints round-trips through store put', async (t) => {
   const tricky = ['42', '-', '', 'true', '"a"', '{"a":1}', '{a', 'a\n', 'a\r', '\ufeffa', '\u001b[0m', ' 1 ']
   const leaf = fc.oneof(
     fc.constantFrom(...tricky, null, 1.5, 2n ** 63n, -(2n ** 60n), { base64: 'not it' }),
@@ -102,7 +102,7 @@ test('what store get prints, store put reads as the same value', async (t) => {
   await fc.assert(property, { seed: 34, numRuns: 300 })
 })
 
-test('a backup is replaced only by a whole one, which only its owner can read', async (t) => {
+test('writeBackup keeps the old file if the export fails, and writes a new one with mode 600', async (t) => {
   const folder = await makeFolder(t)
   const path = join(folder, 'backup')
   await writeFile(path, 'good\n', { mode: 0o644 })

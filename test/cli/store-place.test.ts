@@ -6,7 +6,7 @@ import { readStoreLocation } from '../../src/cli/store/location.ts'
 
 const RUNS = { seed: 34, numRuns: 300 }
 
-test('--store reads folders, also those of Windows and those with a colon', (t) => {
+test('--store parses folder paths, including Windows paths and paths with a colon', (t) => {
   for (const dir of [
     'data',
     '/var/lib/shop',
@@ -21,7 +21,7 @@ test('--store reads folders, also those of Windows and those with a colon', (t) 
     t.deepEqual(readStoreLocation(dir), { kind: 'folder', dir })
 })
 
-test('--store reads any list of hosts of etcd, with or without ports and a prefix', (t) => {
+test('--store parses any list of etcd hosts, with or without ports and a prefix', (t) => {
   const host = fc.oneof(fc.domain(), fc.ipV4(), fc.constantFrom('[::1]', '[fe80::1:2]', 'etcd_1'))
   const port = fc.option(fc.integer({ min: 1, max: 65_535 }))
   const prefix = fc.option(fc.stringMatching(/^[\w.-]{1,8}(\/[\w.-]{1,8})?$/), { nil: undefined })
@@ -35,7 +35,7 @@ test('--store reads any list of hosts of etcd, with or without ports and a prefi
   fc.assert(property, RUNS)
 })
 
-test('--store takes no mistaken address for a folder', (t) => {
+test('--store rejects a malformed address instead of treating it as a folder', (t) => {
   const wrong =
     'ectd://a:1 http://a:1 etcd:/a:1 etcd:a etcd//a 10.0.0.5:2379 a:1,b:2 [::1]:2379 etcd:// etcd://a:0 ' +
     'etcd://a:65536 etcd://a, etcd://a:1,etcd://b:1 etcd://a/p?tls=1 etcd://::1 ~/shop true false'
@@ -43,7 +43,7 @@ test('--store takes no mistaken address for a folder', (t) => {
     t.throws(() => readStoreLocation(text), { instanceOf: RangeError }, text)
 })
 
-test('--store makes no folder with a password in its name', (t) => {
+test('--store rejects a malformed connection string without showing its password', (t) => {
   const starts = ['postgress://', 'postgres:/', 'postgres//', 'postgres/', 'jdbc:postgresql://', '//', '']
   const urls = starts.map((start) => `${start}my_app:hunter2@db/shop`)
   for (const text of [
@@ -55,7 +55,7 @@ test('--store makes no folder with a password in its name', (t) => {
     t.notRegex(t.throws(() => readStoreLocation(text), { instanceOf: RangeError }, text).message, /hunter2/)
 })
 
-test('--store gives a place or a RangeError for any text, and never shows or keeps a password', (t) => {
+test('--store parses any string to a location or throws a RangeError that shows no password', (t) => {
   const part = fc.oneof(fc.string({ maxLength: 4 }), fc.constantFrom('etcd://', ':', '/', ',', '[', '2379'))
   const noise = fc.array(part, { maxLength: 5 }).map((parts) => parts.join(''))
   let accepted = 0

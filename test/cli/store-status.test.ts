@@ -27,7 +27,7 @@ test('status and doctor show the store and the holders of its locks', async (t) 
   }
 })
 
-test('status and doctor say nothing of a store that is not there, or that a node does not know', async (t) => {
+test('status and doctor omit the store if the mesh has none or the node does not support it', async (t) => {
   for (const argv of [...LINES, ...LINES.map((line) => [...line, '--json'])]) {
     for (const status of [NONE, new Error('no such verb')]) {
       const { out, exitCode } = await run(argv, status)
@@ -37,7 +37,7 @@ test('status and doctor say nothing of a store that is not there, or that a node
   }
 })
 
-test('doctor names each trouble of a store once, with a cure', async (t) => {
+test('doctor reports each store problem once, with a remedy that status also prints', async (t) => {
   const full = 'the disk is full; free some space'
   const servers = [{ ...SERVER, problem: full }]
   const warned = { ...SERVER, warnings: [{ kind: 'quota', text: 'nearly full; run defrag' }] }

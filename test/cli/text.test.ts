@@ -9,7 +9,7 @@ import { CONFIG, createFakeClient, libraryOf, messageResult, nodeStatus, runFake
 const TEXT = 'x\u001b[31m\u009b\nforged'
 const ESCAPED = 'x\\u001b[31m\\u009b\\nforged'
 
-test('a body keeps its ids, and one that is almost JSON causes a warning', async (t) => {
+test('call keeps 64-bit integers in a JSON body exact, and warns of rounding or malformed JSON', async (t) => {
   for (const [text, expected, warning] of [
     ['{"id":1234567890123456789}', { id: 1234567890123456789n }, /^$/],
     ['100000000000000000001', 1e20, /is rounded/],
@@ -25,14 +25,14 @@ test('a body keeps its ids, and one that is almost JSON causes a warning', async
   }
 })
 
-test('a reply is escaped on a terminal, and whole in a pipe or with --raw', async (t) => {
+test('call escapes control characters of a reply on a terminal, but not in a pipe or with --raw', async (t) => {
   const library = libraryOf({ call: async () => TEXT as never })
   t.is((await runFake(['call', 'x'], { library, isTTY: true })).out, `${ESCAPED}\n`)
   t.is((await runFake(['call', 'x', '--raw'], { library, isTTY: true })).out, `${TEXT}\n`)
   t.is((await runFake(['call', 'x'], { library })).out, `${TEXT}\n`)
 })
 
-test('no command shows the control characters that nodes report', async (t) => {
+test('commands escape control characters in text that nodes report, on a terminal', async (t) => {
   const library = libraryOf({
     call: () => Promise.reject(new ZmqnetError({ code: 'HANDLER_FAILED', message: TEXT })),
     services: async () => [{ verb: TEXT, providers: [], neededBy: [], missing: undefined }],
@@ -55,7 +55,7 @@ test('no command shows the control characters that nodes report', async (t) => {
   }
 })
 
-test('with --network, a command searches this machine when ./peers.json is of another mesh', async (t) => {
+test('--network makes a command scan the local ports when ./peers.json is for another network', async (t) => {
   const asked: unknown[] = []
   await runFake(['services', '--network', 'Farm'], {
     library: {

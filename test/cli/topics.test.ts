@@ -33,7 +33,7 @@ async function subscribe(argv: readonly string[], settings: FakeSettings = {}) {
   return { ...(await runFake(['subscribe', '-n', 'alpha', ...argv], { library, ...settings })), asked }
 }
 
-test('subscribe prints topic, value, sender and age, and what is missing on stderr', async (t) => {
+test('subscribe prints topic, value, sender and age on stdout, and gaps on stderr', async (t) => {
   const { out, err, exitCode, asked } = await subscribe(['site/#', '--history', '1'])
   t.is(exitCode, 0)
   t.is(out, 'site/a 21.5  (alpha, 3ms ago)\nsite/b warm  (bravo, 1m ago)\n')
@@ -64,7 +64,7 @@ async function publish(argv: readonly string[], result = {}, settings: FakeSetti
   return { ...(await runFake(['publish', '-n', 'alpha', ...argv], { library, ...settings })), asked }
 }
 
-test('publish takes JSON, a text or standard input, and says what became of it', async (t) => {
+test('publish takes its value as JSON, text or from stdin, and prints the sequence number', async (t) => {
   const { out, exitCode, asked } = await publish(['site/a', '21.5'])
   t.is(exitCode, 0)
   t.is(out, 'alpha published it as message 3 on site/a\n')
@@ -77,7 +77,7 @@ test('publish takes JSON, a text or standard input, and says what became of it',
   ])
 })
 
-test('publish says which nodes are behind, and fails when too few have it', async (t) => {
+test('publish --until all names the lagging nodes and exits with 4 when not all confirm', async (t) => {
   const result = { ok: false, acked: ['bravo'], behind: ['charlie'] }
   const { out, exitCode, asked } = await publish(['x', '1', '--until', 'all'], result)
   t.is(exitCode, 4)
@@ -88,7 +88,7 @@ test('publish says which nodes are behind, and fails when too few have it', asyn
   ])
 })
 
-test('missing and wrong arguments are errors of usage', async (t) => {
+test('publish and subscribe exit with 2 for missing or invalid arguments', async (t) => {
   for (const [argv, message] of [
     [['publish', '-n', 'alpha', 'x'], /Missing argument: VALUE/],
     [['publish', '-n', 'alpha'], /Missing argument: TOPIC/],
@@ -101,7 +101,7 @@ test('missing and wrong arguments are errors of usage', async (t) => {
   }
 })
 
-test('publish takes a negative number', async (t) => {
+test('publish accepts a negative number as its value', async (t) => {
   const values: unknown[] = []
   const publish = async (_topic: string, value: unknown) => ({
     seq: values.push(value),
@@ -114,7 +114,7 @@ test('publish takes a negative number', async (t) => {
   t.deepEqual([exitCode, values], [0, [-5.5]])
 })
 
-test('publish retains a value, and clears one only with --clear', async (t) => {
+test('publish --retain retains a value, and only --clear removes one', async (t) => {
   const retained = await publish(['lamp', 'ON', '--retain'])
   t.deepEqual(retained.asked, [['lamp', 'ON', { retain: true }]])
   t.is(retained.out, 'alpha retained it as message 3 on lamp\n')
@@ -130,7 +130,7 @@ test('publish retains a value, and clears one only with --clear', async (t) => {
   }
 })
 
-test('publish names the holders that have not saved a retained value, and fails', async (t) => {
+test('publish --retain names the replicas that have not saved the value, and exits with 4', async (t) => {
   const argv = ['lamp', 'ON', '--retain', '--until', 'all']
   const result = { ok: false, acked: ['bravo'], unsaved: ['bravo'] }
   const { exitCode, out } = await publish(argv, result)
@@ -151,7 +151,7 @@ async function read(line: string, value: unknown) {
   return { ...(await runFake(line.split(' '), { library })), asked }
 }
 
-test('bytes that are text are shown as text, except in JSON', async (t) => {
+test('subscribe and retained print UTF-8 bytes as text, but as base64 with --json', async (t) => {
   const text = Buffer.from('21 °C')
   t.is((await read('subscribe t', text)).out, 't 21 °C  (hall, 1ms ago, retained)\n')
   t.is((await read('retained t', text)).out, '21 °C\n')
@@ -162,7 +162,7 @@ test('bytes that are text are shown as text, except in JSON', async (t) => {
     t.regex((await read('subscribe t', bytes)).out, /^t {"base64":/)
 })
 
-test('--as decodes bytes, and shows as text what is not JSON', async (t) => {
+test('subscribe and retained decode bytes with --as, and fall back to text for invalid JSON', async (t) => {
   for (const command of ['subscribe', 'retained'])
     for (const [as, value, expected, warning] of [
       ['json', Buffer.from('{"id":1234567890123456789}'), { id: '1234567890123456789' }, /^$/],
@@ -178,7 +178,7 @@ test('--as decodes bytes, and shows as text what is not JSON', async (t) => {
   t.like((await read('subscribe t --retained', 1)).asked, [{ retained: true }])
 })
 
-test('a cleared topic is told from one whose value is null', async (t) => {
+test('subscribe and retained distinguish a cleared topic from a null value', async (t) => {
   t.is((await read('subscribe t', undefined)).out, 't  (cleared by hall, 1ms ago)\n')
   t.true(jsonOf((await read('subscribe t --json', undefined)).out).cleared)
   t.false('cleared' in jsonOf((await read('subscribe t --json', null)).out))
@@ -186,13 +186,13 @@ test('a cleared topic is told from one whose value is null', async (t) => {
   t.like(await read('retained t', undefined), { exitCode: 5, out: '' })
 })
 
-test('publish --until group:NAME asks for that group, whose name may have a colon', async (t) => {
+test('publish --until group:NAME waits for that group, whose name may contain a colon', async (t) => {
   const { asked, exitCode } = await publish(['x', '1', '--until', 'group:eu:mail'])
   t.deepEqual([exitCode, asked[0][2].until], [0, { group: 'eu:mail' }])
   t.like(await publish(['x', '1', '--until', 'group:']), { exitCode: 2, asked: [] })
 })
 
-test('publish takes headers as call does, and a wait for its node', async (t) => {
+test('publish passes -H, --header and --wait on to client.publish', async (t) => {
   const argv = ['x', '1', '-H', 'tenant: acme', '--header', 'a=b', '--wait', '1m']
   const { asked } = await publish(argv, { ok: true, acked: [], behind: [] })
   t.deepEqual(asked[0]?.[2], { headers: { tenant: 'acme', a: 'b' }, wait: 60_000 })
