@@ -15,7 +15,7 @@ const load = (file: string) => import(pathToFileURL(resolve('bench', file)).href
 const run = (file: string, ...args: string[]) =>
   runOk(process.execPath, [`bench/${file}`, ...args], { cwd: '.' })
 
-test.serial('the benchmark compares a build with itself', async (t) => {
+test.serial('bench/main.js --against prints ratios when it compares a build with itself', async (t) => {
   const short = '--sets 1 --laps 1 --ms 20 --warm 1 --without direct'.split(' ')
   const { out } = await run(
     'main.js',
@@ -29,44 +29,53 @@ test.serial('the benchmark compares a build with itself', async (t) => {
   if (process.platform === 'linux') t.regex(out, /CPU time +\| libzmq \| +[\d,.]+ µs \| +\d+\.\d\d \(/)
 })
 
-test.serial('the benchmark of clients gives each cost as a ratio to another build', async (t) => {
-  if (process.platform !== 'linux') return skip(t, 'only Linux shows the CPU time of another process')
-  const short = '--clients 3 --idle-ms 40 --laps 1 --without NATS'.split(' ')
-  const { out } = await run('client-cost.js', '--against', process.cwd(), ...short)
-  t.regex(out, /\| an idle client with a subscription +\| this build \| +[\d,.]+ µs\/s \|/)
-  t.regex(out, /\| a delivery, one at a time +\| this build \| +[\d,.]+ µs \| +\d+\.\d\d \(/)
-})
+test.serial(
+  'bench/client-cost.js --against prints the CPU cost of clients and its ratio to another build',
+  async (t) => {
+    if (process.platform !== 'linux') return skip(t, 'only Linux shows the CPU time of another process')
+    const short = '--clients 3 --idle-ms 40 --laps 1 --without NATS'.split(' ')
+    const { out } = await run('client-cost.js', '--against', process.cwd(), ...short)
+    t.regex(out, /\| an idle client with a subscription +\| this build \| +[\d,.]+ µs\/s \|/)
+    t.regex(out, /\| a delivery, one at a time +\| this build \| +[\d,.]+ µs \| +\d+\.\d\d \(/)
+  },
+)
 
-test.serial('the benchmark of groups gives its rates, and loses nothing with a killed worker', async (t) => {
-  const short = '--jobs 5 --messages 50 --laps 1 --kills 1'.split(' ')
-  const without = ['libzmq', 'NATS', 'JetStream', 'Moleculer'].flatMap((side) => ['--without', side])
-  const { out } = await run('groups.js', ...short, ...without)
-  for (const side of ['direct', 'prefetch']) {
-    t.regex(out, new RegExp(`Of the ideal rate of 203 /s: .*${side} [\\d.]+ %`))
-    t.regex(out, new RegExp(`idle slots: .*${side} [\\d,.]+ ms`))
-    t.regex(out, new RegExp(`\\| empty handlers[^]*?\\| +${side} +\\| +[\\d,.]+ /s \\|`))
-    t.regex(out, new RegExp(`\\| ${side} \\| \\d+ \\| 0 \\| \\d+ \\| 0 \\| none \\|`))
-  }
-})
+test.serial(
+  'bench/groups.js prints its rates, and reports no lost message after a killed worker',
+  async (t) => {
+    const short = '--jobs 5 --messages 50 --laps 1 --kills 1'.split(' ')
+    const without = ['libzmq', 'NATS', 'JetStream', 'Moleculer'].flatMap((side) => ['--without', side])
+    const { out } = await run('groups.js', ...short, ...without)
+    for (const side of ['direct', 'prefetch']) {
+      t.regex(out, new RegExp(`Of the ideal rate of 203 /s: .*${side} [\\d.]+ %`))
+      t.regex(out, new RegExp(`idle slots: .*${side} [\\d,.]+ ms`))
+      t.regex(out, new RegExp(`\\| empty handlers[^]*?\\| +${side} +\\| +[\\d,.]+ /s \\|`))
+      t.regex(out, new RegExp(`\\| ${side} \\| \\d+ \\| 0 \\| \\d+ \\| 0 \\| none \\|`))
+    }
+  },
+)
 
-test.serial('a build that ignores the wish for direct sockets is not measured as direct', async (t) => {
-  if (process.platform !== 'linux') return skip(t, 'only Linux shows the threads of libzmq')
-  const build = mkdtempSync(join(tmpdir(), 'zmqnet-bench-'))
-  t.teardown(() => rmSync(build, { recursive: true }))
-  mkdirSync(join(build, 'dist', 'library'), { recursive: true })
-  writeFileSync(join(build, 'package.json'), '{ "type": "module" }')
-  const lines = [
-    `import * as real from '${pathToFileURL('dist/library/index.js').href}'`,
-    'export const createNode = ({ sockets, ...options }) => real.createNode(options)',
-  ]
-  writeFileSync(join(build, 'dist', 'library', 'index.js'), lines.join('\n'))
-  const { err } = await t.throwsAsync<Error & { err: string }>(
-    run('joining.js', '--build', build, '--sockets', 'direct', '1', '1'),
-  )
-  t.regex(err, /runs libzmq, although direct sockets were asked for/)
-})
+test.serial(
+  'bench/joining.js --sockets direct fails for a build that ignores the option and uses libzmq',
+  async (t) => {
+    if (process.platform !== 'linux') return skip(t, 'only Linux shows the threads of libzmq')
+    const build = mkdtempSync(join(tmpdir(), 'zmqnet-bench-'))
+    t.teardown(() => rmSync(build, { recursive: true }))
+    mkdirSync(join(build, 'dist', 'library'), { recursive: true })
+    writeFileSync(join(build, 'package.json'), '{ "type": "module" }')
+    const lines = [
+      `import * as real from '${pathToFileURL('dist/library/index.js').href}'`,
+      'export const createNode = ({ sockets, ...options }) => real.createNode(options)',
+    ]
+    writeFileSync(join(build, 'dist', 'library', 'index.js'), lines.join('\n'))
+    const { err } = await t.throwsAsync<Error & { err: string }>(
+      run('joining.js', '--build', build, '--sockets', 'direct', '1', '1'),
+    )
+    t.regex(err, /runs libzmq, although direct sockets were asked for/)
+  },
+)
 
-test('a warm-up makes exactly its count of messages', async (t) => {
+test("the benchmark's measure() with a count sends exactly that many messages", async (t) => {
   const { measure } = await load('load.js')
   let operations = 0
   const operation = async () => {
@@ -76,7 +85,7 @@ test('a warm-up makes exactly its count of messages', async (t) => {
   t.deepEqual([count, operations], [100, 10])
 })
 
-test('a side warms up until two laps in a row were not clearly faster', async (t) => {
+test("the benchmark's isWarm is true once two laps in a row were not clearly faster", async (t) => {
   const { isWarm } = await load('warm-up.js')
   const rates = [16, 12, 20, 24, 29, 30, 28]
   t.deepEqual(
@@ -85,7 +94,7 @@ test('a side warms up until two laps in a row were not clearly faster', async (t
   )
 })
 
-test('the interval of a median has the ranks of the sign test', async (t) => {
+test("the benchmark's intervalOf takes the median's confidence interval from sign test ranks", async (t) => {
   const { intervalOf } = await load('table.js')
   const ranksOf = (length: number) =>
     Object.values(intervalOf(Array.from({ length }, (_, at) => length - at)))
@@ -99,7 +108,7 @@ test('the interval of a median has the ranks of the sign test', async (t) => {
   ])
 })
 
-test('laps stay in pairs when a side misses one, and the raw socket is never the best peer', async (t) => {
+test("the benchmark's compare pairs laps despite a missing one, and never picks the raw socket as best rival", async (t) => {
   const { compare, Results } = await load('table.js')
   const sides = [
     { name: 'libzmq', isOwn: true, laps: [1, 20, 300] },
@@ -116,7 +125,7 @@ test('laps stay in pairs when a side misses one, and the raw socket is never the
   ])
 })
 
-test('a row that is measured again replaces all its figures, and no others', async (t) => {
+test("the benchmark's merge replaces all results of a remeasured row, and keeps the other rows", async (t) => {
   const { merge } = await load('record.js')
   const figure = (row: string, title: string) => ({ row, title })
   const [own, peer] = [{ name: 'libzmq' }, { name: 'NATS' }]
@@ -129,7 +138,7 @@ test('a row that is measured again replaces all its figures, and no others', asy
   ])
 })
 
-test('one-way messages count when the server has them, in every lap', async (t) => {
+test("the benchmark's oneWay waits in every lap until the server has received all messages", async (t) => {
   const { oneWay } = await load('load.js')
   let sent = 0
   let arrived = 0

@@ -16,7 +16,7 @@ async function alone(t: ExecutionContext) {
   return { node, call: (...words: string[]) => start(t, ['call', '--seed', node.address, ...words]) }
 }
 
-test('items are printed as they come, and a cut stream ends with its error', async (t) => {
+test('zmqnet call prints stream items as they arrive, and exits with 1 if the stream fails', async (t) => {
   const { node, call } = await alone(t)
   const seen = signal()
   node.handle('tokens', async function* () {
@@ -33,7 +33,7 @@ test('items are printed as they come, and a cut stream ends with its error', asy
   t.regex(err, /out of words/)
 })
 
-test('a Readable that comes through a promise is printed unchanged, and its handler runs once', async (t) => {
+test('zmqnet call prints a Readable from an async handler unchanged, and runs the handler once', async (t) => {
   const { node, call } = await alone(t)
   let runs = 0
   const bytes = Buffer.from('ä\r\n\u001b')
@@ -50,7 +50,7 @@ for (const [how, exitCode] of [
   ['a closed pipe', 0],
   ['Ctrl-C', 130],
 ] as const) {
-  test(`${how} ends the generator`, async (t) => {
+  test(`${how} at zmqnet call ends the generator of the streaming handler`, async (t) => {
     if (how === 'Ctrl-C' && skipsWithout(t, 'signals')) return
     const { node, call } = await alone(t)
     const ended = signal()
@@ -70,7 +70,7 @@ for (const [how, exitCode] of [
   })
 }
 
-test('--input uploads a file or standard input, and starts no handler for what cannot be read', async (t) => {
+test('zmqnet call --input uploads a file or stdin, and exits with 2 without a call for a missing file', async (t) => {
   const { node, call } = await alone(t)
   let runs = 0
   node.handle('hash', async (_, { input }) => {

@@ -7,7 +7,7 @@ import { io as connect } from 'socket.io-client'
 import { Example } from '../support/example.ts'
 import { freePorts, peersOf, temporaryFolder, until } from '../support/mesh.ts'
 
-test('a chat on two servers has no broker, and goes on when one was killed and is back', async (t) => {
+test('the Socket.IO chat example relays between two servers, also after one is killed and restarted', async (t) => {
   const folder = temporaryFolder(t)
   const ports = await freePorts(2)
   const peers = await peersOf(ports.map((port) => `chat-${port}`))

@@ -4,7 +4,7 @@ import test from 'ava'
 import { probe, runOk, runSync, runToEnd, startProgram } from '../support/child.ts'
 import { until } from '../support/mesh.ts'
 
-test('a wait fails at the end of the process, and at the deadline, which kills it', async (t) => {
+test('waits of startProgram reject when the child exits early, or at the deadline, which kills it', async (t) => {
   const quick = startProgram(t, process.execPath, ['-e', 'console.error("%d", 40 + 2); process.exitCode = 3'])
   await t.throwsAsync(quick.message(), { message: /^No message before the end with code 3.*\n42\n/ })
   const slow = startProgram(t, process.execPath, ['-e', 'process.stdin.resume()'], { deadlineMs: 1 })
@@ -12,7 +12,7 @@ test('a wait fails at the end of the process, and at the deadline, which kills i
   await until(() => slow.isOver, 'it is killed')
 })
 
-test('a program that fails or is missing is no success', async (t) => {
+test('runOk, runSync, runToEnd and probe report a failing or missing program', async (t) => {
   await t.throwsAsync(runOk(process.execPath, ['-e', 'process.exit(1)']), { message: /ended with 1/ })
   t.throws(() => runSync(process.execPath, ['-e', 'process.exit(1)']))
   // A search of the PATH would end in EACCES if the user cannot read one of its folders.
@@ -20,7 +20,7 @@ test('a program that fails or is missing is no success', async (t) => {
   t.is(probe('no-such-program', []).code, null)
 })
 
-test('the exit of a process kills what it has started', async (t) => {
+test('children of startProgram are killed when the parent process exits', async (t) => {
   const program = `import { startProgram } from '${new URL('../support/child.js', import.meta.url)}'
     startProgram(undefined, process.execPath, ['-e', 'setTimeout(() => {}, 600_000)'], { stdio: 'inherit' })
     process.exit(0)`

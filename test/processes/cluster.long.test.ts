@@ -75,7 +75,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-test.serial('all nodes start, see each other, and end together at one signal', async (t) => {
+test.serial('cluster starts all nodes, reports ready, and stops them all on one SIGTERM', async (t) => {
   const path = await peersFile(t)
   const run = new Run(t, path, '--ready')
   await run.until(hasEvent('ready'), 'ready')
@@ -89,7 +89,7 @@ test.serial('all nodes start, see each other, and end together at one signal', a
   t.false(pids.some(isAlive))
 })
 
-test.serial('--ready asks the nodes of a secure mesh with the invitation of a client', async (t) => {
+test.serial('cluster --ready checks the nodes of a secure mesh with a client invitation', async (t) => {
   const path = await peersFile(t)
   const { peers } = JSON.parse(readFileSync(path, 'utf8'))
   const authority = Authority.create('zmqnet')
@@ -103,28 +103,34 @@ test.serial('--ready asks the nodes of a secure mesh with the invitation of a cl
   t.is((await run.end('SIGTERM')).code, 0, run.err)
 })
 
-test.serial('npm start shows a message, a node that joins by a seed, and one that leaves', async (t) => {
-  const { out, code } = await startOnce(t, {}, '--once')
-  t.is(code, 0, out)
-  t.regex(out, /bravo passed it on to 2 of 2 peers/)
-  t.regex(out, /3 of 3 nodes answered, and all see each other/)
-  t.regex(out, /serve -n newcomer --seed 127\.0\.0\.1:\d+\n/)
-  t.regex(out, /newcomer passed it on to 3 of 3 peers/)
-  t.regex(out, /newcomer has left, and nobody expects it any more\n$/)
-  t.notRegex(out, /keeps running/)
-})
+test.serial(
+  'npm start demonstrates a broadcast, and a node that joins by a seed and then leaves',
+  async (t) => {
+    const { out, code } = await startOnce(t, {}, '--once')
+    t.is(code, 0, out)
+    t.regex(out, /bravo passed it on to 2 of 2 peers/)
+    t.regex(out, /3 of 3 nodes answered, and all see each other/)
+    t.regex(out, /serve -n newcomer --seed 127\.0\.0\.1:\d+\n/)
+    t.regex(out, /newcomer passed it on to 3 of 3 peers/)
+    t.regex(out, /newcomer has left, and nobody expects it any more\n$/)
+    t.notRegex(out, /keeps running/)
+  },
+)
 
-test.serial('the newcomer of npm start leaves where a signal kills at once, as on Windows', async (t) => {
-  const windows = `import { ChildProcess } from 'node:child_process'
+test.serial(
+  'the extra node of npm start leaves gracefully even if every signal kills at once, as on Windows',
+  async (t) => {
+    const windows = `import { ChildProcess } from 'node:child_process'
     const { kill } = ChildProcess.prototype
     ChildProcess.prototype.kill = function () { return kill.call(this, 'SIGKILL') }`
-  const NODE_OPTIONS = `--import data:text/javascript;base64,${btoa(windows)}`
-  const { out, code } = await startOnce(t, { NODE_OPTIONS }, '--once')
-  t.is(code, 0, out)
-  t.regex(out, /newcomer has left/)
-})
+    const NODE_OPTIONS = `--import data:text/javascript;base64,${btoa(windows)}`
+    const { out, code } = await startOnce(t, { NODE_OPTIONS }, '--once')
+    t.is(code, 0, out)
+    t.regex(out, /newcomer has left/)
+  },
+)
 
-test.serial('npm start names the node that is too slow to listen', async (t) => {
+test.serial('npm start names a node that does not listen within 90 s, and exits with 3', async (t) => {
   // Alpha never loads, and the script's timers run 100 times as fast.
   const slow = `import { syncBuiltinESMExports } from 'node:module'
     import timers from 'node:timers/promises'
@@ -138,7 +144,7 @@ test.serial('npm start names the node that is too slow to listen', async (t) => 
   t.regex(out, /^alpha does not listen after 90 s/m)
 })
 
-test.serial('npm start does the same on direct sockets, without any add-on', async (t) => {
+test.serial('npm start works on direct sockets with native add-ons disabled', async (t) => {
   const variables = { ZMQNET_SOCKETS: 'direct', NODE_OPTIONS: '--no-addons' }
   const { out, code } = await startOnce(t, variables, '--once')
   t.is(code, 0, out)
@@ -146,19 +152,22 @@ test.serial('npm start does the same on direct sockets, without any add-on', asy
   t.regex(out, /newcomer passed it on to 3 of 3 peers/)
 })
 
-test.serial('without a terminal, npm start says first that it keeps running, and names --once', async (t) => {
-  const env = { PEERS_PATH: await peersFile(t) }
-  const run = startProgram(t, process.execPath, ['scripts/start.js'], { env, cwd: '.' })
-  await run
-    .until((out) => out.includes('Ctrl-C stops it'), 'end of the demonstration')
-    .finally(() => run.kill('SIGTERM'))
-  const { code, out } = await run.ended()
-  t.is(code, 0)
-  t.regex(out, /^This keeps running .* npm start -- --once\n/)
-})
+test.serial(
+  'npm start without a terminal first prints that it keeps running, and suggests --once',
+  async (t) => {
+    const env = { PEERS_PATH: await peersFile(t) }
+    const run = startProgram(t, process.execPath, ['scripts/start.js'], { env, cwd: '.' })
+    await run
+      .until((out) => out.includes('Ctrl-C stops it'), 'end of the demonstration')
+      .finally(() => run.kill('SIGTERM'))
+    const { code, out } = await run.ended()
+    t.is(code, 0)
+    t.regex(out, /^This keeps running .* npm start -- --once\n/)
+  },
+)
 
 test.serial(
-  'npm start -- --secure shows three invited nodes, a stranger and a revocation, and leaves no file',
+  'npm start -- --secure demonstrates invited nodes, a refused peer and a revocation, and leaves no file',
   async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'zmqnet-start-'))
     t.teardown(() => rmSync(folder, { recursive: true, force: true }))
@@ -175,14 +184,17 @@ test.serial(
   },
 )
 
-test.serial('a wrong peers file and a wrong option end with code 2 and one clear message', async (t) => {
-  const wrong = new Run(t, 'no-such-file.json')
-  t.is((await wrong.ended()).code, 2)
-  t.regex(wrong.err, /^cluster: The peers file "no-such-file\.json" does not exist; looked in /)
-  const option = new Run(t, 'peers.json', '--fast')
-  t.is((await option.ended()).code, 2)
-  t.regex(option.out, /Unknown argument: fast; options of serve go after --/)
-})
+test.serial(
+  'cluster exits with 2 and a clear message for a missing peers file or an unknown option',
+  async (t) => {
+    const wrong = new Run(t, 'no-such-file.json')
+    t.is((await wrong.ended()).code, 2)
+    t.regex(wrong.err, /^cluster: The peers file "no-such-file\.json" does not exist; looked in /)
+    const option = new Run(t, 'peers.json', '--fast')
+    t.is((await option.ended()).code, 2)
+    t.regex(option.out, /Unknown argument: fast; options of serve go after --/)
+  },
+)
 
 test.serial('npm start works with another network name', async (t) => {
   const { out, code } = await startOnce(t, { NETWORK: 'farm' }, '--once')
@@ -190,38 +202,41 @@ test.serial('npm start works with another network name', async (t) => {
   t.regex(out, /--network farm\n(.*\n)*newcomer passed it on to 3 of 3 peers/)
 })
 
-test.serial('a cluster starts only the nodes of this machine', async (t) => {
+test.serial('planCluster selects only the nodes whose address is on this machine', async (t) => {
   // The file is only planned, so nothing dials this address, which is reserved for documentation.
   const more = [{ name: 'delta', ip_address: '192.0.2.1', port: 7001 }]
   t.deepEqual((await planCluster(await peersFile(t, { more }))).names, NAMES)
 })
 
-test.serial('the example script starts a cluster, waits, sends, kills a node and stops', async (t) => {
-  const cwd = dirname(await peersFile(t))
-  symlinkSync(programPath, join(cwd, 'zmqnet'))
-  const env = { PATH: `${cwd}:${dirname(process.execPath)}:${process.env.PATH}` }
-  const script = startProgram(t, 'sh', [resolve('examples/cluster.sh')], { ...SCRIPT, cwd, env })
-  const { code, out, err } = await script.ended()
-  t.is(code, 0, out + err)
-  t.regex(
-    out,
-    /all see each other\n\{"ok":true.*\n\{"ok":false.*"missing":\[\{"peer":"charlie".*\nexit code 4\n$/,
-  )
-  const events = readFileSync(join(cwd, 'events.jsonl'), 'utf8')
-    .trim()
-    .split('\n')
-    .map((line) => JSON.parse(line))
-  const namesOf = (isWanted) =>
-    events
-      .filter(isWanted)
-      .map(({ node }) => node)
-      .sort()
-  t.deepEqual(
-    namesOf(({ text }) => text === 'to all three'),
-    NAMES,
-  )
-  t.deepEqual(
-    namesOf(({ event }) => event === 'closed'),
-    ['alpha', 'bravo'],
-  )
-})
+test.serial(
+  'examples/cluster.sh starts a cluster, sends, kills a node, sees it missing and stops',
+  async (t) => {
+    const cwd = dirname(await peersFile(t))
+    symlinkSync(programPath, join(cwd, 'zmqnet'))
+    const env = { PATH: `${cwd}:${dirname(process.execPath)}:${process.env.PATH}` }
+    const script = startProgram(t, 'sh', [resolve('examples/cluster.sh')], { ...SCRIPT, cwd, env })
+    const { code, out, err } = await script.ended()
+    t.is(code, 0, out + err)
+    t.regex(
+      out,
+      /all see each other\n\{"ok":true.*\n\{"ok":false.*"missing":\[\{"peer":"charlie".*\nexit code 4\n$/,
+    )
+    const events = readFileSync(join(cwd, 'events.jsonl'), 'utf8')
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line))
+    const namesOf = (isWanted) =>
+      events
+        .filter(isWanted)
+        .map(({ node }) => node)
+        .sort()
+    t.deepEqual(
+      namesOf(({ text }) => text === 'to all three'),
+      NAMES,
+    )
+    t.deepEqual(
+      namesOf(({ event }) => event === 'closed'),
+      ['alpha', 'bravo'],
+    )
+  },
+)

@@ -46,7 +46,7 @@ const ECHO = `self.call('echo', 'a reply', { to: 'worker', ...${JSON.stringify(P
 for (const role of ['client', 'node'])
   for (const stepMs of [1500, 5000])
     for (const when of ['its start', 'a redial'])
-      test(`a ${role} that computes in steps of ${stepMs} ms gets its link at ${when}`, async (t) => {
+      test(`a ${role} that blocks its event loop in steps of ${stepMs} ms completes its handshake at ${when}`, async (t) => {
         const { proxy, optionsOf } = await startWorker(t)
         const redial = `await ${ECHO}
           console.log('linked')
@@ -76,7 +76,7 @@ for (const role of ['client', 'node'])
         t.notRegex(program.err.slice(earlier.length), /handshake|no answer/)
       })
 
-test('a node that knows only a seed joins while it computes in steps of 5000 ms', async (t) => {
+test('a node joins through a seed while it blocks its event loop in steps of 5000 ms', async (t) => {
   const { address, optionsOf } = await startWorker(t)
   const body = `const self = await ${START.node}
     let outcome
@@ -91,7 +91,7 @@ test('a node that knows only a seed joins while it computes in steps of 5000 ms'
   t.notRegex(program.err, /handshake|no answer/)
 })
 
-test('a client that loads its data for 10 s before its first call blames no key', async (t) => {
+test('a client that blocks its event loop for 10 s after connect() gets its reply and logs no warning', async (t) => {
   const { optionsOf } = await startWorker(t)
   const body = `const self = await ${START.client}
     await nextTurn()
@@ -101,7 +101,7 @@ test('a client that loads its data for 10 s before its first call blames no key'
   t.deepEqual([await program.line(), program.err], ['a reply', ''])
 })
 
-test('a node that computes for 15 s with a call open is hung, and never dead', async (t) => {
+test('a node whose handler blocks the event loop for 15 s is seen as hung, never as dead', async (t) => {
   t.timeout(PATIENT.deadline)
   const { peers, invite } = await secureFiles(t, ['worker', 'caller'])
   const body = `(await zmqnet.createNode(options)).handle('work', () => compute(15_000) ?? 'done')

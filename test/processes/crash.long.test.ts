@@ -48,7 +48,7 @@ async function viewAt(node: Node, kind: NodeEvent['kind']): Promise<PeerView | u
 }
 
 for (const carrier of ['tcp', 'ipc'] as const) {
-  test(`over ${carrier}, a killed node is dead, and its next run is alive and known as another one`, async (t) => {
+  test(`over ${carrier}, a killed node is reported dead, and after a restart alive with a new incarnation`, async (t) => {
     const { alpha, bravo, events, peers } = await startPair(t, carrier)
     const first = alpha.peers()[0]?.incarnation
     const killedAt = performance.now()
@@ -76,7 +76,7 @@ for (const carrier of ['tcp', 'ipc'] as const) {
   })
 }
 
-test('a callee that dies and comes back in between is told as a restart, and nothing runs again', async (t) => {
+test('a call fails with PEER_RESTARTED and is not run again when the callee is killed and restarted', async (t) => {
   const { alpha, bravo, peers } = await startPair(t)
   const failed = errorOf(t, alpha.call('slow', 60_000, { to: 'bravo', timeout: 1000, retries: 100 }))
   await bravo.running()
@@ -90,7 +90,7 @@ test('a callee that dies and comes back in between is told as a restart, and not
 
 for (const carrier of ['tcp', 'ipc'] as const) {
   ava(
-    `over ${carrier}, a stopped process is dead by silence, and alive again without a restart when it goes on`,
+    `over ${carrier}, a node is dead after SIGSTOP, and alive with the same incarnation after SIGCONT`,
     async (t) => {
       const { alpha, bravo, events } = await startPair(t, carrier)
       const first = alpha.peers()[0]?.incarnation
@@ -109,7 +109,7 @@ for (const carrier of ['tcp', 'ipc'] as const) {
 }
 
 for (const carrier of ['tcp', 'ipc'] as const) {
-  test(`over ${carrier}, a loop that is blocked for more than three seconds is busy, and nobody is dead on either side`, async (t) => {
+  test(`over ${carrier}, a node whose event loop blocks for over 3 s is busy, and neither side sees the other as dead`, async (t) => {
     const { alpha, bravo, events } = await startPair(t, carrier)
     const view = viewAt(alpha, 'peer:busy')
     const blocked = await bravo.hold()
@@ -135,7 +135,7 @@ for (const carrier of ['tcp', 'ipc'] as const) {
 
 for (const sockets of ['libzmq', 'direct'] as const) {
   ava(
-    `L25: to a node and a client on ${sockets}, a stopped process with direct sockets is hung`,
+    `L25: a SIGSTOPped peer on direct sockets is hung, not dead, and calls from ${sockets} sockets survive`,
     async (t) => {
       const peers = { ...(await peersOf(['alpha', 'bravo'])), tickMs: 100 }
       const alpha = await startNode(t, { name: 'alpha', peers, sockets })

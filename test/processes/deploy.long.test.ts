@@ -44,12 +44,12 @@ async function startCaller(t: ExecutionContext) {
   return { authority, caller: await startNode(t, { name: 'caller', invite: line, bind: address }) }
 }
 
-test('no file is insecure, or takes the port of the node exporter', (t) => {
+test('no file in examples/deploy uses "insecure" or port 9100 of the Prometheus node exporter', (t) => {
   for (const name of readdirSync('examples/deploy').filter((each) => each !== 'README.md'))
     t.notRegex(readFileSync(join('examples/deploy', name), 'utf8'), /insecure|9100/, name)
 })
 
-test('systemd never gives up on the service, and a pod that is not ready blocks no drain', (t) => {
+test('the systemd unit has no restart limit, and the Kubernetes manifests let unready pods be evicted', (t) => {
   const read = (name) => readFileSync(join('examples/deploy', name), 'utf8')
   t.regex(read('zmqnet.service').split('[Service]')[0], /^StartLimitIntervalSec=0$/m)
   for (const name of ['kubernetes.yaml', 'kubernetes-jobs.yaml']) {
@@ -60,13 +60,13 @@ test('systemd never gives up on the service, and a pod that is not ready blocks 
   }
 })
 
-test('the worker does not start without an invitation', async (t) => {
+test('examples/deploy/worker.mjs exits with a CONFIG error without an invitation', async (t) => {
   const { code, err } = await runToEnd(process.execPath, ['examples/deploy/worker.mjs'], HERE)
   t.is(code, 1)
   t.regex(err, /invitation.*CONFIG/s)
 })
 
-test('SEEDS leads a worker to a mesh whose keys are not in its invitation', async (t) => {
+test('SEEDS lets the example worker join a mesh whose node keys are not in its invitation', async (t) => {
   const authority = Authority.create('farm')
   const old = await startNode(t, {
     name: 'worker-*',
@@ -77,7 +77,7 @@ test('SEEDS leads a worker to a mesh whose keys are not in its invitation', asyn
   t.is(await old.call('square', 3, { wait: HANGS_MS }), 9)
 })
 
-test('five workers that are replaced one by one lose no request', async (t) => {
+test('a rolling replacement of five example workers under load loses no request', async (t) => {
   const { authority, caller } = await startCaller(t)
   const invitation = join(temporaryFolder(t), 'invite')
   writeFileSync(invitation, authority.invite('worker-*').line)
@@ -100,7 +100,7 @@ test('five workers that are replaced one by one lose no request', async (t) => {
   t.log(`${done} calls`)
 })
 
-test('the service keeps revocations in its state folder, and finishes its work when it is stopped', async (t) => {
+test('the example systemd service saves revocations in its state folder, and drains calls on SIGTERM', async (t) => {
   const folder = temporaryFolder(t)
   const [app, invitation] = [join(folder, 'app.mjs'), join(folder, 'invite')]
   writeFileSync(

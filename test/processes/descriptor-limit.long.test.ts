@@ -10,7 +10,7 @@ import { skip } from '../support/skip.ts'
 const LIMIT = 120
 const RESERVED = 48
 
-test('surplus clients are refused with the cure and hang up, so a member can join, and they get free places', async (t) => {
+test('a node near its file descriptor limit refuses extra clients, logs a ulimit hint, and still admits a member', async (t) => {
   if (!existsSync('/proc/self/limits')) return skip(t, 'Only Linux tells the limit')
   const peers = await peersOf(['alpha', 'bravo'])
   const bravo = await NodeProcess.start(t, { name: 'bravo', peers }, limited(LIMIT))

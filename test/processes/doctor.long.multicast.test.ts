@@ -24,7 +24,7 @@ async function doctor(args: readonly string[], prefix: readonly string[] = []) {
   return { code, out, causes: findings.map(({ cause, subject }) => `${cause} ${subject}`) }
 }
 
-test('a taken name, another network, a closed port and a wrong clock are found', async (t) => {
+test('doctor detects a duplicate name, another network, a closed port and clock skew', async (t) => {
   const [closed] = await freePorts(1)
   const alpha = await startNode(t, { ...PLAIN, name: 'alpha', seeds: [local(closed)] })
   const joining = { ...PLAIN, seeds: [alpha.address] }
@@ -41,7 +41,7 @@ test('a taken name, another network, a closed port and a wrong clock are found',
   t.deepEqual([...causes].sort(), expected, out)
 })
 
-test('a missing, a revoked and an expired invitation are found', async (t) => {
+test('doctor detects a missing, a revoked and an expired invitation', async (t) => {
   const authority = Authority.create('plant')
   const revoked = authority.invite('revoked').line
   const expired = authority.invite('expired', { until: Date.now() - HOUR_MS }).line
@@ -78,7 +78,7 @@ function hostsFor(t: ExecutionContext, names: readonly string[], shape: 'routed'
   return network
 }
 
-test('a wrong address, dropped packets and an unknown host name are found', async (t) => {
+test('doctor detects a wrong advertised address, dropped packets and an unknown host name', async (t) => {
   const network = hostsFor(t, ['alpha', 'bravo', 'charlie'], 'routed')
   if (network === undefined) return
   const seed = `${network.addressOf('alpha')}:7000`
@@ -102,7 +102,7 @@ test('a wrong address, dropped packets and an unknown host name are found', asyn
   t.deepEqual([...causes].sort(), expected, out)
 })
 
-test('a stopped process on another host is not taken for a firewall', async (t) => {
+test('doctor reports a remote process stopped by SIGSTOP as hanging, not as firewalled', async (t) => {
   const network = hostsFor(t, ['alpha', 'user'], 'routed')
   if (network === undefined) return
   const seed = `${network.addressOf('alpha')}:7000`
@@ -113,7 +113,7 @@ test('a stopped process on another host is not taken for a firewall', async (t) 
   t.deepEqual(causes, [`hanging ${seed}`], out)
 })
 
-test('a name server that does not answer is found within seconds', async (t) => {
+test("doctor reports an unresponsive DNS server without waiting for the resolver's timeout", async (t) => {
   const network = hostsFor(t, ['alpha', 'server'], 'routed')
   if (network === undefined) return
   network.useNameServer('server')
@@ -126,7 +126,7 @@ test('a name server that does not answer is found within seconds', async (t) => 
   t.regex(out, /cannot reach bravo\.example:7000: slow lookup/)
 })
 
-test('blocked multicast and dropped large packets are found', async (t) => {
+test('doctor detects blocked multicast and dropped large packets', async (t) => {
   const network = hostsFor(t, ['alpha', 'user'], 'lan')
   if (network === undefined) return
   const seed = `${network.addressOf('alpha')}:7000`

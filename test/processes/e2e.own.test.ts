@@ -35,7 +35,7 @@ test.serial('send prints who acked, with times, and exits with 0', async (t) => 
   t.regex(out, /\n {2}charlie +acked in \S+ms\n/)
 })
 
-test.serial('the text reaches the log of the other nodes', async (t) => {
+test.serial('the text of send appears in the logs of the other nodes', async (t) => {
   const { code } = await mesh.run(['send', '-n', 'bravo', '--', '-odd text 7f3a'], t)
   t.is(code, 0)
   for (const name of ['alpha', 'charlie']) {
@@ -43,7 +43,7 @@ test.serial('the text reaches the log of the other nodes', async (t) => {
   }
 })
 
-longTest('a request takes a large body from standard input, and prints a large reply', async (t) => {
+longTest('call reads an 8 MiB body from stdin, and prints the whole reply', async (t) => {
   const text = 'abcdefgh'.repeat(1024 * 1024)
   const running = start(t, ['-p', mesh.path, 'call', '-n', 'bravo', 'zmqnet.echo', '-', '--json'])
   running.endInput(text)
@@ -53,7 +53,7 @@ longTest('a request takes a large body from standard input, and prints a large r
   t.true(ok && reply === text)
 })
 
-test.serial('status shows the matrix, and one node as a table', async (t) => {
+test.serial("status prints the matrix of all nodes, and status -n one node's peer table", async (t) => {
   const all = await mesh.run(['status'], t)
   t.is(all.code, 0, all.err)
   t.regex(all.out, /\nalpha +self +alive(, busy)? .* alive(, busy)? .*\n/)
@@ -66,7 +66,7 @@ test.serial('status shows the matrix, and one node as a table', async (t) => {
   t.regex(one.out, /\nalpha +127\S+ +alive(, busy)? +open /)
 })
 
-longTest('ping shows all nodes, or one many times', async (t) => {
+longTest('ping pings every node once, and ping -n -c one node repeatedly', async (t) => {
   const all = await mesh.run(['ping'], t)
   t.is(all.code, 0, all.err)
   t.is(all.out.match(/^(alpha|bravo|charlie) +tcp:\S+ +\S+ms$/gm)?.length, 3)
@@ -77,7 +77,7 @@ longTest('ping shows all nodes, or one many times', async (t) => {
   })
 })
 
-test.serial('request prints the reply, and an unknown verb exits with 1', async (t) => {
+test.serial('call prints the reply, and exits with 1 for an unknown verb', async (t) => {
   const echo = await mesh.run(['call', '-n', 'alpha', 'zmqnet.echo', '{"a":[1,"x"]}', '--json'], t)
   t.is(echo.code, 0, echo.err)
   t.like(jsonOf(echo.out), { ok: true, node: 'alpha', verb: 'zmqnet.echo', reply: { a: [1, 'x'] } })
@@ -86,7 +86,7 @@ test.serial('request prints the reply, and an unknown verb exits with 1', async 
   t.like(jsonOf(unknown.out), { error: { code: 'UNKNOWN_VERB' } })
 })
 
-longTest('bench measures all modes, without a warning of Node.js', async (t) => {
+longTest('bench measures all modes, and triggers no Node.js warning', async (t) => {
   const argv = ['bench', '-n', 'bravo', '-d', '300ms', '-c', '20', '--json']
   const { code, out, err } = await mesh.run(argv, t)
   t.is(code, 0, err)
@@ -99,14 +99,14 @@ longTest('bench measures all modes, without a warning of Node.js', async (t) => 
   t.is(err, 'echo: 300ms\noneway: 300ms\nbroadcast: 300ms\n')
 })
 
-test.serial('a second node with the same address exits with 2 and names it', async (t) => {
+test.serial('serve exits with 2 and names the address when it is already in use', async (t) => {
   const { code, err } = await mesh.run(['serve', '-n', 'alpha'], t)
   t.is(code, 2)
   t.regex(err, /127\.0\.0\.1:\d+.*in use/)
   t.notRegex(err, / at .*:\d+:\d+/)
 })
 
-test('a node that is not there exits with 3', async (t) => {
+test('send exits with 3 when the node is not running', async (t) => {
   if (skipsWithout(t, 'instant refusal')) return
   const empty = await Mesh.create(t)
   const send = await empty.run(['send', '-n', 'bravo', '-t', '15s', '-r', '0', 'x'])
@@ -115,7 +115,7 @@ test('a node that is not there exits with 3', async (t) => {
   t.regex(send.err, /^.*bravo.*\nNo node runs there: start one .*\n$/)
 })
 
-longTest('a killed node is missing, one that left is not', async (t) => {
+longTest('send reports a killed peer as missing, but not a peer that left gracefully', async (t) => {
   if (skipsWithout(t, 'signals')) return
   const own = await Mesh.create(t)
   await own.serve('alpha', 'bravo', 'charlie')
@@ -132,7 +132,7 @@ longTest('a killed node is missing, one that left is not', async (t) => {
   t.like(jsonOf(partial.out), { ok: false, acked: [], missing: [{ peer: 'charlie', reason: 'dead' }] })
 })
 
-test('a wrong peers file exits with 2 and a clear message', async (t) => {
+test('send exits with 2 and no stack trace when the peers file is invalid JSON', async (t) => {
   const path = join(await makeFolder(t), 'peers.json')
   await writeFile(path, '{"peers": [')
   const { code, out, err } = await zmqnet(t, ['-p', path, 'send', '-n', 'alpha', 'x'])
@@ -142,22 +142,25 @@ test('a wrong peers file exits with 2 and a clear message', async (t) => {
   t.notRegex(err, /^ +at /m)
 })
 
-longTest('help and version cost no peers file, and a fault is one message', async (t) => {
-  t.regex((await zmqnet(t, ['--help'])).out, /Commands:\n +zmqnet serve/)
-  t.regex((await zmqnet(t, ['--version'])).out, /^\d+\.\d+\.\d+\S*\n$/)
-  const fault = await zmqnet(t, ['sned'])
-  t.deepEqual(
-    { ...fault },
-    {
-      code: 2,
-      signal: null,
-      out: '',
-      err: 'Unknown command: sned. Did you mean send?\nSee: zmqnet --help\n',
-    },
-  )
-})
+longTest(
+  '--help and --version need no peers file, and an unknown command prints one usage error',
+  async (t) => {
+    t.regex((await zmqnet(t, ['--help'])).out, /Commands:\n +zmqnet serve/)
+    t.regex((await zmqnet(t, ['--version'])).out, /^\d+\.\d+\.\d+\S*\n$/)
+    const fault = await zmqnet(t, ['sned'])
+    t.deepEqual(
+      { ...fault },
+      {
+        code: 2,
+        signal: null,
+        out: '',
+        err: 'Unknown command: sned. Did you mean send?\nSee: zmqnet --help\n',
+      },
+    )
+  },
+)
 
-longTest('bash completes commands, options and the names of nodes', async (t) => {
+longTest('bash completion offers commands, options and node names', async (t) => {
   if (skipsWithout(t, 'bash')) return
   const own = await Mesh.create(t)
   await symlink(programPath, join(own.folder, 'zmqnet'))

@@ -30,7 +30,7 @@ async function run(t: ExecutionContext, peers: unknown, program: string): Promis
   return `${code ?? signal} ${out}`
 }
 
-test('a process ends by itself once its node is closed, and the others hear its goodbye', async (t) => {
+test('a process exits by itself after node.close(), and its peer gets peer:left', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const bravo = await NodeProcess.start(t, { name: 'bravo', peers })
@@ -44,7 +44,7 @@ test('a process ends by itself once its node is closed, and the others hear its 
   t.is(events.count('peer:dead bravo'), 0)
 })
 
-test('a process ends by itself although a peer was never there, a request is pending and a reader reads', async (t) => {
+test('a process exits after close() despite an unreachable peer, a pending call and an events() iterator', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const program = `
     const node = await createNode({ name: 'alpha', peers })
@@ -56,7 +56,7 @@ test('a process ends by itself although a peer was never there, a request is pen
   t.is(await run(t, peers, program), '0 CLOSED\nclosed\n')
 })
 
-test('process.exit() warns of a publication that has not left the node', async (t) => {
+test('process.exit() emits a warning if a published message has not left the node', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const bravo = await startNode(t, { name: 'bravo', peers })
   await bravo.subscribe('news', () => {})
@@ -77,7 +77,7 @@ test('process.exit() warns of a publication that has not left the node', async (
   t.is(await exitAfter("await node.publish('news', 1); await node.close({ drain: 0 })"), '0 ')
 })
 
-test('a process ends by itself although a handler never does', async (t) => {
+test('a process exits after close() although a handler never resolves', async (t) => {
   const peers = await peersOf(['alpha'])
   const program = `
     const node = await createNode({ name: 'alpha', peers })
@@ -91,7 +91,7 @@ test('a process ends by itself although a handler never does', async (t) => {
   t.is(await run(t, peers, program), '0 CLOSED\nclosed\n')
 })
 
-test('a process ends by itself after a start that failed and a connect that failed', async (t) => {
+test('a process exits by itself after a failed createNode and a failed connect', async (t) => {
   const { peers } = await startMesh(t, ['alpha'])
   const away = await peersOf(['bravo'])
   const program = `
@@ -109,7 +109,7 @@ function descriptors(): number {
   }
 }
 
-test('200 clients that come and go leave nothing behind, neither here nor at their node', async (t) => {
+test('200 clients that connect and close leak no file descriptors or handles', async (t) => {
   const { alpha, peers } = await startMesh(t, ['alpha'])
   const cycle = async (): Promise<void> => {
     const client = await connect('alpha', { peers, timeout: HANGS_MS })
@@ -126,7 +126,7 @@ test('200 clients that come and go leave nothing behind, neither here nor at the
   t.is(alpha.status().counters.violations, 0)
 })
 
-test('50 nodes that start and close leave nothing behind', async (t) => {
+test('50 nodes that start and close leak no file descriptors', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const cycle = async (): Promise<void> => {
     const nodes = await Promise.all(['alpha', 'bravo'].map((name) => createNode({ name, peers })))
@@ -141,7 +141,7 @@ test('50 nodes that start and close leave nothing behind', async (t) => {
   t.pass()
 })
 
-test('E6: a process lives until its shutdown in the background has ended, by itself or by a signal', async (t) => {
+test('E6: a background close() keeps the process alive until the drain finishes or is aborted', async (t) => {
   const peers = await peersOf(['alpha'])
   const program = `
     const node = await createNode({ name: 'alpha', peers })

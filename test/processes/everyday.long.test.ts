@@ -15,14 +15,14 @@ import { startMesh, temporaryFolder, until } from '../support/mesh.ts'
 const run = (node, argv, input?) =>
   runToEnd(process.execPath, [programPath, ...argv, '--seed', node.address, '--json'], { input })
 
-test('call --header reaches the handler', async (t) => {
+test('call --header passes headers to the handler', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   alpha.handle('who', (_, { headers }) => headers)
   const { out } = await run(alpha, ['call', 'who', '--header', 'tenant=a:b', '--header', 'token: c='])
   t.like(jsonOf(out).reply, { tenant: 'a:b', token: 'c=' })
 })
 
-test('--json and the HTTP gateway have the issues of an invalid body', async (t) => {
+test('call --json and the HTTP gateway return the validation issues of an invalid body', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   alpha.handle('add', () => 1, { body: z.object({ a: z.number('no'), b: z.number('no') }) })
   const issues = ['a', 'b'].map((key) => ({ path: [key], message: 'no' }))
@@ -37,7 +37,7 @@ test('--json and the HTTP gateway have the issues of an invalid body', async (t)
   t.like(await (await fetch(new URL('/call/add', url), request)).json(), { issues })
 })
 
-test('publish --lines delivers more than a backlog holds to a slow subscriber, in order', async (t) => {
+test('publish --lines delivers 20 MB to a slow subscriber in order and without loss', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   const numbers = Array.from({ length: 2000 }, (_, number) => number)
   const got = []
@@ -51,15 +51,18 @@ test('publish --lines delivers more than a backlog holds to a slow subscriber, i
   t.deepEqual(got, numbers)
 })
 
-test.serial('a Map as headers, a repeated key and a padded address each get a warning', async (t) => {
-  const warnings = []
-  process.on('warning', ({ message }) => warnings.push(message))
-  const path = join(temporaryFolder(t), 'peers.json')
-  writeFileSync(path, '{"peers": [{"name": "a",\n"name": "b", "address": "127.0.0.010:1"}]}')
-  loadPeers(pathToFileURL(path))
-  const { alpha } = await startMesh(t, ['alpha'])
-  alpha.handle('who', () => 1)
-  await alpha.call('who', 1, { headers: new Map([['a', 'b']]) })
-  await until(() => warnings.length >= 3, 'three warnings')
-  t.regex(warnings.join(), /repeats "name" in line 2.*as octal.*Object\.fromEntries/)
-})
+test.serial(
+  'a Map as headers, and a duplicate key or zero-padded IP in a peers file, each emit a warning',
+  async (t) => {
+    const warnings = []
+    process.on('warning', ({ message }) => warnings.push(message))
+    const path = join(temporaryFolder(t), 'peers.json')
+    writeFileSync(path, '{"peers": [{"name": "a",\n"name": "b", "address": "127.0.0.010:1"}]}')
+    loadPeers(pathToFileURL(path))
+    const { alpha } = await startMesh(t, ['alpha'])
+    alpha.handle('who', () => 1)
+    await alpha.call('who', 1, { headers: new Map([['a', 'b']]) })
+    await until(() => warnings.length >= 3, 'three warnings')
+    t.regex(warnings.join(), /repeats "name" in line 2.*as octal.*Object\.fromEntries/)
+  },
+)

@@ -26,7 +26,7 @@ async function main() {
 main()`
 
 for (const [type, loader] of Object.entries(LOADERS))
-  test(`time limits end and jobs run under the fake timers of Sinon, in a ${type} program`, async (t) => {
+  test(`timeouts fire and jobs run under Sinon's fake timers, in a ${type} program`, async (t) => {
     const args = [`--input-type=${type}`, '-e', `${loader}\n${PROGRAM}`, temporaryFolder(t)]
     t.like(await runToEnd(process.execPath, args, { cwd: '.' }), {
       code: 0,

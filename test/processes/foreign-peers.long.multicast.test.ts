@@ -5,7 +5,7 @@ import { createNode } from '../../src/index.ts'
 import { MeshView } from '../../src/monitor/mesh-view.ts'
 import { peersOf, until } from '../support/mesh.ts'
 
-test('D7: a node finds its network beside a foreign file, whose absent nodes are no finding', async (t) => {
+test("D7: a node with another network's peers file finds its own network, and reports no absent listed node", async (t) => {
   const network = `farm-${process.pid}`
   const log = { debug() {}, info() {}, warn() {}, error() {} }
   const peers = { ...(await peersOf(['alpha'])), path: 'peers.json', foundIn: 'the working directory' }
@@ -22,7 +22,7 @@ for (const [sharing, expected] of [
   ['no address', []],
   ['an address', ['other']],
 ] as const)
-  test(`D7: a search finds ${expected.length} nodes whose peers file shares ${sharing}`, async (t) => {
+  test(`D7: local discovery links to ${expected.length} nodes if the two peers files have ${sharing} in common`, async (t) => {
     const network = `farm-${process.pid}-${expected.length}`
     const log = { debug() {}, info() {}, warn() {}, error() {} }
     const { peers } = await peersOf(['shop', 'blog'])

@@ -37,7 +37,7 @@ function valuesOf(out: string): unknown[] {
 }
 
 test.serial(
-  'subscribe --group leaves what it has not printed: --count, a closed pipe, a signal',
+  'subscribe --group leaves unprinted messages in the backlog on --count, a closed pipe or SIGTERM',
   async (t) => {
     const { mesh, publish } = await scene(t, 5)
     t.deepEqual(valuesOf((await mesh.run([...SUBSCRIBE, '-c', '2'])).out), [1, 2])
@@ -62,17 +62,20 @@ test.serial(
   },
 )
 
-test.serial('a Python program works off the backlog of a keeper, and its failure is logged', async (t) => {
-  if (skipsWithout(t, 'python3')) return
-  const { mesh } = await scene(t, 3)
-  const done = join(mesh.folder, 'done')
-  writeFileSync(done, '')
-  const group = ['--topic', 'orders/+', '--group', 'bills', '--order-by', 'topic', '-c', '4']
-  const argv = ['-p', mesh.path, 'handle', '-n', 'charlie', ...group, '--', 'python3', '-c', PYTHON]
-  const worker = start(t, argv, { cwd: mesh.folder })
-  await until(() => readFileSync(done, 'utf8').includes('3]'), 'the last message')
-  const { code, err } = await worker.end('SIGTERM')
-  t.is(readFileSync(done, 'utf8'), '["orders/\\u00e9 1", 1]\n["orders/\\u00e9 1", 3]\n')
-  t.regex(err, /exited with 1: no such customer/)
-  t.is(code, 0)
-})
+test.serial(
+  'handle --group runs a Python program for each message of the backlog, and logs its failure',
+  async (t) => {
+    if (skipsWithout(t, 'python3')) return
+    const { mesh } = await scene(t, 3)
+    const done = join(mesh.folder, 'done')
+    writeFileSync(done, '')
+    const group = ['--topic', 'orders/+', '--group', 'bills', '--order-by', 'topic', '-c', '4']
+    const argv = ['-p', mesh.path, 'handle', '-n', 'charlie', ...group, '--', 'python3', '-c', PYTHON]
+    const worker = start(t, argv, { cwd: mesh.folder })
+    await until(() => readFileSync(done, 'utf8').includes('3]'), 'the last message')
+    const { code, err } = await worker.end('SIGTERM')
+    t.is(readFileSync(done, 'utf8'), '["orders/\\u00e9 1", 1]\n["orders/\\u00e9 1", 3]\n')
+    t.regex(err, /exited with 1: no such customer/)
+    t.is(code, 0)
+  },
+)

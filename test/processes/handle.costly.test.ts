@@ -26,7 +26,7 @@ test('handle joins a mesh with its labels, and SIGTERM lets a running stream fin
   t.is((await worker.ended()).code, 0)
 })
 
-test('handle runs jobs with their id and attempt, and ends a command at the deadline', async (t) => {
+test("handle passes a job's ID and attempt to its command, and kills the command at the deadline", async (t) => {
   const store = { dir: temporaryFolder(t) }
   const hub = await startNode(t, { name: 'hub', bind: '127.0.0.1:0', store, jobs: true })
   hub.on('job:failed', () => {})

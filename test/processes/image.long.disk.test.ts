@@ -48,7 +48,7 @@ async function buildImage(context, root) {
   return command
 }
 
-test('the image of the guide starts as its user, after a build under umask 077', async (t) => {
+test("the example Dockerfile's worker starts as a non-root user after a build under umask 077", async (t) => {
   if (process.platform !== 'linux' || process.getuid() !== 0)
     return skip(t, 'another user needs root on Linux')
   t.timeout(INSTALL_DEADLINE_MS)

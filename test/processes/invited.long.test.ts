@@ -27,7 +27,7 @@ function hasEvent({ events }: NodeProcess, kind: NodeEvent['kind'], peer: string
   return events.some((event) => event.kind === kind && 'peer' in event && event.peer === peer)
 }
 
-test('J6: an invited node joins and works; once revoked it is out, also after all were killed', async (t) => {
+test('J6: an invited node joins, and once revoked is refused even after all nodes are killed and restarted', async (t) => {
   const authority = Authority.create('plant')
   const [port] = await freePorts(1)
   const address = `127.0.0.1:${port}`
@@ -57,7 +57,7 @@ test('J6: an invited node joins and works; once revoked it is out, also after al
   t.deepEqual((await again.status()).peers, [])
 })
 
-test('J13: after keys revoke, a member is shown as revoked and is not ready, also after a restart', async (t) => {
+test('J13: after keys revoke, a member is shown as revoked and its /readyz returns 503, also after a restart', async (t) => {
   const options = { cwd: await makeFolder(t), deadlineMs: PATIENCE_MS }
   const run = async (...argv) => {
     const { code, out, err } = await zmqnet(t, argv, options)
@@ -100,7 +100,7 @@ test('J13: after keys revoke, a member is shown as revoked and is not ready, als
   t.regex(await readiness(), /^503 .*was revoked/s)
 })
 
-test('J1: three hosts with one invitation, which names all of them by one host name, form a mesh', async (t) => {
+test('J1: three hosts form a mesh from one shared invitation whose host name resolves to all of them', async (t) => {
   const obstacle = Namespaces.obstacle()
   if (obstacle !== undefined) {
     t.log(`skipped: ${obstacle}`)

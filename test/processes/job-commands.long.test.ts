@@ -11,7 +11,7 @@ import { skipsWithout } from '../support/skip.ts'
 
 const FAILS = ['--', process.execPath, '-e', 'process.exit(1)']
 
-test('a job of the command line fails, and a quoted command retries it', async (t) => {
+test('a failed job with shell metacharacters in its ID is retried by the bash line from jobsCommand', async (t) => {
   if (skipsWithout(t, 'bash')) return
   const flags = ['--json', '--bind', '127.0.0.1:0', '--http', '0', '--jobs', '--store', await makeFolder(t)]
   const hub = start(t, ['handle', 'mail', '--http-jobs', 'mail', ...flags, ...FAILS], {

@@ -28,7 +28,7 @@ function membersOf(events: readonly NodeEvent[]): string {
   return [...names].sort().join()
 }
 
-test('M6: twenty processes that know one seed form one mesh, survive its death, and take a new node', async (t) => {
+test("M6: twenty processes form one mesh from one seed, survive the seed's death, and admit a new node", async (t) => {
   const start = (name: string, seeds: readonly string[]): Promise<NodeProcess> =>
     NodeProcess.start(t, { name, seeds, forget: FORGET_MS, bind: '127.0.0.1:0' }, ['nice'])
   const nodes = new Map([['seed', await start('seed', [])]])
@@ -47,7 +47,7 @@ test('M6: twenty processes that know one seed form one mesh, survive its death, 
   t.like(await nodes.get('newcomer')?.order(order), { name: 'node-13' })
 })
 
-test('D2: a host name with three addresses is the only seed, and is looked up again until they are right', async (t) => {
+test('D2: a seed host name is resolved again until its DNS records lead to the three nodes', async (t) => {
   const obstacle = Namespaces.obstacle()
   if (obstacle !== undefined) {
     t.log(`skipped: ${obstacle}`)

@@ -66,7 +66,7 @@ async function operator(t) {
   return { names, running, run, invite, stop, launch, isUp, restart, renew }
 }
 
-test('a mesh renews all keys, rotates all and revokes one, while no call fails', async (t) => {
+test('no call fails while a secure mesh renews all invitations, rotates all keys and revokes one member', async (t) => {
   if (skipsWithout(t, 'signals')) return
   t.timeout(20 * HANGS_MS)
   const { names, running, run, invite, stop, launch, isUp, restart, renew } = await operator(t)

@@ -33,14 +33,14 @@ async function node(t: Cleanup, ...argv: readonly string[]) {
   return await startProgram(t, process.execPath, argv).ended()
 }
 
-test('the command runs from another folder', async (t) => {
+test('the bundled command runs from a folder with a space and a percent sign in its path', async (t) => {
   const folder = await copyOfCommand(t)
   const { version } = JSON.parse(await readFile(join(TOP, 'package.json'), 'utf8')) as { version: string }
   const ended = await node(t, join(folder, 'bin', 'zmqnet.js'), '--version')
   t.deepEqual(ended, { code: 0, signal: null, out: `${version}\n`, err: '' })
 })
 
-test('the bundle prints what its sources print, byte for byte', async (t) => {
+test('the bundled command prints exactly the same output as the unbundled one', async (t) => {
   const { NODE_V8_COVERAGE } = process.env
   const env = NODE_V8_COVERAGE === undefined ? {} : { NODE_V8_COVERAGE }
   for (const argv of [['--help'], ['send', '--help'], ['completion'], ['sendd'], ['--version']]) {
@@ -50,7 +50,7 @@ test('the bundle prints what its sources print, byte for byte', async (t) => {
   }
 })
 
-test('a command that is not built says so and exits with 1', async (t) => {
+test('bin/zmqnet.js without dist prints "not built yet" and exits with 1', async (t) => {
   const folder = await copyOfCommand(t)
   await rm(join(folder, 'dist'), { recursive: true })
   const { code, out, err } = await node(t, join(folder, 'bin', 'zmqnet.js'), '--version')
@@ -79,7 +79,7 @@ test('send loads no package that only other commands need, and no add-on but zer
     t.false(packagesOf(paths).includes(name), name)
 })
 
-test('as in 0.9, the bundled command calls a worker over HTTPS', async (t) => {
+test('the bundled handle --url calls a web server over HTTPS, as in version 0.9', async (t) => {
   if (skipsWithout(t, 'openssl')) return
   const { ca, cert, key } = certificateIn(await makeFolder(t))
   const server = createServer({ cert: await readFile(cert), key: await readFile(key) }, (_, response) =>
@@ -103,7 +103,7 @@ test('as in 0.9, the bundled command calls a worker over HTTPS', async (t) => {
   t.is(out, '42\n', err)
 })
 
-test('as in 0.9, serve answers its first /metrics after an upgrade has removed its files', async (t) => {
+test('serve answers its first /metrics request after an upgrade has removed its files, as in version 0.9', async (t) => {
   const folder = await copyOfCommand(t)
   const argv = [join(folder, 'bin', 'zmqnet.js'), 'serve', '--json', '--bind', '127.0.0.1:0', '--http', '0']
   const [, url] = await startProgram(t, process.execPath, argv).until(

@@ -21,7 +21,7 @@ test('instanceof ZmqnetError works in a module of serve --load', async (t) => {
   t.is(await running.until((out) => /^is (.+)\n/m.exec(out)?.[1], 'the answer'), 'true')
 })
 
-test('a copy of the fields is no ZmqnetError, and a ZmqnetError is none of a subclass', (t) => {
+test('instanceof ZmqnetError is false for a plain copy, and instanceof a subclass for a base error', (t) => {
   class Own extends ZmqnetError {}
   const details = { code: 'CLOSED', message: 'closed', outcome: 'not-sent', safeToRetry: true }
   const error = new ZmqnetError(details)

@@ -30,7 +30,7 @@ const programOf = (seed, sockets) => `
   }))`
 
 for (const sockets of ['libzmq', 'direct'])
-  test(`beside long turns, no call fails, no lock is lost and nothing runs twice, on ${sockets}`, async (t) => {
+  test(`with 250 ms event loop blocks on ${sockets}, no call fails, no lock is lost and nothing runs twice`, async (t) => {
     const store = { dir: join(await makeFolder(t), 'store') }
     await using hub = await createNode({ name: 'hub', bind: '127.0.0.1:0', seeds: [], store, jobs: true })
     const words = ['--input-type=module', '-e', programOf(hub.address, sockets)]

@@ -5,7 +5,7 @@ import { freePorts, HANGS_MS, local, startNode, until } from '../support/mesh.ts
 import { Project, today } from '../support/release.ts'
 
 for (const where of ['a closed port', 'another member'])
-  test(`commands reach a member whose first address leads to ${where}`, async (t) => {
+  test(`status and ping reach a member whose first address leads to ${where}`, async (t) => {
     const [closed, port] = await freePorts(2)
     const alpha = await startNode(t, { name: 'alpha', bind: local(0), seeds: [] })
     const first = where === 'a closed port' ? `127.0.0.1:${closed}` : alpha.address

@@ -7,7 +7,7 @@ import { connect } from '../../src/index.ts'
 import { jsonLinesOf, runFake } from '../cli/fake-io.ts'
 import { hasEvent, Mesh, start } from '../cli/processes.ts'
 
-test('what a device retains and the will of its node outlast a restart with --persist', async (t) => {
+test("serve --persist keeps an MQTT device's retained message and the node's will across a restart", async (t) => {
   const { folder, path } = await Mesh.create(t, ['hall'])
   const users = join(folder, 'users.json')
   const adding = start(t, ['mqtt', 'add-user', 'lamp', '--users', users])

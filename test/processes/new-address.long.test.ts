@@ -29,7 +29,7 @@ if (change !== undefined) {
 }`
 
 for (const moving of ['device', 'server']) {
-  test(`in a secure mesh, the ${moving} is reached after its address has changed`, async (t) => {
+  test(`in a secure mesh, the ${moving} node is reachable again after its IP address changes`, async (t) => {
     const obstacle = Namespaces.obstacle()
     if (obstacle !== undefined) {
       t.log(`skipped: ${obstacle}`)
@@ -75,7 +75,7 @@ while (nodes.some((node) => node.peers().some(({ addresses }) => addresses.lengt
 console.log((await callAll()).length, downs)
 await Promise.all(nodes.map((node) => node.close({ drain: 0 })))`
 
-test('nodes whose seed is the name of their machine link over loopback, and outlive its address', async (t) => {
+test('nodes seeded with their own host name link over loopback, and stay linked when the host loses its IP', async (t) => {
   const obstacle = Namespaces.obstacle()
   if (obstacle !== undefined && skip(t, obstacle)) return
   const network = Namespaces.open(['alpha'], 'lan')

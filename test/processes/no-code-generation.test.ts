@@ -5,7 +5,7 @@ import { runOk } from '../support/child.ts'
 
 const wire = (file: string): string => new URL(`../../src/core/wire/${file}.js`, import.meta.url).href
 
-test('bodies are decoded where code generation is forbidden', async (t) => {
+test('decodeBody works under --disallow-code-generation-from-strings', async (t) => {
   const script = `
     const { decodeBody, encodeBody } = await import('${wire('body')}')
     const { shapes, textMakers } = await import('${wire('unpack-compiled')}')

@@ -15,7 +15,7 @@ import {
 import { NodeProcess } from '../support/node-processes.ts'
 import { TcpProxy } from '../support/tcp-proxy.ts'
 
-test('S11: a node whose loop is blocked keeps its name, also when it has no session just then', async (t) => {
+test('S11: a duplicate gets name-taken while the original node is blocked and its connection is cut', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   // The link of bravo to alpha leads through the proxy, the one of alpha to bravo does not.
@@ -39,7 +39,7 @@ test('S11: a node whose loop is blocked keeps its name, also when it has no sess
   t.is(events.count('peer:restarted bravo'), 0)
 })
 
-test('S11: two processes with one name never split the mesh, also when the members have different lists', async (t) => {
+test("S11: two nodes with one name do not split the mesh, even if the members' peers files differ", async (t) => {
   const before = await peersOf(['alpha', 'charlie', 'bravo'])
   const [port] = await freePorts(1)
   const after = rerouted(before, { bravo: local(port) })

@@ -67,7 +67,7 @@ function deaths(node: NodeProcess): string[] {
   return node.events.flatMap((event) => (event.kind === 'peer:dead' ? [event.peer] : []))
 }
 
-test('when only one of two can dial the other, both live, and the matrix shows who sees whom', async (t) => {
+test('when a firewall lets only one of two nodes dial, both stay alive and status shows the missing link', async (t) => {
   const world = await startWorld(t, ['alpha', 'bravo'])
   if (world === undefined) return
   const { network, node, status } = world
@@ -89,7 +89,7 @@ test('when only one of two can dial the other, both live, and the matrix shows w
   t.true(JSON.parse(await status('--json')).ok)
 })
 
-test('packets that are lost one way end both links, and nobody else is concerned', async (t) => {
+test('one-way packet loss makes two nodes see each other as dead, and does not affect a third', async (t) => {
   const world = await startWorld(t, ['alpha', 'bravo', 'charlie'])
   if (world === undefined) return
   const { network, node, status } = world

@@ -12,7 +12,7 @@ import { OverloadRig } from '../support/overload.ts'
  */
 const WAY_MS = 50
 
-test('under five times its capacity a callee begins nothing too late, answers the newest in time, and all settle', async (t) => {
+test('at five times its capacity, a callee starts no expired call, answers most started calls in time, and recovers', async (t) => {
   const rig = await OverloadRig.start()
   t.teardown(() => rig.close())
   // A handler of 2 ms gives at most 500 in a second, on any machine.

@@ -12,7 +12,7 @@ const PASSWORD = 'hunter2'
 const FINDINGS = /^(?=.*different primaries)(?=.*fsync = off)/s
 const WAIT = { deadline: HANGS_MS }
 
-test('a store moves from a folder into the schema that an administrator has made', async (t) => {
+test('store export and import move a store from a folder into a PostgreSQL schema created by store sql', async (t) => {
   if (skipsWithoutPostgres(t)) return
   const [server, folder] = await Promise.all([PostgresServer.start(t, { password: PASSWORD }), makeFolder(t)])
   const run = async (line: string, ...words: string[]) => {
@@ -51,7 +51,7 @@ test('a store moves from a folder into the schema that an administrator has made
   t.is((await zmqnet(t, lock, { env: { PGPASSWORD: 'another' } })).out, 'another\n0\n')
 })
 
-test('P16: members stop while the old primary runs beside a promoted standby, and doctor says why', async (t) => {
+test('P16: members stop serving the store when PostgreSQL has two primaries, and doctor reports it', async (t) => {
   if (skipsWithoutPostgres(t)) return
   const old = await PostgresServer.start(t, { password: PASSWORD })
   const member = async (name: string, { url }: PostgresServer, seeds: string[]) => {

@@ -35,14 +35,14 @@ async function serving(t: ExecutionContext, before?: string): Promise<Running> {
   return running
 }
 
-test.serial('what was asked for is printed, and the process ends by itself', async (t) => {
+test.serial('zmqnet --version prints the version, and the process exits by itself with 0', async (t) => {
   const running = start(t, ['--version'])
   const { code, out, err } = await running.ended()
   t.deepEqual([code, err], [0, ''])
   t.regex(out, /^\d+\.\d+\.\d+\n$/)
 })
 
-test.serial('a signal ends what runs in good order', async (t) => {
+test.serial('serve closes gracefully and exits with 0 on SIGTERM', async (t) => {
   const running = await serving(t)
   running.kill('SIGTERM')
   const { code, out } = await running.ended()
@@ -57,7 +57,7 @@ function withIo(t: ExecutionContext, code: string): Running {
   return startProgram(t, process.execPath, ['--input-type=module', '-e', whole])
 }
 
-test.serial('a second signal ends a process that does not end by itself', async (t) => {
+test.serial('a second signal forces the exit of a command that keeps running after the first', async (t) => {
   const running = withIo(
     t,
     `setInterval(() => {}, 1000)
@@ -71,7 +71,7 @@ test.serial('a second signal ends a process that does not end by itself', async 
   t.is((await running.ended()).code, 143)
 })
 
-test.serial('a sleep ends with its time or with a signal', async (t) => {
+test.serial('io.sleep resolves when its time has elapsed, or early on SIGINT', async (t) => {
   const running = withIo(
     t,
     `await io.sleep(1)
@@ -84,7 +84,7 @@ test.serial('a sleep ends with its time or with a signal', async (t) => {
 })
 
 test.serial(
-  'a reader of stdout that goes away ends it quietly, and nobody can be told that stderr is gone',
+  'ping exits quietly with 0 when its stdout pipe closes, and ignores errors on stderr',
   async (t) => {
     const { path } = await Mesh.create(t, ['alpha'])
     const node = start(t, ['-p', path, 'serve', '-n', 'alpha', '--json'])
@@ -106,7 +106,7 @@ function has(command: string, make: string): boolean {
   return probe(command, ['--version']).out.includes(make)
 }
 
-test.serial('stdout that cannot be written is a fault', async (t) => {
+test.serial('a command exits with 1 and reports ENOSPC when stdout cannot be written', async (t) => {
   if (!existsSync('/dev/full')) {
     skip(t, 'this system has no full disk to offer')
     return
@@ -123,7 +123,7 @@ test.serial('stdout that cannot be written is a fault', async (t) => {
   t.regex(err, /ENOSPC/)
 })
 
-test.serial('a text comes from standard input; one that cannot be read is a fault', async (t) => {
+test.serial('send - reads its text from stdin, and exits with 1 on a read error', async (t) => {
   const { path } = await Mesh.create(t, ['alpha'])
   const send = ['-p', path, 'send', '-n', 'alpha', '-t', '100ms', '-r', '0', '-']
   const running = start(t, send)
@@ -139,23 +139,26 @@ test.serial('a text comes from standard input; one that cannot be read is a faul
   t.regex(err, /no EIO/)
 })
 
-test.serial('files are read, written and replaced where the user says', async (t) => {
-  const { folder } = await Mesh.create(t, ['alpha'])
-  const path = join(folder, 'plant.authority')
-  const run = async (...argv: readonly string[]): Promise<string> => {
-    const { code, out, err } = await start(t, ['keys', ...argv, '--authority', path]).ended()
-    t.is(code, 0, err)
-    return out
-  }
-  await run('authority', '--network', 'plant')
-  const before = await readFile(path, 'utf8')
-  t.regex(await run('invite', 'alpha', '--address', '127.0.0.1:7001'), /^zmqnet-invite-1\.\S+\n$/)
-  t.not(await readFile(path, 'utf8'), before)
-  t.is((await stat(path)).mode & 0o777, 0o600)
-  t.deepEqual((await readdir(folder)).sort(), ['peers.json', 'plant.authority'])
-})
+test.serial(
+  'keys creates and updates the --authority file with mode 600, and leaves no temporary file',
+  async (t) => {
+    const { folder } = await Mesh.create(t, ['alpha'])
+    const path = join(folder, 'plant.authority')
+    const run = async (...argv: readonly string[]): Promise<string> => {
+      const { code, out, err } = await start(t, ['keys', ...argv, '--authority', path]).ended()
+      t.is(code, 0, err)
+      return out
+    }
+    await run('authority', '--network', 'plant')
+    const before = await readFile(path, 'utf8')
+    t.regex(await run('invite', 'alpha', '--address', '127.0.0.1:7001'), /^zmqnet-invite-1\.\S+\n$/)
+    t.not(await readFile(path, 'utf8'), before)
+    t.is((await stat(path)).mode & 0o777, 0o600)
+    t.deepEqual((await readdir(folder)).sort(), ['peers.json', 'plant.authority'])
+  },
+)
 
-test.serial('a signal ends the wait for standard input', async (t) => {
+test.serial('send - exits with 130 on SIGINT while it waits for stdin', async (t) => {
   const { path } = await Mesh.create(t, ['alpha'])
   const running = start(
     t,
@@ -167,7 +170,7 @@ test.serial('a signal ends the wait for standard input', async (t) => {
   t.is((await running.ended()).code, 130)
 })
 
-test.serial('a fault of our own is one line and exits with 1', async (t) => {
+test.serial('serve --json reports an uncaught exception as UNEXPECTED and exits with 1', async (t) => {
   const running = await serving(t, "process.once('SIGUSR2', () => { throw new Error('a bug') })")
   running.kill('SIGUSR2')
   const { code, out } = await running.ended()
@@ -175,21 +178,24 @@ test.serial('a fault of our own is one line and exits with 1', async (t) => {
   t.regex(out, /"error":\{"code":"UNEXPECTED","message":"Unexpected: a bug"\}/)
 })
 
-test.serial("an error in a timer of the user's module is shown as such, with its stack", async (t) => {
-  const path = join(await makeFolder(t), 'app.mjs')
-  await writeFile(path, "export default () => { setTimeout(() => { throw new Error('late') }, 1) }")
-  const { code, err } = await start(t, ['serve', '--load', path]).ended()
-  t.is(code, 1)
-  t.regex(err, /^Your module ".*app\.mjs" failed: late\nError: late\n +at .*app\.mjs:1:\d+/m)
-})
+test.serial(
+  "serve --load reports an exception in the module's timer as a user error with its stack",
+  async (t) => {
+    const path = join(await makeFolder(t), 'app.mjs')
+    await writeFile(path, "export default () => { setTimeout(() => { throw new Error('late') }, 1) }")
+    const { code, err } = await start(t, ['serve', '--load', path]).ended()
+    t.is(code, 1)
+    t.regex(err, /^Your module ".*app\.mjs" failed: late\nError: late\n +at .*app\.mjs:1:\d+/m)
+  },
+)
 
-test.serial('what keeps the process alive after its end does not matter', async (t) => {
+test.serial('a finished command exits even if a timer keeps the event loop alive', async (t) => {
   const running = start(t, ['--version'], 'setInterval(() => {}, 1000)')
   const { code, err } = await running.ended()
   t.deepEqual([code, err], [0, ''])
 })
 
-test.serial('a terminal that is closed ends it in good order, by the signal that says so', async (t) => {
+test.serial('serve closes gracefully on SIGHUP when its terminal is closed', async (t) => {
   if (!has('script', 'util-linux')) {
     skip(t, 'this system cannot make a terminal')
     return

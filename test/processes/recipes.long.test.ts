@@ -17,7 +17,7 @@ function packageWith(t: ExecutionContext, files: Readonly<Record<string, string>
   return folder
 }
 
-test('the worker for pm2 says that it is ready, and finishes its call after SIGINT', async (t) => {
+test('the pm2 example worker sends "ready", and finishes its running call after SIGINT', async (t) => {
   const [app] = JSON.parse(readFileSync('examples/deploy/pm2.json', 'utf8')).apps
   const program = readFileSync(join('examples/deploy', app.script), 'utf8')
   const address = local((await freePorts(1))[0])

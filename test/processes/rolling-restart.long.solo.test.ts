@@ -21,7 +21,7 @@ export default (node) => {
   node.handle('job', async () => (process.kill(process.pid, 'SIGTERM'), await setTimeout(3000), 'done'))
 }`
 
-test('a rolling restart loses no text and no call by name, and runs none twice', async (t) => {
+test('a rolling restart loses no acked broadcast and no call to a named node, and runs none twice', async (t) => {
   const mesh = await Mesh.create(t)
   const { names, folder, path } = mesh
   const file = JSON.parse(readFileSync(path, 'utf8'))

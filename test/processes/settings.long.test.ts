@@ -16,7 +16,7 @@ function tear(store: string): void {
   truncateSync(path, statSync(path).size - 10)
 }
 
-test('three processes agree when one was killed, when all have ended, and when a write was torn', async (t) => {
+test('the Yjs settings example converges on three processes after a kill, a full stop and a torn write', async (t) => {
   const folder = temporaryFolder(t)
   writeFileSync(join(folder, 'peers.json'), JSON.stringify(await peersOf(['alpha', 'bravo', 'charlie'])))
   const start = (name: string): Example => new Example(t, 'settings.mjs', { folder, args: [name] })
@@ -43,7 +43,7 @@ test('three processes agree when one was killed, when all have ended, and when a
   t.deepEqual(torn.lines, ['{"limit":"5"}', '{"limit":"6"}'])
 })
 
-test('a setting is in the store when the example confirms it', async (t) => {
+test('the Yjs settings example has saved a setting to disk by the time it confirms it', async (t) => {
   const folder = temporaryFolder(t)
   writeFileSync(join(folder, 'peers.json'), JSON.stringify(await peersOf(['alpha'])))
   const alpha = new Example(t, 'settings.mjs', { folder, args: ['alpha'] })

@@ -34,7 +34,7 @@ for (const [how, line, cause] of [
   ['with redirected streams only', `${SERVE} </dev/null >out 2>log`, 'SIGHUP'],
   ['as a service', `setsid -w ${SERVE} </dev/null >out 2>log`, 'SIGHUP'],
 ])
-  test.serial(`a node ${how} ${cause === 'SIGHUP' ? 'stops at' : 'outlives'} SIGHUP`, async (t) => {
+  test.serial(`serve started ${how} ${cause === 'SIGHUP' ? 'stops at' : 'outlives'} SIGHUP`, async (t) => {
     if (lacks(t, 'script', 'util-linux')) return
     const mesh = await Mesh.create(t, ['alpha'])
     const { folder } = mesh
@@ -69,22 +69,25 @@ test.serial('under nohup, lock does not pass SIGHUP on to its command', async (t
   t.like(await startProgram(t, 'script', ['-qec', line, '/dev/null'], { cwd }).ended(), { code: 7 })
 })
 
-test.serial('a peers file can be a pipe, and --json has the whole text at every log level', async (t) => {
-  if (lacks(t, 'bash', 'GNU')) return
-  const { folder: cwd } = await Mesh.create(t, ['alpha'])
-  const start = (words) =>
-    startProgram(t, 'bash', ['-c', `exec ${ZMQNET} -p <(cat peers.json) ${words}`], { cwd })
-  const alpha = start('serve -n alpha --json --log-level error')
-  await alpha.until(hasEvent('listening'), 'listening')
-  const text = 'long '.repeat(100).trim()
-  // The delay outlasts the first reload of the file.
-  t.like(await start(`send --strict --delay 500ms -n alpha ${text}`).ended(), { code: 0 })
-  const { out, err } = await alpha.end('SIGTERM')
-  t.regex(out, new RegExp(`^\\{"event":"message","from":"client-\\w+","text":"${text}"\\}$`, 'm'))
-  t.is(err, '')
-})
+test.serial(
+  'serve reads a peers file from a pipe, and --json prints a received text in full at --log-level error',
+  async (t) => {
+    if (lacks(t, 'bash', 'GNU')) return
+    const { folder: cwd } = await Mesh.create(t, ['alpha'])
+    const start = (words) =>
+      startProgram(t, 'bash', ['-c', `exec ${ZMQNET} -p <(cat peers.json) ${words}`], { cwd })
+    const alpha = start('serve -n alpha --json --log-level error')
+    await alpha.until(hasEvent('listening'), 'listening')
+    const text = 'long '.repeat(100).trim()
+    // The delay outlasts the first reload of the file.
+    t.like(await start(`send --strict --delay 500ms -n alpha ${text}`).ended(), { code: 0 })
+    const { out, err } = await alpha.end('SIGTERM')
+    t.regex(out, new RegExp(`^\\{"event":"message","from":"client-\\w+","text":"${text}"\\}$`, 'm'))
+    t.is(err, '')
+  },
+)
 
-test.serial('a log that nobody reads does not keep a stopped node alive', async (t) => {
+test.serial('serve exits on SIGTERM even if its stderr is a full pipe that nobody reads', async (t) => {
   if (lacks(t, 'bash', 'GNU')) return
   const { folder: cwd } = await Mesh.create(t, ['alpha'])
   writeFileSync(join(cwd, 'app.mjs'), `export default () => process.stderr.write('x'.repeat(1_000_000))`)

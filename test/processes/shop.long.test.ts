@@ -5,7 +5,7 @@ import test from 'ava'
 import { startProgram } from '../support/child.ts'
 import { until } from '../support/mesh.ts'
 
-test('the shop takes a repeated order once, sends its mail, and stops', async (t) => {
+test('the shop example deduplicates a repeated order, sends its mail, and stops cleanly', async (t) => {
   const options = { cwd: '.', killSignal: 'SIGTERM', deadlineMs: 120_000 } as const
   const shop = startProgram(t, process.execPath, ['examples/shop/start.mjs'], options)
   const [, file] = await shop.until((out) => /cat (.*)\n/.exec(out), 'commands')

@@ -56,54 +56,66 @@ async function callDuringStop(t, program, module) {
 }
 
 for (const program of ['serve', 'closeOnSignals']) {
-  test.serial(`${program}: a duplicate of a signal leaves the drain alone, also if read late`, async (t) => {
-    if (skipsWithout(t, 'signals')) return
-    for (const name of ['SIGINT', 'SIGTERM']) {
-      const module = moduleOf(signal(name), `${signal(name)}; ${BLOCK}`, name)
-      const { running, reply } = await callDuringStop(t, program, module)
-      t.is(await reply, 'done')
-      t.like(await running.ended(), { code: 0 })
-    }
-  })
+  test.serial(
+    `${program}: an immediate duplicate signal does not abort the drain, even if it is handled late`,
+    async (t) => {
+      if (skipsWithout(t, 'signals')) return
+      for (const name of ['SIGINT', 'SIGTERM']) {
+        const module = moduleOf(signal(name), `${signal(name)}; ${BLOCK}`, name)
+        const { running, reply } = await callDuringStop(t, program, module)
+        t.is(await reply, 'done')
+        t.like(await running.ended(), { code: 0 })
+      }
+    },
+  )
 
-  test.serial(`${program}: another signal, or the same one later, ends the drain`, async (t) => {
-    if (skipsWithout(t, 'signals')) return
-    for (const [second, code] of [
-      [signal('SIGTERM'), 143],
-      [later(signal('SIGINT')), 130],
-    ]) {
-      const module = moduleOf(signal('SIGINT'), `${second}; await new Promise(() => {})`)
-      const { running } = await callDuringStop(t, program, module)
-      t.like(await running.ended(), { code })
-    }
-  })
+  test.serial(
+    `${program}: a different signal, or a later repeat of the first, aborts the drain`,
+    async (t) => {
+      if (skipsWithout(t, 'signals')) return
+      for (const [second, code] of [
+        [signal('SIGTERM'), 143],
+        [later(signal('SIGINT')), 130],
+      ]) {
+        const module = moduleOf(signal('SIGINT'), `${second}; await new Promise(() => {})`)
+        const { running } = await callDuringStop(t, program, module)
+        t.like(await running.ended(), { code })
+      }
+    },
+  )
 }
 
 for (const [order, module] of [
   ['before', moduleOf(signal('SIGINT'), signal('SIGINT', 'process.ppid'))],
   ['after', moduleOf(signal('SIGINT', 'process.ppid'), later(signal('SIGINT')), 'SIGTERM')],
 ])
-  test.serial(`cluster: a node that gets a signal of its own ${order} the stop still drains`, async (t) => {
-    if (skipsWithout(t, 'signals')) return
+  test.serial(
+    `cluster: a node that is signaled directly ${order} the cluster is signaled still drains`,
+    async (t) => {
+      if (skipsWithout(t, 'signals')) return
+      const { running, reply } = await callDuringStop(t, 'cluster', module)
+      t.is(await reply, 'done')
+      const { code, out } = await running.ended()
+      t.is(code, 0)
+      t.regex(out, /"event":"exited","code":0,/)
+    },
+  )
+
+test.serial(
+  'cluster: when the cluster process is killed, its nodes get SIGTERM, drain and exit',
+  async (t) => {
+    const module = moduleOf(signal('SIGKILL', 'process.ppid'), "console.log('to nobody')", 'SIGTERM')
     const { running, reply } = await callDuringStop(t, 'cluster', module)
+    const { pid, address } = JSON.parse(running.lines[0])
+    t.teardown(() => isRunning(pid) && process.kill(pid, 'SIGKILL'))
     t.is(await reply, 'done')
-    const { code, out } = await running.ended()
-    t.is(code, 0)
-    t.regex(out, /"event":"exited","code":0,/)
-  })
+    await until(() => !isRunning(pid), 'the node has ended')
+    await using next = await createNode({ bind: address, seeds: [] })
+    t.is(next.address, address)
+  },
+)
 
-test.serial('cluster: the nodes drain and end when it is killed, and their modules are told', async (t) => {
-  const module = moduleOf(signal('SIGKILL', 'process.ppid'), "console.log('to nobody')", 'SIGTERM')
-  const { running, reply } = await callDuringStop(t, 'cluster', module)
-  const { pid, address } = JSON.parse(running.lines[0])
-  t.teardown(() => isRunning(pid) && process.kill(pid, 'SIGKILL'))
-  t.is(await reply, 'done')
-  await until(() => !isRunning(pid), 'the node has ended')
-  await using next = await createNode({ bind: address, seeds: [] })
-  t.is(next.address, address)
-})
-
-test.serial('lock passes one Ctrl-C on once', async (t) => {
+test.serial('lock forwards a duplicated SIGINT to its command only once', async (t) => {
   if (skipsWithout(t, 'signals')) return
   const mesh = await Mesh.create(t, ['alpha'])
   mesh.serveArgs = ['--store', join(mesh.folder, 'store')]

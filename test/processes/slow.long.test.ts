@@ -35,7 +35,7 @@ const POURED = [
 for (const [kind, sizeBytes] of POURED) {
   // One after the other: what is poured must be there long before the reader, which is silent, is given up.
   test.serial(
-    `L19: a reader that is stopped costs at most 16 MiB, each ${kind} with ${sizeBytes} bytes, and is slow`,
+    `L19: a stopped peer is reported as peer:slow, and ${kind}s of ${sizeBytes} bytes to it queue at most 16 MiB`,
     async (t) => {
       // A Unix socket holds less than one of tcp, so that little is enough to fill it.
       const peers = ipcPeersOf(t, ['alpha', 'bravo', 'charlie'])

@@ -56,7 +56,7 @@ async function serve(t, options = {}) {
   return { node, dir, seed, store, lock }
 }
 
-test('put --ttl gives a key a lifetime, which --ttl keep leaves', async (t) => {
+test("store put --ttl sets a key's expiry, and --ttl keep preserves it", async (t) => {
   const { store } = await serve(t)
   await store('put a 1 --ttl 3650d --if-revision 0')
   await store('put a 2 --ttl keep')
@@ -65,7 +65,7 @@ test('put --ttl gives a key a lifetime, which --ttl keep leaves', async (t) => {
   t.regex((await store('put a 3 --ttl 30')).err, /a number needs its unit/)
 })
 
-test('increment prints the sum, and touch gives a new lifetime to a key that exists', async (t) => {
+test('store increment prints the new value, and store touch sets a new TTL on an existing key', async (t) => {
   const { node, seed, store } = await serve(t)
   const daysLeft = async () => Math.round((await node.store.get('n')).expiresIn / 86_400_000)
   t.like(await store('touch n --ttl 9d'), { exitCode: 5, err: 'The store has no key "n"\n' })
@@ -80,7 +80,7 @@ test('increment prints the sum, and touch gives a new lifetime to a key that exi
     t.like(await store(line), { exitCode: 2, out: '' }, line)
 })
 
-test('put, get and delete work through a mesh, with conditions and their exit codes', async (t) => {
+test('store put, get and delete work through a mesh, and exit with 5 if missing or 6 on a failed condition', async (t) => {
   const { node, store } = await serve(t)
   t.like(await store('get a'), { exitCode: 5, out: '', err: 'The store has no key "a"\n' })
   const { revision } = jsonOf((await store('put a {"b":1} --if-revision 0 --json')).out)
@@ -98,7 +98,7 @@ test('put, get and delete work through a mesh, with conditions and their exit co
   t.is((await store('put large', 'x'.repeat(300_000))).exitCode, 2)
 })
 
-test('list prints all pages, and watch prints the state and then the changes', async (t) => {
+test('store list prints all pages, and store watch prints the current state and then the changes', async (t) => {
   const { node, seed, store } = await serve(t)
   const keys = Array.from({ length: 1100 }, (_, index) => `k/${1000 + index}`)
   for (let from = 0; from < keys.length; from += 100)
@@ -119,7 +119,7 @@ test('list prints all pages, and watch prints the state and then the changes', a
   t.regex(out, /^k\/1000 1 {2}\(revision \d+\)\nk\/1000 {2}\(deleted, revision \d+\)\n$/)
 })
 
-test('export and import move a store without a mesh, and a broken file changes nothing', async (t) => {
+test('store export and import move a store without a mesh, and a truncated file imports nothing', async (t) => {
   const folder = await makeFolder(t)
   const [from, to, file] = ['from', 'to', 'backup'].map((name) => join(folder, name))
   const at = (dir: string, words: readonly string[], input = '') =>
@@ -145,7 +145,7 @@ test('export and import move a store without a mesh, and a broken file changes n
   t.is((await at(to, ['list'])).out, 'a one\nb two\n')
 })
 
-test('an interrupted import says how far it came, and that --merge completes it', async (t) => {
+test('an interrupted store import reports its progress, suggests --merge, and can be completed', async (t) => {
   const { node, seed, store } = await serve(t)
   const keys = Array.from({ length: 250 }, (_, index) => ({ key: `k${index}`, value: index }))
   const head = { zmqnet: 'store', format: 1, id: '0123456789abcdef', token: 1 }
@@ -177,7 +177,7 @@ test('an interrupted import says how far it came, and that --merge completes it'
   t.is((await node.store.list()).entries.length, 250)
 })
 
-test('an import with the --store-id of its file says that a new store has a new id', async (t) => {
+test('store import into a new store with the exported --store-id explains that a new store gets a new ID', async (t) => {
   const { out } = await (await serve(t)).store('export')
   const { id } = JSON.parse(out.split('\n')[0])
   const { err } = await command(
@@ -187,7 +187,7 @@ test('an import with the --store-id of its file says that a new store has a new 
   t.regex(err, /has no store; .* leave out --store-id, and then change every storeId/)
 })
 
-test('a store moves from a folder to etcd, where a misspelt network is no empty store', async (t) => {
+test('a store moves from a folder to etcd, and store export exits with 2 for a misspelled --network', async (t) => {
   if (skipsWithoutEtcd(t)) return
   const [{ hosts }, { node, dir }] = await Promise.all([EtcdCluster.start(t, { size: 1 }), serve(t)])
   await node.store.put('a', 'one')
@@ -201,7 +201,7 @@ test('a store moves from a folder to etcd, where a misspelt network is no empty 
 })
 
 for (const kind of ['lmdb', 'etcd'])
-  test(`P14: reading with --store deletes no overdue key or lock, on ${kind}`, async (t) => {
+  test(`P14: read-only commands with --store delete no expired key or lock, on ${kind}`, async (t) => {
     if (kind === 'etcd' && skipsWithoutEtcd(t)) return
     const hosts = kind === 'etcd' && (await EtcdCluster.start(t, { size: 1 })).hosts
     const place = hosts ? `etcd://${hosts}/zmqnet/shop` : await makeFolder(t)
@@ -232,7 +232,7 @@ for (const kind of ['lmdb', 'etcd'])
     t.is((await store('put b 2 --if-revision 0')).exitCode, 0)
   })
 
-test('a client with store.read only reads, and one with store.write does both', async (t) => {
+test('a client with the permission store.read can only read, and one with store.write can read and write', async (t) => {
   const authority = Authority.create('shop')
   const stateDir = await makeFolder(t)
   const { store } = await serve(t, { invite: authority.invite('alpha').line, stateDir })
@@ -244,7 +244,7 @@ test('a client with store.read only reads, and one with store.write does both', 
   t.regex((await store(`get a --json ${as('status')}`)).out, /NOT_ALLOWED/)
 })
 
-test('lock passes on input, token, signals and the exit code, and is busy until its command ends', async (t) => {
+test('lock passes stdin, token and signals to its command, holds the lock until it exits, and returns its code', async (t) => {
   const { node, lock } = await serve(t)
   const script =
     'trap "echo term" TERM HUP; echo "$ZMQNET_LOCK_NAME $ZMQNET_LOCK_TOKEN"; ' +
@@ -262,7 +262,7 @@ test('lock passes on input, token, signals and the exit code, and is busy until 
   t.is((await node.store.status()).lockCount, 0)
 })
 
-test('after a signal, lock waits for the children of its command, and a second one kills them', async (t) => {
+test("lock waits for its command's children after one SIGTERM, and kills them on the second", async (t) => {
   const { node, lock } = await serve(t)
   // The cleanup takes longer than the grace of a lost lock, which is 1 s.
   const child = 'trap "trap \'\' TERM; sleep 2; echo cleaned; exec sleep 100" TERM; echo started'
@@ -276,7 +276,7 @@ test('after a signal, lock waits for the children of its command, and a second o
   t.is((await node.store.status()).lockCount, 0)
 })
 
-test('put warns of a number that comes back in another spelling', async (t) => {
+test('store put warns of a number whose spelling changes when stored, such as 1.10', async (t) => {
   const { store } = await serve(t)
   t.regex((await store('put a 1.10')).err, /^Warning: 1.10 is stored as the number 1.1; .*--raw\n$/)
   for (const text of ['1.0', '12e3', '-0', '1e-999', '0.12345678901234567890', '9'.repeat(30)])
@@ -285,7 +285,7 @@ test('put warns of a number that comes back in another spelling', async (t) => {
     t.like(await store(`put a ${text}`), { exitCode: 0, err: '' }, text)
 })
 
-test('an export in UTF-16 is imported, however its bytes are split', async (t) => {
+test('store.import accepts an export in UTF-16, even when it arrives byte by byte', async (t) => {
   const { store } = (await serve(t)).node
   await store.put('größe', '😀')
   let text = ''
@@ -304,17 +304,20 @@ test('an export in UTF-16 is imported, however its bytes are split', async (t) =
 const STUBBORN = '(trap "" TERM; echo started; exec sleep 100) & wait'
 
 // Serial, so that the other tests do not delay the renewals of a short ttl.
-test.serial('a lost lock ends the command and its children', async (t) => {
-  const { node, lock } = await serve(t)
-  const holder = start(t, lock('job --ttl 3s', STUBBORN))
-  await holder.until((out) => out.includes('started'), 'start')
-  await node.close({ drain: 0 })
-  const { code, err } = await holder.ended()
-  t.is(code, 76)
-  t.regex(err, /"job".*"sh" was ended/)
-})
+test.serial(
+  "lock kills its command and that command's children, and exits with 76, when the lock is lost",
+  async (t) => {
+    const { node, lock } = await serve(t)
+    const holder = start(t, lock('job --ttl 3s', STUBBORN))
+    await holder.until((out) => out.includes('started'), 'start')
+    await node.close({ drain: 0 })
+    const { code, err } = await holder.ended()
+    t.is(code, 76)
+    t.regex(err, /"job".*"sh" was ended/)
+  },
+)
 
-test.serial('a step of the wall clock does not end the command', async (t) => {
+test.serial('lock keeps its command running when the wall clock jumps forward', async (t) => {
   const { lock } = await serve(t)
   const step = `const { now } = Date; process.on('SIGWINCH', () => { Date.now = () => now() + 7_200_000 })`
   const env = { NODE_OPTIONS: `--import=data:text/javascript;base64,${btoa(step)}` }
@@ -325,20 +328,23 @@ test.serial('a step of the wall clock does not end the command', async (t) => {
   t.is((await holder.ended()).code, 7)
 })
 
-test.serial('the command and its children do not outlive a killed zmqnet lock', async (t) => {
-  const where = ['--store', await makeFolder(t)]
-  const script = `trap "echo guarded" WINCH; ${STUBBORN}; wait`
-  const holder = start(t, ['lock', 'job', '--ttl', '3s', ...where, '--', 'sh', '-c', script])
-  await holder.until((out) => out.includes('started'), 'start')
-  // Signals are forwarded only after the guard knows the command.
-  holder.kill('SIGWINCH')
-  await holder.until((out) => out.includes('guarded'), 'forwarded signal')
-  holder.kill('SIGKILL')
-  t.is((await holder.ended()).signal, 'SIGKILL')
-  t.is((await zmqnet(t, ['lock', 'job', ...where, '--', 'sh', '-c', 'kill -TERM $$'])).code, 143)
-})
+test.serial(
+  "when zmqnet lock is killed with SIGKILL, its command and that command's children also end",
+  async (t) => {
+    const where = ['--store', await makeFolder(t)]
+    const script = `trap "echo guarded" WINCH; ${STUBBORN}; wait`
+    const holder = start(t, ['lock', 'job', '--ttl', '3s', ...where, '--', 'sh', '-c', script])
+    await holder.until((out) => out.includes('started'), 'start')
+    // Signals are forwarded only after the guard knows the command.
+    holder.kill('SIGWINCH')
+    await holder.until((out) => out.includes('guarded'), 'forwarded signal')
+    holder.kill('SIGKILL')
+    t.is((await holder.ended()).signal, 'SIGKILL')
+    t.is((await zmqnet(t, ['lock', 'job', ...where, '--', 'sh', '-c', 'kill -TERM $$'])).code, 143)
+  },
+)
 
-test('a command that opens a store by itself warns of an import that has not finished', async (t) => {
+test('store export --store warns of an unfinished import when it opens the store directly', async (t) => {
   const dir = join(await makeFolder(t), 'store')
   const head = { zmqnet: 'store', format: 1, id: 'old', token: 1 }
   const keys = Array.from({ length: 150 }, (_, index) => ({ key: `k${index}`, value: index }))

@@ -44,13 +44,13 @@ async function pressSend(url: string, value: string): Promise<unknown[]> {
   return [text.textContent, state.textContent]
 }
 
-test('the page of the example shows the tokens of the worker in Node.js', async (t) => {
+test('the web page of examples/tokens shows the text streamed by the Node.js worker', async (t) => {
   const { seed, url } = await startGateway(t)
   start(t, NODE, example('worker.mjs'), seed)
   t.deepEqual(await pressSend(url, 'Grüße to\n\nall'), ['Grüße to\n\nall', 'From Node.js: complete'])
 })
 
-test('the page of the example shows the tokens of the worker in Python', async (t) => {
+test('the web page of examples/tokens shows the text streamed by the Python worker', async (t) => {
   if (probe('python3', ['--version']).code !== 0) {
     t.log('skipped: python3 is not installed')
     t.pass()
@@ -63,7 +63,7 @@ test('the page of the example shows the tokens of the worker in Python', async (
   t.deepEqual(await pressSend(url, 'Grüße to\n\nall'), ['Grüße to\n\nall', 'From Python: complete'])
 })
 
-test('zmqnet serve calls the verbs of --http-call for whoever has the token', async (t) => {
+test('serve --http-call checks the bearer token, the verb and --http-max-body', async (t) => {
   const options = '--json --bind 127.0.0.1:0 --http 0 --http-call a,b --http-max-body 3'.split(' ')
   const url = await start(t, NODE, ZMQNET, 'serve', ...options)(/"url":"(.*?)"/)
   const status = async (verb: string, token: string, body = ''): Promise<number> => {
@@ -74,7 +74,7 @@ test('zmqnet serve calls the verbs of --http-call for whoever has the token', as
   t.deepEqual(await Promise.all(asked), [503, 401, 404, 413])
 })
 
-test('zmqnet serve does not start with --http-call and no token', (t) => {
+test('serve --http-call exits with 2 without ZMQNET_HTTP_TOKEN', (t) => {
   const env = { ZMQNET_HTTP_TOKEN: '' }
   const args = [ZMQNET, ...'serve --bind 127.0.0.1:0 --http 0 --http-call a'.split(' ')]
   const { code, err } = probe(NODE, args, { cwd: temporaryFolder(t), env, deadlineMs: HANGS_MS })

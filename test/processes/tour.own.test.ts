@@ -66,31 +66,34 @@ test.serial('send reaches both peers of a node from peers.json', async (t) => {
   for (const name of NAMES) await served[name].until((text) => text.includes('hello tour'), 'text')
 })
 
-test.serial('a call and a stream find their worker', async (t) => {
+test.serial('client.call and client.stream are routed to the node that handles the verb', async (t) => {
   t.is(await client.call('square', 7, { wait: HANGS_MS }), 49)
   const words = []
   for await (const word of client.stream('words', 'one two three')) words.push(word)
   t.deepEqual(words, ['one', 'two', 'three'])
 })
 
-test.serial('a group handles a message, and a subscriber gets its answer', async (t) => {
-  const shipped = signal()
-  await client.subscribe('shipped', shipped.resolve)
-  await client.publish('orders', { id: 1 }, { until: { group: 'packers' } })
-  t.deepEqual(await shipped.promise, { id: 1 })
-})
+test.serial(
+  'a subscription group handles a message, and a subscriber receives what it publishes in response',
+  async (t) => {
+    const shipped = signal()
+    await client.subscribe('shipped', shipped.resolve)
+    await client.publish('orders', { id: 1 }, { until: { group: 'packers' } })
+    t.deepEqual(await shipped.promise, { id: 1 })
+  },
+)
 
 test.serial('the store keeps a value that was written under a lock', async (t) => {
   await client.store.lock('stock', () => client.store.put('stock/tea', 3))
   t.like(await client.store.get('stock/tea'), { value: 3 })
 })
 
-test.serial('a durable job has its result', async (t) => {
+test.serial('jobs.result returns the result of a job added with jobs.add', async (t) => {
   const { id } = await client.jobs.add('square', 9)
   t.is(await client.jobs.result('square', id), 81)
 })
 
-test.serial('the HTTP gateway makes a call, and /metrics has the peers', async (t) => {
+test.serial('the HTTP gateway forwards a call, and /metrics reports the live peers', async (t) => {
   const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' }
   const reply = await fetch(`http://${local(httpPort)}/call/square`, { method: 'POST', headers, body: '5' })
   t.is(await reply.json(), 25)
@@ -126,7 +129,7 @@ test.serial('send names a killed node, and exits with 4', async (t) => {
   t.regex(out, /^bravo passed it on to 1 of 2 peers.*\n {2}charlie +.*dead/s)
 })
 
-test.serial('SIGTERM ends the nodes with 0', async (t) => {
+test.serial('serve exits with 0 on SIGTERM', async (t) => {
   if (skipsWithout(t, 'signals')) return
   await client.close()
   for (const name of ['bravo', 'alpha']) t.is((await served[name].end('SIGTERM')).code, 0, served[name].err)

@@ -74,19 +74,25 @@ function startApp(t, cwd, hub) {
   return startProgram(t, process.execPath, args, { cwd, isBare: true, deadlineMs: HANGS_MS })
 }
 
-test.serial('a traced build has each dependency but those that are left out on purpose', (t) => {
-  const { dependencies, optionalDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
-  const names = Object.keys({ ...dependencies, ...optionalDependencies })
-  const missing = names.filter((name) => !existsSync(join(build, 'node_modules', name)))
-  t.deepEqual(missing.sort(), Object.keys(LEFT_OUT))
-})
+test.serial(
+  'a build traced by @vercel/nft includes every dependency except lmdb, sodium-native and yargs',
+  (t) => {
+    const { dependencies, optionalDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
+    const names = Object.keys({ ...dependencies, ...optionalDependencies })
+    const missing = names.filter((name) => !existsSync(join(build, 'node_modules', name)))
+    t.deepEqual(missing.sort(), Object.keys(LEFT_OUT))
+  },
+)
 
-test.serial('a client, a member and a schedule run from a traced build alone', async (t) => {
-  const { hub, runs } = await startHub(t)
-  const app = startApp(t, build, hub)
-  await until(() => runs.length >= 3, 'three runs of the schedule')
-  t.deepEqual(app.lines, ['250'])
-})
+test.serial(
+  'a client, a node and a cron schedule run from only the files that @vercel/nft traces',
+  async (t) => {
+    const { hub, runs } = await startHub(t)
+    const app = startApp(t, build, hub)
+    await until(() => runs.length >= 3, 'three runs of the schedule')
+    t.deepEqual(app.lines, ['250'])
+  },
+)
 
 async function outlivesMissingCroner(t, version) {
   const broken = temporaryFolder(t)
@@ -121,12 +127,13 @@ async function outlivesMissingCroner(t, version) {
   if (version === today) t.true(second > first && second <= parkedAt + 1000, runs.join())
 }
 
-test.serial('a runner without croner keeps a schedule, and a complete runner goes on with it', (t) =>
-  outlivesMissingCroner(t, today),
+test.serial(
+  'a job runner without the croner package keeps a cron schedule, and a runner with it resumes it',
+  (t) => outlivesMissingCroner(t, today),
 )
 
 test.serial(
-  'a runner of 0.11 goes on with a schedule that a runner without croner has kept',
+  'a job runner of version 0.11 resumes a cron schedule that a runner without croner has kept',
   loadRelease('0.11'),
   outlivesMissingCroner,
 )

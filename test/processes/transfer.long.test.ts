@@ -24,7 +24,7 @@ async function example(t: ExecutionContext) {
   return { folder, kept, own, start, address, mesh: { network: 'transfer', seeds: [address] } }
 }
 
-test('the transfer example moves a file both ways, and keeps nothing of a bad name or a broken upload', async (t) => {
+test('the transfer example uploads and downloads a file, rejects unsafe names and discards a failed upload', async (t) => {
   const { folder, kept, own, start, mesh } = await example(t)
   const bytes = randomBytes(3_000_001)
   writeFileSync(join(folder, 'größe 1.bin'), bytes)
@@ -51,7 +51,7 @@ test('the transfer example moves a file both ways, and keeps nothing of a bad na
   t.true(readFileSync(join(kept, 'größe 1.bin')).equals(bytes))
 })
 
-test('the transfer example keeps nothing of a download that was cut', async (t) => {
+test('the transfer example leaves no partial file after a failed download', async (t) => {
   const { own, start, address, mesh } = await example(t)
   const store = await startNode(t, { ...mesh, name: 'store', bind: address })
   store.handle('get', async function* () {

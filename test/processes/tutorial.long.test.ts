@@ -66,7 +66,7 @@ async function openDashboard(t: ExecutionContext, reader: Reader, workers: reado
   t.deepEqual(listed.sort(), [...workers].sort())
 }
 
-test('a reader gets from the tarball to an encrypted farm on two machines', async (t) => {
+test('every step of the tutorial works, from installing the tarball to a secure mesh on two machines', async (t) => {
   const obstacle = Namespaces.obstacle()
   if (obstacle !== undefined && skip(t, obstacle)) return
   t.timeout(DEADLINE_MS)

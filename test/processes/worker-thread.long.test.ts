@@ -13,7 +13,7 @@ const ENDS = {
 }
 
 for (const [how, end] of Object.entries(ENDS)) {
-  test(`a worker that ${how} ends alone`, async (t) => {
+  test(`the main thread survives when a worker thread with a node ${how}`, async (t) => {
     const peers = JSON.stringify(await peersOf(['alpha', 'bravo']))
     const worker = `
       import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
@@ -29,7 +29,7 @@ for (const [how, end] of Object.entries(ENDS)) {
   })
 }
 
-test('a worker that ends while large bodies are on their way ends alone', async (t) => {
+test('the main thread survives when a worker thread exits during transfers of large bodies', async (t) => {
   const peers = JSON.stringify(await peersOf(['alpha', 'bravo']))
   const worker = `
     import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
@@ -53,7 +53,7 @@ test('a worker that ends while large bodies are on their way ends alone', async 
   t.is(out, 'the program goes on\n')
 })
 
-test('a worker with direct sockets can be terminated', async (t) => {
+test('worker.terminate() is safe for a worker thread whose node uses direct sockets', async (t) => {
   const peers = JSON.stringify(await peersOf(['alpha', 'bravo']))
   const worker = `
     import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
@@ -67,7 +67,7 @@ test('a worker with direct sockets can be terminated', async (t) => {
   t.is(out, 'the program goes on\n')
 })
 
-test('a node in a thread of Nitro 2 or 3 takes direct sockets, and elsewhere the log names that option', async (t) => {
+test('a node defaults to direct sockets in a Nitro thread, and logs a terminate() hint in other worker threads', async (t) => {
   const worker = `
     import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
       const { parentPort, workerData } = require('node:worker_threads')
