@@ -28,7 +28,7 @@ const FAULTS: readonly (readonly [string, readonly string[], RegExp])[] = [
   ['invite without a name', ['invite'], /^Missing argument: NAME/],
   ['invite with two names', ['invite', 'alpha', 'bravo'], /^Unexpected argument "bravo"/],
   ['authority without --network', ['authority'], /^Missing required argument: network/],
-  ['an option of another subcommand', ['invite', 'alpha', '--before', '2030-01-01'], /^Unknown argument: before/],
+  ['an option of another action', ['invite', 'alpha', '--before', '2030-01-01'], /^Unknown argument: before/],
   ['--allow for a node', ['invite', 'alpha', '--allow', 'x'], /^--allow is for clients/],
   ['an --until in the past', ['invite', 'alpha', '--until', '2020-01-01'], /^The time of --until is over/],
   [
