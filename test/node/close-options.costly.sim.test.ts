@@ -37,7 +37,7 @@ async function scene(t, kind = 'node') {
   return { sim, a, party, publish, abortAfter, log: [] }
 }
 
-test('E6: the handler of a verb awaits close() in the background, and its reply arrives', async (t) => {
+test('E6: a handler can await close({ background: true }), and its reply still arrives', async (t) => {
   const { sim, a, party, log } = await scene(t)
   party.handle('retire', async () => {
     await party.close(BACKGROUND)
@@ -56,7 +56,7 @@ test('E6: the handler of a verb awaits close() in the background, and its reply 
 for (const kind of ['node', 'client']) {
   for (const [where, options] of Object.entries({ subscription: {}, group: { group: 'g' } })) {
     for (const reader of ['handler', 'loop']) {
-      test(`E6: the ${reader} of a ${where} closes its ${kind} in the background, and goes on`, async (t) => {
+      test(`E6: the ${reader} of a ${where} can await a background close() of its ${kind}, and finishes its work`, async (t) => {
         const { sim, party, publish, log } = await scene(t, kind)
         const handle = async (value) => {
           await party.close(BACKGROUND)
@@ -79,7 +79,7 @@ for (const kind of ['node', 'client']) {
     }
   }
 
-  test(`E6: a signal ends the drain of a ${kind}, and the rest is a gap and an error`, async (t) => {
+  test(`E6: aborting close() of a ${kind} fails pending calls with CLOSED, and reports unread messages as a gap`, async (t) => {
     const { sim, a, party, publish, abortAfter, log } = await scene(t, kind)
     a.handle('hang', never)
     await sim.settle(party.subscribe('x', never, { onGap: (gap) => log.push(gap) }))
@@ -90,7 +90,7 @@ for (const kind of ['node', 'client']) {
     t.like(log[0], { reason: 'closed', first: 2, last: 3 })
   })
 
-  test(`E6: a signal ends the wait of a ${kind} for its lock and for its group's handler`, async (t) => {
+  test(`E6: aborting close() of a ${kind} stops the wait for its lock callback and its group handler`, async (t) => {
     const { sim, party, publish, abortAfter, log } = await scene(t, kind)
     await sim.settle(party.subscribe('x', never, { group: 'g' }))
     await sim.settle(sim.node('c').subscribe('x', (value) => log.push(value), { group: 'g' }))
@@ -109,7 +109,7 @@ for (const kind of ['node', 'client']) {
     t.deepEqual(log.sort(), [1, 2])
   })
 
-  test(`E6: close() of a ${kind} refuses wrong options, and does not begin`, async (t) => {
+  test(`E6: close() of a ${kind} rejects invalid options with INVALID_ARGUMENT, and does not start closing`, async (t) => {
     const { sim, a, party } = await scene(t, kind)
     const code = 'INVALID_ARGUMENT'
     await t.throwsAsync(party.close({ background: 'yes' }), {
@@ -124,7 +124,7 @@ for (const kind of ['node', 'client']) {
 }
 
 for (const when of ['before', 'during']) {
-  test(`E6: a signal that aborts ${when} close() cuts off handlers, and the node says goodbye`, async (t) => {
+  test(`E6: a signal that aborts ${when} close() cuts off handlers, and peers still see the node as left`, async (t) => {
     const { sim, a, party } = await scene(t)
     party.handle('hang', (_, { signal }) => once(signal, 'abort'))
     const call = a.call('hang', 0, { to: 'b', deadline: 60_000 }).catch((error) => error)
@@ -142,7 +142,7 @@ for (const when of ['before', 'during']) {
   })
 }
 
-test('E6: a signal ends the last deliveries, and retained values without an heir are reported', async (t) => {
+test('E6: aborting close() ends the last deliveries, and logs retained values that have no other replica', async (t) => {
   const { sim, a, party, abortAfter } = await scene(t)
   await sim.settle(a.subscribe('x', () => {}))
   await sim.settle(party.publish('value', 1, { retain: true }))
@@ -154,7 +154,7 @@ test('E6: a signal ends the last deliveries, and retained values without an heir
   for (const name of ['a', 'c']) sim.resume(name)
 })
 
-test('E6: a signal ends the handover of a group', async (t) => {
+test("E6: aborting close() stops the wait for the handover of a group's backlog", async (t) => {
   const { sim, party, publish, abortAfter } = await scene(t)
   party.keepFor('x', { group: 'g' })
   await sim.run(1000)
@@ -166,7 +166,7 @@ test('E6: a signal ends the handover of a group', async (t) => {
   sim.resume('c')
 })
 
-test('E6: when all members of a group abort at once, a warning counts the backlog', async (t) => {
+test('E6: when all workers of a group abort close() together, a warning gives the size of the cut-off backlog', async (t) => {
   const { sim, publish } = await scene(t)
   for (const name of ['b', 'c']) await sim.settle(sim.node(name).subscribe('x', never, { group: 'g' }))
   await sim.run(1000)
@@ -177,7 +177,7 @@ test('E6: when all members of a group abort at once, a warning counts the backlo
   t.regex(sim.trace.join(), /Messages of groups that still waited for their handover .* cut off: 5/)
 })
 
-test('E6: a signal ends the wait for the receipt of the last reply', async (t) => {
+test('E6: aborting close() stops the wait for the acknowledgment of the last reply', async (t) => {
   const { sim, a, party, abortAfter } = await scene(t)
   party.handle('work', () => sim.sleep(STEP_MS / 4))
   a.call('work', 0, { to: 'b' }).catch(() => {})
@@ -187,7 +187,7 @@ test('E6: a signal ends the wait for the receipt of the last reply', async (t) =
   sim.resume('a')
 })
 
-test('E6: a signal that never aborts changes nothing, and keeps no listener', async (t) => {
+test('E6: close() with a signal that never aborts drains normally, and removes its abort listener', async (t) => {
   const { sim, a, party } = await scene(t)
   party.handle('work', () => sim.sleep(STEP_MS).then(() => 'done'))
   const call = a.call('work', 0, { to: 'b' })

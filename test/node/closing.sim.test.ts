@@ -5,7 +5,7 @@
 import test from 'ava'
 import { farm } from '../support/farm.ts'
 
-test('E1, E2, E3: accepted work goes on and can call and publish, while new work goes elsewhere', async (t) => {
+test('E1, E2, E3: during close(), running handlers can still call and publish, and new calls go elsewhere', async (t) => {
   const { sim, web, call } = await farm(t, ['a', 'b'], async (ms, { name, node, context, work }) => {
     await work(ms)
     if (ms > 0) await node.publish('done', [await context.call('save'), await context.call('own')])
@@ -27,7 +27,7 @@ test('E1, E2, E3: accepted work goes on and can call and publish, while new work
   t.deepEqual([await long, got], ['a', [['saved', 'own']]])
 })
 
-test('E1: a node waits for its tasks after their signal, and for its own calls', async (t) => {
+test("E1: close() waits for the node's aborted tasks to finish, and for its outgoing calls", async (t) => {
   const { sim, web, calls } = await farm(t, ['a'], (_, { work }) => work(3000), { concurrency: 1 })
   let isSaved = false
   web.run('report', async (signal) => {
@@ -41,7 +41,7 @@ test('E1: a node waits for its tasks after their signal, and for its own calls',
   t.deepEqual([isSaved, await own], [true, [undefined, undefined]])
 })
 
-test('E4: what the drain cuts off is repeated elsewhere, or is a gap, and is counted in the log', async (t) => {
+test('E4: when the drain expires, an idempotent call reruns elsewhere, messages become a gap, and both are logged', async (t) => {
   const { sim, web, call, runs } = await farm(t, ['a', 'b'], (_, { context }) =>
     runs.length > 1 ? 'done' : new Promise((_, reject) => context.signal.addEventListener('abort', reject)),
   )

@@ -21,7 +21,7 @@ function shareLoad(node: Node, load: () => number): ReadonlyMap<string, number> 
   return loads
 }
 
-test('a feature runs on simulated time', async (t) => {
+test('a feature built on every(), broadcast() and a reserved verb works in the simulator', async (t) => {
   const known: Record<string, ReadonlyMap<string, number>> = {}
   const setup = (node: Node): void => {
     known[node.name] = shareLoad(node, () => node.name.length)
@@ -37,7 +37,7 @@ test('a feature runs on simulated time', async (t) => {
   t.deepEqual([...(known.alpha ?? [])], [['bravo', 5]])
 })
 
-test('a repeated task follows simulated time, goes on when it fails, and ends when it is stopped or the node closes', async (t) => {
+test('node.every() keeps repeating a task that fails, until it is stopped or the node closes', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const alpha = sim.node('alpha')
   const runs = { good: 0, throws: 0, rejects: 0 }
@@ -66,7 +66,7 @@ test('a repeated task follows simulated time, goes on when it fails, and ends wh
   t.throws(() => alpha.every(1, 5 as never), { message: /the task must be a function; found 5/ })
 })
 
-test('a node refuses at once what it cannot tell the others, and they learn what comes later', async (t) => {
+test('oversized or invalid node metadata throws INVALID_ARGUMENT, and later valid updates still reach peers', async (t) => {
   const sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   t.teardown(() => sim.close())
   const alpha = sim.node('alpha')
@@ -91,7 +91,7 @@ test('a node refuses at once what it cannot tell the others, and they learn what
   t.is(Object.keys(concurrency).length, handles.length)
 })
 
-test('a broadcast to some peers asks only them, and says what is missing', async (t) => {
+test('broadcast() with { to: [...] } calls only those peers, and lists one that has left as missing', async (t) => {
   const { alpha, bravo, charlie, delta } = await startMesh(t, ['alpha', 'bravo', 'charlie', 'delta'])
   for (const node of [bravo, charlie, delta]) node.handle('who', () => node.name)
   const some = await alpha.broadcast('who', 1, { to: ['bravo', 'delta', 'bravo'] })
@@ -114,7 +114,7 @@ test('a broadcast to some peers asks only them, and says what is missing', async
   }
 })
 
-test('a verb of our own does not wait behind the handlers of users', async (t) => {
+test('a reserved zmqnet.* verb does not queue behind slow user handlers', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   let runs = 0
   bravo.handle('work', () => {
@@ -131,7 +131,7 @@ test('a verb of our own does not wait behind the handlers of users', async (t) =
   t.is(runs, 6)
 })
 
-test('a task that fails is in the log of its node', async (t) => {
+test('an error thrown by a node.every() task is logged as a warning', async (t) => {
   const log = new LogLines()
   const alpha = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha']), log })
   alpha.every(1, () => {
@@ -140,7 +140,7 @@ test('a task that fails is in the log of its node', async (t) => {
   t.regex(await log.first(/repeated/), /^warn a repeated task failed: Error: my task is broken/)
 })
 
-test('a feature gets its client by declaring its verbs', async (t) => {
+test("a client can call a feature's reserved verbs that have forClients, also across a failover", async (t) => {
   const rung = []
   const setup = (node) => {
     const host = hostOf(node)

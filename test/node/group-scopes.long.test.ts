@@ -19,51 +19,60 @@ async function refuses(t, client, { filter = 'orders/+', group = 'mail', cure })
   t.true(message.includes(cure), message)
 }
 
-test.serial('a client joins with the scope of the group and the right to subscribe', async (t) => {
-  const { alpha, clientWith } = await shop(t)
-  for (const [group, right] of [
-    ['mail', { subscribe: ['orders/#'] }],
-    ['bills', { allow: ['subscribe'] }],
-  ]) {
-    const client = await clientWith({ group: ['other', group], ...right })
-    const orders = await client.subscribe('orders/+', { group })
-    await alpha.publish('orders/1', group)
-    t.like((await orders.next()).value, { value: group })
-    await orders.return()
-    await client.close()
-  }
-})
+test.serial(
+  "a client can join a group if its invitation has the group's scope and permits the subscription",
+  async (t) => {
+    const { alpha, clientWith } = await shop(t)
+    for (const [group, right] of [
+      ['mail', { subscribe: ['orders/#'] }],
+      ['bills', { allow: ['subscribe'] }],
+    ]) {
+      const client = await clientWith({ group: ['other', group], ...right })
+      const orders = await client.subscribe('orders/+', { group })
+      await alpha.publish('orders/1', group)
+      t.like((await orders.next()).value, { value: group })
+      await orders.return()
+      await client.close()
+    }
+  },
+)
 
-test.serial('a refusal names the part of the invitation that is missing', async (t) => {
-  const { clientWith } = await shop(t)
-  await refuses(t, await clientWith({ subscribe: ['orders/#'] }), { cure: "--group 'mail'" })
-  await refuses(t, await clientWith({ group: ['mail'] }), { cure: "--subscribe 'orders/+'" })
-  const mailer = await clientWith({ group: ['mail'], subscribe: ['orders/+'] })
-  for (const group of ['bills', 'mai', 'mail2', 'Mail'])
-    await refuses(t, mailer, { group, cure: `--group '${group}'` })
-  for (const filter of ['#', 'orders/#', 'secret'])
-    await refuses(t, mailer, { filter, cure: `--subscribe '${filter}'` })
-})
+test.serial(
+  'NOT_ALLOWED for a group subscription names the missing --group or --subscribe scope',
+  async (t) => {
+    const { clientWith } = await shop(t)
+    await refuses(t, await clientWith({ subscribe: ['orders/#'] }), { cure: "--group 'mail'" })
+    await refuses(t, await clientWith({ group: ['mail'] }), { cure: "--subscribe 'orders/+'" })
+    const mailer = await clientWith({ group: ['mail'], subscribe: ['orders/+'] })
+    for (const group of ['bills', 'mai', 'mail2', 'Mail'])
+      await refuses(t, mailer, { group, cure: `--group '${group}'` })
+    for (const filter of ['#', 'orders/#', 'secret'])
+      await refuses(t, mailer, { filter, cure: `--subscribe '${filter}'` })
+  },
+)
 
-test.serial('a client that may do everything may join each group', async (t) => {
+test.serial("a client with allow: ['*'] can join a group without a group scope", async (t) => {
   const { clientWith } = await shop(t)
   const client = await clientWith({ allow: ['*'] })
   await t.notThrowsAsync(client.subscribe('orders/+', t.fail, { group: 'mail' }))
   await client.close()
 })
 
-test.serial('the scope of a group permits no plain subscription', async (t) => {
+test.serial('a group scope alone does not permit a subscription outside the group', async (t) => {
   const { clientWith } = await shop(t)
   const mailer = await clientWith({ group: ['mail'] })
   t.is((await errorOf(t, mailer.subscribe('orders/+'))).code, 'NOT_ALLOWED')
 })
 
-test.serial('an invitation from before groups does not let its client join', async (t) => {
-  const { alpha, clientWith } = await shop(t)
-  alpha.handle('group', () => 'a verb')
-  for (const allow of [undefined, ['subscribe'], ['subscribe', 'group'], ['subscribe', 'z*'], ['group']]) {
-    const client = await clientWith({ allow })
-    await refuses(t, client, { cure: "--group 'mail'" })
-    if (allow?.includes('group')) t.is(await client.call('group'), 'a verb')
-  }
-})
+test.serial(
+  'an invitation without a group scope gets NOT_ALLOWED for a group, even if it allows a verb named group',
+  async (t) => {
+    const { alpha, clientWith } = await shop(t)
+    alpha.handle('group', () => 'a verb')
+    for (const allow of [undefined, ['subscribe'], ['subscribe', 'group'], ['subscribe', 'z*'], ['group']]) {
+      const client = await clientWith({ allow })
+      await refuses(t, client, { cure: "--group 'mail'" })
+      if (allow?.includes('group')) t.is(await client.call('group'), 'a verb')
+    }
+  },
+)

@@ -6,7 +6,7 @@ import test from 'ava'
 import { hostOf } from '../../src/node/host.ts'
 import { simulate } from '../../src/sim/index.ts'
 
-test('the keys that a user announces neither disturb those of features, nor are disturbed', async (t) => {
+test('keys set with announce() do not collide with the node metadata of built-in features', async (t) => {
   await using sim = await simulate({ nodes: ['web', 'worker'], seed: 1 })
   const worker = sim.node('worker')
   const own = { tasks: 3, handles: 'x', concurrency: { job: 1 }, needs: ['y'], 'zmqnet.user.tasks': 4 }
@@ -26,7 +26,7 @@ test('the keys that a user announces neither disturb those of features, nor are 
   for (const view of [worker.members()[0], sim.node('web').peers()[0]]) t.like(view?.announced, own)
 })
 
-test('a reserved verb is for members, unless its feature allows clients', async (t) => {
+test("a client's call to a reserved verb fails with NOT_ALLOWED, unless the verb has forClients", async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const host = hostOf(sim.node('alpha'))
   host.handleReserved('zmqnet.inner', () => 1)
@@ -36,7 +36,7 @@ test('a reserved verb is for members, unless its feature allows clients', async 
   t.is(await sim.settle(client.call('zmqnet.outer')), 2)
 })
 
-test('any number of features take part in ready and close', async (t) => {
+test('the onReady and onClose hooks of several features all run, phase by phase', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const steps: string[] = []
   for (const name of ['a', 'b']) {
@@ -49,7 +49,7 @@ test('any number of features take part in ready and close', async (t) => {
   t.is(steps.join(), 'ready a,ready b,stop a,stop b,deliver a,deliver b,end a,end b')
 })
 
-test('onStall reports each stall of at least its minimum once, until it is ended', async (t) => {
+test('onStall reports each stall of at least the given length once, until it is unsubscribed', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const host = hostOf(sim.node('alpha'))
   const reports: number[] = []
@@ -66,7 +66,7 @@ test('onStall reports each stall of at least its minimum once, until it is ended
   t.deepEqual(await reportsOf(4000), [])
 })
 
-test('short stalls that are far apart do not add up for onStall', async (t) => {
+test('onStall does not add up separate short stalls', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const host = hostOf(sim.node('alpha'))
   host.onStall(1000, () => t.fail('no stall was so long'))
@@ -77,7 +77,7 @@ test('short stalls that are far apart do not add up for onStall', async (t) => {
   t.true(host.stalledMs(host.now) > 1000)
 })
 
-test('onStall reports a stall before the handler of a request that waited through it', async (t) => {
+test('onStall fires before the handler of a request that arrived during the stall', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   await sim.settle(sim.node('bravo').ready())
   const steps: string[] = []

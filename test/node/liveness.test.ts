@@ -51,7 +51,7 @@ async function startPair(t: ExecutionContext, tickMs = 100): Promise<Pair> {
   return { alpha, bravo, toBravo, toAlpha, log }
 }
 
-test('idle nodes stay alive and silent, and beat between one and two ticks', async (t) => {
+test('idle nodes emit no state changes, and send a heartbeat every one or two ticks', async (t) => {
   const wrapProcess = (_name, settings, world) => [settings, { ...world, ...socketsOf(t) }]
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, tickMs: 100, wrapProcess })
   await sim.run(1000)
@@ -68,7 +68,7 @@ test('idle nodes stay alive and silent, and beat between one and two ticks', asy
   t.true(sent >= ticks / 2 && sent <= 2 * ticks, `${sent} messages in ${ticks} ticks`)
 })
 
-test('a partition makes both sides suspect, then dead, and heals by itself', async (t) => {
+test('in a partition both nodes emit peer:dead, and they reconnect automatically when it heals', async (t) => {
   const { alpha, bravo, toBravo, toAlpha } = await startPair(t)
   const [ofAlpha, ofBravo] = [new EventLog(alpha), new EventLog(bravo)]
   toBravo.cut()
@@ -84,7 +84,7 @@ test('a partition makes both sides suspect, then dead, and heals by itself', asy
   t.true(alpha.peers()[0].outages.count >= 1)
 })
 
-ava('a partition is one death, one return and one outage of its length', async (t) => {
+ava('a partition causes exactly one peer:dead, one peer:alive and one recorded outage', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   await sim.run(1000)
   const events = { bravo: new EventLog(sim.node('alpha')), alpha: new EventLog(sim.node('bravo')) }
@@ -101,7 +101,7 @@ ava('a partition is one death, one return and one outage of its length', async (
   t.true(outages.longestMs >= 1000)
 })
 
-test('a network that swallows everything is noticed by silence, and heals by itself', async (t) => {
+test('a peer behind a network that silently drops traffic becomes dead or hung, and recovers automatically', async (t) => {
   const { alpha, bravo, toBravo, toAlpha } = await startPair(t)
   const events = new EventLog(alpha)
   const startedAt = performance.now()
@@ -118,7 +118,7 @@ test('a network that swallows everything is noticed by silence, and heals by its
   t.true(await until(() => alpha.peers()[0]?.state === 'alive', 'bravo is alive'))
 })
 
-test('a cut of one direction is visible as a link that is down, and kills nobody', async (t) => {
+test('a cut in one direction emits link:down, but both peers stay alive', async (t) => {
   const { alpha, bravo, toBravo } = await startPair(t, PATIENT_TICK_MS)
   const events = new EventLog(alpha)
   toBravo.cut()
@@ -153,7 +153,7 @@ function cuttable(open) {
   return cutter
 }
 
-ava('the heartbeats on its own link keep a peer alive that cannot be dialed', async (t) => {
+ava('a peer that cannot be dialed stays alive while its heartbeats still arrive', async (t) => {
   let cutter: ReturnType<typeof cuttable>
   const wrapProcess = (name, settings, world) => {
     if (name !== 'alpha') return [settings, world]
@@ -171,7 +171,7 @@ ava('the heartbeats on its own link keep a peer alive that cannot be dialed', as
   t.deepEqual(events.changes, ['link:down bravo'])
 })
 
-test('each outage is counted, and the log tells the longest and all together', async (t) => {
+test('each link outage is counted, and the log shows the longest and the total duration', async (t) => {
   const { alpha, toBravo, log } = await startPair(t, PATIENT_TICK_MS)
   for (let round = 1; round <= 3; round += 1) {
     await until(() => alpha.peers()[0]?.link === 'open', 'the link is open')
@@ -187,7 +187,7 @@ test('each outage is counted, and the log tells the longest and all together', a
   await log.first(/; bravo 3 outages, longest \S+, total \S+$/)
 })
 
-test('a restart of a link does not make anybody dead, and events tell down before up', async (t) => {
+test('a dropped connection emits link:down and then link:up, but no peer:dead', async (t) => {
   const { alpha, toBravo } = await startPair(t, PATIENT_TICK_MS)
   const events = new EventLog(alpha)
   await until(() => (alpha.peers()[0]?.openMs ?? 0) > 300, 'the link has held')

@@ -28,7 +28,7 @@ import {
 import { folderFor } from '../support/secure-mesh.ts'
 import { stopwatch } from '../support/steady-clock.ts'
 
-test('nodes that start at once find each other', async (t) => {
+test('nodes that start simultaneously connect to each other', async (t) => {
   const mesh = await startMesh(t, ['alpha', 'bravo', 'charlie', 'delta', 'echo'])
   t.deepEqual(
     mesh.charlie.peers().map((peer) => `${peer.name} ${peer.state} ${peer.link}`),
@@ -51,28 +51,31 @@ test('nodes that start one by one in any order find each other', async (t) => {
   t.pass()
 })
 
-test.serial('a node that starts three seconds later is linked both ways at once', async (t) => {
-  await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
-  sim.crash('bravo')
-  const alpha = sim.node('alpha')
-  const events = new EventLog(alpha)
-  await sim.run(3000)
-  await sim.restart('bravo')
-  const startedAt = sim.now
-  await sim.settle(Promise.all([alpha.ready(), sim.node('bravo').ready()]))
-  t.true(sim.now - startedAt < 200, `${sim.now - startedAt} ms`)
-  await sim.run(100)
-  t.deepEqual(events.changes, ['peer:dead bravo', 'peer:alive bravo', 'link:up bravo'])
-})
+test.serial(
+  'a node that starts three seconds late is connected in both directions within 200 ms',
+  async (t) => {
+    await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
+    sim.crash('bravo')
+    const alpha = sim.node('alpha')
+    const events = new EventLog(alpha)
+    await sim.run(3000)
+    await sim.restart('bravo')
+    const startedAt = sim.now
+    await sim.settle(Promise.all([alpha.ready(), sim.node('bravo').ready()]))
+    t.true(sim.now - startedAt < 200, `${sim.now - startedAt} ms`)
+    await sim.run(100)
+    t.deepEqual(events.changes, ['peer:dead bravo', 'peer:alive bravo', 'link:up bravo'])
+  },
+)
 
-test('an address that is taken is told as such', async (t) => {
+test('createNode fails with ADDRESS_IN_USE if its address is taken', async (t) => {
   const { peers } = await startMesh(t, ['alpha'])
   const error = await errorOf(t, createNode({ name: 'alpha', peers }))
   t.like(error, { code: 'ADDRESS_IN_USE', outcome: 'not-sent', safeToRetry: true })
   t.is(error.message, `Cannot start "alpha" on 127.0.0.1:${portOf(peers, 'alpha')}: the address is in use`)
 })
 
-test('an address of another machine is told as such', async (t) => {
+test('createNode fails with CONFIG if the bind address does not belong to this machine', async (t) => {
   const error = await errorOf(t, createNode({ name: 'alpha', bind: '192.0.2.1:0', insecure: true }))
   t.like(error, { code: 'CONFIG', safeToRetry: false })
   t.regex(error.message, /^Cannot start "alpha" on 192\.0\.2\.1:0: this machine does not have this address; /)
@@ -85,7 +88,7 @@ test('a node that cannot start closes its socket', async (t) => {
   await t.notThrowsAsync(startNode(t, { name: 'alpha', peers: { peers } }))
 })
 
-test('a second process with the name of a living node is refused by the others, and the first goes on', async (t) => {
+test("a second node with a running node's name gets NAME_TAKEN, and the first keeps working", async (t) => {
   const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'], { tickMs: PATIENT_TICK_MS })
   bravo.handle('who', () => 'the first bravo')
   const events = new EventLog(alpha)
@@ -106,7 +109,7 @@ test('a second process with the name of a living node is refused by the others, 
   t.true(events.count('hello:refused') >= 1)
 })
 
-test('a node shows itself and its peers', async (t) => {
+test("status() and peers() report the node's identity, its counters and the state of each peer", async (t) => {
   const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'], { network: 'mine' })
   const status = alpha.status()
   t.like(status, { name: 'alpha', network: 'mine', incarnation: alpha.incarnation })
@@ -129,7 +132,7 @@ test('a healthy mesh counts no drop, retry or reset', async (t) => {
   t.like(sim.node('alpha').status().counters, { dropped: 0, violations: 0, retries: 0, resets: 0 })
 })
 
-test('a node that listens on all interfaces gives an address that others can dial', async (t) => {
+test('a node bound to all interfaces logs and reports an address that others can dial', async (t) => {
   const network = `wide-${process.pid}`
   const open = { insecure: true, bind: '*:0', network }
   const log = new LogLines()
@@ -142,7 +145,7 @@ test('a node that listens on all interfaces gives an address that others can dia
   t.is((await client.status()).name, 'alpha')
 })
 
-test('the members are this node and its peers', async (t) => {
+test('members() returns the node itself, followed by its peers', async (t) => {
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   const [own, ...others] = alpha.members()
   const { address, incarnation } = alpha
@@ -153,7 +156,7 @@ test('the members are this node and its peers', async (t) => {
   )
 })
 
-test('a listener hears of a peer that leaves, and the log has what a listener throws', async (t) => {
+test('peer:left reaches its listeners, and an error thrown by one of them is logged', async (t) => {
   const log = new LogLines()
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers, log })
@@ -168,7 +171,7 @@ test('a listener hears of a peer that leaves, and the log has what a listener th
   t.regex(await log.first(/listener/), /^warn a listener to "peer:left" failed: Error: my listener is broken/)
 })
 
-test('counters count each message of both sides', async (t) => {
+test('status().counters counts sent and received messages on both nodes', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('x', () => 1)
   const before = { alpha: alpha.status().counters, bravo: bravo.status().counters }
@@ -182,7 +185,7 @@ test('counters count each message of both sides', async (t) => {
   t.true(after.alpha.framesSent - before.alpha.framesSent < 100)
 })
 
-test('the status line comes at the start and on each change, and a restart is told', async (t) => {
+test("a node logs a status line at startup and on each peer change, and logs a peer's restart", async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const log = new LogLines()
   await startNode(t, { name: 'alpha', peers, log, tick: PATIENT_TICK_MS })
@@ -203,7 +206,7 @@ test('the status line comes at the start and on each change, and a restart is to
   t.deepEqual(log.matching(/^(warn|error)/), [])
 })
 
-test('a logger that throws costs nobody an answer', async (t) => {
+test('a logger that throws does not break calls', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const broken = (): never => {
     throw new Error('The disk is full')
@@ -217,7 +220,7 @@ test('a logger that throws costs nobody an answer', async (t) => {
   await bravo.close()
 })
 
-test('events come in the order of a life, to each reader, and end with the node', async (t) => {
+test('events() gives each reader the peer and link events in order, and ends when the node closes', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers, tick: PATIENT_TICK_MS })
   const [first, second] = [new EventLog(alpha), new EventLog(alpha)]
@@ -240,7 +243,7 @@ test('events come in the order of a life, to each reader, and end with the node'
   t.deepEqual(links, ['link:up bravo', 'link:down bravo', 'link:up bravo'])
 })
 
-test('a reader that stops reading gets no more, and the others do', async (t) => {
+test('breaking out of one events() loop does not affect other readers', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const other = new EventLog(alpha)
@@ -257,7 +260,7 @@ test('a reader that stops reading gets no more, and the others do', async (t) =>
   t.is(seen.length, 1)
 })
 
-test('to wait for the others ends with an error that names who is missing', async (t) => {
+test('ready() fails with TIMEOUT and names the peer that is missing', async (t) => {
   const peers = await peersOf(['alpha', 'bravo', 'charlie'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   await startNode(t, { name: 'bravo', peers })
@@ -267,7 +270,7 @@ test('to wait for the others ends with an error that names who is missing', asyn
   t.regex(error.message, /^"alpha" was not ready within 100 ms: charlie is (suspect|dead) \(link down\)$/)
 })
 
-test('close waits for the handlers that run, tells the others goodbye, and refuses what is new', async (t) => {
+test('close() waits for running handlers, refuses new work, and makes peers emit peer:left', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const events = new EventLog(alpha)
   const [started, go] = [signal(), signal()]
@@ -300,7 +303,7 @@ test('close waits for the handlers that run, tells the others goodbye, and refus
   t.like(send, { code: 'NOT_SENT', outcome: 'not-sent', safeToRetry: true })
 })
 
-test.serial('the answer that a close has waited for arrives, every time', async (t) => {
+test.serial('the reply of a handler that finishes during close() always reaches the caller', async (t) => {
   for (let round = 0; round < 20; round += 1) {
     const peers = await peersOf(['alpha', 'bravo'])
     const [alpha, bravo] = [
@@ -327,32 +330,35 @@ test.serial('the answer that a close has waited for arrives, every time', async 
   }
 })
 
-test.serial('close gives up at the end of its budget, and aborts the handlers that still run', async (t) => {
-  const peers = await peersOf(['alpha', 'bravo'])
-  const log = new LogLines()
-  const alpha = await startNode(t, { name: 'alpha', peers })
-  const bravo = await startNode(t, { name: 'bravo', peers, log })
-  const [started, reason] = [signal(), signal<string>()]
-  bravo.handle('never', (_body, context) => {
-    context.signal.addEventListener('abort', () => reason.resolve(context.signal.reason.code))
-    started.resolve()
-    return new Promise(() => {})
-  })
-  const running = errorOf(t, alpha.call('never', 1, { to: 'bravo', timeout: 60_000, retries: 0 }))
-  await started.promise
-  const startedAt = performance.now()
-  const elapsedMs = stopwatch()
-  await bravo.close({ drain: 150 })
-  const tookMs = performance.now() - startedAt
-  t.true(tookMs >= 145 && elapsedMs() < 600, `${tookMs} ms`)
-  t.is(await reason.promise, 'CLOSED')
-  t.like(await running, { code: 'PEER_DOWN', outcome: 'unknown' })
-  t.deepEqual(log.matching(/^warn/), [
-    'warn Handlers that still ran after 150 ms and were cut off: 1; give close() a longer "drain"',
-  ])
-})
+test.serial(
+  'close() aborts the handlers that still run when drain expires, and logs a warning',
+  async (t) => {
+    const peers = await peersOf(['alpha', 'bravo'])
+    const log = new LogLines()
+    const alpha = await startNode(t, { name: 'alpha', peers })
+    const bravo = await startNode(t, { name: 'bravo', peers, log })
+    const [started, reason] = [signal(), signal<string>()]
+    bravo.handle('never', (_body, context) => {
+      context.signal.addEventListener('abort', () => reason.resolve(context.signal.reason.code))
+      started.resolve()
+      return new Promise(() => {})
+    })
+    const running = errorOf(t, alpha.call('never', 1, { to: 'bravo', timeout: 60_000, retries: 0 }))
+    await started.promise
+    const startedAt = performance.now()
+    const elapsedMs = stopwatch()
+    await bravo.close({ drain: 150 })
+    const tookMs = performance.now() - startedAt
+    t.true(tookMs >= 145 && elapsedMs() < 600, `${tookMs} ms`)
+    t.is(await reason.promise, 'CLOSED')
+    t.like(await running, { code: 'PEER_DOWN', outcome: 'unknown' })
+    t.deepEqual(log.matching(/^warn/), [
+      'warn Handlers that still ran after 150 ms and were cut off: 1; give close() a longer "drain"',
+    ])
+  },
+)
 
-test.serial('close with nothing to wait for is quick, also when a peer is not there', async (t) => {
+test.serial('close() without pending work is fast, even if a peer is unreachable', async (t) => {
   const peers = await peersOf(['alpha', 'bravo', 'charlie'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const bravo = await startNode(t, { name: 'bravo', peers })
@@ -363,7 +369,7 @@ test.serial('close with nothing to wait for is quick, also when a peer is not th
   t.true(elapsedMs() < 500, `${elapsedMs()} ms`)
 })
 
-test('what is pending when a node closes settles with an honest outcome', async (t) => {
+test('close() fails pending operations with CLOSED, and the outcome unknown or not-sent as appropriate', async (t) => {
   const peers = await peersOf(['alpha', 'bravo', 'charlie'])
   // With such ticks, whoever is not there is not dead before the end.
   const alpha = await startNode(t, { name: 'alpha', peers, tick: PATIENT_TICK_MS })
@@ -390,7 +396,7 @@ test('what is pending when a node closes settles with an honest outcome', async 
   t.deepEqual(await alpha.events().next(), { done: true, value: undefined })
 })
 
-test('a node that is closed twice, or waited for when it is closed, answers', async (t) => {
+test('close() can be called repeatedly, and ready() then fails with CLOSED', async (t) => {
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   await Promise.all([alpha.close(), alpha.close({ drain: 5 })])
   await alpha.close()
@@ -398,7 +404,7 @@ test('a node that is closed twice, or waited for when it is closed, answers', as
   t.is(alpha.status().name, 'alpha')
 })
 
-test('`await using` closes a node and a client', async (t) => {
+test('await using closes a node and frees its address', async (t) => {
   const peers = await peersOf(['alpha'])
   let events: EventLog
   {
@@ -410,7 +416,7 @@ test('`await using` closes a node and a client', async (t) => {
   await startNode(t, { name: 'alpha', peers })
 })
 
-test('every fault of the options is told at once', async (t) => {
+test('createNode reports all invalid options in one CONFIG error', async (t) => {
   const peers = await peersOf(['alpha'])
   const bad = { name: 'al pha', peers, bind: 'nowhere', tick: -1, statusEvery: 5 }
   const error = await t.throwsAsync(createNode(bad), { instanceOf: ZmqnetError, code: 'CONFIG' })
@@ -419,7 +425,7 @@ test('every fault of the options is told at once', async (t) => {
   }
 })
 
-test('a seed that is not there or belongs to another network is in the log, once, and the other node is not bothered', async (t) => {
+test("a seed that is down or in another network causes one warning, and none at the other network's node", async (t) => {
   const [blueLog, greenLog] = [new LogLines(), new LogLines()]
   const blue = await startNode(t, { name: 'alpha', network: 'blue', bind: '127.0.0.1:0', log: blueLog })
   const [unused = ''] = (await peersOf(['x'])).peers.map(({ address }) => address)

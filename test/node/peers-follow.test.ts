@@ -27,7 +27,7 @@ async function meshFile(t: Parameters<typeof startNode>[0], names: readonly stri
   return { path, write }
 }
 
-test('a new line adds a peer, and a deleted line removes it, while all nodes run', async (t) => {
+test('running nodes add a peer that is added to the peers file, and drop a removed one once it has left', async (t) => {
   const { path, write } = await meshFile(t, ['alpha', 'bravo', 'charlie'])
   write('alpha', 'bravo')
   const alpha = await startNode(t, { name: 'alpha', peers: path })
@@ -60,7 +60,7 @@ test('a new line adds a peer, and a deleted line removes it, while all nodes run
   await alpha.ready(HANGS_MS)
 })
 
-test('a peer that left and came back in the same process runs new requests, and does not repeat old replies', async (t) => {
+test('a peer that left and rejoined in the same process runs new requests instead of replaying old replies', async (t) => {
   const { path, write } = await meshFile(t, ['alpha', 'bravo'])
   write('alpha')
   const alpha = await startNode(t, { name: 'alpha', peers: path })
@@ -75,7 +75,7 @@ test('a peer that left and came back in the same process runs new requests, and 
   }
 })
 
-test('a file with a fault changes nothing, and the log says what is wrong', async (t) => {
+test('an invalid peers file emits peers:invalid, logs an error, and leaves the peers unchanged', async (t) => {
   const { path, write } = await meshFile(t, ['alpha', 'bravo'])
   write('alpha', 'bravo')
   const log = new LogLines()
@@ -87,7 +87,7 @@ test('a file with a fault changes nothing, and the log says what is wrong', asyn
   t.is(log.matching(/^error .*cannot be used/).length, 1)
 })
 
-test('reload applies the file at once, and throws when it is wrong', async (t) => {
+test('reload() applies the peers file immediately, and throws CONFIG if it is invalid', async (t) => {
   const { path, write } = await meshFile(t, ['alpha', 'bravo'])
   write('alpha')
   const alpha = await startNode(t, { name: 'alpha', peers: path, watch: false })
@@ -101,7 +101,7 @@ test('reload applies the file at once, and throws when it is wrong', async (t) =
   t.throws(() => bravo.reload(), { code: 'CONFIG', message: /its list is not from a file/ })
 })
 
-test.serial('a thousand peers that are added and removed leave nothing behind', async (t) => {
+test.serial('adding and removing 1000 peers leaks no file descriptors', async (t) => {
   if (skipsWithout(t, '/proc')) return
   const [port] = await freePorts(1)
   const own = { name: 'alpha', address: `tcp://${local(port)}` }
@@ -127,7 +127,7 @@ test.serial('a thousand peers that are added and removed leave nothing behind', 
   await until(() => openFiles() <= before + 5, 'the descriptors of all of them are free')
 })
 
-test('a node says that its own new address needs a restart', async (t) => {
+test("reload() warns that a change of the node's own address needs a restart", async (t) => {
   const [first, second] = await freePorts(2)
   const path = join(temporaryFolder(t), 'peers.json')
   const write = (port: number | undefined): void =>

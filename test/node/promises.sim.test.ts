@@ -39,7 +39,7 @@ async function promisesOf(sim, work: () => Promise<unknown>[]): Promise<number> 
   return count - promises.length
 }
 
-test.serial('a request of a client makes one promise', async (t) => {
+test.serial('client.call() allocates only one promise per call', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   sim.node('alpha').handle('echo', (body) => body)
   const client = await sim.client('alpha')
@@ -51,7 +51,7 @@ test.serial('a request of a client makes one promise', async (t) => {
   t.true(made < COUNT + REST, `${made} promises for ${COUNT} requests`)
 })
 
-test.serial('a request and a one-way message of a node make one promise each', async (t) => {
+test.serial('node.call() and node.send() allocate only one promise each', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const alpha = sim.node('alpha')
   sim.node('bravo').handle('echo', (body) => body)

@@ -46,24 +46,27 @@ async function first(items) {
   for await (const item of await items) return item
 }
 
-test.serial('T5: a client publishes only inside its scopes, and a refusal holds nothing back', async (t) => {
-  const { bravo, till } = await shop(t)
-  await bravo.publish('shop/8/open', true, { retain: true })
-  const all = await bravo.subscribe('#')
-  const headers = { topic: 'shop/7/a', 'zmqnet.client': 'boss', 'zmqnet.will': 'x' }
-  const outside = ['shop/8/a', 'shop/70', 'shop', 'Shop/7', '/shop/7', 'prices/tea', 'shop/+/a', '#']
-  const refused = outside.map((topic) =>
-    refuses(t, till.publish(topic, 1, { headers }), `--publish '${topic}'`),
-  )
-  await Promise.all([...refused, till.publish('shop/7/größe/😀', 1, { retain: true })])
-  await refuses(t, till.publish('$SYS/a', 1), 'reserved')
-  await refuses(t, till.publish('shop/8/open', undefined, { retain: true }))
-  t.is((await errorOf(t, till.publish('shop/7/#', 1))).code, 'INVALID_ARGUMENT')
-  t.is((await first(all)).topic, 'shop/7/größe/😀')
-  t.is(await bravo.retained('shop/8/open'), true)
-})
+test.serial(
+  "T5: a client's publish outside its scopes fails with NOT_ALLOWED, and does not block permitted ones",
+  async (t) => {
+    const { bravo, till } = await shop(t)
+    await bravo.publish('shop/8/open', true, { retain: true })
+    const all = await bravo.subscribe('#')
+    const headers = { topic: 'shop/7/a', 'zmqnet.client': 'boss', 'zmqnet.will': 'x' }
+    const outside = ['shop/8/a', 'shop/70', 'shop', 'Shop/7', '/shop/7', 'prices/tea', 'shop/+/a', '#']
+    const refused = outside.map((topic) =>
+      refuses(t, till.publish(topic, 1, { headers }), `--publish '${topic}'`),
+    )
+    await Promise.all([...refused, till.publish('shop/7/größe/😀', 1, { retain: true })])
+    await refuses(t, till.publish('$SYS/a', 1), 'reserved')
+    await refuses(t, till.publish('shop/8/open', undefined, { retain: true }))
+    t.is((await errorOf(t, till.publish('shop/7/#', 1))).code, 'INVALID_ARGUMENT')
+    t.is((await first(all)).topic, 'shop/7/größe/😀')
+    t.is(await bravo.retained('shop/8/open'), true)
+  },
+)
 
-test.serial('T5: a client asks for the subscribers only of topics that it may publish on', async (t) => {
+test.serial('T5: a client may check for subscribers only on topics that it may publish to', async (t) => {
   const { alpha, till, clientWith } = await shop(t)
   for (const filter of ['shop/+/open', 'prices/#']) await alpha.subscribe(filter)
   const ask = (client, topic) => client.call(verbs.SUBSCRIBED_VERB, topic, PATIENT)
@@ -75,86 +78,98 @@ test.serial('T5: a client asks for the subscribers only of topics that it may pu
   t.true(await ask(await clientWith({ allow: ['publish'] }), 'shop/8/open'))
 })
 
-test.serial('T5: subscriptions, history and retained values lie wholly inside a scope', async (t) => {
-  const { bravo, till, clientWith } = await shop(t)
-  for (const topic of ['secret', 'prices/tea']) await bravo.publish(topic, topic, { retain: true })
-  for (const options of [{ history: 1 }, { retained: true }]) {
-    t.is((await first(till.subscribe('prices/+', options))).value, 'prices/tea')
-    for (const filter of ['#', '+/tea', 'news/#', 'news/a/b', 'news', 'shop/7/#', 'secret'])
-      await refuses(t, till.subscribe(filter, options), `--subscribe '${filter}'`)
-  }
-  await refuses(t, till.subscribe('$share/g/prices/#'), 'reserved')
-  t.is(await till.retained('prices/tea'), 'prices/tea')
-  await refuses(t, till.retained('secret'), "--subscribe 'secret'")
-  const sensor = await clientWith({ publish: ['#'] })
-  await refuses(t, sensor.subscribe('secret'), "--subscribe 'secret'")
-  await refuses(t, sensor.subscribe('secret', { retained: true }), 'with --subscribe')
-})
+test.serial(
+  'T5: a client may subscribe, or read history and retained values, only within a --subscribe scope',
+  async (t) => {
+    const { bravo, till, clientWith } = await shop(t)
+    for (const topic of ['secret', 'prices/tea']) await bravo.publish(topic, topic, { retain: true })
+    for (const options of [{ history: 1 }, { retained: true }]) {
+      t.is((await first(till.subscribe('prices/+', options))).value, 'prices/tea')
+      for (const filter of ['#', '+/tea', 'news/#', 'news/a/b', 'news', 'shop/7/#', 'secret'])
+        await refuses(t, till.subscribe(filter, options), `--subscribe '${filter}'`)
+    }
+    await refuses(t, till.subscribe('$share/g/prices/#'), 'reserved')
+    t.is(await till.retained('prices/tea'), 'prices/tea')
+    await refuses(t, till.retained('secret'), "--subscribe 'secret'")
+    const sensor = await clientWith({ publish: ['#'] })
+    await refuses(t, sensor.subscribe('secret'), "--subscribe 'secret'")
+    await refuses(t, sensor.subscribe('secret', { retained: true }), 'with --subscribe')
+  },
+)
 
-test.serial('T5: the id of a permitted subscription opens no other filter', async (t) => {
-  const { bravo, till } = await shop(t)
-  for (const topic of ['secret', 'prices/tea']) await bravo.publish(topic, 1)
-  const poll = (filter, next) =>
-    till.call(verbs.SUBSCRIBE_VERB, ClientSubscribe.encode({ id: 1, filter, history: 1, next }), PATIENT)
-  const { next } = (await poll('prices/#', 0)).result
-  for (const step of [next, 0, 'busy', 'end']) await refuses(t, poll('#', step))
-  t.like((await poll('news/a', next)).result.items, [{ about: { topic: 'prices/tea' } }])
-  await poll('prices/#', 'end')
-  await refuses(t, poll('#', next))
-})
+test.serial(
+  "T5: a client cannot bypass its scopes by reusing a permitted subscription's id with another filter",
+  async (t) => {
+    const { bravo, till } = await shop(t)
+    for (const topic of ['secret', 'prices/tea']) await bravo.publish(topic, 1)
+    const poll = (filter, next) =>
+      till.call(verbs.SUBSCRIBE_VERB, ClientSubscribe.encode({ id: 1, filter, history: 1, next }), PATIENT)
+    const { next } = (await poll('prices/#', 0)).result
+    for (const step of [next, 0, 'busy', 'end']) await refuses(t, poll('#', step))
+    t.like((await poll('news/a', next)).result.items, [{ about: { topic: 'prices/tea' } }])
+    await poll('prices/#', 'end')
+    await refuses(t, poll('#', next))
+  },
+)
 
-test.serial('P7: keys, lists and watches lie wholly inside a scope', async (t) => {
-  const { bravo, till } = await shop(t)
-  const { store } = till
-  for (const key of ['a', 'flags', 'flags/x', 'flags0', 'tills/70', 'z']) await bravo.store.put(key, 1)
-  const keys = async (...args) => (await store.list(...args)).entries.map(({ key }) => key)
-  await store.put('tills/7/😀', 1)
-  await store.update('tills/7/😀', (count) => count + 1)
-  t.deepEqual([(await store.get('tills/7/😀')).value, (await store.get('flags/x')).value], [2, 1])
-  t.deepEqual(await keys('tills/7/'), ['tills/7/😀'])
-  t.deepEqual(
-    [await keys('flags/', { after: '0' }), await keys('flags/', { after: 'flags0' })],
-    [['flags/x'], []],
-  )
-  t.like((await first(store.watch('flags/'))).changes, [{ key: 'flags/x' }])
-  t.deepEqual(await store.increment('tills/7/😀'), { value: 3 })
-  t.true(await store.touch('tills/7/😀', { ttl: 3_600_000 }))
-  await store.delete('tills/7/😀')
-  for (const key of ['flags', 'tills/70', 'z'])
-    for (const request of [() => store.get(key), () => store.list(key), () => first(store.watch(key))])
-      await refuses(t, request(), `--read '${key}'`)
-  await refuses(t, store.list(), '"store.read" in --allow')
-  await refuses(t, first(store.watch('')), '"store.read" in --allow')
-  for (const key of ['flags/x', 'tills/70']) {
-    await refuses(t, store.put(key, 2), `--write '${key}'`)
-    await refuses(t, store.delete(key), `--write '${key}'`)
-    await refuses(t, store.increment(key), `--write '${key}'`)
-    await refuses(t, store.touch(key, { ttl: 1 }), `--write '${key}'`)
-    await refuses(
-      t,
-      store.update(key, () => 2),
+test.serial(
+  'P7: a client may read, list, watch and write store keys only within its --read and --write scopes',
+  async (t) => {
+    const { bravo, till } = await shop(t)
+    const { store } = till
+    for (const key of ['a', 'flags', 'flags/x', 'flags0', 'tills/70', 'z']) await bravo.store.put(key, 1)
+    const keys = async (...args) => (await store.list(...args)).entries.map(({ key }) => key)
+    await store.put('tills/7/😀', 1)
+    await store.update('tills/7/😀', (count) => count + 1)
+    t.deepEqual([(await store.get('tills/7/😀')).value, (await store.get('flags/x')).value], [2, 1])
+    t.deepEqual(await keys('tills/7/'), ['tills/7/😀'])
+    t.deepEqual(
+      [await keys('flags/', { after: '0' }), await keys('flags/', { after: 'flags0' })],
+      [['flags/x'], []],
     )
-    t.is((await bravo.store.get(key)).value, 1)
-  }
-})
+    t.like((await first(store.watch('flags/'))).changes, [{ key: 'flags/x' }])
+    t.deepEqual(await store.increment('tills/7/😀'), { value: 3 })
+    t.true(await store.touch('tills/7/😀', { ttl: 3_600_000 }))
+    await store.delete('tills/7/😀')
+    for (const key of ['flags', 'tills/70', 'z'])
+      for (const request of [() => store.get(key), () => store.list(key), () => first(store.watch(key))])
+        await refuses(t, request(), `--read '${key}'`)
+    await refuses(t, store.list(), '"store.read" in --allow')
+    await refuses(t, first(store.watch('')), '"store.read" in --allow')
+    for (const key of ['flags/x', 'tills/70']) {
+      await refuses(t, store.put(key, 2), `--write '${key}'`)
+      await refuses(t, store.delete(key), `--write '${key}'`)
+      await refuses(t, store.increment(key), `--write '${key}'`)
+      await refuses(t, store.touch(key, { ttl: 1 }), `--write '${key}'`)
+      await refuses(
+        t,
+        store.update(key, () => 2),
+      )
+      t.is((await bravo.store.get(key)).value, 1)
+    }
+  },
+)
 
-test.serial('P7: one key outside refuses a whole transaction, also in a condition', async (t) => {
-  const { bravo, till, clientWith } = await shop(t)
-  const put = { 'tills/7/a': 1 }
-  await refuses(t, till.store.transaction({ if: { z: null }, put }), "--read 'z'")
-  await refuses(t, till.store.transaction({ if: { z: null } }), "--read 'z'")
-  await refuses(t, till.store.transaction({ put: { ...put, 'flags/x': 1 } }), "--write 'flags/x'")
-  await refuses(t, till.store.transaction({ put, delete: ['z'] }), "--write 'z'")
-  t.deepEqual((await bravo.store.list()).entries, [])
-  t.like(await till.store.transaction({ if: { 'flags/x': null, 'tills/7/a': null }, put }), { ok: true })
-  const reader = await clientWith({ read: ['flags/'] })
-  await refuses(t, reader.store.transaction({ if: { 'flags/x': null } }), 'with --write')
-  const auditor = await clientWith({ allow: ['store.read'], write: ['tills/7/'] })
-  t.like(await auditor.store.transaction({ if: { z: null }, put }), { ok: true })
-  await refuses(t, auditor.store.put('z', 1), "--write 'z'")
-})
+test.serial(
+  "P7: one key outside a client's scopes, even in a condition, fails the whole transaction with NOT_ALLOWED",
+  async (t) => {
+    const { bravo, till, clientWith } = await shop(t)
+    const put = { 'tills/7/a': 1 }
+    await refuses(t, till.store.transaction({ if: { z: null }, put }), "--read 'z'")
+    await refuses(t, till.store.transaction({ if: { z: null } }), "--read 'z'")
+    await refuses(t, till.store.transaction({ put: { ...put, 'flags/x': 1 } }), "--write 'flags/x'")
+    await refuses(t, till.store.transaction({ put, delete: ['z'] }), "--write 'z'")
+    t.deepEqual((await bravo.store.list()).entries, [])
+    t.like(await till.store.transaction({ if: { 'flags/x': null, 'tills/7/a': null }, put }), { ok: true })
+    const reader = await clientWith({ read: ['flags/'] })
+    await refuses(t, reader.store.transaction({ if: { 'flags/x': null } }), 'with --write')
+    const auditor = await clientWith({ allow: ['store.read'], write: ['tills/7/'] })
+    t.like(await auditor.store.transaction({ if: { z: null }, put }), { ok: true })
+    await refuses(t, auditor.store.put('z', 1), "--write 'z'")
+  },
+)
 
-test.serial('P7: each request about a lock needs a scope for each name in it', async (t) => {
+test.serial("P7: a client's lock request needs a --write scope for every lock name in it", async (t) => {
   const { bravo, till } = await shop(t)
   const { store } = till
   await store.lock('tills/7/a', (lock) => store.put('tills/7/n', 1, { lock }))
@@ -193,7 +208,7 @@ test.serial('P7: each request about a lock needs a scope for each name in it', a
   await t.throwsAsync(till.call(verbs.STORE_WRITE_VERB, ['erase', ['tills/7/']], PATIENT))
 })
 
-test.serial('P7: no scope permits status, export or import', async (t) => {
+test.serial('P7: scopes alone do not permit status(), store.export() or store.import()', async (t) => {
   const { bravo, till, clientWith } = await shop(t)
   await bravo.store.put('tills/7/a', 1)
   const lines = await listOf(bravo.store.export())
@@ -208,33 +223,41 @@ test.serial('P7: no scope permits status, export or import', async (t) => {
   await bravo.store.lock('z', async () => t.like((await watcher.store.status()).locks, [{ name: 'z' }]))
 })
 
-test.serial('scopes permit no verb, neither directly nor through a relay', async (t) => {
-  const { alpha, bravo, till } = await shop(t)
-  bravo.handle('greet', () => t.fail())
-  const all = await alpha.subscribe('#')
-  for (const options of [{}, { to: 'alpha' }, { to: 'bravo' }]) {
-    await refuses(t, till.call('greet', 1, options))
-    await refuses(t, first(till.stream('greet', 1, options)))
-  }
-  await refuses(t, till.send('greet', 1, { to: 'bravo' }))
-  const { RELAY_VERB, SINK_VERB, CAST_VERB, FORGET_VERB, REVOKE_VERB, REVOKED_VERB, SERVICES_VERB } = verbs
-  const ofMembers = ['zmqnet.store', 'zmqnet.topics.messages', 'zmqnet.topics.fetch', 'zmqnet.topics.filters']
-  const others = [RELAY_VERB, SINK_VERB, CAST_VERB, FORGET_VERB, REVOKE_VERB, REVOKED_VERB, SERVICES_VERB]
-  for (const verb of [...others, ...ofMembers, 'zmqnet.later']) await refuses(t, till.call(verb, 1))
-  const body = ClientPublish.encode({ topic: 'shop/8/a', options: {}, value: 1 })
-  for (const verb of [...verbs.SCOPED_VERBS, ...ofMembers])
-    for (const [relay, shape] of [
-      [verbs.CALL_VERB, ClientCall],
-      [verbs.SEND_VERB, ClientSend],
-    ]) {
-      const answer = await till.call(relay, shape.encode({ verb, body, options: { to: 'bravo' } }), PATIENT)
-      t.is(answer.error.code, 'NOT_ALLOWED')
+test.serial(
+  'topic and store scopes do not permit calling any verb, directly or through a relay',
+  async (t) => {
+    const { alpha, bravo, till } = await shop(t)
+    bravo.handle('greet', () => t.fail())
+    const all = await alpha.subscribe('#')
+    for (const options of [{}, { to: 'alpha' }, { to: 'bravo' }]) {
+      await refuses(t, till.call('greet', 1, options))
+      await refuses(t, first(till.stream('greet', 1, options)))
     }
-  await till.publish('shop/7/a', 1)
-  t.is((await first(all)).topic, 'shop/7/a')
-})
+    await refuses(t, till.send('greet', 1, { to: 'bravo' }))
+    const { RELAY_VERB, SINK_VERB, CAST_VERB, FORGET_VERB, REVOKE_VERB, REVOKED_VERB, SERVICES_VERB } = verbs
+    const ofMembers = [
+      'zmqnet.store',
+      'zmqnet.topics.messages',
+      'zmqnet.topics.fetch',
+      'zmqnet.topics.filters',
+    ]
+    const others = [RELAY_VERB, SINK_VERB, CAST_VERB, FORGET_VERB, REVOKE_VERB, REVOKED_VERB, SERVICES_VERB]
+    for (const verb of [...others, ...ofMembers, 'zmqnet.later']) await refuses(t, till.call(verb, 1))
+    const body = ClientPublish.encode({ topic: 'shop/8/a', options: {}, value: 1 })
+    for (const verb of [...verbs.SCOPED_VERBS, ...ofMembers])
+      for (const [relay, shape] of [
+        [verbs.CALL_VERB, ClientCall],
+        [verbs.SEND_VERB, ClientSend],
+      ]) {
+        const answer = await till.call(relay, shape.encode({ verb, body, options: { to: 'bravo' } }), PATIENT)
+        t.is(answer.error.code, 'NOT_ALLOWED')
+      }
+    await till.publish('shop/7/a', 1)
+    t.is((await first(all)).topic, 'shop/7/a')
+  },
+)
 
-test.serial('a client with a certificate of 4 KB moves on with its lock and its scopes', async (t) => {
+test.serial('a client with a 4 KB certificate keeps its lock and its scopes across a failover', async (t) => {
   const { alpha, bravo, inviteWith, authority } = await shop(t)
   const invite = inviteWith({ ...TILL, read: ['a', 'b', 'c', 'd'].map((each) => each.repeat(900)) })
   const till = await connect({ seeds: authority.seeds, invite, timeout: HANGS_MS })
@@ -253,25 +276,28 @@ test.serial('a client with a certificate of 4 KB moves on with its lock and its 
   t.is((await bravo.store.status()).lockCount, 0)
 })
 
-test.serial('P18: a key outside its scopes fails only its own operation of a burst', async (t) => {
-  const { bravo, till } = await shop(t)
-  const { store } = till
-  await bravo.store.put('secret', 1)
-  await store.put('tills/7/first', 1, { deadline: HANGS_MS })
-  const keys = ['tills/7/a', 'tills/7/b', 'secret', 'tills/7/c']
-  const codesOf = (ask) =>
-    Promise.all(
-      keys.map((key) =>
-        ask(key).then(
-          () => 'ok',
-          ({ code }) => code,
+test.serial(
+  'P18: in a burst of store operations, only the one whose key is out of scope fails with NOT_ALLOWED',
+  async (t) => {
+    const { bravo, till } = await shop(t)
+    const { store } = till
+    await bravo.store.put('secret', 1)
+    await store.put('tills/7/first', 1, { deadline: HANGS_MS })
+    const keys = ['tills/7/a', 'tills/7/b', 'secret', 'tills/7/c']
+    const codesOf = (ask) =>
+      Promise.all(
+        keys.map((key) =>
+          ask(key).then(
+            () => 'ok',
+            ({ code }) => code,
+          ),
         ),
-      ),
+      )
+    for (const ask of [(key) => store.put(key, 2), (key) => store.get(key)])
+      t.deepEqual(await codesOf(ask), ['ok', 'ok', 'NOT_ALLOWED', 'ok'])
+    t.deepEqual(
+      (await bravo.store.list()).entries.map(({ value }) => value),
+      [1, 2, 2, 2, 1],
     )
-  for (const ask of [(key) => store.put(key, 2), (key) => store.get(key)])
-    t.deepEqual(await codesOf(ask), ['ok', 'ok', 'NOT_ALLOWED', 'ok'])
-  t.deepEqual(
-    (await bravo.store.list()).entries.map(({ value }) => value),
-    [1, 2, 2, 2, 1],
-  )
-})
+  },
+)

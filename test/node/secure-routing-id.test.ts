@@ -58,20 +58,20 @@ async function afterProvenSession(t) {
   return { callers, dial, prove, proof }
 }
 
-test('J11: a new connection with the routing id of a proven session has no session', async (t) => {
+test("J11: a new connection that reuses an authenticated session's routing id is not authenticated", async (t) => {
   const { callers, dial } = await afterProvenSession(t)
   const intruder = await dial(request(2, 'who'))
   t.like(intruder.heard, [{ kind: 'say-hello' }])
   t.deepEqual(callers, ['guest'])
 })
 
-test('J11: the proof of an earlier connection with the same routing id is refused', async (t) => {
+test('J11: a handshake proof replayed from an earlier connection with the same routing id is refused', async (t) => {
   const { dial, proof } = await afterProvenSession(t)
   const intruder = await dial({ kind: 'signed-hello', ...proof })
   t.like(intruder.heard, [{ kind: 'refuse', reason: 'not-proven' }])
 })
 
-test('J11: a foreign client with a fixed routing id proves itself again, and is served', async (t) => {
+test('J11: a third-party client with a fixed routing id can reconnect, authenticate again and call', async (t) => {
   const { callers, dial, prove } = await afterProvenSession(t)
   const again = await dial({ kind: 'say-hello' })
   await prove(again)

@@ -6,7 +6,7 @@ import test from 'ava'
 import { Authority, createNode, type RevokeAnswer } from '../../src/index.ts'
 import { HANGS_MS, local, startNode, temporaryFolder, until } from '../support/mesh.ts'
 
-test('J6: members say whether they saved a revocation, and refuse its node after a restart', async (t) => {
+test('J6: members report whether they saved a revocation, and still refuse the revoked node after a restart', async (t) => {
   const folder = temporaryFolder(t)
   const [stateDir, blocked] = [join(folder, 'state'), join(folder, 'a-file')]
   writeFileSync(blocked, '')
@@ -41,7 +41,7 @@ test('J6: members say whether they saved a revocation, and refuse its node after
   t.regex(refusal, /revoked/)
 })
 
-test('a stateDir that is no path is an error', async (t) => {
+test('createNode fails with CONFIG if stateDir is empty or not a string', async (t) => {
   for (const stateDir of ['', 7 as never])
     await t.throwsAsync(createNode({ stateDir }), { code: 'CONFIG', message: /stateDir: expected the path/ })
 })

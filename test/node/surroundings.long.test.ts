@@ -8,24 +8,27 @@ import test from 'ava'
 import { connect, createNode } from '../../src/index.ts'
 import { until } from '../support/mesh.ts'
 
-test.serial('V15: no handler, listener or timer runs in the context of another request', async (t) => {
-  const user = new AsyncLocalStorage()
-  await using node = await user.run('first', () => createNode({ name: 'web', bind: '127.0.0.1:0' }))
-  const seen = []
-  const look = () => {
-    seen.push(user.getStore())
-    user.enterWith('inner')
-  }
-  node.handle('look', look)
-  node.handle('fail', () => Promise.reject(new Error('no')))
-  node.on('handler:failed', look)
-  await node.subscribe('x', () => seen.push(user.getStore()))
-  const work = () => Promise.allSettled([node.publish('x', 1), node.call('look'), node.call('fail')])
-  await Promise.all(['a', 'b'].map((name) => user.run(name, work)))
-  await until(() => seen.length === 6, 'both messages have arrived')
-  await new Promise((resolve) => node.every(1, () => resolve(look())))
-  t.deepEqual(seen, Array(7).fill(undefined))
-})
+test.serial(
+  'V15: no handler, listener or timer inherits the AsyncLocalStorage context of another request',
+  async (t) => {
+    const user = new AsyncLocalStorage()
+    await using node = await user.run('first', () => createNode({ name: 'web', bind: '127.0.0.1:0' }))
+    const seen = []
+    const look = () => {
+      seen.push(user.getStore())
+      user.enterWith('inner')
+    }
+    node.handle('look', look)
+    node.handle('fail', () => Promise.reject(new Error('no')))
+    node.on('handler:failed', look)
+    await node.subscribe('x', () => seen.push(user.getStore()))
+    const work = () => Promise.allSettled([node.publish('x', 1), node.call('look'), node.call('fail')])
+    await Promise.all(['a', 'b'].map((name) => user.run(name, work)))
+    await until(() => seen.length === 6, 'both messages have arrived')
+    await new Promise((resolve) => node.every(1, () => resolve(look())))
+    t.deepEqual(seen, Array(7).fill(undefined))
+  },
+)
 
 for (const kind of ['member', 'client']) {
   test.serial(`V15: each handler and onGap of a group has its own async context, at a ${kind}`, async (t) => {
@@ -63,7 +66,7 @@ for (const kind of ['member', 'client']) {
   })
 }
 
-test.serial('a node keeps its deadlines while the program fakes the timers', async (t) => {
+test.serial('a call still times out while the program mocks the timers', async (t) => {
   await using node = await createNode({ name: 'web', bind: '127.0.0.1:0' })
   mock.timers.enable()
   const error = await node.call('nobody', 1, { wait: 5 }).catch((error) => error)
@@ -91,16 +94,19 @@ test.serial('dials, streams and groups work while the program fakes queueMicrota
   t.deepEqual(got.sort(), [1, 2, 3])
 })
 
-test.serial('a burst that waits in the send queue for longer than an attempt is done, once', async (t) => {
-  await using worker = await createNode({ name: 'worker', bind: '127.0.0.1:0' })
-  await using web = await createNode({ name: 'web', bind: '127.0.0.1:0', seeds: [worker.address] })
-  let runs = 0
-  worker.handle('job', () => runs++)
-  await web.ready()
-  const calls = Array.from({ length: 5000 }, () =>
-    web.call('job', 1, { to: 'worker', timeout: 100, retries: 500 }),
-  )
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150)
-  await Promise.all(calls)
-  t.is(runs, 5000)
-})
+test.serial(
+  '5000 calls that wait in the send queue for longer than their timeout each run exactly once',
+  async (t) => {
+    await using worker = await createNode({ name: 'worker', bind: '127.0.0.1:0' })
+    await using web = await createNode({ name: 'web', bind: '127.0.0.1:0', seeds: [worker.address] })
+    let runs = 0
+    worker.handle('job', () => runs++)
+    await web.ready()
+    const calls = Array.from({ length: 5000 }, () =>
+      web.call('job', 1, { to: 'worker', timeout: 100, retries: 500 }),
+    )
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 150)
+    await Promise.all(calls)
+    t.is(runs, 5000)
+  },
+)

@@ -92,7 +92,7 @@ const ascending = (ids) => ids.toSorted((one, other) => one - other)
 function underFaults(title, workload, { oneIn = 8, users = ['member', 'client'], hasStore = false } = {}) {
   for (const seed of range(1, SEEDS))
     for (const role of users)
-      test.serial(`J10: ${title} (${role}, seed ${seed})`, async (t) => {
+      test.serial(`J10: with tampered frames, ${title} (${role}, seed ${seed})`, async (t) => {
         t.timeout(4 * HANGS_MS)
         const mesh = await tamperedMesh(
           t,
@@ -216,7 +216,7 @@ underFaults(
 
 for (const sockets of ['libzmq', 'direct'])
   for (const fault of FAULTS) {
-    const title = `J10: "${fault}" counts as a violation, and costs only a new connection`
+    const title = `J10: the frame fault "${fault}" counts as a violation, and the call survives`
 
     test.serial(`${title} (in a request, ${sockets})`, async (t) => {
       const { saboteur, log, worker, member } = await tamperedMesh(t, {}, sockets)

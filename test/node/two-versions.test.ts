@@ -4,7 +4,7 @@ import test from 'ava'
 import { local, startNode } from '../support/mesh.ts'
 import { framesOf, hello, RawDealer, request } from '../support/raw-socket.ts'
 
-test('B7, B16, B22: a node serves a client of a later version, and skips what it does not know', async (t) => {
+test('B7, B16, B22: a node serves a client of a later version, and ignores unknown fields and message kinds', async (t) => {
   const node = await startNode(t, { name: 'alpha', bind: local(0) })
   node.handle('greet', (_, { from }) => `hello ${from}`)
   const client = new RawDealer(t, node.address)

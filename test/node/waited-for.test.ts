@@ -9,7 +9,7 @@ import { createNode } from '../../src/index.ts'
 import { EventLog, local, peersOf, portOf, until } from '../support/mesh.ts'
 import { framesOf, hello } from '../support/raw-socket.ts'
 
-test('who reads events as soon as a node is there misses nobody who had waited for it', async (t) => {
+test('events() read right after createNode has peer:alive for every peer that was already dialing', async (t) => {
   const others = Array.from({ length: 24 }, (_, index) => `peer-${index + 1}`)
   const peers = await peersOf(['alpha', ...others])
   for (const name of others) {

@@ -3,7 +3,7 @@
 import test from 'ava'
 import { coalesce } from '../../../src/node/async/coalesce.ts'
 
-test('coalesce makes one run of many requests, and another for a request during the run', (t) => {
+test('coalesce merges many requests into one run, and schedules another for a request during the run', (t) => {
   const scheduled: (() => void)[] = []
   let runs = 0
   const request = coalesce(

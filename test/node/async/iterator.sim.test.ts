@@ -7,7 +7,7 @@ import { farm } from '../../support/farm.ts'
 
 const DONE = { done: true, value: undefined }
 
-test('a generator runs only as far as next() asks, and its error comes once, in its place', async (t) => {
+test('abortable runs its generator lazily, and throws its error once, after the earlier items', async (t) => {
   let made = 0
   const items = abortable(async function* () {
     while (made < 3) yield ++made
@@ -25,7 +25,7 @@ test('a generator runs only as far as next() asks, and its error comes once, in 
   ])
 })
 
-test('return, throw and disposal of an iterator clean up like those of a generator', async (t) => {
+test("return(), throw() and asyncDispose on an abortable iterator run the generator's finally block", async (t) => {
   const ways = [
     async (items) => t.deepEqual(await items.return(7), { done: true, value: 7 }),
     (items) => t.throwsAsync(items.throw(new Error('mine')), { message: 'mine' }),
@@ -47,7 +47,7 @@ test('return, throw and disposal of an iterator clean up like those of a generat
   }
 })
 
-test('return() ends the waits of every kind of loop at once, and cancels its work', async (t) => {
+test('return() immediately ends pending next() calls of each public async iterator, and cancels its work', async (t) => {
   for (const isClient of [false, true]) {
     let aborted = 0
     const wait = (_, { context }) =>
@@ -75,7 +75,7 @@ test('return() ends the waits of every kind of loop at once, and cancels its wor
   }
 })
 
-test('a subscription answers several next() in order', async (t) => {
+test('a subscription resolves concurrent next() calls in order', async (t) => {
   const { sim, web } = await farm(t, [], () => {})
   const rows = await sim.settle(web.subscribe('rows'))
   const ahead = [rows.next(), rows.next(), rows.next()]
@@ -87,7 +87,7 @@ test('a subscription answers several next() in order', async (t) => {
   )
 })
 
-test('a subscription that fails while nobody waits gives its message, and then its error once', async (t) => {
+test('a failed MessageIterator yields its buffered message, and then throws its error once', async (t) => {
   const messages = new MessageIterator(() => {})
   void messages.handle(1, {})
   messages.fail(new Error('refused'))

@@ -12,7 +12,7 @@ function listenersOf(target: AbortSignal): number {
   return getEventListeners(target, 'abort').length
 }
 
-test('the reason of a signal that aborted before is the cause of the error', async (t) => {
+test('with an already aborted signal, call, send and broadcast fail with ABORTED and its reason as the cause', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const reason = new Error('too late')
@@ -28,7 +28,7 @@ test('the reason of a signal that aborted before is the cause of the error', asy
   }
 })
 
-test('a client tells who gives up from a node that refuses connections', async (t) => {
+test("a client's call to a node that refuses connections fails with ABORTED when its signal aborts", async (t) => {
   const { peers } = await peersOf(['alpha'])
   const client = await connect({ seeds: peers.map(({ address }) => address ?? '') })
   t.teardown(() => client.close())
@@ -43,7 +43,7 @@ test('a client tells who gives up from a node that refuses connections', async (
   t.is(error.cause, reason)
 })
 
-test('many operations share one listener, and the reason is the cause of each error', async (t) => {
+test('operations with the same signal share one abort listener, and each error has the reason as its cause', async (t) => {
   const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle(
     'wait',
@@ -76,7 +76,7 @@ test('many operations share one listener, and the reason is the cause of each er
   t.is(listenersOf(click.signal), 0)
 })
 
-test('an operation that ends takes its listener off the signal when it was the last one', async (t) => {
+test('the abort listener is removed from a signal when the last operation that uses it ends', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const go = signal()
   bravo.handle('wait', () => go.promise)
@@ -92,7 +92,7 @@ test('an operation that ends takes its listener off the signal when it was the l
   t.is(listenersOf(options.signal), 0)
 })
 
-test('what a handler asks through its context adds one listener to each signal, and takes it off', async (t) => {
+test("calls through a handler's context add one abort listener to each signal, and remove it afterwards", async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const [go, own] = [signal(), new AbortController()]
   bravo.handle('wait', () => go.promise)

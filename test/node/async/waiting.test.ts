@@ -26,7 +26,7 @@ function manualTimers() {
   return { pending, after }
 }
 
-test('until makes no pause for a condition that holds, even without time', async (t) => {
+test('until with withinMs: 0 checks its condition without pausing', async (t) => {
   const clock = instantClock()
   t.true(await until(clock, () => true, { withinMs: 0 }))
   t.false(await until(clock, () => false, { withinMs: 0 }))
@@ -39,7 +39,7 @@ test('until resolves with true at the first check at which the condition holds',
   t.is(clock.now, 30)
 })
 
-test('until checks a last time at its timeout', async (t) => {
+test('until checks its condition one last time at the timeout', async (t) => {
   for (const [holdsAt, result] of [
     [20, true],
     [21, false],
@@ -50,7 +50,7 @@ test('until checks a last time at its timeout', async (t) => {
   }
 })
 
-test('a signal ends the pause of until, and the condition is not checked again', async (t) => {
+test('aborting the signal makes until resolve with false, without checking the condition again', async (t) => {
   const stop = new AbortController()
   let checks = 0
   const limits = { withinMs: Number.POSITIVE_INFINITY, everyMs: 3_600_000, signal: stop.signal }
@@ -82,6 +82,6 @@ test('withTimeout resolves with undefined at its timeout, and handles a later re
   fail(new Error('too late'))
 })
 
-test('the timers of the process fire at once for a timeout that has passed', async (t) => {
+test('withTimeout with real timers and a negative timeout resolves with undefined', async (t) => {
   t.is(await withTimeout(REAL_TIME, new Promise(() => {}), -5), undefined)
 })

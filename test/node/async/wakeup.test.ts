@@ -16,7 +16,7 @@ function timersByHand() {
   return { tasks, after, pass }
 }
 
-test('wake() ends all waits that have begun, and is not stored for a later one', async (t) => {
+test('Wakeup.wake() resolves all pending waits, and has no effect on a later wait', async (t) => {
   const wakeup = new Wakeup()
   const woken: string[] = []
   const first = ['a', 'b'].map((name) => wakeup.wait().then(() => woken.push(name)))
@@ -42,7 +42,7 @@ test('the timeout of one wait leaves the others waiting, and wake() cancels thei
   t.deepEqual([timers.tasks.size, wakeup.isAwaited], [0, false])
 })
 
-test('a signal ends a wait of a Wakeup, also when it has aborted before, and nothing is left', async (t) => {
+test('Wakeup.waitAtMost returns false when its signal aborts, and leaves no timer or listener behind', async (t) => {
   const [wakeup, timers, stop] = [new Wakeup(), timersByHand(), new AbortController()]
   const woken = wakeup.waitAtMost(timers, 10, stop.signal)
   wakeup.wake()

@@ -18,7 +18,7 @@ function sparesOf() {
   return { driver, lend, end }
 }
 
-test('a confirmed copy serves one later body of a similar size, for the same verb and peer', (t) => {
+test('BufferPool reuses a confirmed buffer for one later body of similar size, for the same verb and peer', (t) => {
   const { lend, end } = sparesOf()
   const memory = end(lend())
   const others = [lend(MIB + 1), lend(MIB / 2), lend(MIB, 'other'), lend(MIB, 'store', 'charlie')]
@@ -28,7 +28,7 @@ test('a confirmed copy serves one later body of a similar size, for the same ver
   t.false(lend().bytes.buffer === memory)
 })
 
-test('a copy that any try may still send is never used again', (t) => {
+test('BufferPool never reuses a buffer that some attempt may still send', (t) => {
   for (const other of [{ unconfirmedSends: 1 }, { phase: 'waiting' }]) {
     const { lend, end } = sparesOf()
     const memory = end(lend(), [CONFIRMED, { ...CONFIRMED, ...other }])
@@ -36,7 +36,7 @@ test('a copy that any try may still send is never used again', (t) => {
   }
 })
 
-test('spare buffers have a limit, and go when no call has used them', (t) => {
+test('BufferPool keeps at most MAX_SPARE_BYTES of spare buffers, and frees them when they stay unused', (t) => {
   const { driver, lend, end } = sparesOf()
   const lendMany = () => Array.from({ length: 20 }, () => lend())
   const first = lendMany().map((loan) => end(loan))

@@ -25,24 +25,27 @@ async function start(t, invite, clientInvite) {
   return startClient(t, 'alpha', { seeds: [await program.line()], invite: clientInvite })
 }
 
-test.serial('a forbidden request is refused without being decoded, and an echo is not decoded', async (t) => {
-  const authority = Authority.create('farm')
-  const rights = { client: true, allow: ['keep'], publish: ['own'] }
-  const client = await start(t, authority.invite('alpha').line, authority.invite('sensor', rights).line)
-  const huge = Array(2_000_000).fill({})
-  for (const attempt of [
-    () => client.call('native', huge, PATIENT),
-    () => client.send('native', huge, { to: 'bravo', timeout: PATIENT.deadline }),
-    () => client.stream('native', huge, PATIENT)[Symbol.asyncIterator]().next(),
-    () => client.publish('other', huge),
-  ])
-    await t.throwsAsync(attempt, { code: 'NOT_ALLOWED' })
-  for (const verb of ['call', 'skip', 'members', 'frames', 'store.write', 'jobs.client', 'group'])
-    await t.throwsAsync(client.call(`zmqnet.${verb}`, huge, PATIENT), { code: 'INVALID_BODY' }, verb)
-  t.is((await client.call('zmqnet.echo', huge, PATIENT)).length, huge.length)
-  t.is(await client.call('keep', huge.slice(0, 100_000), PATIENT), 100_000)
-  await t.notThrowsAsync(client.publish('own', huge.slice(0, 100_000)))
-})
+test.serial(
+  'a node with a small heap refuses huge forbidden requests, and echoes huge bodies, without decoding them',
+  async (t) => {
+    const authority = Authority.create('farm')
+    const rights = { client: true, allow: ['keep'], publish: ['own'] }
+    const client = await start(t, authority.invite('alpha').line, authority.invite('sensor', rights).line)
+    const huge = Array(2_000_000).fill({})
+    for (const attempt of [
+      () => client.call('native', huge, PATIENT),
+      () => client.send('native', huge, { to: 'bravo', timeout: PATIENT.deadline }),
+      () => client.stream('native', huge, PATIENT)[Symbol.asyncIterator]().next(),
+      () => client.publish('other', huge),
+    ])
+      await t.throwsAsync(attempt, { code: 'NOT_ALLOWED' })
+    for (const verb of ['call', 'skip', 'members', 'frames', 'store.write', 'jobs.client', 'group'])
+      await t.throwsAsync(client.call(`zmqnet.${verb}`, huge, PATIENT), { code: 'INVALID_BODY' }, verb)
+    t.is((await client.call('zmqnet.echo', huge, PATIENT)).length, huge.length)
+    t.is(await client.call('keep', huge.slice(0, 100_000), PATIENT), 100_000)
+    await t.notThrowsAsync(client.publish('own', huge.slice(0, 100_000)))
+  },
+)
 
 test.serial('a small Buffer that a program keeps does not pin the read buffer of libzmq', async (t) => {
   const client = await start(t)

@@ -32,7 +32,7 @@ function missingOf(result: BroadcastResult): string[] {
   return result.missing.map((each) => `${each.peer} ${each.reason}`).sort()
 }
 
-test('a broadcast asks every other member once and gives their replies', async (t) => {
+test('broadcast() calls every other member once and returns their replies', async (t) => {
   const mesh = await startMesh(t, names)
   for (const name of names)
     mesh[name].handle('who', (_body, { from, kind }) => `${name} to ${from} by ${kind}`)
@@ -46,7 +46,7 @@ test('a broadcast asks every other member once and gives their replies', async (
 })
 
 test.serial(
-  'a peer without the handler, one that fails and one that is too slow are missing, each for its reason',
+  'broadcast() lists peers with no handler, a failing handler or a timeout as missing, with the reason',
   async (t) => {
     await using sim = await simulate({ nodes: names, seed: 1 })
     sim.node('charlie').handle('who', () => {
@@ -65,7 +65,7 @@ test.serial(
   },
 )
 
-test('a peer that was not reached is missing as not sent', async (t) => {
+test('broadcast() lists an unreachable peer as missing with the reason not-sent', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers, tick: PATIENT_TICK_MS })
   const result = await alpha.broadcast('who', 1, { timeout: 150 })
@@ -73,7 +73,7 @@ test('a peer that was not reached is missing as not sent', async (t) => {
   t.like(result, { ok: false, expected: 1, acked: [] })
 })
 
-test.serial('a dead peer costs its line in the result and no time', async (t) => {
+test.serial('broadcast() lists a dead peer as missing without waiting for it', async (t) => {
   const peers = await peersOf(['alpha', 'bravo', 'charlie'])
   const [alpha, bravo] = [
     await startNode(t, { name: 'alpha', peers }),
@@ -91,7 +91,7 @@ test.serial('a dead peer costs its line in the result and no time', async (t) =>
   t.true(elapsedMs() < 500, `${result.ms} ms`)
 })
 
-test('a peer that left is not expected', async (t) => {
+test('broadcast() does not expect a reply from a peer that has left', async (t) => {
   const mesh = await startMesh(t, names)
   for (const name of names) mesh[name].handle('who', () => name)
   const events = new EventLog(mesh.alpha)
@@ -100,27 +100,30 @@ test('a peer that left is not expected', async (t) => {
   t.like(await mesh.alpha.broadcast('who', 1, PATIENT), { ok: true, expected: 2, missing: [] })
 })
 
-test.serial('the rule says when it is enough: a majority or a number', async (t) => {
-  await using sim = await simulate({ nodes: names, seed: 1 })
-  await sim.run(1000)
-  sim.node('bravo').handle('who', () => 'bravo')
-  sim.node('charlie').handle('who', () => 'charlie')
-  sim.node('delta').handle('who', () => new Promise(() => {}))
-  const cast = (options) => sim.settle(sim.node('alpha').broadcast('who', 1, options))
-  const majority = await cast({ until: 'majority' })
-  t.deepEqual([ackedOf(majority), missingOf(majority)], [['bravo', 'charlie'], ['delta not-awaited']])
-  t.like(majority, { ok: true, expected: 3 })
-  const one = await cast({ until: 1 })
-  t.like(one, { ok: true, expected: 3 })
-  t.is(one.acked.length, 1)
-  t.true(majority.ms + one.ms < 100)
-  const three = await cast({ until: 3, timeout: 500 })
-  t.false(three.ok)
-  t.deepEqual([ackedOf(three), missingOf(three)], [['bravo', 'charlie'], ['delta timeout']])
-  t.like(await cast({ until: 4, timeout: 150 }), { ok: false, expected: 3 })
-})
+test.serial(
+  'the option until lets a broadcast resolve after a majority or a given number of replies',
+  async (t) => {
+    await using sim = await simulate({ nodes: names, seed: 1 })
+    await sim.run(1000)
+    sim.node('bravo').handle('who', () => 'bravo')
+    sim.node('charlie').handle('who', () => 'charlie')
+    sim.node('delta').handle('who', () => new Promise(() => {}))
+    const cast = (options) => sim.settle(sim.node('alpha').broadcast('who', 1, options))
+    const majority = await cast({ until: 'majority' })
+    t.deepEqual([ackedOf(majority), missingOf(majority)], [['bravo', 'charlie'], ['delta not-awaited']])
+    t.like(majority, { ok: true, expected: 3 })
+    const one = await cast({ until: 1 })
+    t.like(one, { ok: true, expected: 3 })
+    t.is(one.acked.length, 1)
+    t.true(majority.ms + one.ms < 100)
+    const three = await cast({ until: 3, timeout: 500 })
+    t.false(three.ok)
+    t.deepEqual([ackedOf(three), missingOf(three)], [['bravo', 'charlie'], ['delta timeout']])
+    t.like(await cast({ until: 4, timeout: 150 }), { ok: false, expected: 3 })
+  },
+)
 
-test.serial('retries go to the missing only', async (t) => {
+test.serial('a broadcast retries only the peers that have not replied', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo', 'charlie'], seed: 1 })
   await sim.run(1000)
   const attempts: string[] = []
@@ -139,7 +142,7 @@ test.serial('retries go to the missing only', async (t) => {
 })
 
 test.serial(
-  'a handler that is too slow for the first attempt runs once and is counted by a later one',
+  'a broadcast handler that outlasts the first attempt runs once, and a retry collects its reply',
   async (t) => {
     await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
     await sim.run(1000)
@@ -154,7 +157,7 @@ test.serial(
   },
 )
 
-test('broadcasts of two nodes do not block each other, although each asks the other', async (t) => {
+test('concurrent broadcasts of two nodes to each other do not deadlock', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   const [atAlpha, atBravo] = [signal(), signal()]
   // Each handler answers only when the other broadcast has arrived as well.
@@ -184,7 +187,7 @@ test('a slow broadcast does not hold up a fast one', async (t) => {
   t.true((await slow).ok)
 })
 
-test('a hundred broadcasts at once from each of four nodes are all answered by all', async (t) => {
+test('100 concurrent broadcasts from each of four nodes get replies from all peers', async (t) => {
   const mesh = await startMesh(t, names)
   for (const name of names) mesh[name].handle('echo', (body) => ({ name, body }))
   const casts = names.flatMap((name) =>
@@ -196,7 +199,7 @@ test('a hundred broadcasts at once from each of four nodes are all answered by a
   t.true((await Promise.all(casts)).every(Boolean))
 })
 
-test('an aborted broadcast rejects here and aborts its handlers there', async (t) => {
+test('an aborted broadcast rejects with ABORTED and aborts the signals of the remote handlers', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const [started, aborted] = [signal(), signal<string>()]
   bravo.handle('wait', (_body, context) => {
@@ -213,7 +216,7 @@ test('an aborted broadcast rejects here and aborts its handlers there', async (t
   t.is(await aborted.promise, 'ABORTED')
 })
 
-test('the abort of a request reaches the broadcast that its handler makes, down to the last handler', async (t) => {
+test('aborting a call also aborts the handlers of a broadcast that its handler started', async (t) => {
   const { alpha, bravo, charlie } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   const [started, aborted] = [signal(), signal<string>()]
   charlie.handle('wait', (_body, context) => {
@@ -230,7 +233,7 @@ test('the abort of a request reaches the broadcast that its handler makes, down 
   t.is(await aborted.promise, 'ABORTED')
 })
 
-test('a node that is alone in its list broadcasts to nobody, at once', async (t) => {
+test('a broadcast from a node without peers succeeds immediately with no replies', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   t.deepEqual(await alpha.broadcast('who'), { ok: true, expected: 0, acked: [], missing: [], ms: 0 })
 })

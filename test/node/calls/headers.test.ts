@@ -4,7 +4,7 @@ import test from 'ava'
 import type { Handler, MessageHeaders } from '../../../src/index.ts'
 import { errorOf, startClient, startMesh } from '../../support/mesh.ts'
 
-test('the handler finds the headers of every operation in its context', async (t) => {
+test("the headers of call, broadcast, send and client.message arrive in the handler's context", async (t) => {
   const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
   const seen: [string, MessageHeaders][] = []
   const note: Handler = (_, { kind, headers }) => {
@@ -25,14 +25,14 @@ test('the handler finds the headers of every operation in its context', async (t
   ])
 })
 
-test('without headers, a handler finds an empty object that nobody can change', async (t) => {
+test('context.headers is a frozen empty object if the call has no headers', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('look', (_, { headers }) => [Object.keys(headers).length, Object.isFrozen(headers)])
   t.deepEqual(await alpha.call('look', 1, { to: 'bravo' }), [0, true])
   t.deepEqual(await alpha.call('look', 1, { to: 'bravo', headers: {} }), [0, true])
 })
 
-test('headers that cannot travel are refused before anything is sent', async (t) => {
+test('invalid or oversized headers make a call fail with INVALID_ARGUMENT', async (t) => {
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   for (const [headers, message] of [
     [{ a: 5 }, 'Cannot call "x" on "bravo": the header "a" is not a string'],

@@ -30,7 +30,7 @@ function fewestFrames(sent: readonly SentFrames[]): number {
 }
 
 for (const kind of ['at once', 'later'] as const) {
-  test(`1000 requests of one turn leave in a few frames, and so do replies given ${kind}`, async (t) => {
+  test(`1000 requests from one event loop turn are batched into few frames, as are replies given ${kind}`, async (t) => {
     const mesh = new CountedMesh()
     const [alpha, bravo] = await mesh.start('alpha', 'bravo')
     if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -55,7 +55,7 @@ for (const kind of ['at once', 'later'] as const) {
   })
 }
 
-test('1000 one-way messages of one turn leave in a few frames, with one receipt for each frame', async (t) => {
+test('1000 sends from one event loop turn are batched into few frames, with one ack per frame', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, bravo] = await mesh.start('alpha', 'bravo')
   if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -70,7 +70,7 @@ test('1000 one-way messages of one turn leave in a few frames, with one receipt 
   t.is(carrying(sent, 'bravo', 'ack').length, sends.length)
 })
 
-test('the first 48 requests of a turn leave before its end when the other end has nothing to do, and only then', async (t) => {
+test('the first 48 requests of an event loop turn are flushed early, but only if none is unanswered', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, bravo] = await mesh.start('alpha', 'bravo')
   if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -106,7 +106,7 @@ test('the first 48 requests of a turn leave before its end when the other end ha
   await Promise.all(afterIdling)
 })
 
-test('while a send is pending, what is asked in the turns meanwhile leaves with the next frame', async (t) => {
+test('requests made while a socket write is pending are batched into the next frame', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, bravo] = await mesh.start('alpha', 'bravo')
   if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -123,7 +123,7 @@ test('while a send is pending, what is asked in the turns meanwhile leaves with 
   t.deepEqual(counts, [10, 20])
 })
 
-test('10,000 requests set one alarm for each turn at most, whatever their number', async (t) => {
+test('10,000 requests with different deadlines set at most one timer per event loop turn or frame', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, bravo] = await mesh.start('alpha', 'bravo')
   if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -145,7 +145,7 @@ test('10,000 requests set one alarm for each turn at most, whatever their number
   t.true(turns + frames < 60, `${turns} turns with ${frames} frames`)
 })
 
-test('what comes in and is answered in its own turn asks for no other turn', async (t) => {
+test('a request that is answered synchronously schedules no extra event loop turn at the receiver', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, bravo] = await mesh.start('alpha', 'bravo')
   if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -160,7 +160,7 @@ test('what comes in and is answered in its own turn asks for no other turn', asy
   t.is((mesh.turnEnds.get('alpha') ?? 0) - (before.get('alpha') ?? 0), 100)
 })
 
-test.serial('10,000 alarms that are set later and later are one timer', async (t) => {
+test.serial('10,000 setAlarm() calls with increasing times create only one Node.js timer', async (t) => {
   let timers = 0
   const { clock } = await realWorld()
   t.teardown(() => clock.setAlarm(Number.POSITIVE_INFINITY, () => {}))
@@ -216,7 +216,7 @@ test.serial('a small body is copied once into its batch, and the batch once as a
   t.true(otherBytes <= allBytes, `${otherBytes} bytes were copied for ${allBytes} bytes of frames`)
 })
 
-test('a large body has a frame of its own: a copy for a call or send, and the buffer of a reply', async (t) => {
+test('a large body gets its own frame, copied for a call or send, and not copied for a reply', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, bravo] = await mesh.start('alpha', 'bravo')
   if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -240,7 +240,7 @@ test('a large body has a frame of its own: a copy for a call or send, and the bu
   )
 })
 
-test('the first 48 requests also leave early after one frame has answered many', async (t) => {
+test('the first 48 requests are also flushed early after one frame has answered many earlier requests', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, bravo] = await mesh.start('alpha', 'bravo')
   if (alpha === undefined || bravo === undefined) return t.fail('not started')
@@ -257,7 +257,7 @@ test('the first 48 requests also leave early after one frame has answered many',
   t.is(carrying(mesh.takeSent(), 'alpha', 'request')[0]?.messages.length, 48)
 })
 
-test('frames that arrive from several peers do not split the requests that one turn collects', async (t) => {
+test('frames arriving from several peers do not split the batch of requests of one event loop turn', async (t) => {
   const mesh = new CountedMesh()
   const [alpha, target, ...others] = await mesh.start('alpha', 'target', 'bravo', 'charlie')
   if (alpha === undefined || target === undefined) return t.fail('not started')

@@ -45,7 +45,7 @@ async function startApart(t: ExecutionContext): Promise<{ alpha: Node; bravo: No
   return { alpha, bravo, proxy }
 }
 
-test.serial('K5: a body of 64 MiB travels both ways in a request', async (t) => {
+test.serial('K5: a 64 MiB body arrives intact as a request and as a reply', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('same', (body) => body)
   const body = bodyOf(LIMIT)
@@ -54,7 +54,7 @@ test.serial('K5: a body of 64 MiB travels both ways in a request', async (t) => 
   t.is(alpha.status().counters.violations + bravo.status().counters.violations, 0)
 })
 
-test.serial('K5: a large body travels in a one-way message and to all in a broadcast', async (t) => {
+test.serial('K5: a large body arrives intact through send() and broadcast()', async (t) => {
   const { alpha, bravo, charlie } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   const body = bodyOf(5 * MIB + 3)
   const heard: string[] = []
@@ -74,7 +74,7 @@ test.serial('K5: a large body travels in a one-way message and to all in a broad
   await nothingLeft(alpha, bravo, charlie)
 })
 
-test.serial('K5: values travel as values, and a client sends and gets them like a node', async (t) => {
+test.serial('K5: a client sends and receives a large structured value unchanged', async (t) => {
   const { bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('same', (body) => body)
   const client = await startClient(t, 'bravo', { peers })
@@ -82,51 +82,57 @@ test.serial('K5: values travel as values, and a client sends and gets them like 
   t.deepEqual(await client.call('same', value, { timeout: 10_000 }), value)
 })
 
-test.serial('progress is told in both directions, up to the whole, and may throw', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  bravo.handle('same', (body) => body)
-  const seen: Progress[] = []
-  const onProgress = (progress: Progress): void => {
-    seen.push(progress)
-    throw new Error('a bad listener')
-  }
-  const body = bodyOf(4 * MIB)
-  t.is((await alpha.call('same', body, { to: 'bravo', onProgress })).length, 4 * MIB)
-  for (const direction of ['out', 'in'] as const) {
-    const parts = seen.filter((progress) => progress.direction === direction)
-    const bytes = parts.map((progress) => progress.bytes)
-    t.true(parts.length > 2, direction)
-    t.true(parts.every(({ totalBytes }) => totalBytes === 4 * MIB))
-    t.deepEqual(
-      bytes,
-      bytes.toSorted((one, other) => one - other),
-    )
-    t.is(bytes.at(-1), 4 * MIB)
-  }
-  seen.length = 0
-  await alpha.send('same', body, { to: 'bravo', onProgress })
-  t.is(seen.at(-1)?.bytes, 4 * MIB)
-  seen.length = 0
-  await alpha.call('same', bodyOf(1000), { to: 'bravo', onProgress })
-  t.deepEqual(seen, [], 'small bodies make no progress')
-})
+test.serial(
+  'onProgress reports both directions up to the total size, and the call succeeds even if it throws',
+  async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    bravo.handle('same', (body) => body)
+    const seen: Progress[] = []
+    const onProgress = (progress: Progress): void => {
+      seen.push(progress)
+      throw new Error('a bad listener')
+    }
+    const body = bodyOf(4 * MIB)
+    t.is((await alpha.call('same', body, { to: 'bravo', onProgress })).length, 4 * MIB)
+    for (const direction of ['out', 'in'] as const) {
+      const parts = seen.filter((progress) => progress.direction === direction)
+      const bytes = parts.map((progress) => progress.bytes)
+      t.true(parts.length > 2, direction)
+      t.true(parts.every(({ totalBytes }) => totalBytes === 4 * MIB))
+      t.deepEqual(
+        bytes,
+        bytes.toSorted((one, other) => one - other),
+      )
+      t.is(bytes.at(-1), 4 * MIB)
+    }
+    seen.length = 0
+    await alpha.send('same', body, { to: 'bravo', onProgress })
+    t.is(seen.at(-1)?.bytes, 4 * MIB)
+    seen.length = 0
+    await alpha.call('same', bodyOf(1000), { to: 'bravo', onProgress })
+    t.deepEqual(seen, [], 'small bodies make no progress')
+  },
+)
 
-test.serial('K17: a request that is aborted on its way is withdrawn, and nothing runs', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  let runs = 0
-  bravo.handle('count', () => {
-    runs += 1
-  })
-  const abort = new AbortController()
-  const options = { signal: abort.signal, onProgress: () => abort.abort() }
-  const error = await errorOf(t, alpha.call('count', bodyOf(LIMIT), { ...options, to: 'bravo' }))
-  t.like(error, { code: 'ABORTED', outcome: 'not-sent', safeToRetry: true })
-  await nothingLeft(alpha, bravo)
-  await alpha.call('count', bodyOf(MIB), { to: 'bravo' })
-  t.is(runs, 1)
-})
+test.serial(
+  'K17: a call aborted during its upload fails as not-sent, and its handler does not run',
+  async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    let runs = 0
+    bravo.handle('count', () => {
+      runs += 1
+    })
+    const abort = new AbortController()
+    const options = { signal: abort.signal, onProgress: () => abort.abort() }
+    const error = await errorOf(t, alpha.call('count', bodyOf(LIMIT), { ...options, to: 'bravo' }))
+    t.like(error, { code: 'ABORTED', outcome: 'not-sent', safeToRetry: true })
+    await nothingLeft(alpha, bravo)
+    await alpha.call('count', bodyOf(MIB), { to: 'bravo' })
+    t.is(runs, 1)
+  },
+)
 
-test.serial('a receiver that closes in the middle leaves an outcome that is safe to retry', async (t) => {
+test.serial('a call whose receiver closes during the upload fails with safeToRetry: true', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('count', () => 1)
   let closing: Promise<void> | undefined
@@ -141,28 +147,31 @@ test.serial('a receiver that closes in the middle leaves an outcome that is safe
   await nothingLeft(alpha)
 })
 
-test.serial('K17: a cut in the middle sends the body again when the link is back', async (t) => {
-  const { alpha, bravo, proxy } = await startApart(t)
-  let runs = 0
-  bravo.handle('length', (body) => {
-    runs += 1
-    return body.length
-  })
-  let isCut = false
-  const onProgress = (): void => {
-    if (isCut) return
-    isCut = true
-    proxy.cut()
-    proxy.mend()
-  }
-  const options = { timeout: 2000, retries: 5, deadline: 15_000, onProgress }
-  t.is(await alpha.call('length', bodyOf(16 * MIB), { ...options, to: 'bravo' }), 16 * MIB)
-  t.true(isCut)
-  t.is(runs, 1)
-  await nothingLeft(alpha)
-})
+test.serial(
+  'K17: a large body is resent after a disconnect during its upload, and the handler runs once',
+  async (t) => {
+    const { alpha, bravo, proxy } = await startApart(t)
+    let runs = 0
+    bravo.handle('length', (body) => {
+      runs += 1
+      return body.length
+    })
+    let isCut = false
+    const onProgress = (): void => {
+      if (isCut) return
+      isCut = true
+      proxy.cut()
+      proxy.mend()
+    }
+    const options = { timeout: 2000, retries: 5, deadline: 15_000, onProgress }
+    t.is(await alpha.call('length', bodyOf(16 * MIB), { ...options, to: 'bravo' }), 16 * MIB)
+    t.true(isCut)
+    t.is(runs, 1)
+    await nothingLeft(alpha)
+  },
+)
 
-test.serial('K17: a sender that is killed in the middle leaves nothing behind', async (t) => {
+test.serial('K17: the receiver frees a transfer whose sender disconnects during the upload', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const bravo = await startNode(t, { name: 'bravo', peers })
   const dealer = new RawDealer(t, bravo.address)
@@ -182,40 +191,46 @@ test.serial('K17: a sender that is killed in the middle leaves nothing behind', 
   t.is(bravo.status().counters.violations, 0)
 })
 
-test.serial('K15: a stranger that offers and never sends costs a bounded number', async (t) => {
-  const peers = await peersOf(['alpha', 'bravo'])
-  const bravo = await startNode(t, { name: 'bravo', peers })
-  const dealer = new RawDealer(t, bravo.address)
-  await dealer.say(hello({ capabilities: 1 }))
-  await dealer.first('welcome')
-  for (let transfer = 1; transfer <= 100; transfer += 1) {
-    const head = {
-      ...request(transfer, 'zmqnet.echo'),
-      body: { type: 'raw', bytes: new Uint8Array(0) },
-    } as never
-    await dealer.say({ kind: 'offer', transfer, totalBytes: LIMIT, isRepeat: false, head })
-  }
-  const declined = (): number => dealer.heard.filter((message) => message.kind === 'decline').length
-  await until(() => declined() === 84, 'all but 16 are declined')
-  t.is(bravo.status().transfers, 16)
-  const reasons = dealer.heard.flatMap((message) => (message.kind === 'reject' ? [message.reason] : []))
-  t.deepEqual([...new Set(reasons)], ['overloaded'])
-  t.is(reasons.length, 84)
-})
+test.serial(
+  'K15: a peer that offers transfers but sends no data gets 16, and the rest are rejected as overloaded',
+  async (t) => {
+    const peers = await peersOf(['alpha', 'bravo'])
+    const bravo = await startNode(t, { name: 'bravo', peers })
+    const dealer = new RawDealer(t, bravo.address)
+    await dealer.say(hello({ capabilities: 1 }))
+    await dealer.first('welcome')
+    for (let transfer = 1; transfer <= 100; transfer += 1) {
+      const head = {
+        ...request(transfer, 'zmqnet.echo'),
+        body: { type: 'raw', bytes: new Uint8Array(0) },
+      } as never
+      await dealer.say({ kind: 'offer', transfer, totalBytes: LIMIT, isRepeat: false, head })
+    }
+    const declined = (): number => dealer.heard.filter((message) => message.kind === 'decline').length
+    await until(() => declined() === 84, 'all but 16 are declined')
+    t.is(bravo.status().transfers, 16)
+    const reasons = dealer.heard.flatMap((message) => (message.kind === 'reject' ? [message.reason] : []))
+    t.deepEqual([...new Set(reasons)], ['overloaded'])
+    t.is(reasons.length, 84)
+  },
+)
 
-test.serial('a limit of its own holds for what a node takes and for what it sends', async (t) => {
-  const peers = await peersOf(['alpha', 'bravo'])
-  const alpha = await startNode(t, { name: 'alpha', peers })
-  const bravo = await startNode(t, { name: 'bravo', peers, maxBody: 2 * MIB })
-  await alpha.ready()
-  bravo.handle('length', (body) => body.length)
-  t.is(await alpha.call('length', bodyOf(2 * MIB), { to: 'bravo' }), 2 * MIB)
-  const error = await errorOf(t, alpha.call('length', bodyOf(2 * MIB + 1), { to: 'bravo' }))
-  t.like(error, { code: 'TOO_LARGE', outcome: 'not-sent' })
-  t.regex(error.message, /the limit is 2097152$/)
-  const result = await alpha.broadcast('length', bodyOf(2 * MIB + 1))
-  t.like(result, { ok: false, missing: [{ peer: 'bravo', reason: 'refused' }] })
-  await t.throwsAsync(startNode(t, { name: 'alpha', peers, maxBody: 1000 }), {
-    message: /maxBody: expected a whole number of bytes from 1048576 to 1073741824/,
-  })
-})
+test.serial(
+  "a body above the receiver's maxBody fails with TOO_LARGE, and an out-of-range maxBody is refused",
+  async (t) => {
+    const peers = await peersOf(['alpha', 'bravo'])
+    const alpha = await startNode(t, { name: 'alpha', peers })
+    const bravo = await startNode(t, { name: 'bravo', peers, maxBody: 2 * MIB })
+    await alpha.ready()
+    bravo.handle('length', (body) => body.length)
+    t.is(await alpha.call('length', bodyOf(2 * MIB), { to: 'bravo' }), 2 * MIB)
+    const error = await errorOf(t, alpha.call('length', bodyOf(2 * MIB + 1), { to: 'bravo' }))
+    t.like(error, { code: 'TOO_LARGE', outcome: 'not-sent' })
+    t.regex(error.message, /the limit is 2097152$/)
+    const result = await alpha.broadcast('length', bodyOf(2 * MIB + 1))
+    t.like(result, { ok: false, missing: [{ peer: 'bravo', reason: 'refused' }] })
+    await t.throwsAsync(startNode(t, { name: 'alpha', peers, maxBody: 1000 }), {
+      message: /maxBody: expected a whole number of bytes from 1048576 to 1073741824/,
+    })
+  },
+)

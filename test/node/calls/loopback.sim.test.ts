@@ -6,7 +6,7 @@ import { simulate } from '../../../src/sim/index.ts'
 import { startPair } from '../../support/core-mesh.ts'
 import { bodyOf, order } from '../../support/samples.ts'
 
-test('what a node sends to itself goes through its own state machines, and not through the network', (t) => {
+test("a node's request to itself goes through its own state machines, not through the network", (t) => {
   const { alpha, mesh } = startPair()
   const { core } = alpha
   const { operations } = core.loopback ?? {}

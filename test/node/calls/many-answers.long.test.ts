@@ -18,7 +18,7 @@ async function endsOf(promises: readonly Promise<unknown>[]): Promise<Record<str
   return counts
 }
 
-test.serial('100 requests at once are all answered with 400 KB, each run once', async (t) => {
+test.serial('100 concurrent calls each run once and get their 400 KB reply', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   let runs = 0
   const body = Buffer.alloc(400_000, 7)
@@ -34,7 +34,7 @@ test.serial('100 requests at once are all answered with 400 KB, each run once', 
   t.deepEqual([counters.dropped, counters.violations, alpha.status().counters.retries], [0, 0, 0])
 })
 
-test.serial('handlers that all end in one turn lose no answer', async (t) => {
+test.serial('no reply is lost when 200 handlers return 400 KB in the same event loop turn', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const start = signal()
   let waiting = 0
@@ -51,7 +51,7 @@ test.serial('handlers that all end in one turn lose no answer', async (t) => {
 })
 
 test.serial(
-  'a thousand requests whose answers are above all bounds together are slowed down, and answered',
+  '1000 concurrent calls whose replies together exceed all queue limits succeed, and each runs once',
   async (t) => {
     const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
     let runs = 0
@@ -69,7 +69,7 @@ test.serial(
   },
 )
 
-test.serial('a node that drains sends what waits before it closes', async (t) => {
+test.serial('close() sends the queued replies during its drain', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   let runs = 0
   const closing = signal<Promise<void>>()
@@ -84,7 +84,7 @@ test.serial('a node that drains sends what waits before it closes', async (t) =>
 })
 
 test.serial(
-  'a caller that never reads has a bounded number of its requests run, and others are served',
+  'a caller that never reads its replies gets a bounded number of requests run, and others are served',
   async (t) => {
     const peers = await peersOf(['alpha', 'bravo'])
     const [alpha, bravo] = await Promise.all([

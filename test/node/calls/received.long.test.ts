@@ -22,7 +22,7 @@ const sizes = SIZES.flatMap((size) => Array<number>(size === LARGE ? 2 : 10).fil
 
 for (const sockets of ['direct', 'libzmq'] as const)
   test.serial(
-    `bodies, replies, items and topic messages survive each other's transfer: ${sockets}`,
+    `transferring the ArrayBuffer of a received message does not corrupt other messages: ${sockets}`,
     async (t) => {
       const peers = await peersOf(['alpha', 'beta'])
       const alpha = await startNode(t, { name: 'alpha', peers, sockets })
@@ -58,19 +58,22 @@ for (const sockets of ['direct', 'libzmq'] as const)
     },
   )
 
-test.serial('with direct sockets, the transfer of a received Buffer throws at no size', async (t) => {
-  const peers = await peersOf(['alpha', 'beta'])
-  const alpha = await startNode(t, { name: 'alpha', peers, sockets: 'direct' })
-  const beta = await startNode(t, { name: 'beta', peers, sockets: 'direct' })
-  const take = ({ image }) => structuredClone(image, { transfer: [image.buffer] }).length
-  const job = (size) => ({ id: Buffer.alloc(8), image: Buffer.alloc(size) })
-  beta.handle('take', (body) => job(take(body)))
-  await alpha.ready(HANGS_MS)
-  for (const size of [64, ...SIZES]) t.is(take(await alpha.call('take', job(size), { to: 'beta' })), size)
-})
+test.serial(
+  'with direct sockets, a received Buffer of any size can be transferred with structuredClone',
+  async (t) => {
+    const peers = await peersOf(['alpha', 'beta'])
+    const alpha = await startNode(t, { name: 'alpha', peers, sockets: 'direct' })
+    const beta = await startNode(t, { name: 'beta', peers, sockets: 'direct' })
+    const take = ({ image }) => structuredClone(image, { transfer: [image.buffer] }).length
+    const job = (size) => ({ id: Buffer.alloc(8), image: Buffer.alloc(size) })
+    beta.handle('take', (body) => job(take(body)))
+    await alpha.ready(HANGS_MS)
+    for (const size of [64, ...SIZES]) t.is(take(await alpha.call('take', job(size), { to: 'beta' })), size)
+  },
+)
 
 test.serial(
-  'in a call to oneself, the encoder and the Buffer of the handler survive a transfer',
+  "in a node's call to itself, an ArrayBuffer transfer detaches neither the encoder's nor the handler's buffer",
   async (t) => {
     await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
     const alpha = sim.node('alpha')
@@ -87,17 +90,20 @@ test.serial(
   },
 )
 
-test.serial('a reply of received bytes arrives whole when its handler transfers them later', async (t) => {
-  await using sim = await simulate({ nodes: ['alpha', 'beta'], seed: 1 })
-  sim.node('beta').handle('echo', (image) => {
-    queueMicrotask(() => transfer(image))
-    return image
-  })
-  t.is((await sim.settle(sim.node('alpha').call('echo', Buffer.alloc(4 * LARGE)))).length, 4 * LARGE)
-})
+test.serial(
+  'an echoed Buffer arrives intact even if the handler transfers its ArrayBuffer after returning',
+  async (t) => {
+    await using sim = await simulate({ nodes: ['alpha', 'beta'], seed: 1 })
+    sim.node('beta').handle('echo', (image) => {
+      queueMicrotask(() => transfer(image))
+      return image
+    })
+    t.is((await sim.settle(sim.node('alpha').call('echo', Buffer.alloc(4 * LARGE)))).length, 4 * LARGE)
+  },
+)
 
 test.serial(
-  'retained values, history and values of the store survive a transfer by each reader',
+  'retained values, history and store values stay intact when each reader transfers their ArrayBuffer',
   async (t) => {
     await using sim = await simulate({ nodes: ['alpha', 'beta'], seed: 1, store: true })
     const [alpha, beta] = [sim.node('alpha'), sim.node('beta')]

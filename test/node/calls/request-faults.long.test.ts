@@ -20,7 +20,7 @@ import {
 import { stopwatch } from '../../support/steady-clock.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
 
-test.serial('a request to a node that never comes is not sent, says so, and is safe to retry', async (t) => {
+test.serial('a call to a node that never starts fails with NOT_SENT and is safe to retry', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const elapsedMs = stopwatch()
@@ -31,7 +31,7 @@ test.serial('a request to a node that never comes is not sent, says so, and is s
   t.is(alpha.status().counters.retries, 0)
 })
 
-test('a node that comes during the retries answers', async (t) => {
+test('a call and a send succeed if their target node starts while they are still waiting', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const reply = alpha.call('who', 1, { to: 'bravo', timeout: 300, retries: 20 })
@@ -44,7 +44,7 @@ test('a node that comes during the retries answers', async (t) => {
   t.is((await early).outcome, 'delivered')
 })
 
-test('a node that restarts during the retries of an unsent request answers as its next run', async (t) => {
+test('an unsent call is answered by the new incarnation of a node that restarts during the retries', async (t) => {
   const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
   const events = new EventLog(alpha)
   await bravo.close()
@@ -56,7 +56,7 @@ test('a node that restarts during the retries of an unsent request answers as it
   await events.first('peer:restarted bravo')
 })
 
-test('a reply that is cut off is fetched again, and its handler does not run again', async (t) => {
+test('a reply lost in a disconnect is fetched again without running the handler twice', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const bravo = await startNode(t, { name: 'bravo', peers, advertise: proxy.address })
@@ -83,7 +83,7 @@ test('a reply that is cut off is fetched again, and its handler does not run aga
   t.is(runs, 1)
 })
 
-test('a link that swallows everything is reset, and the request is answered on the new one', async (t) => {
+test('a link that silently drops all traffic is replaced, and the call is answered on the new connection', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const bravo = await startNode(t, { name: 'bravo', peers, advertise: proxy.address })
@@ -100,7 +100,7 @@ test('a link that swallows everything is reset, and the request is answered on t
   t.is(await within(HANGS_MS, reply, 'the request'), 'bravo')
 })
 
-test('all requests in flight on a link that is lost are asked again on the next one, and run once', async (t) => {
+test('calls in flight on a lost link are resent after the reconnect, and each runs once', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const bravo = await startNode(t, { name: 'bravo', peers, advertise: proxy.address })
@@ -126,7 +126,7 @@ test('all requests in flight on a link that is lost are asked again on the next 
   t.true([...runs.values()].every((count) => count === 1))
 })
 
-test('a half-closed connection costs no request', async (t) => {
+test('a call succeeds after its TCP connection was half-closed', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const bravo = await startNode(t, { name: 'bravo', peers, advertise: proxy.address })
@@ -137,7 +137,7 @@ test('a half-closed connection costs no request', async (t) => {
   t.is(await alpha.call('who', 1, { to: 'bravo', timeout: 500, retries: 10 }), 'bravo')
 })
 
-test('a slow network makes round trips long and nothing else', async (t) => {
+test('network latency raises rttMs, but causes no peer or link event', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const bravo = await startNode(t, { name: 'bravo', peers, advertise: proxy.address })

@@ -21,17 +21,20 @@ async function simulated(t) {
   return { sim, alpha: sim.node('alpha'), bravo: sim.node('bravo'), charlie: sim.node('charlie') }
 }
 
-test.serial('a request is answered by the handler of its verb, which learns who asked and how', async (t) => {
-  const { sim, alpha, bravo } = await simulated(t)
-  bravo.handle('greet', async (body, { from, verb, kind, attempt, remainingMs }) => {
-    t.deepEqual({ from, verb, kind, attempt }, { from: 'alpha', verb: 'greet', kind: 'call', attempt: 1 })
-    t.true(remainingMs > 7500 && remainingMs <= 10_000, `${remainingMs} ms remain`)
-    return `hello ${body.name}`
-  })
-  t.is(await sim.settle(alpha.call('greet', { name: 'x' }, { to: 'bravo' })), 'hello x')
-})
+test.serial(
+  'a call runs the handler of its verb, whose context has from, verb, kind, attempt and remainingMs',
+  async (t) => {
+    const { sim, alpha, bravo } = await simulated(t)
+    bravo.handle('greet', async (body, { from, verb, kind, attempt, remainingMs }) => {
+      t.deepEqual({ from, verb, kind, attempt }, { from: 'alpha', verb: 'greet', kind: 'call', attempt: 1 })
+      t.true(remainingMs > 7500 && remainingMs <= 10_000, `${remainingMs} ms remain`)
+      return `hello ${body.name}`
+    })
+    t.is(await sim.settle(alpha.call('greet', { name: 'x' }, { to: 'bravo' })), 'hello x')
+  },
+)
 
-test.serial('every kind of body that can travel comes back as it went', async (t) => {
+test.serial('every supported body type survives a round trip unchanged', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('same', (body) => body)
   const nested = { list: [1, -1, 1.5, 2 ** 40, null, true, 'ü𝄞', ''], inner: { deep: [[[]]] }, '': 0 }
@@ -65,7 +68,7 @@ test.serial('tables of small objects arrive unchanged, as requests and as replie
 })
 
 test.serial(
-  'a body of the limit travels both ways, and one byte more is refused before it is sent',
+  'a body of exactly maxBody bytes is accepted in both directions, and one byte more fails the call',
   async (t) => {
     const peers = await peersOf(['alpha', 'bravo'])
     const [alpha, bravo] = await Promise.all([
@@ -86,23 +89,26 @@ test.serial(
   },
 )
 
-test.serial('a verb without a handler is refused at once, and one that was taken away too', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  bravo.handle('gone', () => 1)
-  t.is(await alpha.call('gone', undefined, { to: 'bravo' }), 1)
-  t.true(bravo.unhandle('gone'))
-  t.false(bravo.unhandle('gone'))
-  const elapsedMs = stopwatch()
-  for (const verb of ['gone', 'never-there']) {
-    const error = await errorOf(t, alpha.call(verb, undefined, { to: 'bravo' }))
-    t.like(error, { code: 'UNKNOWN_VERB', outcome: 'rejected', safeToRetry: true, peer: 'bravo' })
-    t.is(error.message, `Cannot call "${verb}" on "bravo": No handler for "${verb}"`)
-  }
-  t.true(elapsedMs() < 1000)
-})
+test.serial(
+  'a call fails immediately with UNKNOWN_VERB if the handler was never set or was removed',
+  async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    bravo.handle('gone', () => 1)
+    t.is(await alpha.call('gone', undefined, { to: 'bravo' }), 1)
+    t.true(bravo.unhandle('gone'))
+    t.false(bravo.unhandle('gone'))
+    const elapsedMs = stopwatch()
+    for (const verb of ['gone', 'never-there']) {
+      const error = await errorOf(t, alpha.call(verb, undefined, { to: 'bravo' }))
+      t.like(error, { code: 'UNKNOWN_VERB', outcome: 'rejected', safeToRetry: true, peer: 'bravo' })
+      t.is(error.message, `Cannot call "${verb}" on "bravo": No handler for "${verb}"`)
+    }
+    t.true(elapsedMs() < 1000)
+  },
+)
 
 test.serial(
-  'what a handler throws reaches the caller as message and code, and never as a stack',
+  'an error thrown by a handler reaches the caller as HANDLER_FAILED with message and code, but no stack',
   async (t) => {
     const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
     const coded = Object.assign(new TypeError('No such row'), { code: 'E_ROW' })
@@ -133,7 +139,7 @@ test.serial(
 )
 
 test.serial(
-  'whatever a handler throws or returns, the caller gets an answer and the node goes on',
+  'a handler that throws a non-standard value or returns a throwing getter causes HANDLER_FAILED, not a crash',
   async (t) => {
     const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
     const getter = (name: string): object =>
@@ -182,94 +188,109 @@ test.serial(
   },
 )
 
-test.serial('a reply that cannot travel fails the request and says what is wrong with it', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  bravo.handle('map', () => ({ inner: new Map([[1, 2]]) }))
-  const error = await errorOf(t, alpha.call('map', undefined, { to: 'bravo' }))
-  t.is(error.code, 'HANDLER_FAILED')
-  t.regex(error.message, /a Map .* at inner$/)
-})
+test.serial(
+  'an unserializable reply fails the call with HANDLER_FAILED and the path of the bad value',
+  async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    bravo.handle('map', () => ({ inner: new Map([[1, 2]]) }))
+    const error = await errorOf(t, alpha.call('map', undefined, { to: 'bravo' }))
+    t.is(error.code, 'HANDLER_FAILED')
+    t.regex(error.message, /a Map .* at inner$/)
+  },
+)
 
-test.serial('an argument that can never work is refused with a sentence that names it', async (t) => {
-  const { alpha } = await startMesh(t, ['alpha', 'bravo'])
-  const long = 'v'.repeat(256)
-  const calls: [() => Promise<unknown>, RegExp][] = [
-    [
-      () => alpha.call('x', undefined, { to: 'nobody' }),
-      /on "nobody": there is no such peer; the peers are bravo/,
-    ],
-    [() => alpha.call('', undefined, { to: 'bravo' }), /a verb must be a string of 1 to 255 bytes/],
-    [() => alpha.call(long, undefined, { to: 'bravo' }), /a verb must be a string of 1 to 255 bytes/],
-    [
-      () => alpha.call(5 as unknown as string, undefined, { to: 'bravo' }),
-      /a verb must be a string of 1 to 255 bytes/,
-    ],
-    [() => alpha.call('x', () => 1, { to: 'bravo' }), /Cannot call "x" on "bravo": .*function/],
-    [() => alpha.call('x', { a: [new Set()] }, { to: 'bravo' }), /a Set .* at a\[0\]/],
-    [
-      () => alpha.call('x', 1, { to: 'bravo', timeout: 0 }),
-      /"timeout" must be a number of milliseconds from 1.*found 0/,
-    ],
-    [() => alpha.call('x', 1, { to: 'bravo', timeout: Number.NaN }), /"timeout".*found NaN/],
-    [
-      () => alpha.call('x', 1, { to: 'bravo', retries: -1 }),
-      /"retries" must be a whole number from 0.*found -1/,
-    ],
-    [() => alpha.call('x', 1, { to: 'bravo', retries: 0.5 }), /"retries".*found 0.5/],
-    [() => alpha.call('x', 1, { to: 'bravo', deadline: -5 }), /"deadline".*found -5/],
-    [() => alpha.call('x', 1, { to: 'bravo', signal: {} as AbortSignal }), /"signal" must be an AbortSignal/],
-    [
-      () => alpha.call('x', 1, 'bravo' as never),
-      /Cannot call "x": the options must be an object; found the string "bravo"/,
-    ],
-    [() => alpha.call('x', 1, { wait: -1 }), /"wait" must be a number of milliseconds from 1/],
-    [() => alpha.send('x', 1, { to: 5 } as never), /Cannot send "x" to "5": name the peer/],
-    [() => alpha.send('x', undefined, { to: 'nobody' }), /to "nobody": there is no such peer/],
-    [() => alpha.send('x', 1, { to: 'bravo', timeout: 1e12 }), /"timeout".*found 1000000000000/],
-    [() => alpha.broadcast(''), /Cannot broadcast "": a verb must be a string/],
-    [
-      () => alpha.broadcast('x', 1, { until: 0 }),
-      /"until" must be 'all', 'majority' or a whole number from 1; found 0/,
-    ],
-    [
-      () => alpha.broadcast('x', 1, { until: 'most' as 'all' }),
-      /"until" must be 'all', 'majority'.*found the string "most"/,
-    ],
-    [() => alpha.broadcast('x', 1, { signal: {} as AbortSignal }), /"signal" must be an AbortSignal/],
-  ]
-  for (const [call, pattern] of calls) {
-    const error = await errorOf(t, call())
-    t.like(error, { code: 'INVALID_ARGUMENT', outcome: 'not-sent', safeToRetry: false })
-    t.regex(error.message, pattern)
-  }
-})
+test.serial(
+  'call, send and broadcast reject an invalid argument with INVALID_ARGUMENT, and name it',
+  async (t) => {
+    const { alpha } = await startMesh(t, ['alpha', 'bravo'])
+    const long = 'v'.repeat(256)
+    const calls: [() => Promise<unknown>, RegExp][] = [
+      [
+        () => alpha.call('x', undefined, { to: 'nobody' }),
+        /on "nobody": there is no such peer; the peers are bravo/,
+      ],
+      [() => alpha.call('', undefined, { to: 'bravo' }), /a verb must be a string of 1 to 255 bytes/],
+      [() => alpha.call(long, undefined, { to: 'bravo' }), /a verb must be a string of 1 to 255 bytes/],
+      [
+        () => alpha.call(5 as unknown as string, undefined, { to: 'bravo' }),
+        /a verb must be a string of 1 to 255 bytes/,
+      ],
+      [() => alpha.call('x', () => 1, { to: 'bravo' }), /Cannot call "x" on "bravo": .*function/],
+      [() => alpha.call('x', { a: [new Set()] }, { to: 'bravo' }), /a Set .* at a\[0\]/],
+      [
+        () => alpha.call('x', 1, { to: 'bravo', timeout: 0 }),
+        /"timeout" must be a number of milliseconds from 1.*found 0/,
+      ],
+      [() => alpha.call('x', 1, { to: 'bravo', timeout: Number.NaN }), /"timeout".*found NaN/],
+      [
+        () => alpha.call('x', 1, { to: 'bravo', retries: -1 }),
+        /"retries" must be a whole number from 0.*found -1/,
+      ],
+      [() => alpha.call('x', 1, { to: 'bravo', retries: 0.5 }), /"retries".*found 0.5/],
+      [() => alpha.call('x', 1, { to: 'bravo', deadline: -5 }), /"deadline".*found -5/],
+      [
+        () => alpha.call('x', 1, { to: 'bravo', signal: {} as AbortSignal }),
+        /"signal" must be an AbortSignal/,
+      ],
+      [
+        () => alpha.call('x', 1, 'bravo' as never),
+        /Cannot call "x": the options must be an object; found the string "bravo"/,
+      ],
+      [() => alpha.call('x', 1, { wait: -1 }), /"wait" must be a number of milliseconds from 1/],
+      [() => alpha.send('x', 1, { to: 5 } as never), /Cannot send "x" to "5": name the peer/],
+      [() => alpha.send('x', undefined, { to: 'nobody' }), /to "nobody": there is no such peer/],
+      [() => alpha.send('x', 1, { to: 'bravo', timeout: 1e12 }), /"timeout".*found 1000000000000/],
+      [() => alpha.broadcast(''), /Cannot broadcast "": a verb must be a string/],
+      [
+        () => alpha.broadcast('x', 1, { until: 0 }),
+        /"until" must be 'all', 'majority' or a whole number from 1; found 0/,
+      ],
+      [
+        () => alpha.broadcast('x', 1, { until: 'most' as 'all' }),
+        /"until" must be 'all', 'majority'.*found the string "most"/,
+      ],
+      [() => alpha.broadcast('x', 1, { signal: {} as AbortSignal }), /"signal" must be an AbortSignal/],
+    ]
+    for (const [call, pattern] of calls) {
+      const error = await errorOf(t, call())
+      t.like(error, { code: 'INVALID_ARGUMENT', outcome: 'not-sent', safeToRetry: false })
+      t.regex(error.message, pattern)
+    }
+  },
+)
 
-test.serial('a verb of zmqnet itself and a handler that is none are refused', async (t) => {
-  const { alpha } = await startMesh(t, ['alpha'])
-  const invalid = { code: 'INVALID_ARGUMENT' }
-  t.throws(() => alpha.handle('zmqnet.echo', () => 1), { ...invalid, message: /"zmqnet\." are reserved/ })
-  t.throws(() => alpha.handle('', () => 1), { ...invalid, message: /1 to 255 bytes/ })
-  t.throws(() => alpha.handle('x', 'y' as never), { ...invalid, message: /the handler must be a function/ })
-})
+test.serial(
+  'handle() throws INVALID_ARGUMENT for a reserved or empty verb, or a handler that is not a function',
+  async (t) => {
+    const { alpha } = await startMesh(t, ['alpha'])
+    const invalid = { code: 'INVALID_ARGUMENT' }
+    t.throws(() => alpha.handle('zmqnet.echo', () => 1), { ...invalid, message: /"zmqnet\." are reserved/ })
+    t.throws(() => alpha.handle('', () => 1), { ...invalid, message: /1 to 255 bytes/ })
+    t.throws(() => alpha.handle('x', 'y' as never), { ...invalid, message: /the handler must be a function/ })
+  },
+)
 
-test.serial('an attempt that nobody answers is repeated, and the request times out as unknown', async (t) => {
-  const { sim, alpha, bravo } = await simulated(t)
-  bravo.handle('never', () => new Promise(() => {}))
-  const startedAt = sim.now
-  const error = await errorOf(
-    t,
-    sim.settle(alpha.call('never', 1, { to: 'bravo', timeout: 250, retries: 2 })),
-  )
-  const tookMs = sim.now - startedAt
-  t.like(error, { code: 'TIMEOUT', outcome: 'unknown', safeToRetry: false, peer: 'bravo' })
-  t.regex(error.message, /^Cannot call "never" on "bravo": no answer within \d+ ms and \d attempts$/)
-  t.true(tookMs >= 750 && tookMs < 1000, `${tookMs} ms`)
-  t.true(alpha.status().counters.retries >= 1)
-  const again = alpha.call('never', 1, { to: 'bravo', timeout: 300, retries: 0, idempotent: true })
-  t.true((await errorOf(t, sim.settle(again))).safeToRetry)
-})
+test.serial(
+  'an unanswered call is retried, and then fails with TIMEOUT and the outcome unknown',
+  async (t) => {
+    const { sim, alpha, bravo } = await simulated(t)
+    bravo.handle('never', () => new Promise(() => {}))
+    const startedAt = sim.now
+    const error = await errorOf(
+      t,
+      sim.settle(alpha.call('never', 1, { to: 'bravo', timeout: 250, retries: 2 })),
+    )
+    const tookMs = sim.now - startedAt
+    t.like(error, { code: 'TIMEOUT', outcome: 'unknown', safeToRetry: false, peer: 'bravo' })
+    t.regex(error.message, /^Cannot call "never" on "bravo": no answer within \d+ ms and \d attempts$/)
+    t.true(tookMs >= 750 && tookMs < 1000, `${tookMs} ms`)
+    t.true(alpha.status().counters.retries >= 1)
+    const again = alpha.call('never', 1, { to: 'bravo', timeout: 300, retries: 0, idempotent: true })
+    t.true((await errorOf(t, sim.settle(again))).safeToRetry)
+  },
+)
 
-test.serial('a deadline bounds all attempts together', async (t) => {
+test.serial('the option deadline limits the total time of all attempts of a call', async (t) => {
   const { sim, alpha, bravo } = await simulated(t)
   bravo.handle('never', () => new Promise(() => {}))
   const startedAt = sim.now
@@ -279,7 +300,7 @@ test.serial('a deadline bounds all attempts together', async (t) => {
 })
 
 test.serial(
-  'a slow handler runs once although its caller asks again, and its late answer is taken',
+  "a slow handler runs once despite the caller's retries, and its late reply resolves the call",
   async (t) => {
     const { sim, alpha, bravo } = await simulated(t)
     const slow = new HeldHandler()
@@ -293,25 +314,28 @@ test.serial(
   },
 )
 
-test.serial('the signal of the caller aborts the request here and the handler there', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  const [started, aborted] = [signal(), signal<string>()]
-  bravo.handle('wait', (_body, context) => {
-    started.resolve()
-    context.signal.addEventListener('abort', () => aborted.resolve(context.signal.reason.code))
-    return new Promise(() => {})
-  })
-  const abort = new AbortController()
-  const request = alpha.call('wait', 1, { to: 'bravo', signal: abort.signal })
-  await started.promise
-  abort.abort()
-  t.like(await errorOf(t, request), { code: 'ABORTED', outcome: 'unknown', safeToRetry: false })
-  t.is(await aborted.promise, 'ABORTED')
-  const never = await errorOf(t, alpha.call('wait', 1, { to: 'bravo', signal: abort.signal }))
-  t.like(never, { code: 'ABORTED', outcome: 'not-sent', safeToRetry: true })
-})
+test.serial(
+  "aborting the caller's signal rejects the call with ABORTED and aborts the remote handler's signal",
+  async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    const [started, aborted] = [signal(), signal<string>()]
+    bravo.handle('wait', (_body, context) => {
+      started.resolve()
+      context.signal.addEventListener('abort', () => aborted.resolve(context.signal.reason.code))
+      return new Promise(() => {})
+    })
+    const abort = new AbortController()
+    const request = alpha.call('wait', 1, { to: 'bravo', signal: abort.signal })
+    await started.promise
+    abort.abort()
+    t.like(await errorOf(t, request), { code: 'ABORTED', outcome: 'unknown', safeToRetry: false })
+    t.is(await aborted.promise, 'ABORTED')
+    const never = await errorOf(t, alpha.call('wait', 1, { to: 'bravo', signal: abort.signal }))
+    t.like(never, { code: 'ABORTED', outcome: 'not-sent', safeToRetry: true })
+  },
+)
 
-test.serial('the signal of a handler aborts when the time of its caller is over', async (t) => {
+test.serial("a handler's signal aborts with EXPIRED when its caller times out", async (t) => {
   const { sim, alpha, bravo } = await simulated(t)
   const reason = signal<string>()
   bravo.handle('wait', (_body, context) => {
@@ -323,7 +347,7 @@ test.serial('the signal of a handler aborts when the time of its caller is over'
   t.is(await sim.settle(reason.promise), 'EXPIRED')
 })
 
-test.serial('the time that remains crosses two hops and only shrinks', async (t) => {
+test.serial('remainingMs propagates across two hops of nested calls, and decreases', async (t) => {
   const { sim, alpha, bravo, charlie } = await simulated(t)
   const remaining: number[] = []
   charlie.handle('last', (_body, context) => {
@@ -341,7 +365,7 @@ test.serial('the time that remains crosses two hops and only shrinks', async (t)
   t.true(atCharlie <= atBravo - 50 && atCharlie > 500, `${atBravo} ms, then ${atCharlie} ms remained`)
 })
 
-test.serial('an abort travels over two hops to the last handler', async (t) => {
+test.serial('an abort propagates across two hops of nested calls to the last handler', async (t) => {
   const { alpha, bravo, charlie } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   const [started, aborted] = [signal(), signal()]
   charlie.handle('last', (_body, context) => {
@@ -365,25 +389,28 @@ test.serial('an abort travels over two hops to the last handler', async (t) => {
   t.is(await inner.promise, 'ABORTED')
 })
 
-test.serial('a handler whose caller has run out of time starts no further hop', async (t) => {
-  const { sim, alpha, bravo, charlie } = await simulated(t)
-  let runs = 0
-  charlie.handle('last', () => {
-    runs += 1
-  })
-  const inner = signal<string>()
-  bravo.handle('relay', async (_body, context) => {
-    await sim.sleep(400, 'bravo')
-    t.deepEqual([context.remainingMs, context.signal.aborted], [0, true])
-    await context.call('last', undefined, { to: 'charlie' }).catch((error) => inner.resolve(error.code))
-  })
-  await errorOf(t, sim.settle(alpha.call('relay', 1, { to: 'bravo', timeout: 300, retries: 0 })))
-  t.is(await sim.settle(inner.promise), 'ABORTED')
-  await sim.run(1000)
-  t.is(runs, 0)
-})
+test.serial(
+  'context.call() fails with ABORTED and runs nothing once the original caller has timed out',
+  async (t) => {
+    const { sim, alpha, bravo, charlie } = await simulated(t)
+    let runs = 0
+    charlie.handle('last', () => {
+      runs += 1
+    })
+    const inner = signal<string>()
+    bravo.handle('relay', async (_body, context) => {
+      await sim.sleep(400, 'bravo')
+      t.deepEqual([context.remainingMs, context.signal.aborted], [0, true])
+      await context.call('last', undefined, { to: 'charlie' }).catch((error) => inner.resolve(error.code))
+    })
+    await errorOf(t, sim.settle(alpha.call('relay', 1, { to: 'bravo', timeout: 300, retries: 0 })))
+    t.is(await sim.settle(inner.promise), 'ABORTED')
+    await sim.run(1000)
+    t.is(runs, 0)
+  },
+)
 
-test.serial('a thousand requests at once all get their own answers', async (t) => {
+test.serial('1000 concurrent calls each get their own reply', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('double', async (body) => body * 2)
   const replies = await Promise.all(

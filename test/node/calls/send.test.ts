@@ -19,7 +19,7 @@ import {
 } from '../../support/mesh.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
 
-test('a message is receipted when the node of the peer has it, and its handler learns that it is one', async (t) => {
+test("send() resolves with the outcome delivered, and the handler's context has the kind send", async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const heard: unknown[] = []
   bravo.handle('note', (body, { from, kind, attempt, remainingMs }) => {
@@ -34,7 +34,7 @@ test('a message is receipted when the node of the peer has it, and its handler l
   ])
 })
 
-test('a handler sends on through its context', async (t) => {
+test('a handler can send a one-way message with context.send()', async (t) => {
   const { alpha, bravo, charlie } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   const noted = new Promise((resolve) => charlie.handle('note', (body, { from }) => resolve([from, body])))
   bravo.handle('work', async (body, context) => {
@@ -45,14 +45,14 @@ test('a handler sends on through its context', async (t) => {
   t.deepEqual(await noted, ['bravo', 5])
 })
 
-test('a message that nobody takes is refused', async (t) => {
+test('send() fails with UNKNOWN_VERB if the peer has no handler', async (t) => {
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   const error = await errorOf(t, alpha.send('nobody-takes-it', undefined, { to: 'bravo' }))
   t.like(error, { code: 'UNKNOWN_VERB', outcome: 'rejected', safeToRetry: true, peer: 'bravo' })
   t.is(error.message, 'Cannot send "nobody-takes-it" to "bravo": No handler for "nobody-takes-it"')
 })
 
-test('a message whose handler fails was delivered, and the failure is told in the log of its node', async (t) => {
+test('send() reports delivered even if the handler throws, and the receiving node logs the error', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const log = new LogLines()
   const alpha = await startNode(t, { name: 'alpha', peers })
@@ -67,7 +67,7 @@ test('a message whose handler fails was delivered, and the failure is told in th
   )
 })
 
-test('a message to a node that never comes is not sent', async (t) => {
+test('send() to a node that never starts fails with NOT_SENT', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const error = await errorOf(t, alpha.send('note', 1, { to: 'bravo', timeout: 150 }))
@@ -91,7 +91,7 @@ longTest('10,000 messages arrive once each and in order', async (t) => {
   )
 })
 
-test.serial('a burst far above what may be under way waits its turn and arrives in order', async (t) => {
+test.serial('a burst of sends far above the in-flight limit is queued and arrives in order', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const heard: number[] = []
   bravo.handle('note', (body: Buffer) => {
@@ -118,7 +118,7 @@ test.serial('a burst far above what may be under way waits its turn and arrives 
 })
 
 test.serial(
-  'who never awaits is refused by a typed error when too much waits, and what was taken is delivered',
+  'unawaited sends beyond the queue limit fail with QUEUE_FULL, and the accepted ones are delivered',
   async (t) => {
     const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
     let heard = 0
@@ -144,7 +144,7 @@ test.serial(
   },
 )
 
-longTest('a loop that awaits each, and one that keeps 1000 in flight, are never refused', async (t) => {
+longTest('sends never fail when they are awaited one by one, or with 1000 in flight', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   let heard = 0
   bravo.handle('note', () => {
@@ -166,33 +166,36 @@ longTest('a loop that awaits each, and one that keeps 1000 in flight, are never 
   t.true(most > 900 && most <= 1000, `${most} were pending`)
 })
 
-test.serial('when requests have filled the queue, messages wait for room instead of failing', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  const heard: number[] = []
-  bravo.handle('note', (body) => {
-    heard.push(body)
-  })
-  bravo.handle('size', (body: Buffer) => body.length)
-  const body = Buffer.alloc(900_000)
-  const requests = Array.from({ length: 9 }, () => alpha.call('size', body, { to: 'bravo' }))
-  const sends = Array.from({ length: 20 }, (_, index) => {
-    return alpha.send('note', index % 2 === 0 ? Buffer.alloc(300_000, index) : index, { to: 'bravo' })
-  })
-  const replies = await Promise.allSettled(requests)
-  for (const result of replies) {
-    if (result.status === 'rejected') t.like(result.reason, { code: 'QUEUE_FULL', safeToRetry: true })
-    else t.is(result.value, body.length)
-  }
-  const receipts = await Promise.all(sends)
-  t.is(receipts.length, 20)
-  await until(() => heard.length === 20, 'all are handled')
-  t.deepEqual(
-    heard.map((one) => (Buffer.isBuffer(one) ? one[0] : one)),
-    Array.from({ length: 20 }, (_, index) => index),
-  )
-})
+test.serial(
+  'when calls have filled the send queue, one-way messages wait for capacity instead of failing',
+  async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    const heard: number[] = []
+    bravo.handle('note', (body) => {
+      heard.push(body)
+    })
+    bravo.handle('size', (body: Buffer) => body.length)
+    const body = Buffer.alloc(900_000)
+    const requests = Array.from({ length: 9 }, () => alpha.call('size', body, { to: 'bravo' }))
+    const sends = Array.from({ length: 20 }, (_, index) => {
+      return alpha.send('note', index % 2 === 0 ? Buffer.alloc(300_000, index) : index, { to: 'bravo' })
+    })
+    const replies = await Promise.allSettled(requests)
+    for (const result of replies) {
+      if (result.status === 'rejected') t.like(result.reason, { code: 'QUEUE_FULL', safeToRetry: true })
+      else t.is(result.value, body.length)
+    }
+    const receipts = await Promise.all(sends)
+    t.is(receipts.length, 20)
+    await until(() => heard.length === 20, 'all are handled')
+    t.deepEqual(
+      heard.map((one) => (Buffer.isBuffer(one) ? one[0] : one)),
+      Array.from({ length: 20 }, (_, index) => index),
+    )
+  },
+)
 
-test('a message that is given up while it waits is not sent, and one that left is unknown', async (t) => {
+test('an aborted send has the outcome not-sent while it is queued, and unknown once it was sent', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const waiting = new AbortController()
@@ -221,7 +224,7 @@ test('a message that is given up while it waits is not sent, and one that left i
   t.is(alpha.status().pending, 0)
 })
 
-test('what waits when a node closes is told so, and nothing is left', async (t) => {
+test('close() rejects queued sends with CLOSED and the outcome not-sent, and leaves none pending', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const errors = Array.from({ length: 100 }, () => errorOf(t, alpha.send('note', undefined, { to: 'bravo' })))
@@ -231,13 +234,13 @@ test('what waits when a node closes is told so, and nothing is left', async (t) 
   t.is(alpha.status().pending, 0)
 })
 
-test('a signal that is none is refused', async (t) => {
+test('send() fails with INVALID_ARGUMENT if signal is not an AbortSignal', async (t) => {
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   const error = await errorOf(t, alpha.send('note', 1, { to: 'bravo', signal: 'soon' as never }))
   t.like(error, { code: 'INVALID_ARGUMENT' })
 })
 
-test('when the link is cut in between, each message is delivered or unknown, none twice and none in silence', async (t) => {
+test('across disconnects, each send settles as delivered, unknown or not-sent, and none is handled twice', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const bravo = await startNode(t, { name: 'bravo', peers, advertise: proxy.address })

@@ -8,19 +8,19 @@ import { count, milliseconds } from '../../../src/node/checks/options.ts'
 
 const WEEK_MS = 7 * 24 * 3600 * 1000
 
-test('a duration is above 0 and at most a week, rounded up', (t) => {
+test('milliseconds() accepts a duration above 0 and up to a week, and rounds it up', (t) => {
   t.is(milliseconds('timeout', 1), 1)
   t.is(milliseconds('timeout', 0.2), 1)
   t.is(milliseconds('timeout', 2500.5), 2501)
   t.is(milliseconds('timeout', WEEK_MS), WEEK_MS)
 })
 
-test('a count is a whole number from 0 to 1000', (t) => {
+test('count() accepts whole numbers from 0 to 1000', (t) => {
   t.is(count('retries', 0), 0)
   t.is(count('retries', 1000), 1000)
 })
 
-test('anything else is INVALID_ARGUMENT with the name and the value', (t) => {
+test("milliseconds() and count() throw INVALID_ARGUMENT with the option's name for an invalid value", (t) => {
   const wrong = [0, -1, WEEK_MS + 1, Number.NaN, Number.POSITIVE_INFINITY, '5', null, {}, 5n]
   for (const value of wrong) {
     const error = t.throws(() => milliseconds('timeout', value as number), { instanceOf: ZmqnetError })

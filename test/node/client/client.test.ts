@@ -43,7 +43,7 @@ function connectedClient(t, peers) {
   return startClient(t, 'alpha', { peers, timeout: HANGS_MS })
 }
 
-test('the message of a client goes to all others, and the client gets the tally', async (t) => {
+test('client.message() reaches every member, and returns which peers acknowledged it', async (t) => {
   const mesh = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   const heard: string[] = []
   for (const name of ['alpha', 'bravo', 'charlie'] as const) {
@@ -62,7 +62,7 @@ test('the message of a client goes to all others, and the client gets the tally'
   ])
 })
 
-test('without a handler of the user, each node logs the message and acks it', async (t) => {
+test("without a message handler, each node logs a client's message and acknowledges it", async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const logs = { alpha: new LogLines(), bravo: new LogLines() }
   const alpha = await startNode(t, { name: 'alpha', peers, log: logs.alpha })
@@ -74,7 +74,7 @@ test('without a handler of the user, each node logs the message and acks it', as
   t.is(await logs.bravo.first(/a text/), 'info message from alpha: a text')
 })
 
-test('a peer that is gone is missing in the tally of a client', async (t) => {
+test('the result of client.message() lists a dead peer as missing', async (t) => {
   const peers = await peersOf(['alpha', 'bravo', 'charlie'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   await startNode(t, { name: 'bravo', peers })
@@ -90,7 +90,7 @@ test('a peer that is gone is missing in the tally of a client', async (t) => {
   t.is(result.missing[0]?.peer, 'charlie')
 })
 
-test('the fan-out of a node ends before its client gives up, even when the client is in a hurry', async (t) => {
+test('client.message() with a short timeout reports a slow peer as missing instead of timing out itself', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   sim.node('bravo').handle('message', () => new Promise(() => {}))
   const client = await sim.client('alpha')
@@ -101,7 +101,7 @@ test('the fan-out of a node ends before its client gives up, even when the clien
   )
 })
 
-test('a client asks, sends, pings and reads the state of its node', async (t) => {
+test('a client can use call(), send(), ping() and status() on its node', async (t) => {
   const { alpha, peers } = await startMesh(t, ['alpha', 'bravo'])
   const notes: unknown[] = []
   alpha.handle('add', ([left, right], { from, client: by }) => ({ sum: left + right, from, by }))
@@ -127,7 +127,7 @@ test('a client asks, sends, pings and reads the state of its node', async (t) =>
   )
 })
 
-test('two clients of one node do not get in each other’s way', async (t) => {
+test('two clients of one node have different names and do not block each other', async (t) => {
   const { alpha, peers } = await startMesh(t, ['alpha', 'bravo'])
   const [first, second] = [await startClient(t, 'alpha', { peers }), await startClient(t, 'alpha', { peers })]
   t.not(first.name, second.name)
@@ -144,7 +144,7 @@ test('two clients of one node do not get in each other’s way', async (t) => {
   t.true(casts.every((cast) => cast.ok))
 })
 
-test('a client of another network is refused with the reason', async (t) => {
+test('a client of another network fails with REFUSED, and the error names both networks', async (t) => {
   const { peers } = await startMesh(t, ['alpha'], { network: 'mine' })
   const other = { ...peers, network: 'yours' }
   const log = new LogLines()
@@ -161,7 +161,7 @@ test('a client of another network is refused with the reason', async (t) => {
   t.regex(call.message, /it refuses this client \(network: This is network "mine", not "yours"\)/)
 })
 
-test('a client that expects another name at an address is refused', async (t) => {
+test('a client fails with REFUSED if the node at the address has another name than expected', async (t) => {
   const wrong = ({ target }) => ({ target: { ...target, name: 'bravo' }, timeoutMs: 3000 })
   const { error } = await connectError(t, wrong)
   t.is(error.code, 'REFUSED')
@@ -169,7 +169,7 @@ test('a client that expects another name at an address is refused', async (t) =>
 })
 
 test.serial(
-  'a client of a node that is not there: at once with a timeout, at the call without',
+  'if its node is down, a client fails with NOT_SENT: in connect() with a timeout, otherwise on first use',
   async (t) => {
     if (skipsWithout(t, 'instant refusal')) return
     const peers = await peersOf(['alpha'])
@@ -185,7 +185,7 @@ test.serial(
   },
 )
 
-test('a client needs only the address of its node, and learns the name from it', async (t) => {
+test("a client needs only its node's address, and learns the node's name from the connection", async (t) => {
   const { peers, alpha } = await startMesh(t, ['alpha', 'bravo'])
   alpha.handle('who', (_body, { client: by }) => by)
   const address = peers.peers[0]?.address ?? ''
@@ -204,7 +204,7 @@ test('a client needs only the address of its node, and learns the name from it',
   )
 })
 
-test('a client tries all its seeds, and knows at once that nobody is there', async (t) => {
+test('a client tries all its seeds, and fails with NOT_SENT if they all refuse connections', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   const unused = (await peersOf(['x', 'y'])).peers.map(({ address }) => address ?? '')
   const client = await connect({ seeds: [...unused, alpha.address] })
@@ -229,20 +229,20 @@ test('a client that knows a seed need not know the name of the network', async (
   t.is((await client.status()).network, 'plant')
 })
 
-test('a seed that is no address, and an empty list, are refused', async (t) => {
+test('connect() rejects a malformed seed address and an empty list of seeds', async (t) => {
   const { message } = await errorOf(t, connect({ seeds: ['x y'] }))
   t.regex(message, /^Error in the client options: seeds\[0\]: expected "host:port"/)
   t.regex((await errorOf(t, connect({ seeds: [] }))).message, /seeds: expected at least one address/)
 })
 
-test('a client of a name that the list does not know is told the names', async (t) => {
+test('connect() to an unknown peer name fails with CONFIG, lists the peers and suggests a similar name', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const error = await errorOf(t, connect('alphq', { peers }))
   t.is(error.code, 'CONFIG')
   t.regex(error.message, /No peer is called "alphq"; the peers are alpha, bravo; did you mean "alpha"\?/)
 })
 
-test('a client waits for a node that starts later, and goes on with the next run of its node', async (t) => {
+test('a client waits for a node that starts later, and reconnects after that node restarts', async (t) => {
   const peers = await peersOf(['alpha'])
   const client = await startClient(t, 'alpha', { peers })
   const early = client.call('who', 1, { timeout: 200, retries: 50 })
@@ -259,7 +259,7 @@ test('a client waits for a node that starts later, and goes on with the next run
   t.is(await client.call('who'), 'second')
 })
 
-test('clients come and go without a word to the peers of their node', async (t) => {
+test('clients that connect and disconnect cause no peer or link events at their node', async (t) => {
   const { alpha, peers } = await startMesh(t, ['alpha', 'bravo'], { tickMs: PATIENT_TICK_MS })
   const events = new EventLog(alpha)
   for (let round = 0; round < 20; round += 1) {
@@ -272,7 +272,7 @@ test('clients come and go without a word to the peers of their node', async (t) 
   t.deepEqual(events.changes, [])
 })
 
-test('a closed client refuses new calls, settles the old ones, and closes twice without harm', async (t) => {
+test('client.close() rejects pending and new calls with CLOSED, and is safe to call twice', async (t) => {
   const { alpha, peers } = await startMesh(t, ['alpha'])
   alpha.handle('wait', () => new Promise(() => {}))
   const client = await connect('alpha', { peers, timeout: HANGS_MS })
@@ -284,7 +284,7 @@ test('a closed client refuses new calls, settles the old ones, and closes twice 
   }
 })
 
-test('a client names its node in an error, and leaves the address in the text of a handler', async (t) => {
+test("a client's error names the node, but does not rewrite an address inside the handler's error message", async (t) => {
   const { peers, alpha } = await startMesh(t, ['alpha'])
   const address = peers.peers[0]?.address ?? ''
   alpha.handle('dial', () => Promise.reject(new Error(`"${address}" is busy`)))

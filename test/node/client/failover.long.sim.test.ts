@@ -27,7 +27,7 @@ const failure = (promise: Promise<unknown>) => promise.catch((error) => error)
 
 for (const secure of [false, true]) {
   for (const end of ['crash', 'stop', 'cut'] as const) {
-    test(`N2, N3: a client survives the ${end} of its only seed${secure ? ', in a secure mesh' : ''}`, async (t) => {
+    test(`N2, N3: a client fails over after the ${end} of its only seed${secure ? ', in a secure mesh' : ''}`, async (t) => {
       const { sim, client } = await scene(t, { secure })
       const got: unknown[] = []
       const onGap = (gap: unknown) => got.push(gap)
@@ -44,7 +44,7 @@ for (const secure of [false, true]) {
   }
 }
 
-test('N4: after a move, only what is idempotent or was not sent runs, and errors name the node', async (t) => {
+test('N4: after a failover, an idempotent call is retried, and another in-flight call fails with PEER_DOWN', async (t) => {
   const { sim, client, runs } = await scene(t)
   const once = failure(client.call('job', 500, { id: 'once' }))
   const twice = client.call('job', 500, { idempotent: true })
@@ -57,7 +57,7 @@ test('N4: after a move, only what is idempotent or was not sent runs, and errors
   t.deepEqual(runs, ['once', runs[1], runs[1]])
 })
 
-test('N4: an idempotent call that may have run keeps the outcome unknown at the next node', async (t) => {
+test('N4: an idempotent call that may have run still has the outcome unknown if it fails after a failover', async (t) => {
   const { sim, client } = await scene(t)
   sim.node('seed').handle('own', () => new Promise(() => {}))
   await sim.run(100)
@@ -67,7 +67,7 @@ test('N4: an idempotent call that may have run keeps the outcome unknown at the 
   t.like(await sim.settle(call), { outcome: 'unknown' })
 })
 
-test('N4: an idempotent call that may have run keeps the outcome unknown at the restarted node', async (t) => {
+test('N4: an idempotent call that may have run still has the outcome unknown if it fails after a node restart', async (t) => {
   const { sim, client, runs } = await scene(t)
   const call = failure(client.call('job', 60_000, { idempotent: true, deadline: 8000 }))
   await sim.runUntil(() => runs.length === 1, 1000)
@@ -77,7 +77,7 @@ test('N4: an idempotent call that may have run keeps the outcome unknown at the 
   t.like(await sim.settle(call), { code: 'NO_PROVIDER', outcome: 'unknown' })
 })
 
-test('N2, N3: a client leaves a node that begins to close, which still answers what it took', async (t) => {
+test('N2, N3: a client fails over when its node starts closing, and still gets replies to accepted calls', async (t) => {
   const { sim, client, runs } = await scene(t)
   const long = client.call('job', 15_000, { deadline: 60_000 })
   await sim.run(100)
@@ -88,7 +88,7 @@ test('N2, N3: a client leaves a node that begins to close, which still answers w
   t.is(runs.length, 2)
 })
 
-test('N1, N2: an idle client learns of a later member, and that its node closes', async (t) => {
+test('N1, N2: when its node starts closing, an idle client fails over to a member that joined later', async (t) => {
   const { sim, client } = await scene(t)
   await sim.add('late')
   await sim.run(3000)
@@ -101,7 +101,7 @@ test('N1, N2: an idle client learns of a later member, and that its node closes'
   t.pass()
 })
 
-test('N3: a client goes back to its seed, and a map goes on through both moves', async (t) => {
+test('N3: client.map() completes while the client fails over to another node and back to its seed', async (t) => {
   const { sim, client } = await scene(t)
   const inputs = Array.from({ length: 40 }, () => 200)
   const count = (async () => {
@@ -118,7 +118,7 @@ test('N3: a client goes back to its seed, and a map goes on through both moves',
   t.is(client.node, 'seed')
 })
 
-test('N5: clients spread over all members without a gap, and so do those of a dead one', async (t) => {
+test('N5: with spread, clients distribute evenly over all members, and redistribute when one crashes', async (t) => {
   const nodes = ['a', 'b', 'c', 'd']
   await using sim = await simulate({ seed: 1, nodes, seeds: ['a'] })
   await sim.run(1000)
@@ -137,7 +137,7 @@ test('N5: clients spread over all members without a gap, and so do those of a de
   t.deepEqual([...new Set(orphans.map(({ node }) => node))].sort(), ['a', 'c', 'd'])
 })
 
-test('N5: a client that reaches no other member stays with its seed', async (t) => {
+test('N5: a client with spread stays with its seed if it reaches no other member', async (t) => {
   const { sim } = await scene(t)
   const starts = Array.from({ length: 8 }, () => sim.client({ seeds: ['seed'], spread: true }))
   sim.partition(
@@ -151,7 +151,7 @@ test('N5: a client that reaches no other member stays with its seed', async (t) 
   t.true(clients.every(({ node }) => node === 'seed'))
 })
 
-test('N5: spread is true or false, and not for a client with the name of a node', async (t) => {
+test('N5: connect() fails with CONFIG if spread is not a boolean, or is combined with a node name', async (t) => {
   const seeds = ['127.0.0.1:1']
   await t.throwsAsync(connect('alpha', { seeds, spread: true }), { code: 'CONFIG', message: /stays with it/ })
   await t.throwsAsync(connect({ seeds, spread: 'yes' as never }), {
@@ -160,7 +160,7 @@ test('N5: spread is true or false, and not for a client with the name of a node'
   })
 })
 
-test('L24: an idle client sends few heartbeats, and still leaves a silent node within 2.5 s', async (t) => {
+test('L24: an idle client sends few heartbeats, and still leaves an unresponsive node within 2.5 s', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['seed', 'worker'], seeds: ['seed'] })
   await sim.run(1000)
   const received = (): number => sim.node('seed').status().counters.received
@@ -179,7 +179,7 @@ test('L24: an idle client sends few heartbeats, and still leaves a silent node w
   await sim.runUntil(() => client.node === 'worker', 2500)
 })
 
-test('a client with the name of a node stays with it', async (t) => {
+test('a client that connected to a node by name does not fail over', async (t) => {
   const { sim } = await scene(t)
   const client = await sim.client('seed')
   await sim.run(2000)
@@ -188,7 +188,7 @@ test('a client with the name of a node stays with it', async (t) => {
   t.like(await sim.settle(failure(client.call('job', 0))), { code: 'NOT_SENT', peer: 'seed' })
 })
 
-test('M6: a greeting that arrives after the goodbye makes no member', async (t) => {
+test('M6: a handshake that arrives after its node has left does not add that node as a member', async (t) => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const nodes = ['server', 'script']
     await using sim = await simulate({

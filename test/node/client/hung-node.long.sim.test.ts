@@ -31,7 +31,7 @@ for (const secure of [false, true])
   for (const turnMs of [0, 300])
     for (const to of [undefined, 'main']) {
       const kind = `${secure ? 'secure' : 'plain'}, turns of ${turnMs} ms, ${to ? 'direct' : 'relayed'}`
-      test(`N2: the reply of a handler that blocks for 25 s arrives (${kind})`, async (t) => {
+      test(`N2: a client that fails over still gets the reply of a handler that blocks for 25 s (${kind})`, async (t) => {
         const { sim, client, runs } = await scene(t, { secure }, ['main', 'spare'])
         const compute = () => {
           sim.stall('client-1', turnMs)
@@ -45,7 +45,7 @@ for (const secure of [false, true])
       })
     }
 
-test('N2: idempotent calls and the store do not wait for the hung node', async (t) => {
+test('N2: after a failover, idempotent calls and store reads do not wait for the hung node', async (t) => {
   const { sim, client, untilMoved } = await scene(t)
   void codeOf(client.call('report', [40_000], MINUTE))
   await sim.run(100)
@@ -54,7 +54,7 @@ test('N2: idempotent calls and the store do not wait for the hung node', async (
   t.deepEqual(await sim.settle(Promise.all(others), 3000), ['spare', undefined])
 })
 
-test('N2: the resumed node ends the subscriptions, streams and lock waits of a client that left', async (t) => {
+test('N2: a hung node that resumes ends the subscriptions, streams and lock waits of a client that left', async (t) => {
   const { sim, client, untilMoved } = await scene(t)
   const main = sim.node('main')
   let signal: AbortSignal
@@ -87,7 +87,7 @@ for (const [end, withinMs] of [
   ['cut', 5000],
   ['revoke', 1000],
 ] as const)
-  test(`N2: the calls at a hung node fail at its ${end}`, async (t) => {
+  test(`N2: a client's pending call at a hung node fails with PEER_DOWN when that node is lost (${end})`, async (t) => {
     const { sim, client, untilMoved } = await scene(t, { secure: end === 'revoke' })
     const report = client.call('report', [50_000], MINUTE).catch((error) => error)
     await untilMoved()
@@ -100,7 +100,7 @@ for (const [end, withinMs] of [
     t.like(await sim.settle(report, withinMs), { code: 'PEER_DOWN', outcome: 'unknown' })
   })
 
-test('N2: a client returns to the resumed node if no other is left, and keeps its call there', async (t) => {
+test('N2: a client returns to a formerly hung node if no other is left, and its pending call there completes', async (t) => {
   const { sim, client, untilMoved } = await scene(t)
   const report = client.call('report', [15_000, 40_000], MINUTE)
   await untilMoved()
@@ -111,7 +111,7 @@ test('N2: a client returns to the resumed node if no other is left, and keeps it
   t.is(await sim.settle(report), 'done')
 })
 
-test('N2: the resumed node does not run what the client has repeated elsewhere', async (t) => {
+test('N2: a hung node that resumes does not run store requests that the client has retried elsewhere', async (t) => {
   const { sim, client, untilMoved } = await scene(t)
   const report = client.call('report', [15_000, 5000], MINUTE)
   await sim.run(6000)

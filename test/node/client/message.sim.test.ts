@@ -11,7 +11,7 @@ async function scene(t) {
   return { sim, client, send: (body, options?) => sim.settle(client.message(body, options)) }
 }
 
-test('the peers get 2 s, or nearly all of the time that the sender allows', async (t) => {
+test('client.message() gives peers 2 s by default, or nearly all of a longer timeout or deadline', async (t) => {
   const { sim, client, send } = await scene(t)
   const seen = []
   sim.node('bravo').handle('message', (ms, { headers }) => {
@@ -40,14 +40,14 @@ test('handlers and listeners at every member can tell which client has sent a me
   t.deepEqual([handled, heard], [expected, expected])
 })
 
-test('a dead peer is reported at once, whatever the timeout', async (t) => {
+test('client.message() reports a dead peer as missing immediately, whatever the timeout', async (t) => {
   const { sim, send } = await scene(t)
   sim.crash('bravo')
   await sim.run(1000)
   t.like(await send('x', { timeout: 20_000 }), { ms: 0, missing: [{ reason: 'dead' }] })
 })
 
-test('a peer whose link is too slow for the body is not called unreachable', async (t) => {
+test('client.message() reports an incomplete body, not an unreachable peer, if the link is too slow', async (t) => {
   const { sim, send } = await scene(t)
   sim.setFaults({ bytesPerSecond: 500_000 }, { to: 'bravo' })
   const text = 'x'.repeat(2_000_000)
@@ -57,13 +57,13 @@ test('a peer whose link is too slow for the body is not called unreachable', asy
   t.like(await send(text, { timeout: 20_000 }), { ok: true })
 })
 
-test('the result has the error of the handler of the node itself', async (t) => {
+test("client.message() returns the error of its own node's handler as handlerError", async (t) => {
   const { sim, send } = await scene(t)
   sim.node('alpha').handle('message', () => Promise.reject(new Error('disk full')))
   t.like(await send('x'), { ok: true, handlerError: 'disk full' })
 })
 
-test('listeners get the whole text, with or without a handler, and the log has whole characters', async (t) => {
+test('message listeners get the full text, and the log truncates it without splitting a character', async (t) => {
   const { sim, send } = await scene(t)
   const heard = {}
   for (const name of sim.names)

@@ -22,7 +22,7 @@ async function scene(t, handle) {
   return { sim, ran, clients }
 }
 
-test('parallel texts through different nodes all run at each member', async (t) => {
+test('concurrent client messages through different nodes all run at each member, despite concurrency: 1', async (t) => {
   const { sim, ran, clients } = await scene(t, () => sim.sleep(50))
   const texts = [...Array(20).keys()]
   const results = await sim.settle(Promise.all(texts.map((text) => clients[text % 2].message(text))))
@@ -37,7 +37,7 @@ test('parallel texts through different nodes all run at each member', async (t) 
     )
 })
 
-test("a text that finds no slot within the peers' time is refused, and never runs", async (t) => {
+test('a client message that gets no concurrency slot in time is refused, and never runs', async (t) => {
   const { sim, ran, clients } = await scene(t, (ms) => sim.sleep(ms))
   const [, late] = await sim.settle(Promise.all([3000, 1].map((ms) => clients[0].message(ms))))
   const text = 'It runs at most 1 calls of "message" at a time; try again, or raise its "concurrency"'
@@ -46,7 +46,7 @@ test("a text that finds no slot within the peers' time is refused, and never run
   t.deepEqual(ran, { alpha: [3000, 4000, 2], bravo: [3000, 4000, 2] })
 })
 
-test('a text whose sender aborts stops waiting', async (t) => {
+test('a client message that waits for a concurrency slot never runs if its sender aborts it', async (t) => {
   const { sim, ran, clients } = await scene(t, () => sim.sleep(1000))
   const abort = new AbortController()
   const sent = Promise.allSettled([clients[0].message(1), clients[0].message(2, { signal: abort.signal })])
@@ -57,7 +57,7 @@ test('a text whose sender aborts stops waiting', async (t) => {
   t.deepEqual(ran, { alpha: [1, 3], bravo: [1, 3] })
 })
 
-test('a handler that itself sends a text does not deadlock', async (t) => {
+test('a message handler that itself calls client.message() does not deadlock', async (t) => {
   let inner: object
   const { sim, ran, clients } = await scene(t, async (text, name) => {
     if (text === 'outer' && name === 'alpha') inner = await clients[0].message('inner')
@@ -67,7 +67,7 @@ test('a handler that itself sends a text does not deadlock', async (t) => {
   t.deepEqual(ran, { alpha: ['outer'], bravo: ['outer', 'inner'] })
 })
 
-test('no slot is held while the peers are awaited', async (t) => {
+test("a node frees the concurrency slot of a client message while it waits for its peers' replies", async (t) => {
   const { sim, ran, clients } = await scene(t, (_, name) => sim.sleep(name === 'bravo' ? 800 : 10))
   const sent = Promise.all([1, 2].map((text) => clients[0].message(text)))
   await sim.run(100)
@@ -75,7 +75,7 @@ test('no slot is held while the peers are awaited', async (t) => {
   await sim.settle(sent)
 })
 
-test("a call by name and a member's broadcast are still refused at once", async (t) => {
+test("a direct call or a member's broadcast to a busy message handler is refused instead of queued", async (t) => {
   const { sim, clients } = await scene(t, () => sim.sleep(1000))
   const sent = clients[0].message('first')
   await sim.run(100)
@@ -86,7 +86,7 @@ test("a call by name and a member's broadcast are still refused at once", async 
 })
 
 for (const bytes of [6, 20_000, 2_000_000])
-  test(`a text of ${bytes} bytes has left before the handler of its node runs`, async (t) => {
+  test(`a client message of ${bytes} bytes is forwarded to peers before the local handler runs`, async (t) => {
     const mesh = new CountedMesh()
     const [alpha, bravo] = (await mesh.startCold('alpha', 'bravo')).map((node) => withFeatures(node))
     let leftBytes = 0
@@ -98,7 +98,7 @@ for (const bytes of [6, 20_000, 2_000_000])
     t.is(leftBytes, bytes)
   })
 
-test('an operation that its own process has delayed blames neither the peer nor the body', async (t) => {
+test("a call or broadcast that expires in the sender's blocked event loop names that block as the cause", async (t) => {
   const mesh = new CountedMesh()
   const [alpha] = await mesh.startCold('alpha', 'bravo')
   const call = alpha.call('zmqnet.echo', 0, { to: 'bravo', deadline: 2000 }).catch((error) => error)

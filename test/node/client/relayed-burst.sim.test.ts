@@ -3,7 +3,7 @@
 import test from 'ava'
 import { simulate } from '../../../src/sim/index.ts'
 
-test('a burst of relayed calls counts only the handlers of the program as begun and ended', async (t) => {
+test("for relayed client calls, noteAsyncHandler counts only the program's handlers, not the relay", async (t) => {
   const events: string[] = []
   const wrapProcess = (name, settings, world) => {
     if (name === 'planner') world.clock.noteAsyncHandler = (event) => events.push(event)

@@ -45,7 +45,7 @@ test('L26: an idle client and its node exchange at most five heartbeats in a min
   t.true(sent <= 5 && received <= 5)
 })
 
-test('L27: a client with a subscription does not ask for members that stay the same', async (t) => {
+test('L27: a client with a subscription does not poll the member list while it is unchanged', async (t) => {
   const { sim, count, client } = await alone(t)
   await sim.settle(client.subscribe('news', () => {}))
   await sim.run(10_000)
@@ -53,7 +53,7 @@ test('L27: a client with a subscription does not ask for members that stay the s
   t.true(received <= 15)
 })
 
-test('L26: only the first call after a sleep waits for an additional round trip', async (t) => {
+test("L26: only a client's first call after an idle period needs an additional round trip", async (t) => {
   const { sim, count, client } = await alone(t)
   await sim.run(10_000)
   t.is((await count(() => sim.settle(client.ping()))).received, 2)
@@ -64,7 +64,7 @@ test('L26: only the first call after a sleep waits for an additional round trip'
 })
 
 for (const secure of [false, true]) {
-  test(`L26: work after a sleep runs elsewhere when the node has vanished${secure ? ', securely' : ''}`, async (t) => {
+  test(`L26: an idle client's new work fails over if its node became unreachable${secure ? ', securely' : ''}`, async (t) => {
     for (const sleptMs of [7000, 19_500, 30_000]) {
       const { sim, client, got, vanish } = await scene(t, { secure })
       const news: unknown[] = []
@@ -84,7 +84,7 @@ for (const secure of [false, true]) {
   })
 }
 
-test('N2: the first call after a sleep does not wait for a blocked node', async (t) => {
+test("N2: an idle client's first call fails over instead of waiting for a blocked node", async (t) => {
   const { sim, client, got } = await scene(t)
   await sim.run(10_000)
   sim.stall('seed', 60_000)
@@ -92,7 +92,7 @@ test('N2: the first call after a sleep does not wait for a blocked node', async 
   t.deepEqual(got, ['call'])
 })
 
-test('N7: when a node with a crowd leaves, its clients move in turns, and one with a call at once', async (t) => {
+test('N7: when their node leaves, idle clients fail over gradually, and calling clients immediately', async (t) => {
   const { sim } = await scene(t)
   const crowd: Client[] = []
   for (let count = 0; count < 500; count += 1) crowd.push(await sim.client({ seeds: ['seed'] }))
@@ -115,7 +115,7 @@ const NEEDS: Record<string, (client: Client) => unknown> = {
 }
 
 for (const [what, open] of Object.entries(NEEDS)) {
-  test(`L26: a client with ${what} stays awake, and leaves a vanished node within 2.5 s`, async (t) => {
+  test(`L26: a client with ${what} does not go idle, and leaves an unreachable node within 2.5 s`, async (t) => {
     const { sim, client, vanish } = await scene(t)
     await sim.run(10_000)
     void Promise.resolve(open(client)).catch(() => {})
@@ -127,7 +127,7 @@ for (const [what, open] of Object.entries(NEEDS)) {
 }
 
 for (const end of ['crash', 'stop', 'vanish'] as const) {
-  test(`L27: a sleeping client learns of a later member, and moves there after the ${end}`, async (t) => {
+  test(`L27: an idle client learns of a new member, and fails over to it when its node is lost (${end})`, async (t) => {
     const { sim, client } = await scene(t)
     await sim.run(10_000)
     await sim.add('late')
@@ -140,7 +140,7 @@ for (const end of ['crash', 'stop', 'vanish'] as const) {
   })
 }
 
-test('H3: a revocation reaches a sleeping client at once', async (t) => {
+test('H3: an idle client learns of its revocation immediately, and then fails with REFUSED', async (t) => {
   const { sim, client } = await scene(t, { secure: true })
   await sim.run(10_000)
   const body = { name: 'client', statement: authorityOf(sim.seed, 'sim').revoke('client', 0) }
@@ -155,7 +155,7 @@ test('H3: a revocation reaches a sleeping client at once', async (t) => {
   )
 })
 
-test('L26: a client whose session has ended during a partition calls again', async (t) => {
+test('L26: an idle client works again after a partition long enough to end its session', async (t) => {
   const { sim, client } = await alone(t)
   await sim.run(10_000)
   sim.partition(['seed'], ['client-1'])
@@ -164,7 +164,7 @@ test('L26: a client whose session has ended during a partition calls again', asy
   t.is(typeof (await sim.settle(client.ping())), 'number')
 })
 
-test('L26: a client that closes sends what waits for the end of its sleep', async (t) => {
+test('L26: close() on an idle client still delivers a send that was waiting for the link to wake up', async (t) => {
   const { sim, client, got } = await scene(t)
   await sim.run(10_000)
   await sim.settle(Promise.all([client.send('job', 1, { to: 'worker' }), client.ping(), client.close()]))

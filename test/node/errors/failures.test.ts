@@ -51,12 +51,12 @@ function nameOf(failure: Failure): string {
   return failure.kind === 'rejected' ? failure.reject.reason : failure.kind
 }
 
-test('what a new incarnation rejects may have run in the earlier one', (t) => {
+test('a call rejected by a restarted peer has the outcome unknown if it may have run before the restart', (t) => {
   const before = { ...attempted, isIdempotent: true, mayHaveRunBefore: true }
   t.like(errorOf(before, rejected('closing')), { code: 'REJECTED', outcome: 'unknown', safeToRetry: true })
 })
 
-test('of a large body, a part may have left: the error does not say that nothing was sent', (t) => {
+test('the NOT_SENT message for a large body says that nothing was handled, not that nothing was sent', (t) => {
   const messageOf = (bodyBytes: number): string =>
     errorOf({ ...attempted, bodyBytes }, { kind: 'not-sent' }).message
   t.regex(messageOf(100), /: not reached within 120 ms, nothing was sent$/)
@@ -66,7 +66,7 @@ test('of a large body, a part may have left: the error does not say that nothing
   )
 })
 
-test('each failure has its code, its outcome, and the honest word on a retry', (t) => {
+test('errorOf maps each kind of failure to its code, outcome and safeToRetry', (t) => {
   for (const [failure, code, outcome, safeToRetry] of TABLE) {
     const error = errorOf(attempted, failure)
     t.deepEqual([error.code, error.outcome, error.safeToRetry], [code, outcome, safeToRetry], nameOf(failure))
@@ -74,7 +74,7 @@ test('each failure has its code, its outcome, and the honest word on a retry', (
   }
 })
 
-test('a message begins with what was tried, and ends without a period', (t) => {
+test('each error message begins with the attempted action, and has no final period', (t) => {
   for (const [failure] of TABLE) {
     const { message } = errorOf(attempted, failure)
     t.true(message.startsWith('Cannot call "greet" on "bravo": '), message)
@@ -82,7 +82,7 @@ test('a message begins with what was tried, and ends without a period', (t) => {
   }
 })
 
-test('when something is full, the message says what, how full it is, and what helps', (t) => {
+test("the QUEUE_FULL message gives the queue's usage, its limits and a remedy", (t) => {
   const messageOf = (failure: Failure): string => errorOf(attempted, failure).message
   const what = 'Cannot call "greet" on "bravo":'
   t.is(
@@ -91,24 +91,24 @@ test('when something is full, the message says what, how full it is, and what he
   )
 })
 
-test('an idempotent call is always safe to make again', (t) => {
+test('every error of an idempotent call has safeToRetry: true', (t) => {
   for (const [failure] of TABLE) {
     t.true(errorOf({ ...attempted, isIdempotent: true }, failure).safeToRetry, nameOf(failure))
   }
 })
 
-test('every reason of a reject has an error', (t) => {
+test('errorOf returns an error for every reason in REJECT_REASONS', (t) => {
   for (const reason of REJECT_REASONS) t.is(errorOf(attempted, rejected(reason)).peer, 'bravo', reason)
 })
 
-test('a reject of which a handler may have run is never called safe', (t) => {
+test('safeToRetry is false for each reject reason after which the handler may have run', (t) => {
   // The bytes of these reasons are 0x80 and above: docs/reference/protocol.md, B43.
   for (const reason of ['handler-failed', 'forgotten', 'cancelled'] as const) {
     t.false(errorOf(attempted, rejected(reason)).safeToRetry, reason)
   }
 })
 
-test('the code of a remote error travels, an empty one does not', (t) => {
+test("errorOf sets remoteCode to the code of the handler's error, or to undefined if it is empty", (t) => {
   const failure = (code: string): Failure => ({
     kind: 'rejected',
     reject: reject(1, { reason: 'handler-failed', code, text: 'broken' }),
@@ -117,7 +117,7 @@ test('the code of a remote error travels, an empty one does not', (t) => {
   t.is(errorOf(attempted, failure('')).remoteCode, undefined)
 })
 
-test('each failure of a leg has its reason in the tally', (t) => {
+test("missingBecause maps each kind of failure to its reason in a broadcast's missing list", (t) => {
   const table: [Failure, string][] = [
     [{ kind: 'not-sent' }, 'not-sent'],
     [{ kind: 'full', fullness: FULL }, 'not-sent'],

@@ -18,7 +18,7 @@ import {
 
 const readsTotal = (body: BodyValue): BodyValue => body.order.total
 
-test('the node of the handler logs its stack and tells the error; the caller gets the message only', async (t) => {
+test("a failing handler's node logs the stack and emits handler:failed, but the caller gets no remote stack", async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const log = new LogLines()
   const alpha = await startNode(t, { name: 'alpha', peers })
@@ -43,7 +43,7 @@ test('the node of the handler logs its stack and tells the error; the caller get
   t.regex(await log.first(/cannot save/), /Error: cannot save\n[\s\S]*\ncaused by Error: the disk is full\n/)
 })
 
-test('each one-way message that fails is logged', async (t) => {
+test('each handler failure on a one-way message is logged', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const log = new LogLines()
   const alpha = await startNode(t, { name: 'alpha', peers })
@@ -56,7 +56,7 @@ test('each one-way message that fails is logged', async (t) => {
 })
 
 test.serial(
-  'without a log, a one-way message that fails is a warning of the process, and a request is none',
+  'without a logger, a handler failure emits a process warning for a send, but not for a call',
   async (t) => {
     const warnings: Error[] = []
     const note = (warning: Error): number => warnings.push(warning)
@@ -80,7 +80,7 @@ test.serial(
 )
 
 test.serial(
-  'without a log or listener, the first TypeError of a handler is a warning with its stack',
+  "without a logger or listener, a handler's first TypeError emits a process warning with its stack",
   async (t) => {
     const warnings = []
     const note = ({ message }) => warnings.push(message)
@@ -96,12 +96,12 @@ test.serial(
   },
 )
 
-test('the log has the errors of an AggregateError', (t) => {
+test('traceOf includes the inner errors of an AggregateError', (t) => {
   const error = new AggregateError(['::1', '127.0.0.1'].map((host) => new Error(`refused by ${host}`)))
   t.regex(traceOf(new Error('no database', { cause: error })), /refused by ::1[\s\S]*refused by 127/)
 })
 
-test('a handler that stops because its signal aborted has not failed', async (t) => {
+test('a handler that rejects because its signal aborted is not logged as failed', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const log = new LogLines()
   const alpha = await startNode(t, { name: 'alpha', peers })

@@ -6,7 +6,7 @@ import test from 'ava'
 import { connect } from '../../../src/index.ts'
 import { errorOf, peersOf, signal, startClient, startMesh, startNode } from '../../support/mesh.ts'
 
-test('the stack of an error leads to the function that made the call', async (t) => {
+test('the stack of a failed call, send or broadcast starts at the function that awaited it', async (t) => {
   const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
   const client = await startClient(t, 'alpha', { peers })
   const [click, entered] = [new AbortController(), signal()]
@@ -31,7 +31,7 @@ test('the stack of an error leads to the function that made the call', async (t)
   }
 })
 
-test('so does that of a node that is not ready, and of a client without contact', async (t) => {
+test('the stack of a failed ready() or connect() includes the function that awaited it', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const waits = async (): Promise<unknown> => await alpha.ready(20)

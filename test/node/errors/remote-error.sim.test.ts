@@ -16,7 +16,7 @@ async function errorsOf(thrown: unknown) {
   return await sim.settle(Promise.all(callers.map((each) => each.call('find').catch((error) => error))))
 }
 
-test('B42: a caller gets the message, code, status and data of what was thrown, and nothing else', async (t) => {
+test('B42: error.remote has the message, code, status and data that the handler threw, and no other fields', async (t) => {
   const data = { at: new Date(5), fields: ['name'] }
   for (const [thrown, remote, remoteCode] of [
     [
@@ -41,7 +41,7 @@ test('B42: a caller gets the message, code, status and data of what was thrown, 
   }
 })
 
-test('data that cannot travel is named in the message, and the rest of the error arrives', async (t) => {
+test('unserializable or oversized error data is omitted with a note, and the rest of the error arrives', async (t) => {
   for (const data of [new Map(), 'x'.repeat(40_000)]) {
     const [{ remote }] = await errorsOf({ message: 'No', status: 500, data })
     t.regex(remote.message, /^No \(its data is left out: .*(a Map|the limit is 32768)/)
@@ -57,13 +57,13 @@ const SEEN = {
   status: 503,
 }
 
-test('B42: the name of an error travels, and an empty message gets its code', async (t) => {
+test('B42: error.remote has the name of an Error, and an empty message is replaced by name and code', async (t) => {
   for (const { remote } of await errorsOf(DOWN)) t.deepEqual(remote, SEEN)
   for (const { remote } of await errorsOf({ name: 'Ada', message: 'No' }))
     t.deepEqual(remote, { message: 'No' })
 })
 
-test('a failed job keeps name, code and status, and waiters for a result share no bytes', async (t) => {
+test("a failed job's error keeps name, code and status, and jobs.result() callers share no Buffer", async (t) => {
   await using sim = await simulate({ nodes: ['web', 'users'], seed: 1, store: ['web'], jobs: true })
   sim
     .node('users')
@@ -101,7 +101,7 @@ test('B42: INVALID_BODY has the first 100 issues that fit, with only path and me
 
 const coded = (code, cause?) => Object.assign(new Error('at db.internal:5432', { cause }), { code })
 
-test('a caller learns the code of the first cause from the system, TLS or undici, and no message', async (t) => {
+test('error.remote.cause has the code of the first system, TLS or undici cause, but not its message', async (t) => {
   const circle = coded('E_OWN')
   circle.cause = circle
   for (const [cause, code] of [

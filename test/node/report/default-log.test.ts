@@ -5,7 +5,7 @@
 import test from 'ava'
 import { chooseLog } from '../../../src/node/report/default-log.ts'
 
-test('the console gets what the level allows, and info without a level', async (t) => {
+test('chooseLog filters console output by the log level, which defaults to info', async (t) => {
   const written: string[] = []
   const { debug, info, warn, error } = console
   t.teardown(() => Object.assign(console, { debug, info, warn, error }))
@@ -28,12 +28,12 @@ test('the console gets what the level allows, and info without a level', async (
   ])
 })
 
-test('any other logger gets everything, because it has a level of its own', async (t) => {
+test('chooseLog returns a custom logger unchanged, without filtering by level', async (t) => {
   const log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
   t.is(await chooseLog(log, 0), log)
 })
 
-test('the logger of Nest gets info through its method log, and debug only at level 3', async (t) => {
+test('a NestJS logger gets info messages through log(), and debug messages only at level 3', async (t) => {
   class OfNest {
     readonly lines: string[] = []
     log(text: string) {

@@ -10,7 +10,7 @@ function event(peer: string): NodeEvent {
   return { kind: 'peer:left', peer }
 }
 
-test('a reader gets what comes after it began, in order, whether it waits or is late', async (t) => {
+test('an EventStream reader gets the events pushed after it started, in order', async (t) => {
   const stream = new EventStream(() => {})
   stream.push(event('before'))
   const reader = stream.read()
@@ -21,14 +21,14 @@ test('a reader gets what comes after it began, in order, whether it waits or is 
   t.deepEqual(await reader.next(), { done: false, value: event('b') })
 })
 
-test('each reader has all events', async (t) => {
+test('each EventStream reader gets every event', async (t) => {
   const stream = new EventStream(() => {})
   const readers = [stream.read(), stream.read()]
   stream.push(event('a'))
   for (const reader of readers) t.deepEqual(await reader.next(), { done: false, value: event('a') })
 })
 
-test('a reader that stands still learns how much it lost, behind what it could keep', async (t) => {
+test('a stalled EventStream reader gets 1024 buffered events, and then events:lost with the count', async (t) => {
   const stream = new EventStream(() => {})
   const reader = stream.read()
   for (let count = 0; count < 1030; count += 1) stream.push(event(`${count}`))
@@ -38,7 +38,7 @@ test('a reader that stands still learns how much it lost, behind what it could k
   t.deepEqual((await reader.next()).value, event('later'))
 })
 
-test('the end of the node ends every reader, after what waits, and every later one', async (t) => {
+test('EventStream.end() ends existing readers after their buffered events, and new readers immediately', async (t) => {
   const stream = new EventStream(() => {})
   const late = stream.read()
   const waiting = stream.read().next()
@@ -50,14 +50,14 @@ test('the end of the node ends every reader, after what waits, and every later o
   t.is((await stream.read().next()).done, true)
 })
 
-test('a reader that waits when the node ends does not wait for ever', async (t) => {
+test('EventStream.end() resolves a pending next() as done', async (t) => {
   const stream = new EventStream(() => {})
   const waiting = stream.read().next()
   stream.end()
   t.is((await waiting).done, true)
 })
 
-test('a listener gets the events of its kind until it is removed, and one that throws harms nobody', (t) => {
+test('an EventStream listener gets events of its kind until removed, even if another listener throws', (t) => {
   const failures: unknown[] = []
   const stream = new EventStream((kind, error) => failures.push([kind, error]))
   const seen: string[] = []
@@ -83,7 +83,7 @@ test('a listener gets the events of its kind until it is removed, and one that t
   t.throws(() => stream.on('peer:left', 'x' as never), { message: /the listener must be a function/ })
 })
 
-test('a loop that is left gives its reader back', async (t) => {
+test('breaking out of a for await loop closes its EventStream reader', async (t) => {
   const stream = new EventStream(() => {})
   stream.push(event('before'))
   const reader = stream.read()

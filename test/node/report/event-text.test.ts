@@ -5,7 +5,7 @@ import { lineOf } from '../../../src/node/report/event-text.ts'
 
 const connection = 'inbound 7 from 10.0.0.6:41000'
 
-test('an event is one line with a level', (t) => {
+test('lineOf formats an event as a log level and one line of text', (t) => {
   const alive = { kind: 'peer:alive', peer: 'bravo', incarnation: 3681364683055476 } as const
   t.deepEqual(lineOf({ ...alive, lostMs: undefined }), ['info', 'peer bravo is alive'])
   t.deepEqual(lineOf({ ...alive, lostMs: 3000 }), ['info', 'peer bravo is alive again after 3s'])
@@ -13,17 +13,17 @@ test('an event is one line with a level', (t) => {
   t.deepEqual(lineOf({ kind: 'peer:dead', peer: 'bravo', text }), ['warn', `peer bravo is dead: ${text}`])
 })
 
-test('a member may be known only from the peers file, so its line does not say that it is running', (t) => {
+test('the log line for member:joined says that the node is a member, not that it is running', (t) => {
   t.deepEqual(lineOf({ kind: 'member:joined', member: 'bravo' }), ['info', 'bravo is a member now'])
 })
 
-test('nodes of other networks that search this machine are no news', (t) => {
+test('a handshake refused for belonging to another network is logged at debug level', (t) => {
   const [reason, text] = ['network', 'This node belongs to "farm"']
   const [level] = lineOf({ kind: 'hello:refused', name: 'alpha', connection, reason, text })
   t.is(level, 'debug')
 })
 
-test('warnings that others can cause at any rate have a cause', (t) => {
+test('lineOf gives a throttling key to the warnings that remote peers can trigger at any rate', (t) => {
   const [reason, text] = ['name-taken', 'alpha has this name']
   const refused = { kind: 'hello:refused', name: 'bravo', connection, text } as const
   t.is(lineOf({ ...refused, reason })[2], 'bravo')
@@ -31,7 +31,7 @@ test('warnings that others can cause at any rate have a cause', (t) => {
   t.is(lineOf({ kind: 'violation', connection, text })[2], connection)
 })
 
-test('a failed handler has the stack of its error, on lines of its own', (t) => {
+test('the log text for handler:failed has the error and its cause on separate lines', (t) => {
   const failed = { kind: 'handler:failed', verb: 'greet', from: 'bravo', messageKind: 'call' } as const
   const error = new Error('no', { cause: new Error('because') })
   const lines = lineOf({ ...failed, error })[1].split('\n')
@@ -41,7 +41,7 @@ test('a failed handler has the stack of its error, on lines of its own', (t) => 
   t.is(task, 'the task "greet" failed: Error: no')
 })
 
-test('a greeting for the earlier owner of our port is no warning', (t) => {
+test('a handshake refused as wrong-node is logged at debug level, and a version mismatch as a warning', (t) => {
   const refused = { kind: 'hello:refused', name: 'worker-1', connection: 'inbound 1', text: '' } as const
   t.is(lineOf({ ...refused, reason: 'wrong-node' })[0], 'debug')
   t.is(lineOf({ ...refused, reason: 'version' })[0], 'warn')

@@ -26,7 +26,7 @@ async function warningsOf(t, own, { first = async (_sim) => {}, ...options } = {
 }
 const ofHost = (settings) => (name) => name === 'host' && settings
 
-test.serial('seeds of another network or key cause one warning with the remedy', async (t) => {
+test.serial('seeds of another network or authority cause one process warning with the remedy', async (t) => {
   const ofNetwork = await warningsOf(t, ofHost({ network: 'other' }))
   t.is(ofNetwork.length, 1)
   t.regex(ofNetwork[0], /seed \w+:\d+ .*the same "network"/)
@@ -39,9 +39,12 @@ test.serial('seeds of another network or key cause one warning with the remedy',
   t.is(log.matching(/^warn this node has not reached its mesh/).length, 1)
 })
 
-test.serial('seeds that are down or guessed cause none, nor does one beside a good seed', async (t) => {
-  const crash = async (sim) => void (await Promise.all([sim.crash('hub'), sim.crash('third')]))
-  t.deepEqual(await warningsOf(t, () => ({}), { first: crash }), [])
-  t.deepEqual(await warningsOf(t, ofHost({ network: 'other', isOnOneMachine: true })), [])
-  t.deepEqual(await warningsOf(t, (name) => name === 'third' && { network: 'other', seeds: [] }), [])
-})
+test.serial(
+  'no process warning is emitted if the seeds are down or guessed, or if one of them is in the right network',
+  async (t) => {
+    const crash = async (sim) => void (await Promise.all([sim.crash('hub'), sim.crash('third')]))
+    t.deepEqual(await warningsOf(t, () => ({}), { first: crash }), [])
+    t.deepEqual(await warningsOf(t, ofHost({ network: 'other', isOnOneMachine: true })), [])
+    t.deepEqual(await warningsOf(t, (name) => name === 'third' && { network: 'other', seeds: [] }), [])
+  },
+)

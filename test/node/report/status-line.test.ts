@@ -65,19 +65,19 @@ function line(...peers: PeerView[]): string {
   return statusLine(status)
 }
 
-test('it says who is there and what went through', (t) => {
+test('statusLine shows the state of each peer and the message counters', (t) => {
   t.is(
     line(peer('bravo'), peer('charlie', { state: 'dead', link: 'down' })),
     '1 of 2 peers online: bravo alive, charlie dead; sent 10, received 12, dropped 3; no outages',
   )
 })
 
-test('it says who is busy and whose link is not open', (t) => {
+test('statusLine marks busy peers and links that are not open', (t) => {
   const text = line(peer('bravo', { busy: true }), peer('charlie', { link: 'refused' }))
   t.true(text.startsWith('2 of 2 peers online: bravo alive (busy), charlie alive (link refused);'), text)
 })
 
-test('it says how well the links hold', (t) => {
+test("statusLine shows the number, longest and total duration of each peer's outages", (t) => {
   const text = line(
     peer('bravo', { outages: { count: 1, longestMs: 1500, totalMs: 1500 } }),
     peer('charlie'),
@@ -87,6 +87,6 @@ test('it says how well the links hold', (t) => {
   t.notRegex(text, /charlie \d/)
 })
 
-test('a node without peers has a line as well', (t) => {
+test('statusLine works for a node without peers', (t) => {
   t.is(line(), '0 of 0 peers online; sent 10, received 12, dropped 3; no outages')
 })

@@ -39,7 +39,7 @@ const SUCCESSORS = {
 
 for (const [what, successor] of Object.entries(SUCCESSORS)) {
   for (const end of ['stop', 'crash']) {
-    test(`${what} at an advertised address after a ${end} is an event, and no warning`, async (t) => {
+    test(`a node of ${what} at a member's address after its ${end} emits link:refused, but no warning`, async (t) => {
       const { events, replace, warnings } = await scene(t, { seeds: ['hub'] })
       await replace(end, successor)
       t.true(events.includes('link:refused'))
@@ -47,14 +47,14 @@ for (const [what, successor] of Object.entries(SUCCESSORS)) {
     })
   }
 
-  test(`${what} at an address of the peers file is a warning`, async (t) => {
+  test(`a node of ${what} at an address from the peers file causes a warning`, async (t) => {
     const { replace, warnings } = await scene(t, {})
     await replace('stop', successor)
     t.regex(warnings().join(), /peer host refused this node \((wrong-node|network)\)/)
   })
 }
 
-test('a successor with the same invitation and another name causes no warning', async (t) => {
+test('a node that takes over an address with the same invitation but another name causes no warning', async (t) => {
   const security = securityOf(authorityOf(1, 'sim'), 'worker-*')
   const before = { name: 'worker-1', security }
   const { events, replace, warnings } = await scene(t, { seeds: ['hub'], secure: true, before })
@@ -63,14 +63,14 @@ test('a successor with the same invitation and another name causes no warning', 
   t.deepEqual(warnings(), [])
 })
 
-test('a running member that advertises the address of another node is a warning', async (t) => {
+test("a running member that advertises another node's address causes a wrong-node warning", async (t) => {
   const before = { advertise: ['tcp://third:7000'] }
   const { sim, warnings } = await scene(t, { nodes: ['hub', 'host', 'third'], seeds: ['hub'], before })
   await sim.run(5000)
   t.regex(warnings().join(), /peer host refused this node \(wrong-node\)/)
 })
 
-test('a client does not warn of a stranger at the address of a member to which it has moved', async (t) => {
+test('a client logs only that its failover node is dead when another node takes over that address', async (t) => {
   const { sim, replace } = await scene(t, { seeds: ['hub'] })
   const client = await sim.client({ seeds: ['hub'] })
   await sim.run(2000)
@@ -83,7 +83,7 @@ test('a client does not warn of a stranger at the address of a member to which i
   t.regex(warnings[0], /peer host is dead: .*This is "new", not "host"/)
 })
 
-test('a seed that is away causes no warning, but another network in its place does', async (t) => {
+test('a seed that is down causes no warning, but a node of another network at its address does', async (t) => {
   const { sim, log, replace, warnings } = await scene(t, { seeds: ['host'] })
   await sim.run(2000)
   // The hub may have dialed before the seed listened.
@@ -97,7 +97,7 @@ test('a seed that is away causes no warning, but another network in its place do
   t.regex(warnings().join(), /seed .*: network: This is network "other"/)
 })
 
-test('another key is a warning at a seed, but not at the port of a member that has left', async (t) => {
+test('a handshake that fails on a changed key causes a warning for a seed, but not for a member that has left', async (t) => {
   const { authority } = await secureFiles(t, [])
   const start = (name, options) =>
     startRealNode(t, { invite: authority.invite(name, {}).line, bind: '127.0.0.1:0', ...options })

@@ -4,7 +4,7 @@ import test from 'ava'
 import { simulate } from '../../../src/sim/index.ts'
 
 for (const secure of [false, true])
-  test(`a seed shows a failure only while its node is away (secure: ${secure})`, async (t) => {
+  test(`status().seeds shows a problem only while the seed's node is down (secure: ${secure})`, async (t) => {
     const nodes = ['alpha', 'bravo']
     await using sim = await simulate({ seed: 1, nodes, seeds: nodes, secure, network: { delayMs: [1, 2] } })
     const seed = () => {

@@ -9,7 +9,7 @@ function scene(): { warnings: ThrottledWarnings; lines: string[] } {
   return { warnings: new ThrottledWarnings((text) => lines.push(text)), lines }
 }
 
-test('the same warning is written once in 30 s, and the others are counted', (t) => {
+test('ThrottledWarnings logs a repeated warning once in 30 s, and counts the suppressed ones', (t) => {
   const { warnings, lines } = scene()
   for (let now = 0; now < 30_000; now += 1000) warnings.warn(now, 'the disk is full')
   warnings.warn(29_999, 'bravo is strange')
@@ -20,7 +20,7 @@ test('the same warning is written once in 30 s, and the others are counted', (t)
   t.deepEqual(lines, [])
 })
 
-test('at most 100 different warnings are written in 30 s', (t) => {
+test('ThrottledWarnings logs at most 100 different warnings in 30 s', (t) => {
   const { warnings, lines } = scene()
   for (let number = 1; number <= 1000; number += 1) warnings.warn(0, `fault ${number}`)
   t.is(lines.length, 100)
@@ -28,7 +28,7 @@ test('at most 100 different warnings are written in 30 s', (t) => {
   t.deepEqual(lines.slice(100), ['900 more warnings like the last ones were suppressed'])
 })
 
-test('a revoked node that comes again and again, on new connections, is logged once', (t) => {
+test('a revoked node that keeps reconnecting is logged only once', (t) => {
   const log = new LogLines()
   const reporter = new EventReporter({ log, driver: { now: 0 } })
   for (let inbound = 1; inbound <= 50; inbound += 1) {

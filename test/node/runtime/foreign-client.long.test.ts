@@ -40,7 +40,7 @@ async function subscribe(client: ForeignClient, filter: string, history = 0) {
   }
 }
 
-test('K1, U2: a simple client gets replies of up to 1 MiB from any member, and never a chunk', async (t) => {
+test('K1, U2: a third-party client without chunk support gets unchunked replies of up to 1 MiB from any member', async (t) => {
   const { client, bravo } = await start(t)
   for (const count of [10, 8191, 8192, 100_000, MIB / 2, MIB - WRAPPER_BYTES]) {
     const reply = await client.order('call', 'bytes', { to: 'bravo' }, count)
@@ -56,7 +56,7 @@ test('K1, U2: a simple client gets replies of up to 1 MiB from any member, and n
   t.false([OFFER, CHUNK, CREDIT].some((kind) => client.kinds.has(kind)))
 })
 
-test('K18, K19: a client of the page that takes chunks gets small and large replies', async (t) => {
+test('K18, K19: a third-party client with chunk support gets small and large replies', async (t) => {
   const { client } = await start(t, { takesChunks: true })
   for (const count of [10, 8192, 100_000, MIB, 3 * MIB]) {
     const reply = await client.order('call', 'bytes', { to: 'bravo' }, count)
@@ -65,7 +65,7 @@ test('K18, K19: a client of the page that takes chunks gets small and large repl
   t.true([OFFER, CHUNK, CREDIT].every((kind) => client.kinds.has(kind)))
 })
 
-test('U1: a simple client can tell the errors of a call apart', async (t) => {
+test('U1: a third-party client gets a distinct error code for each kind of call failure', async (t) => {
   const { client, bravo } = await start(t)
   bravo.handle('fail', () => Promise.reject(Object.assign(new Error('no stock'), { code: 'E', data: [1] })))
   bravo.handle('nothing', (body) => void t.is(body, undefined))
@@ -85,7 +85,7 @@ test('U1: a simple client can tell the errors of a call apart', async (t) => {
   t.like(await t.throwsAsync(client.request('nobody')), { reason: UNKNOWN_VERB })
 })
 
-test('U3, U4, U5, U6, U8: a simple client publishes and subscribes', async (t) => {
+test('U3, U4, U5, U6, U8: a third-party client can publish and subscribe', async (t) => {
   const { client, bravo } = await start(t)
   const atBravo = await bravo.subscribe('orders')
   const published = await client.order('publish', 'orders', { until: 1, headers: { a: 'b' } }, { count: 2 })
@@ -106,7 +106,7 @@ test('U3, U4, U5, U6, U8: a simple client publishes and subscribes', async (t) =
   await t.throwsAsync(read(1), { message: 'The node has lost the subscription' })
 })
 
-test('U9: a simple client sets, reads, follows and clears a retained value', async (t) => {
+test('U9: a third-party client can set, read, subscribe to and clear a retained value', async (t) => {
   const { client, bravo } = await start(t)
   const read = async () => (await client.request('zmqnet.retained', 'door')).result
   t.is(await read(), null)
@@ -127,7 +127,7 @@ test('U9: a simple client sets, reads, follows and clears a retained value', asy
   t.is(await read(), null)
 })
 
-test('U7: large messages do not block the subscription of a simple client', async (t) => {
+test('U7: a third-party client can skip an oversized message and continue its subscription', async (t) => {
   const { client, alpha } = await start(t)
   const read = await subscribe(client, 'files')
   const sizes = [400_000, 900_000, 100_000]
@@ -141,7 +141,7 @@ test('U7: large messages do not block the subscription of a simple client', asyn
   t.deepEqual((await read(1, 1)).map(valueIn), [DATA.subarray(0, 10)])
 })
 
-test('R16: a simple client goes on after a restart of its node', async (t) => {
+test('R16: a third-party client can make requests again after its node restarts', async (t) => {
   const peers = await peersOf(['alpha'])
   const first = await startNode(t, { name: 'alpha', peers })
   const client = dial(local(portOf(peers, 'alpha')))

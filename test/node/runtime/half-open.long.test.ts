@@ -16,7 +16,7 @@ async function callThroughStall(t: ExecutionContext, client: Client, proxy: TcpP
   t.true((await client.ping({ timeout: 600_000, signal: AbortSignal.timeout(60_000) })) > 0)
 }
 
-test('H7: a client with a long call replaces a half-open connection', async (t) => {
+test('H7: a client with a long call timeout detects and replaces a half-open connection', async (t) => {
   const peers = await peersOf(['alpha'])
   await startNode(t, { name: 'alpha', peers })
   const proxy = await TcpProxy.start(t, portOf(peers, 'alpha'))
@@ -46,7 +46,7 @@ ava('a member of a secure mesh replaces a half-open link', async (t) => {
   t.is(await echo(), 'hi')
 })
 
-test('H7: behind a balancer, the answer of another node does not make a silent link half-open', async (t) => {
+test('H7: behind a load balancer, a client keeps a silent connection if another node answers its probe', async (t) => {
   const [ofAlpha, ofBravo] = [await peersOf(['alpha']), await peersOf(['bravo'])]
   const alpha = await startNode(t, { name: 'alpha', peers: ofAlpha })
   const bravo = await startNode(t, { name: 'bravo', peers: ofBravo })
@@ -64,7 +64,7 @@ test('H7: behind a balancer, the answer of another node does not make a silent l
   t.is(await answer, 'alpha')
 })
 
-test('a client gives the present reason when its address no longer refuses connections', async (t) => {
+test("a client's error.problem changes from refused to no handshake once another server takes the port", async (t) => {
   const peers = await peersOf(['alpha'])
   const client = await startClient(t, 'alpha', { peers })
   t.is((await errorOf(t, client.ping({ retries: 0, timeout: HANGS_MS }))).problem, 'refused')

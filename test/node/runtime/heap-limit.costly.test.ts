@@ -13,7 +13,7 @@ async function limitOf(first, later = first) {
   return Number((await runOk(process.execPath, ['-e', script], { env: { NODE_OPTIONS: first } })).out)
 }
 
-test('the heap limit is that of the old generation', async (t) => {
+test("heapBytes() returns the old generation's limit, as set by --max-old-space-size", async (t) => {
   t.is(await limitOf('--max-old-space-size=64'), 64)
   t.is(await limitOf('--max_old_space_size=64 --max-semi-space-size=100'), 64)
 })

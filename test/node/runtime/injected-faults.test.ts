@@ -45,7 +45,7 @@ function folderFor(t: ExecutionContext): string {
   return folder
 }
 
-test('an address on which nobody can listen is told with whatever was thrown', async (t) => {
+test('if listen() rejects with a non-Error value, the node fails to start with CONFIG and that value', async (t) => {
   const peers = await peersOf(['alpha'])
   const world = await worldWith((transport) => {
     transport.listen = () => Promise.reject('a text')
@@ -55,7 +55,7 @@ test('an address on which nobody can listen is told with whatever was thrown', a
   t.regex(error.message, /^Cannot start "alpha" on 127\.0\.0\.1:\d+: a text$/)
 })
 
-test('a handler of messages that fails at the node in between costs the client nothing, and is logged there', async (t) => {
+test("client.message() succeeds if the relaying node's handler throws, and that node logs the error", async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const log = new LogLines()
   const alpha = await startNode(t, { name: 'alpha', peers, log })
@@ -72,7 +72,7 @@ test('a handler of messages that fails at the node in between costs the client n
   )
 })
 
-test('a body that is long, or nothing, is one short line in the log of whom it reaches', async (t) => {
+test('a client message with a long, undefined or object body is logged as one short line', async (t) => {
   const peers = await peersOf(['alpha'])
   const log = new LogLines()
   await startNode(t, { name: 'alpha', peers, log })
@@ -84,7 +84,7 @@ test('a body that is long, or nothing, is one short line in the log of whom it r
   )
 })
 
-test('R9: a client that gives its message up aborts the handler of the node in between', async (t) => {
+test("R9: aborting client.message() aborts the handler's signal at the relaying node", async (t) => {
   const peers = await peersOf(['alpha'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const entered = signal<HandlerContext>()
@@ -128,7 +128,7 @@ test('the handler of a one-way message is aborted when its node closes', async (
   })
 })
 
-test('R7: a handler that is taken away while a call waits for its turn is as unknown as one that never was', async (t) => {
+test('R7: a queued call fails with UNKNOWN_VERB if its handler is removed before it runs', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   let runs = 0
   bravo.handle('greet', () => {
@@ -146,7 +146,7 @@ test('R7: a handler that is taken away while a call waits for its turn is as unk
   t.is(runs, 1)
 })
 
-test('a handler may ask on with a signal of its own, and either signal ends what it asks', async (t) => {
+test('a handler can abort its context.call() with its own signal', async (t) => {
   const { alpha, bravo, charlie } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   charlie.handle('wait', () => new Promise(() => {}))
   const own = new AbortController()
@@ -160,7 +160,7 @@ test('a handler may ask on with a signal of its own, and either signal ends what
   t.regex(error.message, /the caller aborted it/)
 })
 
-test('options that are none are told before anything is sent', async (t) => {
+test('an invalid onProgress, an aborted signal or an unserializable body fails before anything is sent', async (t) => {
   const alpha = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha', 'bravo']) })
   const wrong = { onProgress: 'often' } as object
   t.is(
@@ -184,7 +184,7 @@ test('options that are none are told before anything is sent', async (t) => {
   t.is((await errorOf(t, alpha.broadcast('greet', unwilling as never))).code, 'INVALID_ARGUMENT')
 })
 
-test('a client that is disposed of is closed', async (t) => {
+test('Symbol.asyncDispose closes a client', async (t) => {
   const peers = await peersOf(['alpha'])
   await startNode(t, { name: 'alpha', peers })
   const client = await startClient(t, 'alpha', { peers })
@@ -193,38 +193,44 @@ test('a client that is disposed of is closed', async (t) => {
   t.is((await errorOf(t, client.ping())).code, 'CLOSED')
 })
 
-test.serial('a peers file that cannot be read is told with the reason', async (t) => {
-  if (skipsWithout(t, 'file modes')) return
-  const folder = folderFor(t)
-  const loop = join(folder, 'loop.json')
-  symlinkSync(loop, loop)
-  await t.throwsAsync(createNode({ name: 'alpha', peers: loop }), {
-    code: 'CONFIG',
-    message: /peers file ".*loop\.json" cannot be read: ELOOP$/,
-  })
-  const path = join(folder, 'peers.json')
-  // The folder is its owner's alone, and so is the file.
-  writeFileSync(path, '{}', { mode: 0o000 })
-  const error = t.throws(() => withoutRights(() => resolveNodeSettings({ name: 'alpha', peers: path })))
-  t.regex(String(error?.message), /peers file ".*peers\.json" cannot be read: permission denied$/)
-})
+test.serial(
+  'an unreadable peers file causes an error with the reason, such as ELOOP or permission denied',
+  async (t) => {
+    if (skipsWithout(t, 'file modes')) return
+    const folder = folderFor(t)
+    const loop = join(folder, 'loop.json')
+    symlinkSync(loop, loop)
+    await t.throwsAsync(createNode({ name: 'alpha', peers: loop }), {
+      code: 'CONFIG',
+      message: /peers file ".*loop\.json" cannot be read: ELOOP$/,
+    })
+    const path = join(folder, 'peers.json')
+    // The folder is its owner's alone, and so is the file.
+    writeFileSync(path, '{}', { mode: 0o000 })
+    const error = t.throws(() => withoutRights(() => resolveNodeSettings({ name: 'alpha', peers: path })))
+    t.regex(String(error?.message), /peers file ".*peers\.json" cannot be read: permission denied$/)
+  },
+)
 
-test.serial('the log of a node that brings none goes to stderr, one readable line for each', async (t) => {
-  t.is(await chooseLog(undefined), undefined)
-  t.is(await chooseLog(false), undefined)
-  const own = new LogLines()
-  t.is(await chooseLog(own), own)
-  const written: string[] = []
-  const { write } = process.stderr
-  const log = await chooseLog(true)
-  process.stderr.write = (text) => written.push(String(text)) > 0
-  try {
-    log?.warn('peer bravo is dead')
-    log?.debug('nobody asked for this')
-    await until(() => written.length > 0, 'a line')
-  } finally {
-    process.stderr.write = write
-  }
-  t.is(written.length, 1)
-  t.regex(written[0] as string, /^\d{4}-\d\d-\d\dT[\d:.]+Z warn peer bravo is dead\n$/)
-})
+test.serial(
+  'log: true writes one timestamped line per entry to stderr, and omits debug messages',
+  async (t) => {
+    t.is(await chooseLog(undefined), undefined)
+    t.is(await chooseLog(false), undefined)
+    const own = new LogLines()
+    t.is(await chooseLog(own), own)
+    const written: string[] = []
+    const { write } = process.stderr
+    const log = await chooseLog(true)
+    process.stderr.write = (text) => written.push(String(text)) > 0
+    try {
+      log?.warn('peer bravo is dead')
+      log?.debug('nobody asked for this')
+      await until(() => written.length > 0, 'a line')
+    } finally {
+      process.stderr.write = write
+    }
+    t.is(written.length, 1)
+    t.regex(written[0] as string, /^\d{4}-\d\d-\d\dT[\d:.]+Z warn peer bravo is dead\n$/)
+  },
+)

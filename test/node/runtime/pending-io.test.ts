@@ -42,7 +42,7 @@ for (const [when, handler] of Object.entries({
   'at once': (compute) => compute(SLOW_MS),
   'after an await': async (compute) => compute(await SLOW_MS),
 }))
-  test.serial(`a secure node whose handlers compute ${when} completes handshakes between them`, async (t) => {
+  test.serial(`a secure node completes handshakes between slow handlers that block ${when}`, async (t) => {
     const { peers, invite } = await secureFiles(t, ['worker'])
     const options = { name: 'worker', peers, invite: invite('worker'), sockets: 'direct' }
     const { node, compute } = await startSteadyNode(t, options)
@@ -62,7 +62,7 @@ for (const [when, handler] of Object.entries({
     t.is(recorder.count('up'), dials)
   })
 
-test('more writes to a stuck reader are no progress, but its reading is', async (t) => {
+test("DirectIo counts only the peer's reads as progress, not further writes to a stalled socket", async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const path = ipcEndpoint(t).slice('ipc://'.length)
   const server = createServer({ pauseOnConnect: true }).listen(path)

@@ -39,7 +39,7 @@ for (const platform of ['linux', 'darwin', 'win32'])
   for (const isClient of [false, true])
     for (const sockets of [undefined, 'libzmq'])
       test.serial(
-        `libzmq dials only ipc on Windows (${platform}, ${isClient ? 'client' : 'node'}, ${sockets ?? 'default'})`,
+        `secure dials use libzmq only for ipc on Windows (${platform}, ${isClient ? 'client' : 'node'}, ${sockets ?? 'default'})`,
         async (t) => {
           if (skipsWithout(t, 'Unix sockets')) return
           const [keys, log, recorder] = [watchDealers(t), new LogLines(), new Recorder()]
@@ -63,7 +63,7 @@ for (const platform of ['linux', 'darwin', 'win32'])
         },
       )
 
-test('the one socket of libzmq that takes a server key refuses all other secure dials', (t) => {
+test('only one libzmq socket sets curveServerKey, and it refuses secure dials other than ipc on Windows', (t) => {
   const paths = pathsUnder('src', '.ts')
   const using = (pattern) => paths.filter((path) => pattern.test(readFileSync(path, 'utf8')))
   t.deepEqual(using(/curveServerKey/), ['src/transport/zmq/zmq-sockets.ts'])
@@ -78,7 +78,7 @@ test('the one socket of libzmq that takes a server key refuses all other secure 
   }
 })
 
-test('without the add-on, a dial of ipc on Windows fails, and says why once', async (t) => {
+test('without the libzmq add-on, a secure ipc dial on Windows fails, and reports the reason once', async (t) => {
   const problem = Object.assign(new Error('Cannot use libzmq'), { code: 'CONFIG' })
   const deps = { mechanisms: curveMechanisms(loadPrimitives()), loadLibzmq: () => Promise.reject(problem) }
   const recorder = new Recorder()

@@ -93,7 +93,7 @@ function sequenceOf(message: Message): number {
   return 'sequence' in message ? message.sequence : 0
 }
 
-test('what is pushed in one turn leaves together, and what is pushed meanwhile with the next message', (t) => {
+test('SendQueues batches messages until flush(), and those pushed during a pending send go in the next batch', (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.push(2)
@@ -114,7 +114,7 @@ test('what is pushed in one turn leaves together, and what is pushed meanwhile w
   t.is(wire.sendQueues.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('a cancel leaves behind the request that it cancels', (t) => {
+test('SendQueues sends a cancel after the request that it cancels', (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.push(2)
@@ -127,7 +127,7 @@ test('a cancel leaves behind the request that it cancels', (t) => {
   )
 })
 
-test('one connection does not wait for another', (t) => {
+test('a pending send on one connection does not delay another connection', (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.sendQueues.flush()
@@ -136,7 +136,7 @@ test('one connection does not wait for another', (t) => {
   t.deepEqual(wire.takeSent(), [[1], [2]])
 })
 
-test('requests and one-way messages always find room: their senders limit them', (t) => {
+test('SendQueues never drops one-way messages for lack of capacity, since their senders limit them', (t) => {
   const wire = new Wire()
   const sizes = Array<number>(20).fill(1024 * 1024)
   wire.pushSends(1, ...sizes)
@@ -152,7 +152,7 @@ test('requests and one-way messages always find room: their senders limit them',
   t.deepEqual([wire.takeNews(), wire.sendQueues.messagesDropped], [[], 0])
 })
 
-test('an answer that finds no room stays with its sender, who is told of room when half of the queue has left', (t) => {
+test('a full send queue refuses a reply, and calls onCapacity once it is half empty', (t) => {
   const wire = new Wire()
   const taken = Array.from({ length: 10 }, (_, index) =>
     wire.sendQueues.push(LINE, reply(index + 1, bodyOf(1024 * 1024))),
@@ -179,7 +179,7 @@ test('an answer that finds no room stays with its sender, who is told of room wh
   t.deepEqual([wire.takeSent(), wire.roomCount], [[[1], [2], [3], [4], [5], [6], [7], [11], [8]], 1])
 })
 
-test('what expires in the queue comes back as expired and does not leave', (t) => {
+test('a message that expires in the send queue is reported as expired and is not sent', (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.sendQueues.flush()
@@ -193,7 +193,7 @@ test('what expires in the queue comes back as expired and does not leave', (t) =
   t.deepEqual(wire.takeSent(), [[1], [3]])
 })
 
-test('a connection that is gone is told before its messages come back', (t) => {
+test("SendQueues reports a lost connection before it returns that connection's unsent messages", (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.sendQueues.flush()
@@ -204,7 +204,7 @@ test('a connection that is gone is told before its messages come back', (t) => {
   t.is(wire.sendQueues.messagesDropped, 0, 'they may be sent again')
 })
 
-test('a peer that takes nothing is tried again in the next 16 turns, then after pauses that double to 16 ms', (t) => {
+test('a send to a full socket is retried in the next 16 turns, and then with a backoff of up to 16 ms', (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.sendQueues.flush()
@@ -227,7 +227,7 @@ test('a peer that takes nothing is tried again in the next 16 turns, then after 
   t.deepEqual(pauses, [1, 2, 4, 8, 16, 16, 16])
 })
 
-test('what waits behind a message without room leaves after it', (t) => {
+test('messages queued behind one that hit a full socket are sent after its retry', (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.sendQueues.flush()
@@ -243,7 +243,7 @@ test('what waits behind a message without room leaves after it', (t) => {
   t.is(wire.sendQueues.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('what stands still comes back when its connection is cleared', (t) => {
+test('SendQueues.clear() returns the blocked and queued messages as unsent', (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.sendQueues.flush()
@@ -255,7 +255,7 @@ test('what stands still comes back when its connection is cleared', (t) => {
   t.true(wire.sendQueues.isIdle)
 })
 
-test('what is being sent when its connection is cleared is told by its own result', (t) => {
+test('SendQueues.clear() does not report a message as unsent while its send is still pending', (t) => {
   const wire = new Wire()
   wire.push(1)
   wire.sendQueues.flush()
@@ -268,7 +268,7 @@ test('what is being sent when its connection is cleared is told by its own resul
   t.deepEqual(wire.takeNews(), [])
 })
 
-test('a flood of strangers does not leave a queue behind for each', async (t) => {
+test('SendQueues keeps a bounded number of idle queues after 40,000 connections', async (t) => {
   const wire = new Wire()
   for (let number = 1; number <= 40_000; number += 1) {
     wire.push(1, 0, 1000, connection(number))
@@ -287,7 +287,7 @@ test('a flood of strangers does not leave a queue behind for each', async (t) =>
   t.deepEqual(wire.takeSent().at(-1), [2])
 })
 
-test('a sign of life and a request overtake the chunks that wait, and a repeated offer stays behind them', (t) => {
+test('heartbeats and requests overtake queued chunks, but a repeated transfer offer does not', (t) => {
   const wire = new Wire()
   const chunk = (offset: number): Message => {
     return { kind: 'chunk', transfer: 1, offset, body: bodyOf(100_000) }
@@ -319,7 +319,7 @@ test('a sign of life and a request overtake the chunks that wait, and a repeated
   ])
 })
 
-test('L19: what waits for its peer is told with its time and the bytes behind it, until it is taken or given up', (t) => {
+test('L19: SendQueues.waiting() reports the start time and queued bytes of a blocked send, until clear()', (t) => {
   const wire = new Wire()
   wire.now = 100
   wire.push(1, 60_000)
@@ -335,7 +335,7 @@ test('L19: what waits for its peer is told with its time and the bytes behind it
   t.deepEqual([...wire.sendQueues.waiting()], [])
 })
 
-test.serial('an alarm visits the queues that have messages, and no idle one', (t) => {
+test.serial('SendQueues.wake() visits only queues that have messages', (t) => {
   const wire = new Wire()
   const pushes = mock.method(SendQueue.prototype, 'push')
   t.teardown(() => mock.reset())
@@ -352,7 +352,7 @@ test.serial('an alarm visits the queues that have messages, and no idle one', (t
   t.deepEqual(wire.news, ['expired 2'])
 })
 
-test('what a flush has left behind a frame follows it without another flush', (t) => {
+test('flushed messages that did not fit in one frame are sent without another flush()', (t) => {
   const wire = new Wire()
   for (const sequence of [1, 2, 3]) wire.push(sequence, 9000)
   wire.sendQueues.flush()

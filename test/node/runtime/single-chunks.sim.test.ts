@@ -22,7 +22,7 @@ async function fast() {
   return { mesh, alpha, bravo, chunksOf }
 }
 
-test('K20, K21: a call has one chunk each way, unless it has onProgress', async (t) => {
+test('K20, K21: on a fast link, a 1 MiB body is sent as one chunk, unless the call has onProgress', async (t) => {
   const { chunksOf } = await fast()
   t.is(await chunksOf(), 2)
   const seen: string[] = []
@@ -32,7 +32,7 @@ test('K20, K21: a call has one chunk each way, unless it has onProgress', async 
   t.is(await chunksOf(), 2)
 })
 
-test('K20: a small message passes the single chunks that wait in the send queue', async (t) => {
+test('K20: a small message overtakes large single-chunk bodies in the send queue', async (t) => {
   const { mesh, alpha, bravo } = await fast()
   const seen: number[] = []
   const bodies = { first: BODY, second: BODY, small: Buffer.alloc(1) }

@@ -18,7 +18,7 @@ async function cold() {
 }
 
 for (const sizeBytes of [9000, 250_000]) {
-  test(`K18, K19: a request and a reply of ${sizeBytes} bytes go in pieces at first, and whole later`, async (t) => {
+  test(`K18, K19: a request and a reply of ${sizeBytes} bytes are fragmented on a new link, but not later`, async (t) => {
     const { alpha, run } = await cold()
     const body = Buffer.from(Array.from({ length: sizeBytes }, (_, index) => index % 251))
     const first = await run([alpha.call('echo', body, { to: 'bravo' })])
@@ -29,14 +29,14 @@ for (const sizeBytes of [9000, 250_000]) {
   })
 }
 
-test('K18: many small messages leave a new link in small batches', async (t) => {
+test('K18: on a new link, small messages are sent in batches of at most 4096 bytes', async (t) => {
   const { alpha, bravo, run } = await cold()
   bravo.handle('note', () => {})
   const notes = Array.from({ length: 40 }, () => alpha.send('note', Buffer.alloc(1000), { to: 'bravo' }))
   t.true((await run(notes)).largestBytes <= 4096)
 })
 
-test('K18: one-way messages keep their order, whether they are cut or not', async (t) => {
+test('K18: one-way messages keep their order, whether or not they are fragmented', async (t) => {
   const { alpha, bravo, run } = await cold()
   const seen: number[] = []
   bravo.handle('note', (body: Buffer) => void seen.push(body.length))
@@ -45,7 +45,7 @@ test('K18: one-way messages keep their order, whether they are cut or not', asyn
   t.deepEqual(seen, sizes)
 })
 
-test('K19: the first transfer on a fast link waits for marks, and continues in larger frames', async (t) => {
+test('K19: the first large transfer on a fast link switches from small fragments to larger frames', async (t) => {
   const { alpha, run } = await cold()
   const body = Buffer.alloc(2 ** 20, 'image')
   const { results } = await run([alpha.call('echo', body, { to: 'bravo' })])
@@ -54,7 +54,7 @@ test('K19: the first transfer on a fast link waits for marks, and continues in l
   t.true(framesSent + framesReceived < 200, `${framesSent} and ${framesReceived} frames`)
 })
 
-test('K19: a first reply below the size of a transfer also continues in larger frames', async (t) => {
+test('K19: a first reply below the chunking threshold also switches from small fragments to larger frames', async (t) => {
   const { alpha, bravo, run } = await cold()
   const report = Buffer.alloc(450_000, 'row')
   bravo.handle('report', () => report)

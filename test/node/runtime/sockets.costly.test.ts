@@ -17,7 +17,7 @@ import { startSteadyNode } from '../../support/steady-node.ts'
 
 const LIBRARY = JSON.stringify(fileURLToPath(import.meta.resolve('zmqnet')))
 
-test('the option is preferred to ZMQNET_SOCKETS, and another word is an error', (t) => {
+test('the option sockets overrides ZMQNET_SOCKETS, and an unknown value throws CONFIG', (t) => {
   const env = { ZMQNET_SOCKETS: 'direct' }
   t.is(resolveNodeSettings({}, env).sockets, 'direct')
   t.is(resolveNodeSettings({ sockets: 'libzmq' }, env).sockets, 'libzmq')
@@ -41,7 +41,7 @@ test('a secure call works in a worker thread with direct sockets, which is then 
   await until(() => node.peers()[0].link !== 'open', 'the link has ended')
 })
 
-test('status names the cipher of a secure direct node, and doctor notes the slow one', async (t) => {
+test('zmqnet status shows the cipher library of a secure node, and zmqnet doctor notes a slow one', async (t) => {
   const { peers, invite } = await secureFiles(t, ['alpha'], ['ops'])
   const options = JSON.stringify({ name: 'alpha', peers, invite: invite('alpha'), sockets: 'direct' })
   const script = `require(${LIBRARY}).createNode(${options}).then(() => console.error('listens'))`
@@ -75,7 +75,7 @@ test('a secure client works without add-ons, and never loads zeromq', async (t) 
   }
 })
 
-test('nodes and clients of both kinds exchange small and large bodies, and a node says its kind', async (t) => {
+test('nodes and clients with libzmq and direct sockets interoperate, and status() shows the socket type', async (t) => {
   const peers = await peersOf(['libzmq', 'direct'])
   const kinds = ['libzmq', 'direct'] as const
   const nodes = await Promise.all(kinds.map((name) => startNode(t, { name, peers, sockets: name })))
@@ -126,7 +126,7 @@ test('a node with direct sockets answers a PING of ZMTP', async (t) => {
   t.deepEqual(got, expected)
 })
 
-test('without the add-on, a plain node takes direct sockets and says so; the others fail clearly', async (t) => {
+test('without the add-on, a plain node falls back to direct sockets, and a secure or libzmq node fails with CONFIG', async (t) => {
   const { line: invite } = Authority.create('home').invite('alpha')
   const script = `(async () => {
     const { createNode } = require(${LIBRARY})
@@ -147,7 +147,7 @@ test('without the add-on, a plain node takes direct sockets and says so; the oth
 })
 
 test.serial(
-  'a node with direct sockets accepts the connections that wait before its next slow handler',
+  'a node with direct sockets accepts pending connections before it runs its next slow handler',
   async (t) => {
     const peers = await peersOf(['worker'])
     const { node, compute } = await startSteadyNode(t, { name: 'worker', peers, sockets: 'direct' })
