@@ -81,7 +81,7 @@ class Loop {
   }
 }
 
-test('a backlog gets time in proportion to the rest of the turn, within limits', (t) => {
+test("Scheduler gives a backlog time in proportion to the program's share of the turn, within limits", (t) => {
   const times = [0, 9, 15, 100, 60_000].map((ms) => {
     const loop = new Loop()
     loop.flood('calls')
@@ -90,14 +90,14 @@ test('a backlog gets time in proportion to the rest of the turn, within limits',
   t.deepEqual(times, [SLICE_MS, SLICE_MS, 45, 300, TURN.maxMs])
 })
 
-test('slow start doubles the budget in each long turn, also with short turns between them', (t) => {
+test('slow start doubles the time budget in each long event loop turn, even with short turns in between', (t) => {
   const loop = new Loop()
   loop.flood('calls')
   const times = Array.from({ length: 9 }, () => loop.turn(0, 3) && loop.turn(250))
   t.deepEqual(times, [5, 10, 20, 40, 80, 160, 320, 500, 500])
 })
 
-test('beside long turns, a new backlog uses what is left of the budget at once', (t) => {
+test('during long event loop turns, a new backlog immediately uses the remaining time budget', (t) => {
   const loop = new Loop()
   loop.flood('calls', 'first', { slices: 100 })
   loop.turn(250, 10)
@@ -109,13 +109,13 @@ test('beside long turns, a new backlog uses what is left of the budget at once',
   t.false(loop.isAwake)
 })
 
-test('one longer block of the program only halves the budget', (t) => {
+test("a single longer block of the event loop only halves the Scheduler's time budget", (t) => {
   const loop = new Loop()
   loop.flood('calls')
   t.deepEqual([loop.turn(250, 10), loop.turn(3000), loop.turn(250)], [500, 250, 500])
 })
 
-test('slow start begins anew after a second without a long turn', (t) => {
+test("the Scheduler's slow start restarts after one second without a long event loop turn", (t) => {
   const loop = new Loop()
   loop.flood('calls')
   t.is(loop.turn(250, 10), TURN.maxMs)
@@ -123,7 +123,7 @@ test('slow start begins anew after a second without a long turn', (t) => {
   t.is(loop.turn(250), SLICE_MS)
 })
 
-test('async handlers beside long turns get the whole budget, however often they await', (t) => {
+test('during long event loop turns, async handlers get the full time budget, however often they await', (t) => {
   for (const steps of [[0], [0.1], [0, 0, 0.1]]) {
     const loop = new Loop()
     loop.floodAsync(1, steps)
@@ -131,7 +131,7 @@ test('async handlers beside long turns get the whole budget, however often they 
   }
 })
 
-test('what handlers compute after their last await earns no longer turn, also after a stall', (t) => {
+test('CPU time of handlers after their last await does not raise the time budget, even after a stall', (t) => {
   for (const steps of [[1], [8], [0, 0, 0, 8]]) {
     const loop = new Loop()
     loop.floodAsync(1, steps)
@@ -142,7 +142,7 @@ test('what handlers compute after their last await earns no longer turn, also af
   }
 })
 
-test('handlers that make long turns themselves at most double them', (t) => {
+test('when async handlers themselves cause long event loop turns, Scheduler at most doubles their length', (t) => {
   for (const steps of [[100], [10, 0], [0, 0, 10, 0]]) {
     const loop = new Loop()
     loop.floodAsync(1, steps)
@@ -151,13 +151,13 @@ test('handlers that make long turns themselves at most double them', (t) => {
   }
 })
 
-test('without long turns, any number of backlogs delays timers by one slice', (t) => {
+test('without long event loop turns, any number of backlogs delays timers by only one time slice', (t) => {
   const loop = new Loop()
   for (const lane of ['reading', 'calls', ...Array(100).fill('data')]) loop.flood(lane)
   for (let count = 0; count < 200; count += 1) t.is(loop.turn(0), SLICE_MS)
 })
 
-test('reading outside a slice earns no longer turn', (t) => {
+test('time spent on socket reads outside a time slice does not raise the time budget', (t) => {
   const loop = new Loop()
   loop.flood('calls')
   for (let count = 0; count < 10; count += 1) {
@@ -167,14 +167,14 @@ test('reading outside a slice earns no longer turn', (t) => {
   }
 })
 
-test('no lane starves: they share the time by weight, however many backlogs each has', (t) => {
+test('Scheduler shares time among its lanes by weight, however many backlogs each lane has', (t) => {
   const loop = new Loop()
   for (const lane of ['reading', 'calls', ...Array(150).fill('data')]) loop.flood(lane)
   loop.turn(0, 900)
   t.deepEqual(loop.spent, { reading: 2000, calls: 2000, data: 500 })
 })
 
-test('the backlogs of a lane get equal time, and not an equal number of slices', (t) => {
+test('backlogs in one Scheduler lane get equal time, not an equal number of slices', (t) => {
   const loop = new Loop()
   loop.flood('data', 'quick')
   loop.flood('data', 'slow', { sliceMs: 100 })
@@ -182,7 +182,7 @@ test('the backlogs of a lane get equal time, and not an equal number of slices',
   t.deepEqual(loop.spent, { quick: 1000, slow: 1000 })
 })
 
-test('a backlog that was idle has saved up no time, and waits for at most one slice', (t) => {
+test('a new backlog gets no credit for earlier idle time, and waits for at most one time slice', (t) => {
   const loop = new Loop()
   loop.flood('data', 'old')
   loop.turn(0, 1000)
@@ -193,7 +193,7 @@ test('a backlog that was idle has saved up no time, and waits for at most one sl
   t.true(Math.abs(loop.spent.new - 250) <= SLICE_MS, `${loop.spent.new} of 500 ms`)
 })
 
-test('when the backlogs are done, it is not behind and keeps no process awake', (t) => {
+test('once all backlogs are done, Scheduler.isBehind is false and no further turn is scheduled', (t) => {
   const loop = new Loop()
   loop.flood('calls', 'calls', { slices: 3 })
   t.true(loop.scheduler.isBehind)
@@ -201,7 +201,7 @@ test('when the backlogs are done, it is not behind and keeps no process awake', 
   t.deepEqual([loop.spent.calls, loop.scheduler.isBehind, loop.isAwake], [3 * SLICE_MS, false, false])
 })
 
-test('if its ticks never run, each turn still has one slice', (t) => {
+test('Scheduler still runs one slice per turn if afterMicrotasks callbacks never run', (t) => {
   const turns = []
   const scheduler = new Scheduler({
     now: () => 0,
@@ -215,7 +215,7 @@ test('if its ticks never run, each turn still has one slice', (t) => {
   t.is(slices, 3)
 })
 
-test('reading gets a quarter of a long turn at once, and calls still start slowly', (t) => {
+test('the reading lane immediately gets a quarter of a long turn, while the calls lane is in slow start', (t) => {
   const loop = new Loop()
   loop.flood('calls')
   loop.flood('reading', 'reading', { slices: 25 })
