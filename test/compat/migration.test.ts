@@ -29,7 +29,7 @@ function fileOf([one, two, three]: readonly number[], more: object = {}): string
   })
 }
 
-test('a migrated mesh is secure, its clients keep their rights, and no file is replaced', async (t) => {
+test('zmqnet keys migrate creates a secure mesh, keeps client permissions, and overwrites no file', async (t) => {
   const cwd = await makeFolder(t)
   const [path, original] = [join(cwd, 'peers.json'), fileOf(await freePorts(3))]
   await writeFile(path, original)
@@ -73,7 +73,7 @@ test('a migrated mesh is secure, its clients keep their rights, and no file is r
   }
 })
 
-test('the migration lists a former key, and a verb that now allows a command', (t) => {
+test('migrate lists a former_key, and an allowed verb that now names a command, in notCarriedOver', (t) => {
   const lost = (more: object) => migrate(fileOf([1, 2, 3], { rules: [], ...more })).notCarriedOver.join()
   t.is(lost({}), '')
   const former = { key: '0'.repeat(40), until: '2030-01-01T00:00:00Z' }
@@ -83,7 +83,7 @@ test('the migration lists a former key, and a verb that now allows a command', (
   )
 })
 
-test('the migration refuses what it does not understand', (t) => {
+test('migrate throws CONFIG for a peers file that is invalid or needs no migration', (t) => {
   const refuses = (text: string, message: RegExp) =>
     t.throws(() => migrate(text), { code: 'CONFIG', message })
   refuses('{', /not JSON/)

@@ -8,7 +8,7 @@ import { newKeyPair } from '../../src/index.ts'
 import { simulate } from '../../src/sim/index.ts'
 import { libraryOf, messageResult, nodeStatus, peerView, runFake } from '../cli/fake-io.ts'
 
-test("send takes the form of 0.1 only where it cannot be today's", async (t) => {
+test('send() uses the 0.1 signature (peer, verb, body) only if the current signature does not match', async (t) => {
   const got: unknown[] = []
   await using sim = await simulate({
     seed: 1,
@@ -33,12 +33,12 @@ test("send takes the form of 0.1 only where it cannot be today's", async (t) => 
   await t.throwsAsync(alpha.send('bravo', 'mail', 1, { signal: AbortSignal.abort() }), { code: 'ABORTED' })
 })
 
-test('a request of a node without peers names the peers file', async (t) => {
+test('request() on a node without peers fails with an error that mentions PEERS_PATH', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha'] })
   await t.throwsAsync(sim.node('alpha').request('bravo', 'greet'), { message: /PEERS_PATH/ })
 })
 
-test('the result of a message counts an attempt that was lost', async (t) => {
+test('the result of client.message() counts a lost attempt in its attempts field', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha'] })
   const client = await sim.client('alpha')
   t.is((await sim.settle(client.message('one'))).attempts, 1)
@@ -47,7 +47,7 @@ test('the result of a message counts an attempt that was lost', async (t) => {
   t.like(await sim.settle(client.message('two', { timeout: 200 })), { attempts: 2, id: `${client.name}/2` })
 })
 
-test('a key is dropped beside an invitation, and is an error with the cure without one', (t) => {
+test('the 0.1 option key is ignored with an invitation, and otherwise throws CONFIG with a migration hint', (t) => {
   const cure = { code: 'CONFIG', message: /zmqnet keys migrate/ }
   t.deepEqual(currentOptions({ key: 'a.key', invite: 'a.invite', sameHost: true }), { invite: 'a.invite' })
   t.throws(() => currentOptions({ key: 'a.key' }), cure)
@@ -57,14 +57,14 @@ test('a key is dropped beside an invitation, and is an error with the cure witho
   t.throws(newKeyPair, cure)
 })
 
-test('command lines of 0.1 are translated, and texts are not', (t) => {
+test('currentArguments translates 0.1 command lines, and leaves the message text of send unchanged', (t) => {
   const translated = (line: string): string => currentArguments(line.split(' '), {}).join(' ')
   t.is(translated('keys revoke -n ops --client'), 'keys revoke ops')
   t.is(translated('status -wi 1s'), 'status -w -i 1s')
   for (const line of ['send keys new', 'send -- --key -c5 --no-same-host']) t.is(translated(line), line)
 })
 
-test('--delay and --interval set the time that their commands wait', async (t) => {
+test('send --delay and status --interval set how long the command sleeps', async (t) => {
   const library = libraryOf({
     message: async () => messageResult(),
     status: async () => nodeStatus('bravo', []),
@@ -82,7 +82,7 @@ test('--delay and --interval set the time that their commands wait', async (t) =
   }
 })
 
-test('oneWay has the pairs in which only one node reaches the other', (t) => {
+test('oneWaysOf lists the node pairs whose link works in only one direction', (t) => {
   const alpha = nodeStatus('alpha', [peerView('bravo'), peerView('charlie')])
   const bravo = nodeStatus('bravo', [peerView('alpha', { link: 'down' })])
   t.deepEqual(oneWaysOf([alpha, bravo]), [{ sees: 'alpha', seen: 'bravo' }])

@@ -3,7 +3,7 @@
 import test from 'ava'
 import { ShutdownAdmission } from '../../../src/compat/heuristics/admission.ts'
 
-test('E5: an admission resends all that it covers, also what was rejected during the query', async (t) => {
+test('E5: ShutdownAdmission resends the calls that it covers, including one rejected during its query', async (t) => {
   const [resent, rejected] = [[], { by: 1 }]
   const pending = [{ sequence: 1 }, { sequence: 2, rejected }, { sequence: 3 }].map((each) => ({
     ...each,

@@ -10,7 +10,7 @@ const frame = (name, line) => ({
   getColumnNumber: () => 1,
 })
 
-test('a function is known by its name, and two without a name are not taken for one', (t) => {
+test('nameOf identifies a stack frame by its function name, and tells anonymous functions apart', (t) => {
   t.is(nameOf(frame('main', 3)), nameOf(frame('main', 9)))
   t.not(nameOf(frame(null, 3)), nameOf(frame(null, 9)))
 })
