@@ -41,7 +41,7 @@ function recordSteps(t) {
 }
 
 for (const [what, write] of Object.entries(WRITERS))
-  test.serial(`a change of ${what} syncs the file, renames it, and syncs the folder`, async (t) => {
+  test.serial(`writing ${what} syncs the file, renames it, and syncs the folder`, async (t) => {
     if (skipsWithout(t, 'file modes')) return
     const folder = temporaryFolder(t)
     const steps = recordSteps(t)
@@ -50,7 +50,7 @@ for (const [what, write] of Object.entries(WRITERS))
     t.deepEqual(fs.readdirSync(folder), ['file'])
   })
 
-test('the end of a committed draft leaves the lock of the next writer alone', (t) => {
+test("end() on a committed FileDraft does not delete the next writer's temporary file", (t) => {
   const path = join(temporaryFolder(t), 'file')
   const options = { tempPath: `${path}.new` }
   const first = new FileDraft(path, options)
@@ -118,7 +118,7 @@ for (const [what, when, functions, before, after, warning = /^$/] of [
   ],
   ['a backup', 'that all can read', {}, 0o644, 0o600],
 ])
-  test.serial(`a change of ${what} ${when} leaves the mode ${after.toString(8)}`, async (t) => {
+  test.serial(`rewriting ${what} ${when} results in file mode ${after.toString(8)}`, async (t) => {
     if (skipsWithout(t, 'file modes')) return
     const folder = temporaryFolder(t)
     fs.writeFileSync(join(folder, 'file'), '')
@@ -130,7 +130,7 @@ for (const [what, when, functions, before, after, warning = /^$/] of [
     t.regex(warnings.filter((text) => text.includes(folder)).join(), warning)
   })
 
-test.serial('a change of the authority file keeps its group and its owner', async (t) => {
+test.serial('rewriting the authority file keeps its group and its owner', async (t) => {
   if (skipsWithout(t, 'file modes')) return
   const [folder, ids] = [temporaryFolder(t), []]
   fs.writeFileSync(join(folder, 'file'), '')

@@ -8,7 +8,7 @@ import { locateState } from '../../src/state/location.ts'
 import { folderFor } from '../support/secure-mesh.ts'
 import { systemHas } from '../support/skip.ts'
 
-test('the state folder is that of the option, of the variables, or of the platform', (t) => {
+test("locateState prefers the option, then environment variables, then the platform's default folder", (t) => {
   const at = (env: Record<string, string>, platform: NodeJS.Platform = 'linux', home = '/u') =>
     locateState(undefined, env, { platform, home: () => home }).path
   const env = { ZMQNET_STATE_DIR: '"/b"', STATE_DIRECTORY: '/c:/d', XDG_STATE_HOME: '/e' }
@@ -23,7 +23,7 @@ test('the state folder is that of the option, of the variables, or of the platfo
   t.is(at({}, 'linux', ''), undefined)
 })
 
-test('a state folder is made by its first write, for its owner only', (t) => {
+test('StateFolder creates its folder on the first write, accessible only to the owner', (t) => {
   const root = folderFor(t)
   const folder = new StateFolder(root).child('plant').ofNode('alpha')
   t.deepEqual([folder.list(), folder.read('a'), readdirSync(root)], [[], undefined, []])
@@ -34,7 +34,7 @@ test('a state folder is made by its first write, for its owner only', (t) => {
     t.is((statSync(folder.path).mode | statSync(join(folder.path, 'a')).mode) & 0o077, 0)
 })
 
-test('each valid name has a folder of its own in the state folder', (t) => {
+test('StateFolder.child escapes names that are unsafe as folder names, such as .. and con', (t) => {
   const paths = ['..', '.', 'web.', 'web.1', 'con', 'nul.x'].map(
     (name) => new StateFolder('s').child(name).path,
   )

@@ -8,7 +8,7 @@ import { connect, loadPeers } from '../../src/index.ts'
 import { readSettingsFile } from '../../src/state/settings-file.ts'
 import { folderFor } from '../support/secure-mesh.ts'
 
-test('a huge file of peers, an invitation or an authority is refused by its size', async (t) => {
+test('a peers, invitation or authority file above 128 MiB is refused with CONFIG', async (t) => {
   const path = join(folderFor(t), 'image')
   const text = 'ä'.repeat(100_001)
   writeFileSync(path, `x${text}`)
