@@ -20,7 +20,7 @@ const faultOf = (options: InviteOptions, env = {}, role: 'node' | 'client' = 'no
   }
 }
 
-test('J1: the line itself and the path of a file with it are the same, as an option and in ZMQNET_INVITE', (t) => {
+test('J1: readInvite accepts an invitation or the path of its file, as an option or in ZMQNET_INVITE', (t) => {
   const path = join(folderFor(t), 'alpha.invite')
   writeFileSync(path, `${line}\n`)
   const expected = readInvite('node', { invite: line }, {})
@@ -73,20 +73,20 @@ for (const [what, options, env, expected] of [
     /is neither an invitation nor the path of a file$/,
   ],
 ] as const) {
-  test(`J7: an invitation that is ${what} is an error, which does not show it`, (t) => {
+  test(`J7: readInvite fails for an invitation that is ${what}, without leaking it in the error`, (t) => {
     const fault = faultOf(options, env)
     t.regex(fault, expected)
     t.notRegex(fault, /[\w-]{44}/)
   })
 }
 
-test('J7: where the origin of an invitation is not known, the error names both', (t) => {
+test('J7: the error of seedsOfInvite for a missing file names both the invite option and ZMQNET_INVITE', (t) => {
   t.throws(() => seedsOfInvite('no.invite'), {
     message: 'The option "invite" or ZMQNET_INVITE names the file "no.invite", which does not exist',
   })
 })
 
-test('J7: a client needs an invitation for a client', (t) => {
+test("J7: readInvite refuses a node's invitation for a client, and suggests --client", (t) => {
   t.regex(
     faultOf({ invite: line }, {}, 'client'),
     /is for a node: a client needs one that .* made with --client$/,

@@ -33,7 +33,7 @@ function forge(line, change) {
   return writeInvitation({ ...readInvitation(line, verifySignature).invitation, authority, ...change }, sign)
 }
 
-test("an expired invitation keeps its key and issue time, and gets its lifetime again and today's seeds", (t) => {
+test('renewing an expired invitation keeps its key and issue time, restarts its lifetime and updates its seeds', (t) => {
   const { authority, clock, invite, alpha } = scene()
   clock.now = 499_000
   const { certificate, seeds } = open(invite('alpha', { renew: alpha }).line)
@@ -45,7 +45,7 @@ test("an expired invitation keeps its key and issue time, and gets its lifetime 
   t.is(stored.list(500_000).invited[0].state, 'revoked')
 })
 
-test('a renewal keeps the rights of a client, and drops an end only when asked', (t) => {
+test("renewing an invitation keeps a client's permissions, and until: Infinity removes the expiry", (t) => {
   const { invite, alpha, till } = scene()
   for (const stated of [{}, { ...RIGHTS, allow: ['b', 'a'] }])
     t.like(
@@ -56,26 +56,26 @@ test('a renewal keeps the rights of a client, and drops an end only when asked',
 })
 
 for (const [what, message, attempt] of [
-  ['a revoked one', /is revoked/, (s) => s.authority.revoke('alpha') && {}],
-  ['one revoked by a pattern and a time', /is revoked/, (s) => s.authority.revoke('al*', 1000) && {}],
+  ['a revoked invitation', /is revoked/, (s) => s.authority.revoke('alpha') && {}],
+  ['a name revoked by pattern and time', /is revoked/, (s) => s.authority.revoke('al*', 1000) && {}],
   ['another name', /is for "bravo"/, (s) => ({ renew: s.bravo })],
   ['another authority', /another authority/, () => ({ renew: scene().alpha })],
   ['another secret', /does not match/, (s) => ({ renew: forge(s.alpha, { secret: newSecret() }) })],
-  ['a line that is cut short', /cut short|damaged/, (s) => ({ renew: s.alpha.slice(0, -9) })],
+  ['a truncated invitation', /cut short|damaged/, (s) => ({ renew: s.alpha.slice(0, -9) })],
   ['a node as a client', /another role/, () => ({ client: true })],
   ['a client as a node', /another role/, (s) => ({ name: 'till', renew: s.till, client: false })],
   ['fewer verbs', /its rights/, (s) => ({ name: 'till', renew: s.till, allow: ['a'] })],
   ['wider scopes', /its rights/, (s) => ({ name: 'till', renew: s.till, publish: ['#'] })],
-  ['an earlier end', /earlier expiry/, () => ({ until: 100_000 })],
-  ['a first end', /earlier expiry/, (s) => ({ name: 'bravo', renew: s.bravo, until: 9e12 })],
+  ['an earlier expiry', /earlier expiry/, () => ({ until: 100_000 })],
+  ['a newly added expiry', /earlier expiry/, (s) => ({ name: 'bravo', renew: s.bravo, until: 9e12 })],
   [
-    'an end before that of the last renewal',
+    'an expiry before that of the last renewal',
     /earlier expiry/,
     (s) => s.invite('alpha', { renew: s.alpha, until: 300_000 }) && { until: 200_000 },
   ],
   ["the address of a later key's seed", /later key of "bravo"/, () => ({ address: 'b:1' })],
 ])
-  test(`a renewal refuses ${what}, and changes nothing`, (t) => {
+  test(`renewing an invitation throws CONFIG for ${what}, and changes nothing`, (t) => {
     const given = scene()
     const { name = 'alpha', ...options } = attempt(given)
     const before = given.authority.toFile()
@@ -83,7 +83,7 @@ for (const [what, message, attempt] of [
     t.is(given.authority.toFile(), before)
   })
 
-test('a renewal takes its address from the record or the option, and leaves the seed of a later key', (t) => {
+test("a renewal takes its address from the authority's record or the option, and keeps a newer key's seed", (t) => {
   const { authority, invite, alpha } = scene()
   const renew = forge(alpha, { seeds: [`${open(alpha).certificate.curveKey}@evil:1`] })
   t.is(open(invite('alpha', { renew }).line).address, 'a:1')
@@ -94,7 +94,7 @@ test('a renewal takes its address from the record or the option, and leaves the 
   t.deepEqual(authority.seeds, seeds)
 })
 
-test('a new key names the invitations that lose their last seed, unless they were renewed', (t) => {
+test('inviting a node again lists the unrenewed invitations that lose their last valid seed as stranded', (t) => {
   const { invite, till } = scene()
   invite('worker-*')
   t.is(invite('alpha').stranded, undefined)
@@ -102,7 +102,7 @@ test('a new key names the invitations that lose their last seed, unless they wer
   t.deepEqual(invite('bravo').stranded, ['worker-*'])
 })
 
-test('keys invite explains an emptied file, and keys list escapes control characters', async (t) => {
+test('keys invite --renew explains a file that the shell emptied, and keys list escapes control characters', async (t) => {
   const { authority, invite } = scene()
   const path = join(folderFor(t), 'file')
   writeFileSync(path, '')
@@ -113,7 +113,7 @@ test('keys invite explains an emptied file, and keys list escapes control charac
   t.true(out.includes('[2J') && !out.includes('\u001b[2J'))
 })
 
-test('an authority with no record refuses a renewal that would lose its address or all its seeds', (t) => {
+test('an authority without a record of an invitation refuses a renewal that would lose its address or seeds', (t) => {
   const authority = Authority.create('farm')
   const backup = Authority.parse(authority.toFile())
   const alpha = authority.invite('alpha', { address: 'a:1' }).line
@@ -126,7 +126,7 @@ test('an authority with no record refuses a renewal that would lose its address 
   t.deepEqual(open(backup.invite('till', { renew: till }).line, 'client').seeds, authority.seeds)
 })
 
-test('keys invite --renew names the new end, and the restart', async (t) => {
+test('keys invite --renew prints the new expiry time, and says to restart the process', async (t) => {
   const { authority, alpha } = scene()
   const old = join(folderFor(t), 'old')
   writeFileSync(old, alpha)
