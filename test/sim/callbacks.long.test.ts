@@ -87,7 +87,7 @@ async function endsSoon(t, { sim, result, stopMs }, ms = DRAIN_MS) {
 
 for (const [through, wrap] of Object.entries(WRAPPERS)) {
   for (const [kind, callback] of Object.entries(CALLBACKS)) {
-    test(`E5: a closing node admits a ${kind} that its worker makes through ${through}`, async (t) => {
+    test(`E5: a closing node accepts a ${kind} back from a worker that it awaits, made through ${through}`, async (t) => {
       for (const options of [{}, { isInHandler: false }, { to: 'relay' }]) {
         const scene = await closingWeb(t, (node, sim) => wrap(() => callback(node), sim), options)
         await endsSoon(t, scene)
@@ -97,51 +97,51 @@ for (const [through, wrap] of Object.entries(WRAPPERS)) {
   }
 }
 
-test('E5: a hidden callback without "to" fails after its wait, and the job ends', async (t) => {
+test('E5: a closing node\'s pending call ends within the drain when its worker calls back without "to"', async (t) => {
   await endsSoon(t, await closingWeb(t, (node) => hidden(() => node.call('note', 0)).catch(() => {})))
 })
 
-test('E5: a job with ten hidden callbacks ends with the default drain', async (t) => {
+test("E5: a closing node's pending call completes with the default drain, although its worker calls back 10 times", async (t) => {
   const job = async (node) => {
     for (let count = 0; count < 10; count += 1) await hidden(() => CALLBACKS.call(node))
   }
   await endsSoon(t, await closingWeb(t, job, { drain: 1000 }), 2000)
 })
 
-test('E5: an admitted handler can call and write after the accepted work has ended', async (t) => {
+test("E5: a closing node's handler can still make calls and write to the store when a worker calls back", async (t) => {
   const job = (node) => hidden(() => node.call('forward', 10, WEB).then(() => node.call('save', 1, WEB)))
   await endsSoon(t, await closingWeb(t, job, { isInHandler: false }))
 })
 
-test('E5: a hidden callback is admitted before the deadline of its job, when the drain is longer', async (t) => {
+test("E5: a closing node lets a worker call back before the pending call's deadline, even with a longer drain", async (t) => {
   const job = (node) => hidden(() => CALLBACKS.call(node))
   await endsSoon(t, await closingWeb(t, job, { drain: 60_000, deadline: 8000 }), 5000)
 })
 
-test('E5: the drain gets back the time that a hidden callback has waited', async (t) => {
+test('E5: a closing node extends its drain by the time that a worker had to wait to call back', async (t) => {
   const job = (node, sim) =>
     hidden(() => CALLBACKS.call(node)).then(() => sim.sleep(DRAIN_MS - SHORT_JOB_MS, 'worker'))
   await endsSoon(t, await closingWeb(t, job), 2 * DRAIN_MS)
 })
 
-test('E5: a stop whose own calls fit the drain admits nothing', async (t) => {
+test('E5: a closing node accepts no new call if its own pending calls finish within the drain', async (t) => {
   const { sim, worker } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'), { drain: 6000 })
   t.is(await sim.settle(worker.call('lock', 0, WEB)), 2)
 })
 
-test('E5: streams and the calls of clients always wait for the next incarnation', async (t) => {
+test('E5: streams and client calls to a closing node always wait for its restart', async (t) => {
   const { sim, worker, client, notes } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'))
   await sim.settle(Promise.all([worker.stream('note', 0, WEB).next(), client.call('note', 0, WEB)]))
   t.deepEqual(notes, Array(2).fill({ start: 2, body: 0 }))
 })
 
-test('E5: an unrelated call waits for the next incarnation when the job is short', async (t) => {
+test("E5: an unrelated call to a closing node waits for the restart if the node's pending call is short", async (t) => {
   const { sim, worker, notes } = await closingWeb(t, (_, sim) => sim.sleep(SHORT_JOB_MS, 'worker'))
   await sim.settle(worker.call('note', 'other', WEB))
   t.deepEqual(notes, [{ start: 2, body: 'other' }])
 })
 
-test('E5: an unrelated call succeeds when it outlasts the drain, or comes in its last moment', async (t) => {
+test('E5: an unrelated call to a closing node succeeds, even if it outlasts the drain or arrives at its very end', async (t) => {
   for (const afterMs of [0, 1400, 1800, 1880, 1890, 1900, 1970, 2010]) {
     const { sim, worker } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'), { drain: 2000 })
     await sim.run(afterMs)
@@ -149,13 +149,13 @@ test('E5: an unrelated call succeeds when it outlasts the drain, or comes in its
   }
 })
 
-test('E5: an admitted handler that never ends is cut off 30 s after the drain', async (t) => {
+test('E5: close() waits at most 30 s beyond the drain for a handler that started during the drain', async (t) => {
   const { sim, worker, stopMs } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'))
   await sim.settle(worker.send('slow', 1e6, WEB))
   t.true((await sim.settle(stopMs, 60_000)) < 2 * DRAIN_MS + 31_000)
 })
 
-test('E6: the signal of close() ends the overtime of an admitted handler', async (t) => {
+test('E6: aborting the signal of close() ends the wait for a handler that runs beyond the drain', async (t) => {
   const { sim, web, worker, stopMs } = await closingWeb(t, (_, sim) => sim.sleep(LONG_JOB_MS, 'worker'))
   await sim.settle(worker.send('slow', 1e6, WEB))
   sim.after(2 * DRAIN_MS, () => void web.close({ signal: AbortSignal.abort() }))
@@ -164,7 +164,7 @@ test('E6: the signal of close() ends the overtime of an admitted handler', async
 })
 
 for (const who of ['worker', 'client']) {
-  test(`E5: steady traffic of a ${who} keeps its order, and does not use up the drain`, async (t) => {
+  test(`E5: steady traffic from a ${who} to a closing node stays in order, and does not use up the drain`, async (t) => {
     const job = (node, sim) =>
       hidden(() => CALLBACKS.call(node)).then(() => sim.sleep(SHORT_JOB_MS, 'worker'))
     const scene = await closingWeb(t, job)
@@ -180,7 +180,7 @@ for (const who of ['worker', 'client']) {
   })
 }
 
-test('E5: a burst of 3,000 rejected sends is admitted once and in order', async (t) => {
+test('E5: a burst of 3,000 sends to a closing node is delivered exactly once and in order', async (t) => {
   const scene = await closingWeb(t, (node) => hidden(() => CALLBACKS.call(node)))
   const numbers = [...Array(3000).keys()]
   await scene.sim.settle(Promise.all(numbers.map((number) => scene.worker.send('note', number, WEB))))

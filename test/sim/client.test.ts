@@ -10,7 +10,7 @@ import { errorOf } from '../support/mesh.ts'
 
 const ONCE = { timeout: 2500, retries: 0 }
 
-test('a single attempt at an address that refuses connections fails soon, with that reason', async (t) => {
+test('a client request with retries: 0 fails fast with "refuses connections" when its node is down', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   sim.crash('bravo')
   const client = await sim.client('bravo')
@@ -27,7 +27,7 @@ test('a single attempt at an address that refuses connections fails soon, with t
   await sim.settle(client.close())
 })
 
-test('a node that is just restarting is still met by a single attempt', async (t) => {
+test('a client request with retries: 0 succeeds if its node restarts within 100 ms', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   sim.crash('bravo')
   const client = await sim.client('bravo')
@@ -38,7 +38,7 @@ test('a node that is just restarting is still met by a single attempt', async (t
   await sim.settle(client.close())
 })
 
-test('a node that closed does not count as one that refuses its clients', async (t) => {
+test("a client's call fails with REJECTED while its node closes, and with NOT_SENT after it has closed", async (t) => {
   const setup = (node: Node): void => node.handle('wait', () => new Promise(() => {}))
   await using sim = await simulate({ seed: 1, nodes: ['alpha'], setup })
   void sim
@@ -55,7 +55,7 @@ test('a node that closed does not count as one that refuses its clients', async 
   t.like(await sim.settle(errorOf(t, client.call('x'))), { code: 'NOT_SENT', problem: 'refused' })
 })
 
-test('a message with a 64-bit integer is logged and traced', async (t) => {
+test("client.message() accepts a 64-bit BigInt, and the simulator's trace shows it", async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   const client = await sim.client('alpha')
   await sim.run(1000)
@@ -63,7 +63,7 @@ test('a message with a 64-bit integer is logged and traced', async (t) => {
   t.true(sim.trace.some((line) => line.endsWith('message from alpha: {"id":"1152921504606846976"}')))
 })
 
-test('the problem of a link has its reason at the node, and travels as text alone', async (t) => {
+test("a link's problem has a reason field in node.peers(), but only text and agoMs in client.status()", async (t) => {
   const sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   t.teardown(() => sim.close())
   await sim.run(1000)

@@ -182,7 +182,7 @@ async function endOf(waiter: string, situation: string): Promise<number> {
 }
 
 for (const situation of Object.keys(SITUATIONS)) {
-  test(`each wait for the mesh ends at its time: ${situation}`, async (t) => {
+  test(`ready(), publish(), call() and other waits for mesh discovery end at the expected time: ${situation}`, async (t) => {
     for (const [column, waiter] of Object.keys(WAITERS).entries()) {
       const endMs = await endOf(waiter, situation)
       const expectedMs = ENDS[situation][column]

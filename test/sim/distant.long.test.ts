@@ -6,7 +6,7 @@ import { simulate } from '../../src/sim/index.ts'
 const NAMES = ['alpha', 'bravo', 'charlie']
 
 for (const secure of [false, true]) {
-  test(`with a round trip of a second a mesh forms and stays, ${secure ? 'with' : 'without'} keys`, async (t) => {
+  test(`a mesh with a 1 s round-trip time forms and has no link outages, ${secure ? 'with' : 'without'} encryption`, async (t) => {
     for (let seed = 0; seed < 20; seed += 1) {
       const sim = await simulate({ seed, nodes: NAMES, secure, network: { delayMs: [495, 505] } })
       const views = () => NAMES.flatMap((name) => sim.node(name).peers())

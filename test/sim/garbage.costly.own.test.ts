@@ -41,7 +41,7 @@ async function crashedAmidst(): Promise<WeakRef<object>> {
 }
 
 test.serial(
-  'nothing holds a simulation that is closed, whoever was at work when a node crashed',
+  'a closed simulation is garbage collected, even if a node crashed while a handler was running',
   async (t) => {
     const sim = await crashedAmidst()
     for (let count = 0; count < COLLECTIONS && sim.deref() !== undefined; count += 1) {

@@ -60,7 +60,7 @@ async function movesTime(use: (sim: Simulation) => unknown): Promise<boolean> {
   return hasMoved
 }
 
-test('the guide, the reference and the source name exactly the calls that move virtual time', async (t) => {
+test('the docs and the source comment list exactly the Simulation methods that advance virtual time', async (t) => {
   const sim = await simulate({ seed: 1, nodes: NODES })
   t.is(sim.now, 0)
   const methods = Object.entries(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(sim)))
@@ -77,7 +77,7 @@ test('the guide, the reference and the source name exactly the calls that move v
   }
 })
 
-test('a node that is added joins the others, also when they have a list without it', async (t) => {
+test('a node from sim.add() joins the mesh, although the peer lists of the others lack it', async (t) => {
   const sim = await simulate({ seed: 1, nodes: NODES })
   const delta = await sim.add('delta')
   t.false(delta.peers().some(({ link }) => link === 'open'))
@@ -86,7 +86,7 @@ test('a node that is added joins the others, also when they have a list without 
   await sim.close()
 })
 
-test('a direction that was cut twice needs two repairs', async (t) => {
+test('two identical sim.partition() calls need two sim.unite() calls to restore the connection', async (t) => {
   const sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   const stateAfterRepair = async (): Promise<string | undefined> => {
     sim.unite(['alpha'], ['bravo'])
@@ -100,7 +100,7 @@ test('a direction that was cut twice needs two repairs', async (t) => {
   await sim.close()
 })
 
-test('the store and the disk of a node outlive a crash, and a restart gives a new object', async (t) => {
+test('store values and persisted retained values survive sim.crash(), and sim.restart() creates a new node object', async (t) => {
   const sim = await simulate({
     seed: 1,
     nodes: ['alpha'],
@@ -119,7 +119,7 @@ test('the store and the disk of a node outlive a crash, and a restart gives a ne
   await sim.close()
 })
 
-test('the comment of FaultKind has each kind of fault, with its durations', (t) => {
+test('the doc comment of FaultKind lists each kind of fault with its durations from FAULT_RANGES', (t) => {
   const rows = readFileSync('src/sim/scenarios/faults.ts', 'utf8').matchAll(/`(\w+)`, (\d+) to (\d+) ms:/g)
   const stated = [...rows].map(([, kind, least, most]) => [kind, [Number(least), Number(most)]])
   t.deepEqual(Object.fromEntries(stated), FAULT_RANGES)

@@ -42,7 +42,7 @@ function count(sim: Simulation, pattern: RegExp): number {
   return sim.trace.filter((line) => pattern.test(line)).length
 }
 
-test('L14: a loop that stands still hangs after 20 ticks, is never dead, and is well at once when it goes on', async (t) => {
+test('L14: a peer with a blocked event loop is reported hung after 20 ticks, never dead, and recovers when it resumes', async (t) => {
   await using sim = await mesh()
   sim.stall('bravo', 60_000)
   await sim.run(9000)
@@ -55,7 +55,7 @@ test('L14: a loop that stands still hangs after 20 ticks, is never dead, and is 
   t.is(count(sim, /event peer:dead/), 0)
 })
 
-test('short attempts on a stalled peer leave its link alone, and are answered by one run', async (t) => {
+test('retries with a short timeout to a stalled peer reset no link, and run the handler only once', async (t) => {
   await using sim = await mesh()
   sim.stall('bravo', 5000)
   const options = { timeout: 200, retries: 100, deadline: 10_000 }
@@ -63,7 +63,7 @@ test('short attempts on a stalled peer leave its link alone, and are answered by
   t.is(count(sim, /event link:(reset|down)/), 0)
 })
 
-test('L20: a cut in one direction is known at both ends within 3.2 ticks, told once, and kills nobody else', async (t) => {
+test('L20: after a one-way network cut, both ends report peer:dead once within 3.2 ticks, and other links stay up', async (t) => {
   for (let seed = 0; seed < 10; seed += 1) {
     await using sim = await mesh(seed)
     sim.cut('alpha', 'bravo')

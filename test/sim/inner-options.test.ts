@@ -7,7 +7,7 @@ const NAMES =
   'handlerSignal servedCall onlyAt behind isQueued takesTurns isInner routed isAhead stream onKind'
 
 for (const party of ['member', 'client'])
-  test(`unknown options of a ${party} have no effect, also with the names of inner options`, async (t) => {
+  test(`call(), send() and stream() of a ${party} ignore user options that have the names of internal options`, async (t) => {
     await using sim = await simulate({ nodes: ['web', 'worker'], seed: 1 })
     const [web, worker] = [sim.node('web'), sim.node('worker')]
     const notes = []

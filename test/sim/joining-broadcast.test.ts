@@ -40,14 +40,14 @@ for (const [how, script, options] of [
   ['a seed, in a secure mesh', {}, { secure: true }],
   ['a peers file that lists one member', listed('web2')],
 ])
-  test(`a broadcast in the first line reaches all members through ${how}`, async (t) => {
+  test(`a broadcast right after the node's start reaches all members, when it joins through ${how}`, async (t) => {
     await using sim = await start(script, options)
     const result = await sim.settle((await sim.add('script')).broadcast('clear'))
     t.like(result, { ok: true, expected: 3, missing: [], problem: undefined })
     t.deepEqual(peersOf(result.acked), WEB)
   })
 
-test('a later call does not overtake the broadcast, and close() waits for it', async (t) => {
+test("a joining node's broadcast is not overtaken by a later call, and close() waits for it", async (t) => {
   await using sim = await start()
   const script = await sim.add('script')
   const results = Promise.all([
@@ -66,7 +66,7 @@ test('a later call does not overtake the broadcast, and close() waits for it', a
   t.is(sim.got.filter((each) => each.endsWith(' 4')).length, 4)
 })
 
-test('a broadcast that ends early still reaches the members that the node meets later', async (t) => {
+test("a joining node's broadcast with until: 1 still reaches the members that connect after it resolves", async (t) => {
   await using sim = await start()
   const script = await sim.add('script')
   t.like(await sim.settle(script.broadcast('clear', 1, { until: 1 })), { ok: true, expected: 1 })
@@ -74,14 +74,14 @@ test('a broadcast that ends early still reaches the members that the node meets 
   t.is(sim.got.length, 3)
 })
 
-test('a majority counts the members that the node has yet to meet', async (t) => {
+test("a joining node's broadcast with until: 'majority' counts members that are not connected yet", async (t) => {
   await using sim = await start()
   const result = await sim.settle((await sim.add('script')).broadcast('clear', 1, { until: 'majority' }))
   t.like(result, { ok: true, expected: 3 })
   t.true(result.acked.length >= 2)
 })
 
-test('a silent seed costs half of the deadline, and nothing after ready()', async (t) => {
+test('an unresponsive seed delays a broadcast by half of its deadline, but no longer after ready()', async (t) => {
   await using sim = await start(seeds('web1', 'off'))
   const script = await sim.add('script')
   sim.partition(['script'], ['off'])
@@ -91,20 +91,20 @@ test('a silent seed costs half of the deadline, and nothing after ready()', asyn
   t.like(await sim.settle(script.broadcast('clear')), { ok: true, ms: 10 })
 })
 
-test('a listed peer that never dials back delays only the first broadcast', async (t) => {
+test('a peer in the peers file that never connects back delays only the first broadcast', async (t) => {
   await using sim = await start({ ...listed('web2'), advertise: [addressOf('off')] })
   const script = await sim.add('script')
   t.like(await sim.settle(script.broadcast('clear')), { ok: true, ms: 1000 })
   t.like(await sim.settle(script.broadcast('clear')), { ok: true, ms: 10 })
 })
 
-test('a listed peer that is off delays no broadcast', async (t) => {
+test('a stopped peer in the peers file does not delay a majority broadcast', async (t) => {
   await using sim = await start(listed('script', ...WEB, 'off'))
   const result = await sim.settle((await sim.add('script')).broadcast('clear', 1, { until: 'majority' }))
   t.true(result.ok && result.ms < 100)
 })
 
-test('a member that has not answered by half of the deadline makes the result not ok', async (t) => {
+test("a joining node's broadcast returns ok: false if a member is still unreachable at half of the deadline", async (t) => {
   await using sim = await start()
   const script = await sim.add('script')
   sim.partition(['script'], ['web3'])
@@ -112,7 +112,7 @@ test('a member that has not answered by half of the deadline makes the result no
   t.like(await sim.settle(script.broadcast('clear')), { ok: false, expected: 2, ms: 1000, problem })
 })
 
-test('a member of a formed mesh does not wait for a newcomer that it cannot reach', async (t) => {
+test("an established member's broadcast does not wait for a new node that it cannot reach", async (t) => {
   await using sim = await start()
   await sim.add('script')
   sim.partition(['script'], ['web3'])
@@ -120,13 +120,13 @@ test('a member of a formed mesh does not wait for a newcomer that it cannot reac
   t.like(await sim.settle(sim.node('web3').broadcast('clear')), { ok: true, expected: 2, ms: 10 })
 })
 
-test('a node that is meant to be alone is ok at once', async (t) => {
+test('a broadcast of a node without seeds or peers returns ok: true immediately', async (t) => {
   await using sim = await start(seeds())
   const result = await (await sim.add('script')).broadcast('clear')
   t.deepEqual(result, { ok: true, expected: 0, acked: [], missing: [], ms: 0 })
 })
 
-test('a port of this machine is not called a seed', async (t) => {
+test('the problem text of a broadcast does not name an unresponsive default local port as a seed', async (t) => {
   await using sim = await start({ ...seeds('script', 'off'), isOnOneMachine: true })
   const script = await sim.add('script')
   sim.partition(['script'], ['off'])
@@ -134,7 +134,7 @@ test('a port of this machine is not called a seed', async (t) => {
   t.is(problem, '"script" is still looking for the members of its mesh')
 })
 
-test('an abort and a close without drain end the wait for members', async (t) => {
+test("an abort signal, or close() with drain: 0, ends a broadcast's wait for members", async (t) => {
   await using sim = await start()
   const script = await sim.add('script')
   const abort = new AbortController()
@@ -148,7 +148,7 @@ test('an abort and a close without drain end the wait for members', async (t) =>
   t.false((await cut).ok)
 })
 
-test('without its seed, a broadcast and a text are not ok, and say why', async (t) => {
+test('broadcast() and client.message() return ok: false and name the seed when it refuses connections', async (t) => {
   await using sim = await start(seeds('off'))
   const script = await sim.add('script')
   const client = await sim.client('script')
@@ -164,7 +164,7 @@ for (const [what, script, cause] of [
   ['seed', seeds('script', 'off'), /at the seed off:7000 \(refused\); check that address/],
   ['listed peer', listed('script', 'off'), /at the peer "off", off:7000 \(refused\); check that address/],
 ])
-  test(`errors name the ${what} that a node has never reached, and advise no worker`, async (t) => {
+  test(`NO_PROVIDER and NO_STORE errors name the unreachable ${what}, and do not advise starting a worker`, async (t) => {
     await using sim = await start(script)
     const node = await sim.add('script')
     for (const [code, operation] of [
@@ -178,7 +178,7 @@ for (const [what, script, cause] of [
     }
   })
 
-test('the first of two seeds counts as alone, and its broadcast is ok', async (t) => {
+test('a broadcast of the first of two seed nodes returns ok: true while the other one is down', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['a', 'b'], seeds: ['a', 'b'] })
   for (const name of ['a', 'b']) sim.crash(name)
   await sim.restart('a')

@@ -25,7 +25,7 @@ function isWhole(sim: Simulation): boolean {
 
 const SIXTEEN = Array.from({ length: 16 }, (_, index) => `node-${index + 1}`)
 
-test('M3, M4: sixteen nodes that know one seed know each other within a second', async (t) => {
+test('M3, M4: 16 nodes with one common seed are fully connected within a second', async (t) => {
   for (const seed of [1, 2, 3, 4, 5]) {
     await using sim = await simulate({ nodes: SIXTEEN, seeds: ['node-1'], seed })
     await sim.runUntil(() => isWhole(sim), 1000)
@@ -34,7 +34,7 @@ test('M3, M4: sixteen nodes that know one seed know each other within a second',
   }
 })
 
-test('M4: nodes that start together open one connection to each other, and none in vain', async (t) => {
+test('M4: nodes that start together open one connection to each peer, with under 5% extra connections', async (t) => {
   for (const seed of [1, 2, 3]) {
     await using sim = await simulate({ nodes: SIXTEEN, seeds: ['node-1'], seed })
     await sim.runUntil(() => isWhole(sim), 1000)
@@ -45,7 +45,7 @@ test('M4: nodes that start together open one connection to each other, and none 
   }
 })
 
-test('M4, M6: the mesh survives its seed, takes a new node, and forgets who left and who is dead for long', async (t) => {
+test('M4, M6: a mesh accepts a new node after a seed crashed, and forgets members that left or stayed dead', async (t) => {
   await using sim = await simulate({
     nodes: ['alpha', 'bravo', 'mike'],
     seeds: ['alpha', 'bravo'],
@@ -84,7 +84,7 @@ test('M4, M6: the mesh survives its seed, takes a new node, and forgets who left
   t.is(await sim.settle(sim.node('mike').call('zmqnet.echo', 'hi', { to: 'zulu' })), 'hi')
 })
 
-test('M6: all members forget a dead one at once when one of them is asked to, and nobody else', async (t) => {
+test('M6: forget() removes a dead member from all nodes, and rejects for a live or unknown one', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo', 'mike'], seeds: ['alpha'], seed: 8 })
   await sim.runUntil(() => isWhole(sim), 2000)
   const alpha = sim.node('alpha')
@@ -101,7 +101,7 @@ test('M6: all members forget a dead one at once when one of them is asked to, an
   for (const name of ['alpha', 'mike']) t.is(sim.node(name).peers().length, 1)
 })
 
-test('M7: two halves that were cut for longer than they remember each other unite', async (t) => {
+test('M7: two halves of a mesh merge again after a partition that outlasted the forget time', async (t) => {
   const nodes = ['a', 'b', 'c', 'd']
   await using sim = await simulate({ nodes, seeds: ['a', 'c'], seed: 3, forget: 5000 })
   await sim.runUntil(() => isWhole(sim), 2000)
@@ -120,7 +120,7 @@ test('M7: two halves that were cut for longer than they remember each other unit
   t.deepEqual(namesSeenBy(sim, 'b'), nodes)
 })
 
-test('M3: labels, verbs and announced values of a node reach all members in one change', async (t) => {
+test('M3: changes of labels, verbs and announced values in one turn reach a peer as one member:changed event', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo', 'mike'], seeds: ['alpha'], seed: 4 })
   await sim.runUntil(() => isWhole(sim), 2000)
   await sim.run(1000)

@@ -32,7 +32,7 @@ function incarnationSeenBy(sim: Simulation, name: string): number | undefined {
     .find((peer) => peer.name === 'twin' && peer.state === 'alive')?.incarnation
 }
 
-test('M5: a second process with a name is out of the mesh while the first one runs, and joins when it ends', async (t) => {
+test('M5: a second process with the same node name gets NAME_TAKEN, and joins when the first one ends', async (t) => {
   for (const seed of [1, 2, 3, 4, 5]) {
     await using sim = await mesh(seed, ['alpha', 'bravo', 'twin-1'], ['alpha'])
     await sim.run(2000)
@@ -58,7 +58,7 @@ test('M5: a second process with a name is out of the mesh while the first one ru
   }
 })
 
-test('M5: when a partition heals, the process that started first has the name everywhere', async (t) => {
+test('M5: when a partition heals, all members give a duplicate name to the process that started first', async (t) => {
   for (const seed of [1, 2, 3, 4, 5]) {
     await using sim = await mesh(seed, ['alpha', 'bravo', 'twin-1'], ['alpha', 'bravo'])
     await sim.run(2000)
@@ -78,7 +78,7 @@ test('M5: when a partition heals, the process that started first has the name ev
   }
 })
 
-test('M5: the process that started first keeps its name, also when only it knows the address of the other', async (t) => {
+test('M5: the older of two processes with the same name keeps it, even if only the older one dials the other', async (t) => {
   for (const seed of [1, 2, 3, 4, 5]) {
     await using sim = await mesh(seed, ['twin-1'], ['twin-1'], {
       'twin-1': ['tcp://twin-2:7000'],
@@ -100,30 +100,33 @@ test('M5: the process that started first keeps its name, also when only it knows
 })
 
 // Serial, because it changes a class.
-test.serial('a node that has lost its name dials nobody until it asks again', async (t) => {
-  const drivers = new Set<CoreDriver>()
-  const begin = CoreDriver.prototype.begin
-  t.teardown(() => {
-    CoreDriver.prototype.begin = begin
-  })
-  CoreDriver.prototype.begin = function (settings) {
-    drivers.add(this)
-    begin.call(this, settings)
-  }
-  for (let seed = 1; seed <= 20; seed += 1) {
-    drivers.clear()
-    await using sim = await mesh(seed, ['alpha', 'twin-1'], ['alpha'])
-    // As in a local network, where all nodes hear of each other again and again.
-    const announce = (): void => {
-      for (const driver of drivers) for (const name of sim.names) driver.learn(`tcp://${name}:7000`, 'lan')
-      sim.after(300, announce)
+test.serial(
+  'a node whose name is taken does not flood a member with messages when LAN announcements repeat',
+  async (t) => {
+    const drivers = new Set<CoreDriver>()
+    const begin = CoreDriver.prototype.begin
+    t.teardown(() => {
+      CoreDriver.prototype.begin = begin
+    })
+    CoreDriver.prototype.begin = function (settings) {
+      drivers.add(this)
+      begin.call(this, settings)
     }
-    announce()
-    await sim.run(2000)
-    await sim.add('twin-2')
-    await sim.run(8000)
-    const before = sim.node('alpha').status().counters.received
-    await sim.run(5000)
-    t.true(sim.node('alpha').status().counters.received - before < 200, `seed ${seed}`)
-  }
-})
+    for (let seed = 1; seed <= 20; seed += 1) {
+      drivers.clear()
+      await using sim = await mesh(seed, ['alpha', 'twin-1'], ['alpha'])
+      // As in a local network, where all nodes hear of each other again and again.
+      const announce = (): void => {
+        for (const driver of drivers) for (const name of sim.names) driver.learn(`tcp://${name}:7000`, 'lan')
+        sim.after(300, announce)
+      }
+      announce()
+      await sim.run(2000)
+      await sim.add('twin-2')
+      await sim.run(8000)
+      const before = sim.node('alpha').status().counters.received
+      await sim.run(5000)
+      t.true(sim.node('alpha').status().counters.received - before < 200, `seed ${seed}`)
+    }
+  },
+)

@@ -4,41 +4,41 @@ import test from 'ava'
 import { type SimOptions, simulate } from '../../src/sim/index.ts'
 
 const CASES: readonly (readonly [string, object, string])[] = [
-  ['no seed', { seed: undefined }, 'seed must be a whole number; found undefined'],
-  ['half a seed', { seed: 0.5 }, 'seed must be a whole number; found 0.5'],
-  ['no nodes', { nodes: [] }, 'nodes is a list of 1 to 256 names'],
-  ['one name that is no list', { nodes: 'alpha' }, 'nodes is a list of 1 to 256 names'],
-  ['a name twice', { nodes: ['alpha', 'alpha'] }, 'two simulated nodes are called "alpha"'],
-  ['a tick of nothing', { tickMs: 0 }, 'tickMs must be a whole number from 10; found 0'],
-  ['no room', { queueBytes: -1 }, 'queueBytes must be a whole number from 1; found -1'],
-  ['a typing error', { tick: 100 }, '"tick" is not an option'],
-  ['a setup that is no function', { setup: 'greet' }, 'setup is a function'],
-  ['a loss of 30', { network: { loss: 30 } }, 'loss must be a probability; found 30'],
+  ['a missing seed', { seed: undefined }, 'seed must be a whole number; found undefined'],
+  ['a fractional seed', { seed: 0.5 }, 'seed must be a whole number; found 0.5'],
+  ['an empty list of nodes', { nodes: [] }, 'nodes is a list of 1 to 256 names'],
+  ['a string as nodes', { nodes: 'alpha' }, 'nodes is a list of 1 to 256 names'],
+  ['a duplicate node name', { nodes: ['alpha', 'alpha'] }, 'two simulated nodes are called "alpha"'],
+  ['a tickMs of 0', { tickMs: 0 }, 'tickMs must be a whole number from 10; found 0'],
+  ['a negative queueBytes', { queueBytes: -1 }, 'queueBytes must be a whole number from 1; found -1'],
+  ['an unknown option', { tick: 100 }, '"tick" is not an option'],
+  ['a setup that is not a function', { setup: 'greet' }, 'setup is a function'],
+  ['a loss probability of 30', { network: { loss: 30 } }, 'loss must be a probability; found 30'],
   [
-    'a delay that is no range',
+    'a delayMs that is not a range',
     { network: { delayMs: 5 } },
     'delayMs must be a range of whole milliseconds; found [5, undefined]',
   ],
   [
-    'a delay backwards',
+    'a reversed delayMs range',
     { network: { delayMs: [9, 1] } },
     'delayMs must be a range of whole milliseconds; found [9, 1]',
   ],
-  ['an unknown fault', { network: { jitter: 1 } }, '"jitter" is not a property of a network'],
+  ['an unknown network option', { network: { jitter: 1 } }, '"jitter" is not a property of a network'],
   [
-    'a clock of nobody',
+    'a clock of an unknown node',
     { clocks: { zulu: { rate: 1 } } },
     'clocks has "zulu", but there is no node with this name',
   ],
   [
-    'a clock that stands',
+    'a clock rate of 0',
     { clocks: { alpha: { rate: 0 } } },
     'clocks.alpha.rate must be a number from 0.1 to 10; found 0',
   ],
 ]
 
 for (const [title, change, fault] of CASES) {
-  test(`refused: ${title}`, async (t) => {
+  test(`simulate() rejects with INVALID_ARGUMENT for ${title}`, async (t) => {
     const options = { seed: 1, nodes: ['alpha', 'bravo'], ...change } as SimOptions
     await t.throwsAsync(simulate(options), {
       code: 'INVALID_ARGUMENT',
@@ -47,7 +47,7 @@ for (const [title, change, fault] of CASES) {
   })
 }
 
-test('all faults are told together', async (t) => {
+test('simulate() lists all invalid options in one error message', async (t) => {
   const options = { seed: Number.NaN, nodes: ['Alpha'], tickMs: 1 }
   await t.throwsAsync(simulate(options), {
     message:
@@ -56,7 +56,7 @@ test('all faults are told together', async (t) => {
   })
 })
 
-test('wrong numbers at run time are refused, and nothing happens', async (t) => {
+test('sim.run(), stall() and skew() fail on invalid numbers, and leave the simulation unchanged', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   const { now } = sim
   await t.throwsAsync(sim.run(-5), {
@@ -74,7 +74,7 @@ test('wrong numbers at run time are refused, and nothing happens', async (t) => 
   t.deepEqual([...new Set(Object.values(sim.injected))], [0])
 })
 
-test('what is done to a mesh is counted by kind', async (t) => {
+test('sim.injected counts the injected faults by kind', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo', 'charlie'], network: { loss: 0.5 } })
   await sim.run(3000)
   sim.partition(['alpha'], ['bravo', 'charlie'])
@@ -93,7 +93,7 @@ test('what is done to a mesh is counted by kind', async (t) => {
   t.true(lost > 0 && duplicated > 0 && reordered > 0)
 })
 
-test('what closed nodes still held is known: nothing; and when the order of messages was changed', async (t) => {
+test('sim.remains shows that closed nodes leak nothing, and sim.disorders lists the periods with reordering', async (t) => {
   const sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   await sim.run(1000)
   sim.setFaults({ reorder: 0.5 }, { from: 'alpha' })

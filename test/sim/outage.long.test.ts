@@ -42,7 +42,7 @@ const OUTAGES: Readonly<Record<string, (sim: Simulation, service: Service) => ()
 }
 
 for (const [what, begin] of Object.entries(OUTAGES)) {
-  test(`in an outage the wire carries at most 1.1 times the load of any ten seconds, when ${what}`, async (t) => {
+  test(`retries add at most 10% to the requests sent to a worker in any 10 s, when ${what}`, async (t) => {
     const service: Service = { isMute: false }
     const setup: Parameters<typeof simulate>[0]['setup'] = (node) =>
       node.handle('work', (body) => (service.isMute ? new Promise(() => undefined) : body))

@@ -72,7 +72,7 @@ async function stopUnderLoad(seed: number, comesBack: boolean, workMs: number) {
 
 for (const comesBack of [false, true]) {
   const what = comesBack ? 'comes back at once' : 'stays away'
-  test(`X5: no outcome is unknown when a node stops as planned and ${what}`, async (t) => {
+  test(`X5: every failed call or send is safe to retry when its worker shuts down gracefully and ${what}`, async (t) => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
       const { ran, seen } = await stopUnderLoad(seed, comesBack, 30)
       const where = `seed ${seed}`
@@ -87,7 +87,7 @@ for (const comesBack of [false, true]) {
   })
 }
 
-test('X5: a request whose handler is cut off by the stop is unknown at once', async (t) => {
+test('X5: a call whose handler outlasts the drain fails promptly with PEER_DOWN and the outcome "unknown"', async (t) => {
   const { ran, seen } = await stopUnderLoad(1, false, 3000)
   const unknown = seen.filter(({ error }) => error?.outcome === 'unknown')
   t.is(unknown.length, LANES / 2)
@@ -98,7 +98,7 @@ test('X5: a request whose handler is cut off by the stop is unknown at once', as
   }
 })
 
-test('X1: a node that closes while it meets its mesh sends no HELLO after its GOODBYE', async (t) => {
+test('X1: a node that closes while joining its mesh sends no HELLO after its GOODBYE', async (t) => {
   for (let afterMs = 30; afterMs <= 70; afterMs += 5) {
     await using sim = await simulate({
       seed: 1,
@@ -117,7 +117,7 @@ test('X1: a node that closes while it meets its mesh sends no HELLO after its GO
   }
 })
 
-test('L9: a node that closes before a busy peer has read its HELLO does not look crashed', async (t) => {
+test('L9: a node that closes before a stalled peer has read its HELLO is reported as left, not as dead', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['a', 'b'], seeds: ['a'], network: { delayMs: [5, 5] } })
   await sim.run(1000)
   await sim.stop('b')
@@ -134,7 +134,7 @@ test('L9: a node that closes before a busy peer has read its HELLO does not look
   t.deepEqual(seen, ['peer:alive', 'peer:left'])
 })
 
-test('L9: a busy peer takes no incarnation for alive whose GOODBYE it has read', async (t) => {
+test('L9: a node that starts and closes twice while its peer is stalled ends up as left, and is never dead', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['a', 'b'], seeds: ['a'], network: { delayMs: [5, 5] } })
   await sim.run(1000)
   await sim.stop('b')

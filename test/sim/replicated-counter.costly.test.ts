@@ -50,11 +50,11 @@ async function wrongSeeds(Tested: CounterClass, count: number): Promise<number[]
   return wrong
 }
 
-test('ten seeds find nothing wrong with the counter', async (t) => {
+test("the example's Counter converges to the right value under injected faults, for 10 random seeds", async (t) => {
   t.deepEqual(await wrongSeeds(counters.Counter, 10), [])
 })
 
-test('ten seeds find the bug of the hasty counter', async (t) => {
+test("the example's deliberately buggy HastyCounter ends with a wrong value for at least one of 10 random seeds", async (t) => {
   const wrong = await wrongSeeds(counters.HastyCounter, 10)
   t.true(wrong.length > 0)
 })

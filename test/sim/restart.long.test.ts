@@ -47,7 +47,7 @@ async function closingBravo(t, { callerOf = CALLERS['a member'], comesBack = tru
 }
 
 for (const [who, callerOf] of Object.entries(CALLERS)) {
-  test(`E5: calls and messages of ${who} run once, in order, at the next incarnation`, async (t) => {
+  test(`E5: calls and sends from ${who} to a closing node run once after its restart, sends in order`, async (t) => {
     const { sim, caller, notes } = await closingBravo(t, { callerOf })
     const all = [caller.call('note', 'call', TO), caller.call('note', Buffer.alloc(2 ** 20), TO)]
     for (let number = 1; number <= 40; number += 1) {
@@ -63,7 +63,7 @@ for (const [who, callerOf] of Object.entries(CALLERS)) {
     t.deepEqual(notes.filter((note) => !/\d$/.test(note)).sort(), ['bravo 2: call', 'bravo 2: large'])
   })
 
-  test(`E5: ${who} gets REJECTED when the node does not come back`, async (t) => {
+  test(`E5: ${who} gets REJECTED when the closing target node does not restart`, async (t) => {
     const { sim, caller, notes } = await closingBravo(t, { callerOf, comesBack: false })
     const operations = [
       caller.call('note', 1, TO),
@@ -76,7 +76,7 @@ for (const [who, callerOf] of Object.entries(CALLERS)) {
     t.deepEqual(notes, [])
   })
 
-  test(`E5: ${who} gets REJECTED at once with whenDown: fail`, async (t) => {
+  test(`E5: ${who} gets REJECTED immediately from a closing node with whenDown: 'fail'`, async (t) => {
     const { sim, caller } = await closingBravo(t, { callerOf })
     const options = { ...TO, whenDown: 'fail' }
     const operations = [caller.call('note', 1, options), caller.send('note', 2, options)]
@@ -85,7 +85,7 @@ for (const [who, callerOf] of Object.entries(CALLERS)) {
   })
 }
 
-test('E5: a client without another member waits for its only node', async (t) => {
+test("E5: a client's operations wait for the restart of its node if there is no other member to fail over to", async (t) => {
   const callerOf = CALLERS['a client that moves away']
   const { sim, caller, notes } = await closingBravo(t, { callerOf, nodes: ['bravo'] })
   await sim.settle(
@@ -94,14 +94,14 @@ test('E5: a client without another member waits for its only node', async (t) =>
   t.deepEqual(notes, ['bravo 2: send', 'bravo 2: call'])
 })
 
-test('E5: what is meant for one seed never runs at the next one', async (t) => {
+test("E5: a client's call and send to a restarting seed run there, not at the client's next seed", async (t) => {
   const callerOf = (sim) => sim.client({ seeds: ['bravo', 'charlie'], move: false })
   const { sim, caller, notes } = await closingBravo(t, { callerOf })
   await sim.settle(Promise.all([caller.send('note', 'send', TO), caller.call('note', 'call', TO)]))
   t.deepEqual(notes.sort(), ['bravo 2: call', 'bravo 2: send'])
 })
 
-test('E5: a call waits until the new process has set its handler, but not for long', async (t) => {
+test('E5: a call waits for the restarted node to register its handler, or fails with UNKNOWN_VERB', async (t) => {
   const { sim, caller, notes } = await closingBravo(t, { loadsMs: 1500 })
   const unknown = t.throwsAsync(caller.call('no such verb', 1, TO))
   await sim.settle(caller.call('note', 'call', TO))
@@ -111,7 +111,7 @@ test('E5: a call waits until the new process has set its handler, but not for lo
   t.is((await sim.settle(t.throwsAsync(caller.call('no such verb', 1, TO)), 50)).code, 'UNKNOWN_VERB')
 })
 
-test('E5: a call that waits for a restart can be aborted, and has not run', async (t) => {
+test('E5: aborting a call that waits for a restart fails it with ABORTED, and its handler never runs', async (t) => {
   const { sim, caller, notes } = await closingBravo(t)
   const abort = new AbortController()
   const failure = t.throwsAsync(caller.call('note', 1, { ...TO, signal: abort.signal }))
@@ -122,7 +122,7 @@ test('E5: a call that waits for a restart can be aborted, and has not run', asyn
 })
 
 for (const way of ['context', 'node']) {
-  test(`E5: a ${way} call back to the node that drains for it is rejected at once, and others wait`, async (t) => {
+  test(`E5: a handler's ${way}.call() back to its closing caller gets REJECTED at once, while unrelated calls wait`, async (t) => {
     const { sim, caller, notes, bravo } = await closingBravo(t, { closingMs: 100 })
     caller.handle('step', async (_body, context) => {
       await sim.sleep(STEP_MS, 'alpha')
@@ -139,7 +139,7 @@ for (const way of ['context', 'node']) {
   })
 }
 
-test('E5: a call back is also recognized in a handler that began before its caller closed', async (t) => {
+test("E5: a send back to a closing caller gets REJECTED, even if the handler began before the caller's close()", async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
   const [alpha, bravo] = [sim.node('alpha'), sim.node('bravo')]
   bravo.handle('progress', () => {})
@@ -157,7 +157,7 @@ test('E5: a call back is also recognized in a handler that began before its call
   t.like(await sim.settle(step, 1200), { code: 'HANDLER_FAILED', remoteCode: 'REJECTED' })
 })
 
-test('E5: a call back is recognized through several members, and two nodes that close wait for nobody', async (t) => {
+test('E5: a call cycle back to a closing node gets REJECTED, across several members or between two closing nodes', async (t) => {
   for (const [path, closing] of [
     [['alpha', 'charlie', 'charlie', 'bravo'], ['bravo']],
     [['alpha'], ['alpha', 'bravo']],
@@ -181,7 +181,7 @@ test('E5: a call back is recognized through several members, and two nodes that 
 })
 
 for (const [who, callerOf] of Object.entries(CALLERS)) {
-  test(`E5: a stream of ${who} waits for the restart and the handler, or is REJECTED`, async (t) => {
+  test(`E5: a stream from ${who} waits for the target's restart and handler, or fails with REJECTED`, async (t) => {
     const { sim, caller, notes } = await closingBravo(t, { callerOf, loadsMs: 1500 })
     const failing = t.throwsAsync(caller.stream('note', 0, { ...TO, whenDown: 'fail' }).next())
     t.is((await sim.settle(failing, 200)).code, 'REJECTED')
@@ -192,7 +192,7 @@ for (const [who, callerOf] of Object.entries(CALLERS)) {
   })
 }
 
-test('E5: a node that has just restarted does not call a member unknown that it is about to meet', async (t) => {
+test("E5: a newly started node holds a client's calls to an unknown member until that member joins", async (t) => {
   const got = []
   const setup = (node) => node.handle('note', (body) => void got.push(body))
   await using sim = await simulate({ seed: 1, nodes: ['alpha'], setup })
@@ -214,7 +214,7 @@ test('E5: a node that has just restarted does not call a member unknown that it 
   )
 })
 
-test('a client with move: false reaches no other node when its own has stopped', async (t) => {
+test('a client with move: false gets NOT_SENT after its node has stopped, and does not fail over', async (t) => {
   const callerOf = CALLERS['a client that may not move']
   const { sim, caller, notes } = await closingBravo(t, { callerOf, comesBack: false })
   await sim.run(4000)
@@ -224,7 +224,7 @@ test('a client with move: false reaches no other node when its own has stopped',
   t.deepEqual(notes, [])
 })
 
-test('M3: a verb that is offered while the greetings are on their way is known a round trip later', async (t) => {
+test('M3: peers learn of a verb that is registered during the handshakes within one round trip after ready()', async (t) => {
   for (let offeredAtMs = 0; offeredAtMs <= 240; offeredAtMs += 20) {
     await using sim = await simulate({
       seed: 1,

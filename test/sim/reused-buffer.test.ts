@@ -4,7 +4,7 @@ import test from 'ava'
 import { simulate } from '../../src/sim/index.ts'
 
 for (const size of [100, 20_000, 600_000]) {
-  test(`a Buffer of ${size} bytes arrives as it was when the call was made`, async (t) => {
+  test(`overwriting a Buffer of ${size} bytes right after call(), send() or broadcast() does not change what arrives`, async (t) => {
     await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
     const alpha = sim.node('alpha')
     const client = await sim.client('bravo')

@@ -35,7 +35,7 @@ async function revoke(sim: Simulation, client: Client, name: string): Promise<Re
   return (await sim.settle(client.call('zmqnet.revoke', { name, statement }))) as RevokeResult
 }
 
-test('links of a secure mesh are encrypted and proven, those of a plain one are not', async (t) => {
+test('peers() shows links as encrypted and proven in a secure mesh, and as neither in a plain mesh', async (t) => {
   for (const secure of [true, false]) {
     await using sim = await mesh({ secure })
     for (const name of NAMES) {
@@ -48,7 +48,7 @@ test('links of a secure mesh are encrypted and proven, those of a plain one are 
   }
 })
 
-test('equal secure runs have equal traces', async (t) => {
+test('two simulations of a secure mesh with the same seed give identical traces', async (t) => {
   const hashes: string[] = []
   for (let run = 0; run < 2; run += 1) {
     const sim = await mesh()
@@ -59,7 +59,7 @@ test('equal secure runs have equal traces', async (t) => {
   t.is(hashes[0], hashes[1])
 })
 
-test('J2: processes with the invitation of one client are served side by side', async (t) => {
+test('J2: a node serves two clients with the same invitation at the same time', async (t) => {
   await using sim = await mesh()
   const clients = [await sim.client('bravo'), await sim.client('bravo')]
   for (const client of clients) {
@@ -69,7 +69,7 @@ test('J2: processes with the invitation of one client are served side by side', 
   await sim.settle(Promise.all(clients.map((client) => client.close())))
 })
 
-test('J5: a member cannot take the name of another, and its attempts are counted', async (t) => {
+test('J5: a node whose name differs from its invitation is refused, and counted in counters.impostors', async (t) => {
   // The process of mallory is an honest node that was given another name.
   const liar: SimOptions['startNode'] = (settings, world) =>
     startNode(settings.name === 'mallory' ? { ...settings, name: 'delta' } : settings, world)
@@ -92,7 +92,7 @@ test('J5: a member cannot take the name of another, and its attempts are counted
   await sim.close()
 })
 
-test('J6: a revoked member is out within two seconds, and still out after all nodes were killed', async (t) => {
+test('J6: a revoked member is disconnected within 2 s, and stays excluded after all nodes crash and restart', async (t) => {
   await using sim = await mesh()
   const client = await sim.client('alpha')
   const result = await revoke(sim, client, 'bravo')
@@ -110,7 +110,7 @@ test('J6: a revoked member is out within two seconds, and still out after all no
   t.like(await sim.settle(error.catch((reason: unknown) => reason)), { code: 'NOT_SENT' })
 })
 
-test('J6: a member that was cut off learns a revocation when the partition heals', async (t) => {
+test('J6: a partitioned member learns of a revocation when the partition heals', async (t) => {
   await using sim = await mesh()
   const client = await sim.client('alpha')
   sim.partition(['charlie'], ['alpha'])
@@ -123,7 +123,7 @@ test('J6: a member that was cut off learns a revocation when the partition heals
   t.pass()
 })
 
-test('J12: a client names the seed that it distrusts, and not the next one', async (t) => {
+test('J12: a client that refuses a revoked seed logs the address of that seed, not of the next one', async (t) => {
   const wrapProcess = (name, settings, world) => {
     if (name !== 'client-1') return [settings, world]
     const authority = authorityOf(SEED, 'sim')
@@ -137,7 +137,7 @@ test('J12: a client names the seed that it distrusts, and not the next one', asy
   await sim.settle(client.close())
 })
 
-test('two dials that reach one member at the same time do not end the session of its link', async (t) => {
+test('two simultaneous dials to the same member of a secure mesh cause no link outage', async (t) => {
   const nodes = ['alpha', 'bravo']
   for (let seed = 0; seed < 40; seed += 1) {
     await using sim = await simulate({ seed, nodes, seeds: nodes, secure: true })

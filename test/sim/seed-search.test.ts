@@ -16,7 +16,7 @@ function start(nodes = seeds, secure = false) {
 
 for (const secure of [false, true])
   for (const move of [false, true])
-    test(`H8: a new client passes two blocked seeds (secure: ${secure}, move: ${move})`, async (t) => {
+    test(`H8: a new client skips two stalled seeds and uses the third (secure: ${secure}, move: ${move})`, async (t) => {
       await using sim = await start(seeds, secure)
       sim.stall('alpha', 30_000)
       sim.stall('bravo', 30_000)
@@ -24,7 +24,7 @@ for (const secure of [false, true])
       t.is(await sim.settle(client.call('who'), 3000), 'charlie')
     })
 
-test('H8: a new client stays at a blocked seed when no other one answers', async (t) => {
+test('H8: a new client waits for a stalled seed when all other seeds are down', async (t) => {
   await using sim = await start()
   sim.crash('bravo')
   sim.crash('charlie')
@@ -33,7 +33,7 @@ test('H8: a new client stays at a blocked seed when no other one answers', async
   t.is(await sim.settle(client.call('who'), 5200), 'alpha')
 })
 
-test('H8: a client leaves a blocked seed only once for a node of another network', async (t) => {
+test('H8: a client drops its dial to a stalled seed only once when the other seed is of another network', async (t) => {
   const nodes = ['bravo', 'alpha']
   await using sim = await simulate({
     nodes,
@@ -47,7 +47,7 @@ test('H8: a client leaves a blocked seed only once for a node of another network
   t.is(sim.trace.filter((line) => /client-1 reset .*bravo/.test(line)).length, 1)
 })
 
-test('H8: a client that has waited for long finds each of many seeds soon after its start', async (t) => {
+test('H8: after a long outage of all 12 seeds, a client reaches whichever seed restarts within 3 s', async (t) => {
   const many = [...'abcdefghijkl']
   await using sim = await start(many)
   for (const name of many) sim.crash(name)
@@ -60,7 +60,7 @@ test('H8: a client that has waited for long finds each of many seeds soon after 
   }
 })
 
-test('H8: a client reaches one of several distant seeds, and then dials no more', async (t) => {
+test('H8: a client with several high-latency seeds connects to one, and then stops dialing', async (t) => {
   await using sim = await start(seeds, true)
   const client = await sim.client({ seeds, move: false })
   sim.setFaults({ delayMs: [700, 700] }, { from: 'client-1' })

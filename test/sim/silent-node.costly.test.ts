@@ -5,9 +5,9 @@ import type { Client, Node } from '../../src/index.ts'
 import { type Simulation, simulate } from '../../src/sim/index.ts'
 
 const TARGETS = {
-  'may move': { seeds: ['alpha'] },
-  'stays with its seeds': { seeds: ['alpha'], move: false },
-  'has the name of its node': 'alpha',
+  'may fail over': { seeds: ['alpha'] },
+  'has move: false': { seeds: ['alpha'], move: false },
+  'connects by node name': 'alpha',
 } as const
 
 async function start(target: Parameters<Simulation['client']>[0], secure = false) {
@@ -33,7 +33,7 @@ function resetsIn(sim: Simulation): readonly string[] {
 
 for (const secure of [false, true])
   for (const [kind, target] of Object.entries(TARGETS))
-    test(`H7: a client that ${kind} gets its work done on a half-open link (secure: ${secure})`, async (t) => {
+    test(`H7: a client that ${kind} replaces a half-open link, and keeps its call and lock (secure: ${secure})`, async (t) => {
       const started = await start(target, secure)
       await using sim = started.sim
       const { client } = started
@@ -46,7 +46,7 @@ for (const secure of [false, true])
       t.is(resetsIn(sim).length, 1)
     })
 
-test('H7: the answer to a long call arrives soon after the link became half-open, and it ran once', async (t) => {
+test("H7: a long call runs once and gets its reply within 3 s when the client's link becomes half-open", async (t) => {
   const started = await start('alpha')
   await using sim = started.sim
   let runs = 0
@@ -57,7 +57,7 @@ test('H7: the answer to a long call arrives soon after the link became half-open
   t.is(await sim.settle(answer, 3000), 1)
 })
 
-test('H7: a client that only subscribes replaces a half-open link within 6.5 s, without a gap', async (t) => {
+test('H7: a client that only subscribes replaces a half-open link within 6.5 s, and misses no message', async (t) => {
   const started = await start('alpha')
   await using sim = started.sim
   const got: unknown[] = []
@@ -73,7 +73,7 @@ test('H7: a client that only subscribes replaces a half-open link within 6.5 s, 
 })
 
 for (const secure of [false, true])
-  test(`H7: a client keeps its link to a node that is blocked again and again (secure: ${secure})`, async (t) => {
+  test(`H7: a client keeps its link to a node whose event loop stalls repeatedly (secure: ${secure})`, async (t) => {
     const started = await start({ seeds: ['alpha'] }, secure)
     await using sim = started.sim
     for (const ms of [1600, 2100, 3000, 8000]) {
@@ -85,7 +85,7 @@ for (const secure of [false, true])
   })
 
 for (const afterMs of [100, 2000, 3200, 3400, 6500])
-  test(`N6: a client keeps its lock when its node blocks for good after ${afterMs} ms`, async (t) => {
+  test(`N6: a client fails over and keeps its lock when its node begins a 40 s stall after ${afterMs} ms`, async (t) => {
     const started = await start({ seeds: ['alpha'] })
     await using sim = started.sim
     const { client } = started
@@ -99,7 +99,7 @@ for (const afterMs of [100, 2000, 3200, 3400, 6500])
     t.is(await sim.settle(client.call('who')), 'bravo')
   })
 
-test('N6: a client that renews through a standby stays with its node, which answers its call', async (t) => {
+test('N6: a client renews its lock through a standby node during a stall, but stays with its own node', async (t) => {
   const started = await start({ seeds: ['alpha'] })
   await using sim = started.sim
   const { client } = started
@@ -113,7 +113,7 @@ test('N6: a client that renews through a standby stays with its node, which answ
 })
 
 for (const afterMs of [3000, 3200, 3300])
-  test(`N6: a renewal does not wait at a node that blocks after ${afterMs} ms when a standby is there`, async (t) => {
+  test(`N6: a client keeps its lock through a high-latency standby node when its node stalls after ${afterMs} ms`, async (t) => {
     const started = await start({ seeds: ['alpha'] })
     await using sim = started.sim
     sim.setFaults({ delayMs: [430, 430] }, { from: 'client-1', to: 'bravo' })
@@ -125,7 +125,7 @@ for (const afterMs of [3000, 3200, 3300])
   })
 
 for (const afterMs of [2000, 3200])
-  test(`N6: a client with a late event loop keeps its lock when its node blocks after ${afterMs} ms`, async (t) => {
+  test(`N6: a client with a lagging event loop keeps its lock when its node stalls after ${afterMs} ms`, async (t) => {
     const started = await start({ seeds: ['alpha'] })
     await using sim = started.sim
     const held = hold(sim, started.client, 12_000)
@@ -139,7 +139,7 @@ for (const afterMs of [2000, 3200])
   })
 
 for (const secure of [false, true])
-  test(`H7: members replace two half-open links, and keep a lock (secure: ${secure})`, async (t) => {
+  test(`H7: two members replace their half-open links, and a client keeps its lock (secure: ${secure})`, async (t) => {
     const started = await start('alpha', secure)
     await using sim = started.sim
     const held = hold(sim, started.client, 15_000)

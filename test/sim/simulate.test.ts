@@ -49,7 +49,7 @@ async function failure(sim: Simulation, promise: Promise<unknown>): Promise<stri
   return error instanceof ZmqnetError ? `${error.code} ${error.outcome}` : `no ZmqnetError: ${error}`
 }
 
-test('nodes meet, and a request is answered in virtual time', async (t) => {
+test('simulated nodes connect, and answer calls in virtual time', async (t) => {
   await using sim = await mesh()
   const before = sim.now
   t.is(await sim.settle(sim.node('alpha').call('greet', 'you', { to: 'bravo' })), 'hello you from bravo')
@@ -58,7 +58,7 @@ test('nodes meet, and a request is answered in virtual time', async (t) => {
   t.true(sim.now - before >= 2000)
 })
 
-test('a crash is noticed within a second, and the outcome of what was under way is unknown', async (t) => {
+test('after sim.crash(), a call in flight has the outcome "unknown", and peers see the node dead within a second', async (t) => {
   await using sim = await mesh()
   const asked = sim.node('alpha').call('slow', 500, { to: 'bravo', timeout: 300, retries: 0 })
   await sim.run(100)
@@ -73,7 +73,7 @@ test('a crash is noticed within a second, and the outcome of what was under way 
   )
 })
 
-test('a restart is a new incarnation with the handlers of setup', async (t) => {
+test('sim.restart() starts a higher incarnation with the handlers from the setup option', async (t) => {
   await using sim = await mesh()
   const { incarnation } = sim.node('bravo')
   sim.crash('bravo')
@@ -84,7 +84,7 @@ test('a restart is a new incarnation with the handlers of setup', async (t) => {
   t.is(await sim.settle(sim.node('charlie').call('greet', 'you', { to: 'bravo' })), 'hello you from bravo')
 })
 
-test('a partition makes both sides see each other dead, and heals by itself when it ends', async (t) => {
+test('sim.partition() makes each side see the other as dead, and they reconnect after sim.heal()', async (t) => {
   await using sim = await mesh()
   sim.partition(['alpha'], ['bravo', 'charlie'])
   await sim.runUntil(
@@ -97,7 +97,7 @@ test('a partition makes both sides see each other dead, and heals by itself when
   t.deepEqual(sim.errors, [])
 })
 
-test('a one-way cut stops what goes that way', async (t) => {
+test('sim.cut() of the reply direction makes a call fail with TIMEOUT, and sim.mend() restores the link', async (t) => {
   await using sim = await mesh()
   sim.cut('bravo', 'alpha')
   t.is(
@@ -108,7 +108,7 @@ test('a one-way cut stops what goes that way', async (t) => {
   await sim.runUntil(() => allSee(sim, 'alive'), 10_000)
 })
 
-test('a paused process is missed, a stalled event loop is answered for by its sockets', async (t) => {
+test('sim.pause() takes the links to a node down, but sim.stall() does not', async (t) => {
   await using sim = await mesh()
   const lines = () =>
     sim.trace.filter((line) => line.includes('alpha    down') && line.includes('tcp://bravo')).length
@@ -122,7 +122,7 @@ test('a paused process is missed, a stalled event loop is answered for by its so
   await sim.runUntil(() => allSee(sim, 'alive'), 10_000)
 })
 
-test('a stop says goodbye', async (t) => {
+test('sim.stop() shuts a node down gracefully, so that peers see it as left', async (t) => {
   await using sim = await mesh()
   await sim.stop('charlie')
   t.false(sim.isUp('charlie'))
@@ -131,7 +131,7 @@ test('a stop says goodbye', async (t) => {
   await sim.runUntil(() => allSee(sim, 'alive'), 10_000)
 })
 
-test('a client talks to one node and gets the tally of its broadcast', async (t) => {
+test('sim.client() creates a client that can call a node, and gets the acknowledgments of its broadcast', async (t) => {
   await using sim = await mesh()
   const client = await sim.client('bravo')
   const result = await sim.settle(client.message('this is a test message'))
@@ -141,7 +141,7 @@ test('a client talks to one node and gets the tally of its broadcast', async (t)
   await sim.settle(client.close())
 })
 
-test('faults can be changed at any time', async (t) => {
+test('sim.setFaults() changes the delay during a run, and throws on an invalid probability', async (t) => {
   await using sim = await mesh()
   sim.setFaults({ delayMs: [200, 200] }, { from: 'alpha', to: 'bravo' })
   const before = sim.now
@@ -150,7 +150,7 @@ test('faults can be changed at any time', async (t) => {
   t.throws(() => sim.setFaults({ loss: 2 }), { message: /loss must be a probability; found 2/ })
 })
 
-test('what is not reached in time is told with the seed and the time', async (t) => {
+test('sim.runUntil() and sim.settle() time out with an error that names the seed and the virtual time', async (t) => {
   await using sim = await mesh()
   const { now } = sim
   await t.throwsAsync(
@@ -162,7 +162,7 @@ test('what is not reached in time is told with the seed and the time', async (t)
   })
 })
 
-test('what is thrown in an event fails the run, with the seed and the time', async (t) => {
+test('an exception in a sim.after() callback fails the run, and the error names the seed and the time', async (t) => {
   await using sim = await mesh()
   const { now } = sim
   sim.after(5, () => {
@@ -173,12 +173,12 @@ test('what is thrown in an event fails the run, with the seed and the time', asy
   })
 })
 
-test('names that cannot be used are refused', async (t) => {
+test('simulate() rejects uppercase and duplicate node names', async (t) => {
   await t.throwsAsync(simulate({ seed: 1, nodes: ['Alpha'] }), { message: /use lower case/ })
   await t.throwsAsync(simulate({ seed: 1, nodes: ['alpha', 'alpha'] }), { message: /two simulated nodes/ })
 })
 
-test('the trace tells what nodes, handlers and the network did', async (t) => {
+test('sim.trace records node events, handler runs and network messages', async (t) => {
   await using sim = await mesh()
   await sim.settle(sim.node('alpha').call('greet', 'you', { to: 'bravo' }))
   sim.crash('charlie')
@@ -200,7 +200,7 @@ test('the trace tells what nodes, handlers and the network did', async (t) => {
   }
 })
 
-test('idle nodes cost no turn of the real event loop', async (t) => {
+test('idle simulated nodes need less than one real event loop turn per 100 simulated events', async (t) => {
   await using sim = await mesh()
   await sim.run(5000)
   const before = sim.work
@@ -219,7 +219,7 @@ test('several nodes can stop and restart at the same time', async (t) => {
   t.true(NODES.every((name) => sim.isUp(name)))
 })
 
-test('a fault for a node that does not exist is an error, and so is a condition that never holds', async (t) => {
+test('sim.setFaults() throws for an unknown node, and sim.runUntil() times out after 60 s by default', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: NODES })
   t.throws(() => sim.setFaults({ loss: 1 }, { from: 'alfa' }), { message: /no node "alfa"/ })
   await t.throwsAsync(

@@ -70,7 +70,7 @@ test('J13: a revoked member logs one error, is not ready, and still answers its 
   t.like(sim.node('alpha').peers(), [{ name: 'bravo', state: 'dead', revoked: true }, { revoked: false }])
 })
 
-test('J13: a revoked member stays down after a restart alone, and starts with a new invitation', async (t) => {
+test('J13: a revoked member still refuses to serve after a restart without peers, and rejoins with a new invitation', async (t) => {
   const security = {}
   const { sim, revoke } = await mesh(t, { security })
   await revoke('bravo')
@@ -87,7 +87,7 @@ test('J13: a revoked member stays down after a restart alone, and starts with a 
   t.false(isDown(sim, 'bravo'))
 })
 
-test('J13: a revoked seed that has lost its state learns it again from a member that dials it', async (t) => {
+test('J13: a revoked seed that lost its state learns of its revocation again from a member that dials it', async (t) => {
   const security = { bravo: invitedAgain('bravo', {}) }
   const { sim, revoke } = await mesh(t, { security, seeds: ['bravo'] })
   await revoke('bravo')
@@ -97,7 +97,7 @@ test('J13: a revoked seed that has lost its state learns it again from a member 
   await sim.runUntil(() => isDown(sim, 'bravo'), 10_000)
 })
 
-test('J13: newcomers and new clients pass a revoked first seed, and learn the revocation from it', async (t) => {
+test('J13: new nodes and clients skip a revoked first seed, and join through the next one', async (t) => {
   const { sim, revoke } = await mesh(t, { seeds: ['bravo', 'alpha'] })
   await revoke('bravo')
   await sim.run(1000)
@@ -116,7 +116,7 @@ test('J13: newcomers and new clients pass a revoked first seed, and learn the re
   t.is(client.node, 'alpha')
 })
 
-test('J13: a member that is the first to hear of its own revocation tells the others', async (t) => {
+test('J13: a member that is the first to receive its own revocation forwards it to the others', async (t) => {
   const { sim, revoke } = await mesh(t)
   await revoke('bravo', 'bravo').catch(() => {})
   await sim.run(500)
@@ -129,7 +129,7 @@ test('J13: a member that is the first to hear of its own revocation tells the ot
     )
 })
 
-test('J6: a client leaves its revoked node at once, also while it sleeps', async (t) => {
+test('J6: a client fails over within a second when its node is revoked, even after a minute of idling', async (t) => {
   for (const idleMs of [0, 60_000]) {
     const { sim, revoke } = await mesh(t)
     const client = await sim.client({ seeds: ['bravo'] })
@@ -140,7 +140,7 @@ test('J6: a client leaves its revoked node at once, also while it sleeps', async
   }
 })
 
-test('J6: a client never moves to a revoked member, even if that has not heard of it', async (t) => {
+test('J6: a client never fails over to a revoked member, even one that is unaware of its revocation', async (t) => {
   const { sim, revoke } = await mesh(t, { nodes: ['alpha', 'bravo'] })
   const client = await sim.client({ seeds: ['alpha'] })
   await sim.run(1000)
@@ -152,7 +152,7 @@ test('J6: a client never moves to a revoked member, even if that has not heard o
 })
 
 for (const how of ['revoked', 'expired'])
-  test(`J13: the jobs, tasks and locks of a member that is ${how} go to a valid one`, async (t) => {
+  test(`J13: the jobs, tasks and locks of a member that is ${how} move to a valid member`, async (t) => {
     const until = SIM_EPOCH_MS + 30_000
     const security = how === 'expired' ? { bravo: invitedAgain('bravo', { until }) } : {}
     const { sim, revoke } = await mesh(t, { security, nodes: ['bravo', 'alpha'], store: true, jobs: true })
@@ -191,7 +191,7 @@ for (const how of ['revoked', 'expired'])
     t.like(await sim.settle(bravo.store.lock('free', () => {}).catch((error) => error)), { code: 'REFUSED' })
   })
 
-test('J13: one wrong clock evicts nobody, and a member is back when its own clock is set right', async (t) => {
+test('J13: one wrong clock does not expire a member, and an expired member rejoins when the clocks are corrected', async (t) => {
   const security = { bravo: invitedAgain('bravo', { until: SIM_EPOCH_MS + HOUR_MS }) }
   const { sim } = await mesh(t, { security })
   const setClocks = async (clocks) => {
@@ -205,7 +205,7 @@ test('J13: one wrong clock evicts nobody, and a member is back when its own cloc
   t.deepEqual(await setClocks({ bravo: 0, alpha: 0 }), [false, ['alpha', 'charlie']])
 })
 
-test('J13: a lone member with an expired invitation keeps its tasks', async (t) => {
+test('J13: the only member of a mesh still runs jobs with an expired invitation', async (t) => {
   const security = { alpha: invitedAgain('alpha', { until: SIM_EPOCH_MS - 1 }) }
   const { sim } = await mesh(t, { security, nodes: ['alpha'], store: true, jobs: true })
   const { jobs } = sim.node('alpha')
@@ -213,7 +213,7 @@ test('J13: a lone member with an expired invitation keeps its tasks', async (t) 
   t.is(await sim.settle(jobs.result('who', id)), 'alpha')
 })
 
-test('J6: the handlers of a revoked member are aborted, also when its session has ended before', async (t) => {
+test('J6: revoking a member aborts the handlers of its calls, even if it is already disconnected', async (t) => {
   for (const isCutOff of [false, true]) {
     const { sim, revoke } = await mesh(t)
     const reasons = []
@@ -237,7 +237,7 @@ test('J6: the handlers of a revoked member are aborted, also when its session ha
   }
 })
 
-test('J6: the answer to a revocation names a member that is cut off, but none that has left or is void', async (t) => {
+test("J6: a revocation's result lists a partitioned member as missing, but not one that has left or is revoked", async (t) => {
   const { sim, revoke } = await mesh(t, { nodes: [...NAMES, 'delta'] })
   await revoke('bravo')
   await sim.stop('delta')
@@ -251,7 +251,7 @@ test('J6: the answer to a revocation names a member that is cut off, but none th
   }
 })
 
-test('J6: the answer to a revocation names a member that this node knows only from a list', async (t) => {
+test("J6: a revocation's result lists an unreachable node as missing that is known only through other members", async (t) => {
   const { sim, revoke } = await mesh(t, { nodes: ['alpha', 'bravo'], seeds: ['bravo'] })
   await sim.add('charlie')
   sim.partition(['alpha'], ['charlie'])
@@ -262,7 +262,7 @@ test('J6: the answer to a revocation names a member that this node knows only fr
   )
 })
 
-test('J6: a revocation that does not fit is an error for its sender, and a warning at each member', async (t) => {
+test('J6: a revocation beyond MAX_REVOCATIONS fails with a logged warning, until a wildcard revocation frees capacity', async (t) => {
   const { sim, revoke, logs } = await mesh(t, { nodes: ['alpha', 'bravo'] })
   for (let index = 0; index < MAX_REVOCATIONS; index += 1) await revoke(`old-${index}`)
   const doesNotFit = /the revocation of "kim" does not fit.*revoke several names at once/
@@ -272,7 +272,7 @@ test('J6: a revocation that does not fit is an error for its sender, and a warni
   t.deepEqual((await revoke('kim')).told, sim.names)
 })
 
-test('J13: a revoked leader of a group leaves its backlog to the valid members', async (t) => {
+test('J13: when the leader of a consumer group is revoked, the valid members process its backlog', async (t) => {
   const { sim, revoke } = await mesh(t)
   const runs = []
   for (const name of ['bravo', 'charlie']) {
@@ -291,7 +291,7 @@ test('J13: a revoked leader of a group leaves its backlog to the valid members',
   t.is(new Set(runs.map(({ id }) => id)).size, 20)
 })
 
-test('J13: a revoked leader starts no message that was waiting for its write-ahead', async (t) => {
+test('J13: a revoked group leader handles no message that was still waiting to be replicated', async (t) => {
   const { sim, revoke } = await mesh(t)
   const runs = []
   for (const name of ['bravo', 'charlie']) {
@@ -306,7 +306,7 @@ test('J13: a revoked leader starts no message that was waiting for its write-ahe
   t.deepEqual([...new Set(runs)], ['charlie'])
 })
 
-test('J13: a revoked member confirms no publication, and its errors name the invitation', async (t) => {
+test('J13: publish() of a revoked member returns ok: false, and its errors say that the invitation was revoked', async (t) => {
   const { sim, revoke } = await mesh(t, { store: ['alpha'] })
   const bravo = sim.node('bravo')
   await sim.settle(bravo.subscribe('own', () => {}, { group: 'g' }))
@@ -324,7 +324,7 @@ test('J13: a revoked member confirms no publication, and its errors name the inv
 })
 
 for (const nodes of [['alpha'], ['alpha', 'bravo']])
-  test(`J13: of ${nodes.length} members that expire together, only a lone one stays ready`, async (t) => {
+  test(`J13: when all invitations expire in a mesh of ${nodes.length}, a member stays ready only if it has no peers`, async (t) => {
     const until = SIM_EPOCH_MS + 20_000
     const security = Object.fromEntries(nodes.map((name) => [name, invitedAgain(name, { until })]))
     const { sim } = await mesh(t, { nodes, security })

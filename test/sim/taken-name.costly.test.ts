@@ -36,7 +36,7 @@ async function drain(items: AsyncIterable<unknown>): Promise<void> {
   for await (const item of items) if (Object(item).error) throw Object(item).error
 }
 
-test('each operation fails with NAME_TAKEN, before and after the refusal arrives, and leaves nothing', async (t) => {
+test('each operation of a node with a duplicate name fails with NAME_TAKEN, even before the refusal arrives', async (t) => {
   await using sim = await mesh(['alpha', 'web-1'])
   const alpha = sim.node('alpha')
   alpha.handle('price', () => 7)
@@ -66,7 +66,7 @@ test('each operation fails with NAME_TAKEN, before and after the refusal arrives
   t.is(await sim.settle(alpha.retained('order/retained')), undefined)
 })
 
-test('handlers, subscriptions, wills and tasks begin when the name is free', async (t) => {
+test("a node's handlers, subscriptions, wills and tasks start only when its duplicate name becomes free", async (t) => {
   await using sim = await mesh(['alpha', 'web-1'])
   const [alpha, second] = [sim.node('alpha'), await sim.add('web-2')]
   const got: unknown[] = []
@@ -93,7 +93,7 @@ test('handlers, subscriptions, wills and tasks begin when the name is free', asy
   t.deepEqual(got, ['task', 'from alpha', 'own', 'will'])
 })
 
-test('a node that loses its name later stops its task, and fails its open call and publication', async (t) => {
+test('a node that loses its name to a duplicate aborts its task, and fails a pending call and publish with NAME_TAKEN', async (t) => {
   await using sim = await mesh(['alpha', 'web-1'])
   const alpha = sim.node('alpha')
   alpha.handle('never', () => new Promise(() => {}))
@@ -118,7 +118,7 @@ test('a node that loses its name later stops its task, and fails its open call a
   )
 })
 
-test('of two nodes in one process without a third member, the second gets the name when the first ends', async (t) => {
+test('of two nodes with the same name in one process, the second gets NAME_TAKEN until the first closes', async (t) => {
   await using sim = await mesh(['web-1'], new Set())
   const second = await sim.add('web-2')
   const error = await sim.settle(second.publish('news', 1).catch((thrown) => thrown))
@@ -130,7 +130,7 @@ test('of two nodes in one process without a third member, the second gets the na
   t.is(await sim.settle(codeOf(second.publish('news', 1))), 'ok')
 })
 
-test('a node that loses its name later warns that its last publications may be lost', async (t) => {
+test('a node that loses its name to a duplicate warns that its last published messages may be lost', async (t) => {
   await using sim = await mesh(['alpha', 'web-1'])
   sim.partition(['alpha'], ['web-1'])
   await sim.run(5000)
@@ -173,7 +173,7 @@ for (const [kind, code] of Object.entries({ node: 'NAME_TAKEN', client: 'NOT_SEN
     return { sim, party: kind === 'node' ? second : await sim.client({ seeds: ['web-2'], move: false }) }
   }
 
-  test(`the store operations of a ${kind} wait until the node's name is free`, async (t) => {
+  test(`the store operations of a ${kind} wait while the node's name is taken, and succeed when it is free`, async (t) => {
     const { sim, party } = await scene()
     await using _ = sim
     const operations = { ...storeOperations(party), watch: party.store.watch().next() }
@@ -183,7 +183,7 @@ for (const [kind, code] of Object.entries({ node: 'NAME_TAKEN', client: 'NOT_SEN
     t.deepEqual(await codesOf(sim, operations), ['ok'])
   })
 
-  test(`the store operations of a ${kind} fail with ${code} at their deadline`, async (t) => {
+  test(`the store operations of a ${kind} fail with ${code} at their deadline while the node's name is taken`, async (t) => {
     const { sim, party } = await scene()
     await using _ = sim
     const burst = Array.from({ length: 100 }, () => party.store.get('key'))
@@ -196,7 +196,7 @@ for (const [kind, code] of Object.entries({ node: 'NAME_TAKEN', client: 'NOT_SEN
   })
 }
 
-test('a watch outlasts the taken name, and then has its whole deadline to find the store', async (t) => {
+test("the deadline of store.watch() starts only when the node's duplicate name becomes free", async (t) => {
   await using sim = await mesh(['alpha', 'web-1'])
   const second = await sim.add('web-2')
   const watched = codeOf(second.store.watch('', { deadline: 8000 }).next())
@@ -207,7 +207,7 @@ test('a watch outlasts the taken name, and then has its whole deadline to find t
   t.is(await sim.settle(watched), 'ok')
 })
 
-test('a store operation whose deadline ends in the queue behind others fails with NAME_TAKEN', async (t) => {
+test("a store operation that times out in the wait queue fails with NAME_TAKEN while the node's name is taken", async (t) => {
   await using sim = await mesh(['alpha', 'web-1'])
   const { store } = await sim.add('web-2')
   for (let count = 0; count < 100; count++) void codeOf(store.get('key'))

@@ -21,7 +21,7 @@ test('a dialed connection is up after two round trips: the TCP connect and the h
   t.is(alpha.transport.describe(connection), 'tcp://bravo:7000')
 })
 
-test('a message travels within the range of delays and keeps its order', async (t) => {
+test('simulated messages arrive in order, with a delay within the delayMs range', async (t) => {
   const rig = new Rig({ faults: { delayMs: [5, 30] } })
   const { alpha, bravo } = await rig.pair()
   const texts = Array.from({ length: 100 }, (_, index) => `message ${index}`)
@@ -37,7 +37,7 @@ test('a message travels within the range of delays and keeps its order', async (
   t.true(Math.max(...times) <= begin + 30)
 })
 
-test('loss loses about the share that it says, and says sent all the same', async (t) => {
+test('loss: 0.25 drops about a quarter of the messages, and each send still reports "sent"', async (t) => {
   const rig = new Rig({ faults: { loss: 0.25 } })
   const { alpha, bravo } = await rig.pair()
   let sent = 0
@@ -51,7 +51,7 @@ test('loss loses about the share that it says, and says sent all the same', asyn
   t.true(bravo.texts.length > 700 && bravo.texts.length < 800, `${bravo.texts.length} arrived`)
 })
 
-test('a message that the network repeats arrives twice', async (t) => {
+test('duplicate: 1 delivers a message twice', async (t) => {
   const rig = new Rig({ faults: { duplicate: 1 } })
   const { alpha, bravo } = await rig.pair()
   alpha.say(1, 'twin')
@@ -59,7 +59,7 @@ test('a message that the network repeats arrives twice', async (t) => {
   t.deepEqual(bravo.texts, ['twin', 'twin'])
 })
 
-test('reordering lets messages overtake each other and loses none', async (t) => {
+test('the reorder fault changes the order of messages, and loses none', async (t) => {
   const rig = new Rig({ faults: { reorder: 0.3 } })
   const { alpha, bravo } = await rig.pair()
   const texts = Array.from({ length: 100 }, (_, index) => `${String(index).padStart(3, '0')}`)
@@ -72,7 +72,7 @@ test('reordering lets messages overtake each other and loses none', async (t) =>
   t.deepEqual(bravo.texts.toSorted(), texts)
 })
 
-test('faults can be set for one direction', async (t) => {
+test('a network delay that is set for one direction does not affect the other', async (t) => {
   const rig = new Rig({ faults: { delayMs: [1, 1] } })
   const { alpha, bravo } = await rig.pair()
   rig.network.conditions.set({ delayMs: [50, 50] }, { from: 'bravo', to: 'alpha' })
@@ -85,7 +85,7 @@ test('faults can be set for one direction', async (t) => {
   t.is(timeOf(alpha.heard[0]), begin + 60)
 })
 
-test('a host without a listener refuses, with re-dials that back off to 2 s', async (t) => {
+test('a dial to a host without a listener is refused, and retried with a backoff of up to 2 s', async (t) => {
   const rig = new Rig()
   rig.peer('bravo')
   const alpha = rig.peer('alpha')
@@ -99,7 +99,7 @@ test('a host without a listener refuses, with re-dials that back off to 2 s', as
   t.true((pauses.at(-1) as number) >= 1000)
 })
 
-test('a host that does not exist is silent', async (t) => {
+test('a dial to a nonexistent host reports down with the cause "silent" after 500 ms', async (t) => {
   const rig = new Rig()
   const alpha = rig.peer('alpha')
   alpha.transport.dial(['tcp://nowhere:7000'])
@@ -107,7 +107,7 @@ test('a host that does not exist is silent', async (t) => {
   t.deepEqual(alpha.heard, ['500 down 1 silent'])
 })
 
-test('a listener that starts later is found', async (t) => {
+test('a link comes up when its peer starts to listen after the first dials', async (t) => {
   const rig = new Rig()
   const bravo = rig.peer('bravo')
   const alpha = rig.peer('alpha')
@@ -118,7 +118,7 @@ test('a listener that starts later is found', async (t) => {
   t.is(timeless(alpha.heard).at(-1), 'up 1')
 })
 
-test('the crash of the listener ends the connection soon, and its restart brings it up again', async (t) => {
+test('a link goes down within 10 ms when its listener crashes, and comes up again after the restart', async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   const begin = rig.scheduler.nowMs
@@ -136,7 +136,7 @@ test('the crash of the listener ends the connection soon, and its restart brings
   t.deepEqual(bravo.texts, [])
 })
 
-test('what was sent before a close arrives before its end', async (t) => {
+test('a message sent before close() arrives before the down event', async (t) => {
   const rig = new Rig({ faults: { delayMs: [5, 20] } })
   const { alpha, bravo } = await rig.pair()
   alpha.say(1, 'hello')
@@ -147,7 +147,7 @@ test('what was sent before a close arrives before its end', async (t) => {
   t.deepEqual(timeless(alpha.heard).slice(0, 2), ['receive 1 goodbye', 'down 1 closed'])
 })
 
-test('an inbound connection whose dialer crashed answers gone', async (t) => {
+test('a send on an inbound connection whose dialer has crashed reports "gone"', async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   alpha.say(1, 'last words')
@@ -160,7 +160,7 @@ test('an inbound connection whose dialer crashed answers gone', async (t) => {
 })
 
 for (const kind of ['partition', 'one-way cut', 'pause'] as const) {
-  test(`a ${kind} is noticed by a probe after 400 ms, and dialing continues`, async (t) => {
+  test(`a probe detects a ${kind} after 400 ms, and the link redials until it is up again`, async (t) => {
     const rig = new Rig()
     const { alpha, bravo } = await rig.pair()
     const { conditions } = rig.network
@@ -187,7 +187,7 @@ for (const kind of ['partition', 'one-way cut', 'pause'] as const) {
   })
 }
 
-test('a cut that nobody asks about is noticed by the operating system, after 6 to 11 s', async (t) => {
+test('without a probe, the simulated operating system detects a network cut after 6 to 11 s', async (t) => {
   const rig = new Rig()
   const { alpha } = await rig.pair()
   const begin = rig.scheduler.nowMs
@@ -197,7 +197,7 @@ test('a cut that nobody asks about is noticed by the operating system, after 6 t
   t.true(time >= 6000 && time < 11_000, `noticed after ${time} ms`)
 })
 
-test('a probe of a process that only stalls is answered, and a stall of the prober delays the verdict', async (t) => {
+test("a probe of a stalled process succeeds, and a stall of the probing process delays the probe's timeout", async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   bravo.member.process.stall(rig.scheduler.nowMs + 1000)
@@ -213,7 +213,7 @@ test('a probe of a process that only stalls is answered, and a stall of the prob
   t.regex(alpha.heard.join(), /^\d+ down 1 silent$/)
 })
 
-test('a short cut goes unnoticed: what was sent meanwhile comes late and in order', async (t) => {
+test('a short network cut keeps the link up, and messages sent meanwhile arrive late and in order', async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   rig.network.conditions.cut('alpha', 'bravo')
@@ -229,7 +229,7 @@ test('a short cut goes unnoticed: what was sent meanwhile comes late and in orde
   t.deepEqual(alpha.heard, [])
 })
 
-test('overlapping cuts are mended one by one', (t) => {
+test('a direction that was cut twice opens only after the second mend()', (t) => {
   const { conditions } = new Rig().network
   conditions.cut('alpha', 'bravo')
   conditions.cut('alpha', 'bravo')
@@ -240,7 +240,7 @@ test('overlapping cuts are mended one by one', (t) => {
   t.true(conditions.isOpen('alpha', 'bravo'))
 })
 
-test('a stalled event loop keeps its connections and reads what came when it goes on', async (t) => {
+test('a stalled process keeps its connections, and receives queued messages when the stall ends', async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   const begin = rig.scheduler.nowMs
@@ -254,7 +254,7 @@ test('a stalled event loop keeps its connections and reads what came when it goe
   t.deepEqual(bravo.heard, [`${begin + 5000} receive 1 are you there`])
 })
 
-test('a paused process reads after it resumes what was sent to it on a connection that is long gone', async (t) => {
+test('a resumed process still receives messages of a connection that went down during its pause', async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   bravo.member.process.pause()

@@ -31,7 +31,7 @@ test('the timeout of an unanswered dial doubles from 2 s to 16 s', async (t) => 
   }
 })
 
-test('a link redials 10 ms after a connection broke that was up for 250 ms', async (t) => {
+test('a link redials after 10 ms when its connection breaks after being up for 250 ms', async (t) => {
   const rig = new Rig(INSTANT)
   const { alpha, bravo } = await rig.pair()
   await rig.run(250)
@@ -61,7 +61,7 @@ test('in the first round, the next address is dialed as soon as one has refused'
   t.deepEqual(alpha.heard, ['0 down 1 refused', '0 up 1'])
 })
 
-test('a paused link reports no end, and dials again after the pause', async (t) => {
+test('transport.pause() emits no down event, and the link reconnects after the pause', async (t) => {
   const rig = new Rig(INSTANT)
   const { alpha } = await rig.pair()
   alpha.transport.pause(LINK, 700)
@@ -81,7 +81,7 @@ test('a dial to a paused process comes up when that process resumes', async (t) 
   t.deepEqual(alpha.heard, ['500 down 1 silent', '5000 up 1'])
 })
 
-test('a process that stalls during a dial sees the answer before the timeout', async (t) => {
+test('a dial succeeds if the dialing process stalls past the timeout while the answer arrives', async (t) => {
   const rig = new Rig({ faults: { delayMs: [200, 200] } })
   void rig.peer('bravo').transport.listen('tcp://bravo:7000')
   const alpha = rig.peer('alpha')
@@ -92,7 +92,7 @@ test('a process that stalls during a dial sees the answer before the timeout', a
   t.deepEqual(alpha.heard, ['3000 up 1'])
 })
 
-test('an exception in the listener of a link fails the run', async (t) => {
+test("an exception in a link's event listener fails the simulation run", async (t) => {
   const rig = new Rig()
   const alpha = rig.peer('alpha')
   Object.freeze(alpha.heard)
@@ -100,7 +100,7 @@ test('an exception in the listener of a link fails the run', async (t) => {
   await t.throwsAsync(rig.run(1000), { instanceOf: TypeError })
 })
 
-test('a client that fails over greets its next node once, although that node is also a seed', async (t) => {
+test('a client that fails over sends only one HELLO to its next node, although that node is also a seed', async (t) => {
   const network = { delayMs: [60, 60] } as const
   await using sim = await simulate({ seed: 1, nodes: ['first', 'second'], network })
   const client = await sim.client({ seeds: ['first', 'second'] })

@@ -34,12 +34,12 @@ async function connects(address: string, keys?: TransportKeys, isPlain = false):
   return dialer.heard.some((line) => line.includes('up'))
 }
 
-test('J3: who has the gate key and dials the right key connects', async (t) => {
+test("J3: a simulated dial connects with the mesh's shared gate key and the right server key", async (t) => {
   t.true(await connects(`${BRAVO}@${ADDRESS}`, keysOf(GATE, ALPHA)))
   t.true(await connects(ADDRESS, keysOf(GATE, BRAVO)), 'without a key, it is the own one')
 })
 
-test('J3: another gate key, another server key and a plain party at either end do not connect', async (t) => {
+test('J3: a simulated dial fails with a wrong gate key, a wrong server key, or no keys at one end', async (t) => {
   t.false(await connects(`${BRAVO}@${ADDRESS}`, keysOf(OTHER_GATE, ALPHA)))
   t.false(await connects(`${ALPHA}@${ADDRESS}`, keysOf(GATE, ALPHA)))
   t.false(await connects(ADDRESS))

@@ -10,7 +10,7 @@ import { Rig } from '../rig.ts'
 /** The lines without their times. */
 const timeless = (lines: readonly string[]): string[] => lines.map((line) => line.replace(/^\d+ /, ''))
 
-test('messages go both ways, and the first one makes an inbound connection known', async (t) => {
+test('the simulated transport delivers messages both ways, and the first one reveals the inbound connection', async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   t.deepEqual(bravo.heard, [])
@@ -27,7 +27,7 @@ test('messages go both ways, and the first one makes an inbound connection known
   t.deepEqual(timeless(alpha.heard), ['receive 1 answer'])
 })
 
-test('a connection that was never made answers gone', async (t) => {
+test('a send on an unknown connection ID reports "gone"', async (t) => {
   const rig = new Rig()
   const { bravo } = await rig.pair()
   const results = bravo.say(99, 'anyone')
@@ -35,7 +35,7 @@ test('a connection that was never made answers gone', async (t) => {
   t.deepEqual(results, ['gone'])
 })
 
-test('a send on a link that is down answers gone', async (t) => {
+test('a send on a link that is down reports "gone"', async (t) => {
   const rig = new Rig()
   const alpha = rig.peer('alpha')
   alpha.transport.dial(['tcp://nowhere:7000'])
@@ -45,7 +45,7 @@ test('a send on a link that is down answers gone', async (t) => {
   t.deepEqual(results, ['gone'])
 })
 
-test('a reader that stands still holds up a dialed connection', async (t) => {
+test("a send on an outgoing connection stays pending while a stalled receiver's queue is full", async (t) => {
   const rig = new Rig({ queueBytes: 100 })
   const { alpha, bravo } = await rig.pair()
   bravo.member.process.stall(rig.scheduler.nowMs + 500)
@@ -59,7 +59,7 @@ test('a reader that stands still holds up a dialed connection', async (t) => {
   t.is(bravo.texts.length, 2)
 })
 
-test('a reader that stands still makes an inbound connection full', async (t) => {
+test('a send on an inbound connection reports "full" while a stalled receiver\'s queue is full', async (t) => {
   const rig = new Rig({ queueBytes: 100 })
   const { alpha, bravo } = await rig.pair()
   alpha.say(1, 'hello')
@@ -80,7 +80,7 @@ test('a reader that stands still makes an inbound connection full', async (t) =>
   )
 })
 
-test('a message above the bound still goes when nothing else is on the way', async (t) => {
+test('a message larger than queueBytes is delivered if the queue is empty', async (t) => {
   const rig = new Rig({ queueBytes: 100 })
   const { alpha, bravo } = await rig.pair()
   alpha.say(1, 'x'.repeat(1000))
@@ -88,7 +88,7 @@ test('a message above the bound still goes when nothing else is on the way', asy
   t.is(bravo.texts[0]?.length, 1000)
 })
 
-test('a reset tells a pending send gone, says nothing of the end, and dials at once', async (t) => {
+test('reset() settles a pending send as "gone", emits no down event, and redials immediately', async (t) => {
   const rig = new Rig({ queueBytes: 100, faults: { delayMs: [3, 3] } })
   const { alpha, bravo } = await rig.pair()
   bravo.member.process.stall(rig.scheduler.nowMs + 100)
@@ -113,7 +113,7 @@ test('a reset tells a pending send gone, says nothing of the end, and dials at o
   t.not(bravo.from[0], bravo.from[1])
 })
 
-test('after hanging up nothing is heard of a link, and an inbound connection is there again when it speaks', async (t) => {
+test('hangUp() ends all events of a link, and an inbound connection is usable again after its next message', async (t) => {
   const rig = new Rig()
   const { alpha, bravo } = await rig.pair()
   alpha.say(1, 'one')
@@ -134,7 +134,7 @@ test('after hanging up nothing is heard of a link, and an inbound connection is 
   t.is(alpha.heard.length, 1)
 })
 
-test('a closed transport tells its pending sends gone and its listener nothing', async (t) => {
+test('close() settles a pending send as "gone", and emits no further events', async (t) => {
   const rig = new Rig({ queueBytes: 100 })
   const { alpha, bravo } = await rig.pair()
   bravo.member.process.stall(rig.scheduler.nowMs + 100)
@@ -149,7 +149,7 @@ test('a closed transport tells its pending sends gone and its listener nothing',
   t.deepEqual(alpha.heard, [])
 })
 
-test('two listeners on one address: the second is told that it is in use', async (t) => {
+test('a second listen() on the same address fails with EADDRINUSE', async (t) => {
   const rig = new Rig()
   const bravo = rig.peer('bravo')
   const listening = bravo.transport.listen('tcp://bravo:7000')
@@ -165,14 +165,14 @@ test('two listeners on one address: the second is told that it is in use', async
   t.regex(await free, /^tcp:\/\/bravo:[1-9]\d+$/)
 })
 
-test('two sends at once on one connection are a mistake of the user of a transport', async (t) => {
+test('send() throws if another send on the same connection is still pending', async (t) => {
   const rig = new Rig()
   const { alpha } = await rig.pair()
   alpha.say(1, 'one')
   t.throws(() => alpha.say(1, 'two'), { message: /one send at a time/ })
 })
 
-test('a frame that its sender changes after sending fails the run', async (t) => {
+test("modifying a frame's buffer after send() fails the simulation run", async (t) => {
   const rig = new Rig()
   const { alpha } = await rig.pair()
   const frame = Buffer.from('before')

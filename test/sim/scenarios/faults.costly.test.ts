@@ -10,7 +10,7 @@ import { validateSkew } from '../../../src/sim/time/clock.ts'
 
 const names = ['alpha', 'bravo', 'charlie', 'delta']
 
-test('a plan stays in its time, in order, and names only members', (t) => {
+test('planFaults returns faults in time order, within the given period, and only for the given nodes', (t) => {
   let faultCount = 0
   const check = (seed: number, fromMs: number, lengthMs: number): void => {
     const untilMs = fromMs + lengthMs
@@ -32,7 +32,7 @@ test('a plan stays in its time, in order, and names only members', (t) => {
   t.true(faultCount > 100, `${faultCount} faults`)
 })
 
-test('equal seeds give equal plans, and all kinds of trouble come up', (t) => {
+test('planFaults is deterministic for a seed, and produces every kind of fault', (t) => {
   const plan = (seed: number) => planFaults(randomFor(seed, 'faults'), { names, fromMs: 0, untilMs: 300_000 })
   t.deepEqual(plan(1), plan(1))
   t.notDeepEqual(plan(1), plan(2))
@@ -41,7 +41,7 @@ test('equal seeds give equal plans, and all kinds of trouble come up', (t) => {
 })
 
 for (const kind of Object.keys(FAULT_RANGES) as FaultKind[]) {
-  test(`after a time of ${kind} the mesh is whole again without help`, async (t) => {
+  test(`the mesh recovers by itself after a period of injected "${kind}" faults`, async (t) => {
     const seed = 5
     const sim = await simulate({ seed, nodes: names })
     const plan = planFaults(randomFor(seed, 'faults'), {

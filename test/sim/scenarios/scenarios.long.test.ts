@@ -8,7 +8,7 @@ import type { World } from '../../../src/node/runtime/world.ts'
 import { runScenario } from '../../../src/sim/scenarios/scenarios.ts'
 import { startNaiveNode } from '../naive-node.ts'
 
-test('a node that runs retries and duplicates again is convicted', async (t) => {
+test('the "lossy" scenario detects a faulty node that runs a handler again for retries and duplicates', async (t) => {
   const verdict = await runScenario('lossy', 1, { startNode: startNaiveNode })
   t.true(verdict.faults.some((fault) => /^no handler runs twice.*in one run of it/.test(fault)))
   t.false(
@@ -17,12 +17,12 @@ test('a node that runs retries and duplicates again is convicted', async (t) => 
   )
 })
 
-test('in trouble it is convicted of settling late: its retries have no deadline for the whole', async (t) => {
+test('the "trouble" scenario detects a faulty node whose calls settle after their deadline', async (t) => {
   const verdict = await runScenario('trouble', 1, { startNode: startNaiveNode })
   t.true(verdict.faults.some((fault) => /^every operation settles.*later than/.test(fault)))
 })
 
-test('equal seeds give equal traces over production nodes, in one process', async (t) => {
+test('runScenario gives identical traces for the same seed, and a different one for another seed', async (t) => {
   const first = await runScenario('trouble', 11)
   const second = await runScenario('trouble', 11)
   const other = await runScenario('trouble', 12)
@@ -31,17 +31,20 @@ test('equal seeds give equal traces over production nodes, in one process', asyn
 })
 
 // Serial, so that the first run is really alone.
-test.serial('runs side by side do not disturb each other', async (t) => {
-  const alone = await runScenario('lossy', 21)
-  const together = await Promise.all([
-    runScenario('lossy', 21),
-    runScenario('trouble', 22),
-    runScenario('lossy', 23),
-  ])
-  t.is(together[0].simulation.traceHash(), alone.simulation.traceHash())
-})
+test.serial(
+  'a scenario gives the same trace whether it runs alone or concurrently with others',
+  async (t) => {
+    const alone = await runScenario('lossy', 21)
+    const together = await Promise.all([
+      runScenario('lossy', 21),
+      runScenario('trouble', 22),
+      runScenario('lossy', 23),
+    ])
+    t.is(together[0].simulation.traceHash(), alone.simulation.traceHash())
+  },
+)
 
-test('a node that says that it closed, and did not, is convicted', async (t) => {
+test('the "lossy" scenario detects a faulty node whose close() leaves timers and sockets open', async (t) => {
   const pretend = async (settings: NodeSettings, world: World): Promise<Node> => {
     const node = await startNode(settings, world)
     return new Proxy(node, {

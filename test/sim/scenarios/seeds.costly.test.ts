@@ -23,7 +23,7 @@ const FORMER: Partial<Record<ScenarioName, readonly number[]>> = {
 
 for (const scenario of Object.keys(SCENARIOS) as ScenarioName[]) {
   const declare = scenario === 'trouble' ? test.serial : longTest
-  declare(`the nodes pass the scenario "${scenario}"`, async (t) => {
+  declare(`simulated nodes violate no invariant in the fault scenario "${scenario}"`, async (t) => {
     for (const seed of IS_QUICK ? [0] : [...SEEDS, ...(FORMER[scenario] ?? [])]) {
       const verdict = await runScenario(scenario, seed)
       t.deepEqual(verdict.faults, [], describeVerdict(verdict))

@@ -18,7 +18,7 @@ function setUp() {
   return { scheduler, process, clock, seen, note, run }
 }
 
-test('both clocks move with virtual time, each with its offset', (t) => {
+test("SimClock's now() and wallNow() advance with virtual time, each from its own offset", (t) => {
   const { clock, run } = setUp()
   t.is(clock.now(), 5000)
   t.is(clock.wallNow(), SIM_EPOCH_MS - 7)
@@ -27,7 +27,7 @@ test('both clocks move with virtual time, each with its offset', (t) => {
   t.is(clock.wallNow(), SIM_EPOCH_MS + 5)
 })
 
-test('an alarm rings once at its time, and a new one replaces it', (t) => {
+test('setAlarm() fires once at its time, and replaces the previous alarm', (t) => {
   const { clock, seen, note, run } = setUp()
   clock.setAlarm(5010, note('first'))
   clock.setAlarm(5020, note('second'))
@@ -35,7 +35,7 @@ test('an alarm rings once at its time, and a new one replaces it', (t) => {
   t.deepEqual(seen, ['20 second'])
 })
 
-test('an alarm that is set again for the same time rings with the new task', (t) => {
+test('a second setAlarm() for the same time runs only the new callback', (t) => {
   const { clock, seen, note, run } = setUp()
   clock.setAlarm(5010, note('old'))
   clock.setAlarm(5010, note('new'))
@@ -43,7 +43,7 @@ test('an alarm that is set again for the same time rings with the new task', (t)
   t.deepEqual(seen, ['10 new'])
 })
 
-test('an alarm in the past rings at once, and Infinity removes it', (t) => {
+test('setAlarm() with a past time fires immediately, and Infinity clears the alarm', (t) => {
   const { clock, seen, note, run } = setUp()
   clock.setAlarm(1, note('past'))
   run(0)
@@ -53,7 +53,7 @@ test('an alarm in the past rings at once, and Infinity removes it', (t) => {
   t.deepEqual(seen, ['0 past'])
 })
 
-test('deferred tasks run in this millisecond and in order', (t) => {
+test('defer() runs callbacks in order, within the same virtual millisecond', (t) => {
   const { clock, seen, note, run } = setUp()
   clock.defer(note('one'))
   clock.defer(note('two'))
@@ -62,7 +62,7 @@ test('deferred tasks run in this millisecond and in order', (t) => {
   t.deepEqual(seen, ['0 one', '0 two'])
 })
 
-test('a stalled process takes its turns late, all at once and in order', (t) => {
+test('a stalled SimProcess runs its overdue callbacks in order when the stall ends', (t) => {
   const { process, clock, seen, note, run } = setUp()
   process.stall(50)
   clock.defer(note('deferred'))
@@ -73,7 +73,7 @@ test('a stalled process takes its turns late, all at once and in order', (t) => 
   t.deepEqual(seen, ['50 deferred', '50 alarm'])
 })
 
-test('an alarm that was held back by a stall can still be replaced', (t) => {
+test('an alarm that a stall has delayed can still be replaced before it fires', (t) => {
   const { scheduler, process, clock, seen, note, run } = setUp()
   clock.setAlarm(5020, note('old alarm'))
   scheduler.at(10, () => process.stall(50))
@@ -86,7 +86,7 @@ test('an alarm that was held back by a stall can still be replaced', (t) => {
   t.deepEqual(seen, ['80 new alarm'])
 })
 
-test('a paused process does nothing until it resumes, and a stall inside a pause counts too', (t) => {
+test('a SimProcess that is both paused and stalled runs no callback until both have ended', (t) => {
   const { scheduler, process, clock, seen, note, run } = setUp()
   process.pause()
   process.stall(30)
@@ -98,7 +98,7 @@ test('a paused process does nothing until it resumes, and a stall inside a pause
   t.deepEqual(seen, ['30 alarm'])
 })
 
-test('work of the I/O thread goes on in a stall and waits in a pause', (t) => {
+test('runIo() callbacks run during a stall, but wait during a pause', (t) => {
   const { scheduler, process, seen, note, run } = setUp()
   process.stall(30)
   process.runIo(note('stalled'))
@@ -109,7 +109,7 @@ test('work of the I/O thread goes on in a stall and waits in a pause', (t) => {
   t.deepEqual(seen, ['0 stalled', '10 paused'])
 })
 
-test('a dead process does nothing any more', (t) => {
+test('a killed SimProcess runs no alarms or deferred callbacks', (t) => {
   const { process, clock, seen, note, run } = setUp()
   clock.setAlarm(5010, note('alarm'))
   clock.defer(note('deferred'))
@@ -120,7 +120,7 @@ test('a dead process does nothing any more', (t) => {
   t.deepEqual(seen, [])
 })
 
-test('a clock that runs too fast or too slow counts and rings by its own pace', (t) => {
+test('skew({ rate }) changes the speed of a SimClock and of its alarms', (t) => {
   const { scheduler, clock, seen, note, run } = setUp()
   clock.skew({ rate: 1.25 })
   clock.setAlarm(5100, note('fast'))
@@ -139,7 +139,7 @@ test('a clock that runs too fast or too slow counts and rings by its own pace', 
   t.is(scheduler.nowMs, 100)
 })
 
-test('an alarm never rings before its time on the clock, whatever the pace', (t) => {
+test('an alarm never fires before its time on the skewed clock, for any rate', (t) => {
   for (const rate of [0.1, 0.333, 0.95, 0.999, 1.001, 1.05, 3, 7.7]) {
     const { scheduler, clock, run } = setUp()
     run(17)
@@ -156,7 +156,7 @@ test('an alarm never rings before its time on the clock, whatever the pace', (t)
   }
 })
 
-test('the wall clock can be set back and forth, and the monotonic one only jumps ahead', (t) => {
+test('skew() can set the wall clock back and jump the monotonic clock ahead, and alarms follow the jump', (t) => {
   const { clock, seen, note, run } = setUp()
   run(10)
   clock.setAlarm(5060, note('alarm'))
@@ -173,7 +173,7 @@ test('the wall clock can be set back and forth, and the monotonic one only jumps
   t.deepEqual(seen, ['30 alarm'], 'the alarm that was set before rings at its time on the changed clock')
 })
 
-test('a clock knows whether an alarm is set', (t) => {
+test('isArmed is true from setAlarm() until the alarm fires', (t) => {
   const { clock, note, run } = setUp()
   t.false(clock.isArmed)
   clock.setAlarm(5010, note('alarm'))

@@ -30,7 +30,7 @@ const after = async (rounds: number, done: () => void): Promise<void> => {
   done()
 }
 
-test('a promise that an event resolves has run its reactions before the next event', async (t) => {
+test('the then() callbacks of a promise that an event resolves run before the next simulated event', async (t) => {
   let resolve = (): void => {}
   const gate = new Promise<void>((open) => {
     resolve = open
@@ -43,7 +43,7 @@ test('a promise that an event resolves has run its reactions before the next eve
   )
 })
 
-test('a promise that was waited for long before is seen as well', async (t) => {
+test('an await that began before the run resumes before the next simulated event', async (t) => {
   let resolve = (): void => {}
   const gate = new Promise<void>((open) => {
     resolve = open
@@ -62,11 +62,11 @@ test('a promise that was waited for long before is seen as well', async (t) => {
   await waiter
 })
 
-test('long chains of awaits are run to their end', async (t) => {
+test('a chain of 1,000 awaits finishes before the next simulated event', async (t) => {
   t.true(await isDoneBefore((done) => void after(1000, done)))
 })
 
-test('a handler that awaits a settled promise is run to its end', async (t) => {
+test('a then() callback on an already resolved promise runs before the next simulated event', async (t) => {
   const settled = Promise.resolve()
   t.true(
     await isDoneBefore((done) => {
@@ -75,12 +75,12 @@ test('a handler that awaits a settled promise is run to its end', async (t) => {
   )
 })
 
-test('queueMicrotask and process.nextTick count as work left behind', async (t) => {
+test('queueMicrotask and process.nextTick callbacks run before the next simulated event', async (t) => {
   t.true(await isDoneBefore((done) => queueMicrotask(done)))
   t.true(await isDoneBefore((done) => process.nextTick(done)))
 })
 
-test('events that leave nothing behind share one turn of the real event loop', async (t) => {
+test('simulated events that queue no microtasks share a turn of the real event loop', async (t) => {
   const scheduler = new Scheduler()
   const turns = new EventLoopBridge(scheduler)
   let count = 0
@@ -94,7 +94,7 @@ test('events that leave nothing behind share one turn of the real event loop', a
   t.true(turns.turns <= 3, `it took ${turns.turns} turns`)
 })
 
-test('a run ends at the event that meets its condition', async (t) => {
+test('EventLoopBridge.run() stops at the event that meets its condition, or at limitMs', async (t) => {
   const scheduler = new Scheduler()
   const turns = new EventLoopBridge(scheduler)
   let count = 0
@@ -109,7 +109,7 @@ test('a run ends at the event that meets its condition', async (t) => {
   t.is(scheduler.nowMs, 50)
 })
 
-test('what an event throws ends the run', async (t) => {
+test('EventLoopBridge.run() rejects with the error that an event throws', async (t) => {
   const scheduler = new Scheduler()
   const turns = new EventLoopBridge(scheduler)
   scheduler.at(1, () => {
@@ -119,7 +119,7 @@ test('what an event throws ends the run', async (t) => {
   t.false(turns.busy)
 })
 
-test('two simulations side by side do not end each other', async (t) => {
+test('two concurrent EventLoopBridge runs each complete all of their events', async (t) => {
   const seen: string[] = []
   const start = (name: string, events: number): Promise<boolean> => {
     const scheduler = new Scheduler()

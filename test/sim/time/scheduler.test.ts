@@ -4,7 +4,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { Scheduler } from '../../../src/sim/time/scheduler.ts'
 
-test('events run by time, and by insertion when they are due together', (t) => {
+test('Scheduler runs events in time order, and in insertion order for equal times', (t) => {
   const order = (list: readonly number[]): void => {
     const scheduler = new Scheduler()
     const seen: { readonly atMs: number; readonly index: number }[] = []
@@ -22,7 +22,7 @@ test('events run by time, and by insertion when they are due together', (t) => {
   fc.assert(fc.property(fc.array(fc.nat(20), { maxLength: 60 }), order), { seed: 1 })
 })
 
-test('a cancelled event never runs, and the others keep their order', (t) => {
+test('a canceled event never runs, and the others keep their order', (t) => {
   const run = (list: readonly { readonly atMs: number; readonly cancelled: boolean }[]): void => {
     const scheduler = new Scheduler()
     const seen: number[] = []
@@ -40,7 +40,7 @@ test('a cancelled event never runs, and the others keep their order', (t) => {
   fc.assert(fc.property(fc.array(item, { maxLength: 60 }), run), { seed: 2 })
 })
 
-test('what is put off with soon runs in this millisecond, after what is due in it', (t) => {
+test('soon() runs a callback in the same millisecond, after the events that are already due', (t) => {
   const scheduler = new Scheduler()
   const seen: string[] = []
   scheduler.at(5, () => {
@@ -53,7 +53,7 @@ test('what is put off with soon runs in this millisecond, after what is due in i
   t.deepEqual(seen, ['first', 'second', 'soon 5', 'later'])
 })
 
-test('time stops at the limit and moves on by request only', (t) => {
+test('step() runs no event beyond its limit, and advance() throws if it would skip an event', (t) => {
   const scheduler = new Scheduler()
   scheduler.at(50, () => {})
   t.false(scheduler.step(49))
@@ -63,7 +63,7 @@ test('time stops at the limit and moves on by request only', (t) => {
   t.throws(() => scheduler.advance(51), { message: /no event is due before/ })
 })
 
-test('an endless loop within one millisecond is reported and does not hang the test', (t) => {
+test('Scheduler throws on an endless loop within one virtual millisecond, instead of hanging', (t) => {
   const scheduler = new Scheduler()
   const again = (): void => scheduler.soon(again)
   again()

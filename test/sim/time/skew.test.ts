@@ -18,7 +18,7 @@ async function timeoutMs(sim: Simulation, name: string, timeout: number): Promis
   return sim.now - before
 }
 
-test('nodes whose clocks run at different paces and show different times see each other alive', async (t) => {
+test('nodes with different clock rates and wall times keep seeing each other as alive', async (t) => {
   const clocks = {
     alpha: { rate: 0.95, wallAheadMs: -3_600_000 },
     bravo: { rate: 1.05, wallAheadMs: 7_200_000 },
@@ -37,7 +37,7 @@ test('nodes whose clocks run at different paces and show different times see eac
   )
 })
 
-test('deadlines pass by the clock of the node that set them', async (t) => {
+test("a call's timeout follows the skewed clock of the calling node", async (t) => {
   await using sim = await simulate({
     seed: 3,
     nodes: NODES,
@@ -53,7 +53,7 @@ test('deadlines pass by the clock of the node that set them', async (t) => {
   t.is(sim.injected.skew, 2)
 })
 
-test('a restart with a wall clock that was set back is a new run for all others', async (t) => {
+test('peers accept the lower incarnation of a node that restarts with its wall clock set back', async (t) => {
   await using sim = await simulate({ seed: 3, nodes: NODES })
   await sim.runUntil(() => allAlive(sim), 5000)
   const before = sim.node('bravo').incarnation
@@ -73,7 +73,7 @@ test('a restart with a wall clock that was set back is a new run for all others'
   }
 })
 
-test('a monotonic clock that jumps makes nobody dead', async (t) => {
+test("a 10 s jump of a node's monotonic clock causes no peer:dead event", async (t) => {
   await using sim = await simulate({ seed: 3, nodes: NODES })
   await sim.runUntil(() => allAlive(sim), 5000)
   sim.skew('alpha', { monotonicJumpMs: 10_000 })
