@@ -15,7 +15,7 @@ import { ipcEndpoint, open, Recorder, send, tcpEndpoint } from './recorder.ts'
 
 const isUp = (seen: { kind: string }): boolean => seen.kind === 'up'
 
-test('a taken address is refused with its name and a code, after a bounded time', async (t) => {
+test('listen() on an address in use fails with EADDRINUSE, and the message names the address', async (t) => {
   const taken = createServer()
   t.teardown(() => taken.close())
   const endpoint = await tcpEndpoint(taken)
@@ -25,7 +25,7 @@ test('a taken address is refused with its name and a code, after a bounded time'
   t.is(error?.message, `Cannot listen on ${endpoint}: the address is in use`)
 })
 
-test('closing while listen still waits for the address ends the waiting', async (t) => {
+test('close() rejects a listen() that is still waiting for an address in use', async (t) => {
   const taken = createServer()
   t.teardown(() => taken.close())
   const server = open(t, { rebindMs: 60_000 })
@@ -34,7 +34,7 @@ test('closing while listen still waits for the address ends the waiting', async 
   await t.throwsAsync(listening)
 })
 
-test('all interfaces are those of IPv4 and of IPv6', async (t) => {
+test('listen() on * or [::] accepts both IPv4 and IPv6 connections', async (t) => {
   if (await skipsWithoutIpv6(t)) return
   for (const all of ['tcp://*:0', 'tcp://[::]:0']) {
     const server = open(t)
@@ -47,11 +47,11 @@ test('all interfaces are those of IPv4 and of IPv6', async (t) => {
   }
 })
 
-test('0.0.0.0 means the interfaces of IPv4 alone', async (t) => {
+test('listen() on 0.0.0.0 binds the IPv4 wildcard address, not the IPv6 one', async (t) => {
   t.regex(await open(t).transport.listen('tcp://0.0.0.0:0'), /^tcp:\/\/0\.0\.0\.0:\d+$/)
 })
 
-test('it listens on a path', async (t) => {
+test('listen() on an ipc:// path accepts connections', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const [server, client] = [open(t), open(t)]
   const endpoint = ipcEndpoint(t)
@@ -60,7 +60,7 @@ test('it listens on a path', async (t) => {
   await client.recorder.first(isUp)
 })
 
-test('a path on which somebody listens is taken, and stays with its owner', async (t) => {
+test('listen() on an ipc:// path in use fails with EADDRINUSE, and the first listener keeps working', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const [first, second, client] = [open(t), open(t, { rebindMs: 60 }), open(t)]
   const endpoint = ipcEndpoint(t)
@@ -72,7 +72,7 @@ test('a path on which somebody listens is taken, and stays with its owner', asyn
   await first.recorder.first(({ kind }) => kind === 'receive')
 })
 
-test('of several that want one path at the same time, one gets it', async (t) => {
+test('of three concurrent listen() calls on one ipc:// path, one succeeds and two fail with EADDRINUSE', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const endpoint = ipcEndpoint(t)
   const listening = [1, 2, 3].map(() => open(t, { rebindMs: 0 }).transport.listen(endpoint))
@@ -81,7 +81,7 @@ test('of several that want one path at the same time, one gets it', async (t) =>
   t.deepEqual(refused, ['EADDRINUSE', 'EADDRINUSE'])
 })
 
-test('a path that a crash has left behind is free', async (t) => {
+test('listen() reuses a stale socket file that a crashed process left behind', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const endpoint = ipcEndpoint(t)
   const path = endpoint.slice('ipc://'.length)
@@ -94,7 +94,7 @@ test('a path that a crash has left behind is free', async (t) => {
   await client.recorder.first(isUp)
 })
 
-test('a node whose own name leads elsewhere says so when it starts', async (t) => {
+test('listen() reports an error if the advertised host name resolves to an address that it is not bound to', async (t) => {
   if (skipsWithout(t, '127.0.0.2')) return
   const [right, wrong] = [open(t), open(t)]
   await right.transport.listen('tcp://*:0', 'tcp://localhost:7000')
@@ -107,7 +107,7 @@ test('a node whose own name leads elsewhere says so when it starts', async (t) =
   t.deepEqual(right.recorder.faults, [])
 })
 
-test('a host without an address is silent, with a sentence that names it, and is asked for again', async (t) => {
+test('a dial to an unresolvable host goes down as "silent", reports the host name, and is retried', async (t) => {
   const client = open(t, { redialMs: 10 })
   client.transport.dial(['tcp://no-such-host.invalid:7000'])
   await client.recorder.until(() => client.recorder.downs.length >= 2)
@@ -115,7 +115,7 @@ test('a host without an address is silent, with a sentence that names it, and is
   t.regex(client.recorder.faults[0] as string, /no-such-host\.invalid/)
 })
 
-test('an endpoint that can never be dialed is a fault of its link, and harms nobody', async (t) => {
+test('dial() of an invalid endpoint reports a "Cannot dial" error instead of throwing', async (t) => {
   const key = 'A'.repeat(43)
   for (const endpoint of [
     'bravo',
@@ -134,7 +134,7 @@ test('an endpoint that can never be dialed is a fault of its link, and harms nob
   }
 })
 
-test('what strangers said before is read once whoever waited for listen has had its turn, and all of it', async (t) => {
+test('messages from early dialers are all delivered, but only after listen() has resolved', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const { transport, recorder } = open(t)
   const endpoint = ipcEndpoint(t)
@@ -148,7 +148,7 @@ test('what strangers said before is read once whoever waited for listen has had 
   await recorder.until(() => recorder.count('receive') === guests.length)
 })
 
-test('more transports than one live in a process and do not know each other', async (t) => {
+test('closing one of two transports in a process leaves the other running, which sees its link as "closed"', async (t) => {
   const recorder = new Recorder()
   const make = zmqTransport({ silentAfterMs: HANGS_MS, dialTimeoutMs: HANGS_MS })
   const [one, two] = [make(recorder), make(recorder)]
@@ -160,7 +160,7 @@ test('more transports than one live in a process and do not know each other', as
   t.deepEqual(recorder.downs.slice(0, 1), ['closed'])
 })
 
-test('what was sent just before close arrives, and sockets in the middle of work close', async (t) => {
+test('a large message that is sent just before close() is still delivered', async (t) => {
   const [server, client] = [open(t), open(t, { lingerMs: HANGS_MS })]
   const link = client.transport.dial([await server.transport.listen('tcp://127.0.0.1:0')])
   await client.recorder.first(isUp)

@@ -41,7 +41,7 @@ async function down(recorder: Recorder, cause: string): Promise<number> {
 }
 
 test.serial(
-  'a killed process is known as closed and refused at once, and its successor comes up',
+  'after SIGKILL of its peer, a link reports "closed" and "refused" within 500 ms, and reconnects after a restart',
   async (t) => {
     const peer = await listening(t)
     const client = open(t)
@@ -65,69 +65,78 @@ test.serial(
   },
 )
 
-ava.serial('a stopped process is noticed without a word from it, and is silent, not refused', async (t) => {
-  const peer = await listening(t)
-  const client = open(t)
-  const link = client.transport.dial([peer.endpoint])
-  await client.recorder.first(isUp)
-  await talk(client.transport, client.recorder, link)
-  const elapsedMs = stopwatch()
-  const stoppedAt = performance.now()
-  peer.child.kill('SIGSTOP')
-  // The signal may come later than a first question, which one of the threads of the process then answers.
-  const asking = setInterval(() => client.transport.probe(link, false), 100)
-  t.teardown(() => clearInterval(asking))
-  const silentMs = (await down(client.recorder, 'silent')) - stoppedAt
-  t.log(`silent after ${silentMs.toFixed(0)} ms`)
-  t.true(elapsedMs() < 1500, `silent after ${silentMs} ms`)
-  const from = client.recorder.seen.length
-  peer.child.kill('SIGCONT')
-  await client.recorder.first(isUp, from)
-  t.true(client.recorder.downs.every((cause) => cause === 'silent'))
-})
+ava.serial(
+  'after SIGSTOP of its peer, a probed link goes down as "silent", and comes up after SIGCONT',
+  async (t) => {
+    const peer = await listening(t)
+    const client = open(t)
+    const link = client.transport.dial([peer.endpoint])
+    await client.recorder.first(isUp)
+    await talk(client.transport, client.recorder, link)
+    const elapsedMs = stopwatch()
+    const stoppedAt = performance.now()
+    peer.child.kill('SIGSTOP')
+    // The signal may come later than a first question, which one of the threads of the process then answers.
+    const asking = setInterval(() => client.transport.probe(link, false), 100)
+    t.teardown(() => clearInterval(asking))
+    const silentMs = (await down(client.recorder, 'silent')) - stoppedAt
+    t.log(`silent after ${silentMs.toFixed(0)} ms`)
+    t.true(elapsedMs() < 1500, `silent after ${silentMs} ms`)
+    const from = client.recorder.seen.length
+    peer.child.kill('SIGCONT')
+    await client.recorder.first(isUp, from)
+    t.true(client.recorder.downs.every((cause) => cause === 'silent'))
+  },
+)
 
-test.serial('a blocked process stays up although its queues are full, and nothing is lost', async (t) => {
-  const peer = await listening(t)
-  const client = open(t)
-  const link = client.transport.dial([peer.endpoint])
-  await client.recorder.first(isUp)
-  const blocking = peer.child.message()
-  peer.child.process.send(1500)
-  t.is(await blocking, 'blocking')
-  const free = peer.child.message()
-  let isFree = false
-  void free.then(() => {
-    isFree = true
-  })
-  let sent = 0
-  // Far more than the high-water marks and the buffers of the system hold: the sends pause, the link must not
-  // break.
-  while (!isFree) {
-    client.transport.probe(link, false, socketsOf(t).sockets === 'direct' ? 'connection' : 'greeting')
-    t.is(await send(client.transport, link, [new Uint8Array(65_536)]), 'sent')
-    sent += 1
-  }
-  t.true(sent > 16)
-  t.is(await send(client.transport, link, ['how many?']), 'sent')
-  await client.recorder.first((seen) => seen.kind === 'receive')
-  t.deepEqual(client.recorder.texts, [['how many?', String(sent + 1)]])
-  t.deepEqual(client.recorder.downs, [])
-})
+test.serial(
+  'a link to a process with a blocked event loop stays up under backpressure, and loses no message',
+  async (t) => {
+    const peer = await listening(t)
+    const client = open(t)
+    const link = client.transport.dial([peer.endpoint])
+    await client.recorder.first(isUp)
+    const blocking = peer.child.message()
+    peer.child.process.send(1500)
+    t.is(await blocking, 'blocking')
+    const free = peer.child.message()
+    let isFree = false
+    void free.then(() => {
+      isFree = true
+    })
+    let sent = 0
+    // Far more than the high-water marks and the buffers of the system hold: the sends pause, the link must not
+    // break.
+    while (!isFree) {
+      client.transport.probe(link, false, socketsOf(t).sockets === 'direct' ? 'connection' : 'greeting')
+      t.is(await send(client.transport, link, [new Uint8Array(65_536)]), 'sent')
+      sent += 1
+    }
+    t.true(sent > 16)
+    t.is(await send(client.transport, link, ['how many?']), 'sent')
+    await client.recorder.first((seen) => seen.kind === 'receive')
+    t.deepEqual(client.recorder.texts, [['how many?', String(sent + 1)]])
+    t.deepEqual(client.recorder.downs, [])
+  },
+)
 
-test.serial('a process that closes its transport ends by itself, and its last message arrives', async (t) => {
-  const server = open(t)
-  const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
-  const child = startScript(t, script, ['goodbye', endpoint, socketsOf(t).sockets ?? ''], {
-    stdio: 'inherit',
-    deadlineMs: 5000,
-  })
-  const { atMs } = await server.recorder.first((seen) => seen.kind === 'receive')
-  const elapsedMs = stopwatch()
-  t.is(server.recorder.texts[0]?.[0], 'goodbye')
-  t.is((await child.ended()).code, 0)
-  t.log(`ended ${(performance.now() - atMs).toFixed(0)} ms after its goodbye`)
-  t.true(elapsedMs() < 2000)
-})
+test.serial(
+  'a process exits by itself after closing its transport, and its last message arrives',
+  async (t) => {
+    const server = open(t)
+    const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
+    const child = startScript(t, script, ['goodbye', endpoint, socketsOf(t).sockets ?? ''], {
+      stdio: 'inherit',
+      deadlineMs: 5000,
+    })
+    const { atMs } = await server.recorder.first((seen) => seen.kind === 'receive')
+    const elapsedMs = stopwatch()
+    t.is(server.recorder.texts[0]?.[0], 'goodbye')
+    t.is((await child.ended()).code, 0)
+    t.log(`ended ${(performance.now() - atMs).toFixed(0)} ms after its goodbye`)
+    t.true(elapsedMs() < 2000)
+  },
+)
 
 const descriptors = '/proc/self/fd'
 const onLinux = existsSync(descriptors) ? test.serial : test.serial.skip
@@ -166,7 +175,7 @@ async function settled(count: () => number): Promise<void> {
   }
 }
 
-onLinux('plain transports share the threads of one context', async (t) => {
+onLinux('unencrypted transports share the threads of one ZeroMQ context', async (t) => {
   const threads = (): number => readdirSync('/proc/self/task').length
   await open(t).transport.listen('tcp://127.0.0.1:0')
   const before = threads()

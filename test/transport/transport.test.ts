@@ -66,7 +66,7 @@ async function fillUp(
   throw new Error('The peer took everything')
 }
 
-test('the first free port of a range is found within one turn, however busy the event loop is', async (t) => {
+test('listen() on a port range skips a port in use, and binds within one event loop turn', async (t) => {
   const taken = await open(t).transport.listen('tcp://127.0.0.1:0')
   const port = Number(taken.split(':').at(-1))
   let isLater = false
@@ -78,7 +78,7 @@ test('the first free port of a range is found within one turn, however busy the 
   t.not(bound, taken)
 })
 
-test('messages of one and of two frames go to and fro, and each end knows the other by its connection', async (t) => {
+test('messages of one or two frames are delivered both ways, and describe() names each connection', async (t) => {
   const [server, client] = [open(t), open(t)]
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
   t.regex(endpoint, /^tcp:\/\/127\.0\.0\.1:\d+$/)
@@ -97,7 +97,7 @@ test('messages of one and of two frames go to and fro, and each end knows the ot
   t.deepEqual([server.recorder.faults, client.recorder.faults], [[], []])
 })
 
-test('a link that is dialed before the peer listens comes up when it does', async (t) => {
+test('a link that is dialed before its peer listens comes up later, and an earlier send is not delivered', async (t) => {
   const endpoint = await freeEndpoint()
   const client = open(t, { redialMs: 20 })
   const link = client.transport.dial([endpoint])
@@ -111,7 +111,7 @@ test('a link that is dialed before the peer listens comes up when it does', asyn
   t.deepEqual(server.recorder.texts, [['hello']], 'what was sent too early was not delivered late')
 })
 
-test('each refused dial is told once, and the pauses between them grow', async (t) => {
+test('refused dials are reported as "refused", and the delay between them grows', async (t) => {
   if (skipsWithout(t, 'instant refusal')) return
   const client = open(t, { redialMs: 20, redialMaxMs: 200 })
   client.transport.dial([await freeEndpoint()])
@@ -122,7 +122,7 @@ test('each refused dial is told once, and the pauses between them grow', async (
   t.true(at[5]! - at[4]! > 90, at.join(' '))
 })
 
-test('a listener that never answers is silent, not refused', async (t) => {
+test('a dial to a server that accepts but never answers goes down as "silent", not as "refused"', async (t) => {
   const sockets = new Set<{ destroy(): void }>()
   const mute = createServer((socket) => sockets.add(socket.on('error', () => undefined)))
   t.teardown(() => {
@@ -135,7 +135,7 @@ test('a listener that never answers is silent, not refused', async (t) => {
   t.deepEqual(client.recorder.downs, ['silent', 'silent'])
 })
 
-test('something that speaks another protocol is silent and reported as a fault', async (t) => {
+test('a dial to an HTTP server reports a failed handshake, and goes down as "silent"', async (t) => {
   const http = createServer((socket) => {
     socket.on('error', () => undefined)
     socket.end('HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\n\r\n'.repeat(3))
@@ -149,7 +149,7 @@ test('something that speaks another protocol is silent and reported as a fault',
   t.true(client.recorder.downs.every((cause) => cause === 'silent'))
 })
 
-test('a network that swallows everything makes an idle link silent, and its return brings it up', async (t) => {
+test('a probed link goes down as "silent" when the network drops all data, and comes up when it recovers', async (t) => {
   const server = open(t)
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
   const sockets = new Set<Socket>()
@@ -196,29 +196,32 @@ test('a network that swallows everything makes an idle link silent, and its retu
   await client.recorder.first(isUp, from)
 })
 
-test.serial('our own blocked event loop makes no peer silent', async (t) => {
-  const server = open(t)
-  const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
-  const { silentAfterMs } = TRANSPORT_SETTINGS
-  const client = open(t, { silentAfterMs, dialTimeoutMs: HANGS_MS })
-  const up = client.recorder.up.bind(client.recorder)
-  client.recorder.up = (connection) => {
-    up(connection)
-    client.transport.probe(connection, false)
-    // The probe has 400 ms, and takes a deadline that is another 400 ms late for a stall.
-    block(850)
-  }
-  const link = client.transport.dial([endpoint])
-  block(silentAfterMs + 150)
-  await client.recorder.first(isUp)
-  // A wrong verdict needs a few turns to be reported, and each round takes at least one.
-  for (let round = 1; round <= 20; round += 1) {
-    t.is(await send(client.transport, link, ['message']), 'sent')
-    await server.recorder.until(() => server.recorder.count('receive') === round)
-    await new Promise((resolve) => setImmediate(resolve))
-  }
-  t.deepEqual(client.recorder.downs, [])
-})
+test.serial(
+  'a stall of the local event loop during a dial or a probe does not take the link down',
+  async (t) => {
+    const server = open(t)
+    const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
+    const { silentAfterMs } = TRANSPORT_SETTINGS
+    const client = open(t, { silentAfterMs, dialTimeoutMs: HANGS_MS })
+    const up = client.recorder.up.bind(client.recorder)
+    client.recorder.up = (connection) => {
+      up(connection)
+      client.transport.probe(connection, false)
+      // The probe has 400 ms, and takes a deadline that is another 400 ms late for a stall.
+      block(850)
+    }
+    const link = client.transport.dial([endpoint])
+    block(silentAfterMs + 150)
+    await client.recorder.first(isUp)
+    // A wrong verdict needs a few turns to be reported, and each round takes at least one.
+    for (let round = 1; round <= 20; round += 1) {
+      t.is(await send(client.transport, link, ['message']), 'sent')
+      await server.recorder.until(() => server.recorder.count('receive') === round)
+      await new Promise((resolve) => setImmediate(resolve))
+    }
+    t.deepEqual(client.recorder.downs, [])
+  },
+)
 
 test('a peer that restarts on its port is down, then up, and messages flow again', async (t) => {
   const client = open(t, { redialMs: 20 })
@@ -241,7 +244,7 @@ test('a peer that restarts on its port is down, then up, and messages flow again
 })
 
 test.serial(
-  'a send to a peer that takes nothing stays pending, and a reset settles it as gone',
+  'a send to a peer that never reads stays pending, and reset() settles it as "gone"',
   async (t) => {
     const client = open(t)
     const link = client.transport.dial([await deafRouter(t)])
@@ -257,7 +260,7 @@ test.serial(
 )
 
 test.serial(
-  'a send that is pending when the connection breaks is gone and does not reach the next connection',
+  'a send that is pending when the connection breaks settles as "gone", and is not resent after reconnecting',
   async (t) => {
     const context = new Context({ blocky: false })
     const deaf = new Router({ context, receiveHighWaterMark: 1, linger: 0 })
@@ -278,7 +281,7 @@ test.serial(
   },
 )
 
-test.serial('hanging up settles a pending send as gone, and the connection is told no more', async (t) => {
+test.serial('hangUp() settles a pending send as "gone", and emits no down event', async (t) => {
   const client = open(t)
   const link = client.transport.dial([await deafRouter(t)])
   await client.recorder.first(isUp)
@@ -289,7 +292,7 @@ test.serial('hanging up settles a pending send as gone, and the connection is to
   t.deepEqual(client.recorder.downs, [])
 })
 
-test('an inbound peer that takes nothing is full while the others are served', async (t) => {
+test('sends to an inbound peer that never reads report "full", while other peers are still served', async (t) => {
   const server = open(t)
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
   const deaf = new Dealer({ context: new Context({ blocky: false }), receiveHighWaterMark: 1, linger: 0 })
@@ -323,7 +326,7 @@ test('an inbound peer that takes nothing is full while the others are served', a
   t.deepEqual(server.recorder.faults, [])
 })
 
-test('an answer to a peer that vanished is gone', async (t) => {
+test('a send to an inbound peer that has disconnected reports "gone"', async (t) => {
   const server = open(t)
   const client = open(t)
   const link = client.transport.dial([await server.transport.listen('tcp://127.0.0.1:0')])
@@ -364,7 +367,7 @@ test('a burst of 10,000 messages arrives in order, and timers are not starved by
   t.true(beforeTimer < 2 * TURN.maxMs, `the timer rang after ${beforeTimer} messages`)
 })
 
-test('an empty message and a message of many frames are passed on as they are', async (t) => {
+test('an empty message and a four-frame message are delivered unchanged', async (t) => {
   const server = open(t)
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
   const stranger = new Dealer({ context: new Context({ blocky: false }), linger: 0, routingId: 'chosen' })
@@ -379,7 +382,7 @@ test('an empty message and a message of many frames are passed on as they are', 
   t.is(String((await stranger.receive())[0]), 're')
 })
 
-test('a peer that sends a frame above the limit is cut off, and the others are served on', async (t) => {
+test('a peer that sends a frame above maxFrameBytes is disconnected, and other peers are still served', async (t) => {
   const server = open(t, { maxFrameBytes: 100_000 })
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
   const [greedy, good] = [open(t, { redialMs: 20 }), open(t)]
@@ -393,7 +396,7 @@ test('a peer that sends a frame above the limit is cut off, and the others are s
   t.deepEqual(good.recorder.downs, [])
 })
 
-test('a listener that throws on messages and on news is told to the log and stops nothing', async (t) => {
+test('an exception in the receive listener is reported, and later messages are still delivered', async (t) => {
   const [server, client] = [open(t), open(t)]
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
   server.recorder.onReceive = () => {
@@ -408,7 +411,7 @@ test('a listener that throws on messages and on news is told to the log and stop
   t.regex(server.recorder.faults[0] as string, /a bug/)
 })
 
-test.serial('closing while a send is pending tells it gone; closing twice is the same as once', async (t) => {
+test.serial('close() settles a pending send as "gone", and is idempotent', async (t) => {
   const client = open(t)
   const link = client.transport.dial([await deafRouter(t)])
   await client.recorder.first(isUp)

@@ -5,7 +5,7 @@ import os from 'node:os'
 import test from 'ava'
 import { addressOf } from '../../src/transport/connections/probe.ts'
 
-test('a numeric zone becomes the name of its interface, except on Windows', (t) => {
+test('addressOf replaces a numeric IPv6 zone with its interface name, except on Windows', (t) => {
   os.networkInterfaces = () => ({ lo: [{ scopeid: 0 }], eth1: [{}, { scopeid: 40 }] })
   syncBuiltinESMExports()
   t.deepEqual(

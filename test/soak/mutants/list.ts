@@ -275,7 +275,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/transport/zmq/zmq-sockets.ts',
     find: '        zapDomain: ZAP_DOMAIN,\n',
     replace: '',
-    test: { file: 'transport/curve/links.test.js', title: '*a stranger that knows the key of the node*' },
+    test: { file: 'transport/curve/links.test.js', title: '*gate key is refused and reported*' },
   },
   {
     name: 'a peer that is added again gets numbers that it had before',

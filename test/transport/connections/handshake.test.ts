@@ -12,13 +12,13 @@ function fault(code: string, type = 'handshake:error:protocol'): MonitorEvent {
   return { type, error: Object.assign(new Error(`told as ${code}`), { code }) }
 }
 
-test('a peer of another mechanism is told by what we have ourselves', (t) => {
+test('explainHandshakeError words a mechanism mismatch differently for a secure and a plain node', (t) => {
   const mismatch = fault('ERR_ZMTP_MECHANISM_MISMATCH')
   t.is(explainHandshakeError(mismatch, true), 'it does not speak CURVE')
   t.is(explainHandshakeError(mismatch, false), 'it accepts only peers with an invitation')
 })
 
-test('a peer that hangs up is told with all that it may mean', (t) => {
+test('explainHandshakeError lists the possible causes when the peer closes with EPIPE or ECONNRESET', (t) => {
   for (const code of ['EPIPE', 'ECONNRESET']) {
     const event = fault(code, 'handshake:error:other')
     t.regex(
@@ -32,7 +32,7 @@ test('a peer that hangs up is told with all that it may mean', (t) => {
   }
 })
 
-test('a refused key is told as ours, silence is not told here, and anything else in its own words', (t) => {
+test('explainHandshakeError explains an auth failure, ignores EAGAIN, and quotes the message of other errors', (t) => {
   t.is(
     explainHandshakeError(fault('ANY', 'handshake:error:auth'), true),
     'it belongs to another mesh, and does not accept our invitation',

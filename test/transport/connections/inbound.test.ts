@@ -29,7 +29,7 @@ function automatic(number: number): Buffer {
 /** One of libzmq's, one that a peer chose, and none. */
 const IDS = [automatic(1), Buffer.from('chosen'), Buffer.alloc(0)]
 
-test('equal routing ids are one connection, different ones never, whatever their bytes', (t) => {
+test('InboundConnectionTable maps equal routing IDs to one connection, and different IDs to different ones', (t) => {
   const anyId = fc.oneof(
     fc.uint8Array({ maxLength: 6 }),
     fc.uint8Array({ minLength: 255, maxLength: 255 }),
@@ -50,7 +50,7 @@ test('equal routing ids are one connection, different ones never, whatever their
   t.notThrows(() => fc.assert(property, { seed: 7, numRuns: 500 }))
 })
 
-test('a connection that was let go cannot be answered, and is the same one when it speaks again', (t) => {
+test('get() does not find a released connection, and its next message restores the same connection ID', (t) => {
   const inbounds = table(10)
   for (const id of IDS) {
     const { connection } = inbounds.hear(id)
@@ -64,7 +64,7 @@ test('a connection that was let go cannot be answered, and is the same one when 
   }
 })
 
-test('of those that were let go the last thousand are kept in mind', (t) => {
+test('InboundConnectionTable remembers the IDs of only the last 1,024 released connections', (t) => {
   const inbounds = table(10_000)
   for (let number = 0; number <= 1024; number += 1)
     inbounds.release(inbounds.hear(automatic(number)).connection)
@@ -72,7 +72,7 @@ test('of those that were let go the last thousand are kept in mind', (t) => {
   t.is(inbounds.hear(automatic(0)).connection, 1026 as ConnectionId, 'the first of them was forgotten')
 })
 
-test('a flood of connections keeps the table at its bound and those that speak in it', (t) => {
+test('InboundConnectionTable stays within its limit in a connection flood, and keeps an active connection', (t) => {
   const inbounds = table(160)
   const loyal = inbounds.hear(automatic(0)).connection
   for (let stranger = 1; stranger <= 10_000; stranger += 1) {
@@ -83,7 +83,7 @@ test('a flood of connections keeps the table at its bound and those that speak i
   t.true(inbounds.size >= 150, 'only a part of the table is forgotten at a time')
 })
 
-test('a routing id is kept as a copy, which holds no more memory than it has bytes', (t) => {
+test('InboundConnectionTable copies a routing ID into a buffer of exactly its size', (t) => {
   const inbounds = table(10)
   const id = automatic(7)
   for (const routingId of [id, Buffer.from('a name of its own')]) {
@@ -96,7 +96,7 @@ test('a routing id is kept as a copy, which holds no more memory than it has byt
   t.deepEqual(routingId, automatic(7))
 })
 
-test('a send is settled once, by what its error means', (t) => {
+test('a failed send on an inbound connection settles only once, with the result that its error maps to', (t) => {
   const inbound = table(10, () => 'full').hear(automatic(1))
   const results: SendResult[] = []
   inbound.done = (result) => results.push(result)
@@ -105,7 +105,7 @@ test('a send is settled once, by what its error means', (t) => {
   t.deepEqual(results, ['full'])
 })
 
-test('a member that is silent is not forgotten, however many others come', (t) => {
+test("InboundConnectionTable does not evict an idle member's connection when it is full", (t) => {
   const member = 1 as ConnectionId
   const inbounds = table(16, undefined, (connection) => connection === member)
   t.is(inbounds.hear(automatic(1)).connection, member)
@@ -114,7 +114,7 @@ test('a member that is silent is not forgotten, however many others come', (t) =
   t.is(inbounds.hear(automatic(1)).connection, member)
 })
 
-test('a message costs about the same, however many connections there were', (t) => {
+test('the lookup time of InboundConnectionTable does not grow in proportion to the number of connections', (t) => {
   const msWith = (count: number): number => {
     const inbounds = table(16_384)
     for (let number = 0; number < count; number += 1) inbounds.hear(automatic(number))

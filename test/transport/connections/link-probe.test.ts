@@ -4,7 +4,7 @@ import test from 'ava'
 import type { DialEvents } from '../../../src/transport/connections/sockets.ts'
 import { linked } from './fake-link.ts'
 
-test('L18: a link that is up is probed at its address, one probe at a time, and is silent without an answer', async (t) => {
+test('L18: a connected link runs one probe at a time, and goes down as "silent" if a probe gets no answer', async (t) => {
   const { link, recorder, probes, attempt } = linked(t)
   const socket = await attempt(0)
   link.probe(false)
@@ -28,7 +28,7 @@ test('L18: a link that is up is probed at its address, one probe at a time, and 
   await attempt(1)
 })
 
-test('L18: a link on which something came in meanwhile is not silent', async (t) => {
+test('L18: a link stays up after an unanswered probe if it received a message meanwhile', async (t) => {
   const { link, recorder, probes, attempt } = linked(t)
   const socket = await attempt(0)
   socket.emit('handshake')
@@ -41,7 +41,7 @@ test('L18: a link on which something came in meanwhile is not silent', async (t)
   t.deepEqual(recorder.downs, [])
 })
 
-test('L18: a probe ends with its connection, and there is a new one for the next connection', async (t) => {
+test("L18: reset() and end() cancel a link's probe, and the next connection gets a new probe", async (t) => {
   const { link, recorder, probes, attempt } = linked(t)
   const socket = await attempt(0)
   socket.emit('handshake')
@@ -58,7 +58,7 @@ test('L18: a probe ends with its connection, and there is a new one for the next
   t.true(probes[1]?.isEnded)
 })
 
-test('L20: what comes in from a peer that does not hear us keeps the link up, but for one to a host that does not answer', async (t) => {
+test('L20: if a peer sends but does not receive, its link survives a "silent" probe, but not an "unreachable" one', async (t) => {
   for (const [begin, result] of [
     ['quiet', 'unreachable'],
     ['deaf', 'unreachable'],
@@ -78,7 +78,7 @@ test('L20: what comes in from a peer that does not hear us keeps the link up, bu
   }
 })
 
-test('L22: data of the peer on another connection overrules a failed probe', async (t) => {
+test('L22: a link stays up after a failed probe if the peer sent data on another connection', async (t) => {
   const { link, recorder, probes, attempt } = linked(t)
   let hasFlowed = true
   Object.assign(recorder, { hasFlowed: () => hasFlowed })
@@ -94,7 +94,7 @@ test('L22: data of the peer on another connection overrules a failed probe', asy
   t.deepEqual(recorder.downs, ['unreachable'])
 })
 
-test('a dial whose TCP connection stands outlasts the time of a dial without an answer', async (t) => {
+test('a dial whose TCP connection is established may wait for its handshake beyond dialTimeoutMs', async (t) => {
   const times = { silentAfterMs: 20, dialTimeoutMs: 40, handshakeMs: 15_000 }
   const far = linked(t, times)
   const socket = await far.attempt(0)
@@ -106,7 +106,7 @@ test('a dial whose TCP connection stands outlasts the time of a dial without an 
   await far.recorder.until(() => far.recorder.count('up') === 1)
 })
 
-test('L25: a silent link is kept while its peer only accepts probes, and replaced when it greets them', async (t) => {
+test('L25: an idle link is kept while probes only connect, and replaced when two in a row get a ZMTP greeting', async (t) => {
   const { link, recorder, probes, attempt } = linked(t, { staleMs: 0 })
   const socket = await attempt(0)
   socket.emit('connect', 'handshake')
@@ -127,7 +127,7 @@ test('L25: a silent link is kept while its peer only accepts probes, and replace
   t.deepEqual(recorder.downs, ['closed'])
 })
 
-test('L18: a slow handshake causes no probe, and lengthens the next ones until a heartbeat was quicker', async (t) => {
+test('L18: a slow handshake starts no probe, but lengthens probe timeouts until a faster round trip is measured', async (t) => {
   const timeouts: number[] = []
   const dials: DialEvents[] = []
   const { link, recorder } = linked(t, { silentAfterMs: 1000 }, undefined, {
@@ -155,7 +155,7 @@ test('L18: a slow handshake causes no probe, and lengthens the next ones until a
   t.is(timeouts[1], 400)
 })
 
-test('L25: a probe for a greeting takes the place of one that a connection would satisfy', async (t) => {
+test('L25: a probe that requires a ZMTP greeting replaces a running probe that only requires a TCP connection', async (t) => {
   const { link, recorder, probes, attempt } = linked(t)
   const socket = await attempt(0)
   socket.emit('connect', 'handshake')

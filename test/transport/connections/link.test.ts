@@ -6,7 +6,7 @@ import { until } from '../../support/mesh.ts'
 import { Recorder } from '../recorder.ts'
 import { linked } from './fake-link.ts'
 
-test('a link that is ended lets its last words leave', async (t) => {
+test('ReconnectingLink.end() closes the socket with a linger time, so that queued messages can be sent', async (t) => {
   const { link, recorder, attempt } = linked(t)
   const socket = await attempt(0)
   socket.emit('connect:delay', 'connect', 'handshake')
@@ -15,7 +15,7 @@ test('a link that is ended lets its last words leave', async (t) => {
   t.deepEqual([socket.closed, socket.linger], [true, 150])
 })
 
-test('a close after connect:delay is a refusal, a close without it is silence', async (t) => {
+test('a socket close is reported as "refused" after connect:delay, and as "silent" without it', async (t) => {
   const { recorder, attempt } = linked(t)
   const first = await attempt(0)
   first.emit('connect:delay', 'close')
@@ -25,7 +25,7 @@ test('a close after connect:delay is a refusal, a close without it is silence', 
   t.deepEqual(recorder.downs, ['refused', 'silent'])
 })
 
-test('a closed port stays refused while the next refusal is on its way, as on Windows', async (t) => {
+test('after a refused dial, a slow next attempt (as on Windows) is not reported as unanswered until it times out', async (t) => {
   const { recorder, attempt } = linked(t, { silentAfterMs: 20, dialTimeoutMs: 60 })
   const first = await attempt(0)
   first.emit('connect:delay', 'close')
@@ -34,7 +34,7 @@ test('a closed port stays refused while the next refusal is on its way, as on Wi
   t.true(second.closed, 'silence is reported only when the attempt has ended')
 })
 
-test('a link reports when no endpoint of its peer answered', async (t) => {
+test('a link calls allFailed only after all endpoints of its peer have failed', async (t) => {
   const endpoints = ['tcp://127.0.0.1:7000', 'tcp://127.0.0.1:7001']
   const { recorder, attempt } = linked(t, {}, undefined, { endpoints })
   const reported: string[] = []
@@ -48,7 +48,7 @@ test('a link reports when no endpoint of its peer answered', async (t) => {
   t.deepEqual(reported, ['2 no route'])
 })
 
-test('a monitor that breaks costs the link its socket, not its life', async (t) => {
+test('a link reports an error of its socket monitor, and reconnects with a new socket', async (t) => {
   const { recorder, attempt } = linked(t)
   const first = await attempt(0)
   first.emit('handshake')
@@ -65,7 +65,7 @@ test('a monitor that breaks costs the link its socket, not its life', async (t) 
   await recorder.until(() => recorder.count('up') === 2)
 })
 
-test('a want of file descriptors, for a socket or a monitor, is a fault and a failed dial', async (t) => {
+test('EMFILE while creating a socket or its monitor is reported as an error, and the link redials', async (t) => {
   for (const step of ['socket', 'monitor'] as const) {
     const { recorder, attempt } = linked(t, {}, step)
     const second = await attempt(1)
@@ -77,7 +77,7 @@ test('a want of file descriptors, for a socket or a monitor, is a fault and a fa
   }
 })
 
-test('a listener that throws on up and on down does not stop the dialing', async (t) => {
+test('a link keeps redialing when its listener throws in up() and down()', async (t) => {
   const { recorder, attempt } = linked(t)
   recorder.up = () => {
     throw new Error('a bug in up')
@@ -96,7 +96,7 @@ test('a listener that throws on up and on down does not stop the dialing', async
   t.is(recorder.faults.length, 3)
 })
 
-test('a reset from inside of down makes one new attempt, not two', async (t) => {
+test('reset() inside the down() callback starts one new dial, not two', async (t) => {
   const { link, recorder, data, attempt } = linked(t)
   recorder.down = () => link.reset()
   const first = await attempt(0)
@@ -107,7 +107,7 @@ test('a reset from inside of down makes one new attempt, not two', async (t) => 
   t.is(data.length, 2)
 })
 
-test('a send that is pending when the link is reset settles once, as gone', async (t) => {
+test('a send that is pending when the link is reset settles as "gone"', async (t) => {
   const { link, recorder, attempt } = linked(t)
   const socket = await attempt(0)
   socket.emit('handshake')
@@ -120,7 +120,7 @@ test('a send that is pending when the link is reset settles once, as gone', asyn
   t.is(socket.linger, 0, 'a reset throws away what the socket still holds')
 })
 
-test('nothing is told after the end', async (t) => {
+test('a link emits no events and does not redial after end()', async (t) => {
   const { link, recorder, data, attempt } = linked(t)
   const socket = await attempt(0)
   socket.emit('handshake')
@@ -132,7 +132,7 @@ test('nothing is told after the end', async (t) => {
   t.deepEqual([recorder.seen.length, data.length], [1, 1])
 })
 
-test('a send that the socket throws back is a fault, and gone', async (t) => {
+test('a send on which the socket throws is reported as an error and settles as "gone", and the next send works', async (t) => {
   const { link, recorder, attempt } = linked(t)
   const socket = await attempt(0)
   socket.emit('handshake')
@@ -146,7 +146,7 @@ test('a send that the socket throws back is a fault, and gone', async (t) => {
   t.is(socket.sent, 1, 'the next one is taken')
 })
 
-test('what a monitor tells out of turn changes nothing', async (t) => {
+test('a link ignores duplicate monitor events, and events from a socket that it has replaced', async (t) => {
   const { link, recorder, data, attempt } = linked(t)
   const first = await attempt(0)
   first.emit('handshake', 'handshake', 'close')
@@ -160,7 +160,7 @@ test('what a monitor tells out of turn changes nothing', async (t) => {
   t.deepEqual([recorder.seen.length, data.length], [1, 2])
 })
 
-test('a name that is found too late, or not at all, after a reset is of no interest', async (t) => {
+test('a link emits no events for a DNS lookup that fails after hangUp()', async (t) => {
   const recorder = new Recorder()
   const transport = zmqTransport()(recorder)
   t.teardown(() => transport.close())
@@ -174,7 +174,7 @@ test('a name that is found too late, or not at all, after a reset is of no inter
   )
 })
 
-test('J3: a refused key is silence, and the same fault is reported once', async (t) => {
+test('J3: dials whose key is refused go down as "silent", and the handshake error is reported only once', async (t) => {
   const { recorder, attempt } = linked(t, {}, undefined, { ownKey: 'own' })
   for (let number = 0; number < 2; number += 1) {
     const socket = await attempt(number)
@@ -187,7 +187,7 @@ test('J3: a refused key is silence, and the same fault is reported once', async 
   ])
 })
 
-test('each reason why a dial fails is reported', async (t) => {
+test('a failed dial is reported with its reason: refused, no route, no answer or no handshake', async (t) => {
   const answers = ['refused', 'no route', 'no answer'] as const
   let asked = 0
   const { recorder, attempt } = linked(t, {}, undefined, {
@@ -206,7 +206,7 @@ test('each reason why a dial fails is reported', async (t) => {
   t.deepEqual(recorder.downs, ['refused', 'silent', 'silent', 'silent', 'silent'])
 })
 
-test('a dial without an answer is followed by one with more time, until a connection is there', async (t) => {
+test('the dial timeout doubles after each unanswered attempt', async (t) => {
   // The test may notice an attempt late, so it measures from before the first one.
   const beganAt = performance.now()
   const { link, recorder, attempt } = linked(t, { silentAfterMs: 10, dialTimeoutMs: 40 })
@@ -231,7 +231,7 @@ function scripted(t, parts = {}) {
   return { dials, ...linked(t, {}, undefined, { sockets: { hasThread: false, dial }, ...parts }) }
 }
 
-test('an attempt that our stall has interrupted is repeated at once, but only once', async (t) => {
+test('a dial that a local event loop stall has interrupted is retried immediately, but only once', async (t) => {
   const { dials, recorder } = scripted(t)
   await until(() => dials.length > 0, 'the link dials')
   dials[0].interrupted()
@@ -240,14 +240,17 @@ test('an attempt that our stall has interrupted is repeated at once, but only on
   t.deepEqual([dials.length, recorder.reasons, recorder.faults], [2, ['no answer'], []])
 })
 
-test.serial('a stall during the handshake does not lengthen the probes of its connection', async (t) => {
-  const timeouts = []
-  const { dials, link } = scripted(t, { openProbe: (_, ms) => timeouts.push(ms) && { end() {} } })
-  await until(() => dials.length > 0, 'the link dials')
-  dials[0].connected()
-  const stalledAt = performance.now()
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600)
-  dials[0].ready(performance.now() - stalledAt)
-  link.probe(false)
-  t.deepEqual(timeouts, [400])
-})
+test.serial(
+  "a local event loop stall during the handshake does not lengthen the link's probe timeout",
+  async (t) => {
+    const timeouts = []
+    const { dials, link } = scripted(t, { openProbe: (_, ms) => timeouts.push(ms) && { end() {} } })
+    await until(() => dials.length > 0, 'the link dials')
+    dials[0].connected()
+    const stalledAt = performance.now()
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600)
+    dials[0].ready(performance.now() - stalledAt)
+    link.probe(false)
+    t.deepEqual(timeouts, [400])
+  },
+)

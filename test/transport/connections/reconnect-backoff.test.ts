@@ -13,14 +13,14 @@ function areWithin(pausesMs: readonly number[], limitsMs: readonly number[]): bo
   })
 }
 
-test('pauses double up to a limit', (t) => {
+test('ReconnectBackoff doubles its delay after each failure, up to redialMaxMs', (t) => {
   const limitsMs = [100, 200, 400, 800, 1600, 2000, 2000]
   const redial = new ReconnectBackoff(times)
   const pausesMs = limitsMs.map(() => redial.afterFailure())
   t.true(areWithin(pausesMs, limitsMs), pausesMs.join(' '))
 })
 
-test('a connection that broke as soon as it was up is a failure like any other', (t) => {
+test('ReconnectBackoff still backs off after a connection that broke right after it came up', (t) => {
   const redial = new ReconnectBackoff(times)
   redial.up()
   t.true(redial.afterBreak() > MIN_RECONNECT_MS)

@@ -10,13 +10,13 @@ import { bodyOf, FAST, framed, LIMIT, SLOW, shakeHands } from './wire.ts'
 const hex = (text) => Buffer.from(text, 'hex')
 const HI = [Buffer.from('hi')]
 
-test('the box key of the shared secret in RFC 7748 is that of NaCl, in memory of its own', (t) => {
+test('deriveBoxKey matches NaCl for the shared secret of RFC 7748, and returns an unpooled buffer', (t) => {
   const key = deriveBoxKey(hex('4a5d9d5ba4ce2de1728e3bf480350f25e07e21c947d19e3376f09b3c1e161742'))
   t.is(key.toString('hex'), '1b27556473e985d462cd51197a9a46c76009549eac6474f206c4ee0844f68389')
   t.is(key.buffer.byteLength, 32)
 })
 
-test('keys of low order, and secrets that are zero or short, give no box key', (t) => {
+test('low-order public keys, and all-zero or short shared secrets, yield no encryption key', (t) => {
   const points = [
     ...['00', '01'].map((first) => first.padEnd(64, '0')),
     ...['ec', 'ed', 'ee'].map((first) => `${first.padEnd(62, 'f')}7f`),
@@ -27,7 +27,7 @@ test('keys of low order, and secrets that are zero or short, give no box key', (
   for (const secret of [Buffer.alloc(32), Buffer.alloc(28, 1)]) t.is(deriveBoxKey(secret), undefined)
 })
 
-test('a sodium-native that lacks a function, or does not load, gives way and is explained', (t) => {
+test('loadPrimitives falls back to @noble/ciphers, with the reason, if sodium-native is incomplete or fails to load', (t) => {
   t.regex(SLOW.cipher.problem, /lacks crypto_secretbox_easy/)
   const load = () => {
     throw new Error('Cannot load addon', { cause: new Error('GLIBC_2.33 not found\nmore') })
@@ -49,7 +49,7 @@ for (const [sender, receiver] of [
 ]) {
   const libraries = [FAST, SLOW]
 
-  test(`the ${receiver} reads what the other library encrypts, however the stream is split`, (t) => {
+  test(`the ${receiver} decrypts messages from the other crypto library, however the byte stream is split`, (t) => {
     const { [sender]: from, [receiver]: to } = shakeHands({ libraries })
     const property = fc.property(message, fc.integer({ min: 1, max: 400 }), (frames, size) => {
       const bytes = from.cipher.encrypt(frames)
@@ -59,7 +59,7 @@ for (const [sender, receiver] of [
     fc.assert(property, { seed: 25, numRuns: 100 })
   })
 
-  test(`the ${receiver} stops at a message that is cut, changed, repeated, reordered or reflected`, (t) => {
+  test(`the ${receiver} fails on a truncated, modified, replayed, reordered or reflected message`, (t) => {
     const property = fc.property(message, fc.nat(5), fc.nat(), ([data], attack, at) => {
       const { [sender]: from, [receiver]: to } = shakeHands({ libraries })
       const [first, second, third] = [HI, [data], HI].map((frames) => from.cipher.encrypt(frames))
@@ -85,7 +85,7 @@ for (const [sender, receiver] of [
 }
 
 for (const [library, crypto] of Object.entries({ 'sodium-native': FAST, '@noble/ciphers': SLOW }))
-  test(`CURVE check M3 refuses a changed tag, changed data and the wrong direction with ${library}`, (t) => {
+  test(`CURVE check M3 refuses a message with a modified tag, modified data or the wrong direction, with ${library}`, (t) => {
     t.is(crypto.cipher.library, library)
     const session = { key: Buffer.alloc(32, 1), sent: 1, received: 1 }
     const cipherOf = (isDialer) => new CurveCipher(crypto, { ...session, isDialer })
@@ -99,7 +99,7 @@ for (const [library, crypto] of Object.entries({ 'sodium-native': FAST, '@noble/
     }
   })
 
-test('CURVE checks M1 to M5 refuse clear commands, wrong sizes and unknown flags', (t) => {
+test('CURVE checks M1 to M5 refuse unencrypted commands, wrong sizes and unknown flags', (t) => {
   const command = (text) => (cipher) => cipher.encrypt([Buffer.from(text)], true)
   for (const [fault, make, boxes] of [
     [/wrong flags/, () => framed('\x04PING\0\0', COMMAND)],
@@ -133,7 +133,7 @@ test('CURVE check M6 counts nonces past 2^32, and stops before 2^53', (t) => {
   }
 })
 
-test('a body in a second frame fills its own ArrayBuffer', (t) => {
+test("a decrypted body in a message's second frame has an ArrayBuffer of exactly its size", (t) => {
   const { dialer, listener } = shakeHands()
   const bytes = dialer.cipher.encrypt([...HI, Buffer.alloc(LIMIT)])
   for (const part of [bytes.subarray(0, 500), bytes.subarray(500)]) listener.read(part)

@@ -67,7 +67,7 @@ const CASES = [
 ]
 
 for (const check of new Set(CASES.map(([check]) => check)))
-  test(`CURVE check ${check} ends the handshake without a reply`, (t) => {
+  test(`a handshake command that fails CURVE check ${check} ends the handshake without a reply`, (t) => {
     for (const [, fault, [name, changes]] of CASES.filter(([each]) => each === check)) {
       const end = shakeHands(changes)[receiverOf(name)]
       t.regex(end.fault ?? 'accepted', fault, name)
@@ -75,14 +75,14 @@ for (const check of new Set(CASES.map(([check]) => check)))
     }
   })
 
-test('CURVE check A4 refuses an empty name and a second socket type, and ignores Identity', (t) => {
+test('CURVE check A4 refuses metadata with an empty property name or a second Socket-Type, and ignores Identity', (t) => {
   const faultOf = (first) => validateMetadata(Buffer.from(first + metadataOf('DEALER')), 'ROUTER')?.text
   t.regex(faultOf('\0\0\0\0\0'), /without a name/)
   t.regex(faultOf(metadataOf('PUB')), /cannot talk/)
   t.is(faultOf('\x08Identity\0\0\0\x01x'), undefined)
 })
 
-test('CURVE check L8 answers a stranger with ERROR, and the public gate key alone admits nobody', (t) => {
+test('CURVE check L8 answers an unauthorized peer with ERROR, and the public gate key is not enough to get in', (t) => {
   const dialerKeys = strangerKeys()
   const { dialer, listener, sent } = shakeHands({ dialerKeys })
   t.is(String(bodyOf(sent.READY)), '\x05ERROR\x03400')
@@ -91,13 +91,13 @@ test('CURVE check L8 answers a stranger with ERROR, and the public gate key alon
   t.regex(shakeHands({ dialerKeys, boxes }).listener.fault, /vouch is not authentic/)
 })
 
-test('CURVE checks D1 and A3 refuse a dialed key that is missing or of low order', (t) => {
+test('CURVE checks D1 and A3 refuse to dial with a missing or low-order server key', (t) => {
   const { dialer } = curveMechanisms(FAST)(KEYS)
   t.throws(() => dialer(undefined), { message: /names a key/ })
   t.throws(() => dialer('A'.repeat(43)).begin(), { message: /low order/ })
 })
 
-test('each handshake has new transient keys, long nonces and a new cookie', (t) => {
+test('each CURVE handshake uses new ephemeral keys, new random nonces and a new cookie', (t) => {
   const seen = new Set()
   const note =
     (...bounds) =>
@@ -108,7 +108,7 @@ test('each handshake has new transient keys, long nonces and a new cookie', (t) 
   t.is(seen.size, 10)
 })
 
-test('no handshake succeeds with a command that is cut, changed, repeated, reflected or replayed', (t) => {
+test('a CURVE handshake fails if a command is truncated, modified, duplicated, reflected or replayed', (t) => {
   const earlier = shakeHands().sent
   const attacks = {
     cut: (frame, at) => framed(bodyOf(frame).subarray(0, at % bodyOf(frame).length), COMMAND),
@@ -129,7 +129,7 @@ test('no handshake succeeds with a command that is cut, changed, repeated, refle
   fc.assert(property, { seed: 26, numRuns: 200 })
 })
 
-test('CURVE check A5 counts from the nonce that HELLO or READY really has', (t) => {
+test('CURVE check A5 expects the next nonce to follow the one received in HELLO or READY', (t) => {
   const withNonce = (name, at) => {
     const seal = (box, nonce, key) => FAST.seal(box, nonce.includes(name) ? flip(23)(nonce) : nonce, key)
     return shakeHands({ ...inCommand(name, flip(at))[1], libraries: Array(2).fill({ ...FAST, seal }) })
@@ -140,7 +140,7 @@ test('CURVE check A5 counts from the nonce that HELLO or READY really has', (t) 
   t.regex(dialer.fault, /MESSAGE is out of sequence/)
 })
 
-test('CURVE check L2 comes before the cost of a transient key', (t) => {
+test('CURVE check L2 refuses a bad HELLO signature before an ephemeral key pair is generated', (t) => {
   const libraries = [FAST, { ...FAST, newPair: undefined }]
   t.regex(shakeHands({ ...inBox('HELLO', flip(0))[1], libraries }).listener.fault, /signature/)
 })

@@ -42,7 +42,7 @@ async function secure(t: ExecutionContext, settings: Partial<TransportSettings> 
   return { server, client, serverKeys, endpoint, address, dial: () => client.transport.dial([address]) }
 }
 
-test('J3: two members talk both ways, and the dialer knows which key the other end has', async (t) => {
+test("J3: two secure transports exchange messages both ways, and the up event has the server's public key", async (t) => {
   const { server, client, serverKeys, dial } = await secure(t)
   const link = dial()
   t.like(await client.recorder.first(isUp), { serverKey: serverKeys.own.publicKey })
@@ -57,7 +57,7 @@ test('J3: two members talk both ways, and the dialer knows which key the other e
   )
 })
 
-test('J3: a path is as secure as a port', async (t) => {
+test('J3: a secure transport on a Unix socket accepts a member, and refuses an unauthorized peer', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   const serverKeys = memberKeys()
   const server = openServer(t, {}, serverKeys)
@@ -74,7 +74,7 @@ test('J3: a path is as secure as a port', async (t) => {
   await server.recorder.until(() => server.recorder.count('stranger') > 0)
 })
 
-test('J3: the largest frame passes, one that is larger does not', async (t) => {
+test('J3: a secure link delivers a frame of maxFrameBytes, and closes on a larger one', async (t) => {
   const maxFrameBytes = 100_000
   const { server, client, dial } = await secure(t, { maxFrameBytes })
   const link = dial()
@@ -87,7 +87,7 @@ test('J3: the largest frame passes, one that is larger does not', async (t) => {
   t.is(server.recorder.count('receive'), 1)
 })
 
-test('J3: a stranger that knows the key of the node but not the gate key is refused and reported', async (t) => {
+test("J3: a peer with the server's public key but without the mesh's gate key is refused and reported", async (t) => {
   const { server, address, endpoint } = await secure(t)
   const stranger = open(t, { redialMs: 20 }, strangerKeys())
   const link = stranger.transport.dial([address])
@@ -101,7 +101,7 @@ test('J3: a stranger that knows the key of the node but not the gate key is refu
   t.deepEqual([server.recorder.count('receive'), server.recorder.faults], [0, []])
 })
 
-test('J3: of many strangers that come together, each is reported once', async (t) => {
+test('J3: each of 20 unauthorized peers that dial at the same time is reported once', async (t) => {
   const { server, client, address, dial } = await secure(t)
   const count = 20
   const links = Array.from({ length: count }, () => {
@@ -126,7 +126,7 @@ for (const [mechanism, options] of [
     },
   ],
 ] as const) {
-  test(`J3: a dial with ${mechanism} is refused, and nobody hears what it sends`, async (t) => {
+  test(`J3: a secure listener refuses a DEALER that uses ${mechanism}, and delivers none of its messages`, async (t) => {
     const { server, serverKeys, client, endpoint, dial } = await secure(t)
     const serverKey = keyBytes(serverKeys.own.publicKey) as unknown as string
     const dealer = new Dealer({ context: newContext(), linger: 0, ...options(serverKey) })
@@ -163,18 +163,18 @@ const greeting = (mechanism: string): Buffer =>
   ])
 
 for (const [what, bytes] of [
-  ['noise', Buffer.from('GET / HTTP/1.1\r\n\r\n'.repeat(20))],
-  ['ZMTP 1.0, which has no security', Buffer.from([1, NO_FLAGS, 3, NO_FLAGS, ...Buffer.from('hi')])],
-  ['ZMTP 2.0, which has none either', Buffer.from([...SIGNATURE, 1, 5, 0, 0, 0, 2, ...Buffer.from('hi')])],
-  ['NULL, with a READY', Buffer.concat([greeting('NULL'), Buffer.from([4, 6, 5, ...Buffer.from('READY')])])],
+  ['HTTP requests', Buffer.from('GET / HTTP/1.1\r\n\r\n'.repeat(20))],
+  ['unencrypted ZMTP 1.0', Buffer.from([1, NO_FLAGS, 3, NO_FLAGS, ...Buffer.from('hi')])],
+  ['unencrypted ZMTP 2.0', Buffer.from([...SIGNATURE, 1, 5, 0, 0, 0, 2, ...Buffer.from('hi')])],
+  ['a NULL handshake', Buffer.concat([greeting('NULL'), Buffer.from([4, 6, 5, ...Buffer.from('READY')])])],
   [
-    'CURVE, and then a message',
+    'a message before the CURVE handshake',
     Buffer.concat([greeting('CURVE'), Buffer.from([0, 2, ...Buffer.from('hi')])]),
   ],
-  ['CURVE, and then a broken HELLO', Buffer.concat([greeting('CURVE'), hello()])],
-  ['a mechanism that nobody knows', greeting('XYZZY')],
+  ['an invalid CURVE HELLO', Buffer.concat([greeting('CURVE'), hello()])],
+  ['an unknown security mechanism', greeting('XYZZY')],
 ] as const) {
-  test(`J3: ${what} over plain TCP is cut off, and nothing of it is heard`, async (t) => {
+  test(`J3: a secure listener closes a raw TCP connection and delivers nothing if it sends ${what}`, async (t) => {
     const { server, client, endpoint, dial } = await secure(t)
     const socket = await rawDial(t, endpoint)
     const closed = new Promise((resolve) => socket.once('close', resolve))
@@ -203,7 +203,7 @@ async function rawDial(t: ExecutionContext, endpoint: string): Promise<Socket> {
   return socket
 }
 
-test('J3: who says nothing is cut off after the time of a handshake, also in the middle of one', async (t) => {
+test('J3: a secure listener closes a silent connection after handshakeMs, also in mid-handshake', async (t) => {
   const { server, client, endpoint, dial } = await secure(t, { handshakeMs: 100 })
   const sockets = await Promise.all([rawDial(t, endpoint), rawDial(t, endpoint)])
   sockets[1]?.write(greeting('CURVE'))
@@ -212,7 +212,7 @@ test('J3: who says nothing is cut off after the time of a handshake, also in the
   t.deepEqual(server.recorder.faults, [])
 })
 
-test('J3: an impostor with another key at the address of a peer gets no message, and no up', async (t) => {
+test('J3: a link to an impostor with another key never comes up, and sends it no message', async (t) => {
   const impostor = openServer(t, {}, memberKeys())
   const endpoint = await impostor.transport.listen('tcp://127.0.0.1:0')
   const client = open(t, { redialMs: 20 }, memberKeys())
@@ -225,7 +225,7 @@ test('J3: an impostor with another key at the address of a peer gets no message,
   t.regex(client.recorder.faults[0] ?? '', /has another key than the one that was dialed/)
 })
 
-test('J3: an impostor without keys at the address of a peer gets no message, and no up', async (t) => {
+test('J3: a secure link to an unencrypted ROUTER never comes up, and sends it no message', async (t) => {
   const router = new Router({ context: newContext(), linger: 0 })
   t.teardown(() => router.close())
   await router.bind('tcp://127.0.0.1:0')
@@ -241,7 +241,7 @@ test('J3: an impostor without keys at the address of a peer gets no message, and
   t.deepEqual([client.recorder.count('up'), heard], [0, []])
 })
 
-test('J3: what goes over the wire to an impostor has none of our keys and none of our words in it', async (t) => {
+test('J3: an impostor that echoes the handshake never receives INITIATE, which holds the long-term public key', async (t) => {
   const heard: Buffer[] = []
   const impostor = createServer((socket) => {
     socket.on('error', () => undefined).on('data', (bytes) => heard.push(bytes))
@@ -260,7 +260,7 @@ test('J3: what goes over the wire to an impostor has none of our keys and none o
   t.false(all.includes('INITIATE'))
 })
 
-test('J3: a plain node that dials a secure one is told what is the matter', async (t) => {
+test('J3: a plain node that dials a secure one reports that the peer requires an invitation', async (t) => {
   const { endpoint, server } = await secure(t)
   const plain = open(t)
   plain.transport.dial([endpoint])
@@ -269,7 +269,7 @@ test('J3: a plain node that dials a secure one is told what is the matter', asyn
   t.deepEqual([plain.recorder.count('up'), server.recorder.count('receive')], [0, 0])
 })
 
-test('J4: an address without a key leads to a node with the same invitation, and a plain node dials no key', async (t) => {
+test("J4: an address without a key is dialed with the node's own public key, and a plain node cannot dial one with a key", async (t) => {
   const keys = memberKeys()
   const [server, client, plain] = [openServer(t, {}, keys), open(t, {}, keys), open(t)]
   const endpoint = await server.transport.listen('tcp://127.0.0.1:0')
@@ -280,14 +280,14 @@ test('J4: an address without a key leads to a node with the same invitation, and
   t.regex(plain.recorder.faults[0] ?? '', /needs an invitation/)
 })
 
-test('J4: of several addresses, each is dialed with its own key', async (t) => {
+test('J4: a link with several addresses dials each with the server key in that address', async (t) => {
   const { client, endpoint, address, serverKeys } = await secure(t, { redialMs: 20 })
   client.transport.dial([`${memberKeys().own.publicKey}@${endpoint}`, address])
   t.like(await client.recorder.first(isUp), { serverKey: serverKeys.own.publicKey })
   t.deepEqual(client.recorder.downs, ['silent'])
 })
 
-test('two secure nodes live in one process, each with guests of its own, and a place is used again', async (t) => {
+test('two secure listeners in one process authenticate peers independently, and a new one works after one closes', async (t) => {
   const [alpha, bravo] = await Promise.all([secure(t), secure(t)])
   const stranger = open(t, {}, strangerKeys())
   stranger.transport.dial([bravo.address])
@@ -303,7 +303,7 @@ test('two secure nodes live in one process, each with guests of its own, and a p
   t.like(await next.client.recorder.first(isUp), { serverKey: next.serverKeys.own.publicKey })
 })
 
-test('no secret half of a key is in what is reported, or in what is inspected', async (t) => {
+test('secret keys appear neither in transport events nor in util.inspect() of a transport', async (t) => {
   const { server, client, serverKeys, address, dial } = await secure(t)
   const stranger = open(t, { redialMs: 20 }, strangerKeys())
   stranger.transport.dial([address])

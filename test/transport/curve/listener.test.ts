@@ -33,11 +33,11 @@ async function listen(t, settings, crypto = FAST) {
   return { transport, recorder, endpoint, greeted }
 }
 
-test('a transport with keys cannot be made with NULL', (t) => {
+test('directTransport throws if it gets keys together with the NULL mechanism', (t) => {
   t.throws(() => directTransport({}, nullMechanisms)(new Recorder(), KEYS), { message: /never speaks NULL/ })
 })
 
-test('at the limit, a probe is greeted, the oldest unproven connection ends, and links stay', async (t) => {
+test('at maxUnproven, a new connection evicts the oldest unauthenticated one, and authenticated links stay up', async (t) => {
   const { recorder, endpoint, greeted } = await listen(t, { maxUnproven: 2 })
   const member = open(t, {}, KEYS)
   const link = member.transport.dial([endpoint])
@@ -64,7 +64,7 @@ test.serial('a burst of HELLOs is spread over turns of the event loop, and each 
 })
 
 for (const [library, crypto] of Object.entries({ 'sodium-native': FAST, '@noble/ciphers': SLOW }))
-  test(`libzmq accepts a PONG and the next message from ${library}`, async (t) => {
+  test(`libzmq accepts a heartbeat PONG and the next message when they are encrypted with ${library}`, async (t) => {
     let pongs = 0
     const seal = (box, ...rest) => {
       if (box.includes('\x02\x04PONG')) pongs += 1
@@ -85,14 +85,14 @@ for (const [library, crypto] of Object.entries({ 'sodium-native': FAST, '@noble/
     t.is(String(await dealer.receive()), 'head,body')
   })
 
-test('progress does not extend the time for a handshake', async (t) => {
+test('a peer that trickles bytes is still disconnected after handshakeMs', async (t) => {
   const socket = await (await listen(t, { handshakeMs: 1000 })).greeted()
   socket.write(Buffer.concat([encodeGreeting('CURVE'), framed(Buffer.alloc(8192), COMMAND).subarray(0, 9)]))
   await until(() => socket.closed || void socket.write('x'), 'it is closed')
   t.true(socket.bytesWritten < 8192)
 })
 
-test('a connection sends nothing before its handshake, and ends when its nonces are used up', (t) => {
+test('DirectConnection throws on a send before its handshake, and closes when its nonces are exhausted', (t) => {
   const items = [{ kind: 'ready', cipher: { encrypt: () => undefined } }]
   const [socket, reader] = [new PassThrough(), { mechanism: { name: 'CURVE' }, next: () => items.pop() }]
   return new Promise((ended) => {

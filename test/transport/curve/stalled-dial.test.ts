@@ -20,14 +20,20 @@ async function dialAndStall(t, key) {
   return recorder
 }
 
-test.serial('a handshake that our own stall has ended is repeated, and nobody is blamed', async (t) => {
-  const recorder = await dialAndStall(t, KEYS.own.publicKey)
-  await recorder.first(({ kind }) => kind === 'up')
-  t.deepEqual([recorder.faults, recorder.downs], [[], []])
-})
+test.serial(
+  "a handshake that timed out during the dialer's own stall is retried, without an error or a down event",
+  async (t) => {
+    const recorder = await dialAndStall(t, KEYS.own.publicKey)
+    await recorder.first(({ kind }) => kind === 'up')
+    t.deepEqual([recorder.faults, recorder.downs], [[], []])
+  },
+)
 
-test.serial('a wrong key is still reported after a stall, and its link never comes up', async (t) => {
-  const recorder = await dialAndStall(t, memberKeys().own.publicKey)
-  t.regex((await recorder.first(({ kind }) => kind === 'fault')).text, /has another key/)
-  t.is(recorder.count('up'), 0)
-})
+test.serial(
+  "a wrong server key is still reported after the dialer's stall, and the link does not come up",
+  async (t) => {
+    const recorder = await dialAndStall(t, memberKeys().own.publicKey)
+    t.regex((await recorder.first(({ kind }) => kind === 'fault')).text, /has another key/)
+    t.is(recorder.count('up'), 0)
+  },
+)

@@ -23,7 +23,7 @@ function framed(frame: Buffer, flags: number): Buffer {
 }
 
 for (const hasInternals of [true, false]) {
-  test(`an accepted socket ${hasInternals ? 'with' : 'without'} onread reads a frame into its place`, async (t) => {
+  test(`adopt() reads a large frame into its preallocated buffer, ${hasInternals ? 'with' : 'without'} onread support`, async (t) => {
     const server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1')
     t.teardown(() => server.close())
     await once(server, 'listening')

@@ -6,7 +6,7 @@ import test from 'ava'
 import { DirectConnection } from '../../../src/transport/direct/direct-connection.ts'
 import { DirectIo } from '../../../src/transport/direct/pending-io.ts'
 
-test('a connection that is given up is reset, so that the system does not go on sending', async (t) => {
+test('DirectConnection.close(0) resets the TCP connection, so the peer gets ECONNRESET', async (t) => {
   const server = createServer().listen(0, '127.0.0.1')
   t.teardown(() => server.close())
   await once(server, 'listening')

@@ -50,7 +50,7 @@ function dial(t, port, onBytes = () => {}) {
   return watch(t, socket, (...rest) => onBytes(socket, ...rest))
 }
 
-test.serial('a dial reads nothing synchronously unless the event loop was blocked', async (t) => {
+test.serial('HandshakeWatch does no synchronous reads unless the event loop has stalled', async (t) => {
   const socket = connect(await serve(t, `socket.write('>')`), '127.0.0.1')
   t.teardown(() => socket.destroy())
   const { seen, watch: watched } = watch(t, socket)
@@ -59,18 +59,21 @@ test.serial('a dial reads nothing synchronously unless the event loop was blocke
   t.true(seen.reads === 0 || watched.stalledMs > 0)
 })
 
-test.serial('the wait for a peer that stays silent ends, and the next stall earns it no other', async (t) => {
-  const { seen, watch } = dial(t, await serve(t, ''))
-  block(STALL_MS)
-  await nextTurn()
-  const { reads } = seen
-  t.true(reads > 1)
-  const { stalledMs } = watch
-  block(1000)
-  await until(() => watch.stalledMs >= stalledMs + 900 && seen.reads > reads, 'the stall is noticed')
-  // Each stall has one read, and a slow machine may add stalls of 100 ms.
-  t.true(seen.reads - reads <= 1 + (watch.stalledMs - stalledMs - 900) / 100)
-})
+test.serial(
+  'HandshakeWatch stops its synchronous wait for a silent peer, and does not wait again after the next stall',
+  async (t) => {
+    const { seen, watch } = dial(t, await serve(t, ''))
+    block(STALL_MS)
+    await nextTurn()
+    const { reads } = seen
+    t.true(reads > 1)
+    const { stalledMs } = watch
+    block(1000)
+    await until(() => watch.stalledMs >= stalledMs + 900 && seen.reads > reads, 'the stall is noticed')
+    // Each stall has one read, and a slow machine may add stalls of 100 ms.
+    t.true(seen.reads - reads <= 1 + (watch.stalledMs - stalledMs - 900) / 100)
+  },
+)
 
 /**
  * Blocks, and earns a wait that only its dials end. That wait outlasts its test, so a test with a silent peer
@@ -83,35 +86,49 @@ function earnLongWait(t): void {
   block(300)
 }
 
-test.serial('after a stall, several round trips finish before the event loop turns', async (t) => {
-  const port = await serve(t, `socket.write('>'); socket.pipe(socket)`)
-  const { seen } = dial(t, port, (socket, watch, { text }) => {
-    if (text.length === 4) watch.end()
-    else writeNow(socket, Buffer.from(String(text.length)))
-  })
-  earnLongWait(t)
-  t.is(await new Promise((resolve) => setImmediate(() => resolve(seen.text))), '>123')
-})
+test.serial(
+  'after a stall, HandshakeWatch completes several round trips within one event loop turn',
+  async (t) => {
+    const port = await serve(t, `socket.write('>'); socket.pipe(socket)`)
+    const { seen } = dial(t, port, (socket, watch, { text }) => {
+      if (text.length === 4) watch.end()
+      else writeNow(socket, Buffer.from(String(text.length)))
+    })
+    earnLongWait(t)
+    t.is(await new Promise((resolve) => setImmediate(() => resolve(seen.text))), '>123')
+  },
+)
 
-test.serial('the wait reports a closed connection and a refused one', async (t) => {
-  const ports = [await serve(t, `socket.end('bye')`), ...(await freePorts(1))]
-  const [closed, refused] = ports.map((port) => dial(t, port).seen)
-  earnLongWait(t)
-  await nextTurn()
-  t.like([closed, refused], [{ text: 'bye', ends: [undefined] }, { ends: ['ECONNREFUSED'] }])
-})
+test.serial(
+  'HandshakeWatch reports a closed and a refused connection during its synchronous wait',
+  async (t) => {
+    const ports = [await serve(t, `socket.end('bye')`), ...(await freePorts(1))]
+    const [closed, refused] = ports.map((port) => dial(t, port).seen)
+    earnLongWait(t)
+    await nextTurn()
+    t.like([closed, refused], [{ text: 'bye', ends: [undefined] }, { ends: ['ECONNREFUSED'] }])
+  },
+)
 
 for (const [what, handle] of [
   ['no handle', undefined],
   ['the handle of Windows', { fd: -1 }],
 ])
-  test.serial(`a socket with ${what} is left to Node.js, and its stall is still measured`, async (t) => {
-    const written = []
-    const socket = { _handle: handle, connecting: true, bytesRead: 0, write: (bytes) => written.push(bytes) }
-    const { seen, watch: watched } = watch(t, socket)
-    block(500)
-    await nextTurn()
-    writeNow(socket, Buffer.of(1))
-    t.deepEqual([seen.reads, seen.ends, written], [0, [], [Buffer.of(1)]])
-    t.true(watched.stalledMs >= 400)
-  })
+  test.serial(
+    `HandshakeWatch does no synchronous I/O on a socket with ${what}, but still measures the stall`,
+    async (t) => {
+      const written = []
+      const socket = {
+        _handle: handle,
+        connecting: true,
+        bytesRead: 0,
+        write: (bytes) => written.push(bytes),
+      }
+      const { seen, watch: watched } = watch(t, socket)
+      block(500)
+      await nextTurn()
+      writeNow(socket, Buffer.of(1))
+      t.deepEqual([seen.reads, seen.ends, written], [0, [], [Buffer.of(1)]])
+      t.true(watched.stalledMs >= 400)
+    },
+  )

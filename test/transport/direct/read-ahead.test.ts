@@ -24,6 +24,6 @@ function readOneTurn(turnMs) {
   return reader.unreadBytes / 1024
 }
 
-test('only a process with long turns reads ahead of its slice, and only up to a limit', (t) => {
+test('a direct socket reads 64 KiB per event loop turn, and up to 4 MiB when turns are long', (t) => {
   t.deepEqual([0, 400].map(readOneTurn), [64, 4096])
 })

@@ -56,7 +56,7 @@ const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 10 }), fc.integer({ mi
   minLength: 1,
 })
 
-test('messages are read as they were written, wherever the stream is cut', (t) => {
+test('ZmtpReader returns the messages that were written, however the byte stream is split', (t) => {
   const property = fc.property(messages, sizes, (sent, cuts) => {
     const expected = sent.map((frames) => frames.map((each) => Buffer.from(each)))
     t.deepEqual(read(Buffer.concat([OPENING, ...sent.map(encode)]), cuts), [{ kind: 'ready' }, ...expected])
@@ -64,7 +64,7 @@ test('messages are read as they were written, wherever the stream is cut', (t) =
   fc.assert(property, { seed: 37, numRuns: 300 })
 })
 
-test('damaged bytes never throw, keep the limits, and give the same however they are cut', (t) => {
+test('ZmtpReader never throws on corrupt input, enforces the frame limit, and gives the same result for any split', (t) => {
   const damage = fc.array(fc.tuple(fc.oneof(fc.nat(110), fc.nat()), fc.nat(255)), {
     minLength: 1,
     maxLength: 4,
@@ -85,7 +85,7 @@ test('damaged bytes never throw, keep the limits, and give the same however they
   fc.assert(property, { seed: 37, numRuns: 1000 })
 })
 
-test('what is no DEALER with NULL, or is too large, is refused at its first bytes', (t) => {
+test('ZmtpReader refuses a wrong protocol, mechanism or socket type, or an oversized frame, at its first bytes', (t) => {
   const cases: [RegExp, ...Buffer[]][] = [
     [/not a ZeroMQ peer/, Buffer.from('G')],
     [/before 3\.0/, GREETING.subarray(0, 10), Buffer.from([1])],
@@ -105,7 +105,7 @@ test('what is no DEALER with NULL, or is too large, is refused at its first byte
   }
 })
 
-test('of a message with thousands of frames only the first are kept, and the next message is whole', (t) => {
+test('ZmtpReader keeps only MAX_FRAMES frames of a 5,000-frame message, and reads the next message intact', (t) => {
   const many = Array.from({ length: 5000 }, () => Buffer.from('x'))
   const next = [Buffer.alloc(LIMIT)]
   t.deepEqual(read(Buffer.concat([OPENING, encode(many), encode(next)])).slice(1), [
@@ -114,12 +114,12 @@ test('of a message with thousands of frames only the first are kept, and the nex
   ])
 })
 
-test('a PONG repeats at most 16 bytes of the context of its PING, and nothing else is answered', (t) => {
+test("pongFor echoes at most 16 bytes of a PING's context, and does not answer a PONG", (t) => {
   t.deepEqual(pongFor(Buffer.from(`\x04PING\0\x05${'c'.repeat(300)}`)), command(`\x04PONG${'c'.repeat(16)}`))
   t.is(pongFor(Buffer.from('\x04PONG')), undefined)
 })
 
-test('a small frame does not keep a large chunk in memory, and a frame that fills one is not copied', (t) => {
+test('ZmtpReader copies a small frame out of a large chunk, but not a frame that fills most of it', (t) => {
   const [small, large] = [Buffer.alloc(10, 1), Buffer.alloc(60_000, 2)]
   const chunk = Buffer.concat([OPENING, encode([small, large])])
   const reader = new ZmtpReader(nullMechanism('ROUTER'), large.length)

@@ -34,7 +34,7 @@ function next(addresses: DialAddresses): Promise<string | Error> {
   return new Promise((resolve) => addresses.next(resolve))
 }
 
-test('one name is looked up at a time, and who asks for the same one shares the answer', async (t) => {
+test('NameLookup resolves one host at a time, and requests for the same host share the result', async (t) => {
   const server = new Server()
   const answers: string[] = []
   const ask = (host: string, who: string) =>
@@ -50,7 +50,7 @@ test('one name is looked up at a time, and who asks for the same one shares the 
   t.is(answers.at(-1), 'second: Error: unknown')
 })
 
-test('the hosts file answers for its names while a silent name server holds the queue', async (t) => {
+test('NameLookup answers from the hosts file while a hanging DNS lookup blocks its queue', async (t) => {
   const hosts = '10.0.0.8 old # bravo\n10.0.0.9 bravo2\n 10.0.0.2\tb.example Bravo\r\nfd00::2 bravo\nx bravo'
   const names = new NameLookup(
     () => new Promise(() => {}),
@@ -61,7 +61,7 @@ test('the hosts file answers for its names while a silent name server holds the 
   t.deepEqual(await new Promise((resolve) => names.ask('BRAVO', resolve)), ['10.0.0.2', 'fd00::2'])
 })
 
-test('a name for which nobody waits any more is not looked up', async (t) => {
+test('NameLookup skips a queued host whose requests were all canceled', async (t) => {
   const server = new Server()
   const ends = ['bravo', 'charlie'].map((host) => server.names.ask(host, () => t.fail('it was ended')))
   for (const end of ends) end()
@@ -69,7 +69,7 @@ test('a name for which nobody waits any more is not looked up', async (t) => {
   t.deepEqual(server.asked, ['bravo'])
 })
 
-test('an answer that came too late is for the next one who asks, once', async (t) => {
+test('NameLookup gives the result of a canceled lookup to the next request for that host, only once', async (t) => {
   const server = new Server()
   const answers: string[] = []
   server.names.ask('bravo', () => t.fail('it was ended'))()
@@ -83,7 +83,7 @@ test('an answer that came too late is for the next one who asks, once', async (t
   t.deepEqual(server.asked, ['bravo', 'bravo'])
 })
 
-test('all addresses of a name are tried, IPv4 and IPv6, and then it is looked up again', async (t) => {
+test('DialAddresses returns each IPv4 and IPv6 address of a host, and then resolves the host again', async (t) => {
   const server = new Server()
   const addresses = new DialAddresses([ENDPOINT], server.names)
   const first = next(addresses)
@@ -98,7 +98,7 @@ test('all addresses of a name are tried, IPv4 and IPv6, and then it is looked up
   t.is(await again, 'tcp://10.0.0.3:7000')
 })
 
-test('while a lookup is slow, the last address that worked is dialed; its answer counts when it comes', async (t) => {
+test('DialAddresses returns the last working address during a slow lookup, and the new one afterward', async (t) => {
   const server = new Server()
   const addresses = new DialAddresses([ENDPOINT], server.names)
   addresses.up('tcp://10.0.0.2:7000')
@@ -110,7 +110,7 @@ test('while a lookup is slow, the last address that worked is dialed; its answer
   addresses.end()
 })
 
-test('the address that worked is still dialed after a new card has brought the endpoints again', async (t) => {
+test('DialAddresses keeps the last working address when replace() lists its host again', async (t) => {
   const addresses = new DialAddresses([ENDPOINT], new Server().names)
   addresses.up('tcp://10.0.0.2:7000')
   addresses.replace([ENDPOINT, 'tcp://other.example:7000'])
@@ -118,7 +118,7 @@ test('the address that worked is still dialed after a new card has brought the e
   addresses.end()
 })
 
-test('several endpoints of one peer are tried in turn; the next round begins with the one that worked', async (t) => {
+test("DialAddresses tries a peer's endpoints in order, and restarts with the one that last worked", async (t) => {
   const server = new Server()
   const addresses = new DialAddresses(['tcp://10.0.0.1:7000', ENDPOINT, 'tcp://10.0.0.9:7000'], server.names)
   t.is(await next(addresses), 'tcp://10.0.0.1:7000')
@@ -136,14 +136,14 @@ test('several endpoints of one peer are tried in turn; the next round begins wit
   t.is(await next(addresses), 'tcp://10.0.0.7:7000')
 })
 
-test('an address is dialed as it is, without a lookup', async (t) => {
+test('DialAddresses returns IP addresses and ipc:// paths without a DNS lookup', async (t) => {
   const server = new Server()
   for (const endpoint of ['tcp://10.0.0.2:7000', 'tcp://[fd00::2]:7000', 'ipc:///run/bravo'])
     t.is(await next(new DialAddresses([endpoint], server.names)), endpoint)
   t.deepEqual(server.asked, [])
 })
 
-test('a link that waits for a slow lookup is silent, says why, and uses the answer', async (t) => {
+test('a link reports "slow lookup" while DNS is slow, and connects when the result arrives', async (t) => {
   const server = new Server()
   const times = { silentAfterMs: 10 }
   const { recorder, attempt } = linked(t, times, undefined, {
@@ -159,7 +159,7 @@ test('a link that waits for a slow lookup is silent, says why, and uses the answ
   await recorder.until(() => recorder.count('up') === 1)
 })
 
-test('a name without an address is silent, and says why', async (t) => {
+test('a link reports "no such host" for ENOTFOUND, and "slow lookup" for EAI_AGAIN', async (t) => {
   const server = new Server()
   const { recorder } = linked(t, {}, undefined, { endpoints: [ENDPOINT], names: server.names })
   await new Promise((resolve) => setImmediate(resolve))
@@ -170,7 +170,7 @@ test('a name without an address is silent, and says why', async (t) => {
   t.is(recorder.reasons.at(-1), 'slow lookup', 'the name server did not answer')
 })
 
-test('D5: a link-local address is dialed on each interface, or as it is when they cannot be read', (t) => {
+test("D5: onEachInterface adds each interface's zone to a link-local address, or none if listing them fails", (t) => {
   const endpoint = 'tcp://[fe80::9]:7000'
   const common = { netmask: '', mac: '', internal: false, cidr: null, family: 'IPv6', scopeid: 1 } as const
   const at = (address: string) => [{ ...common, address }]

@@ -17,7 +17,7 @@ const INTERFACES: Record<string, NetworkInterfaceInfo[]> = {
   ],
 }
 
-test('only Linux binds the multicast group, and only Windows numbers its interfaces', (t) => {
+test('LAN discovery binds the multicast address only on Linux, and IPv6 zones are numeric only on Windows', (t) => {
   const ways = (platform: NodeJS.Platform): string[] =>
     interfacesFrom('tcp://[::]:1', INTERFACES, platform).map(({ bind, local }) => `${bind} ${local}`)
   t.deepEqual(ways('linux'), ['224.0.0.251 10.0.0.1', 'ff02::fb%wifi ::%wifi'])
@@ -29,13 +29,13 @@ test('only Linux binds the multicast group, and only Windows numbers its interfa
   t.deepEqual(dialed('win32'), ['tcp://[fe80::9%12]:1'])
 })
 
-test('a node at 0.0.0.0 has no way and no address of IPv6 in the local network', (t) => {
+test('interfacesFrom returns no IPv6 interfaces or addresses for a node that is bound to 0.0.0.0', (t) => {
   const addresses = (bound: string) => interfacesFrom(bound, INTERFACES).map((way) => way.addresses.join())
   t.deepEqual(addresses('tcp://0.0.0.0:1'), ['10.0.0.1'])
   t.deepEqual(addresses('tcp://[::]:1'), ['10.0.0.1,fd00::1', '10.0.0.1,fd00::1'])
 })
 
-test('on Windows, a dial outlasts the 2 s of a refusal, and a Unix socket is not probed', (t) => {
+test('on Windows, the dial timeout is at least 3 s, and ipc:// endpoints are not probed', (t) => {
   t.deepEqual(
     [dialTimeMs(2000, 'linux'), dialTimeMs(2000, 'win32'), dialTimeMs(9000, 'win32')],
     [2000, 3000, 9000],

@@ -37,44 +37,56 @@ function sendOnDealer(isWritable) {
   )
 }
 
-test.serial('after a computation, a dealer waits for room and sends in the same turn', async (t) => {
-  await afterLongTurn()
-  let polls = 0
-  t.deepEqual(await sendOnDealer(() => ++polls > 1), [0, 50])
-})
-
-test.serial('on a full link, that wait ends, and the frame is sent later', async (t) => {
-  await afterLongTurn()
-  t.deepEqual(await sendOnDealer(() => false), [50, 50])
-})
-
-test.serial('after a computation, a router repeats a send, unless that peer was full before', async (t) => {
-  let tries = 0
-  const send = () =>
-    ++tries > 1 ? Promise.resolve() : Promise.reject(Object.assign(new Error('full'), { code: 'EAGAIN' }))
-  const router = new ZmqRouter({ router: () => ({ send }) }, undefined, {})
-  await router.open('tcp://127.0.0.1:1')
-  const outcomes = []
-  for (const wasFull of [false, true]) {
-    tries = 0
+test.serial(
+  'after a long event loop turn, ZmqDealer waits until its socket is writable, and sends in the same turn',
+  async (t) => {
     await afterLongTurn()
-    const sent = new Promise((onSent, onNotSent) => router.send({ wasFull, onSent, onNotSent }, []))
-    outcomes.push(
-      await sent.then(
-        () => 'sent',
-        ({ code }) => code,
-      ),
-    )
-  }
-  t.deepEqual(outcomes, ['sent', 'EAGAIN'])
-})
+    let polls = 0
+    t.deepEqual(await sendOnDealer(() => ++polls > 1), [0, 50])
+  },
+)
 
-test.serial('only two long turns in a row count as steady, also with short ones between them', async (t) => {
-  const meter = new TurnMeter()
-  meter.start()
-  compute(50)
-  t.deepEqual([meter.recentMs >= 45, meter.steadyMs], [true, 0])
-  for (let count = 0; count < 3; count += 1) await nextTurn()
-  compute(50)
-  t.true(meter.steadyMs > 0)
-})
+test.serial(
+  'after a long event loop turn, ZmqDealer falls back to an asynchronous send if its socket stays full',
+  async (t) => {
+    await afterLongTurn()
+    t.deepEqual(await sendOnDealer(() => false), [50, 50])
+  },
+)
+
+test.serial(
+  'after a long event loop turn, ZmqRouter retries a send on EAGAIN, unless that peer was already full',
+  async (t) => {
+    let tries = 0
+    const send = () =>
+      ++tries > 1 ? Promise.resolve() : Promise.reject(Object.assign(new Error('full'), { code: 'EAGAIN' }))
+    const router = new ZmqRouter({ router: () => ({ send }) }, undefined, {})
+    await router.open('tcp://127.0.0.1:1')
+    const outcomes = []
+    for (const wasFull of [false, true]) {
+      tries = 0
+      await afterLongTurn()
+      const sent = new Promise((onSent, onNotSent) => router.send({ wasFull, onSent, onNotSent }, []))
+      outcomes.push(
+        await sent.then(
+          () => 'sent',
+          ({ code }) => code,
+        ),
+      )
+    }
+    t.deepEqual(outcomes, ['sent', 'EAGAIN'])
+  },
+)
+
+test.serial(
+  'TurnMeter.steadyMs rises only after a second long event loop turn, even with short turns in between',
+  async (t) => {
+    const meter = new TurnMeter()
+    meter.start()
+    compute(50)
+    t.deepEqual([meter.recentMs >= 45, meter.steadyMs], [true, 0])
+    for (let count = 0; count < 3; count += 1) await nextTurn()
+    compute(50)
+    t.true(meter.steadyMs > 0)
+  },
+)

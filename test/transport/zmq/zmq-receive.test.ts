@@ -20,7 +20,7 @@ function socketOf(count: number): { closed: boolean; receive(): Promise<Buffer[]
   }
 }
 
-test('all messages are delivered in order, and the end of the socket is no fault', async (t) => {
+test('receiveAll delivers all messages in order, and reports no error when the socket closes', async (t) => {
   const seen: string[] = []
   await receiveAll(socketOf(1000), (frames) => seen.push(String(frames[0])), t.fail)
   t.deepEqual(
@@ -29,7 +29,7 @@ test('all messages are delivered in order, and the end of the socket is no fault
   )
 })
 
-test('the event loop turns although the messages never run out', async (t) => {
+test('receiveAll yields to the event loop although more messages are always waiting', async (t) => {
   const count = 2 * TURN.maxMs
   const socket = socketOf(count)
   let [delivered, beforeTurn] = [0, 0]
@@ -43,7 +43,7 @@ test('the event loop turns although the messages never run out', async (t) => {
   t.true(beforeTurn > 0 && beforeTurn < count, `${beforeTurn} messages without a turn`)
 })
 
-test('a slice ends after 256 messages, however quick they are', (t) => {
+test('a ReadSlice is spent after 256 messages, even if they take no time', (t) => {
   const slice = new ReadSlice(() => {})
   for (let count = 1; count < 256; count += 1) slice.spend(0)
   t.false(slice.isSpent)
@@ -51,7 +51,7 @@ test('a slice ends after 256 messages, however quick they are', (t) => {
   t.true(slice.isSpent)
 })
 
-test('slow handling ends a slice earlier', (t) => {
+test('a ReadSlice is spent after two messages that take 9 ms together', (t) => {
   const slice = new ReadSlice(() => {})
   slice.spend(7)
   t.false(slice.isSpent)
@@ -59,7 +59,7 @@ test('slow handling ends a slice earlier', (t) => {
   t.true(slice.isSpent)
 })
 
-test('a listener that throws is reported and loses nothing', async (t) => {
+test('receiveAll reports each exception of its listener, and still delivers all messages', async (t) => {
   const seen: string[] = []
   const faults: string[] = []
   const deliver = (frames: Buffer[]): void => {
@@ -72,7 +72,7 @@ test('a listener that throws is reported and loses nothing', async (t) => {
   t.regex(faults[0] as string, /^The listener threw on a message: Error: a bug\n\s+at /)
 })
 
-test('an error of an open socket is reported and tried again', async (t) => {
+test('receiveAll reports a receive error on an open socket, and retries', async (t) => {
   const socket = socketOf(1)
   const receive = socket.receive.bind(socket)
   let calls = 0
@@ -92,7 +92,7 @@ test('an error of an open socket is reported and tried again', async (t) => {
   t.deepEqual([seen, faults], [['0'], ['Receiving failed: interrupted (EINTR)']])
 })
 
-test('an error is described by its message and code, a bug by its stack, anything else as text', (t) => {
+test('describeError gives message and code for a system error, the stack for other errors, and a string as is', (t) => {
   t.is(describeError(Object.assign(new Error('no'), { code: 'EX' })), 'no (EX)')
   t.regex(describeError(new Error('bug')), /bug\n\s+at /)
   t.is(describeError('thrown text'), 'thrown text')

@@ -9,7 +9,7 @@ import { newContext } from '../recorder.ts'
 
 const gateKey = randomBytes(32)
 
-test('J3: the gate key is admitted, and everything else is refused', async (t) => {
+test("J3: ZapHandler accepts only CURVE with the mesh's shared gate key, and reports each refused address", async (t) => {
   const context = newContext()
   const refused: string[] = []
   const handler = await ZapHandler.open(context, {
@@ -41,7 +41,7 @@ test('J3: the gate key is admitted, and everything else is refused', async (t) =
   }
 })
 
-test('J3: a second handler of one context waits until the first one is gone', async (t) => {
+test('J3: ZapHandler.open() waits for a closing handler of the same context, and fails with EADDRINUSE for an open one', async (t) => {
   const context = newContext()
   const options = { gateKey, refused: () => undefined, fault: () => undefined }
   const first = await ZapHandler.open(context, options)
