@@ -26,7 +26,7 @@ const PRELUDE = `
 
 for (const [title, program, expected] of [
   [
-    'the workers of node:cluster find each other',
+    'node:cluster workers discover each other with discover: true',
     `if (cluster.isPrimary) {
       const workers = [cluster.fork(), cluster.fork()]
       console.log((await Promise.all(workers.map((worker) => once(worker, 'message')))).map(([n]) => n).join())
@@ -39,7 +39,7 @@ for (const [title, program, expected] of [
     /^2,2$/,
   ],
   [
-    'a node that may not join the group runs, and says why it cannot search',
+    'a node that cannot join the multicast group still starts, and reports ENOBUFS in status().lan',
     `fs.writeFileSync('/proc/sys/net/ipv4/igmp_max_memberships', '0')
     const node = await start('alpha')
     await until(() => node.status().lan.problem !== '')
@@ -48,7 +48,7 @@ for (const [title, program, expected] of [
     /^eth0 .*addMembership ENOBUFS \[.*\]$/s,
   ],
   [
-    'no error of a socket or of the list of interfaces ends the process',
+    'exceptions from UDP sockets or os.networkInterfaces() during discovery do not crash the process',
     `const fail = () => { throw new Error('refused here') }
     for (const name of ['bind', 'setMulticastInterface', 'setMulticastTTL', 'send']) {
       const real = dgram.Socket.prototype[name]
@@ -64,7 +64,7 @@ for (const [title, program, expected] of [
     /^\[\]$/,
   ],
   [
-    'a node at 0.0.0.0 tells others no address of IPv6',
+    'a node that is bound to 0.0.0.0 advertises no IPv6 address',
     `const { execSync } = await import('node:child_process')
     execSync('ip addr add fd00::1/64 dev eth0 nodad')
     for (const seeds of [[], ['[fd00::2]:7000']]) {
@@ -76,7 +76,7 @@ for (const [title, program, expected] of [
   ],
   // Linux takes no number as the zone of an address, so the nodes meet by IPv4.
   ...['darwin', 'win32'].map((platform) => [
-    `nodes find each other with the sockets that they would open on ${platform}`,
+    `nodes discover each other with the multicast socket setup for ${platform}`,
     `await (await start('loads-the-library')).close()
     Object.defineProperty(process, 'platform', { value: '${platform}' })
     const nodes = [await start('alpha'), await start('bravo')]

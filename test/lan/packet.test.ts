@@ -28,7 +28,7 @@ function recordsOf(bytes: Uint8Array): Packet {
   return decode(Buffer.from(bytes))
 }
 
-test('an announcement is read as it was written, with and without a key', (t) => {
+test('readLanPacket decodes an encoded question, and an encoded announcement with or without a key', (t) => {
   for (const announcement of [ALPHA, { ...ALPHA, key: 'Zm9v_-8' }]) {
     const packet = readLanPacket(encodeAnnouncement(announcement, '10.0.0.1'))
     t.deepEqual(packet, { kind: 'announcement', announcement })
@@ -36,7 +36,7 @@ test('an announcement is read as it was written, with and without a key', (t) =>
   t.deepEqual(readLanPacket(encodeQuestion('my.home')), { kind: 'question', networkLabel: 'my-home' })
 })
 
-test('DNS-SD tools find the records that they look for', (t) => {
+test('encodeAnnouncement writes the PTR, SRV, TXT and address records that DNS-SD tools need', (t) => {
   const { answers = [], additionals = [] } = recordsOf(encodeAnnouncement(ALPHA, '10.0.0.1'))
   const records = [...answers, ...additionals]
   const find = (name: string, type: string): unknown => {
@@ -54,7 +54,7 @@ test('DNS-SD tools find the records that they look for', (t) => {
   t.like(ipv6.additionals?.[2], { type: 'AAAA', data: 'fe80::1' })
 })
 
-test('a tool may ask for a service, for one node, or for its host', (t) => {
+test('isWanted matches queries for the service, the instance or the host, and honors known answers', (t) => {
   const instance = INSTANCE
   const service = ['_zmqnet._tcp.local']
   t.true(isWanted(ALPHA, service, []))
@@ -65,7 +65,7 @@ test('a tool may ask for a service, for one node, or for its host', (t) => {
   t.like(readLanPacket(encodeBrowse()), { kind: 'browse', names: service })
 })
 
-test('a node that leaves is not found', (t) => {
+test('the announcement of a leaving node has a TTL of 0, and readLanPacket ignores it', (t) => {
   const bytes = encodeAnnouncement(ALPHA, '10.0.0.1', true)
   const { additionals = [] } = recordsOf(bytes)
   t.not(additionals.length, 0)
@@ -73,7 +73,7 @@ test('a node that leaves is not found', (t) => {
   t.is(readLanPacket(bytes), undefined)
 })
 
-test('forged records are ignored unless they describe a node, and then at most one', (t) => {
+test('readLanPacket ignores announcements with invalid fields, and reads at most one node per packet', (t) => {
   const forge = (changes: object): unknown => {
     const bytes = encodeAnnouncement({ ...ALPHA, ...changes }, '10.0.0.1')
     return readLanPacket(bytes)
@@ -99,7 +99,7 @@ test('forged records are ignored unless they describe a node, and then at most o
   t.is(readLanPacket(encode({ type: 'response', answers })), undefined, 'it is too long')
 })
 
-test('malformed packets are ignored', (t) => {
+test('readLanPacket does not throw on truncated or corrupt packets', (t) => {
   const whole = encodeAnnouncement({ ...ALPHA, key: 'Zm9v' }, '10.0.0.1')
   for (let length = 0; length < whole.length; length += 1) readLanPacket(whole.subarray(0, length))
   t.is(readLanPacket(whole.subarray(0, 100)), undefined)
@@ -121,7 +121,7 @@ test('malformed packets are ignored', (t) => {
   t.pass()
 })
 
-test('a packet whose counts and lengths lead beyond its end is refused, and not read again and again', (t) => {
+test('readLanPacket ignores a packet whose record counts and lengths point beyond its end', (t) => {
   // It claims 131,000 records. The first, an HINFO, ends outside the packet.
   const bytes = Buffer.from(
     '009d8400000000f9ffffff03095f7365727669636573075f646e732d7364045f756470056c6f63616c00' +
@@ -133,7 +133,7 @@ test('a packet whose counts and lengths lead beyond its end is refused, and not 
   t.is(readLanPacket(asQuery), undefined)
 })
 
-test('a record of a type that discovery does not use is skipped by its length', (t) => {
+test('readLanPacket skips DNS records of types that discovery does not use', (t) => {
   const { additionals } = recordsOf(encodeAnnouncement(ALPHA, '10.0.0.1'))
   const answers = [{ name: 'a', type: 'NULL', data: Buffer.of(0xff) }]
   const bytes = encode({ type: 'response', answers, additionals })
@@ -148,7 +148,7 @@ function instanceOf(name: string, network: string): string {
   return additionals[0]?.name ?? ''
 }
 
-test('nodes that differ in name or network have different names in DNS-SD, of one label each', (t) => {
+test('each pair of node name and network gets a unique DNS-SD instance name that fits one label', (t) => {
   const long = 'x'.repeat(62)
   const words = ['a', 'a-', '-a', 'a--a', 'a.a', 'a-a', 'web.1', 'web-1', `${long}1`, `${long}2`]
   const instances = words.flatMap((name) => words.map((network) => instanceOf(name, network)))
@@ -157,7 +157,7 @@ test('nodes that differ in name or network have different names in DNS-SD, of on
   t.is(instanceOf('web-1', 'home'), 'web-1--home._zmqnet._tcp.local')
 })
 
-test('a question for the host is understood in any case of letters, also beside other questions', (t) => {
+test("a query for a node's host name matches case-insensitively, also in a packet with other questions", (t) => {
   const host = `zmqnet-${ALPHA.incarnation.toString(36)}.local`
   for (const names of [[host], [host.toUpperCase()], ['work._sub._zmqnet._tcp.local', host]]) {
     const packet = readLanPacket(encode({ questions: names.map((name) => ({ name, type: 'A' })) }))

@@ -115,7 +115,7 @@ function settled(lan: Lan, count: number, group = 'mesh'): void {
   lan.packets()
 }
 
-test('D3: a node that is alone asks at once, and then after 1, 2, 4 and up to 60 s', (t) => {
+test('D3: a node without peers queries the LAN immediately, then with exponential backoff from 1 s to 60 s', (t) => {
   const lan = new Lan()
   const { search } = lan.add('alpha')
   t.false(search.hasFirstQueryElapsed)
@@ -128,7 +128,7 @@ test('D3: a node that is alone asks at once, and then after 1, 2, 4 and up to 60
   t.true(search.hasFirstQueryElapsed)
 })
 
-test('D3: a node that starts finds one that has waited for long, within a fifth of a second', (t) => {
+test('D3: a starting node discovers a node that has been alone for 10 minutes within 200 ms', (t) => {
   const lan = new Lan()
   lan.add('alpha')
   lan.pass(10 * MINUTE_MS)
@@ -137,7 +137,7 @@ test('D3: a node that starts finds one that has waited for long, within a fifth 
   t.deepEqual(bravo.found, ['alpha'])
 })
 
-test('D3: a restarted node gets an answer while its earlier process still counts as live', (t) => {
+test("D3: a restarted node's query is answered while its previous incarnation still counts as alive", (t) => {
   const lan = new Lan()
   settled(lan, 2)
   const [first, second] = lan.machines as [Machine, Machine]
@@ -149,7 +149,7 @@ test('D3: a restarted node gets an answer while its earlier process still counts
   t.like(lan.packets(), [{ by: 'mesh-1', kind: 'announce' }])
 })
 
-test('D3: of a hundred members, few answer a question', (t) => {
+test('D3: at most 4 of 100 members answer the discovery query of a new node', (t) => {
   const lan = new Lan()
   settled(lan, 100)
   const newcomer = lan.add('newcomer')
@@ -159,7 +159,7 @@ test('D3: of a hundred members, few answer a question', (t) => {
   t.true(answers.length <= 4, `${answers.length}`)
 })
 
-test('D3: a settled mesh sends about one packet a minute, whatever its size', (t) => {
+test('D3: a stable mesh sends about one discovery packet a minute, with 2 or 100 nodes', (t) => {
   for (const count of [2, 100]) {
     const lan = new Lan()
     settled(lan, count)
@@ -170,7 +170,7 @@ test('D3: a settled mesh sends about one packet a minute, whatever its size', (t
   }
 })
 
-test('D3: two settled meshes of one network unite, and others do not', (t) => {
+test('D3: two stable meshes with the same network name merge, and a mesh with another name stays separate', (t) => {
   const lan = new Lan()
   settled(lan, 3, 'left')
   settled(lan, 3, 'right')
@@ -182,7 +182,7 @@ test('D3: two settled meshes of one network unite, and others do not', (t) => {
   t.deepEqual([other.found, other.group], [[], 'work'])
 })
 
-test('D3: a node that lost its last peer, or got another network, asks at once', (t) => {
+test('D3: a node queries the LAN immediately after losing its last peer, and after networkChanged()', (t) => {
   const lan = new Lan()
   settled(lan, 2)
   const [first, second] = lan.machines as [Machine, Machine]
@@ -200,7 +200,7 @@ test('D3: a node that lost its last peer, or got another network, asks at once',
   t.is(lan.packets().filter(({ kind }) => kind === 'ask').length, 2)
 })
 
-test('a tool that browses sees all nodes, those that it does not know yet', (t) => {
+test('every node answers a DNS-SD browse query, unless the query lists it as a known answer', (t) => {
   const lan = new Lan()
   settled(lan, 20)
   const browse = readLanPacket(encodeBrowse())
@@ -217,7 +217,7 @@ test('a tool that browses sees all nodes, those that it does not know yet', (t) 
   )
 })
 
-test('a flood of questions gets one answer a second', (t) => {
+test('a node answers a flood of discovery queries at most once a second', (t) => {
   const lan = new Lan()
   settled(lan, 1)
   for (let index = 0; index < 1000; index += 1) {
@@ -228,7 +228,7 @@ test('a flood of questions gets one answer a second', (t) => {
   t.true(answers.length >= 5 && answers.length <= 11, `${answers.length}`)
 })
 
-test('two nodes with one name find each other, so that one of them learns that its name is taken', (t) => {
+test('two nodes with the same name are not hidden from each other in LAN discovery', (t) => {
   const lan = new Lan()
   const first = lan.add('alpha', { group: 'one' })
   const second = lan.add('alpha', { group: 'two' })

@@ -14,7 +14,7 @@ import { NodeProcess } from '../support/node-processes.ts'
 const LOOPBACK = { peers: { peers: [] }, bind: '127.0.0.1:0', discover: true, insecure: true } as const
 const MINUTE_MS = 60_000
 
-test('two nodes with a network name and nothing else find each other, and others stay apart', async (t) => {
+test('with discover: true, nodes with the same network name connect, and a node with another name does not', async (t) => {
   const network = `lan-${process.pid}`
   const alpha = await startNode(t, { ...LOOPBACK, name: 'alpha', network })
   const other = await startNode(t, { ...LOOPBACK, name: 'other', network: `${network}-other` })
@@ -30,7 +30,7 @@ test('two nodes with a network name and nothing else find each other, and others
   t.true([alpha, bravo].some((node) => node.status().seeds.some(({ source }) => source === 'lan')))
 })
 
-test('invited nodes find each other with one invitation for all, and with one for each', async (t) => {
+test('with discover: true, secure nodes connect with both wildcard and individual invitations', async (t) => {
   const authority = Authority.create(`lan-${process.pid}-secure`)
   const secure = { peers: { peers: [] }, bind: '127.0.0.1:0', discover: true } as const
   const { line: forAll } = authority.invite('*')
@@ -49,7 +49,7 @@ test('invited nodes find each other with one invitation for all, and with one fo
   t.deepEqual(nodes.map(namesAt), ['bravo,charlie', 'alpha,charlie', 'alpha,bravo'])
 })
 
-test('a search needs a network name and a permission, and the error says how to give them', async (t) => {
+test('discover: true fails without a network name, without insecure: true or on a Unix socket, and the error says why', async (t) => {
   const start = (options: NodeOptions): Promise<unknown> =>
     startNode(t, { name: 'alpha', peers: { peers: [] }, discover: true, ...options })
   const nameless = await errorOf(t, start({ insecure: true }))
@@ -86,64 +86,75 @@ function alive({ events }: NodeProcess): string {
   return [...names].sort().join()
 }
 
-longTest('three hosts without any file find each other, with two networks at a time', async (t) => {
-  const world = startLan(t, ['alpha', 'bravo', 'charlie', 'delta', 'echo'])
-  if (world === undefined) return
-  const [alpha, bravo, delta, echo] = await Promise.all([
-    world.start('alpha'),
-    world.start('bravo'),
-    world.start('delta', 'work'),
-    world.start('echo', 'work'),
-  ])
-  const charlie = await world.start('charlie')
-  const startedAt = performance.now()
-  const request = { kind: 'request', verb: 'who', body: undefined } as const
-  await until(() => alive(charlie) === 'alpha,bravo', 'charlie finds both', MINUTE_MS)
-  t.like(await charlie.order({ ...request, peer: 'alpha' }), { name: 'alpha' })
-  t.log(`a message arrives ${Math.round(performance.now() - startedAt)} ms after the last start`)
-  await until(() => alive(alpha) === 'bravo,charlie' && alive(bravo) === 'alpha,charlie', 'home', MINUTE_MS)
-  await until(() => alive(delta) === 'echo' && alive(echo) === 'delta', 'work', MINUTE_MS)
-})
+longTest(
+  'hosts on one LAN discover each other without a peers file, and form one mesh per network name',
+  async (t) => {
+    const world = startLan(t, ['alpha', 'bravo', 'charlie', 'delta', 'echo'])
+    if (world === undefined) return
+    const [alpha, bravo, delta, echo] = await Promise.all([
+      world.start('alpha'),
+      world.start('bravo'),
+      world.start('delta', 'work'),
+      world.start('echo', 'work'),
+    ])
+    const charlie = await world.start('charlie')
+    const startedAt = performance.now()
+    const request = { kind: 'request', verb: 'who', body: undefined } as const
+    await until(() => alive(charlie) === 'alpha,bravo', 'charlie finds both', MINUTE_MS)
+    t.like(await charlie.order({ ...request, peer: 'alpha' }), { name: 'alpha' })
+    t.log(`a message arrives ${Math.round(performance.now() - startedAt)} ms after the last start`)
+    await until(() => alive(alpha) === 'bravo,charlie' && alive(bravo) === 'alpha,charlie', 'home', MINUTE_MS)
+    await until(() => alive(delta) === 'echo' && alive(echo) === 'delta', 'work', MINUTE_MS)
+  },
+)
 
-longTest('hosts find each other by IPv6 alone, and after their interface was replaced', async (t) => {
-  const world = startLan(t, ['alpha', 'bravo'])
-  if (world === undefined) return
-  const { lan, start } = world
-  const alpha = await start('alpha')
-  // Bravo has nothing but a link-local address of IPv6.
-  lan.configure('bravo', `addr del ${lan.addressOf('bravo')}/24 dev eth0`)
-  const bravo = await start('bravo')
-  await until(() => alive(alpha) === 'bravo' && alive(bravo) === 'alpha', 'they meet by IPv6', MINUTE_MS)
-  for (const [node, peer] of [
-    [alpha, 'bravo'],
-    [bravo, 'alpha'],
-  ] as const) {
-    await until(() => node.events.some(({ kind }) => kind === 'link:up'), `a link to ${peer}`, MINUTE_MS)
-    t.like(await node.order({ kind: 'request', verb: 'who', body: undefined, peer }), { name: peer })
-  }
+longTest(
+  'hosts discover each other over IPv6 alone, and again after a network interface is replaced',
+  async (t) => {
+    const world = startLan(t, ['alpha', 'bravo'])
+    if (world === undefined) return
+    const { lan, start } = world
+    const alpha = await start('alpha')
+    // Bravo has nothing but a link-local address of IPv6.
+    lan.configure('bravo', `addr del ${lan.addressOf('bravo')}/24 dev eth0`)
+    const bravo = await start('bravo')
+    await until(() => alive(alpha) === 'bravo' && alive(bravo) === 'alpha', 'they meet by IPv6', MINUTE_MS)
+    for (const [node, peer] of [
+      [alpha, 'bravo'],
+      [bravo, 'alpha'],
+    ] as const) {
+      await until(() => node.events.some(({ kind }) => kind === 'link:up'), `a link to ${peer}`, MINUTE_MS)
+      t.like(await node.order({ kind: 'request', verb: 'who', body: undefined, peer }), { name: peer })
+    }
 
-  await bravo.kill()
-  lan.configure('bravo', 'link del eth0')
-  const other = await start('bravo')
-  const { lan: without } = (await other.status()) as NodeStatus
-  t.deepEqual(without?.addresses, ['127.0.0.1'])
-  const space = lan.prefixOf('bravo').at(-1)
-  lan.configure('router', `link add p9 type veth peer name eth0 netns ${space}`, 'link set p9 master br0 up')
-  // The system would choose a random link-local address.
-  lan.configure('bravo', 'link set eth0 addrgenmode none', 'addr add fe80::9/64 dev eth0 nodad')
-  lan.configure('bravo', 'addr add 10.78.0.9/24 dev eth0', 'link set eth0 up')
-  await until(() => alive(other) === 'alpha', 'bravo finds alpha when its interface is back', MINUTE_MS)
-  await until(() => alive(alpha) === 'bravo', 'alpha hears bravo', MINUTE_MS)
-  // The first message of bravo may be older than its new card.
-  const giveUpAt = performance.now() + MINUTE_MS
-  let { peers } = await alpha.status()
-  while (peers[0]?.addresses.length !== 2 && performance.now() < giveUpAt) ({ peers } = await alpha.status())
-  t.deepEqual(
-    peers[0]?.addresses,
-    ['10.78.0.9:7000', '[fe80::9]:7000'],
-    'the card of bravo follows its interfaces',
-  )
-})
+    await bravo.kill()
+    lan.configure('bravo', 'link del eth0')
+    const other = await start('bravo')
+    const { lan: without } = (await other.status()) as NodeStatus
+    t.deepEqual(without?.addresses, ['127.0.0.1'])
+    const space = lan.prefixOf('bravo').at(-1)
+    lan.configure(
+      'router',
+      `link add p9 type veth peer name eth0 netns ${space}`,
+      'link set p9 master br0 up',
+    )
+    // The system would choose a random link-local address.
+    lan.configure('bravo', 'link set eth0 addrgenmode none', 'addr add fe80::9/64 dev eth0 nodad')
+    lan.configure('bravo', 'addr add 10.78.0.9/24 dev eth0', 'link set eth0 up')
+    await until(() => alive(other) === 'alpha', 'bravo finds alpha when its interface is back', MINUTE_MS)
+    await until(() => alive(alpha) === 'bravo', 'alpha hears bravo', MINUTE_MS)
+    // The first message of bravo may be older than its new card.
+    const giveUpAt = performance.now() + MINUTE_MS
+    let { peers } = await alpha.status()
+    while (peers[0]?.addresses.length !== 2 && performance.now() < giveUpAt)
+      ({ peers } = await alpha.status())
+    t.deepEqual(
+      peers[0]?.addresses,
+      ['10.78.0.9:7000', '[fe80::9]:7000'],
+      'the card of bravo follows its interfaces',
+    )
+  },
+)
 
 /** Runs a program on a host of its own, without a name server. Gives what it prints. */
 async function printedOnHost(t: ExecutionContext, program: string) {
@@ -157,14 +168,14 @@ async function printedOnHost(t: ExecutionContext, program: string) {
 
 for (const [title, program, expected] of [
   [
-    'D5: a node whose seed has no address yet tells the address of its own machine',
+    'D5: a node whose seed does not resolve yet advertises the IP address of its own host',
     `const node = await zmqnet.createNode({ insecure: true, bind: '*:7000', seeds: ['later.invalid:1'] })
     console.log(node.members()[0].addresses[0])
     await node.close()`,
     'HOST:7000',
   ],
   [
-    'D3: a search ends when another program has the port for itself',
+    'D3: browse() returns an empty list when another socket holds UDP port 5353 exclusively',
     `const socket = (await import('node:dgram')).createSocket('udp4').unref()
     await new Promise((resolve) => socket.bind(5353, resolve))
     console.log(await zmqnet.browse(100))`,
