@@ -52,22 +52,25 @@ function linked(alpha: Node): Promise<boolean> {
   return until(() => alpha.peers()[0]?.link === 'open', 'bravo is linked')
 }
 
-test.serial('replies to what was never asked are counted, and the true request times out', async (t) => {
-  const manners = welcoming((message, answer) => {
-    if (message.kind !== 'request') return
-    for (const off of [1000, 2 ** 40]) {
-      answer(...framesOf({ kind: 'reply', sequence: message.sequence + off, body: NO_BODY }))
-    }
-  })
-  const { alpha, works, log } = await startDeceived(t, manners)
-  await linked(alpha)
-  const error = await errorOf(t, alpha.call('x', 1, { to: 'bravo', timeout: 600, retries: 0 }))
-  t.like(error, { code: 'TIMEOUT', outcome: 'unknown', safeToRetry: false })
-  t.is(alpha.status().counters.violations, 2)
-  t.is(log.matching(/"bravo" sent a reply to nothing/).length, 1)
-  t.regex(log.matching(/a reply to nothing/)[0] ?? '', /^warn 127\.0\.0\.1:\d+/)
-  await works()
-})
+test.serial(
+  'replies with unknown sequence numbers count as protocol violations, and the call fails with TIMEOUT',
+  async (t) => {
+    const manners = welcoming((message, answer) => {
+      if (message.kind !== 'request') return
+      for (const off of [1000, 2 ** 40]) {
+        answer(...framesOf({ kind: 'reply', sequence: message.sequence + off, body: NO_BODY }))
+      }
+    })
+    const { alpha, works, log } = await startDeceived(t, manners)
+    await linked(alpha)
+    const error = await errorOf(t, alpha.call('x', 1, { to: 'bravo', timeout: 600, retries: 0 }))
+    t.like(error, { code: 'TIMEOUT', outcome: 'unknown', safeToRetry: false })
+    t.is(alpha.status().counters.violations, 2)
+    t.is(log.matching(/"bravo" sent a reply to nothing/).length, 1)
+    t.regex(log.matching(/a reply to nothing/)[0] ?? '', /^warn 127\.0\.0\.1:\d+/)
+    await works()
+  },
+)
 
 test('a second reply to the same request is ignored', async (t) => {
   const manners = welcoming((message, answer) => {
@@ -86,7 +89,7 @@ test('a second reply to the same request is ignored', async (t) => {
   await works()
 })
 
-test('a reply that cannot be read is an error with the outcome handled', async (t) => {
+test('a reply that cannot be decoded fails the call with REJECTED and the outcome "handled"', async (t) => {
   const manners = welcoming((message, answer) => {
     if (message.kind !== 'request') return
     const body = { type: 'msgpack', bytes: Buffer.alloc(500, 0x91) } as const
@@ -104,7 +107,7 @@ test('a reply that cannot be read is an error with the outcome handled', async (
 
 const MAY_HAVE_RUN: readonly RejectReason[] = ['handler-failed', 'forgotten', 'cancelled']
 
-test('rejects with every byte for a reason settle the request', async (t) => {
+test('a REJECT with any reason byte fails the call, and an unknown reason is not safe to retry', async (t) => {
   let reason = 0
   const manners = welcoming((message, answer) => {
     if (message.kind !== 'request') return
@@ -127,7 +130,7 @@ test('rejects with every byte for a reason settle the request', async (t) => {
   await works()
 })
 
-test.serial('a Welcome in another name opens no link', async (t) => {
+test.serial('a WELCOME with the wrong node name opens no link, and a call fails with NOT_SENT', async (t) => {
   const { alpha, bravo, events, works } = await startDeceived(t, (message, answer) => {
     if (message.kind === 'hello')
       answer(...framesOf(welcome({ name: 'charlie' }), welcome({ name: 'mallory' })))
@@ -140,7 +143,7 @@ test.serial('a Welcome in another name opens no link', async (t) => {
   await works()
 })
 
-test('a Welcome that names another run each time ends what was asked as a restart', async (t) => {
+test('a WELCOME with a new incarnation fails the pending call with PEER_RESTARTED', async (t) => {
   let run = 1
   const { alpha, works } = await startDeceived(t, (message, answer) => {
     if (message.kind === 'hello') answer(...framesOf(welcome({ incarnation: run as Incarnation })))
@@ -156,22 +159,25 @@ test('a Welcome that names another run each time ends what was asked as a restar
   await works()
 })
 
-test.serial('a storm of refusals is one refusal, and the node asks again only now and then', async (t) => {
-  const { alpha, bravo, events, log, works } = await startDeceived(t, (message, answer) => {
-    if (message.kind !== 'hello') return
-    const refuse = { kind: 'refuse', reason: 'network', text: 'Not with me' } as const
-    for (let count = 0; count < 200; count += 1) answer(...framesOf(refuse, refuse, refuse))
-  })
-  t.like(await events.first('link:refused bravo'), { reason: 'network', text: 'Not with me' })
-  await quiet(600)
-  t.true(events.count('link:refused bravo') <= bravo.count('hello'))
-  t.true(bravo.count('hello') <= 3, `${bravo.count('hello')} Hellos`)
-  t.is(log.matching(/peer bravo refused this node \(network\): Not with me/).length, 1)
-  t.not(alpha.peers()[0]?.link, 'open')
-  await works()
-})
+test.serial(
+  'a flood of REFUSE messages is logged once, and does not make the node repeat its HELLO rapidly',
+  async (t) => {
+    const { alpha, bravo, events, log, works } = await startDeceived(t, (message, answer) => {
+      if (message.kind !== 'hello') return
+      const refuse = { kind: 'refuse', reason: 'network', text: 'Not with me' } as const
+      for (let count = 0; count < 200; count += 1) answer(...framesOf(refuse, refuse, refuse))
+    })
+    t.like(await events.first('link:refused bravo'), { reason: 'network', text: 'Not with me' })
+    await quiet(600)
+    t.true(events.count('link:refused bravo') <= bravo.count('hello'))
+    t.true(bravo.count('hello') <= 3, `${bravo.count('hello')} Hellos`)
+    t.is(log.matching(/peer bravo refused this node \(network\): Not with me/).length, 1)
+    t.not(alpha.peers()[0]?.link, 'open')
+    await works()
+  },
+)
 
-test('a peer that wants a Hello after each Welcome does not get the node to spin', async (t) => {
+test('a peer that asks for a new HELLO after each WELCOME causes no busy loop of handshakes', async (t) => {
   const { bravo, works } = await startDeceived(t, (message, answer) => {
     if (message.kind === 'hello') answer(...framesOf(welcome(), { kind: 'say-hello' }))
   })
@@ -181,7 +187,7 @@ test('a peer that wants a Hello after each Welcome does not get the node to spin
   await works()
 })
 
-test('receipts for what was never sent, or for everything, settle nothing that has not left', async (t) => {
+test('send() times out on ACKs for other sequence numbers, and resolves on a range that includes its own', async (t) => {
   const last = Number.MAX_SAFE_INTEGER
   let ranges: readonly { first: number; last: number }[] = []
   const manners = welcoming((message, answer) => {
@@ -206,7 +212,7 @@ test('receipts for what was never sent, or for everything, settle nothing that h
   await works()
 })
 
-test('requests, sends and cancels on a link that the node dialed are counted and not done', async (t) => {
+test('requests, sends and cancels received on an outgoing link count as protocol violations, and run no handler', async (t) => {
   const manners = welcoming((message, answer) => {
     if (message.kind !== 'request') return
     const { sequence } = message
@@ -231,29 +237,32 @@ test('requests, sends and cancels on a link that the node dialed are counted and
   await works()
 })
 
-test.serial('thousands of random answers leave no call open and the node at work', async (t) => {
-  const random = seededRandom(20_261_121)
-  const noise = (): Buffer => Buffer.from(Array.from({ length: random.below(60) }, () => random.below(256)))
-  const manners: FalseManners = (message, answer) => {
-    if (message.kind === 'hello') answer(...framesOf(welcome()))
-    for (let count = 0; count < 20; count += 1) {
-      const [frame] = framesOf(
-        { kind: 'reply', sequence: 1 + random.below(200), body: { type: 'msgpack', bytes: noise() } },
-        { kind: 'ack', ranges: [{ first: 1 + random.below(50), last: 100 }] },
-      )
-      if (random.below(2) === 0) frame?.writeUInt8(random.below(256), random.below(frame.length))
-      answer(frame as Buffer)
+test.serial(
+  'all calls settle and the node keeps working when a peer sends thousands of random and corrupt replies',
+  async (t) => {
+    const random = seededRandom(20_261_121)
+    const noise = (): Buffer => Buffer.from(Array.from({ length: random.below(60) }, () => random.below(256)))
+    const manners: FalseManners = (message, answer) => {
+      if (message.kind === 'hello') answer(...framesOf(welcome()))
+      for (let count = 0; count < 20; count += 1) {
+        const [frame] = framesOf(
+          { kind: 'reply', sequence: 1 + random.below(200), body: { type: 'msgpack', bytes: noise() } },
+          { kind: 'ack', ranges: [{ first: 1 + random.below(50), last: 100 }] },
+        )
+        if (random.below(2) === 0) frame?.writeUInt8(random.below(256), random.below(frame.length))
+        answer(frame as Buffer)
+      }
     }
-  }
-  const { alpha, works } = await startDeceived(t, manners)
-  await linked(alpha)
-  const calls = Array.from({ length: 300 }, (_, index) => {
-    if (index % 3 === 0) return alpha.send('x', index, { to: 'bravo', timeout: 1500 })
-    return alpha.call('x', index, { to: 'bravo', timeout: 500, retries: 2 })
-  })
-  const settled = await Promise.allSettled(calls)
-  t.is(settled.length, 300)
-  // On a slow machine, the calls time out before the answers are read.
-  await until(() => alpha.status().counters.violations > 50, 'over 50 violations are counted')
-  await works()
-})
+    const { alpha, works } = await startDeceived(t, manners)
+    await linked(alpha)
+    const calls = Array.from({ length: 300 }, (_, index) => {
+      if (index % 3 === 0) return alpha.send('x', index, { to: 'bravo', timeout: 1500 })
+      return alpha.call('x', index, { to: 'bravo', timeout: 500, retries: 2 })
+    })
+    const settled = await Promise.allSettled(calls)
+    t.is(settled.length, 300)
+    // On a slow machine, the calls time out before the answers are read.
+    await until(() => alpha.status().counters.violations > 50, 'over 50 violations are counted')
+    await works()
+  },
+)

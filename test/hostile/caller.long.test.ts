@@ -48,27 +48,27 @@ async function startTarget(t: ExecutionContext): Promise<Target> {
 /** Frames that no node should ever send, and what a node says of them. */
 const badFrames: readonly (readonly [string, readonly Buffer[], RegExp])[] = [
   ['random bytes', [Buffer.from('GET / HTTP/1.1\r\n\r\n')], /the letter z.*plain ZeroMQ messages.*HTTP/],
-  ['a frame of another format', [Buffer.from([0x7a, 9, 1, 4])], /Frame 1 has format 9, only 1 is known/],
+  ['an unknown frame format', [Buffer.from([0x7a, 9, 1, 4])], /Frame 1 has format 9, only 1 is known/],
   ['a header without an envelope', [Buffer.from([0x7a, 1])], /Frame 1 has no envelope/],
   ['half a header', [Buffer.from([0x7a])], /Frame 1 ends inside its header/],
   ['an empty frame', [Buffer.alloc(0)], /A frame is empty/],
   ['an empty second frame', [...framesOf(hello()), Buffer.alloc(0)], /A frame is empty/],
-  ['three frames', [Buffer.from('a'), Buffer.from('b'), Buffer.from('c')], /3 frames, at most 2/],
   [
-    'a second frame behind a kind without a body',
-    [...framesOf(hello()), Buffer.from('x')],
-    /has no body for frame 2/,
+    'a message of three frames',
+    [Buffer.from('a'), Buffer.from('b'), Buffer.from('c')],
+    /3 frames, at most 2/,
   ],
+  ['a body frame after a HELLO', [...framesOf(hello()), Buffer.from('x')], /has no body for frame 2/],
   [
     'a truncated Hello',
     [(framesOf(hello())[0] as Buffer).subarray(0, -5)],
     /Envelope 1 .* it ends too early/,
   ],
-  ['an envelope that promises too much', [Buffer.from([0x7a, 1, 0x7f, 0x10])], /it ends too early/],
+  ['an envelope length beyond its frame', [Buffer.from([0x7a, 1, 0x7f, 0x10])], /it ends too early/],
 ]
 
 for (const [title, frames, pattern] of badFrames) {
-  test(`${title}: counted, told once, and no harm done`, async (t) => {
+  test(`a node counts ${title} as a protocol violation, logs it once, and keeps serving`, async (t) => {
     const { dealer, log, events, violations } = await startTarget(t)
     await dealer.send(...frames)
     const event = await events.first('violation')
@@ -81,7 +81,7 @@ for (const [title, frames, pattern] of badFrames) {
   })
 }
 
-test('a request socket, which puts an empty frame before each message, is told apart and harms nobody', async (t) => {
+test('a message from a ZeroMQ REQ socket counts as a protocol violation, and the log names the socket type', async (t) => {
   const { node, violations, log } = await startTarget(t)
   const socket = new Request({ linger: 0 })
   t.teardown(() => socket.close())
@@ -91,7 +91,7 @@ test('a request socket, which puts an empty frame before each message, is told a
   t.is(log.matching(/A frame is empty.*a REQ socket.*HTTP.*protocol\.md/).length, 1)
 })
 
-test('a connection that does not speak ZeroMQ at all disturbs nobody', async (t) => {
+test('a node keeps serving when TCP connections send HTTP, TLS or garbage instead of ZMTP', async (t) => {
   const { node, violations } = await startTarget(t)
   const port = Number(node.address.split(':').at(-1))
   for (const bytes of [
@@ -110,17 +110,22 @@ test('a connection that does not speak ZeroMQ at all disturbs nobody', async (t)
 
 /** Hellos that must be refused, with the reason and a part of the sentence. */
 const badHellos: readonly (readonly [string, Parameters<typeof hello>[0], string, RegExp])[] = [
-  ['of another version', { minVersion: 7, maxVersion: 9 }, 'version', /speaks protocol 1 to 1, not 7 to 9/],
-  ['of another network', { network: 'other' }, 'network', /This is network "zmqnet", not "other"/],
+  [
+    'with an unsupported protocol version',
+    { minVersion: 7, maxVersion: 9 },
+    'version',
+    /speaks protocol 1 to 1, not 7 to 9/,
+  ],
+  ['from another network', { network: 'other' }, 'network', /This is network "zmqnet", not "other"/],
   ['for another node', { expects: 'bravo' }, 'wrong-node', /This is "alpha", not "bravo"/],
   [
-    'of a node without a card',
+    'without node metadata',
     { role: 'node', name: 'mallory', card: undefined },
     'malformed',
     /has no node metadata/,
   ],
   [
-    'with the own name of the node',
+    'with the name of the receiving node',
     { role: 'node', name: 'alpha', incarnation: Number.MAX_SAFE_INTEGER as Incarnation },
     'name-taken',
     /own name/,
@@ -128,7 +133,7 @@ const badHellos: readonly (readonly [string, Parameters<typeof hello>[0], string
 ]
 
 for (const [title, changes, reason, pattern] of badHellos) {
-  test(`a Hello ${title} is refused with the reason`, async (t) => {
+  test(`a HELLO ${title} gets a REFUSE that states the reason`, async (t) => {
     const { dealer, log, events, node, violations } = await startTarget(t)
     await dealer.say(hello({ name: 'guest', ...changes }))
     const refuse = await dealer.first('refuse')
@@ -151,7 +156,7 @@ for (const [title, changes, reason, pattern] of badHellos) {
   })
 }
 
-test('a connection that says Hello in a hundred names is told once', async (t) => {
+test('a connection that sends HELLOs with 100 different names is logged only once', async (t) => {
   const { dealer, log, events } = await startTarget(t)
   for (let count = 0; count < 100; count += 1)
     await dealer.say(hello({ role: 'node', name: `mallory-${count}` }))
@@ -159,7 +164,7 @@ test('a connection that says Hello in a hundred names is told once', async (t) =
   t.is(log.matching(/"mallory-\d+" was refused/).length, 1)
 })
 
-test('a Hello in the name of a peer that is connected is refused while that peer lives', async (t) => {
+test('a HELLO with the name of a live, connected peer is refused as name-taken, and that peer is unaffected', async (t) => {
   const { node, dealer, peers, events } = await startTarget(t)
   const bravo = await startNode(t, { name: 'bravo', peers })
   bravo.handle('who', () => 'the true bravo')
@@ -177,7 +182,7 @@ test('a Hello in the name of a peer that is connected is refused while that peer
   t.is(node.status().counters.violations, 0)
 })
 
-test('a connection cannot change who it is', async (t) => {
+test('a second HELLO with another name is refused as malformed, and the session stays usable', async (t) => {
   const { dealer, violations } = await startTarget(t)
   await dealer.say(hello({ name: 'first' }))
   await dealer.first('welcome')
@@ -188,7 +193,7 @@ test('a connection cannot change who it is', async (t) => {
   await violations(0)
 })
 
-test('whoever speaks before Hello is asked to say it, and nothing is done for him', async (t) => {
+test('a request before the handshake runs no handler, and the node asks for a HELLO', async (t) => {
   const { node, dealer, violations } = await startTarget(t)
   let runs = 0
   node.handle('count', () => {
@@ -203,7 +208,7 @@ test('whoever speaks before Hello is asked to say it, and nothing is done for hi
   t.is(runs, 1)
 })
 
-test('an answer to nothing is counted for each kind, and the session goes on', async (t) => {
+test('each unsolicited response on an incoming connection counts as a protocol violation, and the session stays usable', async (t) => {
   const { dealer, violations } = await startTarget(t)
   await dealer.say(hello())
   await dealer.first('welcome')
@@ -232,7 +237,7 @@ test('an answer to nothing is counted for each kind, and the session goes on', a
   await violations(answers.length)
 })
 
-test('an envelope of an unknown kind is counted, and those beside it are read', async (t) => {
+test('an envelope of an unknown kind counts as a protocol violation, and the rest of its frame is processed', async (t) => {
   const { dealer, log, violations } = await startTarget(t)
   const [known] = framesOf(hello(), request(1, 'echo'))
   await dealer.send(Buffer.concat([known as Buffer, Buffer.from([0, 3, 0x7e, 1, 2])]))
@@ -241,7 +246,7 @@ test('an envelope of an unknown kind is counted, and those beside it are read', 
   t.is(log.matching(/1 envelopes? of an unknown kind/).length, 1)
 })
 
-test('a body above 1 MiB that is sent whole is a violation, and the connection goes on', async (t) => {
+test('an unchunked body above 1 MiB counts as a protocol violation, and the connection stays usable', async (t) => {
   const { dealer, violations } = await startTarget(t)
   await dealer.say(hello())
   await dealer.first('welcome')
@@ -252,7 +257,7 @@ test('a body above 1 MiB that is sent whole is a violation, and the connection g
   await violations(1)
 })
 
-test('a frame above what ZeroMQ takes ends the connection and nothing else', async (t) => {
+test("a frame above the transport's size limit closes its connection, and the node keeps serving", async (t) => {
   const { dealer, violations } = await startTarget(t)
   await dealer.say(hello())
   await dealer.first('welcome')
@@ -263,7 +268,7 @@ test('a frame above what ZeroMQ takes ends the connection and nothing else', asy
   await violations(0)
 })
 
-test('a body that is not what it says is refused before the handler, and harms nobody', async (t) => {
+test('a malformed MessagePack body is rejected as bad-body, and its handler does not run', async (t) => {
   const { node, dealer, violations } = await startTarget(t)
   let runs = 0
   node.handle('count', () => {
@@ -288,7 +293,7 @@ test('a body that is not what it says is refused before the handler, and harms n
   await violations(0)
 })
 
-test('a caller that reuses, skips and repeats numbers runs nothing twice', async (t) => {
+test('requests with repeated or skipped sequence numbers run the handler at most once per number', async (t) => {
   const { node, dealer } = await startTarget(t)
   let runs = 0
   node.handle('count', () => {
@@ -308,7 +313,7 @@ test('a caller that reuses, skips and repeats numbers runs nothing twice', async
   t.true(runs >= 4)
 })
 
-test('a caller that never reads its answers costs the node a bounded queue, and no one else anything', async (t) => {
+test('a caller that never reads its replies gets backpressure, and other clients are still served', async (t) => {
   const { node, peers } = await startTarget(t)
   let runs = 0
   node.handle('big', () => {

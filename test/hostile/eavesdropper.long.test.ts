@@ -89,7 +89,7 @@ function assertUnreadable(t, { recordings }: Saboteur, secrets: readonly string[
 }
 
 test.serial(
-  'a recording of a secure mesh shows no body, verb or name, unlike that of a plain mesh',
+  'captured traffic of a secure mesh contains no plaintext body, verb or node name, unlike that of a plain mesh',
   async (t) => {
     const words = [SECRET, VERB, 'worker', 'member']
     for (const isSecure of [true, false]) {
@@ -103,20 +103,23 @@ test.serial(
   },
 )
 
-test.serial("a third party's invitation decrypts no recorded message", async (t) => {
+test.serial("the keys in a third party's invitation cannot decrypt captured traffic", async (t) => {
   const { saboteur, authority } = await recordedMesh(t)
   t.false(assertUnreadable(t, saboteur, secretsOfInvitation(authority.invite('*').line)).includes(true))
 })
 
-test.serial('the authority file and the invitations of both ends decrypt no recorded message', async (t) => {
-  const { saboteur, authority, lines } = await recordedMesh(t)
-  const { secret } = JSON.parse(authority.toFile())
-  const derived = ['authority', 'gate', 'sign', 'curve'].map((purpose) => derive(secret, purpose))
-  const secrets = new Set([secret, ...derived, ...Object.values(lines).flatMap(secretsOfInvitation)])
-  t.false(assertUnreadable(t, saboteur, [...secrets]).includes(false), 'these keys do open each WELCOME')
-})
+test.serial(
+  'forward secrecy: the authority file and the invitations of both ends cannot decrypt captured messages',
+  async (t) => {
+    const { saboteur, authority, lines } = await recordedMesh(t)
+    const { secret } = JSON.parse(authority.toFile())
+    const derived = ['authority', 'gate', 'sign', 'curve'].map((purpose) => derive(secret, purpose))
+    const secrets = new Set([secret, ...derived, ...Object.values(lines).flatMap(secretsOfInvitation)])
+    t.false(assertUnreadable(t, saboteur, [...secrets]).includes(false), 'these keys do open each WELCOME')
+  },
+)
 
-test('the same attempt decrypts a message once it also has a transient secret key', (t) => {
+test("positive control: the test's decryption helper does read a message when given an ephemeral secret key", (t) => {
   const transient = FAST.newPair()
   const { dialer, sent } = shakeHands({ libraries: [{ ...FAST, newPair: () => transient }, FAST] })
   const frames = [...Object.values(sent), dialer.cipher.encrypt([Buffer.from(SECRET)])]
@@ -137,6 +140,14 @@ async function tamperOnce(t, fault: Fault): Promise<void> {
   t.not(outages.length, 0)
 }
 
-test.serial('a changed frame reaches no handler, and its connection is replaced', tamperOnce, 'flip data')
+test.serial(
+  'a tampered frame on a secure link reaches no handler, and the link reconnects',
+  tamperOnce,
+  'flip data',
+)
 
-test.serial('a replayed frame reaches no handler, and its connection is replaced', tamperOnce, 'repeat')
+test.serial(
+  'a replayed frame on a secure link reaches no handler, and the link reconnects',
+  tamperOnce,
+  'repeat',
+)

@@ -104,7 +104,7 @@ async function attack(t: ExecutionContext, address: string, isEnough: () => bool
   return count
 }
 
-test('a client with good manners gets every answer while 12,000 hostile messages come in', async (t) => {
+test('a well-behaved client gets every reply while its node receives 12,000 hostile messages', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const alpha = await startNode(t, { name: 'alpha', peers })
   const bravo = await NodeProcess.start(t, { name: 'bravo', peers })

@@ -59,7 +59,7 @@ const ATTEMPTS = {
 }
 
 for (const [what, attempt] of Object.entries(ATTEMPTS))
-  test(`J5: a dialer with the gate key and ${what} gets neither a session nor that of a member`, async (t) => {
+  test(`J5: a peer with the mesh's shared gate key and ${what} cannot impersonate a member`, async (t) => {
     const mesh = await linkedPair(t)
     const { bravo, callers } = mesh
     const dealer = mesh.dial()
@@ -80,7 +80,7 @@ for (const [what, attempt] of Object.entries(ATTEMPTS))
     t.deepEqual(callers, ['bravo', 'bravo'])
   })
 
-test('a member can name any client in context.client, but context.from is its own name', async (t) => {
+test('a member can forge context.client, but context.from still has its authenticated name', async (t) => {
   const mesh = await linkedPair(t)
   const seen = []
   mesh.alpha.handle('whose', (_, { from, client }) => void seen.push({ from, client }))

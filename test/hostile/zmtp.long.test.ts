@@ -68,7 +68,7 @@ async function whileAsking(
   return count
 }
 
-test('garbage on two hundred connections harms nobody', async (t) => {
+test('a node answers every client call while 200 TCP connections send it random bytes', async (t) => {
   const all = await stage(t)
   const random = seededRandom(77)
   const attack = async (): Promise<void> => {
@@ -94,7 +94,7 @@ test('garbage on two hundred connections harms nobody', async (t) => {
   t.is((await all.bravo.status()).name, 'bravo')
 })
 
-test('B9: a frame that announces more than may be is cut off before it comes', async (t) => {
+test('B9: a frame header with a size above the limit closes the connection before the payload arrives', async (t) => {
   const all = await stage(t)
   const attack = async (): Promise<void> => {
     for (const size of [2n ** 63n, 2n ** 32n, 1_114_113n]) {
@@ -110,7 +110,7 @@ test('B9: a frame that announces more than may be is cut off before it comes', a
   t.true((await whileAsking(t, all, attack())) >= 50)
 })
 
-test('a greeting that comes byte by byte is given up, and holds up nobody', async (t) => {
+test('a ZMTP greeting that trickles in byte by byte times out, and client calls still succeed', async (t) => {
   const all = await stage(t)
   const attack = async (): Promise<void> => {
     const sockets = Array.from({ length: 20 }, () => dial(t, all))
@@ -129,7 +129,7 @@ test('a greeting that comes byte by byte is given up, and holds up nobody', asyn
   t.true((await whileAsking(t, all, attack())) >= 50)
 })
 
-test('B1, B3: messages of thousands of parts, and thousands of tiny messages, are counted as what they are', async (t) => {
+test('B1, B3: each malformed message counts as one protocol violation, whether it has 5,000 frames or one byte', async (t) => {
   const all = await stage(t)
   const before = (await all.bravo.status()).counters.violations
   const dealers = [
@@ -150,7 +150,7 @@ test('B1, B3: messages of thousands of parts, and thousands of tiny messages, ar
   t.is(counted, 5020)
 })
 
-test('half-open connections that take all descriptors: the node stays, says so, and serves on', async (t) => {
+test('a node logs it when idle connections use up its file descriptors, keeps serving, and recovers', async (t) => {
   const descriptors = 60
   const all = await stage(t, limited(descriptors))
   const flood = async (): Promise<void> => {
